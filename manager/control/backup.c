@@ -144,8 +144,8 @@ void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
  * Builds the transaction for the BackupDone method, which records the time of the backup. This is a
  * separate method because only the caller knows when the file is safely on disk.
  */
-int ctl_build_backup_done_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			     ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_backup_done(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			   ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__Cluster *old = store_cluster(c->env.store);
 	Pb__Cluster *cluster;

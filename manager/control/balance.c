@@ -31,8 +31,8 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 }
 
 /* Builds the transaction that rebalances the requested service, or all services by default. */
-int ctl_build_rebalance_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			   ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_rebalance(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			 ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__RebalanceRequest *req = (const Pb__RebalanceRequest *)m;
 	Pb__RebalanceReply *rebalance_reply = (Pb__RebalanceReply *)reply;

@@ -78,8 +78,8 @@ static int check_rotation_complete(const struct store *s, const Pb__Cluster *c,
 }
 
 /* Builds the transaction that replaces the CA. */
-int ctl_build_ca_rotate_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			   ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			 ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__Cluster *old = store_cluster(c->env.store);
 	sw_autofree char *former_cert = NULL;

@@ -128,8 +128,8 @@ static void replace_or_clear_unlock_key(Pb__Cluster *c)
 	pki_free_secret(key);
 }
 
-int ctl_build_cluster_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_cluster_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__Cluster *requested = ((const Pb__ClusterUpdateRequest *)m)->cluster;
 	const Pb__Cluster *old = store_cluster(c->env.store);
@@ -173,8 +173,8 @@ int ctl_build_cluster_update_tx(struct control *c, struct store_tx *tx, const Pr
 	return 0;
 }
 
-int ctl_build_unlock_key_get_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_unlock_key_get(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 

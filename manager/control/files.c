@@ -175,8 +175,8 @@ static int build_update_tx(struct control *c, struct store_tx *tx, Pb__Kind kind
 	return rc;
 }
 
-int ctl_build_secret_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_secret_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__SecretCreateRequest *r = (const Pb__SecretCreateRequest *)m;
 
@@ -184,8 +184,8 @@ int ctl_build_secret_create_tx(struct control *c, struct store_tx *tx, const Pro
 			       r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
-int ctl_build_config_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_config_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ConfigCreateRequest *r = (const Pb__ConfigCreateRequest *)m;
 
@@ -193,8 +193,8 @@ int ctl_build_config_create_tx(struct control *c, struct store_tx *tx, const Pro
 			       r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
-int ctl_build_secret_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_secret_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__SecretUpdateRequest *r = (const Pb__SecretUpdateRequest *)m;
 
@@ -202,8 +202,8 @@ int ctl_build_secret_update_tx(struct control *c, struct store_tx *tx, const Pro
 			       r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
-int ctl_build_config_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_config_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ConfigUpdateRequest *r = (const Pb__ConfigUpdateRequest *)m;
 
@@ -211,15 +211,15 @@ int ctl_build_config_update_tx(struct control *c, struct store_tx *tx, const Pro
 			       r->spec != NULL ? &r->spec->base : NULL, reply, err);
 }
 
-int ctl_build_secret_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_secret_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	return ctl_remove_object_if_unused(c, tx, PB__KIND__KIND_SECRET, ((const Pb__Ref *)m)->ref,
 					   reply, err);
 }
 
-int ctl_build_config_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_config_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	return ctl_remove_object_if_unused(c, tx, PB__KIND__KIND_CONFIG, ((const Pb__Ref *)m)->ref,
 					   reply, err);

@@ -163,8 +163,8 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 }
 
 /* Builds the transaction for Control.ImageName, which assigns names to an image. */
-int ctl_build_image_name_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			    ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_image_name(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			  ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ImageNameRequest *r = (const Pb__ImageNameRequest *)m;
 	uint64_t id = image_row_id(r->image_id);
@@ -266,8 +266,8 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 	image_names_free(names);
 }
 
-int ctl_build_image_report_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			      ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ImageReport *r = (const Pb__ImageReport *)m;
 	int rc = check_report(r, err);
@@ -321,7 +321,7 @@ const struct rpc_method control_image_methods[] = {
 static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct ctl_write_method w = {&control_image_methods[0],
-						  ctl_build_image_report_tx};
+						  ctl_tx_for_image_report};
 	Pb__ImageReport report = *(const Pb__ImageReport *)m;
 
 	report.node_id = rpc_stream_peer(s)->node_id;

@@ -326,40 +326,40 @@ bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const 
 
 /**
  * Each of these functions builds the transaction for one RPC method (see methods.c), and is named
- * after that method. For example, ctl_build_node_remove_tx serves NodeRemove.
+ * after that method. For example, ctl_tx_for_node_remove serves NodeRemove.
  */
 typedef int ctl_build_tx_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err);
-ctl_build_tx_fn ctl_build_stack_apply_tx;
-ctl_build_tx_fn ctl_build_stack_rollback_tx;
-ctl_build_tx_fn ctl_build_stack_remove_tx;
-ctl_build_tx_fn ctl_build_service_create_tx;
-ctl_build_tx_fn ctl_build_service_update_tx;
-ctl_build_tx_fn ctl_build_service_scale_tx;
-ctl_build_tx_fn ctl_build_service_remove_tx;
-ctl_build_tx_fn ctl_build_service_run_tx;
-ctl_build_tx_fn ctl_build_cluster_update_tx;
-ctl_build_tx_fn ctl_build_ca_rotate_tx;
-ctl_build_tx_fn ctl_build_unlock_key_get_tx;
-ctl_build_tx_fn ctl_build_backup_done_tx;
-ctl_build_tx_fn ctl_build_node_update_tx;
-ctl_build_tx_fn ctl_build_node_remove_tx;
-ctl_build_tx_fn ctl_build_rebalance_tx;
-ctl_build_tx_fn ctl_build_network_create_tx;
-ctl_build_tx_fn ctl_build_network_remove_tx;
-ctl_build_tx_fn ctl_build_image_name_tx;
-ctl_build_tx_fn ctl_build_image_report_tx;
-ctl_build_tx_fn ctl_build_registry_set_tx;
-ctl_build_tx_fn ctl_build_registry_remove_tx;
-ctl_build_tx_fn ctl_build_secret_create_tx;
-ctl_build_tx_fn ctl_build_secret_update_tx;
-ctl_build_tx_fn ctl_build_secret_remove_tx;
-ctl_build_tx_fn ctl_build_config_create_tx;
-ctl_build_tx_fn ctl_build_config_update_tx;
-ctl_build_tx_fn ctl_build_config_remove_tx;
-ctl_build_tx_fn ctl_build_volume_create_tx;
-ctl_build_tx_fn ctl_build_volume_remove_tx;
-ctl_build_tx_fn ctl_build_volume_forget_tx;
-ctl_build_tx_fn ctl_build_join_token_get_tx;
-ctl_build_tx_fn ctl_build_operator_issue_tx;
-ctl_build_tx_fn ctl_build_operator_remove_tx;
+ctl_build_tx_fn ctl_tx_for_stack_apply;
+ctl_build_tx_fn ctl_tx_for_stack_rollback;
+ctl_build_tx_fn ctl_tx_for_stack_remove;
+ctl_build_tx_fn ctl_tx_for_service_create;
+ctl_build_tx_fn ctl_tx_for_service_update;
+ctl_build_tx_fn ctl_tx_for_service_scale;
+ctl_build_tx_fn ctl_tx_for_service_remove;
+ctl_build_tx_fn ctl_tx_for_service_run;
+ctl_build_tx_fn ctl_tx_for_cluster_update;
+ctl_build_tx_fn ctl_tx_for_ca_rotate;
+ctl_build_tx_fn ctl_tx_for_unlock_key_get;
+ctl_build_tx_fn ctl_tx_for_backup_done;
+ctl_build_tx_fn ctl_tx_for_node_update;
+ctl_build_tx_fn ctl_tx_for_node_remove;
+ctl_build_tx_fn ctl_tx_for_rebalance;
+ctl_build_tx_fn ctl_tx_for_network_create;
+ctl_build_tx_fn ctl_tx_for_network_remove;
+ctl_build_tx_fn ctl_tx_for_image_name;
+ctl_build_tx_fn ctl_tx_for_image_report;
+ctl_build_tx_fn ctl_tx_for_registry_set;
+ctl_build_tx_fn ctl_tx_for_registry_remove;
+ctl_build_tx_fn ctl_tx_for_secret_create;
+ctl_build_tx_fn ctl_tx_for_secret_update;
+ctl_build_tx_fn ctl_tx_for_secret_remove;
+ctl_build_tx_fn ctl_tx_for_config_create;
+ctl_build_tx_fn ctl_tx_for_config_update;
+ctl_build_tx_fn ctl_tx_for_config_remove;
+ctl_build_tx_fn ctl_tx_for_volume_create;
+ctl_build_tx_fn ctl_tx_for_volume_remove;
+ctl_build_tx_fn ctl_tx_for_volume_forget;
+ctl_build_tx_fn ctl_tx_for_join_token_get;
+ctl_build_tx_fn ctl_tx_for_operator_issue;
+ctl_build_tx_fn ctl_tx_for_operator_remove;

@@ -73,7 +73,7 @@ const struct rpc_method control_methods[] = {
 	static void on_##snake_name(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
 	{                                                                                       \
 		static const struct ctl_write_method w = {&control_methods[WRITE_##snake_name], \
-							  ctl_build_##snake_name##_tx};         \
+							  ctl_tx_for_##snake_name};             \
                                                                                                 \
 		ctl_start_write(arg, s, m, &w);                                                 \
 	}

@@ -1,6 +1,6 @@
 /*
  * Updates and removes nodes, hands out join tokens, and adds and removes operators (the users who
- * may manage the cluster). Each ctl_build_ function builds the transaction for one RPC method.
+ * may manage the cluster). Each ctl_tx_for_ function builds the transaction for one RPC method.
  */
 #include "manager/control/internal.h"
 
@@ -27,8 +27,8 @@ static size_t count_managers(const struct store *s)
 	return n;
 }
 
-int ctl_build_node_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			     ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_node_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			   ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NodeUpdateRequest *r = (const Pb__NodeUpdateRequest *)m;
 	const struct store_object *object;
@@ -122,8 +122,8 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 	return rc;
 }
 
-int ctl_build_node_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			     ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_node_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			   ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NodeRemoveRequest *r = (const Pb__NodeRemoveRequest *)m;
 	const struct store_object *object;
@@ -172,8 +172,8 @@ static void add_manager_addresses(struct control *c, char ***addresses, size_t *
 		msg_add_str(addresses, n, managers[i].address);
 }
 
-int ctl_build_join_token_get_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_join_token_get(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__JoinTokenRequest *r = (const Pb__JoinTokenRequest *)m;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
@@ -217,8 +217,8 @@ static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *
 	return true;
 }
 
-int ctl_build_operator_issue_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__OperatorIssueRequest *r = (const Pb__OperatorIssueRequest *)m;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
@@ -269,8 +269,8 @@ int ctl_build_operator_issue_tx(struct control *c, struct store_tx *tx, const Pr
  * Removing the operator's record revokes the certificate, because managers refuse any operator who
  * has no record (see manager/ca/ca.c).
  */
-int ctl_build_operator_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				 ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_operator_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
 	const struct store_object *object;
 	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_OPERATOR,

@@ -90,8 +90,8 @@ int ctl_check_network_name(const char *name, struct sw_error *err)
 	return ctl_check_name("network", name, err);
 }
 
-int ctl_build_network_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_network_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NetworkSpec *spec = ((const Pb__NetworkCreateRequest *)m)->spec;
 	uint64_t stack_id;
@@ -116,15 +116,15 @@ int ctl_build_network_create_tx(struct control *c, struct store_tx *tx, const Pr
 	return 0;
 }
 
-int ctl_build_network_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_network_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	return ctl_remove_object_if_unused(c, tx, PB__KIND__KIND_NETWORK, ((const Pb__Ref *)m)->ref,
 					   reply, err);
 }
 
-int ctl_build_volume_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_volume_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__VolumeSpec *spec = ((const Pb__VolumeCreateRequest *)m)->spec;
 	Pb__Volume *v;
@@ -217,8 +217,8 @@ static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy
 	       n->spec->availability != PB__AVAILABILITY__ACTIVE;
 }
 
-int ctl_build_volume_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const char *ref = ((const Pb__Ref *)m)->ref;
 	const struct store_object *object = NULL;
@@ -242,8 +242,8 @@ int ctl_build_volume_remove_tx(struct control *c, struct store_tx *tx, const Pro
 	return 0;
 }
 
-int ctl_build_volume_forget_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_volume_forget(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const char *name = ((const Pb__Ref *)m)->ref;
 

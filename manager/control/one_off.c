@@ -120,8 +120,8 @@ static int one_off_from_spec(struct control *c, struct store_tx *tx,
 	return rc == 0 ? check_attachable(tx, *ret, err) : rc;
 }
 
-int ctl_build_service_run_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			     ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_service_run(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			   ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ServiceRunRequest *r = (const Pb__ServiceRunRequest *)m;
 	Pb__ServiceSpec *spec = NULL;

@@ -1,6 +1,6 @@
 /*
  * Stores and removes registry credentials. New credentials for a registry replace the old ones.
- * Each ctl_build_ function builds the transaction for one RPC method.
+ * Each ctl_tx_for_ function builds the transaction for one RPC method.
  */
 #include "manager/control/internal.h"
 
@@ -38,8 +38,8 @@ static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
 	return 0;
 }
 
-int ctl_build_registry_set_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			      ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_registry_set(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__RegistrySpec *spec = ((const Pb__RegistrySetRequest *)m)->spec;
 	const Pb__Registry *old;
@@ -67,8 +67,8 @@ int ctl_build_registry_set_tx(struct control *c, struct store_tx *tx, const Prot
 	return 0;
 }
 
-int ctl_build_registry_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				 ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_registry_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
 	const struct store_object *object;
 	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_REGISTRY,

@@ -483,8 +483,8 @@ void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *t
 		msg_add_str(warnings, n, text);
 }
 
-int ctl_build_service_create_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	Pb__IdReply *id_reply = (Pb__IdReply *)reply;
 	const Pb__ServiceCreateRequest *r = (const Pb__ServiceCreateRequest *)m;
@@ -536,8 +536,8 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 	return 0;
 }
 
-int ctl_build_service_update_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	Pb__IdReply *id_reply = (Pb__IdReply *)reply;
 	const Pb__ServiceUpdateRequest *r = (const Pb__ServiceUpdateRequest *)m;
@@ -575,8 +575,8 @@ int ctl_build_service_update_tx(struct control *c, struct store_tx *tx, const Pr
 	return 0;
 }
 
-int ctl_build_service_scale_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			       ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_service_scale(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__ServiceScaleRequest *r = (const Pb__ServiceScaleRequest *)m;
 	const Pb__Service *old;
@@ -608,8 +608,8 @@ int ctl_build_service_scale_tx(struct control *c, struct store_tx *tx, const Pro
 	return 0;
 }
 
-int ctl_build_service_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_service_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	const struct store_object *object;
 	int rc = store_find_by_id_or_name(c->env.store, PB__KIND__KIND_SERVICE,

@@ -469,8 +469,8 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 	return rc;
 }
 
-int ctl_build_stack_apply_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			     ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			   ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__StackApplyRequest *r = (const Pb__StackApplyRequest *)m;
 
@@ -484,8 +484,8 @@ int ctl_build_stack_apply_tx(struct control *c, struct store_tx *tx, const Proto
  * A rollback deploys the spec of an earlier generation as a new generation. It removes the objects
  * that were added after the earlier one.
  */
-int ctl_build_stack_rollback_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-				ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			      ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__StackRollbackRequest *r = (const Pb__StackRollbackRequest *)m;
 	const struct store_object *stack;
@@ -504,8 +504,8 @@ int ctl_build_stack_rollback_tx(struct control *c, struct store_tx *tx, const Pr
 	return rc;
 }
 
-int ctl_build_stack_remove_tx(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			      ProtobufCMessage *reply, struct sw_error *err)
+int ctl_tx_for_stack_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	Pb__StackRemoveReply *remove_reply = (Pb__StackRemoveReply *)reply;
 	struct store_iter it = {0};

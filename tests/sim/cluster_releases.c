@@ -95,7 +95,7 @@ static void raise_level(struct manager *leader)
 	request.cluster = (Pb__Cluster *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
 							   (const struct store_object *)cluster);
 	request.cluster->level = cluster->next_level;
-	if (ctl_build_cluster_update_tx(&c, tx, &request.base, &reply.base, NULL) != 0)
+	if (ctl_tx_for_cluster_update(&c, tx, &request.base, &reply.base, NULL) != 0)
 		world_fail(leader->world, "the level could not be raised", cluster->level,
 			   cluster->next_level);
 	else

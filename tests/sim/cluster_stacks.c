@@ -284,7 +284,7 @@ static void deploy_random_spec(struct world *w, struct manager *leader)
 	int rc;
 
 	request.spec = new_stack(image_version, secret_value);
-	rc = ctl_build_stack_apply_tx(&c, tx, &request.base, &reply->base, &err);
+	rc = ctl_tx_for_stack_apply(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0 && reply->changed && is_identical)
 		world_fail(w, "an identical deploy changed something", image_version, secret_value);
 	if (rc == 0)
@@ -314,7 +314,7 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 			target = g;
 	request.ref = (char *)STACK_NAME;
 	request.generation = target->generation;
-	rc = ctl_build_stack_rollback_tx(&c, tx, &request.base, &reply->base, &err);
+	rc = ctl_tx_for_stack_rollback(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0)
 		propose_deploy(leader, tx, reply,
 			       (uintptr_t)omap_get(&w->generation_digests, generation_key(target)));
@@ -340,7 +340,7 @@ static void remove_stack(struct manager *leader)
 
 	pb__stack_remove_reply__init(reply);
 	request.ref = (char *)STACK_NAME;
-	if (ctl_build_stack_remove_tx(&c, tx, &request.base, &reply->base, &err) == 0)
+	if (ctl_tx_for_stack_remove(&c, tx, &request.base, &reply->base, &err) == 0)
 		client_propose(leader, tx, removal_on_done, NULL);
 	msg_free(&reply->base);
 	store_tx_free(tx);

@@ -69,7 +69,7 @@ static inline void world_free(struct world *w)
 	free(w);
 }
 
-/* The type of the ctl_build_* functions, which turn a request into a transaction. */
+/* The type of the ctl_tx_for_* functions, which turn a request into a transaction. */
 typedef int (*build_fn)(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			ProtobufCMessage *reply, struct sw_error *err);
 
@@ -165,7 +165,7 @@ static inline int try_deploy(struct world *w, Pb__StackSpec *spec, bool prune, b
 	request.spec = spec;
 	request.prune = prune;
 	request.dry_run = dry_run;
-	return handle_request(w, ctl_build_stack_apply_tx, &request, reply);
+	return handle_request(w, ctl_tx_for_stack_apply, &request, reply);
 }
 
 static inline Pb__StackApplyReply *new_stack_apply_reply(void)
@@ -244,5 +244,5 @@ static inline int create_secret(struct world *w, const char *name, size_t size,
 	s.data = (ProtobufCBinaryData){size, data};
 	s.template_driver = (char *)template_driver;
 	request.spec = &s;
-	return handle_request(w, ctl_build_secret_create_tx, &request, &reply);
+	return handle_request(w, ctl_tx_for_secret_create, &request, &reply);
 }

@@ -376,7 +376,7 @@ static void do_print_settings(char *args)
 {
 	const struct join_env *join = local_env->join;
 	const struct host_check_env *check = local_env->host_check;
-	const struct images_env *images = server.images;
+	const struct images_env *images = server.images_env;
 
 	script_print("managerd: %s %s %s %s %s %u:%u", managerd.program, managerd.identity_dir,
 		     managerd.manager_dir, managerd.run_dir, managerd.user, managerd.uid,
@@ -396,7 +396,7 @@ static void do_print_settings(char *args)
 		     image_gc.state_dir, image_gc.watermark_percent);
 	script_print("metrics: %s %s %s", metrics.address, metrics.state_dir, metrics.run_dir);
 	script_print("server: %s %u %s %s", server.identity_dir, server.port,
-		     server.calls->state_dir, server.calls->hostname);
+		     server.call_env->state_dir, server.call_env->hostname);
 	script_print("images: %s %s %s %s %s", images->state_dir, images->run_dir, images->runtime,
 		     images->shim, *images->registries->cert_dirs);
 	SW_ASSERT(puller.peer_ops != NULL &&
@@ -411,8 +411,8 @@ static void do_print_settings(char *args)
 
 static void do_check_wiring(char *args)
 {
-	const struct images_env *images = server.images;
-	const struct call_env *calls = server.calls;
+	const struct images_env *images = server.images_env;
+	const struct call_env *calls = server.call_env;
 	/* In each row, the first `n` references must point to `object`. */
 	const struct {
 		const void *object, *references[5];

@@ -65,20 +65,20 @@ static void a_rollback_restores_images_and_secrets(void **state)
 	deploy_ok(w, new_stack("web:2", "k2"));
 	run_until_idle(w);
 	request.ref = (char *)"shop";
-	assert_int_equal(handle_request(w, ctl_build_stack_rollback_tx, &request, reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_stack_rollback, &request, reply), 0);
 	assert_int_equal(reply->generation, 3);
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
 	assert_true(has_content(find_secret(w, "shop_key"), "k1"));
 	msg_free(&reply->base);
 	reply = new_stack_apply_reply();
 	request.generation = 2;
-	assert_int_equal(handle_request(w, ctl_build_stack_rollback_tx, &request, reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_stack_rollback, &request, reply), 0);
 	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
 	assert_int_equal(reply->generation, 4);
 	msg_free(&reply->base);
 	reply = new_stack_apply_reply();
 	request.generation = 99;
-	assert_int_equal(handle_request(w, ctl_build_stack_rollback_tx, &request, reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_stack_rollback, &request, reply),
 			 SW_ENOTFOUND);
 	assert_non_null(strstr(w->err.msg, "no generation 99"));
 	msg_free(&reply->base);
@@ -107,7 +107,7 @@ static void a_rollback_skips_generations_that_failed(void **state)
 	commit(w, tx);
 	store_tx_free(tx);
 	request.ref = (char *)"shop";
-	assert_int_equal(handle_request(w, ctl_build_stack_rollback_tx, &request, reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_stack_rollback, &request, reply), 0);
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
 	msg_free(&reply->base);
 	world_free(w);
@@ -285,12 +285,12 @@ static void changing_a_secret_updates_services_but_relabelling_it_does_not(void 
 	request.ref = (char *)"shop_key";
 	request.spec = new_secret("", "");
 	msg_kv_set(&request.spec->labels, &request.spec->n_labels, "a", "b");
-	assert_int_equal(handle_request(w, ctl_build_secret_update_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_secret_update, &request, &reply), 0);
 	assert_true(reply.id == secret_id && has_content(find_secret(w, "shop_key"), "k1"));
 	assert_true(find_service(w, "shop_web")->revision_id == web_revision_id);
 	msg_free(&request.spec->base);
 	request.spec = new_secret("", "k9");
-	assert_int_equal(handle_request(w, ctl_build_secret_update_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_secret_update, &request, &reply), 0);
 	assert_true(reply.id != secret_id && has_content(find_secret(w, "shop_key"), "k9"));
 	assert_true(find_service(w, "shop_web")->revision_id != web_revision_id);
 	assert_true(find_service(w, "shop_web")->spec->task->container->secrets[0]->object_id ==
@@ -310,7 +310,7 @@ static void unused_old_versions_of_a_secret_are_removed(void **state)
 	run_until_idle(w);
 	request.ref = (char *)"key";
 	request.spec = new_secret("", "new");
-	assert_int_equal(handle_request(w, ctl_build_secret_update_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_secret_update, &request, &reply), 0);
 	msg_free(&request.spec->base);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_SECRET), 2);
 	run_until_idle(w);
@@ -332,7 +332,7 @@ static void scaling_during_an_update_keeps_the_rollback_target(void **state)
 	deploy_ok(w, new_stack("web:2", "k1"));
 	request.ref = (char *)"shop_web";
 	request.replicas = 5;
-	assert_int_equal(handle_request(w, ctl_build_service_scale_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_scale, &request, &reply), 0);
 	assert_true(find_service(w, "shop_web")->prev_revision_id == first_revision_id);
 	assert_string_equal(find_service(w, "shop_web")->prev_spec->task->container->image,
 			    "web:1");
@@ -351,11 +351,11 @@ static void a_rollback_cannot_be_rolled_back(void **state)
 	deploy_ok(w, new_stack("web:2", "k1"));
 	request.id = find_service(w, "shop_web")->id;
 	request.rollback = true;
-	assert_int_equal(handle_request(w, ctl_build_service_update_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &request, &reply), 0);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
 			 PB__UPDATE_STATE__ROLLBACK_RUNNING);
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
-	assert_int_equal(handle_request(w, ctl_build_service_update_tx, &request, &reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &request, &reply),
 			 SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "no earlier version"));
 	world_free(w);
@@ -378,7 +378,7 @@ static void a_rollback_keeps_the_tasks_that_were_not_updated(void **state)
 	deploy_ok(w, new_stack("web:2", "k1"));
 	request.id = find_service(w, "shop_web")->id;
 	request.rollback = true;
-	assert_int_equal(handle_request(w, ctl_build_service_update_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &request, &reply), 0);
 	assert_int_equal(find_service(w, "shop_web")->revision_id, first_revision_id);
 	world_free(w);
 }
@@ -400,7 +400,7 @@ static void a_rollback_cannot_claim_a_port_that_is_in_use(void **state)
 	}
 	request.id = find_service(w, "shop_web")->id;
 	request.rollback = true;
-	assert_int_not_equal(handle_request(w, ctl_build_service_update_tx, &request, &reply), 0);
+	assert_int_not_equal(handle_request(w, ctl_tx_for_service_update, &request, &reply), 0);
 	assert_non_null(strstr(w->err.msg, "8080"));
 	world_free(w);
 }

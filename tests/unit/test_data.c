@@ -94,7 +94,7 @@ static void expect_update_warning(struct world *w, uint64_t service_id, const ch
 	pb__id_reply__init(reply);
 	request.id = service_id;
 	request.spec = database_spec(constraint);
-	assert_int_equal(handle_request(w, ctl_build_service_update_tx, &request, reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &request, reply), 0);
 	assert_int_equal(reply->n_warnings, expected != NULL);
 	if (expected != NULL)
 		assert_string_equal(reply->warnings[0], expected);
@@ -112,7 +112,7 @@ static uint64_t create_database(struct world *w)
 	add_node(w, 2, "n2");
 	leader_begin_term(w->control.env.leader, w->now_ms);
 	request.spec = database_spec(NULL);
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &request, &reply), 0);
 	assert_int_equal(reply.n_warnings, 0);
 	msg_free(&request.spec->base);
 	return reply.id;
@@ -194,8 +194,7 @@ static void a_task_goes_to_the_node_that_used_its_volume_most_recently(void **st
 		leader_begin_term(w->control.env.leader, w->now_ms);
 		request.spec = database_spec(NULL);
 		request.spec->replicas = 1;
-		assert_int_equal(handle_request(w, ctl_build_service_create_tx, &request, &reply),
-				 0);
+		assert_int_equal(handle_request(w, ctl_tx_for_service_create, &request, &reply), 0);
 		msg_free(&request.spec->base);
 		run_until_idle(w);
 		t = store_next_service_task(w->store, reply.id, &it);

@@ -35,26 +35,25 @@ static void removing_or_replacing_a_secret_or_network_is_exclusive(void **state)
 
 	(void)state;
 	create.spec = new_secret("key", "one");
-	assert_false(is_exclusive(w, ctl_build_secret_create_tx, &create, &reply));
-	assert_int_equal(handle_request(w, ctl_build_secret_create_tx, &create, &reply), 0);
+	assert_false(is_exclusive(w, ctl_tx_for_secret_create, &create, &reply));
+	assert_int_equal(handle_request(w, ctl_tx_for_secret_create, &create, &reply), 0);
 	msg_free(&create.spec->base);
 	update.ref = ref.ref = (char *)"key";
 	update.spec = new_secret("", "");
 	msg_kv_set(&update.spec->labels, &update.spec->n_labels, "a", "b");
-	assert_false(is_exclusive(w, ctl_build_secret_update_tx, &update, &reply));
+	assert_false(is_exclusive(w, ctl_tx_for_secret_update, &update, &reply));
 	msg_free(&update.spec->base);
 	update.spec = new_secret("", "two");
-	assert_true(is_exclusive(w, ctl_build_secret_update_tx, &update, &reply));
+	assert_true(is_exclusive(w, ctl_tx_for_secret_update, &update, &reply));
 	msg_free(&update.spec->base);
-	assert_true(is_exclusive(w, ctl_build_secret_remove_tx, &ref, &reply));
+	assert_true(is_exclusive(w, ctl_tx_for_secret_remove, &ref, &reply));
 
 	net_spec.name = (char *)"net";
 	create_network.spec = &net_spec;
-	assert_false(is_exclusive(w, ctl_build_network_create_tx, &create_network, &reply));
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &create_network, &reply),
-			 0);
+	assert_false(is_exclusive(w, ctl_tx_for_network_create, &create_network, &reply));
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	ref.ref = net_spec.name;
-	assert_true(is_exclusive(w, ctl_build_network_remove_tx, &ref, &reply));
+	assert_true(is_exclusive(w, ctl_tx_for_network_remove, &ref, &reply));
 	world_free(w);
 }
 
@@ -129,7 +128,7 @@ static void expect_port_owner(struct world *w, uint32_t port, const char *owner)
 
 	request.spec = new_service("other", "a:1");
 	publish_port(request.spec, port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &request, &reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &request, &reply),
 			 SW_EPRECOND);
 	assert_string_equal(w->err.msg, expected);
 	msg_free(&request.spec->base);
@@ -208,8 +207,7 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 			 SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "shop_web, which must first be removed"));
 	web_ref.ref = (char *)"shop_web";
-	assert_int_equal(handle_request(w, ctl_build_service_remove_tx, &web_ref, &remove_reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_remove, &web_ref, &remove_reply), 0);
 	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply),
 			 SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "still published in host mode by service shop_web"));
@@ -237,8 +235,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	net_spec.ipam = ipam_list;
 	net_spec.n_ipam = 1;
 	create_network.spec = &net_spec;
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &create_network, &reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	/*
 	 * The network is edited three times. The second edit retires it, which means that it will
 	 * be removed once it is unused. Only that edit is exclusive, because it releases the
@@ -259,13 +256,12 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	store_tx_remove(tx, PB__KIND__KIND_NETWORK, reply.id);
 	commit(w, tx);
 	store_tx_free(tx);
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &create_network, &reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	create_service.spec = spec;
 	join_network(spec, "net", "");
-	assert_false(is_exclusive(w, ctl_build_service_create_tx, &create_service, &reply));
+	assert_false(is_exclusive(w, ctl_tx_for_service_create, &create_service, &reply));
 	msg_set_str(&spec->task->networks[0]->ipv4_address, "10.9.0.9");
-	assert_true(is_exclusive(w, ctl_build_service_create_tx, &create_service, &reply));
+	assert_true(is_exclusive(w, ctl_tx_for_service_create, &create_service, &reply));
 	world_free(w);
 }
 
@@ -287,11 +283,11 @@ static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(
 
 	(void)state;
 	apply.spec = stack;
-	assert_false(is_exclusive(w, ctl_build_stack_apply_tx, &apply, apply_reply));
+	assert_false(is_exclusive(w, ctl_tx_for_stack_apply, &apply, apply_reply));
 	create.spec = secret;
 	msg_kv_set(&secret->labels, &secret->n_labels, "com.docker.stack.namespace", "blog");
-	assert_true(is_exclusive(w, ctl_build_secret_create_tx, &create, &reply));
-	assert_int_equal(handle_request(w, ctl_build_secret_create_tx, &create, &reply), 0);
+	assert_true(is_exclusive(w, ctl_tx_for_secret_create, &create, &reply));
+	assert_int_equal(handle_request(w, ctl_tx_for_secret_create, &create, &reply), 0);
 	stack_id = find_secret(w, "key")->stack_id;
 	deploy_ok(w, new_stack("web:1", "one"));
 	tx = store_tx_new(w->store, ++w->now_ms);
@@ -318,38 +314,37 @@ static void a_write_that_claims_a_port_or_subnet_is_exclusive(void **state)
 
 	(void)state;
 	create.spec = spec;
-	assert_false(is_exclusive(w, ctl_build_service_create_tx, &create, &reply));
+	assert_false(is_exclusive(w, ctl_tx_for_service_create, &create, &reply));
 	publish_port(spec, 0, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_false(is_exclusive(w, ctl_build_service_create_tx, &create, &reply));
+	assert_false(is_exclusive(w, ctl_tx_for_service_create, &create, &reply));
 	publish_port(spec, 80, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_true(is_exclusive(w, ctl_build_service_create_tx, &create, &reply));
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply), 0);
+	assert_true(is_exclusive(w, ctl_tx_for_service_create, &create, &reply));
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply), 0);
 	update.id = reply.id;
 	/* The port is reserved even before the leader has allocated it. */
 	msg_set_str(&spec->name, "second");
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply),
 			 SW_EPRECOND);
 	assert_string_equal(w->err.msg,
 			    "service second: port 80 is already published by service plain");
 	msg_set_str(&spec->name, "plain");
 	update.spec = spec;
 	spec->replicas = 4;
-	assert_false(is_exclusive(w, ctl_build_service_update_tx, &update, &reply));
+	assert_false(is_exclusive(w, ctl_tx_for_service_update, &update, &reply));
 	publish_port(spec, 81, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_true(is_exclusive(w, ctl_build_service_update_tx, &update, &reply));
+	assert_true(is_exclusive(w, ctl_tx_for_service_update, &update, &reply));
 	msg_free(&spec->base);
 
 	net_spec.name = (char *)"net";
 	create_network.spec = &net_spec;
-	assert_false(is_exclusive(w, ctl_build_network_create_tx, &create_network, &reply));
+	assert_false(is_exclusive(w, ctl_tx_for_network_create, &create_network, &reply));
 	ipam.subnet = (char *)"10.9.0.0/24";
 	net_spec.ipam = ipam_list;
 	net_spec.n_ipam = 1;
-	assert_true(is_exclusive(w, ctl_build_network_create_tx, &create_network, &reply));
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &create_network, &reply),
-			 0);
+	assert_true(is_exclusive(w, ctl_tx_for_network_create, &create_network, &reply));
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	net_spec.name = (char *)"second";
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &create_network, &reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply),
 			 SW_EPRECOND);
 	assert_string_equal(w->err.msg, "network second: subnet 10.9.0.0/24 overlaps that of "
 					"network net");
@@ -383,12 +378,11 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 	net_spec.ipam = ipam_list;
 	net_spec.n_ipam = 1;
 	create_network.spec = &net_spec;
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &create_network, &reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	create.spec = new_service("first", "nginx");
 	create.spec->replicas = 5;
 	join_network(create.spec, "net", "10.9.0.20");
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply), 0);
 	msg_free(&create.spec->base);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		char name[] = "other0";
@@ -397,7 +391,7 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 		create.spec = new_service(name, "nginx");
 		create.spec->replicas = 3;
 		join_network(create.spec, "net", rows[i].address);
-		assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply),
+		assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply),
 				 rows[i].rc);
 		msg_free(&create.spec->base);
 	}
@@ -430,34 +424,32 @@ static void a_removed_service_frees_its_port_before_its_name(void **state)
 	join_network(same_network, "net", "");
 	publish_port(original, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	publish_port(same_port, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &create_network, &reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	create.spec = original;
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply), 0);
 	run_until_idle(w);
 
 	/* The service still exists, so these requests are refused. */
 	create.spec = same_name;
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply),
-			 SW_EEXIST);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply), SW_EEXIST);
 	create.spec = same_port;
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply),
 			 SW_EPRECOND);
-	assert_int_equal(handle_request(w, ctl_build_network_remove_tx, &net_ref, &reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_network_remove, &net_ref, &reply),
 			 SW_EPRECOND);
 
-	assert_int_equal(handle_request(w, ctl_build_service_remove_tx, &web_ref, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_remove, &web_ref, &reply), 0);
 	create.spec = same_name;
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply),
 			 SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "service web is still being removed"));
 	create.spec = same_port;
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply), 0);
 
 	/* The network cannot be removed while another service uses it. */
 	create.spec = same_network;
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create, &reply), 0);
-	assert_int_equal(handle_request(w, ctl_build_network_remove_tx, &net_ref, &reply),
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_network_remove, &net_ref, &reply),
 			 SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "in use by service other"));
 	run_until_idle(w);

@@ -103,7 +103,7 @@ static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageCh
 	r.full = full;
 	r.images = &change;
 	r.n_images = 1;
-	rc = handle_request(w, ctl_build_image_report_tx, &r, &reply);
+	rc = handle_request(w, ctl_tx_for_image_report, &r, &reply);
 	msg_free(&change->base);
 	return rc;
 }
@@ -203,7 +203,7 @@ static void digests_and_names_that_exceed_the_limits_are_refused(void **state)
 		request.digest = digest;
 		request.names = change->names;
 		request.n_names = change->n_names;
-		assert_int_equal(handle_request(w, ctl_build_image_name_tx, &request, &reply),
+		assert_int_equal(handle_request(w, ctl_tx_for_image_name, &request, &reply),
 				 rows[i].assign_names_rc);
 		assert_int_equal(reply.id, rows[i].assign_names_rc == 0 ? 1 : 0);
 		msg_free(&change->base);
@@ -221,7 +221,7 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 	r->node_id = WORKER;
 	for (uint64_t i = 1; i <= MAX_IMAGES; i++)
 		msg_add(&r->images, &r->n_images, make_change(i, 'a', NULL, ""));
-	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_image_report, r, &reply), 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 1, 'a', NULL, "")),
 			 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
@@ -342,11 +342,11 @@ static void many_names_are_resolved_in_a_single_scan(void **state)
 		}
 		msg_add(&r->images, &r->n_images, change);
 	}
-	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_image_report, r, &reply), 0);
 	assert_int_equal(resolve_name(w, "app77:7"), 77);
 	r->full = true;
 	n_images_visited = 0;
-	assert_int_equal(handle_request(w, ctl_build_image_report_tx, r, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_image_report, r, &reply), 0);
 	/*
 	 * One scan finds the node's images, and another finds the images that currently hold the
 	 * reported names.

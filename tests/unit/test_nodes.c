@@ -38,7 +38,7 @@ static int update_node(struct world *w, uint64_t id, Pb__NodeRole role,
 	spec.availability = availability;
 	r.ref = ref.text;
 	r.spec = &spec;
-	return handle_request(w, ctl_build_node_update_tx, &r, &reply);
+	return handle_request(w, ctl_tx_for_node_update, &r, &reply);
 }
 
 static int demote(struct world *w, uint64_t id)
@@ -54,7 +54,7 @@ static int remove_node(struct world *w, uint64_t id, bool force)
 
 	r.ref = ref.text;
 	r.force = force;
-	return handle_request(w, ctl_build_node_remove_tx, &r, &reply);
+	return handle_request(w, ctl_tx_for_node_remove, &r, &reply);
 }
 
 static void the_last_manager_cannot_be_demoted(void **state)

@@ -19,7 +19,7 @@ static void a_one_off_command_becomes_a_job(void **state)
 	request.ref = (char *)"shop_web";
 	request.command = command;
 	request.n_command = 1;
-	assert_int_equal(handle_request(w, ctl_build_service_run_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_run, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
 	assert_true(s->one_off && s->stack_id == find_service(w, "shop_web")->stack_id);
 	assert_int_equal(s->spec->mode, PB__SERVICE_MODE__REPLICATED_JOB);
@@ -52,8 +52,7 @@ static void a_one_off_task_inherits_no_aliases_or_ports_from_its_service(void **
 	(void)state;
 	network_request.spec = &network_spec;
 	network_spec.name = (char *)"net";
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &network_request, &reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &network_request, &reply), 0);
 	create_request.spec = new_service("web", "web:1");
 	pb__network_attachment__init(attachment);
 	msg_set_str(&attachment->name, "net");
@@ -63,11 +62,10 @@ static void a_one_off_task_inherits_no_aliases_or_ports_from_its_service(void **
 	pb__port_config__init(port);
 	port->target = port->published = 80;
 	msg_add(&create_request.spec->ports, &create_request.spec->n_ports, port);
-	assert_int_equal(handle_request(w, ctl_build_service_create_tx, &create_request, &reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_create, &create_request, &reply), 0);
 	msg_free(&create_request.spec->base);
 	request.ref = (char *)"web";
-	assert_int_equal(handle_request(w, ctl_build_service_run_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_run, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
 	assert_int_equal(s->spec->n_ports, 0);
 	assert_int_equal(s->spec->task->n_networks, 1);
@@ -94,12 +92,10 @@ static void a_task_with_its_own_spec_joins_only_attachable_networks(void **state
 	network_request.spec = &network_spec;
 	network_spec.name = (char *)"closed";
 	network_spec.driver = (char *)"overlay";
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &network_request, &reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &network_request, &reply), 0);
 	network_spec.name = (char *)"open";
 	network_spec.attachable = true;
-	assert_int_equal(handle_request(w, ctl_build_network_create_tx, &network_request, &reply),
-			 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &network_request, &reply), 0);
 	container.image = (char *)"tool:1";
 	task.container = &container;
 	task.networks = attachments;
@@ -107,11 +103,10 @@ static void a_task_with_its_own_spec_joins_only_attachable_networks(void **state
 	spec.task = &task;
 	request.spec = &spec;
 	attachment.name = (char *)"closed";
-	assert_int_equal(handle_request(w, ctl_build_service_run_tx, &request, &reply),
-			 SW_EPRECOND);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_run, &request, &reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "network closed is for services only"));
 	attachment.name = (char *)"open";
-	assert_int_equal(handle_request(w, ctl_build_service_run_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_service_run, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
 	assert_true(s->one_off && s->stack_id == 0);
 	assert_memory_equal(s->spec->name, "run_", 4);

@@ -31,11 +31,11 @@ static void run_steps(struct world *w, build_fn build,
 }
 
 /*
- * Passes each step's request to ctl_build_<name>_tx, which turns it into a transaction.
+ * Passes each step's request to ctl_tx_for_<name>, which turns it into a transaction.
  * `reply_name` gives the type of the reply; for example, "id" stands for IdReply.
  */
-#define STEPS(name, reply_name, ...)                                           \
-	run_steps(w, ctl_build_##name##_tx, &pb__##name##_request__descriptor, \
+#define STEPS(name, reply_name, ...)                                       \
+	run_steps(w, ctl_tx_for_##name, &pb__##name##_request__descriptor, \
 		  &pb__##reply_name##_reply__descriptor, (const struct step[]){__VA_ARGS__, {0}})
 #define NETWORK(name, subnet) "networks { name: " name " ipam { subnet: \"" subnet "\" } } "
 #define TASK_ON_NETWORK(network, address)                                                        \
@@ -100,7 +100,7 @@ static int update_cluster(struct world *w, const char *fields)
 	updated.webhooks = settings->webhooks;
 	updated.n_webhooks = settings->n_webhooks;
 	request.cluster = &updated;
-	return handle_request(w, ctl_build_cluster_update_tx, &request,
+	return handle_request(w, ctl_tx_for_cluster_update, &request,
 			      &(Pb__IdReply)PB__ID_REPLY__INIT);
 }
 
@@ -165,7 +165,7 @@ static void a_cluster_has_at_most_64_address_pools(void **state)
 			msg_add_str(&updated->address_pools, &updated->n_address_pools, pool);
 		}
 		request.cluster = updated;
-		assert_int_equal(handle_request(w, ctl_build_cluster_update_tx, &request, &reply),
+		assert_int_equal(handle_request(w, ctl_tx_for_cluster_update, &request, &reply),
 				 n == 64 ? 0 : SW_EINVAL);
 	}
 	world_free(w);
@@ -196,12 +196,12 @@ static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 		build_fn build;
 		const ProtobufCMessageDescriptor *request_type, *reply_type;
 	} rows[] = {
-		{ctl_build_ca_rotate_tx, &pb__empty__descriptor, &pb__id_reply__descriptor},
-		{ctl_build_cluster_update_tx, &pb__cluster_update_request__descriptor,
+		{ctl_tx_for_ca_rotate, &pb__empty__descriptor, &pb__id_reply__descriptor},
+		{ctl_tx_for_cluster_update, &pb__cluster_update_request__descriptor,
 		 &pb__id_reply__descriptor},
-		{ctl_build_unlock_key_get_tx, &pb__unlock_key_request__descriptor,
+		{ctl_tx_for_unlock_key_get, &pb__unlock_key_request__descriptor,
 		 &pb__unlock_key_reply__descriptor},
-		{ctl_build_backup_done_tx, &pb__empty__descriptor, &pb__id_reply__descriptor},
+		{ctl_tx_for_backup_done, &pb__empty__descriptor, &pb__id_reply__descriptor},
 	};
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
@@ -216,7 +216,7 @@ static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 
 		assert_int_equal(handle_request(w, rows[i].build, request, reply), SW_EUNAVAIL);
 	}
-	assert_int_equal(handle_request(w, ctl_build_join_token_get_tx,
+	assert_int_equal(handle_request(w, ctl_tx_for_join_token_get,
 					&(Pb__JoinTokenRequest)PB__JOIN_TOKEN_REQUEST__INIT,
 					&(Pb__JoinTokenReply)PB__JOIN_TOKEN_REPLY__INIT),
 			 SW_EPRECOND);
@@ -241,7 +241,7 @@ static void an_unlock_key_exists_only_with_autolock(void **state)
 
 			request.rotate = rotate;
 			assert_int_equal(
-				handle_request(w, ctl_build_unlock_key_get_tx, &request, reply),
+				handle_request(w, ctl_tx_for_unlock_key_get, &request, reply),
 				autolock ? 0 : SW_EPRECOND);
 			assert_string_equal(reply->key, store_cluster(w->store)->unlock_key);
 			assert_int_equal(!sw_streq(reply->key, key_before), autolock && rotate);
@@ -265,7 +265,7 @@ static void a_node_is_not_promoted_while_it_is_being_demoted(void **state)
 				      "spec { } description { hostname: n2 }"));
 	commit(w, tx);
 	store_tx_free(tx);
-	assert_int_equal(handle_request(w, ctl_build_node_update_tx, request,
+	assert_int_equal(handle_request(w, ctl_tx_for_node_update, request,
 					&(Pb__IdReply)PB__ID_REPLY__INIT),
 			 SW_EUNAVAIL);
 	assert_string_equal(w->err.msg, "node n2 is still being demoted: try again in a moment");
@@ -296,9 +296,9 @@ static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 		store_tx_create(tx, PB__KIND__KIND_NODE, n);
 		commit(w, tx);
 		store_tx_free(tx);
-		assert_int_equal(handle_request(w, ctl_build_ca_rotate_tx, NULL, &reply), 0);
+		assert_int_equal(handle_request(w, ctl_tx_for_ca_rotate, NULL, &reply), 0);
 		assert_int_equal(reply.id, 1);
-		assert_int_equal(handle_request(w, ctl_build_ca_rotate_tx, NULL, &reply),
+		assert_int_equal(handle_request(w, ctl_tx_for_ca_rotate, NULL, &reply),
 				 node_is_up ? SW_EPRECOND : 0);
 		assert_int_equal(store_cluster(w->store)->ca_number, node_is_up ? 1 : 2);
 		world_free(w);

@@ -20,7 +20,7 @@ static int write_settings(struct world *w, Pb__Cluster *c)
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	request.cluster = c;
-	return handle_request(w, ctl_build_cluster_update_tx, &request, &reply);
+	return handle_request(w, ctl_tx_for_cluster_update, &request, &reply);
 }
 
 static void set_unlimited_history(Pb__Cluster *c)
@@ -208,7 +208,7 @@ static void the_revocation_of_a_removed_node_lasts_as_long_as_its_certificate(vo
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
 	request.ref = (char *)sw_id_format(99).text;
-	assert_int_equal(handle_request(w, ctl_build_node_remove_tx, &request, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_tx_for_node_remove, &request, &reply), 0);
 	const Pb__Revocation *r =
 		(const Pb__Revocation *)store_next(w->store, PB__KIND__KIND_REVOCATION, &it);
 
@@ -336,7 +336,7 @@ static void a_rotation_creates_a_new_ca_that_is_cross_signed_by_the_old_one(void
 	store_tx_free(tx);
 	/* `cross_certs` holds each new CA certificate, cross-signed by its predecessor. */
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(handle_request(w, ctl_build_ca_rotate_tx, NULL, &reply), 0);
+		assert_int_equal(handle_request(w, ctl_tx_for_ca_rotate, NULL, &reply), 0);
 		const Pb__Cluster *c = store_cluster(w->store);
 		sw_autofree char *ca_cert = sw_strndup((char *)c->ca_cert.data, c->ca_cert.len),
 				 *key = sw_strndup((char *)c->ca_key.data, c->ca_key.len),

@@ -39,13 +39,13 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 		net.ipam = ipams;
 		net.n_ipam = 1;
 		request.spec = &net;
-		rc = handle_request(w, ctl_build_network_create_tx, &request, &reply);
+		rc = handle_request(w, ctl_tx_for_network_create, &request, &reply);
 		if ((rc == 0) != (rows[i].message == NULL) ||
 		    (rc != 0 && strstr(w->err.msg, rows[i].message) == NULL))
 			fail_msg("row %zu returned %d (%s)", i, rc, w->err.msg);
 		net.n_ipam = 2; /* a second subnet is always refused */
-		assert_int_not_equal(
-			handle_request(w, ctl_build_network_create_tx, &request, &reply), 0);
+		assert_int_not_equal(handle_request(w, ctl_tx_for_network_create, &request, &reply),
+				     0);
 	}
 	world_free(w);
 }
