@@ -36,12 +36,11 @@ int cmd_operator_issue_cert(struct cli *cli, struct sw_error *err)
 {
 	struct context ctx = {0};
 	struct client *c;
+	bool read_only = cli_flag_is_on(cli, "read-only") || cli_flag_is_on(cli, "look");
 	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
-		/* With --look, the operator gets read-only access. */
-		rc = operator_issue_certificate(c, cli->args[0], cli_flag_is_on(cli, "look"), &ctx,
-						err);
+		rc = operator_issue_certificate(c, cli->args[0], read_only, &ctx, err);
 	if (rc == 0) {
 		char *text = context_serialize(&ctx);
 

@@ -370,7 +370,8 @@ static const struct cli_option dashboard_options[] = {
 };
 
 static const struct cli_option operator_issue_options[] = {
-	{"look", 0, NULL, "Give the operator read-only access"},
+	{"read-only", 0, NULL, "Give the operator read-only access"},
+	{"look", 0, NULL, "Same as --read-only"},
 	{"output", 'o', "FILE", "Write to a file instead of standard output"},
 	{0},
 };
@@ -435,8 +436,9 @@ const struct command cli_commands[] = {
 	 cmd_cluster_backup, 1, 1, false},
 	{"cluster recover", "[OPTIONS]",
 	 "Make this node the only manager after a permanent loss of quorum",
-	 OPTIONS({"look", 0, NULL,
+	 OPTIONS({"dry-run", 0, NULL,
 		  "Only show this manager's log position and the unreachable managers"},
+		 {"look", 0, NULL, "Same as --dry-run"},
 		 {"force", 'f', NULL, "Do not prompt for confirmation"}),
 	 cmd_cluster_recover, 0, 0, false},
 

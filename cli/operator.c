@@ -22,10 +22,9 @@ int operator_issue_certificate(struct client *c, const char *name, bool read_onl
 	req.read_only = read_only;
 	req.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
 	rc = client_call(c, METHOD_OperatorIssue, &req.base, &reply, err);
-	/* --look is the option that requests read-only access. */
 	if (rc == 0 && read_only && !reply->read_only)
 		rc = sw_fail(err, SW_EUNSUPP,
-			     "the managers are too old to support --look: "
+			     "the managers are too old to support --read-only: "
 			     "upgrade them, run swarmctl operator rm %s, and try again",
 			     name);
 	if (rc != 0) {

@@ -25,9 +25,9 @@ call_dashboard() {
 }
 
 echo "== contexts"
-# There are two operators: "ann" has full access, and "viewer" has read-only access (--look).
+# There are two operators: "ann" has full access, and "viewer" has read-only access.
 check "an operator's context is issued" within 60 ctl n1 operator issue ann -o "$work_dir/ann.ctx"
-check "a read-only context is issued" within 60 ctl n1 operator issue --look viewer -o "$work_dir/viewer.ctx"
+check "a read-only context is issued" within 60 ctl n1 operator issue --read-only viewer -o "$work_dir/viewer.ctx"
 for name in ann viewer; do
 	check "context $name is imported" "${laptop_ctl[@]}" context import "$work_dir/$name.ctx"
 done

@@ -45,7 +45,7 @@ check_example n1 'swarmctl init --advertise-addr eth0'
 token=$(ctl n1 join-token -q worker)
 for n in n2 n3; do check_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
 check_example n1 'swarmctl net check'
-check_example n1 'swarmctl operator issue --look -o wall.ctx wall'
+check_example n1 'swarmctl operator issue --read-only -o wall.ctx wall'
 check_example n1 'swarmctl cluster inspect'
 check_example n1 'swarmctl update --level hold'
 check "'update --level now' fails, because the cluster is already at the highest level" \
@@ -71,7 +71,7 @@ echo "== lost-quorum.md"
 check_example n1 'swarmctl node promote NODE NODE'
 check "there are three managers" within 120 output_is 3 count_managers
 for n in n2 n3; do "$lab_script" kill $n all; done
-check_example n1 'swarmctl cluster recover --look'
+check_example n1 'swarmctl cluster recover --dry-run'
 check_example n1 'swarmctl cluster recover' y
 
 echo "== autolock.md"

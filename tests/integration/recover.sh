@@ -32,7 +32,7 @@ for round in $(seq "${ROUNDS:-1}"); do
 	surviving_containers >"$work_dir/before"
 	for n in n2 n3; do "$lab_script" kill $n all; done
 	check "a dry run of cluster recover names the missing managers" \
-		within 20 output_matches "n[23], n[23]" ctl n1 cluster recover --look
+		within 20 output_matches "n[23], n[23]" ctl n1 cluster recover --dry-run
 	check "an ordinary command fails promptly, names the missing managers, and says what to do" \
 		output_matches 'no majority: n[23] and n[23] are not answering.*cluster recover' \
 		timeout "$(scaled_time_limit 3)" "$lab_script" ctl n1 node ls

@@ -312,7 +312,7 @@ async function testFailures(page, server) {
 
 main(async () => {
 	issueContext('ann');
-	issueContext('viewer', '--look'); // --look makes the context read-only
+	issueContext('viewer', '--read-only');
 	const server = await startDashboard('--write'), page = await newPage(server.link);
 
 	for (const runTests of [testChanges, testAccess, testHostileText, testFailures])
