@@ -157,10 +157,10 @@ static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
 	/* The gate is the network namespace that routes outbound traffic and published ports. */
-	sw_autofree char *gate_interface = net_gate_interface_name(a->interface_prefix);
+	sw_autofree char *interface_to_gate = net_gate_interface_name(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
-			 ? egress_choose_and_save_subnet(a->identity_dir, gate_interface,
+			 ? egress_choose_and_save_subnet(a->identity_dir, interface_to_gate,
 							 chosen_subnet, err)
 			 : 0;
 	const struct net_options options = {
@@ -603,7 +603,7 @@ static void agent_on_container_exit(struct rt_container *c, const struct rt_exit
 	struct agent *a = ctx;
 
 	if (a->tasks != NULL)
-		tasks_on_exit(a->tasks, c, e);
+		tasks_on_container_exit(a->tasks, c, e);
 }
 
 static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
@@ -754,10 +754,10 @@ static void create_metrics(struct agent *a)
 static int open_local_socket(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/agent.sock", a->options.run_dir);
-	const struct rpc_table tables[] = {{local_methods, &a->local_env},
-					   {local_image_methods, &a->images_env},
-					   {local_task_methods, &a->call_env},
-					   {0}};
+	const struct rpc_method_table tables[] = {{local_methods, &a->local_env},
+						  {local_image_methods, &a->images_env},
+						  {local_task_methods, &a->call_env},
+						  {0}};
 	const struct rpc_server_options options = {.tables = tables, .arg = a};
 
 	a->join_env = (struct join_env){
@@ -812,7 +812,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 
 	a->loop = loop;
 	a->options = *o;
-	sw_rand_init(&a->rand, sw_rand_seed());
+	sw_rand_init(&a->rand, sw_rand_new_seed());
 	init_names_and_paths(a);
 	if ((rc = find_manager_user(a, err)) != 0 ||
 	    (rc = sw_mkdir_p(o->state_dir, 0711, err)) != 0 ||

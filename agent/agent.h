@@ -16,22 +16,22 @@ struct agent_options {
 	const char *run_dir;   /* /run/swarm: sockets and namespaces */
 	/* This host's address or interface. If NULL, the one given to `init` or `join` is used. */
 	const char *advertise;
-	char *const *managers;            /* fallbacks, tried when no known manager answers */
-	const char *listen;               /* listen address of this node's manager */
+	char *const *managers;            /* addresses to try if no known manager answers */
+	const char *listen;               /* where the manager on this node listens */
 	const char *runtime;              /* OCI runtime */
 	const char *shim;                 /* path of swarm-shim */
 	const char *managerd;             /* path of swarm-managerd */
 	const char *manager_user;         /* user that the manager runs as */
 	const char *hostname;             /* overrides the host's name; may be NULL */
 	const char *egress_subnet;        /* subnet for outbound traffic; NULL means automatic */
-	bool serve_docker_api;            /* served on docker.sock and docker-ro.sock */
+	bool serve_docker_api;            /* listen on docker.sock and docker-ro.sock */
 	const char *docker_group;         /* group that may use that API, or NULL for root only */
-	char *const *mirrors;             /* such as "docker.io=http://10.0.0.1:5000" */
+	char *const *mirrors;             /* registry mirrors, "REGISTRY=URL" */
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
 	char *const *registry_certs;      /* folders laid out like Docker's certs.d */
 	/*
-	 * Unused images are removed when disk usage exceeds this percentage. 0 disables the
-	 * removal.
+	 * Unused images are removed when disk usage exceeds this percentage. If it is 0, they are
+	 * never removed.
 	 */
 	unsigned disk_watermark_percent;
 	unsigned peer_port;              /* port for calls from other nodes, or 0 to disable */

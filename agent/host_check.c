@@ -87,8 +87,8 @@ static void host_check_on_first_reply(const ProtobufCMessage *reply, const struc
 		m->clock_ahead_ms = ((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
 	if (reply != NULL) {
 		request.padding = (ProtobufCBinaryData){sizeof padding, padding};
-		rpc_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
-			  host_check_on_padded_reply, check);
+		rpc_call_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
+			       host_check_on_padded_reply, check);
 		return;
 	}
 	rpc_channel_close(take_ptr(&check->channel), NULL, NULL);
@@ -106,8 +106,8 @@ static void contact_next_manager(struct host_check *check)
 	}
 	o.address = check->managers[check->current_manager];
 	check->channel = rpc_channel_new(check->env->loop, &o);
-	rpc_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
-		  host_check_on_first_reply, check);
+	rpc_call_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
+		       host_check_on_first_reply, check);
 }
 
 static void read_facts_in_thread(struct sw_job *job)

@@ -380,8 +380,8 @@ static void request_token(struct enrollment *enrollment)
 	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
-	rpc_unary(enrollment->channel, &token_method, &request.base, TOKEN_CALL_TIMEOUT_MS,
-		  init_on_token, enrollment);
+	rpc_call_unary(enrollment->channel, &token_method, &request.base, TOKEN_CALL_TIMEOUT_MS,
+		       init_on_token, enrollment);
 }
 
 static void init_on_poll(struct sw_timer *t)
@@ -485,8 +485,8 @@ static void request_certificate(struct enrollment *enrollment)
 	/* A level is a version of the cluster's data format. */
 	request.level = highest_supported_level;
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
-	rpc_unary(enrollment->channel, &issue_cert_method, &request.base, CALL_TIMEOUT_MS,
-		  join_on_certificate, enrollment);
+	rpc_call_unary(enrollment->channel, &issue_cert_method, &request.base, CALL_TIMEOUT_MS,
+		       join_on_certificate, enrollment);
 }
 
 /*
@@ -539,8 +539,8 @@ static void contact_current_manager(struct enrollment *enrollment)
 		/* Keep trying if this is the last manager, because it may still be starting. */
 		.fail_fast = enrollment->managers[enrollment->current_manager + 1] != NULL};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
-	rpc_unary(enrollment->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
-		  join_on_root_certs, enrollment);
+	rpc_call_unary(enrollment->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
+		       join_on_root_certs, enrollment);
 }
 
 /* Only `init` polls; `join` never arms the timer. */

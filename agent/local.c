@@ -246,7 +246,7 @@ static void remove_volume(struct answer *a)
 
 static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_own_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
+	answer_removal_in_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
 }
 
 /* Defines a method for local clients. */

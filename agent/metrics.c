@@ -147,8 +147,8 @@ static void request_manager_metrics(struct metrics *m, struct http_request *r)
 	*s = (struct scrape){m, r, rpc_channel_new(m->env.loop, &o)};
 	query.health_only = is_health_request(r);
 	m->n_pending_calls++;
-	rpc_unary(s->channel, &metrics_method, &query.base, CALL_TIMEOUT_MS,
-		  scrape_on_manager_reply, s);
+	rpc_call_unary(s->channel, &metrics_method, &query.base, CALL_TIMEOUT_MS,
+		       scrape_on_manager_reply, s);
 }
 
 static void metrics_on_request(struct http_request *r, void *arg)

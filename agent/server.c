@@ -166,10 +166,10 @@ void server_on_root_certs_changed(struct server *s)
 
 void server_start(struct server *s)
 {
-	const struct rpc_table tables[] = {{peer_methods, s->env.peers},
-					   {task_methods, (void *)s->env.call_env},
-					   {image_methods, (void *)s->env.images_env},
-					   {0}};
+	const struct rpc_method_table tables[] = {{peer_methods, s->env.peers},
+						  {task_methods, (void *)s->env.call_env},
+						  {image_methods, (void *)s->env.images_env},
+						  {0}};
 	const struct rpc_server_options o = {
 		.tables = tables,
 		.arg = s,

@@ -14,7 +14,7 @@ bool sw_mark_loop_thread(bool is_loop_thread)
 	return previous;
 }
 
-void sw_warn_if_on_loop(const char *function)
+void sw_warn_if_on_loop_thread(const char *function)
 {
 	if (on_loop_thread)
 		sw_warn("blocking call on the event loop", SW_STR("in", function));

@@ -1,17 +1,18 @@
 /**
  * Keeps blocking calls off the event loop. A function that may wait for a disk, a server or another
- * program starts with SW_WARN_IF_ON_LOOP(). If such a function is called on an event loop's thread,
- * it logs a warning, which makes the integration tests fail. On a slow disk, a blocking call on the
- * loop would make the node miss its heartbeats, and the managers would start its tasks elsewhere.
+ * program starts with SW_WARN_IF_ON_LOOP_THREAD(). If such a function is called on an event loop's
+ * thread, it logs a warning, which makes the integration tests fail. On a slow disk, a blocking
+ * call on the loop would make the node miss its heartbeats, and the managers would start its tasks
+ * elsewhere.
  */
 #pragma once
 
 #include <stdbool.h>
 
-#define SW_WARN_IF_ON_LOOP() sw_warn_if_on_loop(__func__)
+#define SW_WARN_IF_ON_LOOP_THREAD() sw_warn_if_on_loop_thread(__func__)
 
 /** Logs a warning if this thread runs an event loop. */
-void sw_warn_if_on_loop(const char *function);
+void sw_warn_if_on_loop_thread(const char *function);
 
 /** Records whether this thread runs an event loop. Returns the previous value. */
 bool sw_mark_loop_thread(bool is_loop_thread);

@@ -13,7 +13,7 @@ uint64_t sw_mono_us(void);
  * Returns the time until the monotonic clock reaches the next multiple of `period_ms`. Periodic
  * timers that are set this way fire together, so an idle process wakes up less often.
  */
-static inline uint64_t sw_ms_to_next_period(uint64_t period_ms)
+static inline uint64_t sw_ms_until_next_period(uint64_t period_ms)
 {
 	return period_ms - sw_mono_ms() % period_ms;
 }

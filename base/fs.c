@@ -152,7 +152,7 @@ static int write_file(const char *path, const void *p, size_t n, mode_t mode, bo
 
 int sw_write_file(const char *path, const void *p, size_t n, mode_t mode, struct sw_error *err)
 {
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	return write_file(path, p, n, mode, true, err);
 }
 
@@ -166,7 +166,7 @@ int sw_rename(const char *from, const char *to, struct sw_error *err)
 {
 	int rc;
 
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	rc = rename(from, to) < 0 ? -errno : sync_parent(to);
 	return rc == 0 ? 0 : sw_fail_sys(err, -rc, "rename %s to %s", from, to);
 }
@@ -298,7 +298,7 @@ int sw_remove_tree(const char *path, struct sw_error *err)
 {
 	int rc;
 
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	rc = remove_tree(path);
 	return rc < 0 ? sw_fail_sys(err, -rc, "remove %s", path) : 0;
 }

@@ -106,7 +106,7 @@ int sw_child_wait(pid_t pid)
 {
 	int status;
 
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	(void)reap_child(pid, 0, &status);
 	return status;
 }

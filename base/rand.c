@@ -23,13 +23,13 @@ static uint64_t rotate_left(uint64_t x, int k)
 void sw_rand_init(struct sw_rand *r, uint64_t seed)
 {
 	for (int i = 0; i < 4; i++)
-		r->s[i] = splitmix(&seed);
+		r->state[i] = splitmix(&seed);
 }
 
 /* This is the xoshiro256** algorithm. */
 uint64_t sw_rand_u64(struct sw_rand *r)
 {
-	uint64_t *s = r->s;
+	uint64_t *s = r->state;
 	uint64_t out = rotate_left(s[1] * 5, 7) * 9;
 	uint64_t t = s[1] << 17;
 
@@ -73,7 +73,7 @@ void sw_rand_secure_bytes(void *p, size_t n)
 	}
 }
 
-uint64_t sw_rand_seed(void)
+uint64_t sw_rand_new_seed(void)
 {
 	uint64_t x;
 

@@ -9,7 +9,7 @@
 
 /** A xoshiro256** generator. The same seed gives the same sequence. Do not use it for secrets. */
 struct sw_rand {
-	uint64_t s[4];
+	uint64_t state[4];
 };
 
 void sw_rand_init(struct sw_rand *r, uint64_t seed);
@@ -25,4 +25,4 @@ uint64_t sw_rand_range(struct sw_rand *r, uint64_t lo, uint64_t hi);
  */
 void sw_rand_secure_bytes(void *p, size_t n);
 /** Returns a random number from the kernel, to use as the seed for sw_rand_init. */
-uint64_t sw_rand_seed(void);
+uint64_t sw_rand_new_seed(void);

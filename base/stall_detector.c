@@ -8,7 +8,7 @@ enum { CHECK_INTERVAL_MS = 1000, STALL_THRESHOLD_MS = 1000 };
 
 static void schedule_check(struct sw_stall_detector *detector)
 {
-	uint64_t delay_ms = sw_ms_to_next_period(CHECK_INTERVAL_MS);
+	uint64_t delay_ms = sw_ms_until_next_period(CHECK_INTERVAL_MS);
 
 	detector->due_ms = sw_mono_ms() + delay_ms;
 	sw_timer_set(&detector->timer, delay_ms);

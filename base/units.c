@@ -136,8 +136,8 @@ uint64_t unit_ns_to_ms(int64_t ns)
 }
 
 /*
- * Parses the unit of a size, ignoring case. The unit may be empty, "b", or a multiple of bytes such
- * as "k", "kb" or "kib". Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
+ * Parses the unit of a size, ignoring case. The unit may be empty, "b", or a larger unit such as
+ * "k", "kb" or "kib". Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
  */
 static bool parse_size_unit(const char *s, unsigned *ret)
 {

@@ -31,8 +31,8 @@ bool unit_parse_int(const char *s, int64_t *ret);
 /** Parses a number such as 1.5 or 2e-3, or any integer that unit_parse_int accepts. */
 bool unit_parse_float(const char *s, double *ret);
 /**
- * Writes the number `s` to `out` as Docker prints it: 1.50 as "1.5", 0x10 as "16", and 1e3 as
- * "1000". Returns false if `s` is not a number.
+ * Parses the number in `s`, and writes it to `out` in Docker's format: "1.50" becomes "1.5", "0x10"
+ * becomes "16", and "1e3" becomes "1000". Returns false if `s` is not a number.
  */
 bool unit_normalize_number(const char *s, char out[64]);
 /**

@@ -15,8 +15,9 @@
 #include <string.h>
 
 /*
- * A backup file consists of a magic string, an unencrypted header, and the content
- * in encrypted chunks.
+ * A backup file consists of a magic string, an unencrypted header, and the content in encrypted
+ * chunks. The content is a ManagerBootstrap message, followed by the cluster's state. The bootstrap
+ * message holds what a manager needs in order to restore the cluster, such as the CA's key.
  */
 enum { FORMAT_VERSION = 1, CHUNK_SIZE = 1 << 20, MAX_HEADER_SIZE = 4096, SALT_SIZE = 32 };
 #define MAX_FILE_SIZE ((size_t)1 << 30)
@@ -47,7 +48,7 @@ static const uint8_t *read_block(const uint8_t **p, const uint8_t *end, size_t *
 	return data;
 }
 
-void backup_append_bootstrap(struct sw_buf *content, const void *p, size_t n)
+void backup_append_bootstrap_message(struct sw_buf *content, const void *p, size_t n)
 {
 	put_length(content, n);
 	sw_buf_add(content, p, n);

@@ -22,7 +22,7 @@ struct backup {
 
 /**
  * Encrypts `content` and writes the file atomically. `content` begins with a ManagerBootstrap
- * message (see backup_append_bootstrap), which is followed by the state.
+ * message (see backup_append_bootstrap_message), which is followed by the state.
  */
 int backup_write(const char *path, const char *passphrase, const Pb__BackupHeader *header,
 		 const struct sw_buf *content, struct sw_error *err) SW_MUST_CHECK;
@@ -33,7 +33,7 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);
 /** Writes a packed ManagerBootstrap message to `content`, which must be empty. */
-void backup_append_bootstrap(struct sw_buf *content, const void *p, size_t n);
+void backup_append_bootstrap_message(struct sw_buf *content, const void *p, size_t n);
 /**
  * Returns a summary for the user: the cluster's ID, and the backup's age and contents. The caller
  * frees it.

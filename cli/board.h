@@ -21,7 +21,8 @@ struct board_row {
 	uint64_t running, desired; /* numbers of tasks */
 	const char *state;
 	const char *reason; /* may be empty */
-	bool converged;     /* such rows count as "settled", and are hidden first */
+	/* If the table is too tall, converged rows are hidden first and counted as "settled". */
+	bool converged;
 };
 
 /** Appends the text, replacing control characters and invalid UTF-8 with "?". */

@@ -271,7 +271,7 @@ static void send_more(struct client *c)
 			return;
 		}
 		/* Stop well below the queue's limit, so that the next message always fits. */
-		if (rpc_stream_queued(c->stream) >= SEND_HIGH_WATER_BYTES)
+		if (rpc_stream_queued_bytes(c->stream) >= SEND_HIGH_WATER_BYTES)
 			return;
 	}
 }
@@ -281,7 +281,7 @@ static void client_on_tick(uv_timer_t *t)
 	struct client *c = t->data;
 
 	if (c->ops->next != NULL && !c->half_closed && c->stream != NULL &&
-	    rpc_stream_queued(c->stream) < SEND_HIGH_WATER_BYTES)
+	    rpc_stream_queued_bytes(c->stream) < SEND_HIGH_WATER_BYTES)
 		send_more(c);
 	if (!c->stopped && c->ops->on_tick != NULL)
 		c->ops->on_tick(c->arg);
@@ -346,8 +346,8 @@ static void client_on_slow_call(uv_timer_t *t)
 	struct client *c = t->data;
 	Pb__Empty request = PB__EMPTY__INIT;
 
-	rpc_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base,
-		  QUORUM_QUERY_TIMEOUT_MS, client_on_quorum_reply, c);
+	rpc_call_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base,
+		       QUORUM_QUERY_TIMEOUT_MS, client_on_quorum_reply, c);
 }
 
 /* Makes one call, and runs the loop until it has ended. */
@@ -464,7 +464,7 @@ void client_backoff_sleep(struct sw_backoff *b)
 {
 	struct sw_rand r;
 
-	sw_rand_init(&r, sw_rand_seed());
+	sw_rand_init(&r, sw_rand_new_seed());
 	usleep((useconds_t)sw_backoff_next(b, &r) * 1000);
 }
 
@@ -476,7 +476,7 @@ bool client_may_retry(enum cli_method m, const struct sw_error *err)
 {
 	if (m >= MANAGER_METHOD_COUNT)
 		return false;
-	if (cli_methods[m].routing == RPC_LEADER_RETRY)
+	if (cli_methods[m].routing == RPC_TO_LEADER_WITH_RETRY)
 		return err->code == SW_EUNAVAIL || err->code == SW_EUNKNOWN ||
 		       err->code == SW_ENOTLEADER;
 	return err->code == SW_ENOTLEADER;

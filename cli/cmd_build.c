@@ -1,6 +1,6 @@
 /*
- * The commands `image build`, `image save`, `image push`, `image tag`, `image history` and `image
- * prune`.
+ * Implements the commands `image build`, `image save`, `image push`, `image tag`, `image history`
+ * and `image prune`.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -241,7 +241,7 @@ static int close_output(struct output *o, struct build_request *b, int rc, struc
 
 /* ---- build ---- */
 
-static bool uses_live_progress(const struct cli *cli)
+static bool should_show_live_progress(const struct cli *cli)
 {
 	const char *progress = cli_option_value(cli, "progress");
 
@@ -274,7 +274,7 @@ static int read_build_options(struct cli *cli, struct build_request *b, struct s
 	s->pull = cli_flag_is_on(cli, "pull");
 	b->quiet =
 		cli_flag_is_on(cli, "quiet") || (progress != NULL && sw_streq(progress, "quiet"));
-	b->live_progress = uses_live_progress(cli);
+	b->live_progress = should_show_live_progress(cli);
 	rc = read_limits(cli, s, err);
 	return rc == 0 ? read_secrets(cli, s, err) : rc;
 }
@@ -303,8 +303,8 @@ static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_e
 }
 
 /* Handles --iidfile and --push, and prints the new image's ID and names. */
-static int publish_built_image(struct cli *cli, const struct build_request *b,
-			       const Pb__ImageSummary *image, struct sw_error *err)
+static int push_and_report_image(struct cli *cli, const struct build_request *b,
+				 const Pb__ImageSummary *image, struct sw_error *err)
 {
 	const char *iidfile = cli_option_value(cli, "iidfile"), *tag;
 	int rc = 0;
@@ -347,7 +347,7 @@ int cmd_image_build(struct cli *cli, struct sw_error *err)
 		rc = build_run(cli, &b, &image, err);
 	rc = close_output(&output, &b, rc, err);
 	if (rc == 0)
-		rc = publish_built_image(cli, &b, image, err);
+		rc = push_and_report_image(cli, &b, image, err);
 	msg_free(image != NULL ? &image->base : NULL);
 	build_request_fini(&b);
 	return rc;

@@ -36,6 +36,7 @@ int cmd_operator_issue_cert(struct cli *cli, struct sw_error *err)
 {
 	struct context ctx = {0};
 	struct client *c;
+	/* --look is an alias for --read-only. */
 	bool read_only = cli_flag_is_on(cli, "read-only") || cli_flag_is_on(cli, "look");
 	int rc = cli_get_client(cli, &c, err);
 
@@ -124,7 +125,7 @@ static char **list_context_names(void)
 
 int cmd_context_ls(struct cli *cli, struct sw_error *err)
 {
-	const char *current = cli_context(cli);
+	const char *current = cli_selected_context(cli);
 	char **names = list_context_names();
 
 	(void)err;
@@ -153,7 +154,7 @@ int cmd_context_use(struct cli *cli, struct sw_error *err)
 
 int cmd_context_show(struct cli *cli, struct sw_error *err)
 {
-	const char *current = cli_context(cli);
+	const char *current = cli_selected_context(cli);
 
 	(void)err;
 	printf("%s\n", sw_is_empty(current) ? "default" : current);
@@ -164,7 +165,7 @@ int cmd_context_rm(struct cli *cli, struct sw_error *err)
 {
 	for (size_t i = 0; i < cli->n_args; i++) {
 		sw_autofree char *path = NULL;
-		sw_autofree char *current = context_current();
+		sw_autofree char *saved_name = context_read_saved_name();
 
 		if (!context_name_is_valid(cli->args[i]))
 			return sw_fail(err, SW_EINVAL, "\"%s\" is not a context name",
@@ -174,7 +175,7 @@ int cmd_context_rm(struct cli *cli, struct sw_error *err)
 			return errno == ENOENT ? sw_fail(err, SW_ENOTFOUND, "no such context: %s",
 							 cli->args[i])
 					       : sw_fail_sys(err, errno, "remove %s", path);
-		if (current != NULL && sw_streq(current, cli->args[i])) {
+		if (saved_name != NULL && sw_streq(saved_name, cli->args[i])) {
 			int rc = context_use("", err);
 
 			if (rc != 0)

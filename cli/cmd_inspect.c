@@ -225,7 +225,7 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 
 	if (rc != 0)
 		return rc;
-	if (cli_has_template(cli))
+	if (cli_format_is_template(cli))
 		return render_template(cli_option_value(cli, "format"), &f, &inspection->text, err);
 	if (cli_flag_is_on(cli, "pretty")) {
 		sw_buf_add_str(&inspection->text, inspection->text.len > 0 ? "\n" : "");
@@ -240,7 +240,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_autojson json_t *results = json_array();
 	struct inspection inspection = {.cli = cli,
-					.view = {.with_extensions = true},
+					.view = {.include_extensions = true},
 					.results = results,
 					.text = SW_BUF_INIT(OUTPUT_BYTES_MAX)};
 	int rc;

@@ -202,7 +202,7 @@ static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_
 int cmd_object_rm(struct cli *cli, struct sw_error *err)
 {
 	struct removal r = {.kind = command_kind(cli), .ids = sw_new_n(uint64_t, cli->n_args)};
-	int rc = cli_begin_all_then_await(cli, remove_object, await_object_removal, &r, err);
+	int rc = cli_for_each_arg_in_parallel(cli, remove_object, await_object_removal, &r, err);
 
 	free(r.ids);
 	return rc;

@@ -49,8 +49,9 @@ static char *quote_command(const char *command, bool no_trunc)
 
 static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *image_cache)
 {
-	sw_autojson json_t *summary = docker_container_summary(
-		c, get_image_cached(cli, c, image_cache), sw_wall_ms(), &(struct docker_view){0});
+	sw_autojson json_t *summary =
+		docker_container_summary(c, get_image_cached(cli, c, image_cache), sw_wall_ms(),
+					 &(struct docker_view){0} /* default options */);
 	sw_autofree char *name = container_name(c), *image = image_display_name(container_image(c));
 	sw_autofree char *ports =
 		cli_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,

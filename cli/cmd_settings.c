@@ -299,7 +299,7 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 		/* A held level will not be raised, so don't show a time for that. */
 		if (r->cluster->level_held)
 			r->cluster->next_level_ms = 0;
-		json_array_append_new(results, describe_cluster(r, cli_has_template(cli)));
+		json_array_append_new(results, describe_cluster(r, cli_format_is_template(cli)));
 		rc = cli_print_inspect_output(cli, results, err);
 	}
 	return rc;

@@ -62,7 +62,7 @@ static int apply_stack(struct client *c, const Pb__StackApplyRequest *request,
 		       struct sw_error *err)
 {
 	int rc = client_call(c, METHOD_StackApply, &request->base, ret, err);
-	const char *position = rc != 0 ? compose_position_of(stack_file, err->msg) : NULL;
+	const char *position = rc != 0 ? compose_position_for_error(stack_file, err->msg) : NULL;
 
 	return position != NULL ? sw_wrap(err, "%s", position) : rc;
 }
@@ -413,5 +413,5 @@ int cmd_stack_rm(struct cli *cli, struct sw_error *err)
 {
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
 
-	return cli_begin_all_then_await(cli, remove_stack, await_stack_removal, ids, err);
+	return cli_for_each_arg_in_parallel(cli, remove_stack, await_stack_removal, ids, err);
 }

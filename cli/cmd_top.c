@@ -155,7 +155,7 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_rea
 	for (size_t i = 0; i < current_reading->n_nodes; i++) {
 		const Pb__NodeUsage *node = current_reading->nodes[i];
 
-		/* The error is worded to follow "node NAME". */
+		/* The error text completes a sentence that begins with "node NAME". */
 		if (*node->error != 0)
 			fprintf(stderr, "node %s %s\n", node->node, node->error);
 		for (size_t k = 0; k < node->n_tasks; k++) {

@@ -16,14 +16,14 @@
 enum { MAX_HELP_BYTES = 1 << 20 };
 
 /* A context holds the addresses and credentials for a remote cluster. "" means this host. */
-const char *cli_context(struct cli *cli)
+const char *cli_selected_context(struct cli *cli)
 {
 	const char *name = cli_option_value(cli, "context") ?: getenv("SWARM_CONTEXT");
 
 	if (name != NULL)
 		return sw_streq(name, "default") ? "" : name;
 	if (cli->saved_context == NULL)
-		cli->saved_context = context_current();
+		cli->saved_context = context_read_saved_name();
 	return cli->saved_context;
 }
 
@@ -34,7 +34,7 @@ int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
 
 	run_dir = !sw_is_empty(run_dir) ? run_dir : getenv("SWARM_RUN_DIR");
 	cli->client_options.run_dir = !sw_is_empty(run_dir) ? run_dir : "/run/swarm";
-	cli->client_options.context = cli_context(cli);
+	cli->client_options.context = cli_selected_context(cli);
 	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
 	/*
 	 * Here, SW_ENOTFOUND means that the selected context does not exist. We return a different

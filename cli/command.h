@@ -66,7 +66,7 @@ struct cli {
 	size_t n_args;
 	struct client_options client_options; /* how to reach the cluster; set by cli_get_client */
 	struct client *client;                /* created by cli_get_client */
-	char *saved_context;                  /* the name saved by `context use`; see cli_context */
+	char *saved_context;                  /* the name saved by `context use` */
 	int exit_status;                      /* if not 0, overrides the default exit status */
 };
 
@@ -95,7 +95,7 @@ void cli_redirect_warnings(FILE *stream);
  * holds the addresses and credentials for a remote cluster. Returns "" if no context is selected,
  * in which case swarmctl talks to the daemons on this host.
  */
-const char *cli_context(struct cli *cli);
+const char *cli_selected_context(struct cli *cli);
 /** Returns the client, which `cli` owns. The first call creates it, without connecting. */
 int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
 

@@ -31,8 +31,8 @@ char *context_config_dir(void);
 char *context_path(const char *name);
 int context_load(const char *name, struct context *ret, struct sw_error *err) SW_MUST_CHECK;
 int context_save(const char *name, const char *text, struct sw_error *err) SW_MUST_CHECK;
-/** The name of the context in use, or "" if there is none. The caller frees it. */
-char *context_current(void);
+/** Returns the name saved by `context use`, or "" if there is none. The caller frees it. */
+char *context_read_saved_name(void);
 /**
  * Makes `name` the context that later commands use by default. If `name` is empty, they use no
  * context and connect to the local host.

@@ -1,3 +1,4 @@
+/* Converts protobuf messages to JSON for swarmctl's `inspect` commands. */
 #include "cli/describe.h"
 
 #include "base/buf.h"
@@ -80,7 +81,8 @@ static json_t *describe_time(int64_t ms)
 /*
  * Converts the value at `p`, or returns NULL if it is unset. By convention in our .proto files, a
  * fixed64 is an ID, a fixed32 is an IPv4 address, and an int64 whose name ends in "_ms" is a point
- * in time. A uint32 whose name ends in "level" is a release number, such as 0.2.
+ * in time. A uint32 whose name ends in "level" is a version of the data format, and is shown as a
+ * release number such as 0.2.
  */
 static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, int depth,
 			      bool include_unset)

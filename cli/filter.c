@@ -121,7 +121,7 @@ static void append_as_key(struct sw_buf *b, const char *field)
 	}
 }
 
-char *filter_list_keys(const json_t *row)
+char *filter_valid_keys_text(const json_t *row)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_KEY_LIST_BYTES);
 	const char *field;

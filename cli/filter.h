@@ -21,4 +21,4 @@ bool filter_key_is_known(const json_t *row, const char *filter);
  * Returns the filter keys that are valid for `row`, such as "id, name, desired-state". The caller
  * frees the result.
  */
-char *filter_list_keys(const json_t *row);
+char *filter_valid_keys_text(const json_t *row);

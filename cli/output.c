@@ -36,7 +36,7 @@ int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req
 
 static int fail_unknown_filter(const json_t *row, const char *filter, struct sw_error *err)
 {
-	sw_autofree char *keys = filter_list_keys(row);
+	sw_autofree char *keys = filter_valid_keys_text(row);
 
 	return sw_fail(err, SW_EINVAL, "unknown filter \"%.*s\"; available: %s",
 		       (int)strcspn(filter, "="), filter, keys);
@@ -105,8 +105,8 @@ int cli_for_each_arg(struct cli *cli, cli_arg_fn *handle_arg, void *ctx, struct 
 	return rc;
 }
 
-int cli_begin_all_then_await(struct cli *cli, cli_arg_fn *begin, cli_arg_fn *await, void *ctx,
-			     struct sw_error *err)
+int cli_for_each_arg_in_parallel(struct cli *cli, cli_arg_fn *begin, cli_arg_fn *await, void *ctx,
+				 struct sw_error *err)
 {
 	struct sw_error await_err;
 	int rc = cli_for_each_arg(cli, begin, ctx, err);
@@ -120,7 +120,7 @@ int cli_begin_all_then_await(struct cli *cli, cli_arg_fn *begin, cli_arg_fn *awa
 	return await_rc;
 }
 
-bool cli_has_template(const struct cli *cli)
+bool cli_format_is_template(const struct cli *cli)
 {
 	const char *format = cli_option_value(cli, "format");
 
@@ -132,7 +132,7 @@ int cli_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_e
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	int rc = 0;
 
-	if (!cli_has_template(cli)) {
+	if (!cli_format_is_template(cli)) {
 		json_dumpf(objects, stdout, JSON_INDENT(4) | JSON_REAL_PRECISION(15));
 		putchar('\n');
 	} else if ((rc = table_render(objects, cli_option_value(cli, "format"), "", NULL, &out,
@@ -260,6 +260,7 @@ bool cli_count_completed_tasks(const Pb__Service *s, const struct object_list *t
 	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
 					? s->job->history[s->job->n_history - 1]
 					: NULL;
+	/* `deleted_tasks` counts the completed tasks that have been deleted. */
 	uint64_t completed = run != NULL ? run->deleted_tasks : 0, n_tasks_in_run = 0;
 
 	if (s->spec->mode != PB__SERVICE_MODE__REPLICATED_JOB &&
@@ -285,7 +286,7 @@ char *cli_generate_name(const char *image)
 	const char *slash = strrchr(image, '/'), *base = slash != NULL ? slash + 1 : image;
 	size_t len = strcspn(base, ":@");
 	char *name = sw_asprintf("%.*s_%.6s", len < 40 ? (int)len : 40, base,
-				 sw_id_format(sw_rand_seed()).text + 7);
+				 sw_id_format(sw_rand_new_seed()).text + 7);
 
 	for (char *c = name; *c != 0; c++)
 		if (*c == '.')

@@ -20,8 +20,8 @@ int cli_for_each_arg(struct cli *cli, cli_arg_fn *handle_arg, void *ctx,
  * Like cli_for_each_arg, but in two rounds: it calls `begin` for every argument, and then `await`
  * for every argument. The operations that `begin` starts therefore run in parallel.
  */
-int cli_begin_all_then_await(struct cli *cli, cli_arg_fn *begin, cli_arg_fn *await, void *ctx,
-			     struct sw_error *err) SW_MUST_CHECK;
+int cli_for_each_arg_in_parallel(struct cli *cli, cli_arg_fn *begin, cli_arg_fn *await, void *ctx,
+				 struct sw_error *err) SW_MUST_CHECK;
 /** Formats an ID for display: its first 12 characters, unless --no-trunc is given. */
 char *cli_format_id(const struct cli *cli, uint64_t id, char out[16]);
 /**
@@ -40,7 +40,7 @@ int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req
 int cli_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 		   const char *const *headers, struct sw_error *err) SW_MUST_CHECK;
 /** Whether --format is given and is a template rather than "json". */
-bool cli_has_template(const struct cli *cli);
+bool cli_format_is_template(const struct cli *cli);
 /** Prints objects for `inspect`: as JSON, or according to --format. */
 int cli_print_inspect_output(struct cli *cli, const json_t *objects,
 			     struct sw_error *err) SW_MUST_CHECK;

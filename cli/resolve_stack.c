@@ -12,17 +12,18 @@
 /*
  * With Docker Compose, a bind mount refers to a folder on the local host. In a cluster, it refers
  * to a folder on whichever node runs the task. For each bind mount with a relative source path,
- * relative_binds gives its position in the stack file.
+ * relative_bind_positions gives its position in the stack file.
  */
 static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded_stack,
 				     struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list nodes = {0};
-	int rc = loaded_stack->relative_binds ? cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err)
-					      : 0;
+	int rc = loaded_stack->relative_bind_positions
+			 ? cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err)
+			 : 0;
 
-	for (char **position = loaded_stack->relative_binds; nodes.n_items > 1 && *position != NULL;
-	     position++)
+	for (char **position = loaded_stack->relative_bind_positions;
+	     nodes.n_items > 1 && *position != NULL; position++)
 		cli_warn("%s: this is a different folder on each node; "
 			 "to give every node the same files, use a config",
 			 *position);

@@ -1,5 +1,6 @@
-# Turns the output of `swarm-agentd --help` into swarm-agent.conf(5).
-# After the header, each option except --check and --config becomes a paragraph. Other lines are dropped.
+# Turns the output of `swarm-agentd --help` into the manual page swarm-agent.conf(5).
+# The page begins with the fixed text below. Each option except --check and --config then becomes a paragraph.
+# All other input lines are dropped.
 1i\
 .TH SWARM-AGENT.CONF 5\
 .SH NAME\

@@ -31,7 +31,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 	if (leader_has_work(m->leader))
 		sw_deferred_schedule(&m->next_pass);
 	else if (leader_has_held_reports(m->leader))
-		manager_arm_pass_timer(m);
+		manager_schedule_next_pass(m);
 }
 
 /* Handles the Status call, which delivers another manager's batch to the leader. */
@@ -47,8 +47,8 @@ void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg
 		return;
 	}
 	apply_reports(m, (const Pb__StatusBatch *)msg);
-	compare_digest(m, rpc_stream_peer(s)->node_id, (const Pb__StatusBatch *)msg);
-	reply.index = store_index(m->store);
+	compare_state_digest(m, rpc_stream_peer(s)->node_id, (const Pb__StatusBatch *)msg);
+	reply.index = store_applied_index(m->store);
 	rpc_stream_reply(s, &reply.base);
 }
 
@@ -73,7 +73,7 @@ static void batch_finish_deferred(void *arg, int rc)
 {
 	struct pending_batch *p = arg;
 
-	batch_finish(p, rc, store_index(p->manager->store));
+	batch_finish(p, rc, store_applied_index(p->manager->store));
 }
 
 static void batch_on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
@@ -118,8 +118,8 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
 		return;
 	}
 	m->pending_batch = p;
-	with_digest.index = store_index(m->store);
+	with_digest.index = store_applied_index(m->store);
 	with_digest.digest = store_digest(m->store);
-	rpc_unary(leader_link->channel, &raft_methods[RAFT_STATUS], &with_digest.base,
-		  BATCH_TIMEOUT_MS, batch_on_reply, p);
+	rpc_call_unary(leader_link->channel, &raft_methods[RAFT_STATUS], &with_digest.base,
+		       BATCH_TIMEOUT_MS, batch_on_reply, p);
 }

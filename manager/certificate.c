@@ -1,10 +1,11 @@
 /*
  * The manager uses its node's certificate, which the agent renews.
  *
- * If the cluster has been switched off for months, all certificates have expired: the managers
- * refuse each other, and no leader can issue new ones. However, each manager has the root CA's key
- * in its Raft log, so it can extend its own certificate by signing a copy that expires later. It
- * keeps that copy in memory and uses it until the agent has obtained a new certificate.
+ * If the cluster is switched off for months, all certificates expire. The managers then reject each
+ * other's connections, so there is no leader to issue new certificates. However, each manager has
+ * the root CA's key in its Raft log, so it can extend its own certificate by signing a copy that
+ * expires later. It keeps that copy in memory and uses it until the agent has obtained a new
+ * certificate.
  */
 #include "manager/internal.h"
 
@@ -42,41 +43,41 @@ static int read_identity(struct manager *m, char **ret_cert, char **ret_key, cha
 }
 
 /* Sets m->cert and m->node_id from the certificate, which must be a manager's. */
-static int load_subject(struct manager *m, const char *cert, struct sw_error *err)
+static int load_cert_info(struct manager *m, const char *cert, struct sw_error *err)
 {
-	struct pki_cert_info subject = {0};
-	int rc = pki_cert_info_from_pem(cert, &subject, err);
+	struct pki_cert_info info = {0};
+	int rc = pki_cert_info_from_pem(cert, &info, err);
 
 	if (rc != 0)
 		return rc;
-	if (!sw_streq(subject.ou, PKI_OU_MANAGER) || !sw_id_parse(subject.cn, &m->node_id))
+	if (!sw_streq(info.ou, PKI_OU_MANAGER) || !sw_id_parse(info.cn, &m->node_id))
 		return sw_fail(err, SW_EPRECOND,
 			       "the certificate in %s does not belong to a manager: its role is %s",
-			       m->options.identity_dir, subject.ou);
-	m->cert = subject;
+			       m->options.identity_dir, info.ou);
+	m->cert = info;
 	return 0;
 }
 
 /* ---- expired certificates ---- */
 
 /*
- * A search for the private key of the root CA that this node trusts. The key is in the cluster's
- * row, that is, the Pb__Cluster object in the replicated state.
+ * A search for the private key of the root CA that this node trusts. The key is in the Pb__Cluster
+ * object, which is a row of the replicated state.
  */
-struct root_search {
+struct ca_key_search {
 	const char *ca_pem;   /* the text of ca.pem, which begins with the trusted root */
 	Pb__Cluster *cluster; /* the result, or NULL */
 };
 
-static bool root_search_matches(const struct root_search *search, const Pb__Cluster *c)
+static bool ca_key_search_matches(const struct ca_key_search *search, const Pb__Cluster *c)
 {
 	return c->ca_cert.len > 0 &&
 	       strncmp(search->ca_pem, (const char *)c->ca_cert.data, c->ca_cert.len) == 0;
 }
 
-static void root_search_on_entry(void *arg, uint64_t index, const uint8_t *data, size_t n)
+static void ca_key_search_on_entry(void *arg, uint64_t index, const uint8_t *data, size_t n)
 {
-	struct root_search *search = arg;
+	struct ca_key_search *search = arg;
 	Pb__Command *command = msg_unpack(&pb__command__descriptor, data, n);
 
 	(void)index;
@@ -86,7 +87,7 @@ static void root_search_on_entry(void *arg, uint64_t index, const uint8_t *data,
 
 		if (row->kind == PB__KIND__KIND_CLUSTER && row->object.len > 0)
 			c = msg_unpack(&pb__cluster__descriptor, row->object.data, row->object.len);
-		if (c != NULL && root_search_matches(search, c))
+		if (c != NULL && ca_key_search_matches(search, c))
 			search->cluster = take_ptr(&c);
 		msg_free(c != NULL ? &c->base : NULL);
 	}
@@ -100,12 +101,12 @@ static void root_search_on_entry(void *arg, uint64_t index, const uint8_t *data,
  */
 static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, const char *ca_pem)
 {
-	struct root_search search = {.ca_pem = ca_pem};
+	struct ca_key_search search = {.ca_pem = ca_pem};
 	const Pb__Cluster *c = store_cluster(m->store);
 
-	if (c != NULL && root_search_matches(&search, c))
+	if (c != NULL && ca_key_search_matches(&search, c))
 		return msg_clone_of(Pb__Cluster, c);
-	consensus_for_each_unapplied(m->consensus, root_search_on_entry, &search);
+	consensus_for_each_unapplied(m->consensus, ca_key_search_on_entry, &search);
 	return search.cluster;
 }
 
@@ -121,7 +122,7 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 		return sw_fail(err, SW_ENOTFOUND,
 			       "this manager does not have the root CA's key yet");
 	key = sw_strndup((char *)c->ca_key.data, c->ca_key.len);
-	rc = pki_extend(ca_pem, key, *cert, (int64_t)c->node_cert_ms, &extended, err);
+	rc = pki_extend_cert(ca_pem, key, *cert, (int64_t)c->node_cert_ms, &extended, err);
 	pki_free_secret(key);
 	explicit_bzero(c->ca_key.data, c->ca_key.len);
 	msg_free(&c->base);
@@ -130,7 +131,7 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 	free(*cert);
 	*cert = extended;
 	sw_info("extended the expired certificate for temporary use");
-	return load_subject(m, *cert, err);
+	return load_cert_info(m, *cert, err);
 }
 
 int certificate_load(struct manager *m, struct sw_error *err)
@@ -142,7 +143,7 @@ int certificate_load(struct manager *m, struct sw_error *err)
 	int rc = read_identity(m, &cert, &key, &ca_pem, err);
 
 	if (rc == 0)
-		rc = load_subject(m, cert, err);
+		rc = load_cert_info(m, cert, err);
 	/*
 	 * A failure to extend the certificate is not fatal. If the root CA's key is not available
 	 * here (on a new manager, for example), the agent gets a certificate from another manager.
@@ -162,7 +163,7 @@ int certificate_load(struct manager *m, struct sw_error *err)
 }
 
 /* Encrypts the Raft log's key file, if autolock has been turned on. */
-void certificate_encrypt_raft_key(struct manager *m)
+void manager_encrypt_raft_key(struct manager *m)
 {
 	SW_ALLOW_BLOCKING(); /* writes one small file, and only if it is not encrypted yet */
 	struct sw_error err;
@@ -177,7 +178,7 @@ void certificate_maintain(struct manager *m)
 
 	if (!pki_is_valid_at(&m->cert, sw_wall_ms()) && certificate_load(m, &err) != 0)
 		sw_err("can't reload the node's identity", SW_ERR(&err));
-	certificate_encrypt_raft_key(m);
+	manager_encrypt_raft_key(m);
 	sw_timer_set(&m->cert_timer, CHECK_INTERVAL_MS);
 }
 

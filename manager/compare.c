@@ -40,9 +40,10 @@ static void report_divergence(struct manager *m, uint64_t node_id, uint64_t inde
 	store_tx_free(tx);
 }
 
-void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch)
+void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch)
 {
-	if (batch->index == store_index(m->store) && batch->digest == store_digest(m->store))
+	if (batch->index == store_applied_index(m->store) &&
+	    batch->digest == store_digest(m->store))
 		omap_remove(&m->diverged_nodes, omap_id(node_id)); /* the states agree again */
 	if (!store_digest_differs(m->store, batch->index, batch->digest) ||
 	    omap_has(&m->diverged_nodes, omap_id(node_id)))

@@ -1,14 +1,14 @@
 /*
- * A node is late if its heartbeats are overdue. For each late node, this file finds out whether the
- * whole host is down or only its agent. A host that refuses connections to the agent's port is up,
- * and its containers keep running; the leader gives its agent time to restart.
+ * A node is overdue if its heartbeats are late. For each overdue node, this file finds out whether
+ * the whole host is down or only its agent. A host that refuses connections to the agent's port is
+ * up, and its containers keep running; the leader gives its agent time to restart.
  */
 #include "manager/internal.h"
 
 #include "base/clock.h"
 
 enum {
-	LATE_NODES_MAX = 256,      /* maximum number of probes started at once */
+	OVERDUE_NODES_MAX = 256,   /* maximum number of probes started at once */
 	CONNECT_TIMEOUT_MS = 1500, /* a host that is up answers at once */
 };
 
@@ -98,18 +98,18 @@ static void probe_host(struct manager *m, uint64_t node_id)
 		probe_close(p);
 }
 
-void hosts_probe_late_nodes(struct manager *m)
+void hosts_probe_overdue_nodes(struct manager *m)
 {
-	uint64_t late_node_ids[LATE_NODES_MAX];
-	size_t n = m->refcount.closing
-			   ? 0
-			   : leader_list_late_nodes(m->leader, late_node_ids, LATE_NODES_MAX);
+	uint64_t overdue_node_ids[OVERDUE_NODES_MAX];
+	size_t n = m->refcount.closing ? 0
+				       : leader_list_overdue_nodes(m->leader, overdue_node_ids,
+								   OVERDUE_NODES_MAX);
 
 	for (size_t i = 0; i < n; i++)
-		probe_host(m, late_node_ids[i]);
+		probe_host(m, overdue_node_ids[i]);
 }
 
-void hosts_close(struct manager *m)
+void hosts_cancel_probes(struct manager *m)
 {
 	sw_list_each_safe (l, &m->probes)
 		probe_close(sw_list_entry(l, struct probe, link));

@@ -107,7 +107,7 @@ void manager_propose(void *arg, const struct store_tx *tx,
 		     void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);
 int64_t manager_wall_ms(void *arg);
 /** Sets the timer for the leader's next pass. */
-void manager_arm_pass_timer(struct manager *m);
+void manager_schedule_next_pass(struct manager *m);
 /** Passes the error to options.on_fatal, which should end the process. */
 void manager_fatal(struct manager *m, const struct sw_error *reason);
 
@@ -118,10 +118,10 @@ void certificate_init(struct manager *m);
  */
 int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the Raft log's key file, if the agent has turned autolock on. */
-void certificate_encrypt_raft_key(struct manager *m);
+void manager_encrypt_raft_key(struct manager *m);
 /**
  * Reloads the certificate if it has expired. If the one on disk has expired too, tries to extend
- * its validity. Also calls certificate_encrypt_raft_key, and schedules itself to run again in a
+ * its validity. Also calls manager_encrypt_raft_key, and schedules itself to run again in a
  * minute.
  */
 void certificate_maintain(struct manager *m);
@@ -191,8 +191,8 @@ void recovery_delete_backup(const struct manager *m);
  * Checks whether the hosts of nodes that miss heartbeats are up. May be called at any time; does
  * nothing unless this manager is the leader.
  */
-void hosts_probe_late_nodes(struct manager *m);
-void hosts_close(struct manager *m);
+void hosts_probe_overdue_nodes(struct manager *m);
+void hosts_cancel_probes(struct manager *m);
 
 /* batches.c */
 /** Handles Raft.Status, in which another manager forwards a batch of agents' reports. */
@@ -208,7 +208,7 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
 
 /* compare.c */
 /** Compares the digest of another manager's state with our own. Only the leader calls this. */
-void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
+void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
 /** Forgets which managers had a different state, so that they can be reported again. */
 void forget_diverged_managers(struct manager *m);
 

@@ -67,7 +67,8 @@ static bool open_stream(struct member_link *l)
 
 /* ---- links ---- */
 
-static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error *reason, void *arg)
+static void link_on_state_change(struct rpc_channel *c, bool up, const struct sw_error *reason,
+				 void *arg)
 {
 	struct member_link *l = arg;
 
@@ -94,7 +95,7 @@ static struct member_link *link_add(struct manager *m, uint64_t raft_id, const c
 		.tls = m->tls,
 		.max_message_bytes = 16 << 20,
 		.connect_timeout_ms = 1000,
-		.on_state = link_on_state,
+		.on_state_change = link_on_state_change,
 		.admit = admit_link_peer,
 		.arg = l,
 	};
@@ -104,7 +105,7 @@ static struct member_link *link_add(struct manager *m, uint64_t raft_id, const c
 	snprintf(l->address, sizeof l->address, "%s", address);
 	l->channel = rpc_channel_new(m->loop, &options);
 	rpc_channel_keep_connected(l->channel, true);
-	options.on_state = NULL;
+	options.on_state_change = NULL;
 	l->call_channel = rpc_channel_new(m->loop, &options);
 	rpc_channel_keep_connected(l->call_channel, true);
 	omap_set(&m->links, omap_id(raft_id), l);

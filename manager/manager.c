@@ -145,7 +145,7 @@ static void schedule_pass_if_needed(struct manager *m)
 		sw_deferred_schedule(&m->next_pass);
 }
 
-void manager_arm_pass_timer(struct manager *m)
+void manager_schedule_next_pass(struct manager *m)
 {
 	uint64_t delay_ms = leader_ms_until_due(m->leader, sw_wall_ms(), sw_mono_ms());
 
@@ -165,21 +165,21 @@ static void pass_on_done(void *arg, int rc, const struct sw_error *err)
 		sw_warn("can't commit the leader's pass", SW_ERR(err));
 	leader_finish_pass(m->leader, rc);
 	schedule_pass_if_needed(m);
-	manager_arm_pass_timer(m);
+	manager_schedule_next_pass(m);
 }
 
 static void run_pass(struct manager *m)
 {
 	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), sw_mono_ms());
 
-	hosts_probe_late_nodes(m);
+	hosts_probe_overdue_nodes(m);
 	if (leader_last_violation(m->leader) != NULL)
 		sw_err("leader's pass discarded: it would violate a state rule",
 		       SW_STR("rule", leader_last_violation(m->leader)->rule),
 		       SW_ID("object", leader_last_violation(m->leader)->id));
 	if (tx == NULL) {
 		schedule_pass_if_needed(m);
-		manager_arm_pass_timer(m);
+		manager_schedule_next_pass(m);
 		return;
 	}
 	manager_propose(m, tx, pass_on_done, m);
@@ -432,7 +432,7 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	int rc = certificate_load(m, err);
 
-	certificate_encrypt_raft_key(m);
+	manager_encrypt_raft_key(m);
 	recheck_admission(m); /* a root CA may have been dropped */
 	return rc;
 }
@@ -500,7 +500,7 @@ static int open_consensus(struct manager *m, struct sw_error *err)
 			.on_fatal = fsm_on_fatal,
 			.arg = m},
 		.transport = {.send = links_send, .arg = m},
-		.seed = sw_rand_seed(),
+		.seed = sw_rand_new_seed(),
 	};
 
 	int rc = recovery_run_if_scheduled(m, dir, err);
@@ -581,7 +581,7 @@ static void create_components(struct manager *m)
 
 static int open_server(struct manager *m, struct sw_error *err)
 {
-	const struct rpc_table tables[] = {
+	const struct rpc_method_table tables[] = {
 		{control_methods, m->control},
 		{dispatcher_methods, m->dispatcher},
 		{ca_methods, m->ca},
@@ -617,11 +617,11 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->loop = loop;
 	m->options = *options;
 	m->leaderless_since_ms = sw_mono_ms();
-	sw_rand_init(&m->rand, sw_rand_seed());
+	sw_rand_init(&m->rand, sw_rand_new_seed());
 	sw_list_init(&m->deferred_callbacks);
 	sw_list_init(&m->probes);
 	m->store = store_new();
-	m->leader = leader_new(m->store, sw_rand_seed());
+	m->leader = leader_new(m->store, sw_rand_new_seed());
 	leader_set_time_zone_source(m->leader, zones_get, m);
 	sw_deferred_init(&m->next_pass, loop, &m->refcount, manager_on_pass);
 	sw_deferred_init(&m->callback_runner, loop, &m->refcount, callback_runner_on_run);
@@ -725,7 +725,7 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 		consensus_transfer_leadership(m->consensus);
 	control_end_log_streams(m->control);
 	control_end_overview_streams(m->control);
-	hosts_close(m);
+	hosts_cancel_probes(m);
 	webhooks_close(m->webhooks);
 	rpc_server_close(m->server, SERVER_CLOSE_GRACE_MS, server_on_closed, m);
 }

@@ -294,8 +294,8 @@ void membership_join(struct manager *m)
 	req.level = highest_supported_level;
 	m->joining = true;
 	m->join_channel = rpc_channel_new(m->loop, &options);
-	rpc_unary(m->join_channel, &raft_methods[RAFT_JOIN], &req.base, JOIN_TIMEOUT_MS,
-		  join_on_reply, m);
+	rpc_call_unary(m->join_channel, &raft_methods[RAFT_JOIN], &req.base, JOIN_TIMEOUT_MS,
+		       join_on_reply, m);
 }
 
 static void removal_on_timer(struct sw_timer *t);

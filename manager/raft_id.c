@@ -40,7 +40,7 @@ static int generate_id(const char *path, uint64_t *ret, struct sw_error *err)
 	char line[24];
 
 	do
-		*ret = sw_rand_seed() >> 1;
+		*ret = sw_rand_new_seed() >> 1;
 	while (*ret == 0);
 	snprintf(line, sizeof line, "%" PRIu64 "\n", *ret);
 	return sw_write_file(path, line, strlen(line), 0600, err);

@@ -38,6 +38,6 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 
 const struct rpc_method restart_methods[] = {
 	{"/swarm.v1.Dispatch/Turn", &pb__turn_request__descriptor, &pb__turn_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_LEADER_RETRY, restarts_on_turn_request},
+	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY, restarts_on_turn_request},
 	{0},
 };

@@ -32,7 +32,7 @@ uint32_t addr_from_ipv6(const void *ipv6)
 	return ntohl(ipv4_bits);
 }
 
-struct addr_text addr_text(enum addr_family family, uint32_t address)
+struct addr_text addr_format(enum addr_family family, uint32_t address)
 {
 	struct in_addr ipv4 = {htonl(address)};
 	struct in6_addr ipv6 = addr_to_ipv6(address);

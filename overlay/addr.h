@@ -23,7 +23,7 @@ struct addr_text {
 };
 
 /** Formats `address` (IPv4, in host byte order) or, for ADDR_IPV6, its IPv6 counterpart. */
-struct addr_text addr_text(enum addr_family family, uint32_t address);
+struct addr_text addr_format(enum addr_family family, uint32_t address);
 /** Returns the IPv6 counterpart of an IPv4 address. */
 struct in6_addr addr_to_ipv6(uint32_t address);
 /** Returns the IPv4 counterpart of an address with our prefix, or 0 for any other. */

@@ -1,7 +1,7 @@
 /*
  * Appliers are the threads that change the kernel's network state. The event loop sends them
- * changes in batches (struct sync_batch). The appliers share a file descriptor table of their own,
- * which the rest of the process does not use.
+ * changes in batches (struct sync_batch). The appliers share one file descriptor table, which is
+ * separate from the table that the rest of the process uses.
  *
  * They need a separate table because libnftables calls select(), which aborts the process if a
  * descriptor is above 1023. An agent has thousands of descriptors, whereas the appliers' table
@@ -54,12 +54,12 @@ union fd_cmsg {
  * Batches pass between threads through a socket. C's memory model does not treat socket reads and
  * writes as synchronization, so these two functions add the necessary memory barriers.
  */
-static void order_release_barrier(struct sync_batch *batch)
+static void release_barrier(struct sync_batch *batch)
 {
 	atomic_fetch_add_explicit(&batch->n_handovers, 1, memory_order_release);
 }
 
-static struct sync_batch *order_acquire_barrier(struct sync_batch *batch)
+static struct sync_batch *acquire_barrier(struct sync_batch *batch)
 {
 	(void)atomic_load_explicit(&batch->n_handovers, memory_order_acquire);
 	return batch;
@@ -90,7 +90,7 @@ static void send_reply(const struct applier *applier, struct applier_reply reply
 					  .cmsg_type = SCM_RIGHTS}};
 	struct msghdr msg = {.msg_iov = &iov, .msg_iovlen = 1};
 
-	order_release_barrier(reply.batch);
+	release_barrier(reply.batch);
 	if (fd >= 0) {
 		memcpy(CMSG_DATA(&fd_cmsg.head), &fd, sizeof fd);
 		msg.msg_control = fd_cmsg.buffer;
@@ -121,7 +121,7 @@ static struct sync_batch *next_batch(const struct applier *a)
 	do
 		n = read(a->thread_fd, &batch, sizeof batch);
 	while (n < 0 && errno == EINTR);
-	return n == sizeof batch ? order_acquire_barrier(batch) : NULL;
+	return n == sizeof batch ? acquire_barrier(batch) : NULL;
 }
 
 static void applier_run(void *arg)
@@ -168,7 +168,8 @@ static int unshare_fd_table(const struct startup *s)
 }
 
 /**
- * Runs on a temporary thread, and starts the appliers so that they share its new descriptor table.
+ * Runs on a temporary thread. Creates the new descriptor table, and then starts the appliers, which
+ * inherit the table.
  */
 static void start_threads(void *arg)
 {
@@ -214,7 +215,7 @@ static void applier_on_reply(uv_poll_t *poll, int status, int events)
 	(void)events;
 	SW_ASSERT(status == 0);
 	fd = receive_reply(applier, &reply);
-	order_acquire_barrier(reply.batch);
+	acquire_barrier(reply.batch);
 	if (reply.sandbox != NULL)
 		reply.sandbox->resolver_fd = fd;
 	else
@@ -254,7 +255,7 @@ int appliers_start(uv_loop_t *loop,
 
 void applier_submit(struct applier *a, struct sync_batch *owned_batch)
 {
-	order_release_barrier(owned_batch);
+	release_barrier(owned_batch);
 	SW_ASSERT(write(a->loop_fd, &owned_batch, sizeof owned_batch) == sizeof owned_batch);
 }
 

@@ -31,7 +31,7 @@ struct dns_server {
 	uv_loop_t *loop;
 	struct sw_refcount *refcount; /* a reference count that the owner waits on at shutdown */
 	char **upstreams;
-	dns_views_fn *get_views; /* NULL after dns_server_close */
+	dns_get_views_fn *get_views; /* NULL after dns_server_close */
 	void *arg;
 	struct sw_rand rand;
 	unsigned n_in_flight;
@@ -118,7 +118,7 @@ static void refresh_upstreams(struct dns_server *server)
 }
 
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,
-				  char *const *upstreams, dns_views_fn *get_views, void *arg)
+				  char *const *upstreams, dns_get_views_fn *get_views, void *arg)
 {
 	struct dns_server *server = sw_new(struct dns_server);
 
@@ -127,7 +127,7 @@ struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,
 	server->get_views = get_views;
 	server->arg = arg;
 	sw_list_init(&server->deferred_queries);
-	sw_rand_init(&server->rand, sw_rand_seed());
+	sw_rand_init(&server->rand, sw_rand_new_seed());
 	for (; upstreams != NULL && *upstreams != NULL; upstreams++)
 		server->upstreams = sw_strv_add(server->upstreams, *upstreams);
 	server->uses_resolv_conf = server->upstreams == NULL;
@@ -366,7 +366,7 @@ static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 	}
 	n_views = sandbox->server->get_views(sandbox->server->arg, sandbox->task_id, views,
 					     NETWORKS_MAX);
-	switch (zone_answer(views, n_views, &q, &sandbox->server->rand, &result)) {
+	switch (zone_lookup(views, n_views, &q, &sandbox->server->rand, &result)) {
 	case ZONE_FORWARD:
 		forward_query(sandbox, query, len, &q, from);
 		return;

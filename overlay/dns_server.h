@@ -1,8 +1,8 @@
 /**
- * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It looks up
- * names in the views of the sandbox's networks. (A view lists a network's services and tasks; see
- * view.h.) All other queries are forwarded to upstream servers through sockets in the host's
- * namespace. The resolver runs entirely on the event loop's thread.
+ * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). Each network
+ * has a view, which lists its services and tasks. The resolver looks up names in the views of the
+ * sandbox's networks. It forwards all other queries to upstream servers, through sockets in the
+ * host's network namespace. It runs entirely on the event loop's thread.
  *
  * A query for a name inside the cluster is answered once one of the name's addresses is reachable.
  * Until then, the query is deferred, for a few seconds at most.
@@ -16,15 +16,15 @@ struct dns_server;
 struct dns_sandbox;
 
 /** Stores the views of the task's networks in `ret` and returns how many there are. */
-typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
+typedef size_t dns_get_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 
 /**
- * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. `refcount` is a
- * reference count that lets the caller wait until the server has finished closing: the server
- * releases its reference when it is freed.
+ * `upstreams` is a NULL-terminated list. If it is NULL, the servers in /etc/resolv.conf are used.
+ * The server holds a reference on `refcount` until it is freed, so the caller can wait for the
+ * server to finish closing.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,
-				  char *const *upstreams, dns_views_fn *get_views, void *arg);
+				  char *const *upstreams, dns_get_views_fn *get_views, void *arg);
 /** Retries the deferred queries. Call it once a second, and whenever addresses become reachable. */
 void dns_server_retry_deferred(struct dns_server *server);
 /** Call this after every dns_sandbox of the server has been closed. */

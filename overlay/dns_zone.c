@@ -112,7 +112,7 @@ static bool reverse_lookup(const struct view *v, uint32_t address, char *out, si
 	return true;
 }
 
-enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
+enum zone_verdict zone_lookup(const struct view *const *views, size_t n_views,
 			      const struct dns_query *q, struct sw_rand *rand,
 			      struct zone_result *ret)
 {

@@ -1,6 +1,6 @@
 /**
  * Resolves task and service names for a sandbox (a container's network namespace) by searching the
- * networks that it is attached to. This module does no I/O.
+ * sandbox's networks. This module does no I/O.
  */
 #pragma once
 
@@ -11,7 +11,7 @@
 enum { ZONE_ADDRESSES_MAX = 256, ZONE_TTL_SECONDS = 3 };
 
 enum zone_verdict {
-	ZONE_ANSWER,  /* the result is filled in, perhaps without records */
+	ZONE_ANSWER,  /* the result is filled in, but may contain no records */
 	ZONE_FORWARD, /* the name does not belong to the cluster */
 	ZONE_DEFER,   /* there are addresses, but the kernel has no route to any of them yet */
 };
@@ -26,6 +26,6 @@ struct zone_result {
  * Looks up the queried name in `views`, which list the services and tasks in each of the sandbox's
  * networks. `rand` is used to shuffle the addresses.
  */
-enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
+enum zone_verdict zone_lookup(const struct view *const *views, size_t n_views,
 			      const struct dns_query *q, struct sw_rand *rand,
 			      struct zone_result *ret);

@@ -128,7 +128,7 @@ static void record_removal(struct gate *g, struct gate_removal removal)
  * A node's address in the ingress network, called its identity address, is a fixed base address
  * plus the node's number.
  */
-uint32_t gate_peer_number(const struct remote_endpoint *p)
+uint32_t gate_peer_node_number(const struct remote_endpoint *p)
 {
 	return p->address - node_identity_address(0);
 }
@@ -188,9 +188,9 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 			k++;
 		if (k < n && peers[k].address == g->peers[i].address)
 			continue;
-		record_stale_node_flows(g, gate_peer_number(&g->peers[i]));
-		record_removal(
-			g, (struct gate_removal){.node_number = gate_peer_number(&g->peers[i])});
+		record_stale_node_flows(g, gate_peer_node_number(&g->peers[i]));
+		record_removal(g, (struct gate_removal){
+					  .node_number = gate_peer_node_number(&g->peers[i])});
 	}
 	if (g->node_number != number)
 		g->rebuild_generation = g->generation + 1;
@@ -387,7 +387,8 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	return s;
 }
 
-bool gate_publishes(const struct gate_service *s, Pb__Protocol protocol, uint16_t published)
+bool gate_service_publishes_port(const struct gate_service *s, Pb__Protocol protocol,
+				 uint16_t published)
 {
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (s->ports[i].protocol == protocol && s->ports[i].published == published)
@@ -399,7 +400,8 @@ static void record_removed_ports(struct gate *g, const struct gate_service *old,
 				 const struct gate_service *new)
 {
 	for (size_t i = 0; i < old->n_ports; i++)
-		if (!gate_publishes(new, old->ports[i].protocol, old->ports[i].published))
+		if (!gate_service_publishes_port(new, old->ports[i].protocol,
+						 old->ports[i].published))
 			record_removal(g,
 				       (struct gate_removal){.protocol = old->ports[i].protocol,
 							     .published = old->ports[i].published});

@@ -1,7 +1,8 @@
 /**
  * The definition of struct gate, private to gate.c (the model) and gate_text.c (the rules). The
- * gate is the network namespace that routes connections to published ports. A "generation" is one
- * version of the gate's rules; its number increases with each change.
+ * gate is a network namespace. When a client connects to a published port, the gate routes the
+ * connection to a task. A "generation" is one version of the gate's rules; its number increases
+ * with each change.
  */
 #pragma once
 
@@ -19,13 +20,13 @@ struct gate_service {
 	uint64_t id;
 	uint64_t last_change_generation;
 	/*
-	 * The last generation in which the service's ports changed, or in which it gained its first
-	 * ready task or lost its last one.
+	 * The last generation in which the service's layout changed. The layout consists of the
+	 * service's ports and whether it has any ready task.
 	 */
 	uint64_t layout_generation;
 	struct gate_port_mapping *ports;
 	size_t n_ports;
-	/* for each ready task, the conntrack mark that routes connections to its node; sorted */
+	/* One conntrack mark per ready task, sorted. A mark identifies the task's node. */
 	uint32_t *marks;
 	uint32_t *backends;        /* addresses of the local tasks that get connections; sorted */
 	uint32_t *local_addresses; /* addresses of all local tasks, ready or not; sorted */
@@ -67,5 +68,6 @@ struct gate {
 };
 
 /* Returns the number of the node that the peer gate belongs to. */
-uint32_t gate_peer_number(const struct remote_endpoint *p);
-bool gate_publishes(const struct gate_service *s, Pb__Protocol protocol, uint16_t published);
+uint32_t gate_peer_node_number(const struct remote_endpoint *p);
+bool gate_service_publishes_port(const struct gate_service *s, Pb__Protocol protocol,
+				 uint16_t published);

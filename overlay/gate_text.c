@@ -67,11 +67,11 @@ static void append_dnat_rules(const struct gate_service *s, const struct gate_po
 		sw_buf_addf(out, "%snumgen inc mod %zu map { ", prefix, s->n_backends);
 		for (size_t i = 0; i < s->n_backends; i++)
 			sw_buf_addf(out, "%s%zu : %s", i > 0 ? ", " : "", i,
-				    addr_text(family, s->backends[i]).text);
+				    addr_format(family, s->backends[i]).text);
 		sw_buf_addf(out, " } : %u\n", port->target);
 	}
 	sw_buf_addf(out, family == ADDR_IPV6 ? "%s[%s]:%u\n" : "%s%s:%u\n", prefix,
-		    addr_text(family, s->backends[s->n_backends - 1]).text, port->target);
+		    addr_format(family, s->backends[s->n_backends - 1]).text, port->target);
 }
 
 /* Rewrites the port's chain l_PROTO_PORT, which sends the connection to a local task (DNAT). */
@@ -202,7 +202,7 @@ static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t p
 	struct omap_iter it = omap_begin(&g->services);
 
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
-		if (gate_publishes(s, protocol, published))
+		if (gate_service_publishes_port(s, protocol, published))
 			return true;
 	return false;
 }
@@ -250,8 +250,8 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 	sw_buf_addf(out,
 		    "add element inet gate identity { %s }\n"
 		    "add element inet gate identity6 { %s }\n",
-		    addr_text(ADDR_IPV4, node_identity_address(g->node_number)).text,
-		    addr_text(ADDR_IPV6, node_identity_address(g->node_number)).text);
+		    addr_format(ADDR_IPV4, node_identity_address(g->node_number)).text,
+		    addr_format(ADDR_IPV6, node_identity_address(g->node_number)).text);
 	return sw_hash_str(sw_buf_str(out) + start);
 }
 
@@ -270,7 +270,7 @@ static void append_updates(const struct gate *g, uint64_t since, struct sw_buf *
 	struct omap_iter it = omap_begin(&g->services);
 
 	for (size_t i = 0; i < g->n_peers && g->nodes_generation > since; i++)
-		append_node_elements(gate_peer_number(&g->peers[i]), "add", out);
+		append_node_elements(gate_peer_node_number(&g->peers[i]), "add", out);
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;) {
 		for (size_t i = 0; i < s->n_ports && s->layout_generation > since; i++)
 			append_port_creation(s->ports[i].protocol, s->ports[i].published, out);

@@ -237,7 +237,7 @@ void lb_trim_history(struct lb *lb, uint64_t generation)
 
 static struct addr_text ip_text(uint32_t a)
 {
-	return addr_text(ADDR_IPV4, a);
+	return addr_format(ADDR_IPV4, a);
 }
 
 static void append_backends(const struct lb *lb, const struct service *s, struct sw_buf *out)

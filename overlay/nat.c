@@ -56,7 +56,7 @@ static void append_host_port_rule(const struct nat_host_port *p, enum addr_famil
 	sw_buf_addf(out,
 		    f == ADDR_IPV6 ? "%s dport %u dnat to [%s]:%u\n"
 				   : "%s dport %u dnat to %s:%u\n",
-		    protocols[p->protocol].name, p->published, addr_text(f, p->address).text,
+		    protocols[p->protocol].name, p->published, addr_format(f, p->address).text,
 		    p->target);
 }
 
@@ -127,6 +127,7 @@ static void append_sets(enum addr_family f, struct sw_buf *out)
 			    kind->has_address ? " . " : "");
 }
 
+/* Forwards ingress ports to the node's identity address (its address in the ingress network). */
 static void append_ingress_rules(const char *name_prefix, const struct host_net_config *host,
 				 enum addr_family f, struct sw_buf *out)
 {
@@ -138,7 +139,7 @@ static void append_ingress_rules(const char *name_prefix, const struct host_net_
 			    families[f].name, name_prefix, kind->has_interface ? "iifname . " : "",
 			    kind->has_address ? families[f].name : "",
 			    kind->has_address ? " daddr . " : "", kind->set_name,
-			    addr_text(f, node_identity_address(host->node_number)).text);
+			    addr_format(f, node_identity_address(host->node_number)).text);
 }
 
 /*
@@ -176,11 +177,10 @@ static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
 }
 
 /*
- * Ingress ports are forwarded to the node's address in the ingress network (node_identity_address).
- * Clients must not connect to that address directly, because they would bypass a port's binding to
- * an address or interface.
+ * Clients must not connect directly to the node's identity address, because they would bypass an
+ * ingress port's binding to an address or interface.
  *
- * Containers must not reach the address of any node's gate (plan_mesh_address). They must not send
+ * Containers must not reach the address of any node's gate (node_mesh_address). They must not send
  * VXLAN packets to a node, because they could then impersonate other containers. Nor may they
  * connect to agents, whose only clients are managers and other agents. Containers may connect to
  * managers, however, because an operator's program may run in a container.
@@ -194,15 +194,15 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 		    "chain raw { type filter hook prerouting priority raw;\n"
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
-		    host->gate_interface, host->wireguard_interface, families[f].name,
-		    addr_text(f, node_identity_address(0)).text,
-		    NODE_IDENTITY_PREFIX_LEN + extra_prefix_bits, host->gate_interface,
-		    families[f].name, addr_text(f, plan_mesh_address(0)).text,
+		    host->interface_to_gate, host->wireguard_interface, families[f].name,
+		    addr_format(f, node_identity_address(0)).text,
+		    NODE_IDENTITY_PREFIX_LEN + extra_prefix_bits, host->interface_to_gate,
+		    families[f].name, addr_format(f, node_mesh_address(0)).text,
 		    16 + extra_prefix_bits);
 	if (host->agent_port != 0)
 		sw_buf_addf(out,
 			    "iifname \"%s\" tcp dport %u tcp flags & (syn | ack) == syn drop\n",
-			    host->gate_interface, host->agent_port);
+			    host->interface_to_gate, host->agent_port);
 	if (f == ADDR_IPV4)
 		/*
 		 * We enable route_localnet on the link to the gate, so that the host can reach a
@@ -220,7 +220,7 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 			    "iifname != \"%s\" udp dport %u drop\n}\n"
 			    "chain guard { type filter hook output priority filter;\n"
 			    "oifname != \"%s\" udp dport %u drop\n",
-			    host->gate_interface, host->gate_interface, host->vxlan_port,
+			    host->interface_to_gate, host->interface_to_gate, host->vxlan_port,
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port);
@@ -238,26 +238,26 @@ static void append_forward_and_snat_chains(const struct host_net_config *host, e
 					   struct sw_buf *out)
 {
 	uint32_t subnet = host->gateway & (UINT32_MAX << (32 - host->prefix_len));
-	struct addr_text host_address = addr_text(f, host->underlay_address);
+	struct addr_text host_address = addr_format(f, host->underlay_address);
 	char subnet_text[INET6_ADDRSTRLEN + 4];
 
-	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_text(f, subnet).text,
+	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_format(f, subnet).text,
 		 host->prefix_len + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX_BITS : 0));
 	sw_buf_addf(out,
 		    "chain forward { type filter hook forward priority filter;\n"
 		    "oifname \"%s\" ct state new ct status & dnat == 0 drop\n}\n"
 		    "chain post { type nat hook postrouting priority srcnat - 10;\n",
-		    host->gate_interface);
+		    host->interface_to_gate);
 	if (f == ADDR_IPV4)
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
 			    "oifname \"%s\" ip saddr @others snat to %s\n",
-			    host->gate_interface, host_address.text, host->gate_interface,
+			    host->interface_to_gate, host_address.text, host->interface_to_gate,
 			    host_address.text);
 	sw_buf_addf(out,
 		    "oifname \"%s\" %s saddr %s snat to %s\n"
 		    "%s saddr %s masquerade\n}\n",
-		    host->gate_interface, families[f].name, subnet_text, host_address.text,
+		    host->interface_to_gate, families[f].name, subnet_text, host_address.text,
 		    families[f].name, subnet_text);
 }
 
@@ -310,7 +310,7 @@ void nat_append_foreign_subnets(const char *name_prefix, const struct netns_stat
 		if (*separator == '{')
 			sw_buf_addf(out, "add element ip %s_net others ", name_prefix);
 		sw_buf_addf(out, "%s%s/%u", separator,
-			    addr_text(ADDR_IPV4, a->address & cidr_mask(a->prefix_len)).text,
+			    addr_format(ADDR_IPV4, a->address & cidr_mask(a->prefix_len)).text,
 			    a->prefix_len);
 		separator = ", ";
 	}

@@ -265,7 +265,7 @@ static void record_network_results(struct net *n, const struct sync_batch *batch
 
 	for (size_t i = 0; i < batch->n_networks; i++) {
 		const struct sync_network *result = &batch->networks[i];
-		struct network *network = network_get(n, result->plan.id);
+		struct network *network = network_get(n, result->desired.id);
 
 		if (network != NULL && result->err.code != 0)
 			notify_applied(n, network, result->version, &result->err);
@@ -426,7 +426,7 @@ static void net_on_tick(struct sw_timer *t)
 	n->verify_host = n->verify_host || rules_changed;
 	if (full_check_due || n->rules_need_retry || rules_changed)
 		net_schedule_batch(n);
-	sw_timer_set(&n->tick_timer, sw_ms_to_next_period(TICK_MS));
+	sw_timer_set(&n->tick_timer, sw_ms_until_next_period(TICK_MS));
 }
 
 /* ---- networks ---- */
@@ -442,7 +442,7 @@ void net_apply_view(struct net *n, const Pb__NetworkView *v)
 	n->host.vxlan_port = (uint16_t)network->view->vxlan_port;
 	n->host.encrypted_vxlan_port = (uint16_t)(n->host.vxlan_port + 1);
 	if (v->network_id == PB__NETWORK_ID__NETWORK_INGRESS) {
-		n->gate_from_saved_state = false;
+		n->gate_uses_saved_state = false;
 		gate_update(n);
 	} else
 		lb_refresh(network->lb, network->view, sw_rand_u64(&n->rand));
@@ -539,7 +539,7 @@ char *net_gate_interface_name(const char *prefix)
 
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
-	sw_autofree char *gate_interface = net_gate_interface_name(n->name_prefix);
+	sw_autofree char *interface_to_gate = net_gate_interface_name(n->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
 		[APPLIER_CREATE] = net_on_batch_done,
 		[APPLIER_REMOVE] = net_on_cleanup_done,
@@ -550,14 +550,15 @@ static int net_setup(struct net *n, const struct net_options *options, struct sw
 				     &n->host, err);
 
 	n->underlay_mtu = options->underlay_mtu;
-	n->mtu_configured = n->underlay_mtu != 0;
-	if (rc == 0 && !n->mtu_configured)
+	n->has_configured_mtu = n->underlay_mtu != 0;
+	if (rc == 0 && !n->has_configured_mtu)
 		rc = find_underlay_mtu(options->underlay_address, n->underlay_name,
 				       &n->underlay_mtu, err);
 	n->host.underlay_address = n->underlay_address;
 	n->host.underlay_mtu = n->underlay_mtu;
 	net_set_smallest_mtu(n, n->underlay_mtu);
-	snprintf(n->host.gate_interface, sizeof n->host.gate_interface, "%s", gate_interface);
+	snprintf(n->host.interface_to_gate, sizeof n->host.interface_to_gate, "%s",
+		 interface_to_gate);
 	snprintf(n->host.wireguard_interface, sizeof n->host.wireguard_interface, "%.5swg",
 		 n->name_prefix);
 	n->host.agent_port = options->agent_port;
@@ -594,7 +595,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	n->on_applied = options->on_applied;
 	n->on_mtu_change = options->on_mtu_change;
 	n->arg = options->arg;
-	sw_rand_init(&n->rand, sw_rand_seed());
+	sw_rand_init(&n->rand, sw_rand_new_seed());
 	n->gate = gate_new(gate_get_local_address, n);
 	n->nft_generation_fd = rules_open_socket();
 	n->firewall_error = sw_strdup("");
@@ -619,7 +620,7 @@ static void net_on_closed(struct sw_refcount *c)
 {
 	struct net *n = container_of(c, struct net, refcount);
 	void (*cb)(void *) = n->on_closed;
-	void *arg = n->closed_arg;
+	void *arg = n->on_closed_arg;
 	sw_autofree char *folder = namespace_folder(n);
 
 	if (n->teardown_submitted)
@@ -709,7 +710,7 @@ void net_close(struct net *n, void (*cb)(void *), void *arg)
 {
 	n->closing = true;
 	n->on_closed = cb;
-	n->closed_arg = arg;
+	n->on_closed_arg = arg;
 	continue_closing(n);
 }
 

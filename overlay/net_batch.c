@@ -1,6 +1,8 @@
 /*
- * Adds networks and sandboxes (containers' network namespaces) to a batch for the applier, the
- * thread that configures the kernel. A view is the managers' description of a network.
+ * Collects changes to networks and sandboxes in a batch. Another thread, the applier, then applies
+ * the batch to the kernel.
+ *
+ * A sandbox is a container's network namespace. A view is the managers' description of a network.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -43,32 +45,32 @@ static void add_network(const struct net *n, const struct view *v, struct sync_b
 	item = &batch->networks[batch->n_networks++];
 	*item = (struct sync_network){.version = v->version,
 				      .is_encrypted = view_is_encrypted(v),
-				      .plan = {.id = v->network_id,
-					       .has_vxlan = view_is_overlay(v),
-					       .vni = v->network->vni,
-					       .local_address = n->underlay_address,
-					       .mtu = net_network_mtu(n, v),
-					       .port = (uint16_t)v->vxlan_port}};
+				      .desired = {.id = v->network_id,
+						  .has_vxlan = view_is_overlay(v),
+						  .vni = v->network->vni,
+						  .local_address = n->underlay_address,
+						  .mtu = net_mtu_for_view(n, v),
+						  .port = (uint16_t)v->vxlan_port}};
 	if (item->is_encrypted) {
-		item->plan.local_address = wireguard_address(net_own_node_number(n, v));
-		item->plan.port = n->host.encrypted_vxlan_port;
+		item->desired.local_address = wireguard_address(net_own_node_number(n, v));
+		item->desired.port = n->host.encrypted_vxlan_port;
 	}
-	item->plan.peers = sw_new_n(struct remote_endpoint, omap_count(&v->endpoints) + 1);
+	item->desired.peers = sw_new_n(struct remote_endpoint, omap_count(&v->endpoints) + 1);
 	while ((e = omap_next(&it)) != NULL) {
 		uint32_t node_address = item->is_encrypted ? node_wireguard_address(v, e->node_id)
 							   : e->node_address;
 
 		if (e->address != 0 && node_address != 0 && e->node_address != n->underlay_address)
-			item->plan.peers[item->plan.n_peers++] =
+			item->desired.peers[item->desired.n_peers++] =
 				(struct remote_endpoint){e->address, node_address};
 	}
-	qsort(item->plan.peers, item->plan.n_peers, sizeof *item->plan.peers,
+	qsort(item->desired.peers, item->desired.n_peers, sizeof *item->desired.peers,
 	      compare_peer_addresses);
-	for (size_t i = 0; i < item->plan.n_peers; i++)
+	for (size_t i = 0; i < item->desired.n_peers; i++)
 		if (n_unique == 0 ||
-		    item->plan.peers[n_unique - 1].address != item->plan.peers[i].address)
-			item->plan.peers[n_unique++] = item->plan.peers[i];
-	item->plan.n_peers = n_unique;
+		    item->desired.peers[n_unique - 1].address != item->desired.peers[i].address)
+			item->desired.peers[n_unique++] = item->desired.peers[i];
+	item->desired.n_peers = n_unique;
 }
 
 void batch_add_networks(struct net *n, struct sync_batch *batch)
@@ -86,10 +88,10 @@ void batch_add_networks(struct net *n, struct sync_batch *batch)
 			continue;
 		}
 		/*
-		 * A network that needs no bridge or interfaces is reported as applied at once. The
-		 * exception is the ingress network, once this node has been assigned a node number.
-		 * That network then needs rules for published ports, and gate_record_result reports
-		 * when they have been applied.
+		 * A network that needs no bridge or interfaces is immediately reported as applied.
+		 * The ingress network is an exception if this node already has a node number. In
+		 * that case it needs rules for published ports, and gate_record_result reports when
+		 * they have been applied.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
@@ -139,6 +141,6 @@ void batch_add_sandboxes(struct net *n, struct sync_batch *batch)
 			continue;
 		batch_add_ports(n, sandbox, batch);
 		if (batch->update_all_sandboxes || sandbox->state == SANDBOX_CREATING)
-			batch_add_lb(n, sandbox, batch);
+			batch_add_load_balancing(n, sandbox, batch);
 	}
 }

@@ -1,9 +1,10 @@
 /*
- * Keeps the gate (the namespace that routes published ports) in sync with the ingress network's
- * view (the managers' description of that network). The changes are added to a batch for the thread
- * that configures the kernel. The lists of ports and nodes are saved on tmpfs. Without this saved
- * state, an agent that restarts while no manager is reachable would remove the ports' rules from
- * the kernel.
+ * The gate is the network namespace that routes traffic for published ports. The managers send a
+ * description of the ingress network, called a view, and this file keeps the gate in sync with it.
+ * Changes are collected in a batch, which another thread applies to the kernel.
+ *
+ * The lists of ports and nodes are saved on tmpfs. Without them, an agent that restarted while no
+ * manager was reachable would delete the rules for all published ports.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -21,8 +22,8 @@ static struct network *find_ingress(const struct net *n)
 }
 
 /*
- * A sandbox is a container's network namespace. Its offset is the position of its address in the
- * gate's subnet; the gateway has offset 1.
+ * Returns the address of the task's sandbox (its network namespace) in the gate's subnet, or 0.
+ * Offsets are counted from the start of that subnet, and the gateway is at offset 1.
  */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {
@@ -74,8 +75,8 @@ static char *saved_state_path(const struct net *n)
 }
 
 /**
- * Saves the nodes, and the ports of each service that has a task accepting connections. Tasks are
- * not saved; they arrive with the next view.
+ * Saves the lists of nodes and ports. A service's ports are saved only if one of its tasks accepts
+ * connections. Tasks are not saved; they arrive with the next view.
  */
 static void gate_save(struct net *n)
 {
@@ -117,7 +118,7 @@ void gate_load_saved(struct net *n)
 	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
 	if (saved == NULL)
 		return;
-	n->gate_from_saved_state = true;
+	n->gate_uses_saved_state = true;
 	view_merge(network_get_or_add(n, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
 	pb__network_view__free_unpacked(saved, NULL);
 	gate_update(n);
@@ -133,10 +134,12 @@ void gate_remove_saved(const struct net *n)
 /* ---- batches ---- */
 
 /*
- * The gate's generation is a counter that increases with each change to its rules. Its layout
- * generation increases only when the ports or nodes change, or when a service starts or stops
- * accepting connections. `nft_generation` is the kernel's own count of nftables changes, and
- * `version` is the version of the view.
+ * Adds the gate's pending changes to the batch. Four counters are involved:
+ * - The generation increases with each change to the gate's rules.
+ * - The layout generation increases only when the ports or nodes change, or when a service starts
+ *   or stops accepting connections.
+ * - `nft_generation` is the kernel's own count of nftables changes.
+ * - `version` is the version of the view.
  */
 void batch_add_gate(struct net *n, struct sync_batch *batch)
 {
@@ -150,8 +153,8 @@ void batch_add_gate(struct net *n, struct sync_batch *batch)
 	peers = gate_peers(n->gate, &batch->host.n_peers);
 	batch->host.peers = sw_memdup(peers, batch->host.n_peers * sizeof *peers);
 	batch->n_ingress_ports =
-		gate_ports(n->gate, n->gate_from_saved_state, &batch->ingress_ports);
-	if (n->gate_from_saved_state)
+		gate_ports(n->gate, n->gate_uses_saved_state, &batch->ingress_ports);
+	if (n->gate_uses_saved_state)
 		return; /* keep the existing rules, since the saved state has no tasks */
 	if (n->gate_saved_layout_generation != gate_layout_generation(n->gate)) {
 		gate_save(n);

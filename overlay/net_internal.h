@@ -83,16 +83,16 @@ struct net {
 	uint32_t underlay_address, underlay_mtu; /* of the host interface that carries VXLAN */
 	/* that interface's name; empty if the MTU was configured or the name is not known yet */
 	char underlay_name[IF_NAMESIZE];
-	bool mtu_configured;
+	bool has_configured_mtu;
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
-	uint64_t ignored_mtu_node_id; /* a node whose MTU is ignored as too small, or 0 */
-	struct host_net_config host;  /* without the list of peers */
+	uint64_t last_low_mtu_node_id; /* a node whose MTU is ignored as too small, or 0 */
+	struct host_net_config host;   /* without the list of peers */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
 	bool gate_takeover_tried;   /* we have already tried to reuse an earlier run's rules */
-	bool gate_from_saved_state; /* the ingress view came from gate_load_saved */
+	bool gate_uses_saved_state; /* the ingress view came from gate_load_saved */
 	/* The gate's generation increases with each change to its rules. */
 	uint64_t gate_saved_layout_generation; /* generation of the ports and nodes last saved */
 	uint64_t gate_applied_generation;      /* generation of the rules in the kernel */
@@ -143,7 +143,7 @@ struct net {
 	struct applier *appliers[APPLIER_COUNT];
 	struct dns_server *dns;
 	void (*on_closed)(void *arg);
-	void *closed_arg;
+	void *on_closed_arg;
 };
 
 /* net_sandbox.c */
@@ -158,7 +158,7 @@ void sandbox_discard(struct net *n, struct sandbox *sandbox);
  * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
  */
 bool sandbox_is_ready_to_configure(const struct net *n, const struct sandbox *sandbox);
-/** The DNS resolver's callback (dns_views_fn). Stores the views of a task's networks in `ret`. */
+/** The DNS resolver's callback (dns_get_views_fn). Stores a task's network views in `ret`. */
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the batch. */
@@ -200,7 +200,8 @@ uint32_t net_own_node_number(const struct net *n, const struct view *v);
  * Adds to the batch any load-balancing rules that the sandbox still lacks. Call this after
  * batch_add_sandbox.
  */
-void batch_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch);
+void batch_add_load_balancing(const struct net *n, const struct sandbox *sandbox,
+			      struct sync_batch *batch);
 void net_lb_record_results(struct net *n, struct sync_batch *batch);
 /**
  * For each network, forgets the load-balancing changes that have already been applied to all of its
@@ -253,7 +254,7 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress);
  */
 void net_check_underlay(struct net *n, bool rescan_interfaces);
 /** The MTU of the network's interfaces. */
-uint32_t net_network_mtu(const struct net *n, const struct view *v);
+uint32_t net_mtu_for_view(const struct net *n, const struct view *v);
 
 /* net_batch.c */
 void batch_add_networks(struct net *n, struct sync_batch *batch);

@@ -13,7 +13,8 @@
 
 enum { COMMANDS_SIZE_MAX = 16 << 20 };
 
-void batch_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch)
+void batch_add_load_balancing(const struct net *n, const struct sandbox *sandbox,
+			      struct sync_batch *batch)
 {
 	struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	uint64_t *generations = sw_new_n(uint64_t, sandbox->n_networks + 1);
@@ -58,7 +59,7 @@ static void mark_update_failed(const struct net *n, struct sync_batch *batch, ui
 	if (network != NULL)
 		network->sandbox_update_failed = true;
 	for (size_t i = 0; i < batch->n_networks; i++)
-		if (batch->networks[i].plan.id == network_id && batch->networks[i].err.code == 0)
+		if (batch->networks[i].desired.id == network_id && batch->networks[i].err.code == 0)
 			batch->networks[i].err = *err;
 }
 

@@ -10,26 +10,26 @@ void net_set_smallest_mtu(struct net *n, uint32_t mtu)
 {
 	n->smallest_mtu = mtu;
 	/*
-	 * A container's interface for outbound traffic gets the overlay MTU too, because it also
-	 * serves the published ports. A connection to such a port may arrive through another node,
-	 * and the replies must then fit into VXLAN packets.
+	 * The overlay MTU also applies to the interface that carries a container's outbound
+	 * traffic, because that interface serves the published ports. A connection to such a port
+	 * may arrive through another node, and the replies must then fit into VXLAN packets.
 	 */
 	n->host.mtu = view_overlay_mtu(mtu);
 	n->host.has_ipv6 = is_ipv6_usable(n->host.mtu);
 }
 
-/* `ingress` is the managers' description of the ingress network, which lists every node's MTU. */
+/* A view is the managers' description of a network. The ingress view lists every node's MTU. */
 void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 {
-	uint64_t ignored_node_id;
-	uint32_t mtu = view_smallest_mtu(ingress, n->underlay_mtu, &ignored_node_id);
+	uint64_t low_mtu_node_id;
+	uint32_t mtu = view_smallest_mtu(ingress, n->underlay_mtu, &low_mtu_node_id);
 
-	if (ignored_node_id != n->ignored_mtu_node_id && ignored_node_id != 0)
+	if (low_mtu_node_id != n->last_low_mtu_node_id && low_mtu_node_id != 0)
 		sw_warn("a node's underlay MTU is below 1330 bytes, too small for overlay "
 			"networks; "
 			"large packets to that node will be lost until its MTU is raised",
-			SW_ID("node", ignored_node_id));
-	n->ignored_mtu_node_id = ignored_node_id;
+			SW_ID("node", low_mtu_node_id));
+	n->last_low_mtu_node_id = low_mtu_node_id;
 	if (mtu == n->smallest_mtu)
 		return;
 	sw_info("overlay MTU adjusted to the smallest underlay MTU", SW_INT("mtu", mtu),
@@ -51,7 +51,7 @@ void net_check_underlay(struct net *n, bool rescan_interfaces)
 
 	if (rescan_interfaces)
 		n->underlay_name[0] = 0;
-	if (n->mtu_configured ||
+	if (n->has_configured_mtu ||
 	    find_underlay_mtu(n->underlay_address, n->underlay_name, &mtu, NULL) != 0 ||
 	    mtu == n->underlay_mtu)
 		return;
@@ -67,7 +67,7 @@ void net_check_underlay(struct net *n, bool rescan_interfaces)
 		n->on_mtu_change(n->arg);
 }
 
-uint32_t net_network_mtu(const struct net *n, const struct view *v)
+uint32_t net_mtu_for_view(const struct net *n, const struct view *v)
 {
 	return view_mtu(v, view_is_overlay(v) ? n->smallest_mtu : n->underlay_mtu);
 }

@@ -305,41 +305,42 @@ size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, s
 void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch)
 {
 	struct sync_sandbox *item;
-	struct plan_interface *interface;
+	struct desired_interface_state *interface;
 
 	sw_grow(batch->sandboxes, batch->cap_sandboxes, batch->n_sandboxes + 1);
 	item = &batch->sandboxes[batch->n_sandboxes++];
-	*item = (struct sync_sandbox){.plan.task_id = sandbox->task_id,
+	*item = (struct sync_sandbox){.desired.task_id = sandbox->task_id,
 				      .path = sw_strdup(sandbox->path),
 				      .is_new = sandbox->state == SANDBOX_CREATING,
 				      .nft_generation = sandbox->nft_generation,
 				      .needs_resolver = sandbox->resolver == NULL};
-	item->plan.interfaces = sw_new_n(struct plan_interface, sandbox->n_networks + 1);
+	item->desired.interfaces =
+		sw_new_n(struct desired_interface_state, sandbox->n_networks + 1);
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		const struct view *v = network_get(n, sandbox->networks[i].network_id)->view;
 
 		if (!view_needs_bridge(v))
 			continue;
-		interface = &item->plan.interfaces[item->plan.n_interfaces++];
+		interface = &item->desired.interfaces[item->desired.n_interfaces++];
 		interface->network_id = v->network_id;
 		interface->address = sandbox->networks[i].address;
 		interface->prefix_len =
 			(uint8_t)(v->network->prefix_len <= 32 ? v->network->prefix_len : 32);
-		interface->mtu = net_network_mtu(n, v);
+		interface->mtu = net_mtu_for_view(n, v);
 		snprintf(interface->outer_name, sizeof interface->outer_name, "v%s",
 			 sw_id_format(sandbox->task_id).text);
 		snprintf(interface->bridge_name, sizeof interface->bridge_name, "br0");
 	}
 	if (!sandbox->has_egress)
 		return;
-	interface = &item->plan.interfaces[item->plan.n_interfaces++];
+	interface = &item->desired.interfaces[item->desired.n_interfaces++];
 	interface->address = n->host.gateway - 1 + sandbox->offset;
 	interface->prefix_len = n->host.prefix_len;
 	interface->mtu = n->host.mtu;
 	plan_egress_veth_name(interface->outer_name, n->name_prefix, sandbox->offset);
 	plan_egress_bridge_name(interface->bridge_name, sandbox->offset);
-	item->plan.gateway = n->host.gateway;
-	item->plan.has_ipv6 = n->host.has_ipv6;
+	item->desired.gateway = n->host.gateway;
+	item->desired.has_ipv6 = n->host.has_ipv6;
 }
 
 void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch)
@@ -360,7 +361,7 @@ void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct 
 
 void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 {
-	struct sandbox *sandbox = sandbox_get(n, result->plan.task_id);
+	struct sandbox *sandbox = sandbox_get(n, result->desired.task_id);
 	void (*on_created)(void *, const char *, const struct sw_error *);
 	void *arg;
 

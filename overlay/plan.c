@@ -86,7 +86,7 @@ void plan_egress_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset)
 	snprintf(name, PLAN_NAME_SIZE, "gw%u", offset / PLAN_SANDBOXES_PER_BRIDGE);
 }
 
-const struct kernel_link *plan_find_link(const struct netns_state *s, const char *name)
+const struct kernel_link *netns_state_find_link(const struct netns_state *s, const char *name)
 {
 	for (size_t i = 0; i < s->n_links; i++)
 		if (strcmp(s->links[i].name, name) == 0)
@@ -152,10 +152,10 @@ void plan_ensure_addr(struct plan *p, enum plan_side side, const struct netns_st
 	}
 }
 
-static void diff_bridge(const struct plan_net *net, const struct netns_state *actual,
+static void diff_bridge(const struct desired_network_state *net, const struct netns_state *actual,
 			struct plan *p)
 {
-	const struct kernel_link *bridge = plan_find_link(actual, "br0");
+	const struct kernel_link *bridge = netns_state_find_link(actual, "br0");
 	struct plan_step *s;
 
 	if (bridge != NULL && bridge->kind == LINK_KIND_BRIDGE &&
@@ -172,10 +172,11 @@ static void diff_bridge(const struct plan_net *net, const struct netns_state *ac
 }
 
 /** Returns true if the existing device is kept, along with its forwarding and neighbour entries. */
-static bool diff_vxlan(const struct plan_net *net, const struct netns_state *actual, struct plan *p)
+static bool diff_vxlan(const struct desired_network_state *net, const struct netns_state *actual,
+		       struct plan *p)
 {
-	const struct kernel_link *vxlan = plan_find_link(actual, "vxlan0");
-	const struct kernel_link *bridge = plan_find_link(actual, "br0");
+	const struct kernel_link *vxlan = netns_state_find_link(actual, "vxlan0");
+	const struct kernel_link *bridge = netns_state_find_link(actual, "br0");
 	struct plan_step *s;
 
 	if (vxlan != NULL && net->has_vxlan && vxlan->kind == LINK_KIND_VXLAN &&
@@ -304,8 +305,8 @@ void plan_fdb_diff(const struct remote_endpoint *peers, size_t n, const char *de
 	free(fdb);
 }
 
-static void diff_sorted_neighs(const struct plan_net *net, const struct kernel_neigh *actual,
-			       size_t n_actual, struct plan *p)
+static void diff_sorted_neighs(const struct desired_network_state *net,
+			       const struct kernel_neigh *actual, size_t n_actual, struct plan *p)
 {
 	size_t i = 0, j = 0;
 
@@ -326,7 +327,8 @@ static void diff_sorted_neighs(const struct plan_net *net, const struct kernel_n
 	}
 }
 
-void plan_net_diff(const struct plan_net *desired, const struct netns_state *actual, struct plan *p)
+void plan_net_diff(const struct desired_network_state *desired, const struct netns_state *actual,
+		   struct plan *p)
 {
 	struct kernel_neigh *neighs;
 	bool device_kept;
@@ -343,13 +345,14 @@ void plan_net_diff(const struct plan_net *desired, const struct netns_state *act
 	free(neighs);
 }
 
-void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
+void plan_interface_diff(const struct desired_sandbox_state *sandbox, size_t i,
 			 const struct netns_state *inner_state,
 			 const struct netns_state *outer_state, struct plan *p)
 {
-	const struct plan_interface *desired = &sandbox->interfaces[i];
-	const struct kernel_link *bridge = plan_find_link(outer_state, desired->bridge_name);
-	const struct kernel_link *outer_link = plan_find_link(outer_state, desired->outer_name),
+	const struct desired_interface_state *desired = &sandbox->interfaces[i];
+	const struct kernel_link *bridge = netns_state_find_link(outer_state, desired->bridge_name);
+	const struct kernel_link *outer_link =
+					 netns_state_find_link(outer_state, desired->outer_name),
 				 *inner_link;
 	int index = PLAN_ETH_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
 	bool isolated = desired->network_id == 0; /* network ID 0 means the egress interface */
@@ -360,7 +363,7 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 
 	snprintf(name, sizeof name, "eth%zu", i);
 	plan_mac_from_ipv4(desired->address, mac);
-	inner_link = plan_find_link(inner_state, name);
+	inner_link = netns_state_find_link(inner_state, name);
 	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {
 		if (inner_link != NULL)
@@ -400,7 +403,7 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 			 sandbox->has_ipv6 && desired->network_id == 0);
 }
 
-static int egress_ifindex(const struct plan_sandbox *sandbox)
+static int egress_ifindex(const struct desired_sandbox_state *sandbox)
 {
 	for (size_t i = 0; i < sandbox->n_interfaces; i++)
 		if (sandbox->interfaces[i].network_id == 0)
@@ -408,10 +411,10 @@ static int egress_ifindex(const struct plan_sandbox *sandbox)
 	return 0;
 }
 
-void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct netns_state *actual,
-		       struct plan *p)
+void plan_sandbox_diff(const struct desired_sandbox_state *sandbox,
+		       const struct netns_state *actual, struct plan *p)
 {
-	const struct kernel_link *lo = plan_find_link(actual, "lo");
+	const struct kernel_link *lo = netns_state_find_link(actual, "lo");
 	bool links_changed = false;
 	struct plan_step *s;
 

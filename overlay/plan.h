@@ -35,8 +35,8 @@ enum {
 	PLAN_GATE_VXLAN_INDEX = 1000000, /* the gate's vx */
 	PLAN_ETH_INDEX = 2,              /* eth0; eth1 and the others follow */
 	/* Base indexes of the branches, and of the veth pairs that connect them to gw0. */
-	PLAN_BRANCH_INDEX = 900000,
-	PLAN_BRANCH_LINK_INDEX = 800000,
+	PLAN_BRANCH_BASE_INDEX = 900000,
+	PLAN_BRANCH_LINK_BASE_INDEX = 800000,
 	/* A bridge has at most 1,023 ports, and gw0 also needs one port for each branch. */
 	PLAN_SANDBOXES_PER_BRIDGE = 900,
 	PLAN_MESH_ROUTING_TABLE = 100, /* the routing table that leads to other nodes' gates */
@@ -98,7 +98,7 @@ struct netns_state {
 };
 
 void netns_state_fini(struct netns_state *s);
-const struct kernel_link *plan_find_link(const struct netns_state *s, const char *name);
+const struct kernel_link *netns_state_find_link(const struct netns_state *s, const char *name);
 /**
  * Whether the interface is another program's bridge for containers, such as docker0. A bridge does
  * not count if it leads to other hosts, that is, if one of the host's own interfaces is attached to
@@ -113,7 +113,7 @@ struct remote_endpoint {                /* an endpoint on another node */
 };
 
 /** A network's namespace. */
-struct plan_net {
+struct desired_network_state {
 	uint64_t id;
 	bool has_vxlan;
 	uint32_t vni, local_address, mtu;
@@ -123,7 +123,7 @@ struct plan_net {
 };
 
 /** An interface of a sandbox: a veth pair between the sandbox and a bridge. */
-struct plan_interface {
+struct desired_interface_state {
 	uint64_t network_id; /* 0 = the egress bridge in the gate */
 	uint32_t address, mtu;
 	uint8_t prefix_len;              /* in bits */
@@ -131,9 +131,9 @@ struct plan_interface {
 	char bridge_name[PLAN_NAME_SIZE];
 };
 
-struct plan_sandbox {
+struct desired_sandbox_state {
 	uint64_t task_id;
-	struct plan_interface *interfaces; /* eth0, eth1, … */
+	struct desired_interface_state *interfaces; /* eth0, eth1, … */
 	size_t n_interfaces;
 	uint32_t gateway; /* 0 = no egress */
 	bool has_ipv6;    /* egress supports IPv6 as well */
@@ -145,7 +145,7 @@ struct host_net_config {
 	uint8_t prefix_len; /* in bits */
 	uint32_t mtu;       /* of the gate's bridges and VXLAN device */
 	uint32_t underlay_address, underlay_mtu;  /* of the host interface that carries VXLAN */
-	char gate_interface[PLAN_NAME_SIZE];      /* name of the host's end of the link */
+	char interface_to_gate[PLAN_NAME_SIZE];   /* name of the host's end of the link */
 	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
 	bool has_ipv6;                            /* this host has IPv6 */
 	/* the port that all nodes' agents listen on, which is blocked for containers; 0 = none */
@@ -179,13 +179,13 @@ uint32_t node_identity_address(uint32_t node_number);
  * The address of a node's gate in the mesh. It is the source of ICMP errors that originate in the
  * gate.
  */
-uint32_t plan_mesh_address(uint32_t node_number);
+uint32_t node_mesh_address(uint32_t node_number);
 /**
- * The addresses of the two ends of the link between host and gate. They lie in the last /30 of the
- * egress subnet.
+ * The addresses of the two ends of the uplink, which connects the gate to the host. They lie in the
+ * last /30 of the egress subnet.
  */
-uint32_t plan_host_end_address(const struct host_net_config *h);
-uint32_t plan_gate_end_address(const struct host_net_config *h);
+uint32_t uplink_host_address(const struct host_net_config *h);
+uint32_t uplink_gate_address(const struct host_net_config *h);
 
 /* ---- steps ---- */
 
@@ -282,22 +282,22 @@ void plan_branch_diff(const struct host_net_config *desired, const char *name,
  * egress subnet and so would receive replies meant for the sandboxes. Returns NULL if there is
  * none.
  */
-const char *plan_conflicting_interface(const struct host_net_config *desired,
-				       const struct netns_state *host_state);
+const char *plan_find_conflicting_interface(const struct host_net_config *desired,
+					    const struct netns_state *host_state);
 /** Plans the link between the host (PLAN_OUTER) and the gate (PLAN_INNER). */
 void plan_host_link_diff(const struct host_net_config *desired,
 			 const struct netns_state *host_state, const struct netns_state *gate_state,
 			 struct plan *p);
 /** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
-void plan_net_diff(const struct plan_net *desired, const struct netns_state *actual,
+void plan_net_diff(const struct desired_network_state *desired, const struct netns_state *actual,
 		   struct plan *p);
 /**
  * Plans interface `i` of the sandbox. `inner_state` is the state inside the sandbox, and
  * `outer_state` is the state of the bridge's namespace.
  */
-void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
+void plan_interface_diff(const struct desired_sandbox_state *sandbox, size_t i,
 			 const struct netns_state *inner_state,
 			 const struct netns_state *outer_state, struct plan *p);
 /** Plans the loopback interface and the default route, once the interfaces exist. */
-void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct netns_state *actual,
-		       struct plan *p);
+void plan_sandbox_diff(const struct desired_sandbox_state *sandbox,
+		       const struct netns_state *actual, struct plan *p);

@@ -1,6 +1,7 @@
 /*
- * The gate is a namespace that connects sandboxes (containers' namespaces), the host and the gates
- * of other nodes.
+ * Plans the steps that configure the gate. The gate is a network namespace that routes traffic
+ * between the host, the sandboxes and the gates of other nodes. A sandbox is a container's network
+ * namespace.
  *
  *	sandboxes --- gw0 [gate] up0 --- [host]
  *	                    vx
@@ -15,8 +16,8 @@
  * such packets take the same route, whose next hop does not exist. An nftables rule then rewrites
  * the destination MAC address to that of the chosen gate (overlay/gate_text.c).
  *
- * Each step runs in an outer or an inner namespace. Steps that involve only the gate use
- * PLAN_OUTER.
+ * A plan can span two namespaces, called PLAN_OUTER and PLAN_INNER. In a plan that involves only
+ * the gate, the gate is PLAN_OUTER.
  */
 #include "overlay/plan.h"
 
@@ -36,7 +37,7 @@ enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
 /* 169.254.101.1, a link-local address that no interface has */
 enum { DUMMY_NEXT_HOP = 0xa9fe6501 };
 
-/* Stands in for the actual state when a device is recreated, since the new one has no addresses. */
+/* Used in place of the actual state when a device is recreated: a new device has no addresses. */
 static const struct netns_state empty_state;
 
 uint32_t node_identity_address(uint32_t node_number)
@@ -44,7 +45,7 @@ uint32_t node_identity_address(uint32_t node_number)
 	return (uint32_t)IDENTITY_SUBNET | node_number;
 }
 
-uint32_t plan_mesh_address(uint32_t node_number)
+uint32_t node_mesh_address(uint32_t node_number)
 {
 	return (uint32_t)MESH_SUBNET | node_number;
 }
@@ -54,12 +55,13 @@ static uint32_t last_subnet_address(const struct host_net_config *h)
 	return h->gateway | ~(UINT32_MAX << (32 - h->prefix_len));
 }
 
-uint32_t plan_host_end_address(const struct host_net_config *h)
+/* The uplink is the veth pair that connects the gate (up0) to the host. */
+uint32_t uplink_host_address(const struct host_net_config *h)
 {
 	return last_subnet_address(h) - 2;
 }
 
-uint32_t plan_gate_end_address(const struct host_net_config *h)
+uint32_t uplink_gate_address(const struct host_net_config *h)
 {
 	return last_subnet_address(h) - 1;
 }
@@ -67,7 +69,7 @@ uint32_t plan_gate_end_address(const struct host_net_config *h)
 static void diff_gate_bridge(const struct host_net_config *h, const struct netns_state *actual,
 			     struct plan *p)
 {
-	const struct kernel_link *link = plan_find_link(actual, "gw0");
+	const struct kernel_link *link = netns_state_find_link(actual, "gw0");
 	struct plan_step *s;
 
 	if (link != NULL && (link->kind != LINK_KIND_BRIDGE || link->index != PLAN_BRIDGE_INDEX)) {
@@ -90,7 +92,7 @@ static void diff_gate_bridge(const struct host_net_config *h, const struct netns
 static bool diff_gate_vxlan(const struct host_net_config *h, const struct netns_state *actual,
 			    struct plan *p)
 {
-	const struct kernel_link *link = plan_find_link(actual, "vx");
+	const struct kernel_link *link = netns_state_find_link(actual, "vx");
 	uint8_t mac[6];
 	struct plan_step *s;
 
@@ -140,7 +142,10 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 	s->table = PLAN_MESH_ROUTING_TABLE;
 }
 
-/** Returns the number in the name of a branch (an overflow bridge): 7 for "gw7". */
+/**
+ * A branch is an extra bridge for the sandboxes that do not fit on gw0. Returns the number in its
+ * name: 7 for "gw7".
+ */
 static unsigned branch_number(const char *name)
 {
 	return (unsigned)strtoul(name + strlen("gw"), NULL, 10);
@@ -156,11 +161,11 @@ static void diff_branch_link(const struct host_net_config *h, unsigned branch,
 
 	snprintf(gw0_end, sizeof gw0_end, "gu%u", branch);
 	snprintf(branch_end, sizeof branch_end, "gd%u", branch);
-	link = plan_find_link(actual, gw0_end);
+	link = netns_state_find_link(actual, gw0_end);
 	if (link == NULL) {
 		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, branch_end);
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", gw0_end);
-		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)branch;
+		s->inner_index = PLAN_BRANCH_LINK_BASE_INDEX + (int)branch;
 		s->mtu = h->mtu;
 		/* Derive a unique MAC address from the branch's number. */
 		plan_mac_from_ipv4(~branch, s->mac);
@@ -169,7 +174,7 @@ static void diff_branch_link(const struct host_net_config *h, unsigned branch,
 		return;
 	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, branch_end);
 	s->mtu = h->mtu;
-	s->master = PLAN_BRANCH_INDEX + (int)branch;
+	s->master = PLAN_BRANCH_BASE_INDEX + (int)branch;
 	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, gw0_end);
 	s->mtu = h->mtu;
 	s->master = PLAN_BRIDGE_INDEX;
@@ -183,13 +188,13 @@ static void diff_branch_link(const struct host_net_config *h, unsigned branch,
 void plan_branch_diff(const struct host_net_config *h, const char *name,
 		      const struct netns_state *actual, struct plan *p)
 {
-	const struct kernel_link *link = plan_find_link(actual, name);
+	const struct kernel_link *link = netns_state_find_link(actual, name);
 	unsigned branch = branch_number(name);
 	struct plan_step *s;
 
 	if (link == NULL) {
 		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER, name);
-		s->index = PLAN_BRANCH_INDEX + (int)branch;
+		s->index = PLAN_BRANCH_BASE_INDEX + (int)branch;
 		s->mtu = h->mtu;
 	} else if (link->mtu != h->mtu || !link->up) {
 		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, name)->mtu = h->mtu;
@@ -201,18 +206,17 @@ static void diff_branches(const struct host_net_config *h, const struct netns_st
 			  struct plan *p)
 {
 	for (size_t i = 0; i < actual->n_links; i++)
-		if (actual->links[i].index > PLAN_BRANCH_INDEX &&
+		if (actual->links[i].index > PLAN_BRANCH_BASE_INDEX &&
 		    actual->links[i].index < PLAN_GATE_VXLAN_INDEX)
 			plan_branch_diff(h, actual->links[i].name, actual, p);
 }
 
 /**
- * Keeps sandboxes from reaching each other directly through their egress interfaces. They can
- * communicate only over a shared network or through a published port. The rule that routes packets
- * with an fwmark takes priority over this rule, so ICMP errors that carry an fwmark are not
- * blocked.
+ * Adds a routing rule that keeps sandboxes from reaching each other directly through their egress
+ * interfaces. They can communicate only over a shared network or through a published port. ICMP
+ * errors that carry an fwmark are not blocked, because the fwmark rule has a higher priority.
  */
-static void add_isolation(const struct host_net_config *h, struct plan *p)
+static void add_isolation_rule(const struct host_net_config *h, struct plan *p)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		struct plan_step *s = plan_add_step(p, PLAN_PUT_PROHIBIT_RULE, PLAN_OUTER, "gw0");
@@ -226,14 +230,14 @@ static void add_isolation(const struct host_net_config *h, struct plan *p)
 void plan_gate_diff(const struct host_net_config *h, const struct netns_state *actual,
 		    struct plan *p)
 {
-	const struct kernel_link *lo = plan_find_link(actual, "lo");
+	const struct kernel_link *lo = netns_state_find_link(actual, "lo");
 	bool vxlan_kept;
 
 	if (lo == NULL || !lo->up)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "lo");
 	diff_gate_bridge(h, actual, p);
 	diff_branches(h, actual, p);
-	add_isolation(h, p);
+	add_isolation_rule(h, p);
 	vxlan_kept = diff_gate_vxlan(h, actual, p);
 	if (h->node_number == 0)
 		return;
@@ -243,14 +247,14 @@ void plan_gate_diff(const struct host_net_config *h, const struct netns_state *a
 	 * addresses are the same on every node.
 	 */
 	plan_ensure_addr(p, PLAN_OUTER, vxlan_kept ? actual : &empty_state, PLAN_GATE_VXLAN_INDEX,
-			 plan_mesh_address(h->node_number), 32, h->has_ipv6);
+			 node_mesh_address(h->node_number), 32, h->has_ipv6);
 	add_mesh_route(ADDR_IPV4, p);
 	if (h->has_ipv6)
 		add_mesh_route(ADDR_IPV6, p);
 	plan_fdb_diff(h->peers, h->n_peers, "vx", actual, vxlan_kept, p);
 }
 
-/** With a prefix length of 0, adds the default route. */
+/** A `prefix_len` of 0 means the default route. */
 static void add_route(const struct host_net_config *h, struct plan *p, enum plan_side side,
 		      uint32_t address, uint8_t prefix_len, uint32_t gateway)
 {
@@ -265,8 +269,8 @@ static void add_route(const struct host_net_config *h, struct plan *p, enum plan
 	}
 }
 
-const char *plan_conflicting_interface(const struct host_net_config *h,
-				       const struct netns_state *host_state)
+const char *plan_find_conflicting_interface(const struct host_net_config *h,
+					    const struct netns_state *host_state)
 {
 	for (size_t i = 0; i < host_state->n_addrs; i++) {
 		const struct kernel_addr *a = &host_state->addrs[i];
@@ -276,7 +280,7 @@ const char *plan_conflicting_interface(const struct host_net_config *h,
 			continue;
 		for (size_t k = 0; k < host_state->n_links; k++)
 			if (host_state->links[k].index == a->index &&
-			    strcmp(host_state->links[k].name, h->gate_interface) != 0)
+			    strcmp(host_state->links[k].name, h->interface_to_gate) != 0)
 				return host_state->links[k].name;
 	}
 	return NULL;
@@ -290,8 +294,9 @@ const char *plan_conflicting_interface(const struct host_net_config *h,
 void plan_host_link_diff(const struct host_net_config *h, const struct netns_state *host_state,
 			 const struct netns_state *gate_state, struct plan *p)
 {
-	const struct kernel_link *host_end = plan_find_link(host_state, h->gate_interface),
-				 *gate_end = plan_find_link(gate_state, "up0");
+	const struct kernel_link *host_end =
+					 netns_state_find_link(host_state, h->interface_to_gate),
+				 *gate_end = netns_state_find_link(gate_state, "up0");
 	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
 	struct plan_step *s;
 
@@ -299,27 +304,27 @@ void plan_host_link_diff(const struct host_net_config *h, const struct netns_sta
 		if (gate_end != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER, "up0");
 		else if (host_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, h->gate_interface);
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, h->gate_interface);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, h->interface_to_gate);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, h->interface_to_gate);
 		snprintf(s->inner_name, sizeof s->inner_name, "up0");
 		s->inner_index = PLAN_UPLINK_INDEX;
 		s->mtu = h->underlay_mtu;
-		plan_mac_from_ipv4(plan_gate_end_address(h), s->mac);
+		plan_mac_from_ipv4(uplink_gate_address(h), s->mac);
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
 		return;
 	}
 	if (!host_end->up || host_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, h->gate_interface)->mtu =
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, h->interface_to_gate)->mtu =
 			h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
-	plan_ensure_addr(p, PLAN_OUTER, host_state, host_end->index, plan_host_end_address(h), 30,
+	plan_ensure_addr(p, PLAN_OUTER, host_state, host_end->index, uplink_host_address(h), 30,
 			 h->has_ipv6);
-	plan_ensure_addr(p, PLAN_INNER, gate_state, PLAN_UPLINK_INDEX, plan_gate_end_address(h), 30,
+	plan_ensure_addr(p, PLAN_INNER, gate_state, PLAN_UPLINK_INDEX, uplink_gate_address(h), 30,
 			 h->has_ipv6);
-	add_route(h, p, PLAN_INNER, 0, 0, plan_host_end_address(h));
-	add_route(h, p, PLAN_OUTER, subnet, h->prefix_len, plan_gate_end_address(h));
+	add_route(h, p, PLAN_INNER, 0, 0, uplink_host_address(h));
+	add_route(h, p, PLAN_OUTER, subnet, h->prefix_len, uplink_gate_address(h));
 	if (h->node_number != 0)
 		add_route(h, p, PLAN_OUTER, node_identity_address(h->node_number), 32,
-			  plan_gate_end_address(h));
+			  uplink_gate_address(h));
 }

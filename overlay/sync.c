@@ -28,8 +28,8 @@
 #include <unistd.h>
 
 /*
- * Closing a socket is deferred only if its descriptor is at most this number, because libnftables
- * needs a free descriptor below 1,024.
+ * Closing an nftables socket is slow, so it is normally deferred. Descriptors above this number are
+ * closed at once, because libnftables needs a free descriptor below 1,024.
  */
 enum { DEFERRED_FD_MAX = 511 };
 /*
@@ -51,9 +51,9 @@ struct sync_batch *sync_batch_new(const char *run_dir, const char *name_prefix)
 void sync_batch_free(struct sync_batch *batch)
 {
 	for (size_t i = 0; i < batch->n_networks; i++)
-		free(batch->networks[i].plan.peers);
+		free(batch->networks[i].desired.peers);
 	for (size_t i = 0; i < batch->n_sandboxes; i++) {
-		free(batch->sandboxes[i].plan.interfaces);
+		free(batch->sandboxes[i].desired.interfaces);
 		free(batch->sandboxes[i].path);
 	}
 	for (size_t i = 0; i < batch->n_removals; i++)
@@ -72,7 +72,7 @@ void sync_batch_free(struct sync_batch *batch)
 	free(batch->to_close.fds);
 	free(batch->host.peers);
 	free(batch->gate.commands);
-	free(batch->gate.takeover_commands);
+	free(batch->gate.takeover_commands); /* for taking over a gate left by an earlier run */
 	if (batch->wireguard.config != NULL)
 		explicit_bzero(batch->wireguard.config, strlen(batch->wireguard.config));
 	free(batch->wireguard.config);
@@ -163,7 +163,7 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 bool sandbox_creation_failed(const struct sync_batch *batch, uint64_t task_id)
 {
 	for (size_t i = 0; i < batch->n_sandboxes; i++)
-		if (batch->sandboxes[i].plan.task_id == task_id)
+		if (batch->sandboxes[i].desired.task_id == task_id)
 			return batch->sandboxes[i].is_new && batch->sandboxes[i].err.code != 0;
 	return false;
 }
@@ -210,7 +210,7 @@ static struct netns *get_namespace(struct sync_context *ctx, const struct sync_b
 }
 
 static int apply_network(struct sync_context *ctx, const struct sync_batch *batch,
-			 const struct plan_net *desired, struct sw_error *err)
+			 const struct desired_network_state *desired, struct sw_error *err)
 {
 	struct netns *netns = get_namespace(ctx, batch, desired->id, NETNS_CREATE, err);
 	struct plan plan = {0};
@@ -258,7 +258,8 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
  * Reads the state of the two interfaces outside the sandbox: the bridge, and the end of the veth
  * pair that is attached to it.
  */
-static int read_outer_links(const struct netns *bridge_ns, const struct plan_interface *interface,
+static int read_outer_links(const struct netns *bridge_ns,
+			    const struct desired_interface_state *interface,
 			    struct netns_state *ret, struct sw_error *err)
 {
 	int rc = rtnetlink_find_link(bridge_ns->rtnl, interface->bridge_name, ret, err);
@@ -284,7 +285,7 @@ static int create_branch(struct sync_context *ctx, const struct host_net_config 
 }
 
 static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *batch,
-			    const struct plan_sandbox *desired, struct netns *sandbox_ns,
+			    const struct desired_sandbox_state *desired, struct netns *sandbox_ns,
 			    struct sw_error *err)
 {
 	struct plan sandbox_plan = {0};
@@ -302,7 +303,8 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
 			return SW_EIO;
 		rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer_state, err);
 		if (rc == 0 && network_id == 0 &&
-		    plan_find_link(&outer_state, desired->interfaces[i].bridge_name) == NULL) {
+		    netns_state_find_link(&outer_state, desired->interfaces[i].bridge_name) ==
+			    NULL) {
 			rc = create_branch(ctx, &batch->host, desired->interfaces[i].bridge_name,
 					   err);
 			if (rc == 0)
@@ -372,16 +374,16 @@ static int apply_sandbox(struct sync_context *ctx, const struct sync_batch *batc
 	int rc = 0;
 
 	for (size_t i = 0; sandbox->is_new && i < batch->n_ports && rc == 0; i++)
-		if (batch->ports[i].task_id == sandbox->plan.task_id)
+		if (batch->ports[i].task_id == sandbox->desired.task_id)
 			rc = nat_probe_port(&batch->ports[i], batch->host.has_ipv6, err);
 	if (rc == 0)
 		rc = netns_open(ctx, &netns, sandbox->path,
-				sandbox->plan.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE,
+				sandbox->desired.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE,
 				err);
 	if (rc == 0 && !netns.is_new)
 		rc = netns_read_state(&netns, err);
 	if (rc == 0)
-		rc = apply_interfaces(ctx, batch, &sandbox->plan, &netns, err);
+		rc = apply_interfaces(ctx, batch, &sandbox->desired, &netns, err);
 	if (rc == 0)
 		sandbox->rules_changed_externally =
 			!rules_unchanged(ctx, NULL, netns.fd, sandbox->nft_generation);
@@ -512,7 +514,8 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_batc
 	plan_fini(&plan);
 }
 
-static void tear_down(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
+static void tear_down_host_networking(struct sync_context *ctx, struct sync_batch *batch,
+				      struct sw_error *err)
 {
 	tear_down_wireguard(ctx, &batch->host);
 	if (tear_down_gate(ctx, batch, err) == 0 && tear_down_nat(ctx, batch, err) == 0 &&
@@ -520,21 +523,21 @@ static void tear_down(struct sync_context *ctx, struct sync_batch *batch, struct
 		err->code = 0;
 }
 
-/** Removes either the namespaces of sandboxes or those of networks. */
-static void remove_namespaces(struct sync_context *ctx, struct sync_batch *batch, bool of_sandboxes)
+/** Performs the sandbox removals if `is_sandbox` is set, and the network removals otherwise. */
+static void remove_namespaces(struct sync_context *ctx, struct sync_batch *batch, bool is_sandbox)
 {
 	for (size_t i = 0; i < batch->n_removals; i++)
-		if (batch->removals[i].is_sandbox == of_sandboxes &&
+		if (batch->removals[i].is_sandbox == is_sandbox &&
 		    remove_namespace(ctx, &batch->removals[i], &batch->err) < 0)
 			continue; /* the removal is retried when the agent restarts */
 }
 
 /* Removes networks first, because a new network may be waiting to reuse a VNI. */
-static void clean_up(struct sync_context *ctx, struct sync_batch *batch)
+static void remove_namespaces_and_close_sockets(struct sync_context *ctx, struct sync_batch *batch)
 {
-	remove_namespaces(ctx, batch, /* of_sandboxes */ false);
+	remove_namespaces(ctx, batch, /* is_sandbox */ false);
 	remove_egress_links(ctx, batch);
-	remove_namespaces(ctx, batch, /* of_sandboxes */ true);
+	remove_namespaces(ctx, batch, /* is_sandbox */ true);
 	for (size_t i = 0; i < batch->to_close.n_fds; i++)
 		close(batch->to_close.fds[i]);
 	batch->to_close.n_fds = 0;
@@ -545,9 +548,9 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 	for (size_t i = 0; i < batch->n_sandboxes; i++)
 		batch->sandboxes[i].resolver_fd = -1;
 	if (batch->is_cleanup || batch->is_teardown) {
-		clean_up(ctx, batch);
+		remove_namespaces_and_close_sockets(ctx, batch);
 		if (batch->is_teardown)
-			tear_down(ctx, batch, &batch->err);
+			tear_down_host_networking(ctx, batch, &batch->err);
 		return;
 	}
 	if ((batch->verify_host || ctx->gate.fd < 0) && apply_gate(ctx, batch, &batch->err) < 0)
@@ -559,16 +562,16 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 		if (batch->networks[i].is_encrypted && batch->wireguard.err.code != 0)
 			/* never fall back to an unencrypted network */
 			batch->networks[i].err = batch->wireguard.err;
-		else if (apply_network(ctx, batch, &batch->networks[i].plan,
+		else if (apply_network(ctx, batch, &batch->networks[i].desired,
 				       &batch->networks[i].err) < 0)
 			sw_wrap(&batch->networks[i].err, "network %s",
-				sw_id_format(batch->networks[i].plan.id).text);
+				sw_id_format(batch->networks[i].desired.id).text);
 	for (size_t i = 0; i < batch->n_sandboxes; i++) {
 		struct sync_sandbox *sandbox = &batch->sandboxes[i];
 
 		if (apply_sandbox(ctx, batch, sandbox, &sandbox->err) < 0)
 			sw_wrap(&sandbox->err, "sandbox of task %s",
-				sw_id_format(sandbox->plan.task_id).text);
+				sw_id_format(sandbox->desired.task_id).text);
 	}
 	for (size_t i = 0; i < batch->n_lb_updates; i++) {
 		struct sync_lb_update *update = &batch->lb_updates[i];
@@ -582,7 +585,7 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 		sw_wrap(&batch->gate.err, "update the gate's rules for published ports");
 	if (apply_nat(ctx, batch, &batch->err) < 0)
 		sw_wrap(&batch->err, "update the host's NAT rules");
-	else if (batch->verify_host) /* net_firewall_error reports a firewall failure */
+	else if (batch->verify_host) /* a failure is reported through net_firewall_error() */
 		(void)!apply_firewall(ctx, batch, /* remove_all */ false, &batch->firewall_err);
 	close_namespaces(ctx);
 }

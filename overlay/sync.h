@@ -24,20 +24,20 @@
 
 /** A network whose namespace is to be created or updated. */
 struct sync_network {
-	struct plan_net plan; /* the desired state */
-	uint64_t version;     /* of the managers' description of the network */
+	struct desired_network_state desired;
+	uint64_t version; /* of the managers' description of the network */
 	bool is_encrypted;
 	struct sw_error err; /* the result; its code is 0 on success */
 };
 
 /** A sandbox to create or repair. */
 struct sync_sandbox {
-	struct plan_sandbox plan; /* the desired state */
-	char *path;               /* path of its mount; owned */
-	bool is_new;              /* the sandbox is new, so check that its host ports are free */
-	bool needs_resolver;      /* open a socket for its DNS resolver */
-	int resolver_fd;          /* result: the resolver's socket, or -1 */
-	uint32_t nft_generation;  /* as of our last update; 0 = unknown */
+	struct desired_sandbox_state desired;
+	char *path;              /* path of its mount; owned */
+	bool is_new;             /* the sandbox is new, so check that its host ports are free */
+	bool needs_resolver;     /* open a socket for its DNS resolver */
+	int resolver_fd;         /* result: the resolver's socket, or -1 */
+	uint32_t nft_generation; /* as of our last update; 0 = unknown */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };

@@ -1,8 +1,8 @@
 /*
  * Lets our containers' traffic through the firewall chains of other programs. That traffic enters
- * and leaves the host's namespace on one interface, `gate_interface`. The kernel has two separate
- * firewalls, nftables and the older iptables-legacy, and a host may use both. This code runs on the
- * applier, the thread that configures the kernel.
+ * and leaves the host's namespace on one interface, `interface_to_gate`. The kernel has two
+ * separate firewalls, nftables and the older iptables-legacy, and a host may use both. This code
+ * runs on the applier, the thread that configures the kernel.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -65,13 +65,13 @@ static int fail_with_advice(const struct firewall_table *table,
 			       "firewalld does not accept rules from other programs; run "
 			       "firewall-cmd --permanent --zone=trusted --add-interface=%s && "
 			       "firewall-cmd --reload",
-			       config->gate_interface);
+			       config->interface_to_gate);
 	return sw_fail(
 		err, SW_EPRECOND,
 		"table %s %s can't be changed (%.*s); add rules that accept traffic forwarded "
 		"to and from interface %s",
 		table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg,
-		config->gate_interface);
+		config->interface_to_gate);
 }
 
 static int allow_traffic_in_table(struct sync_context *ctx, const struct firewall_table *table,
@@ -162,7 +162,7 @@ int apply_firewall(struct sync_context *ctx, struct sync_batch *batch, bool remo
 	sw_autofree char *chain_name = firewall_chain_name(batch->name_prefix);
 	sw_autofree char *own_table_name = sw_asprintf("%s_net", batch->name_prefix);
 	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&ctx->host.state);
-	const struct firewall_config config = {.gate_interface = batch->host.gate_interface,
+	const struct firewall_config config = {.interface_to_gate = batch->host.interface_to_gate,
 					       .chain_name = chain_name,
 					       .foreign_bridges = foreign_bridges,
 					       .remove_all = remove_all};

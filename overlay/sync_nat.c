@@ -73,9 +73,10 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch
 					.n_ports = batch->n_ports,
 					.n_ingress_ports = batch->n_ingress_ports};
 	bool has_udp = publishes_udp(batch);
-	int rc = has_udp || !ctx->known_udp_free ? nat_end_stale_flows(&mappings, err) : 0;
+	int rc = has_udp || !ctx->known_to_have_no_udp_ports ? nat_end_stale_flows(&mappings, err)
+							     : 0;
 
-	ctx->known_udp_free = rc == 0 && !has_udp;
+	ctx->known_to_have_no_udp_ports = rc == 0 && !has_udp;
 	return rc;
 }
 
@@ -129,6 +130,7 @@ int apply_nat(struct sync_context *ctx, struct sync_batch *batch, struct sw_erro
 	nat_append_base_tables(batch->name_prefix, &batch->host, &base_commands);
 	nat_append_ports(batch->name_prefix, &batch->host, batch->ports, batch->n_ports,
 			 batch->ingress_ports, batch->n_ingress_ports, &port_commands);
+	/* Foreign subnets are those that other programs use for their containers on this host. */
 	nat_append_foreign_subnets(batch->name_prefix, &ctx->host.state, &port_commands);
 	if (rc == 0)
 		rc = load_nat(ctx, batch, &base_commands, &port_commands, err);

@@ -1,6 +1,7 @@
 /*
- * Sets up the WireGuard interface, its key and its peers. This code runs on an applier, a thread
- * that configures the kernel. In this file, PLAN_OUTER means the host's namespace.
+ * Sets up the WireGuard interface, its key and its peers. This code runs on one of the threads
+ * that configure the kernel. A plan is a list of configuration steps. All the steps in this file
+ * run in the host's network namespace, which plans refer to as PLAN_OUTER.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -25,7 +26,8 @@ static int create_interface(struct sync_context *ctx, const char *name, struct s
 static int set_address_and_mtu(struct sync_context *ctx, const struct host_net_config *h,
 			       const struct sync_wireguard *wireguard, struct sw_error *err)
 {
-	const struct kernel_link *link = plan_find_link(&ctx->host.state, h->wireguard_interface);
+	const struct kernel_link *link =
+		netns_state_find_link(&ctx->host.state, h->wireguard_interface);
 	struct plan p = {0};
 	struct plan_step *s;
 	int rc;
@@ -50,7 +52,7 @@ int apply_wireguard(struct sync_context *ctx, const struct host_net_config *h,
 	uint64_t digest = (sw_hash_str(wireguard->config) ^ (uint64_t)wireguard->mtu << 32) | 1;
 	int rc = 0;
 
-	if (plan_find_link(&ctx->host.state, h->wireguard_interface) == NULL) {
+	if (netns_state_find_link(&ctx->host.state, h->wireguard_interface) == NULL) {
 		ctx->wireguard_digest = 0;
 		rc = create_interface(ctx, h->wireguard_interface, err);
 		if (rc == 0)

@@ -39,8 +39,8 @@ int wireguard_load_key(const char *run_dir, struct wireguard_key *ret,
 void wireguard_delete_key(const char *run_dir);
 
 /**
- * Checks that this host can encrypt; the error names the missing component. Blocks briefly, so call
- * it only at startup.
+ * Checks that this host can use WireGuard. If it cannot, `err` says what is missing. This function
+ * blocks briefly, so call it only at startup.
  */
 int wireguard_check_support(struct sw_error *err) SW_MUST_CHECK;
 
@@ -50,7 +50,7 @@ void wireguard_append_config(const struct wireguard_key *key, const struct wireg
 
 /**
  * For kernels without WireGuard: starts wireguard-go, which creates the interface.
- * Call it on a helper thread, in the host's namespace.
+ * Call it on a helper thread, in the host's network namespace.
  */
 int wireguard_start_process(const char *interface, struct sw_error *err) SW_MUST_CHECK;
 /** Sets the interface's key and peers, and removes all other peers. */

@@ -7,7 +7,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
-/* Each needs_* function says whether a container needs the grant (privilege) of that name. */
+/* A grant gives containers a privilege. Each needs_* function checks whether one is needed. */
 static bool needs_privileged(const Pb__ContainerSpec *c)
 {
 	return c->privileged;
@@ -77,7 +77,7 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 	return is_granted(devices_grant, allowed, n);
 }
 
-const char *grant_find_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n)
+const char *find_missing_grant(const Pb__ContainerSpec *c, char *const *allowed, size_t n)
 {
 	for (size_t i = 0; c != NULL && i < SW_COUNT(grants); i++)
 		if (grants[i].is_needed(c) && !is_granted(grants[i].name, allowed, n))

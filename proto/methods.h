@@ -1,8 +1,9 @@
 /**
- * The methods of the Control service, in X-macro tables that servers and clients share. Each row
- * has the form X(MethodName, method_name, request_type, reply_type, kind, routing). `kind` says
+ * Lists the methods of the Control service. Servers and clients share these X-macro tables. Each
+ * row has the form X(MethodName, method_name, request_type, reply_type, kind, routing). `kind` says
  * whether the call is unary or streaming. `routing` says whether the call goes to the leader, and
- * whether it may be retried. Both enums are defined in rpc.h.
+ * whether it may be retried. RPC_NOT_ROUTED means that the call is not passed on to the leader.
+ * Both enums are defined in rpc.h.
  */
 #pragma once
 
@@ -10,58 +11,72 @@
 
 #define CONTROL_PATH "/swarm.v1.Control/"
 
-/* These calls may change the cluster's stored state. Each change is a single transaction. */
+/*
+ * These calls may change the cluster's stored state. Each change is a single transaction.
+ *
+ * - UnlockKeyGet and JoinTokenGet are listed here because they can also rotate the key or token.
+ * - BackupDone records the time of a successful backup.
+ * - ImageName gives cluster-wide names to an image.
+ * - VolumeForget abandons a volume's data on unavailable nodes.
+ * - OperatorIssue issues a certificate that lets a person or a program use this API.
+ */
 #define CONTROL_WRITES(X)                                                                         \
 	X(StackApply, stack_apply, stack_apply_request, stack_apply_reply, RPC_UNARY,             \
-	  RPC_LEADER_RETRY)                                                                       \
+	  RPC_TO_LEADER_WITH_RETRY)                                                               \
 	X(StackRollback, stack_rollback, stack_rollback_request, stack_apply_reply, RPC_UNARY,    \
-	  RPC_LEADER)                                                                             \
-	X(StackRemove, stack_remove, ref, stack_remove_reply, RPC_UNARY, RPC_LEADER)              \
-	X(ServiceCreate, service_create, service_create_request, id_reply, RPC_UNARY, RPC_LEADER) \
-	X(ServiceUpdate, service_update, service_update_request, id_reply, RPC_UNARY, RPC_LEADER) \
+	  RPC_TO_LEADER)                                                                          \
+	X(StackRemove, stack_remove, ref, stack_remove_reply, RPC_UNARY, RPC_TO_LEADER)           \
+	X(ServiceCreate, service_create, service_create_request, id_reply, RPC_UNARY,             \
+	  RPC_TO_LEADER)                                                                          \
+	X(ServiceUpdate, service_update, service_update_request, id_reply, RPC_UNARY,             \
+	  RPC_TO_LEADER)                                                                          \
 	X(ServiceScale, service_scale, service_scale_request, id_reply, RPC_UNARY,                \
-	  RPC_LEADER_RETRY)                                                                       \
-	X(ServiceRemove, service_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)                    \
-	X(ServiceRun, service_run, service_run_request, id_reply, RPC_UNARY, RPC_LEADER)          \
-	X(ClusterUpdate, cluster_update, cluster_update_request, id_reply, RPC_UNARY, RPC_LEADER) \
-	X(CaRotate, ca_rotate, empty, id_reply, RPC_UNARY, RPC_LEADER)                            \
+	  RPC_TO_LEADER_WITH_RETRY)                                                               \
+	X(ServiceRemove, service_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                 \
+	X(ServiceRun, service_run, service_run_request, id_reply, RPC_UNARY, RPC_TO_LEADER)       \
+	X(ClusterUpdate, cluster_update, cluster_update_request, id_reply, RPC_UNARY,             \
+	  RPC_TO_LEADER)                                                                          \
+	X(CaRotate, ca_rotate, empty, id_reply, RPC_UNARY, RPC_TO_LEADER)                         \
 	X(UnlockKeyGet, unlock_key_get, unlock_key_request, unlock_key_reply, RPC_UNARY,          \
-	  RPC_LEADER)                                                                             \
-	X(BackupDone, backup_done, empty, id_reply, RPC_UNARY, RPC_LEADER_RETRY)                  \
-	X(NodeUpdate, node_update, node_update_request, id_reply, RPC_UNARY, RPC_LEADER)          \
-	X(NodeRemove, node_remove, node_remove_request, id_reply, RPC_UNARY, RPC_LEADER)          \
-	X(Rebalance, rebalance, rebalance_request, rebalance_reply, RPC_UNARY, RPC_LEADER)        \
-	X(NetworkCreate, network_create, network_create_request, id_reply, RPC_UNARY, RPC_LEADER) \
-	X(NetworkRemove, network_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)                    \
-	X(ImageName, image_name, image_name_request, id_reply, RPC_UNARY, RPC_LEADER_RETRY)       \
-	X(RegistrySet, registry_set, registry_set_request, id_reply, RPC_UNARY, RPC_LEADER)       \
-	X(RegistryRemove, registry_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)                  \
-	X(SecretCreate, secret_create, secret_create_request, id_reply, RPC_UNARY, RPC_LEADER)    \
-	X(SecretUpdate, secret_update, secret_update_request, id_reply, RPC_UNARY, RPC_LEADER)    \
-	X(SecretRemove, secret_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)                      \
-	X(ConfigCreate, config_create, config_create_request, id_reply, RPC_UNARY, RPC_LEADER)    \
-	X(ConfigUpdate, config_update, config_update_request, id_reply, RPC_UNARY, RPC_LEADER)    \
-	X(ConfigRemove, config_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)                      \
-	X(VolumeCreate, volume_create, volume_create_request, id_reply, RPC_UNARY, RPC_LEADER)    \
-	X(VolumeRemove, volume_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)                      \
-	X(VolumeForget, volume_forget, ref, id_reply, RPC_UNARY, RPC_LEADER)                      \
+	  RPC_TO_LEADER)                                                                          \
+	X(BackupDone, backup_done, empty, id_reply, RPC_UNARY, RPC_TO_LEADER_WITH_RETRY)          \
+	X(NodeUpdate, node_update, node_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER)       \
+	X(NodeRemove, node_remove, node_remove_request, id_reply, RPC_UNARY, RPC_TO_LEADER)       \
+	X(Rebalance, rebalance, rebalance_request, rebalance_reply, RPC_UNARY, RPC_TO_LEADER)     \
+	X(NetworkCreate, network_create, network_create_request, id_reply, RPC_UNARY,             \
+	  RPC_TO_LEADER)                                                                          \
+	X(NetworkRemove, network_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                 \
+	X(ImageName, image_name, image_name_request, id_reply, RPC_UNARY,                         \
+	  RPC_TO_LEADER_WITH_RETRY)                                                               \
+	X(RegistrySet, registry_set, registry_set_request, id_reply, RPC_UNARY, RPC_TO_LEADER)    \
+	X(RegistryRemove, registry_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)               \
+	X(SecretCreate, secret_create, secret_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
+	X(SecretUpdate, secret_update, secret_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
+	X(SecretRemove, secret_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                   \
+	X(ConfigCreate, config_create, config_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
+	X(ConfigUpdate, config_update, config_update_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
+	X(ConfigRemove, config_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                   \
+	X(VolumeCreate, volume_create, volume_create_request, id_reply, RPC_UNARY, RPC_TO_LEADER) \
+	X(VolumeRemove, volume_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                   \
+	X(VolumeForget, volume_forget, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                   \
 	X(JoinTokenGet, join_token_get, join_token_request, join_token_reply, RPC_UNARY,          \
-	  RPC_LEADER)                                                                             \
+	  RPC_TO_LEADER)                                                                          \
 	X(OperatorIssue, operator_issue, operator_issue_request, operator_issue_reply, RPC_UNARY, \
-	  RPC_LEADER)                                                                             \
-	X(OperatorRemove, operator_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)
+	  RPC_TO_LEADER)                                                                          \
+	X(OperatorRemove, operator_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)
 
-/* A manager handles these calls outside a transaction. All but Recover are read-only. */
+/* A manager handles these calls outside a transaction. Only Recover changes any state. */
 #define CONTROL_READS(X)                                                                           \
-	X(ClusterGet, cluster_get, empty, cluster_reply, RPC_UNARY, RPC_LEADER_RETRY)              \
-	X(List, list, list_request, list_reply, RPC_SERVER_STREAM, RPC_LEADER_RETRY)               \
-	X(Watch, watch, watch_request, watch_event, RPC_SERVER_STREAM, RPC_LEADER_RETRY)           \
+	X(ClusterGet, cluster_get, empty, cluster_reply, RPC_UNARY, RPC_TO_LEADER_WITH_RETRY)      \
+	X(List, list, list_request, list_reply, RPC_SERVER_STREAM, RPC_TO_LEADER_WITH_RETRY)       \
+	X(Watch, watch, watch_request, watch_event, RPC_SERVER_STREAM, RPC_TO_LEADER_WITH_RETRY)   \
 	X(Overview, overview, overview_request, overview_reply, RPC_SERVER_STREAM, RPC_NOT_ROUTED) \
-	X(Explain, explain, ref, explain_reply, RPC_UNARY, RPC_LEADER_RETRY)                       \
+	X(Explain, explain, ref, explain_reply, RPC_UNARY, RPC_TO_LEADER_WITH_RETRY)               \
 	X(ImageResolve, image_resolve, image_resolve_request, image_resolve_reply, RPC_UNARY,      \
-	  RPC_LEADER_RETRY)                                                                        \
+	  RPC_TO_LEADER_WITH_RETRY)                                                                \
 	X(Recover, recover, recover_request, recover_reply, RPC_UNARY, RPC_NOT_ROUTED)             \
-	X(Backup, backup, backup_request, backup_part, RPC_SERVER_STREAM, RPC_LEADER_RETRY)        \
+	X(Backup, backup, backup_request, backup_part, RPC_SERVER_STREAM,                          \
+	  RPC_TO_LEADER_WITH_RETRY)                                                                \
 	X(Quorum, quorum, empty, quorum_reply, RPC_UNARY, RPC_NOT_ROUTED)                          \
 	X(ServiceLogs, service_logs, logs_request, log_line, RPC_SERVER_STREAM, RPC_NOT_ROUTED)
 

@@ -1,6 +1,6 @@
 /**
- * Three-way merge of messages, for clients that send a whole message back but understand only a
- * part of it.
+ * Three-way merge of messages. It lets a client edit a message without erasing the fields that the
+ * client does not know about.
  */
 #pragma once
 

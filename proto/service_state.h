@@ -26,7 +26,7 @@ bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
 /** A summary of the service's tasks, computed by the caller. */
 struct service_progress {
 	uint64_t running, desired; /* numbers of tasks */
-	/* `converged` means that the service is in its desired state, or that the job completed. */
+	/* `converged`: the service is in its desired state. For a job, this means it completed. */
 	bool converged, failed, rolled_back;
 };
 

@@ -84,7 +84,7 @@ static void attach_on_task_event(struct event_history_watch *w, const Pb__Contai
 
 	if (event == TASK_EVENT_FAIL || event == TASK_EVENT_DESTROY)
 		attach_finish(a, NULL);
-	else if (event == TASK_EVENT_STARTING && connect_to_container(a, c, &err) != 0)
+	else if (event == TASK_EVENT_BEFORE_START && connect_to_container(a, c, &err) != 0)
 		attach_finish(a, &err);
 }
 

@@ -31,7 +31,7 @@ static void add_task_to_reply(const Pb__TaskAssignment *a, const struct rt_conta
 	struct usage_call *u = arg;
 	Pb__TaskUsage *t;
 
-	if (rt_state_of(c) != RT_RUNNING || rt_pid(c) == 0 ||
+	if (rt_state_of(c) != RT_RUNNING || rt_container_pid(c) == 0 ||
 	    (u->task_filter != 0 && u->task_filter != a->task->id))
 		return;
 	t = sw_new(Pb__TaskUsage);
@@ -40,7 +40,7 @@ static void add_task_to_reply(const Pb__TaskAssignment *a, const struct rt_conta
 	t->service_id = a->task->service_id;
 	t->name = task_display_name(a);
 	sw_grow(u->pids, u->pids_capacity, u->reply->n_tasks + 1);
-	u->pids[u->reply->n_tasks] = rt_pid(c);
+	u->pids[u->reply->n_tasks] = rt_container_pid(c);
 	msg_add(&u->reply->tasks, &u->reply->n_tasks, t);
 }
 

@@ -26,10 +26,10 @@ static void index_container(const Pb__TaskAssignment *a, const struct rt_contain
 {
 	struct volumes_call *call = arg;
 
-	free(sw_strmap_set(&call->task_names, rt_id(c), task_display_name(a)));
+	free(sw_strmap_set(&call->task_names, rt_container_id(c), task_display_name(a)));
 	/* A desired state later than RUNNING means that the task is being shut down. */
 	if (a->task->desired <= PB__TASK_STATE__TASK_RUNNING)
-		sw_strmap_set(&call->active_containers, rt_id(c), call);
+		sw_strmap_set(&call->active_containers, rt_container_id(c), call);
 }
 
 static void add_volume_to_reply(struct volumes_call *call, const char *name, const char *error,

@@ -22,10 +22,9 @@ struct egress_route {
 struct egress_route *egress_read_routes(size_t *ret_n);
 
 /**
- * Chooses the egress subnet. The `previous` subnet (may be NULL) is kept if it is still free, or if
- * containers already use it. Otherwise, the first free subnet is chosen. `gateway_interface`
- * carries the containers' outbound traffic, so a subnet that is routed through it is in use by
- * containers. This function does no I/O.
+ * Chooses the egress subnet. Keeps the `previous` subnet if it is still free, or if our containers
+ * already use it. Otherwise, or if `previous` is NULL, chooses the first free subnet. A subnet
+ * counts as used by our containers if it is routed through `gateway_interface`. Does no I/O.
  */
 void egress_choose_subnet(const char *previous, const char *gateway_interface,
 			  const struct egress_route *routes, size_t n, char ret[EGRESS_CIDR_SIZE]);

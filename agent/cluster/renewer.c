@@ -277,8 +277,8 @@ static void request_renewal(struct renewer *r)
 	} else if (build_request(renewal, &request, &csr, &err) != 0) {
 		renewal_fail(renewal, "failed to create a certificate signing request", &err);
 	} else {
-		rpc_unary(channel, &issue_cert_method, &request.base, CALL_TIMEOUT_MS,
-			  renewal_on_certificate, renewal);
+		rpc_call_unary(channel, &issue_cert_method, &request.base, CALL_TIMEOUT_MS,
+			       renewal_on_certificate, renewal);
 	}
 }
 

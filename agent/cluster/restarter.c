@@ -70,7 +70,8 @@ static void restarter_on_timer(struct sw_timer *timer)
 	if (c == NULL)
 		handle_no_leader(r, "no manager answers");
 	else
-		rpc_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, restarter_on_reply, r);
+		rpc_call_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, restarter_on_reply,
+			       r);
 }
 
 void restarter_schedule_if_outdated(struct restarter *r)

@@ -158,7 +158,7 @@ static void session_on_heartbeat(struct sw_timer *t)
 	if (s->stream == NULL)
 		return;
 	(void)send_updates(s, true);
-	sw_timer_set(t, sw_ms_to_next_period(s->heartbeat_ms / 2));
+	sw_timer_set(t, sw_ms_until_next_period(s->heartbeat_ms / 2));
 }
 
 static void session_on_writable(struct rpc_stream *stream, void *arg)

@@ -329,7 +329,7 @@ static void read_all_facts(void *arg)
  */
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	struct collector collector = {query, ret};
 	uv_thread_t thread;
 	int rc;

@@ -3,7 +3,10 @@
 #include "base/mem.h"
 #include "proto/msg.h"
 
-/* Removals (of images, for example) share one disk, so running more at once would not be faster. */
+/*
+ * The limit on concurrent removals of images and volumes. They all use the same disk, so a higher
+ * limit would not make them faster.
+ */
 enum { REMOVALS_MAX = 8 };
 
 static unsigned n_removals;
@@ -36,6 +39,7 @@ static void answer_on_reply_built(struct sw_job *j)
 {
 	struct answer *a = container_of(j, struct answer, job);
 
+	/* If requested, report this node's images to the managers before replying. */
 	if (a->image_reporter != NULL)
 		peers_report_images(a->image_reporter, send_reply, a);
 	else
@@ -70,8 +74,8 @@ void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 		     build_reply_in_thread, answer_on_reply_built);
 }
 
-void answer_in_own_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			  const ProtobufCMessage *request, void (*build_reply)(struct answer *))
+void answer_removal_in_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
+			      const ProtobufCMessage *request, void (*build_reply)(struct answer *))
 {
 	struct answer *a;
 	struct sw_error err;

@@ -1,7 +1,7 @@
 /**
  * Answers RPC calls that need disk I/O. The `build_reply` function does the work on a separate
- * thread, and the event loop then sends the reply, unless the caller has disconnected. A struct
- * answer holds the state of one such call, and is freed automatically when the call ends.
+ * thread, and the event loop then sends the reply, unless the caller has disconnected. The state
+ * of each call is kept in a `struct answer`, which is freed automatically when the call ends.
  */
 #pragma once
 
@@ -9,7 +9,7 @@
 #include "base/loop.h"
 
 struct answer {
-	void *arg;                 /* as passed to answer_in_thread_pool or answer_in_own_thread */
+	void *arg;                 /* as passed to one of the functions below */
 	ProtobufCMessage *request; /* a copy of the caller's request */
 	ProtobufCMessage *reply;   /* set by `build_reply` on success; freed with msg_free */
 	struct sw_error err;       /* set by `build_reply` on failure */
@@ -23,7 +23,7 @@ struct answer {
 	struct sw_job job;
 	struct rpc_stream *stream;
 	void (*build_reply)(struct answer *);
-	bool is_removal; /* started by answer_in_own_thread */
+	bool is_removal; /* counts toward the limit on concurrent removals */
 };
 
 /** For lookups that take milliseconds: `build_reply` runs on the shared thread pool. */
@@ -33,5 +33,6 @@ void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
  * For removals, which may delete gigabytes: `build_reply` runs on its own thread. The call is
  * refused if too many removals are running.
  */
-void answer_in_own_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			  const ProtobufCMessage *request, void (*build_reply)(struct answer *));
+void answer_removal_in_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
+			      const ProtobufCMessage *request,
+			      void (*build_reply)(struct answer *));

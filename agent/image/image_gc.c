@@ -242,8 +242,8 @@ void image_gc_run_now(struct image_gc *gc)
 		return;
 	}
 	if (manager_channel != NULL) {
-		rpc_unary(manager_channel, &keep_list_method, &request.base, QUERY_TIMEOUT_MS,
-			  image_gc_on_keep_list, gc);
+		rpc_call_unary(manager_channel, &keep_list_method, &request.base, QUERY_TIMEOUT_MS,
+			       image_gc_on_keep_list, gc);
 	} else {
 		sw_fail(&err, SW_EUNAVAIL, "not connected to a manager");
 		image_gc_on_keep_list(NULL, &err, gc);

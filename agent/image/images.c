@@ -167,7 +167,7 @@ static void remove_one_image(struct answer *a)
 
 void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_own_thread(loop_of(arg), arg, s, m, remove_one_image);
+	answer_removal_in_thread(loop_of(arg), arg, s, m, remove_one_image);
 }
 
 static void prune_images(struct answer *a)
@@ -198,7 +198,7 @@ static void prune_images(struct answer *a)
 
 void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_own_thread(loop_of(arg), arg, s, m, prune_images);
+	answer_removal_in_thread(loop_of(arg), arg, s, m, prune_images);
 }
 
 /* ---- save ---- */

@@ -120,7 +120,7 @@ static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
 	*ret = (struct img_location){0};
 	if (rc == 0 && *r->image_id != 0 && r->n_peers > 0) {
 		/* Start the list at a random node, to spread the load. */
-		size_t first = (size_t)sw_rand_seed() % r->n_peers;
+		size_t first = (size_t)sw_rand_new_seed() % r->n_peers;
 
 		ret->id = sw_strdup(r->image_id);
 		ret->built_or_loaded = r->local;
@@ -342,14 +342,14 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		Pb__ImageFindRequest message = PB__IMAGE_FIND_REQUEST__INIT;
 
 		message.name = (char *)req->name;
-		rpc_unary(manager_channel, &find_method, &message.base, FIND_TIMEOUT_MS,
-			  peers_fetch_on_reply, req);
+		rpc_call_unary(manager_channel, &find_method, &message.base, FIND_TIMEOUT_MS,
+			       peers_fetch_on_reply, req);
 	} else if (req->kind == FETCH_METADATA) {
 		Pb__PeerImageRequest message = PB__PEER_IMAGE_REQUEST__INIT;
 
 		message.image_id = (char *)req->name;
-		rpc_unary(channel_to(p, req->peer), &metadata_method, &message.base,
-			  PEERS_CALL_TIMEOUT_MS, peers_fetch_on_reply, req);
+		rpc_call_unary(channel_to(p, req->peer), &metadata_method, &message.base,
+			       PEERS_CALL_TIMEOUT_MS, peers_fetch_on_reply, req);
 	} else {
 		Pb__PeerLayerRequest message = PB__PEER_LAYER_REQUEST__INIT;
 

@@ -215,8 +215,8 @@ static void peers_report_on_listed(struct sw_job *j)
 	} else if (r->n_images == 0 && !r->full) {
 		peers_report_on_reply(NULL, &status, p);
 	} else {
-		rpc_unary(manager_channel, &report_method, &r->base, PEERS_CALL_TIMEOUT_MS,
-			  peers_report_on_reply, p);
+		rpc_call_unary(manager_channel, &report_method, &r->base, PEERS_CALL_TIMEOUT_MS,
+			       peers_report_on_reply, p);
 	}
 	msg_free(&r->base);
 }
@@ -229,7 +229,7 @@ static void peers_report_on_timer(struct sw_timer *t)
 		return;
 	if (session_channel(p->env.session) == NULL || managers_are_up_to_date(p)) {
 		sw_timer_set(t, managers_are_up_to_date(p)
-					? sw_ms_to_next_period(IDLE_POLL_INTERVAL_MS)
+					? sw_ms_until_next_period(IDLE_POLL_INTERVAL_MS)
 					: POLL_INTERVAL_MS);
 		notify_waiters(p, true);
 		return;

@@ -88,8 +88,8 @@ void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	*pending = (struct pending_request){p, s, msg_clone(m)};
 	query.node_id = rpc_stream_peer(s)->node_id;
 	query.image_id = ((Pb__PeerImageRequest *)pending->request)->image_id;
-	rpc_unary(manager_channel, &authorize_method, &query.base, AUTHORIZE_TIMEOUT_MS,
-		  peers_serve_on_authorize_reply, pending);
+	rpc_call_unary(manager_channel, &authorize_method, &query.base, AUTHORIZE_TIMEOUT_MS,
+		       peers_serve_on_authorize_reply, pending);
 }
 
 struct upload { /* a layer that is being sent to another node */

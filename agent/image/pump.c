@@ -5,10 +5,10 @@
 #include <pthread.h>
 #include <string.h>
 
-enum { QUEUED_PIECES_MAX = 8, PIECE_BYTES = 256 << 10 };
+enum { QUEUED_CHUNKS_MAX = 8, CHUNK_BYTES = 256 << 10 };
 
 /* Bytes that the producer thread has written, and that are waiting to be sent on the stream. */
-struct piece {
+struct chunk {
 	struct sw_list link;
 	size_t len;
 	char data[];
@@ -18,33 +18,33 @@ struct piece {
 struct pump {
 	const struct pump_ops *ops;
 	void *arg;
-	struct rpc_stream *stream; /* NULL once the caller has disconnected */
+	struct rpc_stream *stream; /* NULL once the RPC client has disconnected */
 	uv_async_t wakeup;
 	pthread_t thread;
 	pthread_mutex_t lock;
 	pthread_cond_t not_full;
-	struct sw_list pieces;
-	size_t n_pieces;
+	struct sw_list chunks;
+	size_t n_chunks;
 	bool thread_finished, thread_joined;
 	atomic_bool cancelled;
 	struct sw_error err;
 };
 
-static int enqueue_pieces(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int enqueue_chunks(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct pump *pump = ctx;
 
 	while (n > 0) {
-		size_t length = n < PIECE_BYTES ? n : PIECE_BYTES;
-		struct piece *piece = sw_alloc(sizeof *piece + length);
+		size_t length = n < CHUNK_BYTES ? n : CHUNK_BYTES;
+		struct chunk *chunk = sw_alloc(sizeof *chunk + length);
 
-		piece->len = length;
-		memcpy(piece->data, p, length);
+		chunk->len = length;
+		memcpy(chunk->data, p, length);
 		pthread_mutex_lock(&pump->lock);
-		while (pump->n_pieces >= QUEUED_PIECES_MAX && !atomic_load(&pump->cancelled))
+		while (pump->n_chunks >= QUEUED_CHUNKS_MAX && !atomic_load(&pump->cancelled))
 			pthread_cond_wait(&pump->not_full, &pump->lock);
-		sw_list_append(&pump->pieces, &piece->link);
-		pump->n_pieces++;
+		sw_list_append(&pump->chunks, &chunk->link);
+		pump->n_chunks++;
 		pthread_mutex_unlock(&pump->lock);
 		uv_async_send(&pump->wakeup);
 		if (atomic_load(&pump->cancelled))
@@ -60,7 +60,7 @@ static void *pump_thread(void *ctx)
 	struct pump *pump = ctx;
 	struct sw_error err = {0};
 
-	if (pump->ops->produce(pump->arg, enqueue_pieces, pump, &pump->cancelled, &err) == 0)
+	if (pump->ops->produce(pump->arg, enqueue_chunks, pump, &pump->cancelled, &err) == 0)
 		err = (struct sw_error){0}; /* `produce` may have recovered from an error */
 	pthread_mutex_lock(&pump->lock);
 	pump->err = err;
@@ -71,19 +71,19 @@ static void *pump_thread(void *ctx)
 }
 
 /*
- * Returns the next piece without removing it from the list, or NULL if there is none. Sets
+ * Returns the next chunk without removing it from the list, or NULL if there is none. Sets
  * `*ret_finished` if the thread has finished.
  */
-static struct piece *peek_piece(struct pump *pump, bool *ret_finished)
+static struct chunk *peek_chunk(struct pump *pump, bool *ret_finished)
 {
-	struct piece *piece = NULL;
+	struct chunk *chunk = NULL;
 
 	pthread_mutex_lock(&pump->lock);
-	if (!sw_list_is_empty(&pump->pieces))
-		piece = sw_list_entry(pump->pieces.next, struct piece, link);
+	if (!sw_list_is_empty(&pump->chunks))
+		chunk = sw_list_entry(pump->chunks.next, struct chunk, link);
 	*ret_finished = pump->thread_finished;
 	pthread_mutex_unlock(&pump->lock);
-	return piece;
+	return chunk;
 }
 
 static void pump_on_closed(uv_handle_t *h)
@@ -113,18 +113,18 @@ static void pump_finish(void *arg)
 static void pump_on_wakeup(uv_async_t *h)
 {
 	struct pump *pump = container_of(h, struct pump, wakeup);
-	struct piece *piece;
+	struct chunk *chunk;
 	bool finished;
 
-	while ((piece = peek_piece(pump, &finished)) != NULL) {
-		if (pump->stream != NULL && !pump->ops->send(pump->stream, piece->data, piece->len))
+	while ((chunk = peek_chunk(pump, &finished)) != NULL) {
+		if (pump->stream != NULL && !pump->ops->send(pump->stream, chunk->data, chunk->len))
 			return; /* pump_on_writable will resume sending */
 		pthread_mutex_lock(&pump->lock);
-		sw_list_remove(&piece->link);
-		pump->n_pieces--;
+		sw_list_remove(&chunk->link);
+		pump->n_chunks--;
 		pthread_cond_signal(&pump->not_full);
 		pthread_mutex_unlock(&pump->lock);
-		free(piece);
+		free(chunk);
 	}
 	if (!finished || pump->thread_joined)
 		return;
@@ -150,7 +150,7 @@ static void pump_on_stream_end(struct rpc_stream *s, const struct sw_error *stat
 	(void)status;
 	pump->stream = NULL;
 	atomic_store(&pump->cancelled, true);
-	uv_async_send(&pump->wakeup); /* pump_on_wakeup drops the pieces, unblocking the thread */
+	uv_async_send(&pump->wakeup); /* pump_on_wakeup drops the chunks, unblocking the thread */
 }
 
 void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *ops, void *arg)
@@ -162,7 +162,7 @@ void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *op
 	pump->ops = ops;
 	pump->arg = arg;
 	pump->stream = s;
-	sw_list_init(&pump->pieces);
+	sw_list_init(&pump->chunks);
 	pthread_mutex_init(&pump->lock, NULL);
 	pthread_cond_init(&pump->not_full, NULL);
 	rpc_stream_set_ops(s, &stream_ops, pump);

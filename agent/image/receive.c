@@ -222,8 +222,8 @@ static void find_missing_files_in_thread(struct sw_job *j)
 		struct missing_files *missing = &r->missing[i];
 		uint64_t bytes;
 
-		/* Sealing a context sorts its entries and rejects duplicate paths. */
-		if (bld_context_seal(r->contexts[i], &r->err) < 0)
+		/* Finalizing a context sorts its entries and rejects duplicate paths. */
+		if (bld_context_finalize(r->contexts[i], &r->err) < 0)
 			return;
 		missing->n = bld_context_find_missing(r->contexts[i], &missing->indexes, &bytes);
 		r->n_missing_files += missing->n;

@@ -52,7 +52,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 	if (rt_image_id(t->container) != NULL)
 		c->image_id = (char *)rt_image_id(t->container);
 	if (c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
-		c->pid = (uint32_t)rt_pid(t->container);
+		c->pid = (uint32_t)rt_container_pid(t->container);
 	c->finished_ms = rt_exit_of(t->container)->exited_at_ms;
 	c->oom_killed = rt_exit_of(t->container)->oom_killed;
 }

@@ -170,7 +170,7 @@ static void record_task_name(const Pb__TaskAssignment *a, const struct rt_contai
 {
 	struct disk *d = arg;
 
-	free(sw_strmap_set(&d->task_names, rt_id(c), task_display_name(a)));
+	free(sw_strmap_set(&d->task_names, rt_container_id(c), task_display_name(a)));
 }
 
 static void start_search(struct disk *d)
@@ -189,7 +189,7 @@ static void disk_on_poll(struct sw_timer *t)
 	struct disk *d = container_of(t, struct disk, timer);
 	bool full = is_full(d);
 
-	sw_timer_set(t, sw_ms_to_next_period(POLL_INTERVAL_MS));
+	sw_timer_set(t, sw_ms_until_next_period(POLL_INTERVAL_MS));
 	if (full == d->full || d->searching)
 		return;
 	d->full = full;

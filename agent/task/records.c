@@ -18,7 +18,7 @@ int records_create_dir(const char *dir, struct sw_error *err)
 	return sw_mkdir_p(dir, 0700, err);
 }
 
-/* Task records are not fsynced: a power failure that loses them also kills the containers. */
+/* Task records need no fsync, because the containers would not survive a power failure either. */
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err)
 {

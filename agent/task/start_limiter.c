@@ -6,42 +6,43 @@
  */
 enum { PERMITS_PER_CPU = 4, PERMITS_MIN = 8 };
 
-void start_limiter_init(struct start_limiter *t, unsigned n_cpus)
+void start_limiter_init(struct start_limiter *limiter, unsigned n_cpus)
 {
 	unsigned limit = PERMITS_PER_CPU * n_cpus;
 
-	*t = (struct start_limiter){.limit = limit > PERMITS_MIN ? limit : PERMITS_MIN};
-	sw_list_init(&t->waiting);
+	*limiter = (struct start_limiter){.limit = limit > PERMITS_MIN ? limit : PERMITS_MIN};
+	sw_list_init(&limiter->waiting);
 }
 
-bool start_limiter_acquire(struct start_limiter *t, struct start_permit *permit)
+bool start_limiter_acquire(struct start_limiter *limiter, struct start_permit *permit)
 {
 	if (permit->granted)
 		return true;
-	if (t->n_granted == t->limit) {
+	if (limiter->n_granted == limiter->limit) {
 		if (!sw_list_is_linked(&permit->link))
-			sw_list_append(&t->waiting, &permit->link);
+			sw_list_append(&limiter->waiting, &permit->link);
 		return false;
 	}
 	sw_list_remove(&permit->link);
-	t->n_granted++;
+	limiter->n_granted++;
 	permit->granted = true;
 	return true;
 }
 
-bool start_limiter_release(struct start_limiter *t, struct start_permit *permit)
+bool start_limiter_release(struct start_limiter *limiter, struct start_permit *permit)
 {
 	sw_list_remove(&permit->link);
 	if (!permit->granted)
 		return false;
 	permit->granted = false;
-	t->n_granted--;
-	return !sw_list_is_empty(&t->waiting);
+	limiter->n_granted--;
+	return !sw_list_is_empty(&limiter->waiting);
 }
 
-struct start_permit *start_limiter_next(struct start_limiter *t)
+struct start_permit *start_limiter_next(struct start_limiter *limiter)
 {
-	struct sw_list *l = t->n_granted < t->limit ? sw_list_pop(&t->waiting) : NULL;
+	struct sw_list *l =
+		limiter->n_granted < limiter->limit ? sw_list_pop(&limiter->waiting) : NULL;
 
 	return l != NULL ? sw_list_entry(l, struct start_permit, link) : NULL;
 }

@@ -3,8 +3,8 @@
  *
  * A node may be assigned a thousand tasks at once. If all of them joined their networks before the
  * first container was created, nothing would run for a long time, and they would all need open
- * files and memory at the same time. So only a few tasks per CPU proceed at a time, and the others
- * wait in order. A task needs a permit to proceed.
+ * files and memory at the same time. So each task needs a permit to proceed. There are only a few
+ * permits per CPU, and the remaining tasks wait in a queue.
  */
 #pragma once
 
@@ -23,9 +23,9 @@ struct start_permit {
 	bool granted;
 };
 
-void start_limiter_init(struct start_limiter *t, unsigned n_cpus);
+void start_limiter_init(struct start_limiter *limiter, unsigned n_cpus);
 /** Returns true if the permit is granted; otherwise queues it for start_limiter_next. */
-bool start_limiter_acquire(struct start_limiter *t, struct start_permit *permit);
+bool start_limiter_acquire(struct start_limiter *limiter, struct start_permit *permit);
 static inline bool start_permit_is_queued(const struct start_permit *permit)
 {
 	return sw_list_is_linked(&permit->link);
@@ -34,10 +34,10 @@ static inline bool start_permit_is_queued(const struct start_permit *permit)
  * Releases a granted permit, or removes a queued one from the queue. Returns true if a waiting task
  * may now proceed.
  */
-bool start_limiter_release(struct start_limiter *t, struct start_permit *permit);
+bool start_limiter_release(struct start_limiter *limiter, struct start_permit *permit);
 /**
  * If fewer than `limit` permits are granted, dequeues and returns the first waiting permit;
  * otherwise returns NULL. The permit is not granted until its task calls start_limiter_acquire
  * again.
  */
-struct start_permit *start_limiter_next(struct start_limiter *t);
+struct start_permit *start_limiter_next(struct start_limiter *limiter);

@@ -98,7 +98,7 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
 	t->status.time_ms = sw_wall_ms();
 	msg_set_str(&t->status.message, message);
 	if (t->container != NULL)
-		t->status.pid = (uint32_t)rt_pid(t->container);
+		t->status.pid = (uint32_t)rt_container_pid(t->container);
 	if (state != PB__TASK_STATE__TASK_RUNNING || t->stop_requested ||
 	    !set_accepting(t, !t->status.restarting))
 		send_status(t);
@@ -245,7 +245,7 @@ static bool check_privileges(struct task *t)
 {
 	char *const *allowed = t->env->allowed_privileges;
 	const char *missing_privilege =
-		grant_find_missing(t->revision->task->container, allowed, sw_strv_len(allowed));
+		find_missing_grant(t->revision->task->container, allowed, sw_strv_len(allowed));
 	struct sw_error err;
 
 	if (missing_privilege == NULL)
@@ -579,7 +579,7 @@ static void begin_container_start(struct task *t)
 	t->stopped_manually = false;
 	t->busy = true;
 	report_state(t, PB__TASK_STATE__TASK_STARTING, "");
-	task_emit_event(t, TASK_EVENT_STARTING);
+	task_emit_event(t, TASK_EVENT_BEFORE_START);
 	if (rt_start(t->container, task_on_started, t, &err) == 0)
 		return;
 	t->busy = false;
@@ -777,7 +777,7 @@ static bool connections_have_drained(struct task *t, pid_t pid)
 
 void task_stop_when_idle(struct task *t)
 {
-	pid_t pid = rt_pid(t->container);
+	pid_t pid = rt_container_pid(t->container);
 
 	if (t->holds_sandbox && pid > 0 && !connections_have_drained(t, pid))
 		return;
@@ -880,7 +880,7 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 {
 	t->step = STEP_RUNNING;
 	t->status.state = PB__TASK_STATE__TASK_RUNNING;
-	t->status.pid = (uint32_t)rt_pid(c);
+	t->status.pid = (uint32_t)rt_container_pid(c);
 	if (rt_health_config_of(c) == NULL)
 		return;
 

@@ -105,7 +105,7 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		task_advance(t);
 	omap_fini(&to_retry);
-	sw_timer_set(timer, sw_ms_to_next_period(STALL_CHECK_INTERVAL_MS));
+	sw_timer_set(timer, sw_ms_until_next_period(STALL_CHECK_INTERVAL_MS));
 }
 
 /* ---- waiting for a permit or a slot ---- */
@@ -277,12 +277,12 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 	if (n_damaged > 0)
 		sw_warn("damaged task records dropped", SW_INT("count", n_damaged));
 	/* Remove stray containers, which belong to no task. */
-	for (struct rt_container *c = rt_next(tasks->env.rt, NULL); c != NULL; c = next) {
+	for (struct rt_container *c = rt_next_container(tasks->env.rt, NULL); c != NULL; c = next) {
 		struct sw_error remove_err;
 		uint64_t id;
 
-		next = rt_next(tasks->env.rt, c);
-		if (sw_id_parse(rt_id(c), &id) && omap_has(&tasks->tasks, omap_id(id)))
+		next = rt_next_container(tasks->env.rt, c);
+		if (sw_id_parse(rt_container_id(c), &id) && omap_has(&tasks->tasks, omap_id(id)))
 			continue;
 		if (rt_remove(c, tasks_on_stray_removed, NULL, &remove_err) != 0)
 			sw_warn("stray container not removed", SW_ERR(&remove_err));
@@ -510,10 +510,11 @@ void tasks_report_all(struct tasks *tasks)
 		tasks->env.on_status(tasks->env.arg, &t->status);
 }
 
-void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e)
+void tasks_on_container_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e)
 {
 	uint64_t id;
-	struct task *t = sw_id_parse(rt_id(c), &id) ? omap_get(&tasks->tasks, omap_id(id)) : NULL;
+	struct task *t =
+		sw_id_parse(rt_container_id(c), &id) ? omap_get(&tasks->tasks, omap_id(id)) : NULL;
 
 	if (t != NULL && t->container == c && t->step < STEP_ENDED)
 		task_on_exit(t, e);

@@ -1,12 +1,13 @@
 /**
- * Manages this node's tasks: compares the tasks that the managers assign with those that exist
- * here, and acts on the difference.
+ * Runs this node's tasks. This module compares the assignments from the managers with the tasks
+ * that exist here, and acts on the difference.
  *
  * task.c advances each task one step at a time. Operations on images, networks and containers are
- * asynchronous, and their callbacks run on the loop. Records on disk let a restarted agent continue
- * without a manager. Secrets and configs are kept only in memory, and the managers send them again
- * whenever the agent reconnects. A single `struct tasks` lasts for the life of the program. When
- * the agent exits, the containers keep running until a restarted agent takes them over.
+ * asynchronous, and their callbacks run on the loop. Each task is recorded on disk, so a restarted
+ * agent can continue without a manager. Secrets and configs are kept only in memory, and the
+ * managers send them again whenever the agent reconnects. A single `struct tasks` lasts for the
+ * life of the program. When the agent exits, the containers keep running until a restarted agent
+ * takes them over.
  */
 #pragma once
 
@@ -22,7 +23,7 @@ struct tasks;
 /** What can happen to a task's container. */
 enum task_event {
 	TASK_EVENT_CREATE,
-	TASK_EVENT_STARTING, /* its program is about to run */
+	TASK_EVENT_BEFORE_START, /* its program is about to run */
 	TASK_EVENT_START,
 	TASK_EVENT_FAIL, /* it could not be created or started */
 	TASK_EVENT_HEALTHY,
@@ -34,7 +35,7 @@ enum task_event {
 	TASK_EVENT_DESTROY,
 };
 
-/** What tasks need from the rest of the program. All of it must outlive the struct tasks. */
+/** This module's dependencies. All of them must outlive `struct tasks`. */
 struct tasks_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
@@ -76,7 +77,7 @@ void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m);
 /** Sends the status of every task to the managers again. */
 void tasks_report_all(struct tasks *tasks);
 /** Call this when a container has exited. */
-void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e);
+void tasks_on_container_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e);
 /**
  * Stops and removes all tasks. `cb` is called when none are left; if there are none to begin with,
  * it is called before this function returns.
@@ -120,7 +121,7 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 							    uint64_t task_id, struct sw_error *err);
 
 /*
- * Each function below only begins an operation, whose result is later reported as a task_event.
+ * The functions below are asynchronous: the result is reported later, as a task_event.
  * tasks_start_container and tasks_stop_container return SW_EEXIST if the container is already in
  * the requested state.
  */

@@ -126,7 +126,7 @@ static struct yaml_node *check_command(struct schema_checker *c, struct yaml_nod
 	}
 	list = yaml_new(c->pool, YAML_SEQ, n);
 	for (size_t i = 0; i < sw_strv_len(words); i++)
-		yaml_append_item(c->pool, list, yaml_new_text(c->pool, words[i], n));
+		yaml_append_item(c->pool, list, yaml_new_string(c->pool, words[i], n));
 	sw_strv_free(words);
 	return list;
 }
@@ -165,7 +165,7 @@ static void add_pair_from_item(struct schema_checker *c, const struct schema_key
 {
 	const char *eq = strchr(item->text, '=');
 	size_t key_len = eq ? (size_t)(eq - item->text) : item->len;
-	struct yaml_node *value = yaml_new_text(c->pool, eq ? eq + 1 : "", item);
+	struct yaml_node *value = yaml_new_string(c->pool, eq ? eq + 1 : "", item);
 	sw_autofree char *key = sw_strndup(item->text, key_len);
 	struct yaml_pair *existing = yaml_get_pair(map, key);
 
@@ -175,16 +175,16 @@ static void add_pair_from_item(struct schema_checker *c, const struct schema_key
 		existing->value = value;
 		return;
 	}
-	yaml_append_pair(c->pool, map, yaml_new_text(c->pool, key, item), value);
+	yaml_append_pair(c->pool, map, yaml_new_string(c->pool, key, item), value);
 }
 
 bool check_list_length(struct schema_checker *c, const struct yaml_node *list,
 		       const struct compose_path *path)
 {
-	if (list->n_children > YAML_MAP_MAX)
+	if (list->n_children > YAML_MAP_KEYS_MAX)
 		diag_report(c->diag, DIAG_ERROR, list, path, "has more than %d items",
-			    YAML_MAP_MAX);
-	return list->n_children <= YAML_MAP_MAX;
+			    YAML_MAP_KEYS_MAX);
+	return list->n_children <= YAML_MAP_KEYS_MAX;
 }
 
 static struct yaml_node *check_pairs(struct schema_checker *c, const struct schema_key *k,
@@ -238,7 +238,7 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 	size_t kept = 0;
 
 	if (n->kind != YAML_MAP)
-		return report_wrong_type(c, n, path, schema_type_text(TYPE_NAMED));
+		return report_wrong_type(c, n, path, schema_type_text(TYPE_NAMED_OBJECTS));
 	for (size_t i = 0; i < n->n_children; i++) {
 		struct yaml_pair *pair = &n->pairs[i];
 		struct compose_path child_path = {path, pair->key->text, 0};
@@ -315,7 +315,7 @@ static struct yaml_node *check_value(struct schema_checker *c, const struct sche
 		return check_command(c, n, path);
 	case TYPE_PAIRS:
 		return check_pairs(c, k, n, path);
-	case TYPE_NAMED:
+	case TYPE_NAMED_OBJECTS:
 		return check_named_objects(c, k, n, path);
 	case TYPE_LIST:
 		return check_object_list(c, k, n, path);
@@ -381,7 +381,7 @@ static bool check_entry(struct schema_checker *c, const struct schema_level *lev
 	pair->value = n;
 	/* Some keys are ignored only under the rules of `docker stack deploy`, not Compose's. */
 	if (k->support == SCHEMA_IGNORED &&
-	    (c->uses_stack_deploy_rules || !k->only_under_stack_deploy_rules))
+	    (c->uses_stack_deploy_rules || !k->ignored_only_in_version_3))
 		diag_report(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);
 	return true;
 }

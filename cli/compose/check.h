@@ -16,7 +16,7 @@ struct schema_checker {
 	bool uses_stack_deploy_rules; /* the rules of `docker stack deploy` apply, not Compose's */
 };
 
-/** Normalizes `root` (a mapping) in place. Reports errors and drops invalid values. */
+/** Checks and normalizes the mapping `root` in place. Reports errors and drops invalid values. */
 void check_file(struct schema_checker *c, struct yaml_node *root);
 
 /*
@@ -32,7 +32,7 @@ schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hos
 
 /**
  * Reports an error and returns false if the list has more items than a mapping may have
- * (YAML_MAP_MAX). Use it before converting a list to a mapping.
+ * (YAML_MAP_KEYS_MAX). Use it before converting a list to a mapping.
  */
 bool check_list_length(struct schema_checker *c, const struct yaml_node *list,
 		       const struct compose_path *path);

@@ -2,15 +2,15 @@
  * Turns one or more stack files into a StackSpec for the managers. Accepts the Compose v3 format,
  * and also the current Compose specification where the two don't conflict.
  *
- * Loading has several steps. First, the text is parsed into a tree of nodes (yaml.c). Aliases, `<<`
- * and variables are replaced (expand.c). Keys are checked against the schema, and short forms are
- * replaced by long ones (check.c). Included files (include.c) and extended services (extends.c) are
- * resolved, and the files are merged (merge.c). Services of inactive profiles are removed
- * (profiles.c), and the result is converted to a StackSpec (convert.c). The tree keeps the position
- * of every value until the end, so any step can report a line and column. All errors are collected,
- * sorted and shown at once.
+ * Loading has several steps. First, the text is parsed into a tree of nodes (yaml.c). Aliases,
+ * merge keys (`<<`) and variables are expanded (expand.c). Keys are checked against the schema, and
+ * short forms are replaced by long ones (check.c). Included files (include.c) and extended services
+ * (extends.c) are resolved, and the files are merged (merge.c). Services of inactive profiles are
+ * removed (profiles.c), and the result is converted to a StackSpec (convert.c). The tree keeps the
+ * position of every value until the end, so any step can report a line and column. All errors are
+ * collected, sorted and shown at once.
  *
- * The only files read are the stack files, the files they refer to (include, extends, env_file,
+ * The loader reads only the stack files, the files they refer to (include, extends, env_file,
  * configs, secrets) and .env. All of these files may be untrusted, so their number, depth and size
  * are limited (load.h).
  */
@@ -51,16 +51,16 @@ struct compose_options {
 	compose_read_fn read;     /* if NULL, files are read from disk or stdin */
 	void *arg;                /* passed to `getenv` and `read` */
 	bool no_interpolation;    /* leave variables unexpanded */
-	bool build_images;        /* --build: read every setting in the `build:` sections */
+	bool build_images;        /* --build: parse the `build:` sections in full */
 	/* Do not create a StackSpec, and do not read the data of configs and secrets. */
 	bool skip_stack_spec;
-	/* The format of the merged file that `stack config` prints (compose_result.config). */
+	/* The format of compose_result.config, the merged file that `stack config` prints. */
 	enum { COMPOSE_NO_CONFIG, COMPOSE_YAML, COMPOSE_JSON } config_format;
 };
 
 struct compose_build { /* a service's `build:` */
-	char *service; /* full name: STACK_SERVICE */
-	char *image;   /* the service's `image`, or else STACK-SERVICE (with a hyphen) */
+	char *service; /* full name: <stack>_<service> */
+	char *image;   /* the service's `image`, or else <stack>-<service> */
 	char *context; /* an absolute path or a URL */
 	char *dockerfile, *dockerfile_inline, *target, *network; /* empty if not specified */
 	char **args, **labels;                                   /* NAME=value */
@@ -70,7 +70,7 @@ struct compose_build { /* a service's `build:` */
 void compose_build_fini(struct compose_build *b);
 
 struct compose_object_position { /* where a service, network, volume, secret or config is defined */
-	char *object;            /* as named in error messages, e.g. "service shop_web" */
+	char *kind_and_name;     /* as named in error messages, e.g. "service shop_web" */
 	char *position;          /* e.g. "stack.yml:12:3: services.web" */
 };
 
@@ -85,10 +85,11 @@ struct compose_result {
 	struct compose_object_position *object_positions; /* one for each object in the spec */
 	size_t n_object_positions;
 	/*
-	 * A NULL-terminated list of the positions of bind mounts whose source is a relative path.
-	 * The caller warns about them, because the folder may exist only on this host.
+	 * A NULL-terminated list with one position for each bind mount whose source is a relative
+	 * path. The caller warns about these mounts, because the folder may exist only on this
+	 * host.
 	 */
-	char **relative_binds;
+	char **relative_bind_positions;
 };
 
 /**
@@ -101,4 +102,4 @@ void compose_result_fini(struct compose_result *r);
  * Finds the object named at the start of `message`, an error from a manager. Returns the position
  * of its definition, or NULL if the stack has no such object.
  */
-const char *compose_position_of(const struct compose_result *r, const char *message);
+const char *compose_position_for_error(const struct compose_result *r, const char *message);

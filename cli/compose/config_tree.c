@@ -60,7 +60,7 @@ static struct yaml_node *render_mapping(struct compose_loader *l, const struct s
 static struct yaml_node *unquoted_node(struct compose_loader *l, const char *text,
 				       const struct yaml_node *origin)
 {
-	struct yaml_node *n = yaml_new_text(l->pool, text, origin);
+	struct yaml_node *n = yaml_new_string(l->pool, text, origin);
 
 	n->print_unquoted = true;
 	return n;
@@ -73,7 +73,7 @@ static struct yaml_node *render_duration(struct compose_loader *l, const struct 
 
 	(void)unit_parse_duration(n->text, &ns);
 	unit_format_duration(ns, text);
-	return yaml_new_text(l->pool, text, n);
+	return yaml_new_string(l->pool, text, n);
 }
 
 static struct yaml_node *render_bytes(struct compose_loader *l, const char *level, const char *key,
@@ -85,7 +85,7 @@ static struct yaml_node *render_bytes(struct compose_loader *l, const char *leve
 	(void)unit_parse_bytes(n->text, 1024, &bytes);
 	snprintf(text, sizeof text, "%lld", (long long)bytes);
 	if (IS_LISTED(sizes_as_strings, level, key))
-		return yaml_new_text(l->pool, text, n);
+		return yaml_new_string(l->pool, text, n);
 	return sw_streq(level, "tmpfs") ? unquoted_node(l, text, n) : n;
 }
 
@@ -95,14 +95,14 @@ static struct yaml_node *render_build_context(struct compose_loader *l, struct y
 	sw_autofree char *absolute =
 		l->uses_stack_deploy_rules ? NULL : loader_build_context_path(l, n);
 
-	return absolute ? yaml_new_text(l->pool, absolute, n) : n;
+	return absolute ? yaml_new_string(l->pool, absolute, n) : n;
 }
 
 static struct yaml_node *render_path(struct compose_loader *l, const struct yaml_node *n)
 {
 	sw_autofree char *absolute = scope_resolve_path(scope_of_yaml_node(l, n), n->text);
 
-	return yaml_new_text(l->pool, absolute, n);
+	return yaml_new_string(l->pool, absolute, n);
 }
 
 /* The schema does not describe x- keys, so YAML's rules decide the types of their values. */
@@ -144,7 +144,7 @@ static struct yaml_node *render_short_form(struct compose_loader *l,
 	if (sw_streq(level->name, "env_file[]"))
 		return yaml_get(map, "path");
 	if (sw_streq(level->name, "networks of a service") && map->n_children == 0) {
-		struct yaml_node *null = yaml_new_text(l->pool, "null", map);
+		struct yaml_node *null = yaml_new_string(l->pool, "null", map);
 
 		null->quoted = false;
 		return null;
@@ -171,14 +171,14 @@ static struct yaml_node *render_named_objects(struct compose_loader *l, const st
 		struct yaml_node *key = map->pairs[i].key, *value;
 
 		if (as_list) {
-			yaml_append_item(l->pool, out, yaml_new_text(l->pool, key->text, key));
+			yaml_append_item(l->pool, out, yaml_new_string(l->pool, key->text, key));
 			continue;
 		}
 		value = render_short_form(l, k->sublevel, map->pairs[i].value);
 		if (value == NULL)
 			value = render_mapping(l, k->sublevel, map->pairs[i].value);
 		if (yaml_get_text(value, "external") && yaml_get(value, "name") == NULL)
-			yaml_set(l->pool, value, "name", yaml_new_text(l->pool, key->text, key));
+			yaml_set(l->pool, value, "name", yaml_new_string(l->pool, key->text, key));
 		yaml_append_pair(l->pool, out, key, value);
 	}
 	return out;
@@ -220,7 +220,7 @@ static struct yaml_node *render_value(struct compose_loader *l, const struct sch
 
 	if (IS_LISTED(omitted_once_resolved, level->name, k->name) && !l->uses_stack_deploy_rules)
 		return NULL;
-	if (k->type == TYPE_NAMED)
+	if (k->type == TYPE_NAMED_OBJECTS)
 		return n->n_children == 0 ? NULL : render_named_objects(l, k, n);
 	if (k->type == TYPE_LIST && n->kind == YAML_SEQ)
 		return render_list(l, k, n);
@@ -276,7 +276,7 @@ static struct yaml_node *escape_dollar_signs(struct compose_loader *l, struct ya
 		sw_buf_add_char(&b, *p);
 	}
 	if (b.len > n->len)
-		out = yaml_new_text(l->pool, sw_buf_str(&b), n);
+		out = yaml_new_string(l->pool, sw_buf_str(&b), n);
 	return out;
 }
 
@@ -309,7 +309,7 @@ struct yaml_node *render_config_tree(struct compose_loader *l, const struct yaml
 	 * one only if the input was read under those rules.
 	 */
 	if (l->uses_stack_deploy_rules)
-		yaml_set(l->pool, out, "version", yaml_new_text(l->pool, version, root));
+		yaml_set(l->pool, out, "version", yaml_new_string(l->pool, version, root));
 	else
 		yaml_remove(out, "version");
 	if (yaml_get(out, "services") == NULL)

@@ -107,8 +107,8 @@ uint64_t convert_uint(struct converter *c, const struct yaml_node *map, const ch
 	return 0;
 }
 
-int convert_choice_index(struct converter *c, const struct yaml_node *map, const char *key,
-			 const char *const *names, const struct compose_path *path)
+int convert_enum(struct converter *c, const struct yaml_node *map, const char *key,
+		 const char *const *names, const struct compose_path *path)
 {
 	const char *text = yaml_get_text(map, key);
 	struct sw_buf choices = SW_BUF_INIT(1024);

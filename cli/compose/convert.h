@@ -49,8 +49,8 @@ uint64_t convert_uint(struct converter *c, const struct yaml_node *map, const ch
  * Looks up the value of `key` in `names` (NULL-terminated) and returns its index. Returns 0 if the
  * key is missing. If the value is not listed, reports an error and returns 0.
  */
-int convert_choice_index(struct converter *c, const struct yaml_node *map, const char *key,
-			 const char *const *names, const struct compose_path *path);
+int convert_enum(struct converter *c, const struct yaml_node *map, const char *key,
+		 const char *const *names, const struct compose_path *path);
 /**
  * Reports an error at `node`. The message is prefixed with `path`, followed by `key` unless `key`
  * is NULL.

@@ -226,7 +226,7 @@ static void convert_pull_policy(struct converter *c, Pb__ContainerSpec *out,
 {
 	static const char *const policies[] = {"missing", "always", "never", "if_not_present",
 					       NULL};
-	int i = convert_choice_index(c, service, "pull_policy", policies, path);
+	int i = convert_enum(c, service, "pull_policy", policies, path);
 
 	/* "if_not_present" (index 3) is an alias of "missing". */
 	if (yaml_get_text(service, "pull_policy"))

@@ -42,7 +42,7 @@ static void convert_mode(struct converter *c, Pb__ServiceSpec *out, const struct
 	const struct yaml_node *replicas_parent = deploy_has_replicas ? deploy : service;
 	const char *replicas_key = deploy_has_replicas ? "replicas" : "scale";
 
-	out->mode = (Pb__ServiceMode)convert_choice_index(c, deploy, "mode", modes, deploy_path);
+	out->mode = (Pb__ServiceMode)convert_enum(c, deploy, "mode", modes, deploy_path);
 	if (yaml_get_text(deploy, "mode") == NULL &&
 	    (out->schedule != NULL || runs_once(c, service, deploy_path->parent->key)))
 		out->mode = PB__SERVICE_MODE__REPLICATED_JOB;
@@ -108,8 +108,8 @@ static Pb__Schedule *convert_schedule(struct converter *c, const struct yaml_nod
 	out = NEW_MESSAGE(Pb__Schedule, PB__SCHEDULE__INIT);
 	msg_set_str(&out->cron, cron ? cron : "");
 	msg_set_str(&out->timezone, zone ? zone : "");
-	out->overlap = (Pb__Overlap)convert_choice_index(c, schedule, "overlap", overlap_policies,
-							 &key_path);
+	out->overlap =
+		(Pb__Overlap)convert_enum(c, schedule, "overlap", overlap_policies, &key_path);
 	out->suspend = convert_bool(schedule, "suspend");
 	out->start_deadline_ms = convert_duration_ms(schedule, "start_deadline");
 	convert_history(c, out, schedule, &key_path);
@@ -126,11 +126,11 @@ static void convert_rebalance(struct converter *c, Pb__ServiceSpec *out,
 	static const char *const rebalance_modes[] = {"never", "on-join", NULL};
 
 	if (yaml_get_text(deploy, "rebalance"))
-		out->rebalance = (Pb__Rebalance)convert_choice_index(c, deploy, "rebalance",
-								     rebalance_modes, deploy_path);
+		out->rebalance = (Pb__Rebalance)convert_enum(c, deploy, "rebalance",
+							     rebalance_modes, deploy_path);
 	else
-		out->rebalance = (Pb__Rebalance)convert_choice_index(
-			c, service, "x-rebalance", rebalance_modes, deploy_path->parent);
+		out->rebalance = (Pb__Rebalance)convert_enum(c, service, "x-rebalance",
+							     rebalance_modes, deploy_path->parent);
 }
 
 static Pb__UpdateConfig *convert_update_config(struct converter *c, const struct yaml_node *deploy,
@@ -147,10 +147,9 @@ static Pb__UpdateConfig *convert_update_config(struct converter *c, const struct
 	out = NEW_MESSAGE(Pb__UpdateConfig, PB__UPDATE_CONFIG__INIT);
 	out->parallelism = convert_uint(c, config, "parallelism", 1, TASKS_MAX, &key_path);
 	out->delay_ms = convert_duration_ms(config, "delay");
-	out->failure_action = (Pb__FailureAction)convert_choice_index(c, config, "failure_action",
-								      failure_actions, &key_path);
-	out->order =
-		(Pb__UpdateOrder)convert_choice_index(c, config, "order", update_orders, &key_path);
+	out->failure_action = (Pb__FailureAction)convert_enum(c, config, "failure_action",
+							      failure_actions, &key_path);
+	out->order = (Pb__UpdateOrder)convert_enum(c, config, "order", update_orders, &key_path);
 	if (yaml_get_text(config, "monitor")) {
 		out->_monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 		out->monitor_ms = convert_duration_ms(config, "monitor");
@@ -290,7 +289,7 @@ static Pb__RestartPolicy *convert_restart_policy(struct converter *c,
 {
 	struct compose_path key_path = {path, "restart_policy", 0};
 	Pb__RestartPolicy *out = NEW_MESSAGE(Pb__RestartPolicy, PB__RESTART_POLICY__INIT);
-	int condition = convert_choice_index(c, policy, "condition", restart_conditions, &key_path);
+	int condition = convert_enum(c, policy, "condition", restart_conditions, &key_path);
 
 	/* "always" (index 3) is an alias of "any". */
 	out->condition = condition == 3 ? PB__RESTART_CONDITION__RESTART_ANY
@@ -405,8 +404,8 @@ void convert_deploy_section(struct converter *c, Pb__ServiceSpec *out,
 	convert_pairs(deploy, "labels", &out->labels, &out->n_labels);
 	out->update = convert_update_config(c, deploy, "update_config", &deploy_path);
 	out->rollback = convert_update_config(c, deploy, "rollback_config", &deploy_path);
-	out->endpoint_mode = (Pb__EndpointMode)convert_choice_index(c, deploy, "endpoint_mode",
-								    endpoint_modes, &deploy_path);
+	out->endpoint_mode = (Pb__EndpointMode)convert_enum(c, deploy, "endpoint_mode",
+							    endpoint_modes, &deploy_path);
 	convert_resources(c, out->task, service, deploy, &deploy_path);
 	convert_placement(c, out->task, deploy, &deploy_path);
 	out->task->restart = policy ? convert_restart_policy(c, policy, &deploy_path)

@@ -6,7 +6,7 @@
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
 
-/* In the order of Pb__MountType. */
+/* These names are in the same order as the values of Pb__MountType. */
 static const char *const mount_types[] = {"bind", "volume", "tmpfs", NULL};
 
 /*
@@ -72,16 +72,16 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 }
 
 /*
- * Records the position of a bind mount whose source is a relative path. A cluster node that lacks
- * the source folder creates an empty one. That matters only if the cluster has several nodes, so
- * the caller of compose_load decides whether to warn the user.
+ * Records where the stack file has a bind mount with a relative source path. If a node lacks the
+ * source folder, it creates an empty one. This is a problem only if the cluster has several nodes,
+ * so the caller of compose_load decides whether to warn the user.
  */
 static void record_relative_bind(struct compose_loader *l, const struct yaml_node *source,
 				 const struct compose_path *path)
 {
 	sw_autofree char *position = diag_format_position(l->diag, source, path);
 
-	l->relative_binds = sw_strv_add(l->relative_binds, position);
+	l->relative_bind_positions = sw_strv_add(l->relative_bind_positions, position);
 }
 
 static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
@@ -93,7 +93,7 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 	const char *problem;
 
 	msg_add(&out->mounts, &out->n_mounts, m);
-	m->type = (Pb__MountType)convert_choice_index(c, entry, "type", mount_types, path);
+	m->type = (Pb__MountType)convert_enum(c, entry, "type", mount_types, path);
 	msg_set_str(&m->source, source ? source : "");
 	msg_set_str(&m->target, target ? target : "");
 	m->read_only = convert_bool(entry, "read_only");

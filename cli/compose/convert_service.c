@@ -203,8 +203,8 @@ static void convert_depends_on(struct converter *c, Pb__ServiceSpec *out, const 
 			converter_report_error(c, map->pairs[i].key, &item_path, NULL,
 					       "a service can't depend on itself");
 		Pb__Dependency *dep = NEW_MESSAGE(Pb__Dependency, PB__DEPENDENCY__INIT);
-		dep->condition = (Pb__Condition)convert_choice_index(
-			c, map->pairs[i].value, "condition", conditions, &item_path);
+		dep->condition = (Pb__Condition)convert_enum(c, map->pairs[i].value, "condition",
+							     conditions, &item_path);
 		msg_set_str(&dep->service, name);
 		msg_add(&out->depends_on, &out->n_depends_on, dep);
 	}

@@ -1,6 +1,7 @@
 /*
- * Parses a stack file into one tree per YAML document. Also expands and normalizes those trees:
- * normalizing checks the values and replaces short forms with long ones.
+ * Parses a stack file into one tree per YAML document, and expands the aliases and variables in
+ * each tree. Also normalizes the trees by checking their values and replacing short forms with long
+ * ones.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -67,8 +68,8 @@ static bool read_version(struct compose_loader *l, const struct yaml_node *root,
  * Turns the old form `external: {name: x}` into `name: x`. normalize_external has already replaced
  * the mapping with a scalar "true", but left the mapping's pairs attached to that scalar.
  */
-static void move_external_name(struct compose_loader *l, struct yaml_node *object, const char *kind,
-			       const char *key)
+static void convert_external_name(struct compose_loader *l, struct yaml_node *object,
+				  const char *kind, const char *key)
 {
 	static const char *const conflicting_keys[] = {"driver", "driver_opts", "labels"};
 	struct compose_path kind_path = {NULL, kind, 0}, path = {&kind_path, key, 0};
@@ -100,7 +101,7 @@ static void move_external_name(struct compose_loader *l, struct yaml_node *objec
 				    conflicting_keys[i]);
 }
 
-static void move_external_names(struct compose_loader *l, struct yaml_node *root)
+static void convert_external_names(struct compose_loader *l, struct yaml_node *root)
 {
 	static const char *const kinds[] = {"networks", "volumes", "secrets", "configs"};
 
@@ -108,12 +109,12 @@ static void move_external_names(struct compose_loader *l, struct yaml_node *root
 		struct yaml_node *map = yaml_get(root, kinds[k]);
 
 		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++)
-			move_external_name(l, map->pairs[i].value, kinds[k],
-					   map->pairs[i].key->text);
+			convert_external_name(l, map->pairs[i].value, kinds[k],
+					      map->pairs[i].key->text);
 	}
 }
 
-void resolve_all_environments(struct compose_loader *l, struct yaml_node *root)
+void resolve_all_service_environments(struct compose_loader *l, struct yaml_node *root)
 {
 	struct yaml_node *services = yaml_get(root, "services");
 	struct compose_path services_path = {NULL, "services", 0};
@@ -126,6 +127,7 @@ void resolve_all_environments(struct compose_loader *l, struct yaml_node *root)
 	}
 }
 
+/* Each file is read in a scope, which supplies its variables and its base folder. */
 struct yaml_node *document_expand(struct compose_loader *l, const struct yaml_node *raw)
 {
 	const struct scope *scope = scope_of_yaml_node(l, raw);
@@ -143,13 +145,13 @@ bool document_normalize(struct compose_loader *l, struct yaml_node *root)
 	if (!read_version(l, root, &check.minor_version))
 		return false;
 	check_file(&check, root);
-	move_external_names(l, root);
+	convert_external_names(l, root);
 	/*
 	 * Under the rules of `docker stack deploy`, a later file's env_file overrides an earlier
 	 * file's `environment`, so the env files are read before the stack files are merged.
 	 */
 	if (l->uses_stack_deploy_rules)
-		resolve_all_environments(l, root);
+		resolve_all_service_environments(l, root);
 	return true;
 }
 

@@ -130,7 +130,7 @@ static struct yaml_node *resolve_value(const struct env_reader *r, const struct 
 						     pair->key->text)
 					 : NULL;
 
-	return value ? yaml_new_text(r->loader->pool, value, pair->value) : pair->value;
+	return value ? yaml_new_string(r->loader->pool, value, pair->value) : pair->value;
 }
 
 void resolve_service_environment(struct compose_loader *l, struct yaml_node *service,
@@ -154,7 +154,7 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	}
 	for (size_t i = 0; i < r.file_variables.n_entries; i++)
 		sw_strmap_set(&all_variables, r.file_variables.entries[i].key,
-			      yaml_new_text(l->pool, r.file_variables.entries[i].value, files));
+			      yaml_new_string(l->pool, r.file_variables.entries[i].value, files));
 	for (size_t i = 0; environment && !environment_is_reset && environment->kind == YAML_MAP &&
 			   i < environment->n_children;
 	     i++)
@@ -173,8 +173,8 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	     loader_add_to_value_count(l, n_values, merged) && i < all_variables.n_entries;
 	     i++, n_values = 0)
 		yaml_append_pair(l->pool, merged,
-				 yaml_new_text(l->pool, all_variables.entries[i].key,
-					       all_variables.entries[i].value),
+				 yaml_new_string(l->pool, all_variables.entries[i].key,
+						 all_variables.entries[i].value),
 				 all_variables.entries[i].value);
 	yaml_set(l->pool, service, "environment", merged);
 	sw_strmap_fini(&r.file_variables, free);

@@ -24,7 +24,7 @@ static struct scope *create_project_scope(struct compose_loader *l,
 	struct scope *s = scope_new(l, outer, dir);
 
 	if (env_files == NULL)
-		scope_read_dotenv(s, include_entry);
+		scope_read_default_env_file(s, include_entry);
 	for (size_t i = 0; env_files && i < env_files->n_children; i++) {
 		sw_autofree char *path = scope_resolve_path(outer, env_files->items[i]->text);
 

@@ -192,7 +192,7 @@ static struct yaml_node *load_project(struct compose_loader *l)
 	for (size_t i = 0; i < options->n_env_files; i++)
 		scope_read_env_file(cwd_scope, options->env_files[i], NULL, true /* required */);
 	if (options->n_files == 0 && options->n_env_files == 0)
-		scope_read_dotenv(cwd_scope, NULL);
+		scope_read_default_env_file(cwd_scope, NULL);
 	for (size_t i = 0; i < options->n_files; i++)
 		paths = sw_strv_add(paths, options->files[i]);
 	if (paths == NULL)
@@ -208,13 +208,13 @@ static struct yaml_node *load_project(struct compose_loader *l)
 	project_scope = scope_new(l, cwd_scope, dir);
 	if (options->n_env_files == 0 &&
 	    (options->n_files || !sw_streq(project_scope->dir, cwd_scope->dir)))
-		scope_read_dotenv(project_scope, NULL);
+		scope_read_default_env_file(project_scope, NULL);
 	root = load_files(l, project_scope, paths, NULL, NULL);
 	sw_strv_free(paths);
 	if (root)
 		apply_profiles(l, root, project_scope);
 	if (root && !l->uses_stack_deploy_rules)
-		resolve_all_environments(l, root);
+		resolve_all_service_environments(l, root);
 	return root;
 }
 
@@ -225,7 +225,7 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 		loader_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
 		loader_collect_positions(l, l->stack_name, root, ret);
-		ret->relative_binds = l->relative_binds;
+		ret->relative_bind_positions = l->relative_bind_positions;
 	} else if (!l->options->skip_stack_spec) {
 		diag_report(l->diag, DIAG_ERROR, root, NULL,
 			    "the stack has no name; "
@@ -272,11 +272,11 @@ void compose_result_fini(struct compose_result *r)
 		compose_build_fini(&r->builds[i]);
 	free(r->builds);
 	for (size_t i = 0; i < r->n_object_positions; i++) {
-		free(r->object_positions[i].object);
+		free(r->object_positions[i].kind_and_name);
 		free(r->object_positions[i].position);
 	}
 	free(r->object_positions);
-	sw_strv_free(r->relative_binds);
+	sw_strv_free(r->relative_bind_positions);
 	if (r->spec)
 		msg_free(&r->spec->base);
 	free(r->config);

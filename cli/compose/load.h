@@ -38,11 +38,11 @@ struct compose_loader {
 	size_t n_scopes, cap_scopes;
 	struct source_file *source_files; /* indexed by source file number */
 	size_t n_source_files, cap_source_files;
-	struct base_file *base_files; /* files that were read for `extends` */
-	size_t n_values;              /* number of YAML values so far, in all files */
-	size_t n_comparisons;         /* number of values compared while merging */
-	size_t bytes_read;            /* total size of the files read */
-	char **relative_binds;        /* where bind mounts with a relative source are declared */
+	struct base_file *base_files;   /* files that were read for `extends` */
+	size_t n_values;                /* number of YAML values so far, in all files */
+	size_t n_comparisons;           /* number of values compared while merging */
+	size_t bytes_read;              /* total size of the files read */
+	char **relative_bind_positions; /* where bind mounts with a relative source are declared */
 	/*
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
 	 * instead of Compose's.
@@ -124,7 +124,7 @@ void apply_profiles(struct compose_loader *l, struct yaml_node *root,
  */
 void resolve_service_environment(struct compose_loader *l, struct yaml_node *service,
 				 const struct compose_path *path);
-void resolve_all_environments(struct compose_loader *l, struct yaml_node *root);
+void resolve_all_service_environments(struct compose_loader *l, struct yaml_node *root);
 /**
  * These functions merge `override` on top of `base`. Both trees must be normalized. The result
  * shares nodes with them.

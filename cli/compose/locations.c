@@ -22,7 +22,7 @@ static void record_position(struct compose_loader *l, const char *section_key, c
 			    path = {&section_path, key_node->text, 0};
 
 	*ret = (struct compose_object_position){
-		.object = sw_asprintf("%s %s", kind, name),
+		.kind_and_name = sw_asprintf("%s %s", kind, name),
 		.position = diag_format_position(l->diag, key_node, &path),
 	};
 }
@@ -56,14 +56,14 @@ void loader_collect_positions(struct compose_loader *l, const char *stack_name,
 	}
 }
 
-const char *compose_position_of(const struct compose_result *r, const char *message)
+const char *compose_position_for_error(const struct compose_result *r, const char *message)
 {
 	const char *position = NULL;
 	size_t longest_match = 0;
 
 	for (size_t i = 0; i < r->n_object_positions; i++) {
-		size_t n = strlen(r->object_positions[i].object);
-		const char *rest = sw_skip_prefix(message, r->object_positions[i].object);
+		size_t n = strlen(r->object_positions[i].kind_and_name);
+		const char *rest = sw_skip_prefix(message, r->object_positions[i].kind_and_name);
 
 		if (rest && (*rest == ':' || *rest == ' ') && n > longest_match) {
 			position = r->object_positions[i].position;

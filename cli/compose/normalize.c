@@ -15,7 +15,7 @@ static void put_text(struct schema_checker *c, struct yaml_node *map, const char
 		     const char *text)
 {
 	if (text && *text)
-		yaml_set(c->pool, map, key, yaml_new_text(c->pool, text, map));
+		yaml_set(c->pool, map, key, yaml_new_string(c->pool, text, map));
 }
 
 static void put_number(struct schema_checker *c, struct yaml_node *map, const char *key,
@@ -25,14 +25,14 @@ static void put_number(struct schema_checker *c, struct yaml_node *map, const ch
 	struct yaml_node *n;
 
 	snprintf(text, sizeof text, "%llu", (unsigned long long)value);
-	n = yaml_new_text(c->pool, text, map);
+	n = yaml_new_string(c->pool, text, map);
 	n->print_unquoted = true;
 	yaml_set(c->pool, map, key, n);
 }
 
 static void put_true(struct schema_checker *c, struct yaml_node *map, const char *key)
 {
-	struct yaml_node *n = yaml_new_text(c->pool, "true", map);
+	struct yaml_node *n = yaml_new_string(c->pool, "true", map);
 
 	n->print_unquoted = true;
 	yaml_set(c->pool, map, key, n);
@@ -108,7 +108,7 @@ static void append_ports(struct schema_checker *c, struct yaml_node *list, const
 		 * The list has the same size limit as a mapping. Allow one extra item, so that
 		 * check_list_length reports the error.
 		 */
-		if (list->n_children <= YAML_MAP_MAX)
+		if (list->n_children <= YAML_MAP_KEYS_MAX)
 			yaml_append_item(c->pool, list, port);
 		msg_free(&ports[i]->base);
 	}
@@ -308,7 +308,7 @@ struct yaml_node *normalize_ulimits(struct schema_checker *c, struct yaml_node *
 		if (!is_non_null_scalar(value))
 			continue;
 		map = new_long_form_map(c, value);
-		copy = yaml_new_text(c->pool, value->text, value);
+		copy = yaml_new_string(c->pool, value->text, value);
 		yaml_set(c->pool, map, "soft", value);
 		yaml_set(c->pool, map, "hard", copy);
 		n->pairs[i].value = map;
@@ -324,7 +324,7 @@ struct yaml_node *normalize_health_test(struct schema_checker *c, struct yaml_no
 
 	if (is_non_null_scalar(n)) {
 		list = yaml_new(c->pool, YAML_SEQ, n);
-		yaml_append_item(c->pool, list, yaml_new_text(c->pool, "CMD-SHELL", n));
+		yaml_append_item(c->pool, list, yaml_new_string(c->pool, "CMD-SHELL", n));
 		yaml_append_item(c->pool, list, n);
 		return list;
 	}
@@ -357,7 +357,7 @@ static void append_host(struct schema_checker *c, struct yaml_node *list, const 
 	sw_autofree char *bare_address = without_brackets(address);
 	sw_autofree char *text = sw_asprintf("%.*s:%s", (int)name_len, name, bare_address);
 
-	yaml_append_item(c->pool, list, yaml_new_text(c->pool, text, origin));
+	yaml_append_item(c->pool, list, yaml_new_string(c->pool, text, origin));
 }
 
 static int compare_by_text(const void *pa, const void *pb)
@@ -439,7 +439,7 @@ struct yaml_node *normalize_devices(struct schema_checker *c, struct yaml_node *
 			continue;
 		text = sw_asprintf("%s:%s:%s", source, target ? target : source,
 				   permissions ? permissions : "rwm");
-		n->items[i] = yaml_new_text(c->pool, text, item);
+		n->items[i] = yaml_new_string(c->pool, text, item);
 	}
 	return n;
 }
@@ -456,7 +456,7 @@ struct yaml_node *normalize_external(struct schema_checker *c, struct yaml_node 
 	(void)path;
 	if (n->kind != YAML_MAP)
 		return n;
-	boolean = yaml_new_text(c->pool, "true", n);
+	boolean = yaml_new_string(c->pool, "true", n);
 	boolean->print_unquoted = true;
 	/* Attach the mapping's pairs to the scalar, so that move_external_name can find them. */
 	boolean->pairs = n->pairs;

@@ -10,13 +10,14 @@
 
 /*
  * A level is a table of the keys allowed in one kind of mapping. Each row gives the key's name, its
- * type, and the minor version of the file format that introduced it: 4 means version 3.4, and SPEC
- * means that the key is not tied to a version (most such keys come from the Compose specification).
+ * type, and the minor version of the file format that introduced the key: 0 means version 3.0, and
+ * 4 means 3.4. SPEC marks a key that is not tied to a version. Most such keys come from the Compose
+ * specification.
  *
- * By default a key takes effect, is optional and has no short form. Modifiers at the end of the row
- * change that. For example, WARN ignores the key with a warning, and REFUSE makes it an error. NOTE
- * only documents the key; a note that begins with "our extension" marks a key that Docker does not
- * have.
+ * By default, a key is supported and optional, and its value has no short form. Modifiers at the
+ * end of the row change that. For example, WARN ignores the key with a warning, and REFUSE makes it
+ * an error. NOTE only documents the key; a note that begins with "our extension" marks a key that
+ * Docker does not have.
  */
 #define LEVEL_WITH_POLICY(unknown_keys, variable, title, ...)                \
 	static const struct schema_key variable##_keys[] = {__VA_ARGS__};    \
@@ -29,7 +30,7 @@
 #define NORMALIZE(f)          .normalize = (f)
 #define WARN(text)            .support = SCHEMA_IGNORED, .note = (text)
 #define WARN_IN_VERSION_3(text) \
-	.support = SCHEMA_IGNORED, .only_under_stack_deploy_rules = true, .note = (text)
+	.support = SCHEMA_IGNORED, .ignored_only_in_version_3 = true, .note = (text)
 #define REFUSE(text) .support = SCHEMA_REFUSED, .note = (text)
 #define NOTE(text)   .note = (text)
 #define REQUIRED     .required = true
@@ -157,7 +158,7 @@ LEVEL(extends, "extends", {"file", TYPE_TEXT, 0}, {"service", TYPE_TEXT, 0, REQU
 LEVEL(include, "include[]", {"path", TYPE_TEXT_LIST, SPEC, REQUIRED},
       {"project_directory", TYPE_TEXT, SPEC}, {"env_file", TYPE_TEXT_LIST, SPEC});
 
-/* Any key is accepted here. Those that have no effect are reported at build time (builds.c). */
+/* Any key is accepted here. At build time, builds.c warns about the keys that it ignores. */
 LEVEL_WITH_POLICY(LEVEL_OPEN, build, "build", {"context", TYPE_TEXT, 0},
 		  {"dockerfile", TYPE_TEXT, 0}, {"dockerfile_inline", TYPE_TEXT, 0},
 		  {"target", TYPE_TEXT, 0}, {"network", TYPE_TEXT, 0}, {"args", TYPE_PAIRS, 0},
@@ -179,20 +180,21 @@ EXTENSIBLE_LEVEL(
 	{"dns", TYPE_TEXT_LIST, 0}, {"dns_search", TYPE_TEXT_LIST, 0},
 	{"dns_opt", TYPE_TEXT_LIST, SPEC}, {"healthcheck", TYPE_OBJECT, 0, SUBLEVEL(healthcheck)},
 	{"init", TYPE_BOOL, 7}, {"logging", TYPE_OBJECT, 0, SUBLEVEL(logging)},
-	{"networks", TYPE_NAMED, 0, SUBLEVEL(service_network), NORMALIZE(normalize_name_list)},
+	{"networks", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(service_network),
+	 NORMALIZE(normalize_name_list)},
 	{"network_mode", TYPE_TEXT, 0, NOTE("host, none, bridge or default")},
 	{"ports", TYPE_LIST, 0, SUBLEVEL(port), NORMALIZE(normalize_ports)},
 	{"volumes", TYPE_LIST, 0, SUBLEVEL(mount), NORMALIZE(normalize_volumes)},
 	{"tmpfs", TYPE_TEXT_LIST, 0},
 	{"secrets", TYPE_LIST, 1, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
 	{"configs", TYPE_LIST, 3, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
-	{"depends_on", TYPE_NAMED, 0, SUBLEVEL(dependency), NORMALIZE(normalize_depends_on),
-	 NOTE("the conditions only delay the creation of the first tasks")},
+	{"depends_on", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(dependency), NORMALIZE(normalize_depends_on),
+	 NOTE("a service waits for its dependencies only before its first tasks are created")},
 	{"restart", TYPE_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
 	{"isolation", TYPE_TEXT, 5}, {"read_only", TYPE_BOOL, 0}, {"stdin_open", TYPE_BOOL, 0},
 	{"tty", TYPE_BOOL, 0}, {"stop_grace_period", TYPE_DURATION, 0},
 	{"stop_signal", TYPE_TEXT, 0}, {"sysctls", TYPE_PAIRS, 0},
-	{"ulimits", TYPE_NAMED, 0, SUBLEVEL(ulimit), NORMALIZE(normalize_ulimits)},
+	{"ulimits", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(ulimit), NORMALIZE(normalize_ulimits)},
 	{"cap_add", TYPE_TEXT_LIST, 0}, {"cap_drop", TYPE_TEXT_LIST, 0},
 	{"privileged", TYPE_BOOL, 0}, {"devices", TYPE_TEXT_LIST, 0, NORMALIZE(normalize_devices)},
 	{"security_opt", TYPE_TEXT_LIST, 0}, {"pid", TYPE_TEXT, 0}, {"ipc", TYPE_TEXT, 0},
@@ -294,11 +296,11 @@ static const struct schema_key top_keys[] = {
 	{"version", TYPE_TEXT, 0, NOTE("\"3\" to \"3.13\"; defaults to the newest")},
 	{"name", TYPE_TEXT, SPEC,
 	 NOTE("the stack's name, unless one is given on the command line")},
-	{"services", TYPE_NAMED, 0, SUBLEVEL(service)},
-	{"networks", TYPE_NAMED, 0, SUBLEVEL(network)},
-	{"volumes", TYPE_NAMED, 0, SUBLEVEL(volume)},
-	{"secrets", TYPE_NAMED, 1, SUBLEVEL(secret)},
-	{"configs", TYPE_NAMED, 3, SUBLEVEL(config)},
+	{"services", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(service)},
+	{"networks", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(network)},
+	{"volumes", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(volume)},
+	{"secrets", TYPE_NAMED_OBJECTS, 1, SUBLEVEL(secret)},
+	{"configs", TYPE_NAMED_OBJECTS, 3, SUBLEVEL(config)},
 	{"include", TYPE_LIST, SPEC, SUBLEVEL(include), NORMALIZE(normalize_include), NULLABLE},
 	{"models", TYPE_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
 };
@@ -348,7 +350,7 @@ const char *schema_type_text(enum schema_type t)
 		[TYPE_COMMAND] = "a command line or a list of words",
 		[TYPE_PAIRS] = "a mapping or a list of KEY=VALUE",
 		[TYPE_OBJECT] = "a mapping",
-		[TYPE_NAMED] = "a mapping of names",
+		[TYPE_NAMED_OBJECTS] = "a mapping of names",
 		[TYPE_LIST] = "a list",
 	};
 
@@ -370,9 +372,9 @@ void schema_walk(const struct schema_level *root,
 		for (size_t i = 0; i < current.level->n_keys; i++) {
 			const struct schema_key *k = &current.level->keys[i];
 			sw_autofree char *path = sw_asprintf("%s%s", current.prefix, k->name);
-			const char *suffix = k->type == TYPE_NAMED  ? ".*."
-					     : k->type == TYPE_LIST ? "[]."
-								    : ".";
+			const char *suffix = k->type == TYPE_NAMED_OBJECTS ? ".*."
+					     : k->type == TYPE_LIST        ? "[]."
+									   : ".";
 
 			visit(arg, path, k);
 			if (k->sublevel == NULL || n_pending >= SW_COUNT(pending))

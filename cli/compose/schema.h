@@ -19,14 +19,14 @@ enum schema_type {
 	TYPE_INT,
 	TYPE_NUMBER,
 	TYPE_BOOL,
-	TYPE_DURATION,  /* 1m30s */
-	TYPE_BYTES,     /* 50M */
-	TYPE_TEXT_LIST, /* a single value, or a list of them */
-	TYPE_COMMAND,   /* a list, or a line that is split as in a shell */
-	TYPE_PAIRS,     /* a mapping of single values, or a list of KEY=VALUE */
-	TYPE_OBJECT,    /* a mapping with the keys of `sublevel` */
-	TYPE_NAMED,     /* a mapping from user-chosen names to TYPE_OBJECT values */
-	TYPE_LIST,      /* a list in which each item is a TYPE_OBJECT */
+	TYPE_DURATION,      /* 1m30s */
+	TYPE_BYTES,         /* 50M */
+	TYPE_TEXT_LIST,     /* a single value, or a list of them */
+	TYPE_COMMAND,       /* a list, or a line that is split as in a shell */
+	TYPE_PAIRS,         /* a mapping of single values, or a list of KEY=VALUE */
+	TYPE_OBJECT,        /* a mapping with the keys of `sublevel` */
+	TYPE_NAMED_OBJECTS, /* a mapping from user-chosen names to TYPE_OBJECT values */
+	TYPE_LIST,          /* a list in which each item is a TYPE_OBJECT */
 };
 
 /** What happens when a file uses a key. */
@@ -48,7 +48,7 @@ struct schema_key {
 	 */
 	unsigned char since_minor;
 	enum schema_support support;
-	/* The nested keys of a TYPE_OBJECT, TYPE_NAMED or TYPE_LIST. */
+	/* The nested keys of a TYPE_OBJECT, TYPE_NAMED_OBJECTS or TYPE_LIST. */
 	const struct schema_level *sublevel;
 	/*
 	 * Expands a short form, such as the port "80:80", before the type is checked. Returns NULL
@@ -65,7 +65,7 @@ struct schema_key {
 	 * of `docker stack deploy`. Other files follow Compose's rules, under which the key does
 	 * have an effect.
 	 */
-	bool only_under_stack_deploy_rules;
+	bool ignored_only_in_version_3;
 };
 
 struct schema_level {

@@ -24,7 +24,7 @@ const char *scope_get(const struct scope *s, const char *name)
 	return value ? value : sw_strmap_get(&s->vars, name);
 }
 
-static const char *scope_lookup(void *arg, const char *name)
+static const char *getenv_from_scope(void *arg, const char *name)
 {
 	return scope_get(arg, name);
 }
@@ -37,7 +37,7 @@ struct scope *scope_new(struct compose_loader *l, const struct scope *outer, con
 	s->outer = outer;
 	s->dir = outer ? scope_resolve_path(outer, dir) : sw_strdup(dir);
 	s->env = (struct interpolate_env){
-		.getenv = scope_lookup, .arg = s, .unset_names = &l->unset_variables};
+		.getenv = getenv_from_scope, .arg = s, .unset_names = &l->unset_variables};
 	sw_grow(l->scopes, l->cap_scopes, l->n_scopes + 1);
 	l->scopes[l->n_scopes++] = s;
 	return s;
@@ -83,12 +83,11 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 			       error_pos.col, NULL, "%s", err.msg);
 }
 
-void scope_read_dotenv(struct scope *s, const struct yaml_node *referrer)
+void scope_read_default_env_file(struct scope *s, const struct yaml_node *referrer)
 {
-	const char *disable_value = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
+	const char *disabled = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
 
-	if (disable_value == NULL ||
-	    !(sw_streq(disable_value, "1") || sw_streq(disable_value, "true")))
+	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
 		scope_read_env_file(s, ".env", referrer, false /* required */);
 }
 

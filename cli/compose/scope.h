@@ -39,7 +39,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
  * Calls scope_read_env_file for the optional file `.env`, unless COMPOSE_DISABLE_ENV_FILE is "1" or
  * "true".
  */
-void scope_read_dotenv(struct scope *s, const struct yaml_node *referrer);
+void scope_read_default_env_file(struct scope *s, const struct yaml_node *referrer);
 
 /** Returns the scope of the file that a YAML node comes from. */
 const struct scope *scope_of_yaml_node(const struct compose_loader *l, const struct yaml_node *n);

@@ -1,3 +1,4 @@
+/* Parses the comma-separated fields of a Docker option such as --mount. */
 #include "cli/compose/spec_fields.h"
 
 #include "base/buf.h"

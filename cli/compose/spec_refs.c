@@ -1,4 +1,4 @@
-/* Parses the notations for secrets, configs, networks, ulimits, devices and images. */
+/* Parses the one-line syntax for secrets, configs, networks, ulimits, devices and images. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/spec.h"
@@ -123,8 +123,8 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 					    "memlock", "msgqueue", "nice",   "nofile",     "nproc",
 					    "rss",     "rtprio",   "rttime", "sigpending", "stack"};
 	Pb__Ulimit empty = PB__ULIMIT__INIT, *u;
-	sw_autofree char *text = sw_strdup(s);
-	char *soft_text = strchr(text, '='), *hard_text;
+	sw_autofree char *name = sw_strdup(s);
+	char *soft_text = strchr(name, '='), *hard_text;
 	int64_t soft, hard;
 	bool is_known_name = false;
 
@@ -133,9 +133,9 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 			       s);
 	*soft_text++ = 0;
 	for (size_t i = 0; i < SW_COUNT(names); i++)
-		is_known_name |= sw_streq(names[i], text);
+		is_known_name |= sw_streq(names[i], name);
 	if (!is_known_name)
-		return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", text);
+		return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", name);
 	hard_text = strchr(soft_text, ':');
 	if (hard_text)
 		*hard_text++ = 0;
@@ -150,7 +150,7 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "the soft limit of \"%s\" exceeds the hard limit",
 			       s);
 	u = (Pb__Ulimit *)msg_clone(&empty.base);
-	msg_set_str(&u->name, text);
+	msg_set_str(&u->name, name);
 	u->soft = soft;
 	u->hard = hard;
 	*ret = u;
@@ -209,8 +209,9 @@ static bool is_digest(const char *s)
 }
 
 /*
- * Each component of a repository path consists of lower-case letters and digits, which may be
- * separated by a dot, by one or two underscores, or by any number of hyphens.
+ * Each component of a repository path consists of lower-case letters and digits. It may also
+ * contain separators, but not at either end. A separator is a dot, one or two underscores, or any
+ * number of hyphens.
  */
 static bool is_repository_path(const char *s, size_t n)
 {

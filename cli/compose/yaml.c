@@ -77,8 +77,8 @@ struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind, const struc
 	return n;
 }
 
-struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
-				const struct yaml_node *origin)
+struct yaml_node *yaml_new_string(struct yaml_pool *p, const char *text,
+				  const struct yaml_node *origin)
 {
 	struct yaml_node *n = yaml_new(p, YAML_SCALAR, origin);
 
@@ -151,7 +151,7 @@ void yaml_set(struct yaml_pool *p, struct yaml_node *map, const char *key, struc
 	if (pair)
 		pair->value = value;
 	else
-		yaml_append_pair(p, map, yaml_new_text(p, key, value), value);
+		yaml_append_pair(p, map, yaml_new_string(p, key, value), value);
 }
 
 void yaml_remove(struct yaml_node *map, const char *key)
@@ -256,7 +256,7 @@ static struct yaml_node *find_anchor(struct yaml_reader *r, const yaml_event_t *
 
 		if (!sw_streq(r->anchors[i].name, name))
 			continue;
-		if (!n->is_open)
+		if (!n->is_being_parsed)
 			return n;
 		snprintf(message, sizeof message, "alias *%.60s refers to a value that contains it",
 			 name);
@@ -287,7 +287,7 @@ static void attach_node(struct yaml_reader *r, struct yaml_node *n, const yaml_e
 		*key = NULL;
 	} else if (n->kind != YAML_SCALAR) {
 		fail_at(r, &e->start_mark, "the key of a mapping must be a single value");
-	} else if (parent->n_children >= YAML_MAP_MAX) {
+	} else if (parent->n_children >= YAML_MAP_KEYS_MAX) {
 		fail_at(r, &e->start_mark, "a mapping may have at most 10000 keys");
 	} else {
 		*key = n;
@@ -300,7 +300,7 @@ static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_eve
 		fail_at(r, &e->start_mark, "values are nested more than 64 levels deep");
 		return;
 	}
-	n->is_open = true;
+	n->is_being_parsed = true;
 	r->pending_keys[r->depth] = NULL;
 	r->stack[r->depth++] = n;
 }
@@ -343,7 +343,7 @@ static void close_node(struct yaml_reader *r, const yaml_event_t *e)
 {
 	struct yaml_node *n = r->stack[--r->depth];
 
-	n->is_open = false;
+	n->is_being_parsed = false;
 	n->end_line = (uint32_t)e->end_mark.line + 1;
 	n->end_col = (uint32_t)e->end_mark.column + 1;
 	if (n->kind == YAML_MAP)

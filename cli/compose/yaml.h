@@ -12,12 +12,12 @@ enum {
 	YAML_DEPTH_MAX = 64,
 	YAML_FILE_NODES_MAX = 100000, /* nodes in one file, before aliases are expanded */
 	/*
-	 * The limit on the values in all files (see yaml_value_count), including the copies made by
-	 * aliases, `<<` and `extends`.
+	 * The maximum number of values in all files combined, including the copies made by aliases,
+	 * `<<` and `extends`. See yaml_value_count.
 	 */
 	YAML_VALUES_MAX = 1000000,
-	YAML_MAP_MAX = 10000,     /* keys in one mapping */
-	YAML_BYTES_MAX = 4 << 20, /* size of one file */
+	YAML_MAP_KEYS_MAX = 10000, /* keys in one mapping */
+	YAML_BYTES_MAX = 4 << 20,  /* size of one file */
 };
 
 /** An arena for nodes, freed as a whole. */
@@ -38,15 +38,15 @@ struct yaml_pair {
 
 struct yaml_node {
 	enum yaml_kind kind;
-	uint16_t file;       /* the source file's number, from diag_add_source */
-	bool quoted;         /* a quoted or block scalar, or one in which variables were expanded */
-	bool is_open;        /* still being parsed, so an alias to it would be a cycle */
-	bool had_errors;     /* an invalid child was removed; suppresses "missing key" errors */
-	bool print_unquoted; /* scalar: a number or boolean, printed without quotes */
-	bool from_short_form;       /* mapping: generated from a short form, such as "80:80" */
-	bool has_reset_tag;         /* !reset: removes the value set by earlier files */
-	bool has_override_tag;      /* !override: replaces the value instead of merging */
-	uint32_t line, col;         /* 1-based */
+	uint16_t file;         /* the source file's number, from diag_add_source */
+	bool quoted;           /* also set for block scalars, and if variables were expanded */
+	bool is_being_parsed;  /* if set, an alias to this node would form a cycle */
+	bool had_errors;       /* an invalid child was removed; suppresses "missing key" errors */
+	bool print_unquoted;   /* scalar: a number or boolean, printed without quotes */
+	bool from_short_form;  /* mapping: generated from a short form, such as "80:80" */
+	bool has_reset_tag;    /* !reset: removes the value set by earlier files */
+	bool has_override_tag; /* !override: replaces the value instead of merging */
+	uint32_t line, col;    /* 1-based */
 	uint32_t end_line, end_col; /* just past the last character */
 	const char *text;           /* scalar: its text */
 	size_t len;                 /* length of `text` */
@@ -73,8 +73,8 @@ void yaml_close(struct yaml_reader *r);
 /** These two functions create a node at the position of `origin` (which may be NULL). */
 struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind,
 			   const struct yaml_node *origin);
-struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
-				const struct yaml_node *origin);
+struct yaml_node *yaml_new_string(struct yaml_pool *p, const char *text,
+				  const struct yaml_node *origin);
 void yaml_append_item(struct yaml_pool *p, struct yaml_node *seq, struct yaml_node *item);
 /** Adds a pair without checking whether the key already exists. */
 void yaml_append_pair(struct yaml_pool *p, struct yaml_node *map, struct yaml_node *key,

@@ -71,7 +71,7 @@ static void upgrade_to_websocket(struct dashboard *d, struct http_request *r)
 		http_reply_text(r, 400, "expected a version 13 WebSocket handshake");
 		return;
 	}
-	accept_value = websocket_accept_value(websocket_key);
+	accept_value = websocket_compute_accept_header(websocket_key);
 	http_add_header(r, "Sec-WebSocket-Accept", accept_value);
 	http_hijack(r, "websocket", NULL);
 	session_start(d, r);

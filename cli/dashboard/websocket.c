@@ -15,7 +15,7 @@ struct websocket {
 	size_t input_len;
 };
 
-char *websocket_accept_value(const char *key)
+char *websocket_compute_accept_header(const char *key)
 {
 	/* The GUID is fixed by RFC 6455. */
 	sw_autofree char *text = sw_asprintf("%s258EAFA5-E914-47DA-95CA-C5AB0DC85B11", key);

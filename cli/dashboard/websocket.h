@@ -20,8 +20,8 @@ struct websocket_ops {
 	void (*write)(void *arg, const void *p, size_t n);
 };
 
-/** Computes Sec-WebSocket-Accept from Sec-WebSocket-Key. The caller frees the result. */
-char *websocket_accept_value(const char *key);
+/** Computes the value of Sec-WebSocket-Accept from Sec-WebSocket-Key. The caller frees it. */
+char *websocket_compute_accept_header(const char *key);
 
 struct websocket *websocket_new(const struct websocket_ops *ops, void *arg,
 				size_t max_message_bytes);

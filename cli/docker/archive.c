@@ -1,8 +1,9 @@
 /*
- * `docker cp`: copies files to and from a container as a tar archive.
+ * Handles the requests of `docker cp`, which copies files to and from a container as a tar archive.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * The first time a handler calls await_rpc, the call starts an RPC and returns NULL. When the
+ * answer arrives, the handler runs again from the top, and this time the call returns the answer
+ * (see request.h).
  */
 #include "cli/docker/find.h"
 
@@ -35,7 +36,7 @@ struct copy_call {
  * Finds the container and prepares the RPC in `c`. Returns the metadata of the requested path, in
  * the form of Docker's PathStat. Returns NULL on an error, or while an answer is still pending.
  */
-static json_t *prepare_copy_and_stat_path(struct request *r, struct copy_call *c)
+static json_t *stat_path_and_prepare_copy(struct request *r, struct copy_call *c)
 {
 	sw_autofree char *path = sw_strdup(request_param(r, "path")), *line = NULL;
 	const Pb__CopyReply *reply;
@@ -49,7 +50,7 @@ static json_t *prepare_copy_and_stat_path(struct request *r, struct copy_call *c
 		sw_fail(&r->err, SW_EUNSUPP,
 			"copying is not supported after a container has exited: "
 			"start %s again, or keep the files in a volume",
-			r->name_in_path);
+			r->name_from_url);
 		return NULL;
 	}
 	c->method = c->container.is_local ? METHOD_TaskCopy : METHOD_Copy;
@@ -68,7 +69,7 @@ static json_t *prepare_copy_and_stat_path(struct request *r, struct copy_call *c
 	/* The reply is "MODE SIZE MTIME LINK_TARGET". */
 	if (sscanf(line, "%u %18lld %11lld %n", &mode, &size, &mtime_s, &link_target_offset) != 3) {
 		sw_fail(&r->err, SW_ENOTFOUND, "Could not find the file %s in container %s", path,
-			r->name_in_path);
+			r->name_from_url);
 		return NULL;
 	}
 	return json_pack("{sosIsIsoso}", "name", text_to_json(basename(path)), "size", size, "mode",
@@ -88,7 +89,7 @@ void archive_get(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = archive_get_on_message};
 	struct copy_call c;
-	sw_autojson json_t *path_stat = prepare_copy_and_stat_path(r, &c);
+	sw_autojson json_t *path_stat = stat_path_and_prepare_copy(r, &c);
 
 	if (path_stat == NULL)
 		return;
@@ -115,7 +116,7 @@ void archive_put(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_data = archive_put_on_data};
 	struct copy_call c;
-	sw_autojson json_t *folder_stat = prepare_copy_and_stat_path(r, &c);
+	sw_autojson json_t *folder_stat = stat_path_and_prepare_copy(r, &c);
 
 	if (folder_stat == NULL)
 		return;

@@ -21,7 +21,7 @@ enum {
  * separate, read-only socket. Without a limit, each of their connections could keep a list of all
  * tasks in memory.
  */
-enum { READ_ONLY_CLIENT_BYTES_MAX = 128 << 20 };
+enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
 
 /* One RPC made for a handler, and its cached outcome. */
 struct rpc_answer {
@@ -30,7 +30,7 @@ struct rpc_answer {
 	struct rpc_stream *stream; /* NULL once it has ended */
 	struct sw_error status;
 	ProtobufCMessage *reply;
-	size_t counted_bytes; /* how much this answer added to dockerd.read_only_client_bytes */
+	size_t counted_bytes; /* how much this answer added to dockerd.read_only_cache_bytes */
 	/* For METHOD_List. */
 	const ProtobufCMessageDescriptor *object_type;
 	struct object_list objects;
@@ -45,7 +45,7 @@ void request_discard_last_answer(struct request *r)
 		rpc_stream_set_ops(a->stream, NULL, NULL);
 		rpc_stream_cancel(a->stream);
 	}
-	r->dockerd->read_only_client_bytes -= a->counted_bytes;
+	r->dockerd->read_only_cache_bytes -= a->counted_bytes;
 	msg_free(a->reply);
 	object_list_fini(&a->objects);
 	free(a);
@@ -85,7 +85,7 @@ static void answer_add_to_cache_size(struct rpc_answer *a, const ProtobufCMessag
 	size_t bytes = a->request->read_only ? msg_heap_size(m) : 0;
 
 	a->counted_bytes += bytes;
-	a->request->dockerd->read_only_client_bytes += bytes;
+	a->request->dockerd->read_only_cache_bytes += bytes;
 }
 
 static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -97,7 +97,7 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	if (a->status.code != 0)
 		return;
 	if (a->request->read_only &&
-	    a->request->dockerd->read_only_client_bytes > READ_ONLY_CLIENT_BYTES_MAX) {
+	    a->request->dockerd->read_only_cache_bytes > READ_ONLY_CACHE_BYTES_MAX) {
 		sw_fail(&a->status, SW_EFULL,
 			"too many large responses are in progress: try again later");
 	} else if (a->object_type == NULL) {
@@ -181,9 +181,9 @@ const void *await_rpc_with_timeout(struct request *r, enum cli_method method, co
 
 const void *await_rpc(struct request *r, enum cli_method method, const void *message)
 {
-	return await_rpc_with_timeout(r, method, message,
-				      cli_methods[method].routing == RPC_LEADER ? WRITE_TIMEOUT_MS
-										: READ_TIMEOUT_MS);
+	return await_rpc_with_timeout(
+		r, method, message,
+		cli_methods[method].routing == RPC_TO_LEADER ? WRITE_TIMEOUT_MS : READ_TIMEOUT_MS);
 }
 
 const Pb__IdReply *await_rpc_by_ref(struct request *r, enum cli_method method, const char *ref)

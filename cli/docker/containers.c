@@ -86,7 +86,7 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
  */
 static void find_remote_container(struct request *r, struct found_container *ret)
 {
-	const Pb__Task *t = find_task(r, r->name_in_path);
+	const Pb__Task *t = find_task(r, r->name_from_url);
 
 	if (t == NULL)
 		return;
@@ -115,7 +115,7 @@ static void find_remote_container(struct request *r, struct found_container *ret
 
 bool find_container(struct request *r, struct found_container *ret)
 {
-	const Pb__ContainersReply *page = await_containers(r, r->name_in_path, 0);
+	const Pb__ContainersReply *page = await_containers(r, r->name_from_url, 0);
 
 	*ret = (struct found_container){.location = PB__TASK_LOCATION__INIT,
 					.is_local = page != NULL,
@@ -128,7 +128,7 @@ bool find_container(struct request *r, struct found_container *ret)
 		find_remote_container(r, ret);
 	if (ret->info == NULL) {
 		if (request_can_continue(r) || r->err.code == SW_ENOTFOUND)
-			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %s", r->name_in_path);
+			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %s", r->name_from_url);
 		return false;
 	}
 	ret->location.task_id = ret->info->assignment->task->id;
@@ -148,7 +148,7 @@ const Pb__Container *find_local_container(struct request *r)
 	if ((node = await_object(r, PB__KIND__KIND_NODE,
 				 sw_id_format(found.location.node_id).text)) != NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
-			r->name_in_path,
+			r->name_from_url,
 			node->description != NULL ? node->description->hostname
 						  : sw_id_format(node->id).text);
 	return NULL;

@@ -18,10 +18,10 @@ struct dockerd {
 	const char *run_dir;
 	char *builds_dir; /* build contexts are unpacked here */
 	struct rpc_channel *agent, *manager;
-	struct sw_list execs;          /* oldest first */
-	size_t exec_bytes;             /* memory used by `execs` */
-	size_t read_only_client_bytes; /* memory used by RPC replies cached for read-only clients */
-	unsigned n_builds;             /* number of builds in progress */
+	struct sw_list execs;         /* oldest first */
+	size_t exec_bytes;            /* memory used by `execs` */
+	size_t read_only_cache_bytes; /* memory used by RPC replies cached for read-only clients */
+	unsigned n_builds;            /* number of builds in progress */
 };
 
 /**

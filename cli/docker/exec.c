@@ -20,7 +20,8 @@ struct exec {
 	size_t memory_bytes;  /* counts towards ALL_EXECS_BYTES_MAX */
 	bool is_local;        /* the container is on this node */
 	bool attach_stdout, attach_stderr, started;
-	struct request *running_request; /* the start request; set only while the command runs */
+	/* The HTTP request that started the command. NULL unless the command is running. */
+	struct request *active_request;
 	int exit_code;
 };
 
@@ -59,7 +60,7 @@ static void evict_old_execs(struct dockerd *d)
 
 		if (d->exec_bytes <= ALL_EXECS_BYTES_MAX)
 			return;
-		if (e->running_request != NULL)
+		if (e->active_request != NULL)
 			continue;
 		d->exec_bytes -= e->memory_bytes;
 		sw_list_remove(l);
@@ -71,9 +72,9 @@ static void evict_old_execs(struct dockerd *d)
 static struct exec *find_exec(struct request *r)
 {
 	sw_list_each (l, &r->dockerd->execs)
-		if (sw_streq(sw_list_entry(l, struct exec, link)->id, r->name_in_path))
+		if (sw_streq(sw_list_entry(l, struct exec, link)->id, r->name_from_url))
 			return sw_list_entry(l, struct exec, link);
-	sw_fail(&r->err, SW_ENOTFOUND, "No such exec instance: %s", r->name_in_path);
+	sw_fail(&r->err, SW_ENOTFOUND, "No such exec instance: %s", r->name_from_url);
 	return NULL;
 }
 
@@ -93,7 +94,7 @@ static int finish_reading_exec_config(const json_t *json, void *message, struct 
 	size_t n_kept = 0;
 
 	/*
-	 * Drop entries without "=". `docker exec -e NAME` sends one if the variable is not set in
+	 * Drop entries without "=". `docker exec -e NAME` sends such an entry if NAME is not set in
 	 * the client's environment.
 	 */
 	for (size_t i = 0; i < start->n_env; i++) {
@@ -115,7 +116,8 @@ static const struct map_row exec_config_rows[] = {
 	{"WorkingDir", "workdir"},
 	{"Tty", "tty"},
 	{"AttachStdin", "input"},
-	{"Privileged", .refusal_hint = "a command always runs with its container's capabilities"},
+	{"Privileged",
+	 .unsupported_hint = "a command always runs with its container's capabilities"},
 	{0},
 };
 static const struct map exec_config_map = {exec_config_rows, .read = finish_reading_exec_config};
@@ -131,7 +133,7 @@ void exec_create(struct request *r)
 	    map_from_json(&exec_config_map, r->body, start, &r->err) != 0)
 		return;
 	if (found.info->state != PB__CONTAINER_STATE__CONTAINER_RUNNING) {
-		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name_in_path);
+		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name_from_url);
 		return;
 	}
 	evict_old_execs(r->dockerd);
@@ -162,11 +164,11 @@ void exec_inspect(struct request *r)
 		json_array_append_new(args, json_string(e->start->command[i]));
 	json = json_pack("{sssssbsbsbsbsi}", "ID", e->id, "ContainerID",
 			 container_id(e->start->location->task_id).text, "Running",
-			 e->running_request != NULL, "OpenStdin", e->start->input, "OpenStdout",
+			 e->active_request != NULL, "OpenStdin", e->start->input, "OpenStdout",
 			 e->attach_stdout, "OpenStderr", e->attach_stderr, "Pid", 0);
 	set_json_at_path(json, "ExitCode",
-			 e->started && e->running_request == NULL ? json_integer(e->exit_code)
-								  : json_null());
+			 e->started && e->active_request == NULL ? json_integer(e->exit_code)
+								 : json_null());
 	set_json_at_path(json, "ProcessConfig",
 			 json_pack("{sbsssoss}", "tty", e->start->tty, "entrypoint",
 				   e->start->command[0], "arguments", args, "user",
@@ -186,8 +188,8 @@ void exec_resize(struct request *r)
 	m.size = e->start->size;
 	m.size->rows = (uint32_t)rows;
 	m.size->columns = (uint32_t)columns;
-	if (e->running_request != NULL)
-		stream_send(e->running_request, &m);
+	if (e->active_request != NULL)
+		stream_send(e->active_request, &m);
 	reply_empty(r, 200);
 }
 
@@ -211,6 +213,7 @@ static void exec_on_message(struct request *r, const ProtobufCMessage *message)
 	}
 }
 
+/* Forwards the client's input to the command. */
 static void exec_on_data(struct request *r, const void *p, size_t n)
 {
 	if (((const struct exec *)r->state)->start->input)
@@ -218,7 +221,7 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Forwards EOF only if the command's stdin is attached. Without stdin, the client sends EOF
+ * Forwards EOF only if the command's stdin is attached. If it is not, the client sends EOF
  * immediately, but our RPC stream must stay open so that the terminal can still be resized.
  */
 static void exec_on_data_end(struct request *r)
@@ -231,7 +234,7 @@ static void exec_on_close(struct request *r)
 {
 	struct exec *e = take_ptr(&r->state);
 
-	e->running_request = NULL;
+	e->active_request = NULL;
 }
 
 void exec_start(struct request *r)
@@ -247,7 +250,7 @@ void exec_start(struct request *r)
 	if (!request_can_continue(r))
 		return;
 	e->started = true;
-	e->running_request = r;
+	e->active_request = r;
 	r->state = e;
 	read_console_size(r->body, e->start->size);
 	e->start->detach = is_set_at_path(r->body, "Detach");
@@ -291,7 +294,7 @@ void exec_attach(struct request *r)
 	start.input = request_bool_param(r, "stdin");
 	if (!request_bool_param(r, "stream") || (replay_logs && !start.input)) {
 		reply_hijack(r, spec->tty);
-		logs_send(r, &found, request_bool_param(r, "stream"));
+		logs_send_for_container(r, &found, request_bool_param(r, "stream"));
 	} else if (find_local_container(r) != NULL) {
 		r->state = sw_memdup(&spec->tty, sizeof spec->tty);
 		open_exec_stream(r, &callbacks, METHOD_ContainerAttach, &start);

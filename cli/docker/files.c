@@ -50,7 +50,7 @@ void files_list(struct request *r)
 void files_inspect(struct request *r)
 {
 	const ProtobufCMessage *object =
-		await_object(r, requested_kind(r)->object_kind, r->name_in_path);
+		await_object(r, requested_kind(r)->object_kind, r->name_from_url);
 
 	if (object != NULL)
 		reply_json(r, 200, docker_object_json(object, &r->json_context));
@@ -77,7 +77,7 @@ void files_update(struct request *r)
 	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].request_type);
 	uint64_t version = request_get_object_version(r);
-	const Pb__Secret *current = await_object(r, kind->object_kind, r->name_in_path);
+	const Pb__Secret *current = await_object(r, kind->object_kind, r->name_from_url);
 
 	req->spec = msg_new(kind->spec_type);
 	if (current == NULL || docker_parse_spec(r->body, &req->spec->base, &r->err) != 0)
@@ -95,6 +95,6 @@ void files_update(struct request *r)
 
 void files_remove(struct request *r)
 {
-	await_rpc_by_ref(r, requested_kind(r)->remove, r->name_in_path);
+	await_rpc_by_ref(r, requested_kind(r)->remove, r->name_from_url);
 	reply_empty(r, 204);
 }

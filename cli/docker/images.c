@@ -102,13 +102,13 @@ void images_list(struct request *r)
 
 void images_inspect(struct request *r)
 {
-	reply_json(r, 200, find_image(r, r->name_in_path));
+	reply_json(r, 200, find_image(r, r->name_from_url));
 }
 
 void images_history(struct request *r)
 {
 	const Pb__ImageInspectReply *reply =
-		await_about_image(r, METHOD_ImageHistory, r->name_in_path);
+		await_about_image(r, METHOD_ImageHistory, r->name_from_url);
 	json_t *list = reply != NULL ? json_loads(reply->json, 0, NULL) : NULL;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
@@ -131,7 +131,7 @@ void images_tag(struct request *r)
 	sw_autofree char *target = image_with_tag(r, request_param(r, "repo"));
 	Pb__ImageTagRequest req = PB__IMAGE_TAG_REQUEST__INIT;
 
-	req.source = r->name_in_path;
+	req.source = r->name_from_url;
 	req.target = target;
 	await_rpc(r, METHOD_ImageTag, &req);
 	reply_empty(r, 201);
@@ -158,7 +158,7 @@ void images_remove(struct request *r)
 {
 	json_t *report = json_array();
 
-	remove_image(r, r->name_in_path, report);
+	remove_image(r, r->name_from_url, report);
 	reply_json(r, 200, report);
 }
 
@@ -279,8 +279,8 @@ void images_save(struct request *r)
 
 	for (const char *name; (name = http_query_nth(r->http, "names", req->n_refs)) != NULL;)
 		msg_add_str(&req->refs, &req->n_refs, name);
-	if (*r->name_in_path != 0)
-		msg_add_str(&req->refs, &req->n_refs, r->name_in_path);
+	if (*r->name_from_url != 0)
+		msg_add_str(&req->refs, &req->n_refs, r->name_from_url);
 	if (req->n_refs == 0)
 		sw_fail(&r->err, SW_EINVAL, "the parameter \"names\" is required");
 	else

@@ -1,8 +1,9 @@
 /*
  * The logs of services, tasks and containers.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * The first time a handler calls an await_* function, the function only starts an RPC. When the
+ * reply arrives, the handler runs again from the top. This time, the function returns the reply
+ * (see request.h).
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -32,7 +33,7 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 	 * IDs.
 	 */
 	if (*line->notice != 0) {
-		sw_info("logs are incomplete", SW_STR("object", r->name_in_path),
+		sw_info("logs are incomplete", SW_STR("object", r->name_from_url),
 			SW_STR("reason", line->notice));
 		return;
 	}
@@ -93,8 +94,8 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 
 /*
  * Streams the log of the service or task `id`. `seen_version` is the object's version when we
- * looked it up. If the local manager lags behind, it catches up to that version before it answers.
- * With `until_task_ends`, the stream ends when the task does.
+ * looked it up. A lagging manager waits until it has that version before answering. With
+ * `until_task_ends`, the stream ends when the task does.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_task_ends)
@@ -127,7 +128,7 @@ static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t 
 
 void logs_stream_service(struct request *r)
 {
-	const Pb__Service *s = find_service(r, r->name_in_path);
+	const Pb__Service *s = find_service(r, r->name_from_url);
 
 	if (s != NULL)
 		send_service_logs(r, s, s->id, s->version);
@@ -135,14 +136,14 @@ void logs_stream_service(struct request *r)
 
 void logs_stream_task(struct request *r)
 {
-	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, r->name_in_path);
+	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, r->name_from_url);
 	const Pb__Service *s = t != NULL ? find_service(r, sw_id_format(t->service_id).text) : NULL;
 
 	if (s != NULL)
 		send_service_logs(r, s, t->id, t->version);
 }
 
-void logs_send(struct request *r, const struct found_container *c, bool follow)
+void logs_send_for_container(struct request *r, const struct found_container *c, bool follow)
 {
 	const struct log_options *options = begin_logs(r, c->info->revision->task, &follow);
 	Pb__TaskLogsRequest req = PB__TASK_LOGS_REQUEST__INIT;
@@ -168,5 +169,5 @@ void logs_stream_container(struct request *r)
 	struct found_container found;
 
 	if (find_container(r, &found))
-		logs_send(r, &found, request_bool_param(r, "follow"));
+		logs_send_for_container(r, &found, request_bool_param(r, "follow"));
 }

@@ -78,8 +78,8 @@ static void fetch_containers(struct program *p, uint64_t after_task_id)
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 
 	req.after_id = after_task_id;
-	rpc_unary(p->dockerd.agent, &cli_methods[METHOD_Containers], &req.base, AGENT_TIMEOUT_MS,
-		  program_on_containers_page, p);
+	rpc_call_unary(p->dockerd.agent, &cli_methods[METHOD_Containers], &req.base,
+		       AGENT_TIMEOUT_MS, program_on_containers_page, p);
 }
 
 static void program_on_idle_timer(struct sw_timer *t)

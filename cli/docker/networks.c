@@ -29,7 +29,7 @@ static json_t *networks_by_name(struct request *r)
 	for (size_t i = 0; i < list.n_items; i++) {
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 
-		if (!n->retired) /* "retired" means no longer part of its stack */
+		if (!n->retired) /* a retired network is no longer part of its stack */
 			json_object_set_new(all, n->spec->name,
 					    docker_network_json(n, &r->json_context));
 	}
@@ -45,7 +45,7 @@ static bool is_predefined(const json_t *network)
 static json_t *find_network(struct request *r)
 {
 	sw_autojson json_t *all = networks_by_name(r);
-	json_t *found = json_object_get(all, r->name_in_path), *network;
+	json_t *found = json_object_get(all, r->name_from_url), *network;
 	const char *name;
 	unsigned n_matches = 0;
 
@@ -55,16 +55,16 @@ static json_t *find_network(struct request *r)
 		return json_incref(found);
 	json_object_foreach (all, name, network) {
 		if (!is_predefined(network) &&
-		    sw_skip_prefix(text_at_path(network, "Id"), r->name_in_path) != NULL &&
+		    sw_skip_prefix(text_at_path(network, "Id"), r->name_from_url) != NULL &&
 		    n_matches++ == 0)
 			found = network;
 	}
 	if (n_matches == 0)
-		sw_fail(&r->err, SW_ENOTFOUND, "network %s not found", r->name_in_path);
+		sw_fail(&r->err, SW_ENOTFOUND, "network %s not found", r->name_from_url);
 	else if (n_matches > 1)
 		sw_fail(&r->err, SW_EINVAL,
 			"network %s is ambiguous (%u matches found based on ID prefix)",
-			r->name_in_path, n_matches);
+			r->name_from_url, n_matches);
 	return n_matches == 1 ? json_incref(found) : NULL;
 }
 
@@ -117,7 +117,7 @@ void networks_remove(struct request *r)
 
 	if (network != NULL && is_predefined(network))
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be removed",
-			r->name_in_path);
+			r->name_from_url);
 	await_rpc_by_ref(r, METHOD_NetworkRemove, text_at_path(network, "Id"));
 	reply_empty(r, 204);
 }

@@ -27,7 +27,7 @@ void nodes_list(struct request *r)
 
 void nodes_inspect(struct request *r)
 {
-	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_from_url);
 
 	r->json_context.cluster = await_cluster(r);
 	if (request_can_continue(r))
@@ -37,14 +37,14 @@ void nodes_inspect(struct request *r)
 void nodes_update(struct request *r)
 {
 	sw_automsg Pb__NodeUpdateRequest *req = msg_new(&pb__node_update_request__descriptor);
-	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_from_url);
 
 	if (n == NULL || docker_parse_node(r->body, n->spec, &req->spec, &r->err) != 0)
 		return;
 	/* A drain timeout applies to one drain only, so clear it when the availability changes. */
 	if (req->spec->availability != n->spec->availability)
 		req->spec->drain_timeout_ms = 0;
-	msg_set_str(&req->ref, r->name_in_path);
+	msg_set_str(&req->ref, r->name_from_url);
 	req->version = request_get_object_version(r);
 	await_rpc(r, METHOD_NodeUpdate, req);
 	reply_empty(r, 200);
@@ -54,7 +54,7 @@ void nodes_remove(struct request *r)
 {
 	Pb__NodeRemoveRequest req = PB__NODE_REMOVE_REQUEST__INIT;
 
-	req.ref = r->name_in_path;
+	req.ref = r->name_from_url;
 	req.force = request_bool_param(r, "force");
 	await_rpc(r, METHOD_NodeRemove, &req);
 	reply_empty(r, 200);

@@ -66,7 +66,7 @@ void registry_resolve(struct request *r)
 	const Pb__ImageResolveReply *reply;
 	const char *at_sign;
 
-	image.name = r->name_in_path;
+	image.name = r->name_from_url;
 	image.auth = auth;
 	req.images = (Pb__ImageToResolve *[]){&image};
 	req.n_images = 1;
@@ -74,7 +74,7 @@ void registry_resolve(struct request *r)
 		return;
 	at_sign = reply->n_images == 1 ? strchr(reply->images[0]->pinned_name, '@') : NULL;
 	if (at_sign == NULL)
-		sw_fail(&r->err, SW_ENOTFOUND, "%s: %s", r->name_in_path,
+		sw_fail(&r->err, SW_ENOTFOUND, "%s: %s", r->name_from_url,
 			reply->n_images == 1 ? reply->images[0]->error
 					     : "could not resolve the image");
 	else
@@ -179,7 +179,7 @@ static void push_on_message(struct request *r, const ProtobufCMessage *m)
 void registry_push(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = push_on_message};
-	sw_autofree char *name = image_with_tag(r, r->name_in_path),
+	sw_autofree char *name = image_with_tag(r, r->name_from_url),
 			 *auth = request_get_credentials(r);
 	sw_autojson json_t *image = find_image(r, name);
 	Pb__ImagePushRequest req = PB__IMAGE_PUSH_REQUEST__INIT;

@@ -141,7 +141,7 @@ void stream_send(struct request *r, const void *message)
 		return;
 	if (!rpc_stream_send(s, message)) {
 		rpc_stream_cancel(s);
-	} else if (rpc_stream_queued(s) > SEND_QUEUE_BYTES_MAX) {
+	} else if (rpc_stream_queued_bytes(s) > SEND_QUEUE_BYTES_MAX) {
 		http_pause(r->http, true);
 		rpc_stream_notify_when_empty(s);
 	}
@@ -273,7 +273,7 @@ static void request_on_end(struct http_request *http, void *arg)
 	json_decref(r->body);
 	json_decref(r->filters);
 	free(r->state);
-	free(r->name_in_path);
+	free(r->name_from_url);
 	sw_timer_close(&r->timer);
 	sw_refcount_call_when_zero(&r->refcount, request_free);
 }
@@ -296,7 +296,7 @@ void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
 	r->start_wall_ms = sw_wall_ms();
 	r->callbacks = &no_callbacks;
 	r->route = match.route;
-	r->name_in_path = match.name;
+	r->name_from_url = match.name;
 	r->api_minor = match.api_minor;
 	sw_timer_init(&r->timer, d->loop, &r->refcount, request_on_timer);
 	http_set_ops(http, &ops, r);

@@ -7,7 +7,7 @@
  * returns. When the answer arrives, the handler runs again from the top, and every await_* call
  * that it made before returns its stored answer, so no call is made twice.
  *
- *     const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_in_path);
+ *     const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_from_url);
  *
  *     if (n != NULL)
  *         reply_json(r, 200, docker_node_json(n, &r->json_context));
@@ -74,12 +74,12 @@ struct request {
 	struct dockerd *dockerd;
 	struct http_request *http;
 	const struct route *route;
-	char *name_in_path; /* the part of the path that matched the route's wildcard */
-	json_t *body;       /* an empty object if the request has no body */
-	json_t *filters;    /* the `filters` parameter, as parsed by filters_parse */
-	unsigned api_minor; /* 47 for API 1.47 */
-	bool read_only;     /* arrived on the socket for read-only clients */
-	uint64_t start_ms;  /* when the request arrived, on the event loop's clock */
+	char *name_from_url; /* the part of the path that matched the route's wildcard */
+	json_t *body;        /* an empty object if the request has no body */
+	json_t *filters;     /* the `filters` parameter, as parsed by filters_parse */
+	unsigned api_minor;  /* 47 for API 1.47 */
+	bool read_only;      /* arrived on the socket for read-only clients */
+	uint64_t start_ms;   /* when the request arrived, on the event loop's clock */
 	int64_t start_wall_ms;
 	struct docker_view json_context; /* related objects needed to convert to and from JSON */
 	struct sw_error err;

@@ -144,19 +144,19 @@ static const struct route routes[] = {
 	{"POST", "/networks/create", networks_create, MANAGER_ONLY_WITH_BODY},
 	{"POST", "/networks/prune", networks_prune, 0, prune_filters},
 	{"POST", "/networks/*",
-	 .refusal_hint = "set a container's networks when you create it, "
-			 "or use docker service update --network-add"},
+	 .unsupported_hint = "set a container's networks when you create it, "
+			     "or use docker service update --network-add"},
 	{"DELETE", "/networks/*", networks_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/volumes", volumes_list, 0, volume_filters},
 	{"GET", "/volumes/*", volumes_inspect},
 	{"POST", "/volumes/create", volumes_create, MANAGER_ONLY_WITH_BODY},
 	{"POST", "/volumes/prune", volumes_prune, 0, volume_prune_filters},
-	{"PUT", "/volumes/*", .refusal_hint = "volumes can't be updated; create a new one"},
+	{"PUT", "/volumes/*", .unsupported_hint = "volumes can't be updated; create a new one"},
 	{"DELETE", "/volumes/*", volumes_remove, ROUTE_PRECONDITION_409},
 
 	{"GET", "/images/json", images_list, 0, image_filters},
-	{"GET", "/images/search", .refusal_hint = "search on the registry's website"},
+	{"GET", "/images/search", .unsupported_hint = "search on the registry's website"},
 	{"GET", "/images/get", images_save, ROUTE_SENSITIVE},
 	{"GET", "/images/*/get", images_save, ROUTE_SENSITIVE},
 	{"GET", "/images/*/json", images_inspect},
@@ -171,10 +171,11 @@ static const struct route routes[] = {
 	{"GET", "/distribution/*/json", registry_resolve, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE},
 	{"POST", "/build", builder_start},
 	{"POST", "/build/prune", images_prune_build_cache, 0, build_prune_filters},
-	{"POST", "/build/cancel", .refusal_hint = "to cancel a build, close its connection"},
-	{"POST", "/session", .refusal_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
-	{"POST", "/grpc", .refusal_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
-	{"POST", "/commit", .refusal_hint = "build the image from a Dockerfile"},
+	{"POST", "/build/cancel", .unsupported_hint = "to cancel a build, close its connection"},
+	{"POST", "/session",
+	 .unsupported_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
+	{"POST", "/grpc", .unsupported_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
+	{"POST", "/commit", .unsupported_hint = "build the image from a Dockerfile"},
 
 	{"GET", "/containers/json", containers_list, 0, container_filters},
 	{"GET", "/containers/*/json", containers_inspect},
@@ -193,21 +194,21 @@ static const struct route routes[] = {
 	{"POST", "/containers/*/wait", containers_wait, ROUTE_PRECONDITION_409},
 	{"POST", "/containers/*/attach", exec_attach, ROUTE_PRECONDITION_409},
 	{"POST", "/containers/*/exec", exec_create, ROUTE_JSON_BODY | ROUTE_PRECONDITION_409},
-	{"GET", "/containers/*/attach/ws", .refusal_hint = "use POST /containers/ID/attach"},
-	{"GET", "/containers/*/export", .refusal_hint = "use docker cp CONTAINER:/ -"},
+	{"GET", "/containers/*/attach/ws", .unsupported_hint = "use POST /containers/ID/attach"},
+	{"GET", "/containers/*/export", .unsupported_hint = "use docker cp CONTAINER:/ -"},
 	{"GET", "/containers/*/changes",
-	 .refusal_hint = "use docker exec to list the container's files"},
+	 .unsupported_hint = "use docker exec to list the container's files"},
 	{"POST", "/containers/*/pause",
-	 .refusal_hint = "use docker stop, or docker kill --signal STOP"},
+	 .unsupported_hint = "use docker stop, or docker kill --signal STOP"},
 	{"POST", "/containers/*/unpause",
-	 .refusal_hint = "use docker start, or docker kill --signal CONT"},
+	 .unsupported_hint = "use docker start, or docker kill --signal CONT"},
 	{"POST", "/containers/*/rename",
-	 .refusal_hint =
+	 .unsupported_hint =
 		 "remove and recreate the container (e.g. docker compose down and then up)"},
 	{"POST", "/containers/*/update",
-	 .refusal_hint = "use docker service update, or recreate the container"},
+	 .unsupported_hint = "use docker service update, or recreate the container"},
 	{NULL, "/containers/*/checkpoints",
-	 .refusal_hint = "keep the container's state in a volume"},
+	 .unsupported_hint = "keep the container's state in a volume"},
 	{"DELETE", "/containers/*", containers_remove, ROUTE_PRECONDITION_409},
 
 	{"GET", "/exec/*/json", exec_inspect, ROUTE_SENSITIVE},
@@ -217,7 +218,7 @@ static const struct route routes[] = {
 	{"GET", "/plugins", system_plugin_list},
 	{"GET", "/plugins/*/json", system_plugin_inspect},
 	{NULL, "/plugins/*",
-	 .refusal_hint = "use the built-in drivers; local volumes can mount NFS and CIFS"},
+	 .unsupported_hint = "use the built-in drivers; local volumes can mount NFS and CIFS"},
 };
 
 /*
@@ -284,8 +285,8 @@ int routes_find(const char *method, const char *path, bool read_only, struct rou
 			       method, path);
 	if (found == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "page not found");
-	if (found->refusal_hint != NULL)
+	if (found->unsupported_hint != NULL)
 		return sw_fail(err, SW_EUNSUPP, "%s %.200s is not supported: %s", method, path,
-			       found->refusal_hint);
+			       found->unsupported_hint);
 	return 0;
 }

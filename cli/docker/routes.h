@@ -19,7 +19,7 @@ struct route {
 	route_handler *handle;
 	unsigned flags;
 	const struct query_filter *filters;
-	const char *refusal_hint; /* set for unsupported routes; says what to do instead */
+	const char *unsupported_hint; /* set for unsupported routes; says what to do instead */
 };
 
 struct route_match {

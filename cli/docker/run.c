@@ -256,12 +256,12 @@ void containers_remove(struct request *r)
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot remove container \"%s\": it belongs to service %s. Use docker "
 			"service update --force to replace it; old tasks are removed automatically",
-			r->name_in_path, c->assignment->service_name);
+			r->name_from_url, c->assignment->service_name);
 	else if (container_is_up(c) && !request_bool_param(r, "force"))
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot remove container \"%s\": container is running: "
 			"stop the container before removing or force remove",
-			r->name_in_path);
+			r->name_from_url);
 	else
 		remove_standalone(r, c);
 	reply_empty(r, 204);

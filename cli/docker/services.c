@@ -122,7 +122,7 @@ void services_list(struct request *r)
 
 void services_inspect(struct request *r)
 {
-	const Pb__Service *s = find_service(r, r->name_in_path);
+	const Pb__Service *s = find_service(r, r->name_from_url);
 
 	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (request_can_continue(r))
@@ -157,7 +157,7 @@ void services_create(struct request *r)
 void services_update(struct request *r)
 {
 	sw_automsg Pb__ServiceUpdateRequest *req = msg_new(&pb__service_update_request__descriptor);
-	const Pb__Service *s = find_service(r, r->name_in_path);
+	const Pb__Service *s = find_service(r, r->name_from_url);
 
 	req->version = request_get_object_version(r);
 	req->rollback = sw_streq(request_param(r, "rollback"), "previous");
@@ -173,7 +173,7 @@ void services_update(struct request *r)
 
 void services_remove(struct request *r)
 {
-	const Pb__Service *s = find_service(r, r->name_in_path);
+	const Pb__Service *s = find_service(r, r->name_from_url);
 
 	if (s != NULL)
 		await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id_format(s->id).text);
@@ -269,7 +269,7 @@ void tasks_list(struct request *r)
 
 void tasks_inspect(struct request *r)
 {
-	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, r->name_in_path);
+	const Pb__Task *t = await_object(r, PB__KIND__KIND_TASK, r->name_from_url);
 
 	if (t == NULL)
 		return;

@@ -168,7 +168,7 @@ void stats_list_processes(struct request *r)
 	json_t *rows;
 
 	if (proc == NULL) {
-		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name_in_path);
+		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name_from_url);
 		return;
 	}
 	rows = json_array();

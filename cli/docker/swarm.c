@@ -163,8 +163,8 @@ static const struct map_row init_request_rows[] = {
 	{"SubnetSize", "subnet_size"},
 	{"DataPathPort", "vxlan_port"},
 	{"Availability", "availability", .enum_names = docker_availability_names},
-	{"DataPathAddr", .refusal_hint = "overlay networks use the advertised address"},
-	{"ForceNewCluster", .refusal_hint = "use swarmctl cluster recover"},
+	{"DataPathAddr", .unsupported_hint = "overlay networks use the advertised address"},
+	{"ForceNewCluster", .unsupported_hint = "use swarmctl cluster recover"},
 	{0},
 };
 static const struct map init_request_map = {init_request_rows};
@@ -219,7 +219,7 @@ static const struct map_row join_request_rows[] = {
 	{"ListenAddr", "listen"},
 	{"RemoteAddrs", "managers"},
 	{"JoinToken", "token"},
-	{"DataPathAddr", .refusal_hint = "overlay networks use the advertised address"},
+	{"DataPathAddr", .unsupported_hint = "overlay networks use the advertised address"},
 	{0},
 };
 static const struct map join_request_map = {join_request_rows};

@@ -108,7 +108,7 @@ void system_plugin_list(struct request *r)
  */
 void system_plugin_inspect(struct request *r)
 {
-	sw_fail(&r->err, SW_ENOTFOUND, "plugin \"%s\" not found", r->name_in_path);
+	sw_fail(&r->err, SW_ENOTFOUND, "plugin \"%s\" not found", r->name_from_url);
 }
 
 int64_t prune_cutoff_ms(struct request *r)

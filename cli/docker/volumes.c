@@ -89,7 +89,7 @@ void volumes_list(struct request *r)
 
 void volumes_inspect(struct request *r)
 {
-	reply_json(r, 200, find_volume(r, r->name_in_path));
+	reply_json(r, 200, find_volume(r, r->name_from_url));
 }
 
 /* Creating a volume that already exists is not an error. */
@@ -100,7 +100,7 @@ void volumes_create(struct request *r)
 	/* A generated name is saved in the request body, so the handler's next run reuses it. */
 	if (json_at_path(r->body, "Name") == NULL ||
 	    (json_is_string(json_at_path(r->body, "Name")) && !is_set_at_path(r->body, "Name")))
-		set_text_at_path(r->body, "Name", sw_id_format(sw_rand_seed()).text);
+		set_text_at_path(r->body, "Name", sw_id_format(sw_rand_new_seed()).text);
 	req->spec = msg_new(&pb__volume_spec__descriptor);
 	if (docker_parse_spec(r->body, &req->spec->base, &r->err) == 0)
 		await_rpc(r, METHOD_VolumeCreate, req);
@@ -149,7 +149,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 
 void volumes_remove(struct request *r)
 {
-	sw_autojson json_t *volume = find_volume(r, r->name_in_path);
+	sw_autojson json_t *volume = find_volume(r, r->name_from_url);
 
 	remove_volume(r, volume);
 	if (request_bool_param(r, "force"))

@@ -251,7 +251,7 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 					   docker_enum_name(health_names, c->status->health),
 					   "FailingStreak", (json_int_t)c->failing_streak, "Log"));
 	else
-		set_absent_at_path(j, "Health", view);
+		mark_absent_at_path(j, "Health", view);
 	return j;
 }
 

@@ -28,7 +28,7 @@
 struct docker_view {
 	struct object_list networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
-	bool with_extensions; /* also write our own fields, which Docker lacks */
+	bool include_extensions; /* also write our own fields, which Docker lacks */
 	/*
 	 * Write unset fields too, so that a --format template can distinguish an unset field from a
 	 * misspelled one.

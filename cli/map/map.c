@@ -119,7 +119,7 @@ void set_text_at_path(json_t *j, const char *path, const char *text)
 	set_json_at_path(j, path, text_to_json(text));
 }
 
-void set_absent_at_path(json_t *j, const char *path, const struct docker_view *view)
+void mark_absent_at_path(json_t *j, const char *path, const struct docker_view *view)
 {
 	if (view->include_unset)
 		set_json_at_path(j, path, json_null());
@@ -258,7 +258,7 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 				j, row->json_path,
 				write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
 	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
-		set_absent_at_path(j, row->json_path, view);
+		mark_absent_at_path(j, row->json_path, view);
 	} else {
 		value = write_value(row, f, (const char *)m + f->offset, view);
 		if (write_if_empty || is_optional(f) || is_set(value) || json_is_object(value))
@@ -288,7 +288,7 @@ json_t *map_to_json(const struct map *map, const void *message, const struct doc
 			write_row(j, row, m, view);
 	if (map->write != NULL)
 		map->write(j, m, view);
-	for (unsigned i = 0; view->with_extensions && i < m->descriptor->n_fields; i++)
+	for (unsigned i = 0; view->include_extensions && i < m->descriptor->n_fields; i++)
 		if (!has_row(map, m->descriptor->fields[i].name))
 			describe_field(j, m, &m->descriptor->fields[i], view->include_unset);
 	return j;
@@ -463,11 +463,11 @@ static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage
 
 	if (value == NULL)
 		return check_parents(j, row->json_path, err);
-	if (row->refusal_hint != NULL)
-		return is_set(value)
-			       ? sw_fail(err, SW_EUNSUPP, "not supported: %s", row->refusal_hint)
-			       : 0;
-	if ((row->flags & MAP_READ_IF_POSITIVE) != 0 && json_is_integer(value) &&
+	if (row->unsupported_hint != NULL)
+		return is_set(value) ? sw_fail(err, SW_EUNSUPP, "not supported: %s",
+					       row->unsupported_hint)
+				     : 0;
+	if ((row->flags & MAP_IGNORE_NONPOSITIVE) != 0 && json_is_integer(value) &&
 	    json_integer_value(value) < 1)
 		return 0;
 	f = row_field(m, row);

@@ -17,17 +17,17 @@
 enum map_flag {
 	MAP_ALWAYS_WRITE = 1, /* written even if it is zero or empty */
 	MAP_KEEP_EMPTY = 2,   /* an empty JSON object is read as an empty message, not as absent */
-	MAP_READ_IF_POSITIVE = 4, /* a number below 1 is read as if it were absent */
-	MAP_OUTPUT_ONLY = 8,      /* written, but ignored in requests */
+	MAP_IGNORE_NONPOSITIVE = 4, /* a number below 1 is read as if it were absent */
+	MAP_OUTPUT_ONLY = 8,        /* written, but ignored in requests */
 };
 
 struct map_row {
 	const char *json_path; /* such as "File.Name"; NULL leaves the field to the hooks, if any */
-	const char *field;     /* the name in our message; NULL if `refusal_hint` is set */
+	const char *field;     /* the name in our message; NULL if `unsupported_hint` is set */
 	unsigned flags;
 	const struct map *map;         /* for a message field */
 	const char *const *enum_names; /* names of an enum's values; NULL-terminated */
-	const char *refusal_hint;      /* set for unsupported fields; says what to do instead */
+	const char *unsupported_hint;  /* set for unsupported fields; says what to do instead */
 };
 
 /** The mapping between one type of message and its JSON form. */
@@ -80,7 +80,7 @@ void set_text_at_path(json_t *j, const char *path, const char *text);
 /**
  * Marks a value as absent: writes null if view->include_unset is set, and otherwise does nothing.
  */
-void set_absent_at_path(json_t *j, const char *path, const struct docker_view *view);
+void mark_absent_at_path(json_t *j, const char *path, const struct docker_view *view);
 
 /**
  * Makes a JSON string. If the text is not valid UTF-8, its non-ASCII bytes become question marks.

@@ -90,7 +90,7 @@ static void write_node(json_t *j, const void *message, const struct docker_view 
 	set_text_at_path(j, "Status.Addr",
 			 n->description != NULL ? n->description->address : "0.0.0.0");
 	/* During a CA rotation, a node's certificate may still come from the former CA. */
-	if (c != NULL && !view->with_extensions)
+	if (c != NULL && !view->include_extensions)
 		set_json_at_path(
 			j, "Description.TLSInfo",
 			tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
@@ -98,7 +98,7 @@ static void write_node(json_t *j, const void *message, const struct docker_view 
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
 		set_json_at_path(j, "ManagerStatus", manager_status(n, view->cluster));
 	else
-		set_absent_at_path(j, "ManagerStatus", view);
+		mark_absent_at_path(j, "ManagerStatus", view);
 }
 
 static const struct map_row node_rows[] = {
@@ -134,16 +134,16 @@ int docker_parse_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec 
 
 static const struct map_row cluster_spec_rows[] = {
 	{"Orchestration.TaskHistoryRetentionLimit", "task_history_limit", MAP_ALWAYS_WRITE},
-	{"Dispatcher.HeartbeatPeriod", "heartbeat_ms", MAP_READ_IF_POSITIVE},
-	{"CAConfig.NodeCertExpiry", "node_cert_ms", MAP_READ_IF_POSITIVE},
+	{"Dispatcher.HeartbeatPeriod", "heartbeat_ms", MAP_IGNORE_NONPOSITIVE},
+	{"CAConfig.NodeCertExpiry", "node_cert_ms", MAP_IGNORE_NONPOSITIVE},
 	{"CAConfig.ForceRotate", "ca_number", MAP_OUTPUT_ONLY},
-	{"CAConfig.ExternalCAs", .refusal_hint = "the managers sign all certificates"},
+	{"CAConfig.ExternalCAs", .unsupported_hint = "the managers sign all certificates"},
 	{"CAConfig.SigningCACert",
-	 .refusal_hint = "the managers generate the CA: use docker swarm ca --rotate"},
+	 .unsupported_hint = "the managers generate the CA: use docker swarm ca --rotate"},
 	{"EncryptionConfig.AutoLockManagers", "autolock", MAP_ALWAYS_WRITE},
-	{"Raft.SnapshotInterval", .refusal_hint = "the managers decide when to take snapshots"},
-	{"Raft.KeepOldSnapshots", .refusal_hint = "use swarmctl cluster backup"},
-	{"TaskDefaults.LogDriver", .refusal_hint = "set the log driver on each service"},
+	{"Raft.SnapshotInterval", .unsupported_hint = "the managers decide when to take snapshots"},
+	{"Raft.KeepOldSnapshots", .unsupported_hint = "use swarmctl cluster backup"},
+	{"TaskDefaults.LogDriver", .unsupported_hint = "set the log driver on each service"},
 	{0},
 };
 static const struct map cluster_spec_map = {cluster_spec_rows};
@@ -261,7 +261,7 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
 	if (view->cluster != NULL && view->cluster->cluster != NULL)
 		set_json_at_path(j, "Cluster", docker_cluster_json(view->cluster->cluster, view));
 	else
-		set_absent_at_path(j, "Cluster", view);
+		mark_absent_at_path(j, "Cluster", view);
 	return j;
 }
 

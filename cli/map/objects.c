@@ -22,10 +22,10 @@ static const struct map_row ipam_rows[] = {
 	{"Subnet", "subnet"},
 	{"Gateway", "gateway"},
 	{"IPRange",
-	 .refusal_hint =
+	 .unsupported_hint =
 		 "addresses are allocated from the whole subnet, so choose a smaller subnet"},
 	{"AuxiliaryAddresses",
-	 .refusal_hint =
+	 .unsupported_hint =
 		 "addresses are allocated from the whole subnet, so choose a smaller subnet"},
 	{0},
 };
@@ -54,8 +54,8 @@ static const struct map_row network_spec_rows[] = {
 	{"Ingress", "ingress", MAP_ALWAYS_WRITE},
 	{"Options", "driver_opts", MAP_ALWAYS_WRITE},
 	{"Labels", "labels", MAP_ALWAYS_WRITE},
-	{"ConfigOnly", .refusal_hint = "set the options on the network itself"},
-	{"ConfigFrom.Network", .refusal_hint = "set the options on the network itself"},
+	{"ConfigOnly", .unsupported_hint = "set the options on the network itself"},
+	{"ConfigFrom.Network", .unsupported_hint = "set the options on the network itself"},
 	{0},
 };
 static const struct map network_spec_map = {network_spec_rows, .read = read_network_spec};
@@ -130,7 +130,7 @@ static const struct map_row secret_or_config_spec_rows[] = {
 	{"Labels", "labels", MAP_ALWAYS_WRITE},
 	{"Data", "data"},
 	{"Templating.Name", "template_driver"},
-	{"Driver.Name", .refusal_hint = "provide the secret's data instead of a driver"},
+	{"Driver.Name", .unsupported_hint = "provide the secret's data instead of a driver"},
 	{0},
 };
 static const struct map secret_or_config_spec_map = {secret_or_config_spec_rows};
@@ -148,7 +148,8 @@ static const struct map_row volume_spec_rows[] = {
 	{"DriverOpts", "driver_opts"},
 	{"Labels", "labels"},
 	{"ClusterVolumeSpec",
-	 .refusal_hint = "use a local volume; to share it between nodes, set NFS or CIFS options"},
+	 .unsupported_hint =
+		 "use a local volume; to share it between nodes, set NFS or CIFS options"},
 	{0},
 };
 static const struct map volume_spec_map = {volume_spec_rows};

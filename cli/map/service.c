@@ -33,7 +33,7 @@ static const struct map_row update_config_rows[] = {
 	{"Parallelism", "parallelism", MAP_ALWAYS_WRITE},
 	{"Delay", "delay_ms"},
 	{"FailureAction", "failure_action", MAP_ENUM_NAMES("pause", "continue", "rollback")},
-	{"Monitor", "monitor_ms", MAP_READ_IF_POSITIVE},
+	{"Monitor", "monitor_ms", MAP_IGNORE_NONPOSITIVE},
 	{"MaxFailureRatio", "max_failure_ratio", MAP_ALWAYS_WRITE},
 	{"Order", "order", MAP_ENUM_NAMES("stop-first", "start-first")},
 	{0},
@@ -78,7 +78,7 @@ static void write_spec(json_t *j, const void *message, const struct docker_view 
 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
-			set_absent_at_path(j, modes[i].json_path, view);
+			mark_absent_at_path(j, modes[i].json_path, view);
 		else if (view->include_unset && modes[i].map == &global_mode_map)
 			set_text_at_path(j, modes[i].json_path, "{}");
 		else
@@ -240,7 +240,7 @@ static void write_service(json_t *j, const void *message, const struct docker_vi
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
 		write_job_status(j, s);
 	else
-		set_absent_at_path(j, "JobStatus", view);
+		mark_absent_at_path(j, "JobStatus", view);
 }
 
 static const struct map_row update_status_rows[] = {
@@ -299,7 +299,7 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 				 json_pack("{sssIsi}", "ContainerID", container_id(t->id).text,
 					   "PID", (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
-		set_absent_at_path(j, "Status.ContainerStatus", view);
+		mark_absent_at_path(j, "Status.ContainerStatus", view);
 }
 
 static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,

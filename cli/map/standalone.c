@@ -63,14 +63,14 @@ static const struct map_row container_config_rows[] = {
 	{"HostConfig.Sysctls", "sysctls"},
 	{"HostConfig.Ulimits", "ulimits", MAP_ALWAYS_WRITE, &ulimit_map},
 	{"HostConfig.UsernsMode", "userns_mode", MAP_ALWAYS_WRITE},
-	{"HostConfig.DeviceRequests", .refusal_hint = "list each device with --device"},
+	{"HostConfig.DeviceRequests", .unsupported_hint = "list each device with --device"},
 	{"HostConfig.Links",
-	 .refusal_hint =
+	 .unsupported_hint =
 		 "put both containers on the same network, where they can find each other by name"},
-	{"HostConfig.Runtime", .refusal_hint = "set the runtime in the node's agent.conf"},
-	{"HostConfig.VolumeDriver", .refusal_hint = "use a local volume"},
+	{"HostConfig.Runtime", .unsupported_hint = "set the runtime in the node's agent.conf"},
+	{"HostConfig.VolumeDriver", .unsupported_hint = "use a local volume"},
 	{"HostConfig.VolumesFrom",
-	 .refusal_hint = "mount the same named volumes in both containers"},
+	 .unsupported_hint = "mount the same named volumes in both containers"},
 	{0},
 };
 const struct map container_config_map = {container_config_rows};
@@ -78,7 +78,7 @@ const struct map container_config_map = {container_config_rows};
 static const struct map_row container_limits_rows[] = {
 	{"Memory", "memory", MAP_ALWAYS_WRITE},
 	{"NanoCpus", "nano_cpus", MAP_ALWAYS_WRITE},
-	{"PidsLimit", "pids", MAP_READ_IF_POSITIVE},
+	{"PidsLimit", "pids", MAP_IGNORE_NONPOSITIVE},
 	{0},
 };
 const struct map container_limits_map = {container_limits_rows};

@@ -20,7 +20,7 @@ static const struct map_row mount_rows[] = {
 	{"ReadOnly", "read_only"},
 	{"BindOptions.Propagation", "propagation"},
 	{"BindOptions.CreateMountpoint", "create_host_path"},
-	{"BindOptions.NonRecursive", .refusal_hint = "bind mounts are always recursive"},
+	{"BindOptions.NonRecursive", .unsupported_hint = "bind mounts are always recursive"},
 	{"VolumeOptions.NoCopy", "no_copy"},
 	{"VolumeOptions.Labels", "labels"},
 	{"VolumeOptions.Subpath", "subpath"},
@@ -92,7 +92,7 @@ static const struct map config_ref_map = {config_ref_rows, .read = read_config_r
 /* Maps our security options to the fields of Docker's Privileges object. */
 static const struct {
 	const char *option, *json_path, *mode; /* if `mode` is NULL, the JSON value is a boolean */
-} privileges[] = {
+} privilege_options[] = {
 	{"no-new-privileges", "Privileges.NoNewPrivileges", NULL},
 	{"seccomp=unconfined", "Privileges.Seccomp.Mode", "unconfined"},
 	{"apparmor=unconfined", "Privileges.AppArmor.Mode", "disabled"},
@@ -106,11 +106,11 @@ static void write_privilege(json_t *j, const char *security_opt)
 	/* Turns "NAME:VALUE" into "NAME=VALUE", and drops a value of "true". */
 	if (separator != NULL)
 		*separator = sw_streq(separator + 1, "true") ? 0 : '=';
-	for (size_t i = 0; i < SW_COUNT(privileges); i++)
-		if (sw_streq(option, privileges[i].option))
-			set_json_at_path(j, privileges[i].json_path,
-					 privileges[i].mode != NULL
-						 ? json_string(privileges[i].mode)
+	for (size_t i = 0; i < SW_COUNT(privilege_options); i++)
+		if (sw_streq(option, privilege_options[i].option))
+			set_json_at_path(j, privilege_options[i].json_path,
+					 privilege_options[i].mode != NULL
+						 ? json_string(privilege_options[i].mode)
 						 : json_true());
 }
 
@@ -130,7 +130,7 @@ static void write_container(json_t *j, const void *message, const struct docker_
 				json_at_path(j, "Hosts"), i,
 				json_sprintf("%s %.*s", colon + 1, (int)(colon - host), host));
 	}
-	set_absent_at_path(j, "Privileges", view);
+	mark_absent_at_path(j, "Privileges", view);
 	for (size_t i = 0; i < c->n_security_opt; i++)
 		write_privilege(j, c->security_opt[i]);
 }
@@ -166,11 +166,13 @@ static int read_container(const json_t *j, void *message, struct sw_error *err)
 	c->command_set = c->n_command > 0;
 	if (sw_streq(c->isolation, "default"))
 		msg_set_str(&c->isolation, "");
-	for (size_t i = 0; i < SW_COUNT(privileges); i++)
-		if (privileges[i].mode != NULL
-			    ? sw_streq(text_at_path(j, privileges[i].json_path), privileges[i].mode)
-			    : is_set_at_path(j, privileges[i].json_path))
-			msg_add_str(&c->security_opt, &c->n_security_opt, privileges[i].option);
+	for (size_t i = 0; i < SW_COUNT(privilege_options); i++)
+		if (privilege_options[i].mode != NULL
+			    ? sw_streq(text_at_path(j, privilege_options[i].json_path),
+				       privilege_options[i].mode)
+			    : is_set_at_path(j, privilege_options[i].json_path))
+			msg_add_str(&c->security_opt, &c->n_security_opt,
+				    privilege_options[i].option);
 	return read_hosts(c, err);
 }
 
@@ -186,9 +188,9 @@ static const struct map_row container_rows[] = {
 	{"Dir", "workdir"},
 	{"User", "user"},
 	{"Groups", "group_add"},
-	{"Privileges.CredentialSpec", .refusal_hint = "credential specs are only for Windows"},
+	{"Privileges.CredentialSpec", .unsupported_hint = "credential specs are only for Windows"},
 	{"Privileges.Seccomp.Profile",
-	 .refusal_hint = "use the default profile, or set Mode to unconfined"},
+	 .unsupported_hint = "use the default profile, or set Mode to unconfined"},
 	{"Init", "init"},
 	{"StopSignal", "stop_signal"},
 	{"TTY", "tty"},
@@ -216,8 +218,8 @@ static const struct map container_map = {container_rows, write_container, read_c
 /* ---- resources and placement ---- */
 
 /*
- * The table below writes the resource in both forms, named and discrete. This hook removes the one
- * that doesn't apply.
+ * A generic resource has either a name or an amount. The table below writes both a
+ * NamedResourceSpec and a DiscreteResourceSpec, and this hook removes the one that doesn't apply.
  */
 static void write_generic_resource(json_t *j, const void *message, const struct docker_view *view)
 {
@@ -239,7 +241,7 @@ const struct map generic_resource_map = {generic_resource_rows, write_generic_re
 static const struct map_row resources_rows[] = {
 	{"NanoCPUs", "nano_cpus"},
 	{"MemoryBytes", "memory"},
-	{"Pids", "pids", MAP_READ_IF_POSITIVE},
+	{"Pids", "pids", MAP_IGNORE_NONPOSITIVE},
 	{"GenericResources", "generic", .map = &generic_resource_map},
 	{0},
 };
@@ -290,7 +292,7 @@ static const struct map_row placement_rows[] = {
 };
 static const struct map placement_map = {placement_rows, write_placement, read_placement};
 
-/* ---- the complete object ---- */
+/* ---- the task spec as a whole ---- */
 
 static const struct map_row restart_rows[] = {
 	{"Condition", "condition", MAP_ENUM_NAMES("any", "on-failure", "none")},
@@ -309,8 +311,8 @@ static const struct map_row log_driver_rows[] = {
 static const struct map log_driver_map = {log_driver_rows};
 
 /*
- * Target is the network's ID in responses. In requests it may also be a name, which the managers
- * resolve.
+ * In responses, the "Target" field is the network's ID. In requests it may also be a name, which
+ * the managers resolve.
  */
 static int read_network_attachment(const json_t *j, void *message, struct sw_error *err)
 {
@@ -336,7 +338,8 @@ static void write_task_spec(json_t *j, const void *message, const struct docker_
 	/* Clients read these two objects without checking that they exist. */
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
 	set_text_at_path(j, "Runtime", "container");
-	if (view->with_extensions && (view->include_unset || *t->runtime != 0))
+	/* "OciRuntime" is our extension to Docker's API. */
+	if (view->include_extensions && (view->include_unset || *t->runtime != 0))
 		set_text_at_path(j, "OciRuntime", t->runtime);
 }
 
@@ -357,7 +360,7 @@ static int read_task_spec(const json_t *j, void *message, struct sw_error *err)
 
 static const struct map_row task_spec_rows[] = {
 	{"ContainerSpec", "container", .map = &container_map},
-	{"PluginSpec", .refusal_hint = "services run containers, not plugins"},
+	{"PluginSpec", .unsupported_hint = "services run containers, not plugins"},
 	{"Resources.Limits", "limits", .map = &resources_map},
 	{"Resources.Reservations", "reservations", .map = &resources_map},
 	{"RestartPolicy", "restart", MAP_KEEP_EMPTY, &restart_map},

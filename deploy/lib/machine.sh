@@ -33,8 +33,8 @@ make_base_system() {
 	mv "$folder/disk.new" "$folder/disk"
 }
 
-# mirror_debian FOLDER PACKAGE...: creates an apt repository in FOLDER/debian with everything that the base system
-# needs in order to install the packages. FOLDER comes from make_base_system. Each PACKAGE is a name or a .deb file.
+# mirror_debian FOLDER PACKAGE...: creates an apt repository in FOLDER/debian with the packages and any dependencies
+# that the base system lacks. Run make_base_system on FOLDER first. Each PACKAGE is a name or a .deb file.
 mirror_debian() {
 	local folder=$1
 	shift
@@ -46,8 +46,8 @@ mirror_debian() {
 	(cd "$folder/debian" && apt-ftparchive packages . >Packages)
 }
 
-# release_for_test FOLDER URL PACKAGE.deb...: runs deploy/release with a throwaway signing key.
-release_for_test() (
+# publish_with_test_key FOLDER URL PACKAGE.deb...: runs deploy/release with a throwaway signing key.
+publish_with_test_key() (
 	GNUPGHOME=$(mktemp -d)
 	export GNUPGHOME
 	trap 'gpgconf --kill all; rm -rf "$GNUPGHOME"' EXIT

@@ -1,26 +1,27 @@
 # `lab slow`: delays a node's packets in user space, since not every kernel has netem. Part of deploy/lab.
-# The node's port, pNODE, is normally attached directly to the lab's switch. With a delay, packets take this path:
+# Each node has an interface, pNODE, that is normally attached directly to the lab's switch. With a delay, packets take
+# this path:
 #
 #     node - pNODE - bridge sNODE - tap aNODE - vde_switch - wirefilter - vde_switch - tap bNODE - the lab's switch
 # shellcheck shell=bash disable=SC2154
 
 # slow NODE MS: delays each packet by MS milliseconds in each direction. If MS is 0, the delay is removed.
 slow() {
-	local node=$1 ms=$2 d=$run_dir/$1/slow side
+	local node=$1 ms=$2 dir=$run_dir/$1/slow side
 	check_node "$node"
 	[[ $ms =~ ^[0-9]{1,5}$ ]] || die "slow $node $ms: expected a number of milliseconds"
 	remove_delay "$node"
 	[ "$ms" -gt 0 ] || return 0
-	"$here/install-deps" slow
-	mkdir "$d"
+	"$deploy_dir/install-deps" slow
+	mkdir "$dir"
 	for side in a b; do
 		ip -n "$switch_ns" tuntap add "$side$node" mode tap
-		nsenter --net="/run/netns/$switch_ns" vde_switch --daemon --hub --tap "$side$node" --sock "$d/$side" \
-			--pidfile "$d/$side.pid"
-		wait_for 30 "vde_switch to start" test -S "$d/$side/ctl"
+		nsenter --net="/run/netns/$switch_ns" vde_switch --daemon --hub --tap "$side$node" --sock "$dir/$side" \
+			--pidfile "$dir/$side.pid"
+		wait_for 30 "vde_switch to start" test -S "$dir/$side/ctl"
 	done
-	wirefilter --daemon --pidfile "$d/wire.pid" -v "$d/a:$d/b" -d "$ms" </dev/null
-	wait_for 30 "wirefilter to start" test -s "$d/wire.pid"
+	wirefilter --daemon --pidfile "$dir/wire.pid" -v "$dir/a:$dir/b" -d "$ms" </dev/null
+	wait_for 30 "wirefilter to start" test -s "$dir/wire.pid"
 	ip -n "$switch_ns" link add "s$node" up type bridge
 	ip -n "$switch_ns" link set "a$node" master "s$node" up
 	ip -n "$switch_ns" link set "b$node" master br0 up
@@ -28,10 +29,10 @@ slow() {
 }
 
 remove_delay() {
-	local d=$run_dir/$1/slow name
-	[ -d "$d" ] || return 0
+	local dir=$run_dir/$1/slow name
+	[ -d "$dir" ] || return 0
 	ip -n "$switch_ns" link set "p$1" master br0 2>/dev/null || true
-	for name in wire a b; do kill -9 "$(cat "$d/$name.pid" 2>/dev/null)" 2>/dev/null || true; done
+	for name in wire a b; do kill -9 "$(cat "$dir/$name.pid" 2>/dev/null)" 2>/dev/null || true; done
 	for name in s a b; do ip -n "$switch_ns" link del "$name$1" 2>/dev/null || true; done
-	rm -rf "$d"
+	rm -rf "$dir"
 }

@@ -56,7 +56,7 @@ static bool needs_allocation(const Pb__Task *t)
 static void set_addresses_used(struct allocator *a, const Pb__Task *t, bool used)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
-		struct address_map *map = address_map_ensure(a, t->networks[i]->network_id);
+		struct address_map *map = address_map_get_or_add(a, t->networks[i]->network_id);
 
 		if (map != NULL)
 			address_map_set_used(map, t->networks[i]->address, used);
@@ -105,7 +105,7 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 		omap_set(&a->vnis, omap_id(new->vni), a);
 	if (new->prefix_len != 0) {
 		omap_remove(&a->waiting_networks, omap_id(new->id));
-		address_map_ensure(a, new->id);
+		address_map_get_or_add(a, new->id);
 		/*
 		 * Services may have claimed addresses before the network had a subnet. Those
 		 * services have not changed, so allocator_service_changed will not run for them,
@@ -382,7 +382,7 @@ static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
 	const struct store_object *object;
 	struct omap_iter waiting_it;
 
-	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
+	while (store_tx_next_changed_object(tx, kind, &it, &id, &object)) {
 		sw_grow(ids, cap, n + 1);
 		ids[n++] = id;
 	}

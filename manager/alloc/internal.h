@@ -57,7 +57,7 @@ struct address_map *address_map_get(const struct allocator *a, uint64_t network_
  * can both give a network its subnet and give tasks addresses in that subnet, and
  * allocator_on_change may see the tasks first.
  */
-struct address_map *address_map_ensure(struct allocator *a, uint64_t network_id);
+struct address_map *address_map_get_or_add(struct allocator *a, uint64_t network_id);
 struct address_map *address_map_add(struct allocator *a, uint64_t network_id, uint32_t subnet,
 				    unsigned prefix_len, uint32_t gateway);
 void address_map_remove(struct allocator *a, uint64_t network_id);
@@ -96,9 +96,9 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
  * Returns a node that has a route overlapping the subnet, or NULL if there is none. The route is
  * stored in *ret_route and *ret_prefix_len.
  */
-const Pb__Node *subnet_find_overlapping_route(const struct allocator *a, uint32_t subnet,
-					      unsigned prefix_len, uint32_t *ret_route,
-					      unsigned *ret_prefix_len);
+const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *a, uint32_t subnet,
+							unsigned prefix_len, uint32_t *ret_route,
+							unsigned *ret_prefix_len);
 /** Adds the node's routes to a->routes or, if `present` is false, removes them. `n` may be NULL. */
 void allocator_track_node_routes(struct allocator *a, const Pb__Node *n, bool present);
 /** Returns a network that overlaps the subnet, or NULL. */

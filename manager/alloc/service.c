@@ -120,7 +120,7 @@ static void mark_claims(struct allocator *a, const Pb__Service *s, uint64_t netw
 	const Pb__TaskSpec *t = s->spec->task;
 
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
-		struct address_map *map = address_map_ensure(a, t->networks[i]->network_id);
+		struct address_map *map = address_map_get_or_add(a, t->networks[i]->network_id);
 
 		if (map == NULL || allocator_claimed_address(t->networks[i], 1) == 0 ||
 		    (network_id != 0 && map->network_id != network_id))
@@ -142,7 +142,7 @@ void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, ui
 		mark_claims(a, (const Pb__Service *)object, network_id, true);
 	it = (struct store_iter){0};
 	while (tx != NULL &&
-	       store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &service_id, &object))
+	       store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it, &service_id, &object))
 		if (object != NULL)
 			mark_claims(a, (const Pb__Service *)object, network_id, true);
 }
@@ -150,7 +150,7 @@ void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, ui
 static void mark_vips(struct allocator *a, const Pb__Service *s, bool in_use)
 {
 	for (size_t i = 0; i < s->n_vips; i++) {
-		struct address_map *map = address_map_ensure(a, s->vips[i]->network_id);
+		struct address_map *map = address_map_get_or_add(a, s->vips[i]->network_id);
 
 		if (map != NULL)
 			address_map_set_used(map, s->vips[i]->address, in_use);

@@ -54,7 +54,7 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 	const struct store_object *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
 		const Pb__Network *n = (const Pb__Network *)object;
 
 		if (n != NULL && n->prefix_len != 0 &&
@@ -84,9 +84,9 @@ void allocator_track_node_routes(struct allocator *a, const Pb__Node *n, bool pr
 	}
 }
 
-const Pb__Node *subnet_find_overlapping_route(const struct allocator *a, uint32_t subnet,
-					      unsigned prefix_len, uint32_t *ret_route,
-					      unsigned *ret_prefix_len)
+const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *a, uint32_t subnet,
+							unsigned prefix_len, uint32_t *ret_route,
+							unsigned *ret_prefix_len)
 {
 	struct omap_iter it = omap_begin(&a->routes);
 
@@ -113,6 +113,7 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
 		  unsigned *ret_prefix_len, struct sw_error *err)
 {
 	const Pb__Cluster *c = store_cluster(a->store);
+	/* Docker's "subnet size" is a prefix length. */
 	unsigned subnet_prefix_len =
 		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 
@@ -127,8 +128,9 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
 		     candidate += step) {
 			if (subnet_find_overlapping_network(a, (uint32_t)candidate,
 							    subnet_prefix_len) != NULL ||
-			    subnet_find_overlapping_route(a, (uint32_t)candidate, subnet_prefix_len,
-							  &route, &route_prefix_len) != NULL ||
+			    subnet_find_node_with_overlapping_route(a, (uint32_t)candidate,
+								    subnet_prefix_len, &route,
+								    &route_prefix_len) != NULL ||
 			    overlaps_subnet_assigned_in_tx(tx, (uint32_t)candidate,
 							   subnet_prefix_len))
 				continue;
@@ -141,7 +143,10 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
 		       subnet_prefix_len);
 }
 
-/* Returns the name of an overlapping network in `tx` (other than `excluded_name`), or NULL. */
+/*
+ * Searches the networks that `tx` creates or changes, except the one called `excluded_name`.
+ * Returns the name of a network that overlaps the subnet, or NULL.
+ */
 static const char *find_overlapping_new_network(const struct store_tx *tx,
 						const char *excluded_name, uint32_t subnet,
 						unsigned prefix_len)
@@ -150,7 +155,7 @@ static const char *find_overlapping_new_network(const struct store_tx *tx,
 	const struct store_object *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
 		const Pb__Network *n = (const Pb__Network *)object;
 		uint32_t other_subnet;
 		unsigned other_prefix_len;
@@ -189,7 +194,8 @@ static int check_subnet(const struct allocator *a, const struct store_tx *tx, co
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps that of network %s", name, cidr,
 			       other_name);
-	node = subnet_find_overlapping_route(a, subnet, prefix_len, &route, &route_prefix_len);
+	node = subnet_find_node_with_overlapping_route(a, subnet, prefix_len, &route,
+						       &route_prefix_len);
 	if (node != NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps the route to %s/%u on node %s: "
@@ -283,7 +289,7 @@ struct address_map *address_map_add(struct allocator *a, uint64_t network_id, ui
 	return map;
 }
 
-struct address_map *address_map_ensure(struct allocator *a, uint64_t network_id)
+struct address_map *address_map_get_or_add(struct allocator *a, uint64_t network_id)
 {
 	struct address_map *map = address_map_get(a, network_id);
 	const Pb__Network *n = map == NULL ? store_network(a->store, network_id) : NULL;
@@ -314,6 +320,7 @@ bool address_map_allocate_specific(struct address_map *map, uint32_t address)
 	return true;
 }
 
+/* An address is claimed if a service asks for it explicitly. address_map_allocate_any skips it. */
 void address_map_set_claimed(struct address_map *map, uint32_t address, bool claimed)
 {
 	uint32_t i = address - map->subnet;

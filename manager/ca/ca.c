@@ -416,6 +416,6 @@ const struct rpc_method ca_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
 	 NODE_OR_ANONYMOUS_ROLES, RPC_NOT_ROUTED, ca_on_root_request},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, NODE_OR_ANONYMOUS_ROLES, RPC_LEADER, ca_on_issue_request},
+	 RPC_UNARY, NODE_OR_ANONYMOUS_ROLES, RPC_TO_LEADER, ca_on_issue_request},
 	{0},
 };

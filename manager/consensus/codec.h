@@ -10,8 +10,8 @@
 #include "manager/consensus/core.h"
 
 enum {
-	CONSENSUS_TARGET_FRAME_BYTES =
-		1024 * 1024, /* entries are added to a frame up to this size */
+	/* Entries are added to a frame until the frame reaches this size. */
+	CONSENSUS_TARGET_FRAME_BYTES = 1024 * 1024,
 	CONSENSUS_MAX_FRAME_BYTES = 2 * CONSENSUS_TARGET_FRAME_BYTES,
 	CONSENSUS_MAX_CONF_BYTES = 64 * 1024, /* for an encoded configuration (list of members) */
 	CONSENSUS_MAX_MEMBERS = 64,
@@ -63,9 +63,9 @@ struct consensus_frame {
 		} vote_result;
 		struct consensus_snapshot_chunk {
 			uint64_t index, last_term, conf_index;
-			uint64_t total_bytes, offset; /* the snapshot's size; this chunk's start */
+			uint64_t total_bytes, offset; /* both refer to the whole snapshot */
 			const uint8_t *conf, *data;   /* the configuration, and this chunk's data */
-			uint32_t conf_len, len;       /* their lengths in bytes */
+			uint32_t conf_len, len;       /* the sizes of `conf` and `data` in bytes */
 		} snapshot;
 		struct consensus_timeout_now {
 			uint64_t last_index, last_term;

@@ -175,7 +175,7 @@ static void io_snapshot_discard(void *arg, uint64_t index)
 
 static void io_snapshot_delete_older(void *arg, uint64_t index)
 {
-	snapshot_remove_below(consensus_disk_dir(((struct consensus *)arg)->disk), index);
+	snapshot_remove_older_than(consensus_disk_dir(((struct consensus *)arg)->disk), index);
 }
 
 static void *io_snapshot_open(void *arg, uint64_t index, uint64_t *ret_size)
@@ -757,7 +757,7 @@ void consensus_transfer_leadership(struct consensus *c)
 
 bool consensus_is_leader(const struct consensus *c)
 {
-	return !c->had_fatal_error && consensus_core_is_leader(c->core);
+	return !c->had_fatal_error && consensus_core_is_ready_leader(c->core);
 }
 
 uint64_t consensus_leader_id(const struct consensus *c, const char **ret_address)

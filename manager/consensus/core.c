@@ -87,7 +87,7 @@ uint64_t core_queue_disk_op(struct consensus_core *c, enum op_kind kind, uint64_
 
 /* ---- starting ---- */
 
-static void fill_start_entries(struct consensus_core *c, struct raft_entry *entries)
+static void fill_raft_entries_from_log(struct consensus_core *c, struct raft_entry *entries)
 {
 	for (size_t i = 0; i < c->log.n_entries; i++) {
 		struct consensus_entry *e = memlog_get(&c->log, c->log.first_index + i);
@@ -100,7 +100,7 @@ static void fill_start_entries(struct consensus_core *c, struct raft_entry *entr
 	}
 }
 
-/* Whether we are the only voter in the newest configuration in the snapshot or log. */
+/* Whether we are the only voter, according to the newest configuration in the log or snapshot. */
 static bool is_sole_voter_in_log(struct consensus_core *c)
 {
 	const uint8_t *p = c->snapshot.conf;
@@ -166,7 +166,7 @@ static void start_raft(struct consensus_core *c)
 	}
 	if (c->log.n_entries > 0) {
 		entries = sw_new_n(struct raft_entry, c->log.n_entries);
-		fill_start_entries(c, entries);
+		fill_raft_entries_from_log(c, entries);
 	}
 	ev.start.term = c->term;
 	ev.start.voted_for = c->vote;
@@ -317,7 +317,7 @@ static void maybe_snapshot(struct consensus_core *c)
 
 static void notify_leader_change(struct consensus_core *c)
 {
-	bool is_leader = consensus_core_is_leader(c);
+	bool is_leader = consensus_core_is_ready_leader(c);
 	uint64_t leader_id = consensus_core_leader_id(c, NULL);
 
 	if (is_leader == c->notified_is_leader && leader_id == c->notified_leader_id)
@@ -347,7 +347,7 @@ void core_after_event(struct consensus_core *c)
 			uint64_t from_index = c->delayed_write_index;
 
 			c->delayed_write_index = 0;
-			step_queue_write(c, from_index);
+			core_queue_log_write(c, from_index);
 		} else if (c->now >= c->delayed_write_deadline_ms) {
 			core_schedule_raft_restart(c);
 		}
@@ -551,7 +551,7 @@ static void receive_append(struct consensus_core *c, uint64_t sender_id, const c
 	} while (remaining > 0 && !c->stalled && !c->failed);
 }
 
-/* Passes a frame that carries no log data (a vote, a result or TimeoutNow) to libraft. */
+/* Passes a control frame to libraft: a vote request, a vote or append result, or TimeoutNow. */
 static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, const char *address,
 				  struct consensus_frame *f)
 {
@@ -560,7 +560,7 @@ static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, 
 
 	switch (f->type) {
 	case CONSENSUS_FRAME_APPEND_RESULT:
-		guard_report_lost_snapshot(c, sender_id, f);
+		guard_rewrite_rejection_for_lost_snapshot(c, sender_id, f);
 		guard_rewrite_stale_rejection(c, sender_id, f);
 		m.type = RAFT_APPEND_ENTRIES_RESULT;
 		m.append_entries_result.version = 1;
@@ -573,7 +573,7 @@ static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, 
 		m.type = RAFT_REQUEST_VOTE;
 		m.request_vote.version = 2;
 		m.request_vote.term = f->term;
-		/* the authenticated sender, not the candidate that the frame names */
+		/* Use the authenticated sender, not the candidate ID in the frame. */
 		m.request_vote.candidate_id = sender_id;
 		m.request_vote.last_log_index = f->vote.last_index;
 		m.request_vote.last_log_term = f->vote.last_term;
@@ -629,8 +629,8 @@ static void record_contact(struct consensus_core *c, uint64_t sender_id)
 }
 
 /*
- * Answers a vote request from a removed member with CONSENSUS_FRAME_REMOVED. Returns false for any
- * other frame. A removed member keeps asking for votes until it is notified. Only a leader that has
+ * A removed member keeps asking for votes until it learns of its removal. If `f` is such a request,
+ * this function replies with CONSENSUS_FRAME_REMOVED and returns true. Only a leader that has
  * applied an entry of its own term can be sure that the sender is not a member.
  */
 static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, const char *address,
@@ -639,7 +639,7 @@ static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, cons
 	struct consensus_frame notice = {.type = CONSENSUS_FRAME_REMOVED,
 					 .term = raft_current_term(&c->raft)};
 
-	if (f->type != CONSENSUS_FRAME_VOTE || !consensus_core_is_leader(c) ||
+	if (f->type != CONSENSUS_FRAME_VOTE || !consensus_core_is_ready_leader(c) ||
 	    c->raft.configuration_uncommitted_index != 0 ||
 	    core_find_server(&c->raft.configuration, sender_id) != NULL)
 		return false;
@@ -852,6 +852,7 @@ void consensus_core_free(struct consensus_core *c)
 	snapshot_transfer_stop_all(c);
 	if (c->started)
 		raft_close(&c->raft, NULL);
+	/* While the core is stalled, it holds back the entries and addresses of the last step. */
 	for (size_t i = 0; i < c->n_held_entries; i++)
 		consensus_entry_unref(c->held_entries[i]);
 	free(c->held_entries);

@@ -158,7 +158,7 @@ struct consensus_core {
 		uint64_t peer_id, index, deadline_ms;
 	} snapshot_requests[CONSENSUS_MAX_MEMBERS];
 
-	/* When each member was last heard from, for core_is_reachable. */
+	/* When each member was last heard from, for core_can_reach_member. */
 	struct {
 		uint64_t id, time_ms;
 	} contacts[CONSENSUS_MAX_MEMBERS];
@@ -190,7 +190,7 @@ bool core_is_sole_voter(struct consensus_core *c);
 const struct raft_server *core_find_server(const struct raft_configuration *conf, uint64_t id);
 unsigned core_count_voters(const struct raft_configuration *conf);
 /** Whether a frame from this member has arrived within two election timeouts. */
-bool core_is_reachable(const struct consensus_core *c, uint64_t id);
+bool core_can_reach_member(const struct consensus_core *c, uint64_t id);
 
 /** Handles the disk operations that have become durable, in order. */
 void core_finish_disk_ops(struct consensus_core *c);
@@ -205,7 +205,7 @@ int core_step(struct consensus_core *c, struct raft_event *ev);
  */
 bool step_retry_stalled(struct consensus_core *c);
 /** Queues a write of the entries from `from_index` onward. */
-void step_queue_write(struct consensus_core *c, uint64_t from_index);
+void core_queue_log_write(struct consensus_core *c, uint64_t from_index);
 
 /* guards.c, where each of these functions is explained */
 bool guard_reject_stale_term(struct consensus_core *c, uint64_t sender_id, const char *address,
@@ -214,8 +214,8 @@ bool guard_trim_append(struct consensus_core *c, struct consensus_frame *f);
 uint32_t guard_max_batch_length(const struct consensus_core *c,
 				const struct consensus_frame_entry *entries, uint32_t n);
 void guard_truncate_writes(struct consensus_core *c, uint64_t from_index);
-void guard_report_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
-				struct consensus_frame *f);
+void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
+					       struct consensus_frame *f);
 void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
 				   struct consensus_frame *f);
 void guard_correct_outgoing(struct consensus_core *c, struct raft_message *m);
@@ -235,7 +235,7 @@ void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
 			      const struct consensus_frame *f);
 void snapshot_transfer_tick(struct consensus_core *c);
 /** The time at which snapshot_transfer_tick is next due, or UINT64_MAX. */
-uint64_t snapshot_transfer_next_tick(const struct consensus_core *c);
+uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c);
 void snapshot_transfer_stop_all(struct consensus_core *c);
 /**
  * If libraft believes that it is sending a snapshot to this peer, but the snapshot will never
@@ -243,7 +243,7 @@ void snapshot_transfer_stop_all(struct consensus_core *c);
  */
 uint64_t snapshot_transfer_take_lost_index(struct consensus_core *c, uint64_t peer_id);
 /** Records that the peer has all entries up to `index`. */
-void snapshot_transfer_record_match(struct consensus_core *c, uint64_t peer_id, uint64_t index);
+void snapshot_transfer_on_match_index(struct consensus_core *c, uint64_t peer_id, uint64_t index);
 void incoming_snapshot_on_chunk(struct consensus_core *c, uint64_t sender_id, const char *address,
 				const struct consensus_frame *f);
 void incoming_snapshot_free(struct incoming_snapshot *in);

@@ -674,7 +674,7 @@ int disk_db_load(struct disk_db *d, struct consensus_disk_state *ret, uint8_t **
 		consensus_disk_state_fini(&state);
 		return rc;
 	}
-	snapshot_remove_below(d->dir, state.snapshot.index);
+	snapshot_remove_older_than(d->dir, state.snapshot.index);
 	*ret = state;
 	*ret_snapshot = snapshot;
 	return 0;

@@ -95,8 +95,8 @@ void guard_truncate_writes(struct consensus_core *c, uint64_t from_index)
  * nothing is sent until install_snapshot_timeout. To avoid that wait, the next rejection is
  * rewritten to name the lost snapshot.
  */
-void guard_report_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
-				struct consensus_frame *f)
+void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
+					       struct consensus_frame *f)
 {
 	uint64_t lost_index;
 
@@ -104,7 +104,7 @@ void guard_report_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
 	    !guard_enabled(c, CONSENSUS_S17))
 		return;
 	if (f->append_result.rejected_index == 0) {
-		snapshot_transfer_record_match(c, sender_id, f->append_result.last_index);
+		snapshot_transfer_on_match_index(c, sender_id, f->append_result.last_index);
 		return;
 	}
 	lost_index = snapshot_transfer_take_lost_index(c, sender_id);
@@ -224,7 +224,7 @@ bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool 
 	if (is_address_change || !guard_enabled(c, CONSENSUS_S7_VOTERS))
 		return true;
 	n_up_to_date = count_up_to_date_voters(c, member_id, &n_behind);
-	if (c->change.kind == CHANGE_REMOVE && !core_is_reachable(c, member_id))
+	if (c->change.kind == CHANGE_REMOVE && !core_can_reach_member(c, member_id))
 		return n_up_to_date > n_behind;
 	return n_behind == 0;
 }

@@ -1,8 +1,9 @@
 /*
  * Changes the membership of the Raft group, one member at a time. A new member starts as a standby
  * (which gets the log but has no vote), and becomes a voter once it has caught up. Each step waits
- * until guard_is_change_allowed (S7 in guards.c) permits it. The functions that query the core's
- * state are here too.
+ * until the safety check guard_is_change_allowed permits it.
+ *
+ * This file also has the functions that query the state of a `struct consensus_core`.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -35,7 +36,8 @@ static const char *address_to_record(const struct consensus_core *c, const struc
 }
 
 /*
- * Submits a configuration in which the member being changed has `role`, which may be ROLE_REMOVED.
+ * Submits a configuration that gives `role` to the member `c->change.raft_id`. The role may be
+ * ROLE_REMOVED.
  */
 static int submit_change(struct consensus_core *c, int role)
 {
@@ -70,8 +72,8 @@ static int submit_change(struct consensus_core *c, int role)
 }
 
 /*
- * Submits the change if guard S7 allows it; otherwise a later tick tries again. A permanent error
- * ends the change.
+ * Submits the change if it is safe to do so now; otherwise a later tick tries again. A permanent
+ * error ends the change.
  */
 static void try_submit_change(struct consensus_core *c, int role, enum change_step next_step)
 {
@@ -133,7 +135,7 @@ static void begin_change(struct consensus_core *c)
 	else if (s->role == RAFT_VOTER && strcmp(s->address, c->change.address) == 0)
 		end_change(c, 0, c->applied_conf.conf_index);
 	else if (s->role == RAFT_VOTER)
-		/* Only its address has changed. Like a promotion, this needs no further step. */
+		/* Only the address changes. As with a promotion, no catch-up step follows. */
 		try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 	else
 		c->change.step = STEP_CATCH_UP; /* an earlier attempt made it a standby */
@@ -242,7 +244,8 @@ bool consensus_core_is_elected(const struct consensus_core *c)
 	return c->started && !c->failed && !c->restarting && !c->stalled && c->is_elected;
 }
 
-bool consensus_core_is_leader(const struct consensus_core *c)
+/* A new leader is ready once it has applied the barrier, which is the first entry of its term. */
+bool consensus_core_is_ready_leader(const struct consensus_core *c)
 {
 	return consensus_core_is_elected(c) && c->barrier_index != 0 &&
 	       c->applied_index >= c->barrier_index;
@@ -301,7 +304,7 @@ bool consensus_core_has_failed(const struct consensus_core *c)
 	return c->failed;
 }
 
-bool core_is_reachable(const struct consensus_core *c, uint64_t id)
+bool core_can_reach_member(const struct consensus_core *c, uint64_t id)
 {
 	for (size_t i = 0; i < CONSENSUS_MAX_MEMBERS; i++)
 		if (c->contacts[i].id == id)
@@ -321,7 +324,7 @@ static void fill_member(const struct consensus_core *c, const struct raft_server
 	strncpy(m->address, s->address, sizeof m->address - 1);
 	m->self = s->id == c->options.raft_id;
 	m->leader = s->id == leader_id;
-	m->reachable = m->self || core_is_reachable(c, s->id);
+	m->reachable = m->self || core_can_reach_member(c, s->id);
 	m->caught_up = m->self || (c->started && is_caught_up(c, s->id));
 }
 

@@ -20,16 +20,16 @@
 enum {
 	CHUNK_BYTES = 1024 * 1024,
 	SEALED_CHUNK_BYTES = CHUNK_BYTES + SEAL_OVERHEAD,
-	RECORD_SNAPSHOT_CHUNK = 3 /* seal_record_id.kind of a chunk */
+	RECORD_SNAPSHOT_CHUNK = 3 /* the `kind` in a chunk's seal_record_id */
 };
 
 static const char magic[8] = "SWSNAP1\n";
 
 struct snapshot_file {
 	int fd;
-	/* `index` is the last log index in the snapshot; `size` is in bytes, when decrypted. */
+	/* `index` is the last log index in the snapshot; `size` is the decrypted size in bytes. */
 	uint64_t index, size;
-	struct seal *seal;
+	struct seal *seal;     /* the encryption key and cipher state */
 	uint64_t cached_chunk; /* number of the chunk in `plain`, or UINT64_MAX if none */
 	size_t cached_len;
 	uint8_t *plain, *sealed;
@@ -246,7 +246,7 @@ void snapshot_remove(const char *dir, uint64_t index)
 	unlink(path);
 }
 
-void snapshot_remove_below(const char *dir, uint64_t index)
+void snapshot_remove_older_than(const char *dir, uint64_t index)
 {
 	DIR *d = opendir(dir);
 	struct dirent *e;
@@ -258,8 +258,8 @@ void snapshot_remove_below(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * The same test applies to unfinished (.tmp) files: one at or above `index` must be
-		 * kept, because another thread may still be writing it.
+		 * An unfinished (.tmp) file is also removed only if it is older than `index`.
+		 * Another thread may still be writing a newer one.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);
 		if (index_in_name < index)

@@ -165,7 +165,7 @@ static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t inde
 	raft_configuration_close(&conf);
 }
 
-void step_queue_write(struct consensus_core *c, uint64_t from_index)
+void core_queue_log_write(struct consensus_core *c, uint64_t from_index)
 {
 	uint64_t last_index = memlog_last_index(&c->log);
 	size_t n = (size_t)(last_index + 1 - from_index);
@@ -195,7 +195,7 @@ static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 	c->n_held_entries = 0;
 	if (c->delayed_write_index == 0 || from_index < c->delayed_write_index) {
 		c->delayed_write_index = 0;
-		step_queue_write(c, from_index);
+		core_queue_log_write(c, from_index);
 	} else if (raft_state(&c->raft) != RAFT_LEADER) {
 		/*
 		 * S12: we lost leadership while our write of a membership change was delayed. The
@@ -205,7 +205,7 @@ static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 		uint64_t delayed_from = c->delayed_write_index;
 
 		c->delayed_write_index = 0;
-		step_queue_write(c, delayed_from);
+		core_queue_log_write(c, delayed_from);
 	}
 }
 

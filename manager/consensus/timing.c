@@ -194,7 +194,7 @@ uint64_t consensus_core_next_tick(const struct consensus_core *c)
 		next = c->delayed_write_deadline_ms;
 	if (is_excluded(c) && c->next_removal_check_ms < next)
 		next = c->next_removal_check_ms;
-	due = snapshot_transfer_next_tick(c);
+	due = snapshot_transfer_next_tick_ms(c);
 	next = due < next ? due : next;
 	due = members_next_tick(c);
 	return due < next ? due : next;

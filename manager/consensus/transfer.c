@@ -1,8 +1,10 @@
 /*
  * Transfers snapshots between Raft members. When libraft asks us to send a snapshot, the file is
  * sent in chunks, one at a time, and each chunk is resent until it is acknowledged. The receiver
- * assembles the chunks in memory, and libraft gets a single InstallSnapshot at the end. S8 and S9
- * are guards (workarounds for libraft's flaws); see guards.c.
+ * assembles the chunks in memory, and libraft gets a single InstallSnapshot at the end.
+ *
+ * A guard is a numbered workaround for a flaw in libraft (see guards.c). This file contains the
+ * guards S8 and S9.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -92,8 +94,8 @@ uint64_t snapshot_transfer_take_lost_index(struct consensus_core *c, uint64_t pe
 	return index;
 }
 
-/* Records that the peer has all entries up to `index`, which may fulfill the snapshot request. */
-void snapshot_transfer_record_match(struct consensus_core *c, uint64_t peer_id, uint64_t index)
+/* The peer has all entries up to `index`. If they cover the snapshot, the request is complete. */
+void snapshot_transfer_on_match_index(struct consensus_core *c, uint64_t peer_id, uint64_t index)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
 
@@ -206,7 +208,7 @@ void snapshot_transfer_tick(struct consensus_core *c)
 	}
 }
 
-uint64_t snapshot_transfer_next_tick(const struct consensus_core *c)
+uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c)
 {
 	uint64_t next = UINT64_MAX;
 
@@ -264,9 +266,9 @@ static void incoming_deliver(struct consensus_core *c, uint64_t sender_id, const
 	ev.receive.message = &m;
 	core_step(c, &ev);
 	/*
-	 * If libraft accepted the snapshot, it is now being installed, or is being held until the
-	 * term is written. We must then free the message's configuration and data. If libraft
-	 * refused the snapshot, it has already freed them.
+	 * If libraft accepted the snapshot, we must free the message's configuration and data.
+	 * Otherwise libraft has already freed them. An accepted snapshot is either being installed,
+	 * or is on hold because the new term could not be written to disk (c->stalled).
 	 */
 	if (c->installing_snapshot ||
 	    (c->stalled && (c->held_update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {

@@ -57,8 +57,8 @@ static void ask_node(struct ctl_fanout *fanout, size_t index, const Pb__Node *n)
 
 		*call = (struct node_call){fanout, index};
 		fanout->n_pending++;
-		rpc_unary(channel, fanout->method, request, fanout->timeout_ms,
-			  fanout_on_node_reply, call);
+		rpc_call_unary(channel, fanout->method, request, fanout->timeout_ms,
+			       fanout_on_node_reply, call);
 	}
 	msg_free(request);
 }

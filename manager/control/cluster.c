@@ -38,7 +38,7 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 			       "too many events for one webhook (%zu): the limit is %d",
 			       w->n_events, MAX_WEBHOOK_EVENTS);
 	for (size_t i = 0; rc == 0 && i < w->n_events; i++)
-		rc = events_check_name(w->events[i], err);
+		rc = events_check_kind_and_action(w->events[i], err);
 	return rc;
 }
 
@@ -169,7 +169,7 @@ int ctl_tx_for_cluster_update(struct control *c, struct store_tx *tx, const Prot
 	/* A new webhook gets no past events: all events up to now count as delivered. */
 	for (size_t i = 0; i < edited->n_webhooks; i++)
 		if (edited->webhooks[i]->delivered_index == 0)
-			edited->webhooks[i]->delivered_index = store_index(c->env.store);
+			edited->webhooks[i]->delivered_index = store_applied_index(c->env.store);
 	return 0;
 }
 

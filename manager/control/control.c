@@ -41,7 +41,7 @@ static void control_on_closed(struct sw_refcount *refcount)
 {
 	struct control *c = container_of(refcount, struct control, refcount);
 	void (*cb)(void *) = c->on_closed;
-	void *arg = c->closed_arg;
+	void *arg = c->on_closed_arg;
 
 	free(c);
 	cb(arg);
@@ -50,7 +50,7 @@ static void control_on_closed(struct sw_refcount *refcount)
 void control_free(struct control *c, void (*cb)(void *), void *arg)
 {
 	c->on_closed = cb;
-	c->closed_arg = arg;
+	c->on_closed_arg = arg;
 	store_unwatch(c->env.store, &c->store_watcher);
 	ctl_end_watch_streams(c, "the manager is stopping: start a new watch");
 	control_end_overview_streams(c);

@@ -65,11 +65,11 @@ static bool claims_resources(const struct store_tx *tx)
 	const struct store_object *edited;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &edited))
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it, &id, &edited))
 		if (claims_port_or_address(store_service(s, id), (const Pb__Service *)edited))
 			return true;
 	it = (struct store_iter){0};
-	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &edited))
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_NETWORK, &it, &id, &edited))
 		if (claims_subnet(store_network(s, id), (const Pb__Network *)edited))
 			return true;
 	it = (struct store_iter){0};
@@ -78,7 +78,7 @@ static bool claims_resources(const struct store_tx *tx)
 	 * names the stack (stack_label.c). Two concurrent writes with the same label would each
 	 * create that stack.
 	 */
-	while (store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &edited))
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_STACK, &it, &id, &edited))
 		if (edited != NULL && store_stack(s, id) == NULL &&
 		    ((const Pb__Stack *)edited)->generation == 0)
 			return true;
@@ -95,7 +95,7 @@ bool ctl_is_exclusive(const struct store_tx *tx)
 		const struct store_object *edited;
 		uint64_t id;
 
-		while (store_tx_next_edit(tx, referenced_kinds[k], &it, &id, &edited))
+		while (store_tx_next_changed_object(tx, referenced_kinds[k], &it, &id, &edited))
 			if (is_removed_or_replaced(
 				    referenced_kinds[k],
 				    store_get(store_tx_get_store(tx), referenced_kinds[k], id),

@@ -39,7 +39,7 @@ static const char *node_name(const Pb__Node *n)
 
 /* ---- the nodes that can't run a task ---- */
 
-/* How close the node comes to having enough free CPU and memory. A higher score is refcount. */
+/* How close the node comes to having enough free CPU and memory. A higher score is better. */
 static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n)
 {
 	return sched_fit_score(requested, n->free_nano_cpus, n->free_memory);
@@ -76,8 +76,8 @@ static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task,
 }
 
 /*
- * Adds a rejected node to the group (refusal) of nodes that were rejected for the same reason.
- * Every node is counted, but only the first NODES_PER_REASON are listed.
+ * Adds a rejected node to the matching refusal. Every node is counted, but only the first
+ * NODES_PER_REASON are listed.
  */
 static void add_rejected_node(void *arg, const struct sched_node_result *result)
 {
@@ -330,7 +330,7 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 		add_line(reply, "  %s", n->message);
 	if (n->description != NULL && n->description->problem[0] != 0)
 		add_line(reply, "  %s", n->description->problem);
-	/* A task that is still stopping has not ended yet, so it is included. */
+	/* Tasks that are still stopping are included. */
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;)
 		if (!task_has_ended(t) && reply->n_tasks < LISTED_TASKS_MAX)
 			msg_add(&reply->tasks, &reply->n_tasks, describe_task(store, t));

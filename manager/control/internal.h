@@ -24,7 +24,7 @@ struct control {
 	struct sw_timer logs_retry_timer;         /* reopens broken log streams */
 	struct sw_strmap agent_channels;          /* "ADDRESS NODE_ID" -> struct rpc_channel */
 	void (*on_closed)(void *);
-	void *closed_arg;
+	void *on_closed_arg;
 };
 
 /**

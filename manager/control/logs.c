@@ -421,7 +421,7 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
  */
 static bool must_wait_for_state(const struct log_reader *r)
 {
-	return store_index(r->control->env.store) < r->request->min_index &&
+	return store_applied_index(r->control->env.store) < r->request->min_index &&
 	       sw_wall_ms() - r->started_ms < STATE_WAIT_TIMEOUT_MS;
 }
 

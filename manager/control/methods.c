@@ -1,6 +1,6 @@
 /*
- * The method table of the control API, which says who may call each method. Operators may call
- * every method, and so may root on the manager's own host (RPC_ROLE_LOCAL). Viewers are read-only
+ * The control API's method table, which says who may call each method. Every method is open to
+ * operators and to the root user on the manager's own host (RPC_ROLE_LOCAL). Viewers are read-only
  * operators.
  */
 #include "manager/control/internal.h"
@@ -72,10 +72,10 @@ const struct rpc_method control_methods[] = {
 #define X(name, snake_name, in_, out_, kind_, routing_)                                         \
 	static void on_##snake_name(struct rpc_stream *s, const ProtobufCMessage *m, void *arg) \
 	{                                                                                       \
-		static const struct ctl_write_method w = {&control_methods[WRITE_##snake_name], \
-							  ctl_tx_for_##snake_name};             \
+		static const struct ctl_write_method method = {                                 \
+			&control_methods[WRITE_##snake_name], ctl_tx_for_##snake_name};         \
                                                                                                 \
-		ctl_start_write(arg, s, m, &w);                                                 \
+		ctl_start_write(arg, s, m, &method);                                            \
 	}
 CONTROL_WRITES(X)
 #undef X

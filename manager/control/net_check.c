@@ -1,6 +1,6 @@
 /*
  * Implements the NetCheck method. It asks every node to probe some published ports, and collects
- * the results in the reply. net_plan.c decides which node probes which ports.
+ * the results in the reply. First, net_plan.c fills the reply with the probes for each node.
  */
 #include "manager/control/internal.h"
 
@@ -10,9 +10,9 @@
 #include "proto/probe.pb-c.h"
 
 /*
- * The extra time that an agent gets, beyond what its probes need. One second of this margin is for
+ * This margin is added to the time that an agent needs for its probes. One second is reserved for
  * the reply: an agent stops probing a second before the deadline, and sends the results it has so
- * far. The rest allows for slow machines.
+ * far. The rest of the margin allows for slow machines.
  */
 enum { MARGIN_MS = 3000 };
 
@@ -50,13 +50,13 @@ static void record_probe_reply(struct ctl_fanout *fanout, size_t index, const Pr
  * Returns how long to wait for the agents: the time that the busiest node needs if all of its
  * probes time out, plus a margin. An agent runs up to PROBE_OPEN_SOCKETS_MAX probes at once.
  */
-static uint64_t agent_timeout_ms(const Pb__NetCheckReply *plan)
+static uint64_t agent_timeout_ms(const Pb__NetCheckReply *reply)
 {
 	size_t max_probes = 0;
 
-	for (size_t i = 0; i < plan->n_nodes; i++)
-		max_probes = plan->nodes[i]->n_probes > max_probes ? plan->nodes[i]->n_probes
-								   : max_probes;
+	for (size_t i = 0; i < reply->n_nodes; i++)
+		max_probes = reply->nodes[i]->n_probes > max_probes ? reply->nodes[i]->n_probes
+								    : max_probes;
 	return (max_probes + PROBE_OPEN_SOCKETS_MAX - 1) / PROBE_OPEN_SOCKETS_MAX *
 		       PROBE_TCP_TIMEOUT_MS +
 	       MARGIN_MS;

@@ -77,7 +77,7 @@ int ctl_remove_object_if_unused(struct control *c, struct store_tx *tx, Pb__Kind
 		store_tx_remove(tx, kind, object->id);
 	else if (kind == PB__KIND__KIND_NETWORK)
 		((Pb__Network *)store_tx_edit(tx, kind, object->id))->retired = true;
-	else if (!store_is_retired(kind, object))
+	else if (!store_object_is_retired(kind, object))
 		ctl_retire_secret_or_config(tx, kind, object->id);
 	ctl_remove_stack_if_empty(tx, store_stack_id_of(kind, object));
 	return 0;

@@ -92,8 +92,8 @@ static bool reader_query_leader(struct reader *r)
 	    (channel = env->leader_channel(env->arg, &ignored)) == NULL)
 		return false;
 	sw_refcount_acquire(&r->refcount);
-	rpc_unary(channel, &quorum_method, &request.base, LEADER_QUERY_TIMEOUT_MS,
-		  reader_on_leader_reply, r);
+	rpc_call_unary(channel, &quorum_method, &request.base, LEADER_QUERY_TIMEOUT_MS,
+		       reader_on_leader_reply, r);
 	return true;
 }
 
@@ -138,7 +138,7 @@ static void reader_on_timer(struct sw_timer *t)
 						 leader_get_scheduler(r->control->env.leader)};
 	Pb__OverviewReply *summary;
 
-	if (rpc_stream_queued(r->stream) > 0) {
+	if (rpc_stream_queued_bytes(r->stream) > 0) {
 		sw_timer_set(t, SUMMARY_INTERVAL_MS);
 		return;
 	}

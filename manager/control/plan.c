@@ -55,7 +55,7 @@ static bool would_be_replaced(const struct store_tx *tx, const Pb__Service *edit
 
 	if (family_id_of(tx, t->revision_id) != family_id_of(tx, edited->revision_id))
 		return true;
-	return n != NULL && !sched_task_may_stay(edited->spec->task, n);
+	return n != NULL && !sched_task_may_stay_on_node(edited->spec->task, n);
 }
 
 static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Service *edited)
@@ -76,7 +76,7 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 	const struct store_object *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &object)) {
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it, &id, &object)) {
 		const Pb__Service *edited = (const Pb__Service *)object;
 		const Pb__Service *old = store_service(store_tx_get_store(tx), id);
 		Pb__PlanItem *item;
@@ -100,8 +100,8 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 }
 
 /*
- * A secret or config that is no longer wanted is first renamed to NAME~ID. The plan lists it as
- * removed, unless a new object replaces it.
+ * A secret or config that is no longer wanted is not deleted at once, but renamed to NAME~ID. The
+ * plan lists it as removed, unless a new object replaces it.
  */
 static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 				    Pb__StackApplyReply *reply)
@@ -110,7 +110,7 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 	const struct store_object *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
+	while (store_tx_next_changed_object(tx, kind, &it, &id, &object)) {
 		const struct store_object *old = store_get(store_tx_get_store(tx), kind, id);
 		const char *name = object != NULL ? store_object_name(kind, object) : "";
 		const struct store_object *existing =
@@ -136,10 +136,10 @@ static void plan_networks_or_volumes(const struct store_tx *tx, Pb__Kind kind,
 	const struct store_object *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
+	while (store_tx_next_changed_object(tx, kind, &it, &id, &object)) {
 		if (object != NULL)
 			add_item(reply, kind, store_object_name(kind, object),
-				 store_is_retired(kind, object) ? "remove" : "create");
+				 store_object_is_retired(kind, object) ? "remove" : "create");
 	}
 }
 

@@ -70,8 +70,8 @@ struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind ki
 /* ---- ClusterGet ---- */
 
 /*
- * Adds to the reply the nodes that run an older release than the others. Releases are compared by
- * level: the newest version of the data format that a release supports.
+ * Finds the nodes that run an older release than the others, and adds them to the reply. Releases
+ * are compared by level. A release's level is the newest data format version that it supports.
  */
 static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 {
@@ -128,7 +128,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 /* ---- List ---- */
 
-/* A List call, whose reply is streamed in pages. */
+/* The state of a List call. The reply is streamed in pages. */
 struct list_call {
 	struct control *control;
 	struct rpc_stream *stream;
@@ -250,7 +250,7 @@ static void list_send_pages(struct list_call *l)
 		uint64_t last_id_before_page = l->last_id;
 
 		fill_page(l, &page);
-		page.index = store_index(l->control->env.store);
+		page.index = store_applied_index(l->control->env.store);
 		if (page.n_objects > 0 || l->is_first_page)
 			sent = rpc_stream_send(l->stream, &page.base);
 		for (size_t i = 0; i < page.n_objects; i++)
@@ -300,7 +300,7 @@ static void reply_with_object(struct control *c, struct rpc_stream *s, const Pb_
 	msg_free(&copy->base);
 	page.objects = &packed;
 	page.n_objects = 1;
-	page.index = store_index(c->env.store);
+	page.index = store_applied_index(c->env.store);
 	if (rpc_stream_send(s, &page.base))
 		rpc_stream_finish(s, NULL);
 	else

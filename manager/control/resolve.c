@@ -192,11 +192,12 @@ static void resolve_image(struct resolve_call *r, size_t index)
 	request.name = image->name;
 	request.auth = (char *)credentials_for(r->control, image);
 	r->n_pending++;
-	rpc_unary(channel, &resolve_method, &request.base,
-		  known_image != NULL && known_image->local && !was_pushed(known_image, full_name)
-			  ? LOCAL_IMAGE_TIMEOUT_MS
-			  : REGISTRY_TIMEOUT_MS,
-		  resolve_on_reply, l);
+	rpc_call_unary(channel, &resolve_method, &request.base,
+		       known_image != NULL && known_image->local &&
+				       !was_pushed(known_image, full_name)
+			       ? LOCAL_IMAGE_TIMEOUT_MS
+			       : REGISTRY_TIMEOUT_MS,
+		       resolve_on_reply, l);
 }
 
 static void start_lookups_or_reply(struct resolve_call *r)

@@ -17,7 +17,7 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 	struct store_iter it = {0};
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, kind, &it, &id, &edited)) {
+	while (store_tx_next_changed_object(tx, kind, &it, &id, &edited)) {
 		if (edited != NULL && sw_streq(store_object_name(kind, edited), name)) {
 			*ret_id = id;
 			return 0;

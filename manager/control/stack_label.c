@@ -55,7 +55,7 @@ static bool has_remaining_objects(const struct store_tx *tx, Pb__Kind kind, uint
 		const struct store_object *object = store_tx_get(tx, kind, committed->id);
 
 		if (object != NULL && store_stack_id_of(kind, object) == stack_id &&
-		    !store_is_retired(kind, object))
+		    !store_object_is_retired(kind, object))
 			return true;
 	}
 	return false;

@@ -148,7 +148,7 @@ static void send_snapshot_page(struct watch *w)
 	const struct store *store = w->control->env.store;
 
 	for (int n = 0; n < PAGE_MAX_OBJECTS && w->cursor_kind < STORE_KIND_COUNT &&
-			rpc_stream_queued(w->stream) < PAGE_MAX_BYTES;
+			rpc_stream_queued_bytes(w->stream) < PAGE_MAX_BYTES;
 	     n++) {
 		const struct store_object *object =
 			is_kind_watched(w->request, w->cursor_kind)
@@ -165,7 +165,7 @@ static void send_snapshot_page(struct watch *w)
 	}
 	w->sync_sent = w->cursor_kind == STORE_KIND_COUNT &&
 		       send_event(w, PB__KIND__KIND_NONE, PB__WATCH_EVENT__ACTION__SYNC, NULL,
-				  store_index(store));
+				  store_applied_index(store));
 	if (!w->sync_sent)
 		rpc_stream_notify_when_empty(w->stream);
 }

@@ -485,7 +485,7 @@ bool assigner_session_is_behind(const struct assigner *a, uint64_t node_id)
 {
 	const struct agent_session *s = session_of(a, node_id);
 
-	return s != NULL && s->needs_snapshot && store_index(a->store) < s->seen_index;
+	return s != NULL && s->needs_snapshot && store_applied_index(a->store) < s->seen_index;
 }
 
 Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
@@ -498,7 +498,7 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 	m = sw_new(Pb__Assignments);
 	pb__assignments__init(m);
 	m->snapshot = s->needs_snapshot;
-	m->version = store_index(a->store);
+	m->version = store_applied_index(a->store);
 	flush_tasks(s, m);
 	flush_registries(s, m);
 	flush_networks(s, m);
@@ -525,7 +525,7 @@ void assigner_ack_view(struct assigner *a, uint64_t node_id, uint64_t network_id
 uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id)
 {
 	struct agent_session *s = session_of(a, node_id);
-	uint64_t index = store_index(a->store);
+	uint64_t index = store_applied_index(a->store);
 	struct omap_iter it;
 
 	if (s == NULL || s->needs_snapshot)

@@ -152,7 +152,7 @@ static bool send_roster(const struct session_stream *s)
 			autolock.key = cluster->unlock_key;
 		m.autolock = &autolock;
 	}
-	roster.index = store_index(st);
+	roster.index = store_applied_index(st);
 	roster.time_ms = now_ms;
 	roster.managers = managers;
 	roster.revoked = revoked;
@@ -195,7 +195,7 @@ static void send_assignments(struct session_stream *s)
 {
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
-	if (rpc_stream_queued(s->stream) == 0 && s->packed_assignments == NULL) {
+	if (rpc_stream_queued_bytes(s->stream) == 0 && s->packed_assignments == NULL) {
 		m.assignments = assigner_next_message(s->dispatcher->assigner, s->node_id);
 		if (m.assignments == NULL)
 			return;
@@ -211,7 +211,7 @@ static void send_assignments(struct session_stream *s)
 		}
 		msg_free(&m.assignments->base);
 	}
-	if (rpc_stream_queued(s->stream) == 0 && s->packed_assignments != NULL)
+	if (rpc_stream_queued_bytes(s->stream) == 0 && s->packed_assignments != NULL)
 		send_part(s);
 	rpc_stream_notify_when_empty(s->stream);
 }

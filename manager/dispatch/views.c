@@ -540,7 +540,7 @@ Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id, struct
 
 	pb__network_view__init(view);
 	view->network_id = id;
-	view->version = store_index(a->store);
+	view->version = store_applied_index(a->store);
 	view->snapshot = use->needs_full_view;
 	view->vxlan_port = c != NULL ? c->vxlan_port : 0;
 	if (id == INGRESS)

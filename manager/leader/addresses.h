@@ -1,7 +1,8 @@
 /**
  * Resolves conflicts between nodes that report the same address. Among the nodes that are up, the
- * one that has had the address longest owns it. A reinstalled host therefore regains its address as
- * soon as its old node is marked as down, and a node that is up never loses its address to another.
+ * one that has had the address longest owns it. A node that is up therefore never loses its
+ * address. A reinstalled host joins as a new node, and gets its address back as soon as the old
+ * node is marked as down.
  */
 #pragma once
 

@@ -120,8 +120,8 @@ static void leader_on_reset(void *arg)
 static struct orch_placement placement_callbacks(const struct leader *l)
 {
 	return (struct orch_placement){
-		.may_stay = sched_task_may_stay,
-		.is_node_eligible = sched_node_is_eligible,
+		.may_stay = sched_task_may_stay_on_node,
+		.is_node_eligible = sched_node_is_eligible_for_spec,
 		.can_move_to = sched_can_move_to_node,
 		.uses_binpack = sched_uses_binpack,
 		.arg = l->sched,
@@ -266,9 +266,9 @@ void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_m
 		l->needs_pass = true;
 }
 
-size_t leader_list_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
+size_t leader_list_overdue_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
-	return l->is_leader ? liveness_list_late_nodes(l->liveness, ret, max) : 0;
+	return l->is_leader ? liveness_list_overdue_nodes(l->liveness, ret, max) : 0;
 }
 
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms)
@@ -289,7 +289,7 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 
 void leader_record_applied_index(struct leader *l, uint64_t node_id, uint64_t index)
 {
-	if (l->is_leader && propagation_record_applied(l->propagation, node_id, index))
+	if (l->is_leader && propagation_set_applied_index(l->propagation, node_id, index))
 		l->needs_pass = true;
 }
 

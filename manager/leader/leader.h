@@ -51,7 +51,7 @@ bool leader_is_leading(const struct leader *l);
 void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s);
 void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_ms);
 /** Fills `ret` with the IDs of the nodes whose heartbeats are overdue, and returns their number. */
-size_t leader_list_late_nodes(const struct leader *l, uint64_t *ret, size_t max);
+size_t leader_list_overdue_nodes(const struct leader *l, uint64_t *ret, size_t max);
 /** Records that the node's host is up, but nothing is listening on the agent's port. */
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms);
 /**

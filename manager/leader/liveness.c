@@ -206,7 +206,7 @@ bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id)
 	return c != NULL && l->listening_ms < heartbeat_deadline(l, c);
 }
 
-size_t liveness_list_late_nodes(const struct liveness *l, uint64_t *ret, size_t max)
+size_t liveness_list_overdue_nodes(const struct liveness *l, uint64_t *ret, size_t max)
 {
 	struct omap_iter it = omap_begin(&l->contacts);
 	size_t n = 0;

@@ -51,7 +51,7 @@ void liveness_record_heartbeat(struct liveness *l, uint64_t node_id);
  * Fills `ret` with the IDs of the ready nodes that have been silent for half the grace period, and
  * returns their number.
  */
-size_t liveness_list_late_nodes(const struct liveness *l, uint64_t *ret, size_t max);
+size_t liveness_list_overdue_nodes(const struct liveness *l, uint64_t *ret, size_t max);
 /** Records that the node's host refused a connection to its agent. */
 void liveness_record_refusal(struct liveness *l, uint64_t node_id);
 /** Whether a refusal has been recorded since the node's last heartbeat. */

@@ -5,10 +5,10 @@
 #include "proto/task_state.h"
 
 /*
- * A task waits for the nodes to apply their network views (the endpoints that they were sent)
- * before it counts as reachable, and again before it is released (allowed to stop).
+ * Each node is sent network views, which list the endpoints on its networks. A task waits twice for
+ * the nodes to apply these views: before it counts as reachable, and before it may stop.
  */
-enum wait_kind { WAIT_NONE, WAIT_REACHABLE, WAIT_RELEASE };
+enum wait_kind { WAIT_NONE, WAIT_UNTIL_REACHABLE, WAIT_UNTIL_MAY_STOP };
 
 struct task_wait {
 	enum wait_kind kind;
@@ -81,9 +81,9 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 	if (t == NULL || task_has_ended(t))
 		return WAIT_NONE;
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
-		return t->may_stop ? WAIT_NONE : WAIT_RELEASE;
+		return t->may_stop ? WAIT_NONE : WAIT_UNTIL_MAY_STOP;
 	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting && !t->reachable
-		       ? WAIT_REACHABLE
+		       ? WAIT_UNTIL_REACHABLE
 		       : WAIT_NONE;
 }
 
@@ -139,7 +139,7 @@ void propagation_on_elected(struct propagation *prop)
 	free_map_and_values(&prop->progress);
 }
 
-bool propagation_record_applied(struct propagation *prop, uint64_t node_id, uint64_t index)
+bool propagation_set_applied_index(struct propagation *prop, uint64_t node_id, uint64_t index)
 {
 	struct node_progress *p = omap_get(&prop->progress, omap_id(node_id));
 
@@ -212,8 +212,8 @@ static bool publishes_ingress_port(const struct store_tx *tx, const Pb__Task *t)
 }
 
 /*
- * A task need not wait if nothing can connect to it. That is true of a task without an address, and
- * of a stopping task that never ran or whose node is down.
+ * A task need not wait if it has no networks and no ingress port. A stopping task also need not
+ * wait if it never ran or if its node is down.
  */
 static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 {
@@ -221,7 +221,7 @@ static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 
 	if (t->n_networks == 0 && !publishes_ingress_port(tx, t))
 		return true;
-	return wait_kind_of(t) == WAIT_RELEASE &&
+	return wait_kind_of(t) == WAIT_UNTIL_MAY_STOP &&
 	       (t->state != PB__TASK_STATE__TASK_RUNNING || n == NULL ||
 		n->state == PB__NODE_STATE__NODE_DOWN);
 }
@@ -241,7 +241,7 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 	enum wait_kind kind = wait_kind_of(t);
 	Pb__Task *edited = store_tx_edit(tx, PB__KIND__KIND_TASK, t->id);
 
-	if (kind == WAIT_REACHABLE)
+	if (kind == WAIT_UNTIL_REACHABLE)
 		edited->reachable = true;
 	else
 		edited->may_stop = true;
@@ -257,7 +257,7 @@ static void end_skippable_waits(struct store_tx *tx)
 	const struct store_object *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {
 		const Pb__Task *t = (const Pb__Task *)object;
 
 		/*

@@ -39,7 +39,7 @@ void propagation_on_elected(struct propagation *prop);
  * Records that the node has applied all its views up to `index`. Returns true if a task may be
  * waiting for this progress.
  */
-bool propagation_record_applied(struct propagation *prop, uint64_t node_id, uint64_t index);
+bool propagation_set_applied_index(struct propagation *prop, uint64_t node_id, uint64_t index);
 
 /**
  * Marks the tasks whose wait is over as reachable or released, including tasks that `tx` has

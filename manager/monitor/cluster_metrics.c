@@ -72,7 +72,7 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 		counts[task_state_info(t->state)->state]++;
 		if (task_counts_as_replica(t) && t->state <= PB__TASK_STATE__TASK_PENDING &&
 		    t->message[0] != 0)
-			blocked[sched_reason_of(t)]++;
+			blocked[sched_wait_reason(t)]++;
 	}
 	m = sw_metric_begin(out, "swarm_manager_tasks_total", "gauge", "Tasks by state.");
 	for (unsigned i = 0; i < state_enum->n_values; i++) {
@@ -87,8 +87,8 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 
 /*
  * Returns the next service to report on. Skips services that are being removed. Also skips one-off
- * services (created by `swarmctl run`), because each of their random names would leave a time
- * series behind.
+ * services (created by `swarmctl run`), because their names are random and each would create a new
+ * time series.
  */
 static const Pb__Service *next_service(const struct store *s, struct store_iter *it)
 {
@@ -145,8 +145,8 @@ static void write_paused_updates(const struct store *s, struct sw_buf *out)
 }
 
 /*
- * Zeros are written too. Prometheus does not count the first sample of a series as an increase, so
- * it would otherwise miss a service's first failure.
+ * Writes the failure counters, even those that are zero. Prometheus does not count the first sample
+ * of a series as an increase, so it would otherwise miss a service's first failure.
  */
 static void write_failures(const struct cluster_metrics *c, const struct store *s,
 			   struct sw_buf *out)

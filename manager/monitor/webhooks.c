@@ -108,7 +108,7 @@ static size_t discard_response(char *p, size_t size, size_t n, void *arg)
 
 static void send_post_in_thread(struct sw_job *j)
 {
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	struct sender *s = container_of(j, struct sender, job);
 	char message[CURL_ERROR_SIZE] = "";
 	struct curl_slist *headers;

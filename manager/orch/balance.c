@@ -145,7 +145,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	return n;
 }
 
-void balance_reconcile(struct service_view *v)
+void rebalancer_reconcile(struct service_view *v)
 {
 	uint64_t task_id;
 	int64_t due_ms = INT64_MAX;

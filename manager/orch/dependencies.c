@@ -113,7 +113,7 @@ static void set_watching_dependencies(struct service_view *v, bool watching)
 	}
 }
 
-bool dependencies_check(struct service_view *v)
+bool dependencies_check_satisfied(struct service_view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 

@@ -89,7 +89,7 @@ bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t);
  */
 bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t);
 /** Whether the task's node is drained, or is excluded by the placement constraints. */
-bool service_view_is_node_excluded(const struct service_view *v, const Pb__Task *t);
+bool service_view_is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t);
 /** Whether the task is meant to be running, has not ended, and is on an available node. */
 bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t);
 /** Whether the task has the service's current revision, or another of the same family. */
@@ -102,7 +102,7 @@ bool service_view_task_is_current(const struct service_view *v, const Pb__Task *
  * Creates a task in the slot `key`. The task does not start before the wall-clock time
  * `not_before_ms`, which may be 0. `attempt` counts the slot's consecutive restarts. With
  * `wait_for_old`, the task waits for its predecessor: it is prepared, but does not start until
- * slot_promote is called.
+ * slot_start_task_when_due is called.
  */
 Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
 				   uint32_t attempt, bool wait_for_old);
@@ -132,7 +132,7 @@ void global_reconcile(struct service_view *v);
  * Returns true once the service's dependencies have been met, so that it may have tasks. Until
  * then, the reason for waiting is recorded in the service's `blocked_reason` field.
  */
-bool dependencies_check(struct service_view *v);
+bool dependencies_check_satisfied(struct service_view *v);
 /** Calls `mark` for each service that is waiting for this one. */
 void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
 				  void (*mark)(struct orch *o, uint64_t service_id));
@@ -144,9 +144,9 @@ Pb__JobRun *job_edit_run(struct service_view *v, uint64_t run_number);
 
 /* run.c */
 /** Creates and stops the tasks of an active run, and ends the run when it is finished. */
-void run_reconcile(struct service_view *v, const Pb__JobRun *run);
+void job_reconcile_run(struct service_view *v, const Pb__JobRun *run);
 /** Stops the live tasks of a run that has ended. */
-void run_stop(struct service_view *v, uint64_t run_number, Pb__TaskState desired);
+void job_stop_run_tasks(struct service_view *v, uint64_t run_number, Pb__TaskState desired);
 
 /* slot.c */
 /**
@@ -158,14 +158,14 @@ void slot_retire_dead_tasks(struct service_view *v, const struct slot *s);
  * Lets a prepared task start once its restart delay is over, by changing its desired state from
  * READY to RUNNING.
  */
-void slot_promote(struct service_view *v, const Pb__Task *t);
+void slot_start_task_when_due(struct service_view *v, const Pb__Task *t);
 /**
- * Replaces the slot's dead task, promotes a prepared one, and stops duplicates. Call it only for
+ * Replaces the slot's dead task, starts a prepared one, and stops duplicates. Call it only for
  * slots that the service should keep.
  */
 void slot_reconcile(struct service_view *v, const struct slot *s);
 /** Whether the slot has no live task, and the restart policy allows no new one. */
-bool slot_has_stopped_for_good(const struct service_view *v, const struct slot *s);
+bool slot_has_stopped_permanently(const struct service_view *v, const struct slot *s);
 /**
  * Whether a task of the current revision has died in this slot. The restart policy then decides on
  * its successor, so an update must not create one.
@@ -200,14 +200,14 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s, const
  */
 const Pb__UpdateConfig *update_config(const Pb__Service *s);
 bool update_uses_start_first(const struct service_view *v);
-void update_reconcile(struct service_view *v);
+void rolling_update_reconcile(struct service_view *v);
 
 /* balance.c */
 /**
  * Marks one task as moving, if the service rebalances automatically and none of its tasks is
  * already moving or starting.
  */
-void balance_reconcile(struct service_view *v);
+void rebalancer_reconcile(struct service_view *v);
 
 /* reaper.c */
 /** Removes the service's old tasks and unused revisions. */

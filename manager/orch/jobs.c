@@ -254,7 +254,7 @@ static void trim_history(struct service_view *v)
 		if (succeeded ? ++n_succeeded <= history_limit(v->service, succeeded)
 			      : ++n_failed <= history_limit(v->service, succeeded))
 			continue;
-		run_stop(v, r->number, PB__TASK_STATE__TASK_REMOVE);
+		job_stop_run_tasks(v, r->number, PB__TASK_STATE__TASK_REMOVE);
 		Pb__JobStatus *edited = edit_job(v);
 		msg_free(&edited->history[i]->base);
 		memmove(&edited->history[i], &edited->history[i + 1],
@@ -297,9 +297,9 @@ void job_reconcile(struct service_view *v)
 		const Pb__JobRun *r = v->service->job->history[i];
 
 		if (r->state == PB__JOB_STATE__JOB_ACTIVE)
-			run_reconcile(v, r);
+			job_reconcile_run(v, r);
 		else
-			run_stop(v, r->number, PB__TASK_STATE__TASK_SHUTDOWN);
+			job_stop_run_tasks(v, r->number, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	trim_history(v);
 	for (size_t i = 0; i < v->n_tasks && !service_view_is_tx_full(v); i++)

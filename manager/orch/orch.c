@@ -64,7 +64,7 @@ static bool depends_on_nodes(const Pb__Service *s)
 	return service_is_global(s) || s->spec->rebalance != PB__REBALANCE__REBALANCE_NEVER;
 }
 
-static void mark_services_depending_on_nodes(struct orch *o)
+static void mark_node_dependent_services(struct orch *o)
 {
 	struct store_iter it = {0};
 
@@ -90,7 +90,7 @@ static void mark_services_affected_by_node(struct orch *o, uint64_t node_id)
 
 	for (const Pb__Task *t; (t = store_next_node_task(o->store, node_id, &it)) != NULL;)
 		mark_service_dirty(o, t->service_id);
-	mark_services_depending_on_nodes(o);
+	mark_node_dependent_services(o);
 }
 
 void orch_reset(struct orch *o)
@@ -210,7 +210,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		remove_service(&v);
 	} else if (s->spec->task != NULL && s->spec->task->standalone != NULL) {
 		standalone_reconcile(&v);
-	} else if (dependencies_check(&v) && service_is_job(s)) {
+	} else if (dependencies_check_satisfied(&v) && service_is_job(s)) {
 		job_reconcile(&v);
 		reaper_reconcile(&v);
 	} else if (v.service->blocked_reason[0] == 0) {
@@ -218,8 +218,8 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 			global_reconcile(&v);
 		else
 			replicated_reconcile(&v);
-		update_reconcile(&v);
-		balance_reconcile(&v);
+		rolling_update_reconcile(&v);
+		rebalancer_reconcile(&v);
 		reaper_reconcile(&v);
 	}
 	if (v.due_ms != INT64_MAX)
@@ -244,6 +244,7 @@ static void continue_sweep(struct orch *o)
 	}
 }
 
+/* `max_rows` is a soft limit on the number of stored objects (rows) that `tx` changes. */
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_rows)
 {
 	int64_t now_ms = store_tx_now(tx);

@@ -1,10 +1,10 @@
 /*
- * Decides whether and when a dead task is replaced by a new one in the same slot (replica).
+ * Decides whether and when a dead task is replaced by a new one in the same slot. A slot is the
+ * position of one replica in its service.
  *
  * If the spec sets a delay, that delay is used unchanged. Otherwise, the delay starts at one second
- * and doubles, up to five minutes, while the slot keeps failing (Docker always waits five seconds);
- * a task that ran for a minute resets the delay. A task that died with its node is replaced at
- * once.
+ * and doubles with each failure, up to five minutes. It is reset once a task has run for a minute.
+ * (Docker always waits five seconds.) A task that died with its node is replaced at once.
  */
 #include "manager/orch/internal.h"
 
@@ -27,12 +27,13 @@ static bool condition_allows_restart(const Pb__RestartPolicy *p, const Pb__Task 
 	}
 }
 
-/* How many times the slot was already restarted within the policy's window. */
+/* How many times the slot's task has been restarted within the policy's window. */
 static uint64_t attempts_so_far(const struct service_view *v, const struct slot *s,
 				const Pb__RestartPolicy *p, const Pb__Task *dead)
 {
 	uint64_t n = 0;
 
+	/* `attempt` counts replacements by new tasks; `restarts` counts restarts in place. */
 	if (p->window_ms == 0)
 		return (uint64_t)dead->attempt + dead->restarts;
 	for (size_t i = 0; i < s->n_tasks; i++)
@@ -58,9 +59,8 @@ static int64_t lifetime_ms(const Pb__Task *t)
 }
 
 /*
- * Counts the consecutive tasks, from the newest backwards, that died within STABLE_LIFETIME_MS.
- * Returns one less than that count (but at least 0), so that the first failure gets the shortest
- * delay.
+ * Counts how many of the slot's latest tasks in a row died within STABLE_LIFETIME_MS. Returns one
+ * less than that count (but at least 0), so that the first failure gets the shortest delay.
  */
 static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 {

@@ -68,8 +68,8 @@ static const Pb__Task *find_live(const struct service_view *v, const struct slot
 }
 
 /*
- * Stops all tasks in the slot except `completed`. A task may be replaced because its node is
- * unreachable, and later turn out to have completed. Its successor is then no longer needed.
+ * Stops all tasks in the slot except `completed`. A task on an unreachable node gets replaced, but
+ * it may still complete. Its replacement is then no longer needed.
  */
 static void stop_other_tasks(struct service_view *v, const struct slot *s,
 			     const Pb__Task *completed)
@@ -102,12 +102,12 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 	live = find_live(v, s);
 	if (live != NULL) {
 		tally->live++;
-		slot_promote(v, live);
+		slot_start_task_when_due(v, live);
 	} else if (restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
 		tally->live++;
 		/*
-		 * After a rejection, a successor would fail at once, so it is not created until the
-		 * restart delay is over.
+		 * If the last task was rejected, a new one would fail at once too. It is therefore
+		 * not created until the restart delay is over.
 		 */
 		if (s->tasks[s->n_tasks - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before_ms > v->now_ms)
@@ -179,8 +179,8 @@ static void remove_surplus_slots(struct service_view *v, const struct run_view *
 }
 
 /*
- * Creates a task of a global job on each eligible node that has none, including nodes that join
- * during the run. The run does not wait for nodes that leave.
+ * Gives each eligible node a task of the global job, unless it already has one. This includes nodes
+ * that join during the run. The run does not wait for nodes that leave.
  */
 static void add_node_slots(struct service_view *v, const struct run_view *rv,
 			   struct slot_counts *tally)
@@ -256,7 +256,7 @@ static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 			continue;
 		/* No successor is created if the node is drained or excluded by constraints. */
 		if (!completed && find_live(v, s) == NULL &&
-		    service_view_is_node_excluded(v, s->tasks[0]))
+		    service_view_is_node_drained_or_excluded(v, s->tasks[0]))
 			slot_retire_dead_tasks(v, s);
 		else
 			reconcile_run_slot(v, &tally, s);
@@ -284,7 +284,7 @@ static void reconcile_replicated(struct service_view *v, const Pb__JobRun *run,
 		end_run(v, run->number, &tally, PB__JOB_STATE__JOB_FAILED);
 }
 
-void run_reconcile(struct service_view *v, const Pb__JobRun *run)
+void job_reconcile_run(struct service_view *v, const Pb__JobRun *run)
 {
 	struct run_view rv;
 
@@ -299,10 +299,10 @@ void run_reconcile(struct service_view *v, const Pb__JobRun *run)
 }
 
 /*
- * Completed tasks are left alone unless `desired` is REMOVE, so that their containers and logs stay
- * available.
+ * Unless `desired` is REMOVE, completed tasks are left alone, so that their containers and logs
+ * stay available.
  */
-void run_stop(struct service_view *v, uint64_t run_number, Pb__TaskState desired)
+void job_stop_run_tasks(struct service_view *v, uint64_t run_number, Pb__TaskState desired)
 {
 	for (size_t i = 0; i < v->n_tasks && !service_view_is_tx_full(v); i++) {
 		const Pb__Task *t = v->tasks[i];

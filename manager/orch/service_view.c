@@ -164,7 +164,7 @@ static bool is_task_excluded_from_node(const struct service_view *v, const Pb__T
 	return r != NULL && r->task != NULL && !v->orch->placement.may_stay(r->task, n);
 }
 
-bool service_view_is_node_excluded(const struct service_view *v, const Pb__Task *t)
+bool service_view_is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n = node_of_task(v, t);
 
@@ -173,7 +173,7 @@ bool service_view_is_node_excluded(const struct service_view *v, const Pb__Task 
 
 bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t)
 {
-	return t->node_id != 0 && (t->moving || service_view_is_node_excluded(v, t));
+	return t->node_id != 0 && (t->moving || service_view_is_node_drained_or_excluded(v, t));
 }
 
 /*

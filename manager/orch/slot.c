@@ -4,10 +4,10 @@
  *
  *	dead …  [stopping]  [old revision]  [current revision]
  *
- * A slot should have one live task that is current: the task has the service's current revision
- * (version of the task spec), and may stay on its node. A task that has an old revision or must
- * move is outdated, and update.c decides when to replace it. Revisions that differ only in
- * placement or pull policy form a family, and are treated as one revision here.
+ * A revision is a version of the service's task spec. A task is "current" if it has the current
+ * revision and may stay on its node. Otherwise it is "outdated", and update.c decides when to
+ * replace it. A slot should have one live, current task. Revisions that differ only in placement or
+ * pull policy form a family, and are treated as one revision here.
  */
 #include "manager/orch/internal.h"
 
@@ -32,8 +32,8 @@ const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *
 }
 
 /*
- * Returns the newest task of the current revision that has died or lost its node, or NULL. Also
- * returns NULL if that task was shut down on request.
+ * Among the tasks of the current revision, returns the newest one that has died or lost its node.
+ * Returns NULL if there is none, or if that task was shut down on request.
  */
 static const Pb__Task *last_dead_task(const struct service_view *v, const struct slot *s)
 {
@@ -101,8 +101,8 @@ void slot_retire_dead_tasks(struct service_view *v, const struct slot *s)
 	}
 }
 
-/* Lets a prepared task start once its restart delay is over. */
-void slot_promote(struct service_view *v, const Pb__Task *t)
+/* Lets a task that is being held in the READY state start once its restart delay is over. */
+void slot_start_task_when_due(struct service_view *v, const Pb__Task *t)
 {
 	if (t->desired != PB__TASK_STATE__TASK_READY)
 		return;
@@ -116,24 +116,25 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED);
 
-	return update_uses_start_first(v) || (outdated != NULL && outdated->moving &&
-					      service_view_task_in_current_family(v, outdated) &&
-					      !service_view_is_node_excluded(v, outdated));
+	return update_uses_start_first(v) ||
+	       (outdated != NULL && outdated->moving &&
+		service_view_task_in_current_family(v, outdated) &&
+		!service_view_is_node_drained_or_excluded(v, outdated));
 }
 
 /* If the update order is stop-first, the new task waits for the outdated one to end. */
-static void promote_in_order(struct service_view *v, const struct slot *s, const Pb__Task *t)
+static void start_in_update_order(struct service_view *v, const struct slot *s, const Pb__Task *t)
 {
 	/*
-	 * The timer is also needed because update.c waits until not_before_ms to stop the outdated
-	 * task.
+	 * Wake up at not_before_ms even if the new task can't start yet, because update.c waits
+	 * until then to stop the outdated task.
 	 */
 	if (t->not_before_ms > v->now_ms)
 		service_view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_uses_start_first(v, s) &&
 	    (slot_live_task(v, s, WANT_OUTDATED) != NULL || has_stopping_task(v, s)))
 		return;
-	slot_promote(v, t);
+	slot_start_task_when_due(v, t);
 }
 
 /*
@@ -154,7 +155,7 @@ static void stop_duplicates(struct service_view *v, const struct slot *s, bool w
 	}
 }
 
-bool slot_has_stopped_for_good(const struct service_view *v, const struct slot *s)
+bool slot_has_stopped_permanently(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *last_dead = last_dead_task(v, s);
 	int64_t not_before_ms;
@@ -185,7 +186,7 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	stop_duplicates(v, s, WANT_OUTDATED);
 	outdated = slot_live_task(v, s, WANT_OUTDATED);
 	if (current != NULL) {
-		promote_in_order(v, s, current);
+		start_in_update_order(v, s, current);
 		stop_duplicates(v, s, WANT_CURRENT);
 		return;
 	}
@@ -195,16 +196,16 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	if (outdated != NULL && !slot_is_restarting(v, s))
 		return; /* update.c decides when the outdated task is stopped */
 	/*
-	 * A task that could not be prepared would fail again at once, so its successor is not
-	 * created until the restart delay is over. Other successors are created now and prepared
-	 * during the delay.
+	 * A successor is normally created now, so that its node can prepare it during the restart
+	 * delay. The successor of a rejected task would be rejected at once too, so it is not
+	 * created until the delay is over.
 	 */
 	if (last_dead != NULL && last_dead->state == PB__TASK_STATE__TASK_REJECTED &&
 	    not_before_ms > v->now_ms) {
 		service_view_wake_at(v, not_before_ms);
 		return;
 	}
-	service_view_create_task(v, s->key, not_before_ms, attempt,
+	service_view_create_task(v, /* slot number or node ID */ s->key, not_before_ms, attempt,
 				 (outdated != NULL || has_stopping_task(v, s)) &&
 					 !slot_uses_start_first(v, s));
 }

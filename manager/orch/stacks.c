@@ -79,7 +79,7 @@ static bool remove_unused_objects(struct service_view *v, uint64_t stack_id, boo
 		for (const struct store_object *object;
 		     (object = store_next(v->orch->store, kinds[k], &it)) != NULL;) {
 			if (store_stack_id_of(kinds[k], object) != stack_id ||
-			    (!removing_stack && !store_is_retired(kinds[k], object)))
+			    (!removing_stack && !store_object_is_retired(kinds[k], object)))
 				continue;
 			if (is_used_by_revision(v, object->id) ||
 			    (!removing_stack && is_used_by_generation(v, stack_id, object->id)))

@@ -174,7 +174,8 @@ static void tally_slot(struct service_view *v, struct update_counts *tally, cons
 
 	/* If home_node_id is set, the task is waiting for that node, which holds its data. */
 	if (is_node_ineligible(v, s) ||
-	    (failed == NULL && current == NULL && old == NULL && slot_has_stopped_for_good(v, s)) ||
+	    (failed == NULL && current == NULL && old == NULL &&
+	     slot_has_stopped_permanently(v, s)) ||
 	    (current != NULL && current->home_node_id != 0))
 		return;
 	tally->total++;
@@ -224,7 +225,7 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 		return true; /* the new task is running, or needs the old task's local data */
 	if (is_unschedulable(current))
 		return !is_on_drained_node(v, old) &&
-		       (!start_first || service_view_is_node_excluded(v, old));
+		       (!start_first || service_view_is_node_drained_or_excluded(v, old));
 	return !start_first && current->not_before_ms <= v->now_ms &&
 	       current->state >= PB__TASK_STATE__TASK_READY;
 }
@@ -388,7 +389,7 @@ static void complete_update(struct service_view *v, const struct update_counts *
 	msg_set_str(&u->message, text);
 }
 
-void update_reconcile(struct service_view *v)
+void rolling_update_reconcile(struct service_view *v)
 {
 	const Pb__UpdateConfig *c = update_config(v->service);
 	struct update_counts tally = {0};

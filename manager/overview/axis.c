@@ -41,7 +41,7 @@ struct span {
 	size_t from, to; /* item indexes; `to` is exclusive */
 };
 
-static struct span span_of_range(const struct axis *a, const Pb__OverviewRange *range)
+static struct span id_range_to_index_span(const struct axis *a, const Pb__OverviewRange *range)
 {
 	struct span span = {SIZE_MAX, 0};
 
@@ -59,7 +59,7 @@ static bool is_group_boundary(const struct axis *a, size_t i)
 	return i == 0 || i == a->n_items || !sw_streq(a->items[i - 1].group, a->items[i].group);
 }
 
-static void add_own_line(struct axis *a, size_t i)
+static void add_line_for_item(struct axis *a, size_t i)
 {
 	a->items[i].line = (int)a->n_lines;
 	a->lines[a->n_lines++] =
@@ -86,14 +86,14 @@ static void add_fold(struct axis *a, struct span span, size_t fold_number, const
 		a->lines[a->n_lines++] = fold;
 	for (size_t i = span.from; i < span.to; i++)
 		if (has_own_line[i] || fold.count == 1)
-			add_own_line(a, i);
+			add_line_for_item(a, i);
 }
 
 /*
  * Chooses at most `n_spare_lines` items to get lines of their own, and returns one flag per item.
  * The caller frees the array.
  */
-static bool *choose_own_lines(const struct axis *a, struct span span, size_t n_spare_lines)
+static bool *choose_unfolded_items(const struct axis *a, struct span span, size_t n_spare_lines)
 {
 	bool *has_own_line = sw_new_n(bool, a->n_items);
 
@@ -120,7 +120,7 @@ static void add_folds(struct axis *a, struct span span, size_t max_lines)
 	for (size_t i = span.from + 1; i < span.to; i++)
 		n_groups += is_group_boundary(a, i);
 	by_group = n_groups > 1 && n_groups <= max_lines * 3 / 4;
-	has_own_line = choose_own_lines(a, span, max_lines - (by_group ? n_groups : n_chunks));
+	has_own_line = choose_unfolded_items(a, span, max_lines - (by_group ? n_groups : n_chunks));
 	for (size_t from = span.from, i = from + 1; i <= span.to; i++)
 		if (i == span.to ||
 		    (by_group ? is_group_boundary(a, i) : i - from == chunk_length)) {
@@ -131,7 +131,7 @@ static void add_folds(struct axis *a, struct span span, size_t max_lines)
 
 void axis_arrange(struct axis *a, const Pb__OverviewRange *range, size_t max_lines)
 {
-	struct span span = span_of_range(a, range);
+	struct span span = id_range_to_index_span(a, range);
 
 	a->n_lines = 0;
 	for (size_t i = 0; i < a->n_items; i++)
@@ -140,7 +140,7 @@ void axis_arrange(struct axis *a, const Pb__OverviewRange *range, size_t max_lin
 		add_folds(a, span, max_lines);
 	else
 		for (size_t i = span.from; i < span.to; i++)
-			add_own_line(a, i);
+			add_line_for_item(a, i);
 }
 
 Pb__OverviewHeading *axis_heading(const struct axis *a, size_t line)

@@ -1,6 +1,6 @@
 /*
- * Computes a service's verdict, which summarizes the service's tasks and says which task failures
- * still matter.
+ * Computes a service's verdict: a summary of its tasks and of the failures that still matter. The
+ * input is the tally (tally.h), which counts the tasks for each cell of the dashboard's grid.
  */
 #include "base/mem.h"
 #include "manager/overview/internal.h"
@@ -8,8 +8,8 @@
 #include "proto/task_state.h"
 
 /*
- * How long a state must last to count as steady. After this time, a failure counts as persistent,
- * and a running task counts as recovered.
+ * A failure counts as persistent once it has lasted this long. A task that has crashed counts as
+ * recovered once it has been running for this long.
  */
 enum { STEADY_STATE_MS = 10000 };
 
@@ -59,7 +59,7 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 	if (class == TALLY_ENDED && !failure_matters(tally, v->service, task))
 		return;
 	if (class == TALLY_RUNNING) {
-		/* The task is in a crash loop, and has recovered only if it stays up. */
+		/* The task has crashed often. It must run for a while to count as recovered. */
 		persistent = now_ms - task_up_since_ms(task) < STEADY_STATE_MS;
 	} else {
 		persistent =
@@ -83,7 +83,7 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 		for (int class = 0; class < TALLY_STOPPING; class ++)
 			v->desired += cell->tasks[class];
 	}
-	/* Failures of `swarmctl run` are not shown, because the user sees the result directly. */
+	/* One-off tasks are skipped, because `swarmctl run` already shows their failures. */
 	if (v->service->one_off || v->service->removing)
 		return;
 	for (it = omap_seek(&tally->troubled_tasks, omap_id(revision_id));

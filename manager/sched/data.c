@@ -204,7 +204,8 @@ static void consider_copies(struct home_search *search, const char *volume)
 				      : c,
 			      volume);
 	while (search->tx != NULL &&
-	       store_tx_next_edit(search->tx, PB__KIND__KIND_VOLUME_COPY, &tx_it, &id, &object))
+	       store_tx_next_changed_object(search->tx, PB__KIND__KIND_VOLUME_COPY, &tx_it, &id,
+					    &object))
 		consider_copy(search, (const Pb__VolumeCopy *)object, volume);
 }
 

@@ -87,7 +87,7 @@ void explain_privileges(const struct task_group *g, const struct node_info *n, s
 {
 	const Pb__NodeDescription *d = n->node->description;
 	const char *missing_privilege =
-		grant_find_missing(g->revision->task->container, d->privileges, d->n_privileges);
+		find_missing_grant(g->revision->task->container, d->privileges, d->n_privileges);
 
 	sw_buf_addf(b, "missing \"allow = %s\"", missing_privilege);
 }

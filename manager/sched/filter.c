@@ -15,8 +15,8 @@
 #include <strings.h>
 
 /*
- * Initializes the group that `t` belongs to. A group holds what the waiting tasks of one revision
- * (one version of a service's task spec) have in common.
+ * Initializes the group that `t` belongs to. Waiting tasks are grouped by revision, which is a
+ * version of a service's task spec. The group holds the data that its tasks share.
  */
 void group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
 		const Pb__Task *t)
@@ -35,7 +35,7 @@ void group_init(struct task_group *g, const struct sched *s, const struct store_
 		return;
 	g->constraints = sw_new_n(struct constraint, p->n_constraints);
 	for (size_t i = 0; i < p->n_constraints; i++)
-		/* The API refuses invalid constraints; any that were stored earlier are skipped. */
+		/* The API refuses invalid constraints. If one is in the store anyway, skip it. */
 		if (constraint_parse(p->constraints[i], &g->constraints[g->n_constraints], NULL) ==
 		    0)
 			g->n_constraints++;
@@ -55,8 +55,7 @@ static bool node_accepts_tasks(const Pb__Node *n)
 	       (n->spec == NULL || n->spec->availability == PB__AVAILABILITY__ACTIVE);
 }
 
-bool filter_availability_ok(const struct sched *s, const struct task_group *g,
-			    const struct node_info *n)
+bool availability_ok(const struct sched *s, const struct task_group *g, const struct node_info *n)
 {
 	(void)s;
 	(void)g;
@@ -192,18 +191,18 @@ static bool privileges_ok(const struct sched *s, const struct task_group *g,
 
 	(void)s;
 	return d == NULL || g->revision == NULL || g->revision->task == NULL ||
-	       grant_find_missing(g->revision->task->container, d->privileges, d->n_privileges) ==
+	       find_missing_grant(g->revision->task->container, d->privileges, d->n_privileges) ==
 		       NULL;
 }
 
 /*
- * The columns are name, accepts, reason, starts_with_count and add_detail. In a reason, %s is
- * replaced with a phrase such as "on 2 nodes".
+ * The columns are `name`, `accepts`, `reason`, `starts_with_count` and `add_detail`. In a reason,
+ * %s is replaced with a phrase such as "on 2 nodes".
  */
 const struct sched_filter sched_filters[] = {
-	{"availability", filter_availability_ok, "not available for new tasks", true,
+	{"availability", availability_ok, "not available for new tasks", true,
 	 explain_availability},
-	{"encryption", encryption_ok, "cannot encrypt the task's network: install wireguard-go",
+	{"encryption", encryption_ok, "cannot encrypt the task's traffic: install wireguard-go",
 	 true, NULL},
 	{"resources", resources_ok, "insufficient resources %s", false, explain_resources},
 	{"privileges", privileges_ok, "privileges not allowed by agent.conf %s", false,
@@ -226,8 +225,9 @@ _Static_assert(REASON_OTHER + 1 == SCHED_N_REASONS,
  * Only the first reason in the task's message is examined, because filter_describe_refusals starts
  * with the filter that refused the most nodes.
  */
-size_t sched_reason_of(const Pb__Task *t)
+size_t sched_wait_reason(const Pb__Task *t)
 {
+	/* A task's home node is an unavailable node that holds the task's volumes. */
 	if (t->home_node_id != 0)
 		return REASON_VOLUME;
 	for (size_t i = 0; i < sched_n_filters; i++) {
@@ -246,7 +246,7 @@ const char *sched_reason_name(size_t reason)
 	return reason == REASON_VOLUME ? "volume" : "other";
 }
 
-int filter_first_refusal(const struct sched *s, const struct task_group *g,
+int first_failing_filter(const struct sched *s, const struct task_group *g,
 			 const struct node_info *n)
 {
 	for (size_t i = 0; i < sched_n_filters; i++)
@@ -313,7 +313,7 @@ static bool spec_constraints_ok(const Pb__TaskSpec *spec, const Pb__Node *n)
 	return true;
 }
 
-bool sched_task_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n)
+bool sched_task_may_stay_on_node(const Pb__TaskSpec *spec, const Pb__Node *n)
 {
 	if (n->spec != NULL && n->spec->availability == PB__AVAILABILITY__DRAIN)
 		return false;
@@ -321,7 +321,7 @@ bool sched_task_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n)
 }
 
 /* Whether a global service with this spec should have a task on the node. */
-bool sched_node_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n)
+bool sched_node_is_eligible_for_spec(const Pb__TaskSpec *spec, const Pb__Node *n)
 {
 	return node_accepts_tasks(n) && spec_constraints_ok(spec, n);
 }

@@ -96,10 +96,9 @@ void explain_ports(const struct task_group *g, const struct node_info *n, struct
 void explain_max_replicas(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
 
 /** The first filter: whether the node is up and accepts tasks. */
-bool filter_availability_ok(const struct sched *s, const struct task_group *g,
-			    const struct node_info *n);
+bool availability_ok(const struct sched *s, const struct task_group *g, const struct node_info *n);
 /** The index of the first filter that refuses the node, or -1. */
-int filter_first_refusal(const struct sched *s, const struct task_group *g,
+int first_failing_filter(const struct sched *s, const struct task_group *g,
 			 const struct node_info *n);
 /** Whether the service's placement constraints exclude the node. */
 bool is_excluded_by_constraints(const struct sched *s, const struct task_group *g,

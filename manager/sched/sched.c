@@ -189,7 +189,7 @@ static struct node_info *tree_place_task(struct pass *p, const struct task_group
 	b->heap[0].n_service_tasks++;
 	b->heap[0].n_all_tasks++;
 	rank_update_shares(&b->heap[0], g->binpack);
-	if (filter_first_refusal(p->sched, g, n) >= 0) {
+	if (first_failing_filter(p->sched, g, n) >= 0) {
 		b->heap[0] = b->heap[--b->n_heap];
 		b->n_available--;
 	}
@@ -209,7 +209,7 @@ static struct branch *tree_build(struct pass *p, const struct task_group *g,
 	int64_t now_ms = store_tx_now(p->tx);
 
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
-		int refusing_filter = filter_first_refusal(p->sched, g, n);
+		int refusing_filter = first_failing_filter(p->sched, g, n);
 		struct rank r = {.info = n};
 
 		if (refusing_filter >= 0) {
@@ -284,7 +284,7 @@ static void place_preassigned(struct pass *p, const struct task_group *g, const 
 	struct node_info *n = node_info_get(p->sched, t->node_id);
 	unsigned refusal_counts[SCHED_FILTERS_MAX] = {0};
 	/* A node that no longer exists counts as refused by filter 0 (availability). */
-	int refusing_filter = n == NULL ? 0 : filter_first_refusal(p->sched, g, n);
+	int refusing_filter = n == NULL ? 0 : first_failing_filter(p->sched, g, n);
 
 	if (refusing_filter >= 0) {
 		refusal_counts[refusing_filter]++;
@@ -305,7 +305,7 @@ static bool place_at_home(struct pass *p, const struct task_group *g, const Pb__
 	struct home_node home;
 	bool has_home = sched_find_home(p->sched, p->tx, g, t, p->placed, p->n_placed, &home);
 	struct node_info *n = has_home ? node_info_get(p->sched, home.node_id) : NULL;
-	int refusing_filter = n != NULL ? filter_first_refusal(p->sched, g, n) : -1;
+	int refusing_filter = n != NULL ? first_failing_filter(p->sched, g, n) : -1;
 
 	if (n != NULL && is_excluded_by_constraints(p->sched, g, n)) {
 		n = NULL;
@@ -316,7 +316,7 @@ static bool place_at_home(struct pass *p, const struct task_group *g, const Pb__
 			sched_explain_wait_for_home(p->sched, &home, refusing_filter);
 
 		wait_for_home(p, t,
-			      sched_filters[refusing_filter].accepts == filter_availability_ok
+			      sched_filters[refusing_filter].accepts == availability_ok
 				      ? home.node_id
 				      : 0,
 			      reason);
@@ -431,7 +431,7 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 	struct omap_iter committed_it = omap_begin(&s->waiting);
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {
 		const Pb__Task *t = (const Pb__Task *)object;
 
 		if (!is_waiting(t))
@@ -441,7 +441,7 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 	}
 	for (const Pb__Task *t;
 	     s->must_retry_waiting_tasks && (t = omap_next(&committed_it)) != NULL;) {
-		if (store_tx_has_row(tx, PB__KIND__KIND_TASK, t->id) || !is_waiting(t))
+		if (store_tx_changes_object(tx, PB__KIND__KIND_TASK, t->id) || !is_waiting(t))
 			continue;
 		sw_grow(waiting, cap, n + 1);
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
@@ -490,7 +490,7 @@ bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_
 	if (n == NULL || sched_node_is_faulty(s, revision_id, node_id, now_ms))
 		return false;
 	group_init(&g, s, NULL, &t);
-	fits = filter_first_refusal(s, &g, n) < 0;
+	fits = first_failing_filter(s, &g, n) < 0;
 	group_fini(&g);
 	return fits;
 }

@@ -3,13 +3,13 @@
  *
  * The scheduler does no I/O. It follows the store's changes to track each node's usage (resources,
  * ports, tasks by service), so the cost of sched_run depends only on what has changed. Nodes are
- * ranked as in Docker. A node comes last if tasks of the same revision (version of the service's
- * task spec) have failed on it five times in five minutes. Among the rest, the best is the node
- * with the fewest tasks of the service, then the fewest tasks overall, then the smallest share of
- * its resources reserved. A service's spread preferences take precedence over this ranking. If the
- * cluster uses bin packing (Cluster.placement), a task that reserves resources is placed on the
- * fullest node that has room for it, so that whole nodes stay free for large tasks. Tasks that
- * reserve nothing are still spread across the nodes.
+ * ranked as in Docker. A node is ranked last if tasks of the same revision have failed on it five
+ * times in five minutes. (A revision is one version of a service's task spec.) Among the other
+ * nodes, the best is the one with the fewest tasks of the service, then the fewest tasks overall,
+ * then the smallest share of its resources reserved. A service's spread preferences take precedence
+ * over this ranking. If the cluster uses bin packing (Cluster.placement), a task that reserves
+ * resources is placed on the fullest node that has room for it, so that whole nodes stay free for
+ * large tasks. Tasks that reserve nothing are still spread across the nodes.
  */
 #pragma once
 
@@ -48,9 +48,12 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
  * Whether a task may stay on its node: the node still meets the spec's constraints and is not being
  * drained.
  */
-bool sched_task_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n);
-/** Whether a global service should have a task on this node. */
-bool sched_node_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
+bool sched_task_may_stay_on_node(const Pb__TaskSpec *spec, const Pb__Node *n);
+/**
+ * Whether the node accepts new tasks and meets the spec's constraints. A global service should have
+ * a task on every such node.
+ */
+bool sched_node_is_eligible_for_spec(const Pb__TaskSpec *spec, const Pb__Node *n);
 
 /**
  * Whether a task of the revision could move to the node: the node meets all of the task's
@@ -80,7 +83,7 @@ bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);
 /** Whether one node can run a task and, if not, why. */
 struct sched_node_result {
 	const Pb__Node *node;
-	const char *reason;             /* why the node was refused, or "fits" */
+	const char *reason;             /* why the node was ruled out, or "fits" */
 	const char *detail;             /* figures or names that explain the reason; may be "" */
 	const Pb__Resources *requested; /* NULL unless resources are the reason */
 	uint64_t free_nano_cpus, free_memory;
@@ -101,6 +104,6 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 
 enum { SCHED_N_REASONS = 10 };
 /** The main reason why a pending task has no node, as a number below SCHED_N_REASONS. */
-size_t sched_reason_of(const Pb__Task *t);
+size_t sched_wait_reason(const Pb__Task *t);
 /** The reason's label in metrics, such as "resources". */
 const char *sched_reason_name(size_t reason);

@@ -11,9 +11,10 @@
 #include <stdio.h>
 
 enum {
-	TRIM_SLACK = 200, /* trimming begins when EVENTS_KEPT is exceeded by this many */
+	TRIM_SLACK = 200, /* trimming begins above EVENTS_KEPT + TRIM_SLACK events */
 	MESSAGE_MAX_BYTES = 300,
-	RAND_BITS = 20, /* an event's ID is the time in ms, followed by this many random bits */
+	/* An event's ID is the time in ms, followed by this many random bits. */
+	ID_RANDOM_BITS = 20,
 };
 
 /* The event for one change, before it is added to the transaction. */
@@ -62,9 +63,9 @@ static void draft_service_update(const struct store_object *old, const struct st
 				 struct draft *draft)
 {
 	const Pb__Service *before = (const Pb__Service *)old, *after = (const Pb__Service *)new;
-	Pb__UpdateState previous =
+	Pb__UpdateState old_state =
 		before->update != NULL ? before->update->state : PB__UPDATE_STATE__UPDATE_NONE;
-	Pb__UpdateState current =
+	Pb__UpdateState new_state =
 		after->update != NULL ? after->update->state : PB__UPDATE_STATE__UPDATE_NONE;
 	const ProtobufCEnumValue *state_value;
 
@@ -74,9 +75,9 @@ static void draft_service_update(const struct store_object *old, const struct st
 			snprintf(draft->message_buf, sizeof draft->message_buf,
 				 "replicas %" PRIu64 " -> %" PRIu64, before->spec->replicas,
 				 after->spec->replicas);
-	} else if (previous != current && current != PB__UPDATE_STATE__UPDATE_NONE) {
+	} else if (old_state != new_state && new_state != PB__UPDATE_STATE__UPDATE_NONE) {
 		state_value = protobuf_c_enum_descriptor_get_value(&pb__update_state__descriptor,
-								   (int)current);
+								   (int)new_state);
 		draft->action = "update";
 		snprintf(draft->message_buf, sizeof draft->message_buf, "%s%s%s",
 			 state_value != NULL ? state_value->name : "?",
@@ -158,8 +159,8 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
 
 	pb__event__init(e);
 	do
-		e->id = (uint64_t)store_tx_now(tx) << RAND_BITS |
-			sw_rand_below(rand, 1U << RAND_BITS);
+		e->id = (uint64_t)store_tx_now(tx) << ID_RANDOM_BITS |
+			sw_rand_below(rand, 1U << ID_RANDOM_BITS);
 	while (store_tx_get(tx, PB__KIND__KIND_EVENT, e->id) != NULL);
 	e->object_id = event->object_id;
 	msg_set_str(&e->actor, who_requested_removal(tx, event->object_id) ?: "");
@@ -241,19 +242,19 @@ void events_set_actor(struct store_tx *tx, const char *actor)
 	uint64_t id;
 
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(tx, PB__KIND__KIND_EVENT, &it, &id, &object);)
+	     store_tx_next_changed_object(tx, PB__KIND__KIND_EVENT, &it, &id, &object);)
 		if (object != NULL)
 			msg_set_str(&((Pb__Event *)object)->actor, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &object);)
+	     store_tx_next_changed_object(tx, PB__KIND__KIND_SERVICE, &it, &id, &object);)
 		if (object != NULL && ((Pb__Service *)object)->removing)
 			msg_set_str(&((Pb__Service *)object)->removed_by, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &object);)
+	     store_tx_next_changed_object(tx, PB__KIND__KIND_STACK, &it, &id, &object);)
 		if (object != NULL && ((Pb__Stack *)object)->removing)
 			msg_set_str(&((Pb__Stack *)object)->removed_by, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &object);)
+	     store_tx_next_changed_object(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &object);)
 		if (object != NULL && store_stack_generation(store_tx_get_store(tx), id) == NULL)
 			msg_set_str(&((Pb__StackGeneration *)object)->actor, actor);
 }
@@ -273,7 +274,7 @@ void events_trim(struct store_tx *tx)
 		store_tx_remove(tx, PB__KIND__KIND_EVENT, object->id);
 }
 
-int events_check_name(const char *name, struct sw_error *err)
+int events_check_kind_and_action(const char *name, struct sw_error *err)
 {
 	static const struct {
 		const char *kind, *actions;

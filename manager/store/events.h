@@ -45,4 +45,4 @@ void events_trim(struct store_tx *tx);
  * Checks that `name` is a valid event name: a kind ("node"), or a kind and an action
  * ("node.down").
  */
-int events_check_name(const char *name, struct sw_error *err) SW_MUST_CHECK;
+int events_check_kind_and_action(const char *name, struct sw_error *err) SW_MUST_CHECK;

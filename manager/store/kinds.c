@@ -158,7 +158,7 @@ uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object)
  * flag set. A secret or config is retired when it is replaced, and is then renamed to NAME~ID
  * (control/files.c).
  */
-bool store_is_retired(Pb__Kind kind, const struct store_object *object)
+bool store_object_is_retired(Pb__Kind kind, const struct store_object *object)
 {
 	return kind == PB__KIND__KIND_NETWORK
 		       ? ((const Pb__Network *)object)->retired

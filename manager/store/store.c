@@ -364,7 +364,7 @@ void store_notify_reset(struct store *s)
 
 /* ---- queries ---- */
 
-uint64_t store_index(const struct store *s)
+uint64_t store_applied_index(const struct store *s)
 {
 	return s->index;
 }
@@ -474,8 +474,8 @@ const struct store_object *store_next(const struct store *s, Pb__Kind kind, stru
 	const struct store_item *item;
 
 	if (it->n_calls++ == 0)
-		it->it = omap_begin(&s->tables[kind].by_id);
-	item = omap_next(&it->it);
+		it->map_iter = omap_begin(&s->tables[kind].by_id);
+	item = omap_next(&it->map_iter);
 	return item != NULL ? item->object : NULL;
 }
 
@@ -494,8 +494,8 @@ static const struct store_object *next_by_key(const struct store *s, Pb__Kind ki
 	const struct store_item *item;
 
 	if (it->n_calls++ == 0)
-		it->it = omap_seek(&s->tables[kind].by_key[index_number], omap_id(key));
-	item = omap_next_with_prefix(&it->it, key);
+		it->map_iter = omap_seek(&s->tables[kind].by_key[index_number], omap_id(key));
+	item = omap_next_with_prefix(&it->map_iter, key);
 	return item != NULL ? item->object : NULL;
 }
 

@@ -124,7 +124,8 @@ size_t store_snapshot_read(struct store_snapshot *snap, uint8_t *buf, size_t cap
 void store_snapshot_end(struct store_snapshot *snap);
 
 /* ---- queries ---- */
-uint64_t store_index(const struct store *s); /* the Raft index of the last applied command */
+/** The Raft index of the last applied command. */
+uint64_t store_applied_index(const struct store *s);
 /** A hash of the state. Equal states have equal digests, regardless of their history. */
 uint64_t store_digest(const struct store *s);
 /**
@@ -151,7 +152,7 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
  * call. No command may be applied during the iteration.
  */
 struct store_iter {
-	struct omap_iter it;
+	struct omap_iter map_iter;
 	int n_calls;
 };
 /** Iterates over the objects of one kind. */
@@ -214,4 +215,4 @@ const char *store_object_name(Pb__Kind kind,
 /** Returns the ID of the stack that a network, secret or config belongs to. */
 uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object);
 /** Whether a network, secret or config is retired: kept only as long as something uses it. */
-bool store_is_retired(Pb__Kind kind, const struct store_object *object);
+bool store_object_is_retired(Pb__Kind kind, const struct store_object *object);

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-/* A change to one object. Each edit becomes one row of the packed command. */
+/* A change to one object. store_tx_pack turns each edit into one row of a Raft command. */
 struct edit {
 	uint64_t expected_version;   /* the version that was read, or 0 for a new object */
 	struct store_object *object; /* NULL if the object is removed */
@@ -115,7 +115,7 @@ const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	return e != NULL ? e->object : store_get(tx->store, kind, id);
 }
 
-bool store_tx_has_row(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
+bool store_tx_changes_object(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	return omap_has(&tx->edits, edit_key(kind, id));
 }
@@ -143,22 +143,23 @@ const struct store *store_tx_get_store(const struct store_tx *tx)
 static const struct edit *next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it)
 {
 	if (it->n_calls++ == 0)
-		it->it = omap_seek(&tx->edits, edit_key(kind, 0));
-	else if (it->it.key.first == kind)
-		omap_resume(&it->it); /* the caller may have added edits since the last call */
+		it->map_iter = omap_seek(&tx->edits, edit_key(kind, 0));
+	else if (it->map_iter.key.first == kind)
+		omap_resume(
+			&it->map_iter); /* the caller may have added edits since the last call */
 	else
 		return NULL;
-	return omap_next_with_prefix(&it->it, kind);
+	return omap_next_with_prefix(&it->map_iter, kind);
 }
 
-bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
-			uint64_t *ret_id, const struct store_object **ret)
+bool store_tx_next_changed_object(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
+				  uint64_t *ret_id, const struct store_object **ret)
 {
 	const struct edit *e = next_edit(tx, kind, it);
 
 	if (e == NULL)
 		return false;
-	*ret_id = it->it.key.second;
+	*ret_id = it->map_iter.key.second;
 	*ret = e->object;
 	return true;
 }
@@ -170,7 +171,7 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 
 	if (e == NULL)
 		return false;
-	*ret = (struct store_change){.kind = kind, .id = it->it.key.second, .new = e->object};
+	*ret = (struct store_change){.kind = kind, .id = it->map_iter.key.second, .new = e->object};
 	if (e->expected_version != 0)
 		ret->old = store_get(tx->store, kind, ret->id);
 	return true;

@@ -31,7 +31,7 @@ void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 /** Returns the object with the transaction's edits applied, or NULL if it doesn't exist. */
 const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 /** Whether the transaction creates, edits or removes the object. */
-bool store_tx_has_row(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
+bool store_tx_changes_object(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 bool store_tx_is_empty(const struct store_tx *tx);
 size_t store_tx_row_count(const struct store_tx *tx);
 /** Returns the `now_ms` that was passed to store_tx_new. */
@@ -40,19 +40,20 @@ const struct store *store_tx_get_store(const struct store_tx *tx);
 
 /**
  * Iterates in ID order over the objects of one kind that the transaction creates, edits or removes.
- * *ret is NULL if the object was removed. Zero `it` before the first call.
+ * *ret is NULL if the object was removed. The iterator must be zeroed before the first call.
  */
-bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
-			uint64_t *ret_id, const struct store_object **ret);
+bool store_tx_next_changed_object(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
+				  uint64_t *ret_id, const struct store_object **ret);
 /**
- * Like store_tx_next_edit, but also returns the object as it is in the store (NULL if it is new).
+ * Like store_tx_next_changed_object, but also returns the object as it is in the store (NULL if it
+ * is new).
  */
 bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 			  struct store_change *ret);
 
 /**
- * Returns SW_EPRECOND if the transaction contains anything that needs a higher level (version of
- * the data format; see proto/level.h) than the cluster's.
+ * Returns SW_EPRECOND if the cluster's level is too low for anything in the transaction. The level
+ * is the version of the data format; see proto/level.h.
  */
 int store_tx_check_level(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**

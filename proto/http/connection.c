@@ -74,8 +74,8 @@ static void connection_read(struct http_connection *c)
 		sw_buf_add(&c->in, bytes, (size_t)n);
 	/*
 	 * New bytes restart the timeout: the timer is stopped here, and the next step sets it
-	 * again. The exception is the head (the request line and headers), all of which must arrive
-	 * within one timeout period.
+	 * again. This does not apply to the head (the request line and headers): the whole head
+	 * must arrive within one timeout period.
 	 */
 	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
 		sw_timer_stop(&c->timeout_timer);
@@ -97,7 +97,7 @@ static void request_refuse(struct http_request *r, int status, const char *messa
 static bool request_accepts_input(const struct http_request *r)
 {
 	return !r->connection->must_close && !r->paused && r->output != HTTP_OUTPUT_DONE &&
-	       r->input != HTTP_INPUT_PENDING && r->input != HTTP_INPUT_DONE;
+	       r->input != HTTP_INPUT_AWAITING_HANDLER && r->input != HTTP_INPUT_DONE;
 }
 
 static void request_parse_head(struct http_request *r)
@@ -111,7 +111,7 @@ static void request_parse_head(struct http_request *r)
 	if (result != HTTP_PARSED_HEAD)
 		return;
 	sw_timer_stop(&c->timeout_timer);
-	r->input = HTTP_INPUT_PENDING;
+	r->input = HTTP_INPUT_AWAITING_HANDLER;
 	r->body_complete = !r->head->has_body;
 	if (c->over_connection_limit)
 		request_refuse(r, 503, "too many connections: try again later");
@@ -163,7 +163,7 @@ static void request_advance(struct http_request *r)
 	if (request_accepts_input(r) && r->input == HTTP_INPUT_HEAD)
 		request_parse_head(r);
 	if (request_accepts_input(r) &&
-	    (r->input == HTTP_INPUT_COLLECT || r->input == HTTP_INPUT_STREAM))
+	    (r->input == HTTP_INPUT_WHOLE_BODY || r->input == HTTP_INPUT_STREAM))
 		request_parse_body(r);
 	if (request_accepts_input(r) && r->input == HTTP_INPUT_RAW)
 		request_deliver_data(r, &c->in, c->eof);
@@ -282,9 +282,9 @@ static void connection_on_drained(struct http_connection *c)
 	}
 }
 
-static void connection_on_step(struct sw_deferred *l)
+static void connection_on_step(struct sw_deferred *d)
 {
-	struct http_connection *c = container_of(l, struct http_connection, step);
+	struct http_connection *c = container_of(d, struct http_connection, step);
 
 	if (c->request != NULL)
 		request_advance(c->request);

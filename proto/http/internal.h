@@ -19,7 +19,7 @@ struct http_server {
 	unsigned n_connections;
 	struct sw_refcount refcount;
 	void (*on_closed)(void *);
-	void *closed_arg;
+	void *on_closed_arg;
 };
 
 struct http_connection {
@@ -45,11 +45,11 @@ struct http_connection {
 
 /* How the client's bytes are being handled. */
 enum http_input {
-	HTTP_INPUT_HEAD,    /* reading the request line and headers */
-	HTTP_INPUT_PENDING, /* the handler has not asked for the body yet */
-	HTTP_INPUT_COLLECT, /* buffering the whole body (http_read_body) */
-	HTTP_INPUT_STREAM,  /* passing the body on as it arrives (http_stream_body) */
-	HTTP_INPUT_RAW,     /* passing on unparsed bytes (http_hijack) */
+	HTTP_INPUT_HEAD,             /* reading the request line and headers */
+	HTTP_INPUT_AWAITING_HANDLER, /* the handler has not asked for the body yet */
+	HTTP_INPUT_WHOLE_BODY,       /* buffering the whole body (http_read_body) */
+	HTTP_INPUT_STREAM,           /* passing the body on as it arrives (http_stream_body) */
+	HTTP_INPUT_RAW,              /* passing on unparsed bytes (http_hijack) */
 	HTTP_INPUT_DONE,
 };
 

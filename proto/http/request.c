@@ -129,7 +129,7 @@ static bool request_send_text(struct http_request *r, const char *text)
 
 static void request_start_body(struct http_request *r, enum http_input mode, size_t max_bytes)
 {
-	SW_ASSERT(r->input == HTTP_INPUT_PENDING);
+	SW_ASSERT(r->input == HTTP_INPUT_AWAITING_HANDLER);
 	r->input = mode;
 	r->body.max = max_bytes;
 	if (strcasecmp(http_header(r, "Expect") ?: "", "100-continue") == 0 &&
@@ -141,7 +141,7 @@ static void request_start_body(struct http_request *r, enum http_input mode, siz
 
 void http_read_body(struct http_request *r, size_t max_bytes)
 {
-	request_start_body(r, HTTP_INPUT_COLLECT, max_bytes);
+	request_start_body(r, HTTP_INPUT_WHOLE_BODY, max_bytes);
 }
 
 void http_stream_body(struct http_request *r)
@@ -183,7 +183,7 @@ static void response_begin(struct http_request *r, int status, const char *conte
 	 * If the request's body is left unread, the connection must be closed. Tell the client, so
 	 * that it does not try to reuse the connection.
 	 */
-	c->no_more_requests |= r->input == HTTP_INPUT_PENDING && !r->body_complete;
+	c->no_more_requests |= r->input == HTTP_INPUT_AWAITING_HANDLER && !r->body_complete;
 	if (content_type != NULL)
 		http_add_header(r, "Content-Type", content_type);
 	if (c->no_more_requests && r->input != HTTP_INPUT_RAW)

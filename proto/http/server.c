@@ -91,14 +91,14 @@ static void server_on_closed(struct sw_refcount *refcount)
 	struct http_server *s = container_of(refcount, struct http_server, refcount);
 
 	if (s->on_closed != NULL)
-		s->on_closed(s->closed_arg);
+		s->on_closed(s->on_closed_arg);
 	free(s);
 }
 
 void http_server_close(struct http_server *s, void (*cb)(void *), void *arg)
 {
 	s->on_closed = cb;
-	s->closed_arg = arg;
+	s->on_closed_arg = arg;
 	if (s->fd >= 0)
 		uv_close((uv_handle_t *)&s->poll, server_on_poll_closed);
 	sw_close_fd(&s->fd);

@@ -428,8 +428,8 @@ int pki_cert_info_from_pem(const char *cert, struct pki_cert_info *ret, struct s
 	return pki_cert_info_from_x509(x509, ret, err);
 }
 
-int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
-	       char **ret_cert, struct sw_error *err)
+int pki_extend_cert(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
+		    char **ret_cert, struct sw_error *err)
 {
 	auto_x509 *ca = read_cert(ca_cert, err);
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;

@@ -51,8 +51,8 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
  * Extends the certificate's validity to `lifetime_ms` from now. The key, the subject and the time
  * of issue stay the same.
  */
-int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
-	       char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
+int pki_extend_cert(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
+		    char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Cross-signs a new root certificate with the previous root's key. A node whose certificate is
  * signed by the new root also presents the cross-signed certificate, so that peers that trust only

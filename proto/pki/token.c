@@ -55,9 +55,7 @@ char *pki_token_new_secret(void)
 
 	for (size_t i = 0; i < SECRET_LEN;) {
 		sw_rand_secure_bytes(&byte, 1);
-		/*
-		 * 252 is 7 * 36. Skipping 252 to 255 makes all digits equally likely.
-		 */
+		/* Discard values of 252 (7 * 36) or more, to make all digits equally likely. */
 		if (byte < 252)
 			secret[i++] = digits[byte % 36];
 	}

@@ -36,7 +36,7 @@ struct rpc_channel {
 	struct sw_backoff backoff;
 	struct sw_rand rand;
 	bool keep_connected, closing, hub_closed;
-	bool reported_up;           /* the last state reported by on_state */
+	bool reported_up;           /* the last state reported by on_state_change */
 	struct sw_error last_error; /* why the last connection failed */
 	void (*close_cb)(void *);
 	void *close_arg;
@@ -345,8 +345,8 @@ static void report_state_change(struct rpc_channel *c)
 	if (up == c->reported_up)
 		return;
 	c->reported_up = up;
-	if (c->options.on_state != NULL)
-		c->options.on_state(c, up, up ? NULL : &c->last_error, c->options.arg);
+	if (c->options.on_state_change != NULL)
+		c->options.on_state_change(c, up, up ? NULL : &c->last_error, c->options.arg);
 }
 
 static void channel_after_hub_run(struct hub *h)
@@ -383,7 +383,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	if (c->options.keepalive_ms == 0)
 		c->options.keepalive_ms = KEEPALIVE_MS;
 	c->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
-	sw_rand_init(&c->rand, sw_rand_seed());
+	sw_rand_init(&c->rand, sw_rand_new_seed());
 	sw_list_init(&c->conns);
 	sw_list_init(&c->waiting);
 	sw_fail(&c->last_error, SW_EUNAVAIL, "not connected yet");
@@ -540,10 +540,11 @@ static const struct rpc_stream_ops unary_ops = {
 	.on_end = unary_on_end,
 };
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t timeout_ms,
-	       void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg),
-	       void *arg)
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
+		    void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status,
+			       void *arg),
+		    void *arg)
 {
 	struct unary_call *u = sw_new(struct unary_call);
 	struct rpc_stream *s;

@@ -260,7 +260,8 @@ static bool was_not_processed(const struct rpc_stream *upstream, const struct sw
 static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct forward *f = arg;
-	bool can_retry = was_not_processed(s, status) || s->method->routing == RPC_LEADER_RETRY;
+	bool can_retry =
+		was_not_processed(s, status) || s->method->routing == RPC_TO_LEADER_WITH_RETRY;
 	struct sw_error err, outcome_unknown;
 
 	f->upstream_stream = NULL;
@@ -343,7 +344,7 @@ void rpc_forward(struct rpc_stream *s, struct rpc_channel *to,
 	struct forward *f = forward_new(s);
 
 	start_upstream_call(f, to);
-	stream_mark_ready(s); /* the request may be complete already */
+	stream_schedule_delivery(s); /* the request may be complete already */
 	if (first_message == NULL)
 		return;
 	protobuf_c_message_pack(first_message, packed);
@@ -368,7 +369,7 @@ static void handle_locally(struct forward *f)
 	rpc_stream_set_ops(s, NULL, NULL);
 	s->on_raw_message = NULL;
 	s->dispatched = false;
-	stream_mark_ready(s);
+	stream_schedule_delivery(s);
 	f->caller_stream = NULL;
 	free_forward_if_done(f);
 }

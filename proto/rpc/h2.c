@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { MAX_REASON_LEN = 200 }; /* how much of a GOAWAY's text is quoted in errors */
+enum { MAX_REASON_LEN = 200 }; /* errors quote at most this much of a GOAWAY frame's text */
 
 static struct rpc_stream *find_stream(nghttp2_session *h2, int32_t id)
 {
@@ -57,7 +57,7 @@ static void handle_headers(struct conn *c, struct rpc_stream *s, const nghttp2_f
 	}
 	if (ends_stream)
 		stream_on_remote_end(s);
-	stream_mark_ready(s);
+	stream_schedule_delivery(s);
 }
 
 static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
@@ -91,7 +91,7 @@ static int h2_on_frame_recv(nghttp2_session *h2, const nghttp2_frame *f, void *a
 	case NGHTTP2_DATA:
 		if (s != NULL && (f->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
 			stream_on_remote_end(s);
-			stream_mark_ready(s);
+			stream_schedule_delivery(s);
 		}
 		break;
 	case NGHTTP2_SETTINGS:
@@ -138,8 +138,8 @@ static int h2_on_stream_close(nghttp2_session *h2, int32_t id, uint32_t error, v
 }
 
 /*
- * A server may finish its answer before the request is complete. It then resets the stream, so that
- * the client stops sending (RFC 9113, 8.1).
+ * A server may finish its response before the request is complete. It then resets the stream, so
+ * that the client stops sending (RFC 9113, 8.1).
  */
 static int h2_on_frame_send(nghttp2_session *h2, const nghttp2_frame *f, void *arg)
 {

@@ -1,5 +1,5 @@
 /*
- * The standard health service, grpc.health.v1:
+ * Implements gRPC's standard health service, grpc.health.v1:
  * https://github.com/grpc/grpc/blob/master/doc/health-checking.md
  */
 #include "base/str.h"

@@ -292,7 +292,7 @@ struct rpc_stream {
 
 struct rpc_stream *stream_new(struct hub *h, size_t max_message_bytes);
 /** Schedules stream_deliver_events, which delivers the stream's pending events to its owner. */
-void stream_mark_ready(struct rpc_stream *s);
+void stream_schedule_delivery(struct rpc_stream *s);
 /** Whether the call is still open, and we have not finished sending. */
 bool stream_can_send(const struct rpc_stream *s);
 /** Called when the peer has sent its last frame. */
@@ -321,7 +321,7 @@ void stream_force_send(struct rpc_stream *s, const void *p, size_t n);
 int stream_start_request(struct rpc_stream *s);
 /** nghttp2's callbacks use the next two functions to fill `in` and to drain `out`. */
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n);
-ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags);
+ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags);
 /** Records one received header. Returns false if the headers exceed RPC_MAX_HEADER_BYTES. */
 bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len, const char *value,
 			   size_t value_len);

@@ -31,7 +31,7 @@ struct rpc_tls;
  * them.
  */
 enum rpc_role {
-	RPC_ROLE_NONE = 1, /* no certificate: may only call what a joining node needs */
+	RPC_ROLE_NONE = 1, /* no certificate: limited to the methods needed for joining */
 	RPC_ROLE_WORKER = 2,
 	RPC_ROLE_MANAGER = 4,
 	RPC_ROLE_OPERATOR = 8,
@@ -93,9 +93,9 @@ struct rpc_stream_ops {
  * leader.
  */
 enum rpc_routing {
-	RPC_NOT_ROUTED,   /* the server that receives the call handles it */
-	RPC_LEADER,       /* the call ends with SW_EUNKNOWN if the leader is lost meanwhile */
-	RPC_LEADER_RETRY, /* the call is idempotent, so it is retried on the next leader */
+	RPC_NOT_ROUTED, /* the server that receives the call handles it */
+	RPC_TO_LEADER,  /* the call ends with SW_EUNKNOWN if the leader is lost meanwhile */
+	RPC_TO_LEADER_WITH_RETRY, /* the call is idempotent, so it is retried on the next leader */
 };
 
 /**
@@ -128,7 +128,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m) SW_MUST_CH
 /** Like rpc_stream_send, for a message that is already packed. */
 bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n) SW_MUST_CHECK;
 /** The number of bytes in the send queue. */
-size_t rpc_stream_queued(const struct rpc_stream *s);
+size_t rpc_stream_queued_bytes(const struct rpc_stream *s);
 /**
  * Asks for on_writable to be called once, as soon as the queue is empty. If it is empty already,
  * on_writable runs on a later loop iteration.
@@ -142,7 +142,7 @@ void rpc_stream_cancel(struct rpc_stream *s);
 void rpc_stream_pause(struct rpc_stream *s, bool paused);
 /**
  * Returns the peer, or the original caller if the call was forwarded. Once the call has ended, this
- * function may return an anonymous peer instead, so copy in advance any details that on_end needs.
+ * function may return an anonymous peer instead, so save any details that on_end will need.
  */
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s);
 /** Returns the absolute deadline on uv_now's clock, or 0 if there is none. */
@@ -169,16 +169,16 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err);
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m);
 
 /** A table of methods, and the `arg` that is passed to their handlers. */
-struct rpc_table {
+struct rpc_method_table {
 	const struct rpc_method *methods; /* terminated by a row without a path */
 	void *arg;
 };
 
 struct rpc_server_options {
-	const struct rpc_table *tables; /* terminated by a table without methods */
-	void *arg;                      /* passed to the callbacks below */
-	size_t max_message_bytes;       /* defaults to 4 MiB */
-	unsigned max_connections;       /* defaults to 4096 */
+	const struct rpc_method_table *tables; /* terminated by a table without methods */
+	void *arg;                             /* passed to the callbacks below */
+	size_t max_message_bytes;              /* defaults to 4 MiB */
+	unsigned max_connections;              /* defaults to 4096 */
 	bool require_certificate; /* refuse peers without a certificate during the handshake */
 	/**
 	 * Returns the channel on which to forward calls to the leader, or NULL if we are the
@@ -262,7 +262,8 @@ struct rpc_channel_options {
 	 */
 	int (*admit)(void *arg, struct rpc_peer *peer, struct sw_error *err);
 	/** Called when the connection is established or lost. May be NULL. */
-	void (*on_state)(struct rpc_channel *c, bool up, const struct sw_error *reason, void *arg);
+	void (*on_state_change)(struct rpc_channel *c, bool up, const struct sw_error *reason,
+				void *arg);
 	void *arg;
 };
 
@@ -290,10 +291,11 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
  * Starts a unary call. cb is called exactly once, with the reply (NULL on failure), which is valid
  * until cb returns.
  */
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t timeout_ms,
-	       void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg),
-	       void *arg);
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
+		    void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status,
+			       void *arg),
+		    void *arg);
 
 /* ---- TLS ---- */
 

@@ -104,7 +104,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	sw_timer_init(&s->shutdown_grace_timer, loop, &s->refcount, server_on_grace_expired);
 	sw_timer_init(&s->leader_poll_timer, loop, &s->refcount, server_on_leader_poll);
 	register_methods(s, health_methods, s);
-	for (const struct rpc_table *t = o->tables; t != NULL && t->methods != NULL; t++)
+	for (const struct rpc_method_table *t = o->tables; t != NULL && t->methods != NULL; t++)
 		register_methods(s, t->methods, t->arg);
 	s->options.tables = NULL;
 	return s;

@@ -84,7 +84,7 @@ static void stream_free(struct rpc_stream *s)
 	h->n_streams--;
 }
 
-void stream_mark_ready(struct rpc_stream *s)
+void stream_schedule_delivery(struct rpc_stream *s)
 {
 	if (!sw_list_is_linked(&s->ready_link))
 		sw_list_append(&s->hub->ready, &s->ready_link);
@@ -141,7 +141,7 @@ void stream_abort(struct rpc_stream *s, const struct sw_error *status, uint32_t 
 	sw_buf_fini(&s->in);
 	sw_buf_fini(&s->out);
 	s->out_offset = 0;
-	stream_mark_ready(s);
+	stream_schedule_delivery(s);
 }
 
 /* ---- Sending ---- */
@@ -177,11 +177,11 @@ static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 
 static bool should_notify_writable(const struct rpc_stream *s)
 {
-	return (s->queue_full && rpc_stream_queued(s) <= RPC_QUEUE_BYTES / 2) ||
-	       (s->notify_when_empty && rpc_stream_queued(s) == 0);
+	return (s->queue_full && rpc_stream_queued_bytes(s) <= RPC_QUEUE_BYTES / 2) ||
+	       (s->notify_when_empty && rpc_stream_queued_bytes(s) == 0);
 }
 
-ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags)
+ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags)
 {
 	size_t n_queued = s->out.len - s->out_offset;
 	size_t count = n_queued < n ? n_queued : n;
@@ -198,7 +198,7 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 			s->out_offset = 0;
 		}
 		if (should_notify_writable(s))
-			stream_mark_ready(s);
+			stream_schedule_delivery(s);
 	}
 	if (count == n_queued && s->local != DIRECTION_SENDING) {
 		*flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -223,7 +223,7 @@ static ssize_t stream_on_data_request(nghttp2_session *h2, int32_t id, uint8_t *
 
 	(void)source, (void)arg;
 	/* If the stream is detached, RST_STREAM is being sent, and nothing may follow it. */
-	return s != NULL ? stream_provide_data(s, buf, n, flags) : NGHTTP2_ERR_DEFERRED;
+	return s != NULL ? stream_dequeue_output(s, buf, n, flags) : NGHTTP2_ERR_DEFERRED;
 }
 
 static void schedule_send(struct rpc_stream *s)
@@ -307,7 +307,7 @@ static void schedule_send_or_fail(struct rpc_stream *s, bool was_queued)
  */
 static bool check_queue_space(struct rpc_stream *s)
 {
-	if (rpc_stream_queued(s) < RPC_QUEUE_BYTES)
+	if (rpc_stream_queued_bytes(s) < RPC_QUEUE_BYTES)
 		return true;
 	s->queue_full = true;
 	return false;
@@ -339,11 +339,11 @@ void stream_force_send(struct rpc_stream *s, const void *p, size_t n)
 	if (!stream_can_send(s))
 		return;
 	schedule_send_or_fail(s, n <= s->max_message_bytes && frame_append_packed(&s->out, p, n));
-	if (rpc_stream_queued(s) >= RPC_QUEUE_BYTES)
+	if (rpc_stream_queued_bytes(s) >= RPC_QUEUE_BYTES)
 		s->queue_full = true;
 }
 
-size_t rpc_stream_queued(const struct rpc_stream *s)
+size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return s->out.len - s->out_offset;
 }
@@ -352,7 +352,7 @@ void rpc_stream_notify_when_empty(struct rpc_stream *s)
 {
 	s->notify_when_empty = true;
 	if (stream_can_send(s) && should_notify_writable(s))
-		stream_mark_ready(s);
+		stream_schedule_delivery(s);
 }
 
 void rpc_stream_half_close(struct rpc_stream *s)
@@ -399,7 +399,7 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 		return;
 	s->owner_done = true;
 	if (s->phase == PHASE_NOTIFIED) /* already ended: let stream_deliver_events free it */
-		stream_mark_ready(s);
+		stream_schedule_delivery(s);
 	else if (stream_can_send(s))
 		send_status(s, err);
 }
@@ -453,7 +453,7 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 		return;
 	}
 	s->conn->unhandled_bytes += n;
-	stream_mark_ready(s);
+	stream_schedule_delivery(s);
 }
 
 /*
@@ -578,7 +578,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 	if (s->server_side && s->local != DIRECTION_SENDING) {
 		stream_set_phase(s, PHASE_CLOSED);
 		stream_detach(s);
-		stream_mark_ready(s);
+		stream_schedule_delivery(s);
 	} else if (s->server_side) {
 		sw_fail(&err, SW_ECANCELED, "the caller has cancelled the call");
 		stream_abort(s, &err, NGHTTP2_NO_ERROR);
@@ -587,7 +587,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 		stream_set_phase(s, PHASE_CLOSED);
 		stream_on_remote_end(s);
 		stream_detach(s);
-		stream_mark_ready(s);
+		stream_schedule_delivery(s);
 	} else {
 		error_from_h2_code(h2_error, &err);
 		s->refused = h2_error == NGHTTP2_REFUSED_STREAM;
@@ -705,7 +705,7 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 		return;
 	s->paused = paused;
 	if (!paused)
-		stream_mark_ready(s);
+		stream_schedule_delivery(s);
 }
 
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)

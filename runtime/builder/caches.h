@@ -1,8 +1,7 @@
 /**
- * Manages the cache folders for RUN --mount=type=cache, which are kept between builds. A step (a
- * running RUN instruction) holds a lock on each folder that it uses, so that the folder can't be
- * removed while in use. These functions may be called concurrently from several threads and
- * processes.
+ * Manages the cache folders for RUN --mount=type=cache. The folders are kept between builds. While
+ * a RUN step executes, it holds a lock on each folder that it uses, so that the folder can't be
+ * removed. These functions may be called concurrently from several threads and processes.
  */
 #pragma once
 

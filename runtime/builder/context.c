@@ -40,7 +40,7 @@ struct entry {
 
 struct bld_context {
 	char *pool_dir;
-	struct entry *entries; /* sorted by path once the context is sealed */
+	struct entry *entries; /* sorted by path once the context is finalized */
 	size_t n_entries, cap_entries;
 	size_t path_bytes;      /* including link targets */
 	uint32_t *sorted_index; /* maps the client's index to the index in `entries` */
@@ -162,7 +162,7 @@ static int compare_paths(const void *a, const void *b)
 	return strcmp(((const struct entry *)a)->path, ((const struct entry *)b)->path);
 }
 
-int bld_context_seal(struct bld_context *c, struct sw_error *err)
+int bld_context_finalize(struct bld_context *c, struct sw_error *err)
 {
 	if (c->n_entries > 1)
 		qsort(c->entries, c->n_entries, sizeof *c->entries, compare_paths);

@@ -34,7 +34,7 @@ int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64
 		    int64_t mtime, const char *digest_hex, const char *target,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Sorts the entries and rejects duplicate paths. Call this after adding the last entry. */
-int bld_context_seal(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
+int bld_context_finalize(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Finds the files whose content is not in the pool, and returns their count. *ret receives their

@@ -183,7 +183,7 @@ char **bld_image_shell(const struct bld_image *image)
 
 /* ---- instructions ---- */
 
-void bld_image_add_history(struct bld_image *image, const char *created_by, const char *created_at,
+void bld_image_record_step(struct bld_image *image, const char *created_by, const char *created_at,
 			   const char *diff_id)
 {
 	json_t *entry = json_pack("{s:s, s:o}", "created", created_at, "created_by",
@@ -202,7 +202,7 @@ void bld_image_add_history(struct bld_image *image, const char *created_by, cons
 /* The context for the apply_* functions, each of which executes one kind of instruction. */
 struct apply_ctx {
 	struct bld_image *image;
-	const struct bld_instr *instr;
+	const struct bld_instr *instr;           /* instr->node is its node in the parse tree */
 	struct bld_shell_options expand_options; /* for expanding variables */
 	struct sw_error *err;
 };
@@ -475,7 +475,7 @@ static int apply_shell(struct apply_ctx *a)
 static int apply_onbuild(struct apply_ctx *a)
 {
 	json_t *config = bld_image_config(a->image), *list = json_object_get(config, "OnBuild");
-	sw_autofree char *text = bld_instr_trigger_text(a->instr);
+	sw_autofree char *text = bld_instr_onbuild_trigger(a->instr);
 
 	if (check_utf8(a, text, "the text") < 0)
 		return a->err->code;
@@ -515,11 +515,11 @@ bool bld_image_try_apply(struct bld_image *image, const struct bld_instr *instr,
 		return false;
 	*ret_rc = apply_functions[instr->kind](&a);
 	if (*ret_rc == 0)
-		bld_image_add_history(image, instr->node->original, created_at, NULL);
+		bld_image_record_step(image, instr->node->original, created_at, NULL);
 	return true;
 }
 
-char **bld_image_take_triggers(struct bld_image *image)
+char **bld_image_take_onbuild_triggers(struct bld_image *image)
 {
 	json_t *config = bld_image_config(image), *trigger;
 	char **triggers = NULL;
@@ -529,7 +529,7 @@ char **bld_image_take_triggers(struct bld_image *image)
 		if (json_is_string(trigger))
 			triggers = sw_strv_add(triggers, json_string_value(trigger));
 	json_object_del(config, "OnBuild");
-	/* This function runs at the start of a stage, so forget that the base stage set CMD. */
+	/* A new stage is starting, and it has not set CMD yet. */
 	json_object_del(image->doc, "swarm.cmd");
 	return triggers;
 }

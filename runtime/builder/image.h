@@ -51,7 +51,7 @@ const char *bld_image_workdir(const struct bld_image *image);
  * Adds an instruction to the image's history, and its layer to the image. `diff_id` is NULL if the
  * instruction did not change any files.
  */
-void bld_image_add_history(struct bld_image *image, const char *created_by, const char *created_at,
+void bld_image_record_step(struct bld_image *image, const char *created_by, const char *created_at,
 			   const char *diff_id);
 /**
  * If the instruction changes only the configuration, executes it, stores 0 or an error code in
@@ -61,6 +61,6 @@ void bld_image_add_history(struct bld_image *image, const char *created_by, cons
 bool bld_image_try_apply(struct bld_image *image, const struct bld_instr *instr, char escape,
 			 const char *created_at, int *ret_rc, struct sw_error *err);
 /** Removes and returns the image's ONBUILD triggers; the caller frees the result. */
-char **bld_image_take_triggers(struct bld_image *image);
+char **bld_image_take_onbuild_triggers(struct bld_image *image);
 /** Serializes the document deterministically; the caller frees the result. */
 char *bld_image_to_json(const struct bld_image *image);

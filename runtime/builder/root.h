@@ -1,7 +1,7 @@
 /**
  * A root is the file system that a build step (a Dockerfile instruction) sees, usually an overlay
- * mount of image layers. Every access is confined to the root: no symbolic link in an image or a
- * build context can lead out of it.
+ * mount of image layers. Every access is confined to the root, even if the path contains symbolic
+ * links from an image or a build context.
  */
 #pragma once
 
@@ -13,9 +13,9 @@ struct bld_root {
 	int fd;            /* an O_PATH descriptor of the root */
 	char *path;        /* the path of the root on the host */
 	char *mount_point; /* NULL if nothing is mounted */
-	/* overlayfs's upper folder, which receives all changes; NULL if the root is read-only */
+	/* the overlay's upper folder, which receives all changes; NULL if the root is read-only */
 	char *upper_dir;
-	char *work_dir;        /* overlayfs's work folder; NULL if the root is read-only */
+	char *work_dir;        /* the overlay's work folder; NULL if the root is read-only */
 	char *empty_lower_dir; /* an empty folder, used when there are no layers; otherwise NULL */
 };
 
@@ -32,8 +32,8 @@ int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *er
 int bld_root_open_dir_writable(struct img_store *store, const char *mounts_dir, const char *dir,
 			       struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Unmounts the root. Stores the path of the upper folder in *ret_upper_dir, or removes that folder
- * if `ret_upper_dir` is NULL.
+ * Unmounts the root. If `ret_upper_dir` is NULL, the upper folder is removed. Otherwise the folder
+ * is kept, and its path is stored in *ret_upper_dir.
  */
 void bld_root_close(struct bld_root *r, char **ret_upper_dir);
 /** Removes the mounts and mount points left behind by a process that was killed during a build. */

@@ -84,7 +84,7 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 	for (char **path = matches; rc == 0 && path != NULL && *path != NULL; path++) {
 		char digest[65];
 
-		rc = bld_copy_digest(root, *path, exclude, digest, s->err);
+		rc = bld_hash_copy_source(root, *path, exclude, digest, s->err);
 		if (rc == 0)
 			sw_buf_addf(&listing, "%s %s\n", digest, *path);
 	}

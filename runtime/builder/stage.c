@@ -244,7 +244,7 @@ static int execute_arg_instr(struct step *s)
 		if (value != NULL)
 			bld_env_set(&s->image->arg_vars, name, value);
 	}
-	bld_image_add_history(s->image, s->instr->node->original, step_created_at(s), NULL);
+	bld_image_record_step(s->image, s->instr->node->original, step_created_at(s), NULL);
 	return 0;
 }
 
@@ -330,7 +330,7 @@ static int execute_as_step(struct stage *stage, struct bld_image *image,
 /* The ONBUILD instructions of the base image run before the stage's own instructions. */
 static int run_onbuild_triggers(struct stage *stage, struct bld_image *image, struct sw_error *err)
 {
-	char **triggers = bld_image_take_triggers(image);
+	char **triggers = bld_image_take_onbuild_triggers(image);
 	int rc = 0;
 
 	for (char **trigger = triggers; rc == 0 && trigger != NULL && *trigger != NULL; trigger++) {

@@ -214,7 +214,7 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 		if (diff_id != NULL) /* img_store_find_step has put a hold on the layer */
 			record_held_layer(s->build, diff_id);
 		set_created_time(s, diff_id);
-		bld_image_add_history(s->image, created_by, step_created_at(s), diff_id);
+		bld_image_record_step(s->image, created_by, step_created_at(s), diff_id);
 		return 0;
 	}
 	acquire_step_slot(s->build);
@@ -231,6 +231,6 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	}
 	build_emit_event(s->build, BLD_EV_DONE, s->number, NULL, NULL, sw_mono_ms() - start_ms);
 	set_created_time(s, diff_id);
-	bld_image_add_history(s->image, created_by, step_created_at(s), diff_id);
+	bld_image_record_step(s->image, created_by, step_created_at(s), diff_id);
 	return 0;
 }

@@ -312,7 +312,7 @@ struct rt_container *rt_find(struct rt *rt, const char *id)
 	return sw_strmap_get(&rt->containers, id);
 }
 
-struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
+struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after)
 {
 	for (size_t i = 0; i < rt->containers.n_entries; i++)
 		if (after == NULL || strcmp(rt->containers.entries[i].key, after->record.id) > 0)
@@ -320,7 +320,7 @@ struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
 	return NULL;
 }
 
-const char *rt_id(const struct rt_container *c)
+const char *rt_container_id(const struct rt_container *c)
 {
 	return c->record.id;
 }
@@ -335,7 +335,7 @@ const struct rt_exit *rt_exit_of(const struct rt_container *c)
 	return &c->exit;
 }
 
-pid_t rt_pid(const struct rt_container *c)
+pid_t rt_container_pid(const struct rt_container *c)
 {
 	return c->pid;
 }
@@ -436,7 +436,7 @@ static void take_over_container(struct rt *rt, const char *id)
 static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 {
 	for (; volumes != NULL && *volumes != NULL; volumes++) {
-		sw_autofree char *id = vol_owner_of_anonymous(*volumes);
+		sw_autofree char *id = vol_container_id_from_anonymous_name(*volumes);
 
 		if (id != NULL && rt_find(rt, id) != NULL)
 			vol_mark_used(rt->volumes, *volumes, id);
@@ -447,8 +447,8 @@ static void report_pending_exits(struct sw_deferred *later)
 {
 	struct rt *rt = container_of(later, struct rt, exit_reporter);
 
-	for (struct rt_container *c = rt_next(rt, NULL), *next; c != NULL; c = next) {
-		next = rt_next(rt, c);
+	for (struct rt_container *c = rt_next_container(rt, NULL), *next; c != NULL; c = next) {
+		next = rt_next_container(rt, c);
 		if (!c->exit_unreported)
 			continue;
 		c->exit_unreported = false;

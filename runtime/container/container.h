@@ -151,9 +151,9 @@ void rt_exec_cancel(struct rt_exec *e);
 
 struct rt_container *rt_find(struct rt *rt, const char *id);
 /** Iterates in ID order. Pass NULL to get the first container; returns NULL after the last. */
-struct rt_container *rt_next(struct rt *rt, struct rt_container *after);
+struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after);
 
-const char *rt_id(const struct rt_container *c);
+const char *rt_container_id(const struct rt_container *c);
 enum rt_state rt_state_of(const struct rt_container *c);
 /** How the container exited. Valid only in the state EXITED. */
 const struct rt_exit *rt_exit_of(const struct rt_container *c);
@@ -167,7 +167,7 @@ const char *rt_activity(const struct rt_container *c);
  * last until the server is back up.
  */
 bool rt_is_mounting(const struct rt_container *c);
-pid_t rt_pid(const struct rt_container *c); /* 0 before creation and after the exit */
+pid_t rt_container_pid(const struct rt_container *c); /* 0 before creation and after the exit */
 const char *rt_log_path(const struct rt_container *c);
 const char *rt_image_id(const struct rt_container *c);
 /**

@@ -13,7 +13,8 @@
 
 /**
  * Runs the command `argv` and waits for it to exit. On a timeout, kills the command and sets
- * *ret_exit_code to -1. `out` receives the first bytes of stdout and stderr, NUL-terminated.
+ * *ret_exit_code to -1. `out` receives as much of the combined stdout and stderr as fits, and is
+ * NUL-terminated.
  */
 int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size,
 		   int *ret_exit_code, struct sw_error *err) SW_MUST_CHECK;
@@ -34,7 +35,7 @@ char *rt_strip_log_prefix(char *msg);
 /** The name of Docker's AppArmor profile if this host has loaded it, else NULL. */
 const char *rt_apparmor_profile(void);
 
-/** This process's hard limit on open files, which is the most that a container can be given. */
+/** This process's hard limit on open files. A container can't be given a higher limit. */
 uint64_t rt_host_open_files_limit(void);
 
 /** Whether this host uses the unified cgroup v2 hierarchy. */

@@ -126,7 +126,7 @@ static int create_container(struct rt_op *op)
 					     .images = rt->images,
 					     .volumes = rt->volumes,
 					     .seccomp_cache = rt->seccomp_cache};
-	int rc = img_store_get_pinned(rt->images, op->spec.image, &op->image, &op->err);
+	int rc = img_store_get_and_pin(rt->images, op->spec.image, &op->image, &op->err);
 
 	if (rt->sealed_runtime != NULL)
 		rt_sealed_copy_refresh(rt->sealed_runtime);

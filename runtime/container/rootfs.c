@@ -1,6 +1,7 @@
 /*
- * Prepares what a container needs on disk before the OCI runtime runs: the folders for its overlay
- * root, its /etc files, volumes, secrets and configs, and its config.json.
+ * Prepares a container's bundle, which is everything that the OCI runtime needs on disk:
+ * config.json, the /etc files, the volumes, the secrets and configs, and the folders that make up
+ * the root file system (an overlay mount).
  */
 #include "runtime/container/rootfs.h"
 #include "runtime/container/profile.h"
@@ -83,8 +84,8 @@ static char *read_image_file(const struct img_image *image, const char *path)
 			sw_read_regular_file(dir_fd, path, SW_FOLLOW_ALL, PASSWD_FILE_MAX_BYTES);
 
 		/*
-		 * A whiteout (deletion marker; ENXIO) or an unreadable file (EIO) hides any copy in
-		 * a lower layer.
+		 * ENXIO means a whiteout, which marks the file as deleted. EIO means an unreadable
+		 * file. Both hide any copy in a lower layer.
 		 */
 		if (text != NULL || errno == ENXIO || errno == EIO)
 			return text;
@@ -110,8 +111,8 @@ static int resolve_user(const struct rt_bundle_args *args, struct rt_user *u, st
 }
 
 /*
- * Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". This program generates
- * the paths itself, so nothing needs escaping.
+ * Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". We generate the paths
+ * ourselves, so nothing needs escaping.
  */
 static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
 				 struct sw_error *err)
@@ -136,7 +137,10 @@ static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
 	return 0;
 }
 
-/* The overlay is mounted on "merged". "empty" is the lower layer of an image that has no layers. */
+/*
+ * The folder "merged" is the overlay's mount point. The folder "empty" serves as the lower layer if
+ * the image has no layers.
+ */
 static int make_dirs(const struct rt_bundle_args *args, struct sw_error *err)
 {
 	static const struct {
@@ -222,8 +226,8 @@ static int populate_volume(const struct rt_bundle_args *args, const char *overla
 }
 
 /*
- * Whether `path` is on a read-only mount. A bind mount does not inherit that flag from its source,
- * so the flag must be set explicitly.
+ * Whether `path` is on a read-only mount. A bind mount does not inherit the read-only flag from its
+ * source, so the flag must be set explicitly.
  */
 static bool is_read_only_mount(const char *path)
 {

@@ -355,8 +355,8 @@ static int add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
  * d->spec, and the bind mounts from d->input. The volumes and bind mounts in d->spec are skipped,
- * because d->input already includes them. The skipped mounts are subtracted from `n_remaining` when
- * `depth` is 0.
+ * because d->input already includes them. `n_remaining` counts them too, so the first pass
+ * subtracts them.
  */
 static void add_requested_mounts(const struct config_draft *d)
 {
@@ -422,6 +422,7 @@ static void build_mounts(const struct config_draft *d)
 		add_etc_mount(d, "hosts");
 	if (d->input->has_resolv_conf)
 		add_etc_mount(d, "resolv.conf");
+	/* Our helper program, swarm-shim, also serves as the init process. */
 	if (d->spec->_init_case == PB__CONTAINER_SPEC___INIT_INIT && d->spec->init)
 		add_bind(d, d->input->shim_path, INIT_PATH, true, NULL);
 	add_requested_mounts(d);
@@ -448,7 +449,7 @@ static json_t *build_namespaces(const struct config_draft *d)
 	return namespaces;
 }
 
-static int add_device(const Pb__Device *device, json_t *devices, json_t *rules,
+static int add_device(const Pb__Device *device, json_t *devices, json_t *access_rules,
 		      struct sw_error *err)
 {
 	const char *access = *device->permissions != 0 ? device->permissions : "rwm";
@@ -469,9 +470,10 @@ static int add_device(const Pb__Device *device, json_t *devices, json_t *rules,
 				   type, "major", (int)major(st.st_rdev), "minor",
 				   (int)minor(st.st_rdev), "fileMode", (int)(st.st_mode & 07777),
 				   "uid", (int)st.st_uid, "gid", (int)st.st_gid));
-	json_array_append_new(rules, json_pack("{s:b, s:s, s:i, s:i, s:s}", "allow", 1, "type",
-					       type, "major", (int)major(st.st_rdev), "minor",
-					       (int)minor(st.st_rdev), "access", access));
+	json_array_append_new(access_rules,
+			      json_pack("{s:b, s:s, s:i, s:i, s:s}", "allow", 1, "type", type,
+					"major", (int)major(st.st_rdev), "minor",
+					(int)minor(st.st_rdev), "access", access));
 	return 0;
 }
 
@@ -660,13 +662,14 @@ static int check_spec(const struct config_draft *d, struct sw_error *err)
 static void add_seccomp_annotation(const struct config_draft *d, json_t *config)
 {
 	const json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
-	sw_autofree char *program = seccomp != NULL && d->input->seccomp_cache != NULL
-					    ? rt_seccomp_cache_get(d->input->seccomp_cache, seccomp)
-					    : NULL;
+	sw_autofree char *bpf_program =
+		seccomp != NULL && d->input->seccomp_cache != NULL
+			? rt_seccomp_cache_get(d->input->seccomp_cache, seccomp)
+			: NULL;
 
-	if (program != NULL)
+	if (bpf_program != NULL)
 		json_object_set_new(config, "annotations",
-				    json_pack("{s:s}", RT_SECCOMP_BPF_ANNOTATION, program));
+				    json_pack("{s:s}", RT_SECCOMP_BPF_ANNOTATION, bpf_program));
 }
 
 int rt_generate_config_json(const struct rt_config_input *input, char **ret, struct sw_error *err)

@@ -1,6 +1,6 @@
 /**
- * Turns a file or folder into a tar stream, and a tar stream into files, for the `cp` command,
- * which copies files between a container and the user's machine.
+ * Turns a file or folder into a tar stream, and a tar stream into files. The `cp` command uses this
+ * module to copy files between a container and the user's machine.
  *
  * These functions block and may change the process's working folder. On a node, the helper program
  * swarm-tar runs them after a chroot into the container, so that no path or symbolic link can
@@ -25,7 +25,7 @@ int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err
  * Returns the path component that begins every name in copy_to_tar's stream for `path`. The caller
  * frees the result.
  */
-char *copy_top_level_name(const char *path);
+char *copy_get_top_level_name(const char *path);
 
 /**
  * Reads a stream written by copy_to_tar from `fd`. As with cp, the copy goes inside `dest` if that

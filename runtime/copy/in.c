@@ -85,7 +85,7 @@ static int choose_destination(struct unpacker *u, const char *dest, struct archi
 			      struct sw_error *err)
 {
 	const char *name = archive_entry_pathname(e);
-	sw_autofree char *source_name = u->source != NULL ? copy_top_level_name(u->source)
+	sw_autofree char *source_name = u->source != NULL ? copy_get_top_level_name(u->source)
 							  : sw_strndup(name, strcspn(name, "/"));
 	bool contents_only = sw_streq(source_name, ".");
 	bool source_is_folder = archive_entry_filetype(e) == AE_IFDIR;

@@ -44,7 +44,7 @@ static void split_path(const char *path, struct packer *packer)
 							   : packer->path);
 }
 
-char *copy_top_level_name(const char *path)
+char *copy_get_top_level_name(const char *path)
 {
 	struct packer packer;
 

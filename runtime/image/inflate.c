@@ -1,7 +1,7 @@
 /*
  * Streaming decompression of gzip (using Intel's ISA-L library) and zstd. Data in any other format
  * is passed through unchanged. A gzip stream consists of one or more "members", and a zstd stream
- * of one or more "frames".
+ * consists of one or more "frames".
  */
 #include "runtime/image/inflate.h"
 
@@ -143,7 +143,7 @@ static void detect_format(struct img_inflate *z)
 	}
 }
 
-int img_inflate_add(struct img_inflate *z, const void *p, size_t n, struct sw_error *err)
+int img_inflate_feed(struct img_inflate *z, const void *p, size_t n, struct sw_error *err)
 {
 	const unsigned char *cursor = p;
 	int rc;

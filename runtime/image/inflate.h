@@ -21,8 +21,8 @@ typedef int (*img_sink)(void *ctx, const void *p, size_t n, struct sw_error *err
 struct img_inflate *img_inflate_new(img_sink sink, void *ctx);
 void img_inflate_free(struct img_inflate *z);
 /** Decompresses the next `n` bytes of input. */
-int img_inflate_add(struct img_inflate *z, const void *p, size_t n,
-		    struct sw_error *err) SW_MUST_CHECK;
+int img_inflate_feed(struct img_inflate *z, const void *p, size_t n,
+		     struct sw_error *err) SW_MUST_CHECK;
 /** Returns true once the first bytes have shown that the stream is not compressed. */
 bool img_inflate_is_uncompressed(const struct img_inflate *z);
 /** Marks the end of the input. Returns SW_ECORRUPT if the stream is truncated. */

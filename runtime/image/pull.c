@@ -1,7 +1,7 @@
 /*
- * Pulls images from a registry or from other nodes ("peers"). Each pull has a thread that fetches
- * the image's "documents" (its manifest and config), and then starts more threads to fetch the
- * layers.
+ * Pulls images from a registry or from other nodes ("peers"). Each pull runs on its own thread.
+ * That thread fetches the image's two "documents", the manifest and the config. It then starts more
+ * threads to fetch the layers.
  */
 #include "runtime/image/pull_internal.h"
 
@@ -78,7 +78,7 @@ static void *layer_thread(void *ctx)
 	return NULL;
 }
 
-static int config_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int append_config_chunk(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "image config is too large");
 }
@@ -137,7 +137,8 @@ static int fetch_config(struct img_pull *pull, struct img_registry *registry, st
 	}
 	if (rc == 0)
 		rc = img_registry_get_blob(registry, pull->manifest.config.digest, 0,
-					   pull->manifest.config.size, config_sink, config, err);
+					   pull->manifest.config.size, append_config_chunk, config,
+					   err);
 	if (rc == 0 && !sw_streq(sw_sha256_hex(sw_buf_str(config), config->len, hex),
 				 pull->manifest.config.digest + strlen("sha256:")))
 		rc = sw_fail(err, SW_ECORRUPT, "config %s does not match its digest: got sha256:%s",
@@ -210,8 +211,8 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *regist
 }
 
 /*
- * Checks that the manifest belongs to the image. A peer could otherwise combine a manifest with
- * another image's config, and so make a digest resolve to an image of its choice.
+ * Checks that the manifest belongs to the image. Without this check, a peer could send the
+ * requested manifest together with the config of any other image, and we would pull that image.
  */
 static int check_manifest_matches_image(const struct img_pull *pull, const char *manifest,
 					size_t manifest_len, struct sw_error *err)
@@ -307,7 +308,7 @@ static void reset_attempt(struct img_pull *pull)
 	}
 }
 
-/* Whether the source could not supply the image, as opposed to an error on our side. */
+/* Whether the error came from the image's source rather than from this node. */
 static bool is_source_error(int code)
 {
 	return code == SW_ENOTFOUND || code == SW_EUNAVAIL || code == SW_EAUTH ||
@@ -400,7 +401,7 @@ static void finish_pull(struct img_pull *pull)
 	free_pull(pull);
 }
 
-static void start_queued(struct img_puller *p)
+static void start_queued_pulls(struct img_puller *p)
 {
 	sw_list_each (i, &p->pulls) {
 		struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
@@ -459,7 +460,7 @@ static void puller_on_wake(uv_async_t *h)
 		}
 	}
 	if (!p->closing)
-		start_queued(p);
+		start_queued_pulls(p);
 	else if (sw_list_is_empty(&p->pulls) && !uv_is_closing((uv_handle_t *)h))
 		uv_close((uv_handle_t *)h, puller_on_wake_closed);
 }
@@ -549,7 +550,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	w->done = done;
 	w->ctx = ctx;
 	sw_list_append(&pull->waiters, &w->link);
-	start_queued(p);
+	start_queued_pulls(p);
 	return 0;
 }
 

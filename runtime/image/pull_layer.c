@@ -271,7 +271,7 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
 	struct sw_rand rand;
 	bool any_unavailable;
 
-	sw_rand_init(&rand, sw_rand_seed());
+	sw_rand_init(&rand, sw_rand_new_seed());
 	img_retry_begin(&retry, sw_mono_ms());
 	for (;;) {
 		int rc = try_each_peer(&fetch, layer, &any_unavailable, err);
@@ -350,7 +350,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		rc = fetch_from_registry(pull, registry, layer, err);
 		if (rc == 0 || is_error_on_our_side(rc))
 			return rc;
-		retry_after_s = img_registry_retry_after_s(registry);
+		retry_after_s = img_registry_seconds_until_retry(registry);
 		/*
 		 * The registry failed or asked us to wait. Other nodes may have pulled the image by
 		 * now, so try them, unless an earlier attempt to fetch from them failed.

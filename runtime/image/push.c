@@ -16,7 +16,7 @@
 
 #define LAYER_MEDIA_TYPE "application/vnd.oci.image.layer.v1.tar+gzip"
 
-struct layer { /* a layer as the pushed manifest describes it */
+struct layer { /* a layer's entry in the manifest that is pushed */
 	char digest[72];
 	uint64_t size;
 	const char *media_type;
@@ -148,7 +148,7 @@ static int push_layer(struct push *p, size_t i)
 		p->layers_changed = true;
 	if (reuse_blob(p, l->digest))
 		return 0;
-	rc = img_registry_send_blob(p->registry, l->digest, fd, l->size, p->err);
+	rc = img_registry_upload_blob(p->registry, l->digest, fd, l->size, p->err);
 	if (rc == 0)
 		report_progress(p, "%.19s: Pushed", l->digest);
 	return rc < 0 ? sw_wrap(p->err, "layer %.19s", diff_id) : 0;
@@ -168,7 +168,7 @@ static int push_config(struct push *p)
 	rc = sw_write_all(fd, p->config, p->config_len);
 	if (rc < 0)
 		return sw_fail_sys(p->err, -rc, "write the image config to a temporary file");
-	return img_registry_send_blob(p->registry, p->image->id, fd, p->config_len, p->err);
+	return img_registry_upload_blob(p->registry, p->image->id, fd, p->config_len, p->err);
 }
 
 static char *new_manifest(struct push *p)
@@ -203,9 +203,9 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 		n = strlen(generated);
 		type = IMG_MEDIA_TYPE_OCI_MANIFEST;
 	}
-	rc = img_registry_send_manifest(p->registry, ref->tag,
-					type != NULL ? type : IMG_MEDIA_TYPE_OCI_MANIFEST, text, n,
-					p->err);
+	rc = img_registry_upload_manifest(p->registry, ref->tag,
+					  type != NULL ? type : IMG_MEDIA_TYPE_OCI_MANIFEST, text,
+					  n, p->err);
 	if (rc < 0)
 		return sw_wrap(p->err, "manifest");
 	*ret_digest = sw_asprintf("sha256:%s", sw_sha256_hex(text, n, hex));
@@ -214,8 +214,8 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 }
 
 /*
- * Searches the image's names for another repository on the same registry, and returns its path, or
- * NULL if there is none.
+ * If the image also has a name in another repository on the same registry, returns that
+ * repository's path. Otherwise, returns NULL.
  */
 static char *find_other_repository(const struct img_image *image, const struct img_ref *ref)
 {
@@ -274,7 +274,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	if (ref.tag == NULL)
 		rc = sw_fail(err, SW_EINVAL, "push %s: expected a name with a tag", name);
 	if (rc == 0)
-		rc = img_store_get_pinned(s, name, &p.image, err);
+		rc = img_store_get_and_pin(s, name, &p.image, err);
 	if (rc == 0) {
 		p.registry =
 			img_registry_new(&ref, options->registries, options->auth, options->cancel);

@@ -59,7 +59,7 @@ struct img_registry *img_registry_new(const struct img_ref *ref,
 	r->cert_dirs = registries->cert_dirs;
 	r->cancel = cancel;
 	r->insecure = is_loopback(ref->domain);
-	sw_rand_init(&r->rand, sw_rand_seed());
+	sw_rand_init(&r->rand, sw_rand_new_seed());
 	for (size_t i = 0; i < registries->n_hosts; i++) {
 		if (!sw_streq(hosts[i].host, ref->domain))
 			continue;
@@ -99,7 +99,7 @@ void img_registry_free(struct img_registry *r)
 
 void img_registry_call_fini(struct registry_call *c)
 {
-	sw_buf_fini(&c->body);
+	sw_buf_fini(&c->response_body);
 	free(c->response_content_type);
 	free(c->challenge);
 	free(c->digest);
@@ -159,7 +159,7 @@ static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 		c->registry->lib->easy_getinfo(c->registry->curl, CURLINFO_RESPONSE_CODE,
 					       &c->status);
 	if (c->sink == NULL || (c->status != 200 && c->status != 206))
-		return sw_buf_add(&c->body, p, len) ? len : 0;
+		return sw_buf_add(&c->response_body, p, len) ? len : 0;
 	if (c->resumed && c->status == 200 && c->skip_bytes > 0) {
 		size_t n_skipped = (int64_t)len < c->skip_bytes ? len : (size_t)c->skip_bytes;
 
@@ -274,7 +274,7 @@ static int send_request(struct registry_call *c, const char *auth_header, const 
 		headers = lib->slist_append(headers, auth_header);
 	if (accept != NULL)
 		headers = lib->slist_append(headers, accept);
-	if (c->data != NULL || c->method != NULL) {
+	if (c->request_body != NULL || c->method != NULL) {
 		sw_autofree char *type = sw_asprintf(
 			"Content-Type: %s",
 			c->content_type != NULL ? c->content_type : "application/octet-stream");
@@ -282,8 +282,8 @@ static int send_request(struct registry_call *c, const char *auth_header, const 
 		headers = lib->slist_append(headers, type);
 		headers = lib->slist_append(headers, "Expect:"); /* don't wait for 100 Continue */
 	}
-	if (c->range != NULL) {
-		sw_autofree char *header = sw_asprintf("Content-Range: %s", c->range);
+	if (c->content_range != NULL) {
+		sw_autofree char *header = sw_asprintf("Content-Range: %s", c->content_range);
 
 		headers = lib->slist_append(headers, header);
 	}
@@ -304,8 +304,10 @@ static int send_request(struct registry_call *c, const char *auth_header, const 
 		lib->easy_setopt(handle, CURLOPT_RANGE, range);
 	}
 	if (c->method != NULL && !sw_streq(c->method, "HEAD")) {
-		lib->easy_setopt(handle, CURLOPT_POSTFIELDS, c->data != NULL ? c->data : "");
-		lib->easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)c->data_len);
+		lib->easy_setopt(handle, CURLOPT_POSTFIELDS,
+				 c->request_body != NULL ? c->request_body : "");
+		lib->easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE,
+				 (curl_off_t)c->request_body_len);
 		lib->easy_setopt(handle, CURLOPT_CUSTOMREQUEST, c->method);
 	} else if (c->method != NULL) {
 		lib->easy_setopt(handle, CURLOPT_NOBODY, 1L);
@@ -357,7 +359,7 @@ static int get_token(struct img_registry *r, const char *challenge, bool send_cr
 			 *auth_header = NULL;
 	sw_autofree char *service = challenge_value(challenge, "service");
 	char *escaped_service;
-	struct registry_call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
+	struct registry_call c = {.registry = r, .response_body = SW_BUF_INIT(1 << 20)};
 	const char *token;
 	json_t *reply;
 	int rc;
@@ -383,10 +385,10 @@ static int get_token(struct img_registry *r, const char *challenge, bool send_cr
 	if (rc == 0 && c.status != 200)
 		rc = sw_fail(err, is_transient(c.status) ? SW_EUNAVAIL : SW_EAUTH,
 			     "token server %s answered %ld: %.150s", realm, c.status,
-			     sw_buf_str(&c.body));
+			     sw_buf_str(&c.response_body));
 	*ret_retry_after_s = c.retry_after_s;
 	if (rc == 0) {
-		reply = json_loadb(sw_buf_str(&c.body), c.body.len, 0, NULL);
+		reply = json_loadb(sw_buf_str(&c.response_body), c.response_body.len, 0, NULL);
 		token = json_string_value(json_object_get(reply, "token"));
 		if (token == NULL)
 			token = json_string_value(json_object_get(reply, "access_token"));
@@ -407,7 +409,7 @@ static int get_token(struct img_registry *r, const char *challenge, bool send_cr
 static int fail_with_response(const struct registry_call *c, const char *base_url,
 			      struct sw_error *err)
 {
-	json_t *reply = json_loadb(sw_buf_str(&c->body), c->body.len, 0, NULL);
+	json_t *reply = json_loadb(sw_buf_str(&c->response_body), c->response_body.len, 0, NULL);
 	const json_t *first_error = json_array_get(json_object_get(reply, "errors"), 0);
 	const char *code = json_string_value(json_object_get(first_error, "code"));
 	const char *msg = json_string_value(json_object_get(first_error, "message"));
@@ -447,7 +449,7 @@ int img_registry_request(struct registry_call *c, size_t url_index, const char *
 		free(take_ptr(&c->digest));
 		free(take_ptr(&c->location));
 		free(take_ptr(&c->accepted_range));
-		sw_buf_reset(&c->body);
+		sw_buf_reset(&c->response_body);
 		rc = send_request(c, header, accept, offset, err);
 		if (rc < 0)
 			return rc;
@@ -529,7 +531,7 @@ static int fetch_with_retry(struct registry_call *c, const char *kind, const cha
 
 int img_registry_login(struct img_registry *r, struct sw_error *err)
 {
-	struct registry_call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
+	struct registry_call c = {.registry = r, .response_body = SW_BUF_INIT(1 << 20)};
 	int rc = SW_EUNAVAIL;
 
 	for (size_t i = r->first_origin_index; i < r->n_urls && c.status == 0; i++) {
@@ -547,7 +549,7 @@ void img_registry_refuse_long_waits(struct img_registry *r)
 	r->refuse_long_waits = true;
 }
 
-int64_t img_registry_retry_after_s(const struct img_registry *r)
+int64_t img_registry_seconds_until_retry(const struct img_registry *r)
 {
 	int64_t ms = (int64_t)(r->retry_at_ms - sw_mono_ms());
 
@@ -557,19 +559,20 @@ int64_t img_registry_retry_after_s(const struct img_registry *r)
 int img_registry_get_manifest(struct img_registry *r, const char *tag_or_digest, char **ret,
 			      size_t *ret_len, char **ret_media_type, struct sw_error *err)
 {
-	struct registry_call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
+	struct registry_call c = {.registry = r, .response_body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
 	char hex[SW_SHA256_HEX_SIZE];
 	const char *expected_hex = sw_skip_prefix(tag_or_digest, "sha256:");
 	int rc = fetch_with_retry(&c, "manifests", tag_or_digest, ACCEPT_MANIFESTS, err);
 
 	if (rc == 0 && expected_hex != NULL &&
-	    !sw_streq(sw_sha256_hex(sw_buf_str(&c.body), c.body.len, hex), expected_hex))
+	    !sw_streq(sw_sha256_hex(sw_buf_str(&c.response_body), c.response_body.len, hex),
+		      expected_hex))
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "registry %s: manifest %s does not match its digest: got sha256:%s",
 			     r->urls[r->url_index], tag_or_digest, hex);
 	if (rc == 0) {
-		*ret_len = c.body.len;
-		*ret = c.body.data != NULL ? sw_buf_take(&c.body) : sw_strdup("");
+		*ret_len = c.response_body.len;
+		*ret = c.response_body.data != NULL ? sw_buf_take(&c.response_body) : sw_strdup("");
 		*ret_media_type = take_ptr(&c.response_content_type);
 	}
 	img_registry_call_fini(&c);
@@ -584,7 +587,7 @@ int img_registry_resolve_tag(struct img_registry *r, const char *tag, char **ret
 			     struct sw_error *err)
 {
 	struct registry_call c = {
-		.registry = r, .method = "HEAD", .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
+		.registry = r, .method = "HEAD", .response_body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
 	sw_autofree char *doc = NULL, *type = NULL;
 	char hex[SW_SHA256_HEX_SIZE];
 	size_t n;
@@ -606,7 +609,7 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
 				  .sink_ctx = ctx,
 				  .received = offset,
 				  .blob_size = size,
-				  .body = SW_BUF_INIT(1 << 20)};
+				  .response_body = SW_BUF_INIT(1 << 20)};
 	int rc = fetch_with_retry(&c, "blobs", digest, NULL, err);
 
 	if (rc == 0 && size >= 0 && c.received != size)

@@ -17,7 +17,7 @@ struct img_registry_host { /* how to reach one registry */
 	/* base URLs to try first, such as "http://10.0.0.1:5000"; NULL-terminated, or NULL */
 	char *const *mirrors;
 	bool insecure; /* skip TLS verification, and fall back to HTTP */
-	/* base64 of "user:password", as in ~/.docker/config.json, or NULL if there is none */
+	/* "user:password" encoded in base64, as in ~/.docker/config.json; may be NULL */
 	const char *auth;
 };
 
@@ -40,7 +40,7 @@ void img_registry_free(struct img_registry *r);
 
 /**
  * Checks the credentials, and returns SW_EAUTH if the registry rejects them. `r` must have been
- * created from a reference with an empty path.
+ * created from a reference that names only a registry (its `path` is empty).
  */
 int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHECK;
 
@@ -58,45 +58,45 @@ int img_registry_get_manifest(struct img_registry *r, const char *tag_or_digest,
 int img_registry_resolve_tag(struct img_registry *r, const char *tag, char **ret,
 			     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Streams a blob starting at `offset`, and resumes it after an interruption. The caller checks the
- * digest. Returns SW_ECORRUPT if the blob is not `size` bytes long (pass -1 if the size is
- * unknown).
+ * Streams a blob to `sink`, starting at `offset`. An interrupted download is resumed. The caller
+ * checks the digest. Returns SW_ECORRUPT if the blob is not `size` bytes long (pass -1 if the size
+ * is unknown).
  */
 int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
 			  img_sink sink, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Makes later calls fail with SW_EUNAVAIL if the registry asks us to wait for more than a few
- * seconds. Use this when there is an alternative to the registry.
+ * seconds. Use this when the data is also available from another source.
  */
 void img_registry_refuse_long_waits(struct img_registry *r);
 /**
  * If the last call failed with a Retry-After delay, returns the number of seconds left to wait.
  * Otherwise returns 0.
  */
-int64_t img_registry_retry_after_s(const struct img_registry *r);
+int64_t img_registry_seconds_until_retry(const struct img_registry *r);
 
 /* ---- pushing ---- */
 
 /**
- * Prepares the client for pushing. Layers may be linked ("mounted") from the repository
- * `mount_from`, unless that is NULL.
+ * Prepares the client for pushing. `mount_from` names the source repository for
+ * img_registry_mount_blob, and may be NULL.
  */
 void img_registry_enable_push(struct img_registry *r, const char *mount_from);
 /** Whether the registry has the blob; also false if the registry can't be reached. */
 bool img_registry_has_blob(struct img_registry *r, const char *digest);
 /**
- * Asks the registry to link ("mount") a blob into this repository from the one given to
- * img_registry_enable_push. Returns false if the blob must be uploaded instead.
+ * Asks the registry to mount a blob, that is, to reuse the copy in the `mount_from` repository.
+ * Returns false if the blob must be uploaded instead.
  */
 bool img_registry_mount_blob(struct img_registry *r, const char *digest);
 /**
  * Uploads the contents of `fd` as a blob, in chunks. After an interruption, the upload resumes at
  * the offset that the registry reports.
  */
-int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,
-			   struct sw_error *err) SW_MUST_CHECK;
+int img_registry_upload_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,
+			     struct sw_error *err) SW_MUST_CHECK;
 /** Uploads the `n` bytes at `p` as a manifest. */
-int img_registry_send_manifest(struct img_registry *r, const char *tag_or_digest,
-			       const char *media_type, const void *p, size_t n,
-			       struct sw_error *err) SW_MUST_CHECK;
+int img_registry_upload_manifest(struct img_registry *r, const char *tag_or_digest,
+				 const char *media_type, const void *p, size_t n,
+				 struct sw_error *err) SW_MUST_CHECK;

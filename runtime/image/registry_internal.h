@@ -38,16 +38,16 @@ struct img_registry {
 struct registry_call {
 	struct img_registry *registry;
 	const char *url;
-	const char *method; /* NULL means GET */
-	const void *data;   /* the request body, or NULL if there is none */
-	size_t data_len;
-	const char *content_type; /* Content-Type of the request */
-	const char *range;        /* Content-Range of the request, or NULL */
-	char *location;           /* Location header of the response */
-	char *accepted_range;     /* Range header of the response to an upload */
-	img_sink sink; /* receives a blob's bytes; if NULL, the response goes to `body` */
+	const char *method;       /* NULL means GET */
+	const void *request_body; /* NULL if there is none */
+	size_t request_body_len;
+	const char *content_type;  /* Content-Type of the request */
+	const char *content_range; /* Content-Range of the request, or NULL */
+	char *location;            /* Location header of the response */
+	char *accepted_range;      /* Range header of the response to an upload */
+	img_sink sink;             /* receives a blob's bytes; may be NULL */
 	void *sink_ctx;
-	struct sw_buf body; /* the response body, unless it went to `sink` */
+	struct sw_buf response_body; /* unused if the response went to `sink` */
 	/* the response's Content-Type, WWW-Authenticate and Docker-Content-Digest headers */
 	char *response_content_type, *challenge, *digest;
 	int64_t retry_after_s; /* the response's Retry-After delay, or 0 */

@@ -95,7 +95,7 @@ bool img_registry_has_blob(struct img_registry *r, const char *digest)
 {
 	sw_autofree char *path = sw_asprintf("blobs/%s", digest);
 	struct registry_call c = {
-		.registry = r, .method = "HEAD", .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+		.registry = r, .method = "HEAD", .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	struct sw_error ignored;
 	unsigned n_retries;
 	bool exists = call_with_retry(&c, path, &n_retries, &ignored) == 0;
@@ -109,7 +109,7 @@ bool img_registry_mount_blob(struct img_registry *r, const char *digest)
 	sw_autofree char *path = sw_asprintf("blobs/uploads/?mount=%s&from=%s", digest,
 					     r->mount_from != NULL ? r->mount_from : "");
 	struct registry_call c = {
-		.registry = r, .method = "POST", .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+		.registry = r, .method = "POST", .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	struct sw_error ignored;
 	unsigned n_retries;
 	bool mounted = r->mount_from != NULL &&
@@ -163,7 +163,8 @@ struct upload {
 /* Asks the registry how much of the upload has arrived, and updates u->offset. */
 static int query_upload_offset(struct upload *u, struct sw_error *err)
 {
-	struct registry_call c = {.registry = u->registry, .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+	struct registry_call c = {.registry = u->registry,
+				  .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	unsigned n_retries;
 	int rc = call_with_retry(&c, u->location, &n_retries, err);
 	int64_t offset = rc == 0 ? next_offset(&c) : -1;
@@ -185,10 +186,10 @@ static int send_chunk(struct upload *u, struct sw_error *err)
 	char range[64];
 	struct registry_call c = {.registry = u->registry,
 				  .method = "PATCH",
-				  .data = u->chunk,
-				  .data_len = n,
-				  .range = range,
-				  .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+				  .request_body = u->chunk,
+				  .request_body_len = n,
+				  .content_range = range,
+				  .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	int rc = read_chunk(u->fd, u->chunk, n, u->offset, err);
 
 	snprintf(range, sizeof range, "%llu-%llu", (unsigned long long)u->offset,
@@ -215,8 +216,9 @@ static int finish_upload(struct upload *u, const char *digest, struct sw_error *
 {
 	sw_autofree char *url = sw_asprintf("%s%cdigest=%s", u->location,
 					    strchr(u->location, '?') != NULL ? '&' : '?', digest);
-	struct registry_call c = {
-		.registry = u->registry, .method = "PUT", .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+	struct registry_call c = {.registry = u->registry,
+				  .method = "PUT",
+				  .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	unsigned n_retries;
 	int rc = call_with_retry(&c, url, &n_retries, err);
 
@@ -228,11 +230,11 @@ static int finish_upload(struct upload *u, const char *digest, struct sw_error *
 	return rc;
 }
 
-int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,
-			   struct sw_error *err)
+int img_registry_upload_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,
+			     struct sw_error *err)
 {
 	struct registry_call c = {
-		.registry = r, .method = "POST", .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+		.registry = r, .method = "POST", .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	struct upload u = {.registry = r, .fd = fd, .size = size};
 	unsigned n_retries;
 	int rc = call_with_retry(&c, "blobs/uploads/", &n_retries, err);
@@ -252,17 +254,17 @@ int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, u
 	return rc;
 }
 
-int img_registry_send_manifest(struct img_registry *r, const char *tag_or_digest,
-			       const char *media_type, const void *p, size_t n,
-			       struct sw_error *err)
+int img_registry_upload_manifest(struct img_registry *r, const char *tag_or_digest,
+				 const char *media_type, const void *p, size_t n,
+				 struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("manifests/%s", tag_or_digest);
 	struct registry_call c = {.registry = r,
 				  .method = "PUT",
-				  .data = p,
-				  .data_len = n,
+				  .request_body = p,
+				  .request_body_len = n,
 				  .content_type = media_type,
-				  .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+				  .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	unsigned n_retries;
 	int rc = call_with_retry(&c, path, &n_retries, err);
 

@@ -249,7 +249,7 @@ int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ct
 	struct img_image *image = NULL;
 	sw_autofree char *mount_point = NULL;
 	size_t n_layers;
-	int rc = img_store_get_pinned(s, id, &image, err);
+	int rc = img_store_get_and_pin(s, id, &image, err);
 
 	if (rc < 0)
 		return rc;

@@ -48,7 +48,7 @@ struct img_store {
 
 static void lock_store(struct img_store *s)
 {
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	pthread_mutex_lock(&s->lock);
 }
 
@@ -262,8 +262,8 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 	return get_image(s, name, false, ret, err);
 }
 
-int img_store_get_pinned(struct img_store *s, const char *name, struct img_image **ret,
-			 struct sw_error *err)
+int img_store_get_and_pin(struct img_store *s, const char *name, struct img_image **ret,
+			  struct sw_error *err)
 {
 	return get_image(s, name, true, ret, err);
 }

@@ -48,8 +48,8 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 /**
  * Like img_store_get, but also pins the image: it can't be removed until img_store_unpin is called.
  */
-int img_store_get_pinned(struct img_store *s, const char *name, struct img_image **ret,
-			 struct sw_error *err) SW_MUST_CHECK;
+int img_store_get_and_pin(struct img_store *s, const char *name, struct img_image **ret,
+			  struct sw_error *err) SW_MUST_CHECK;
 /** Lists all images, newest first; the caller frees each image and the array. */
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;

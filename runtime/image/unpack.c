@@ -27,7 +27,8 @@ struct img_unpack {
 	int sock;
 	struct tar_limits limits;
 	struct img_inflate *decompressor;
-	struct img_split *split; /* records how to rebuild the archive; only for a layer */
+	/* Layers only: writes the "split file", which records how to rebuild the archive. */
+	struct img_split *split_writer;
 	struct sw_sha256 *compressed_hash, *decompressed_hash;
 	uint64_t compressed_bytes, decompressed_bytes;
 };
@@ -115,13 +116,13 @@ static int send_all(const struct img_unpack *u, const char *p, size_t n, struct 
 	return 0;
 }
 
-static int decompressed_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int unpack_on_decompressed_data(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct img_unpack *u = ctx;
 
 	sw_sha256_add(u->decompressed_hash, p, n);
-	if (u->split != NULL)
-		img_split_add(u->split, p, n);
+	if (u->split_writer != NULL)
+		img_split_add(u->split_writer, p, n);
 	u->decompressed_bytes += n;
 	if (u->decompressed_bytes > u->limits.max_bytes)
 		return sw_fail(err, SW_ETOOBIG,
@@ -182,29 +183,29 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 		sw_autofree char *path = sw_asprintf("%s.split", dir);
 
 		unlink(path); /* left by an earlier attempt */
-		rc = img_split_new(path, &u->split, err);
+		rc = img_split_new(path, &u->split_writer, err);
 	}
 	if (rc == 0)
 		rc = start_child(u, dir, mode, err);
 	if (rc < 0) {
-		img_split_abort(u->split);
+		img_split_abort(u->split_writer);
 		free(u);
 		return rc;
 	}
 	u->compressed_hash = sw_sha256_new();
 	u->decompressed_hash = sw_sha256_new();
-	u->decompressor = img_inflate_new(decompressed_sink, u);
+	u->decompressor = img_inflate_new(unpack_on_decompressed_data, u);
 	*ret = u;
 	return 0;
 }
 
 int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
-	/* The two digests of an uncompressed stream are equal, so it is hashed only once. */
+	/* If the archive is not compressed, both hashes are equal, so only one is computed. */
 	if (!img_inflate_is_uncompressed(u->decompressor))
 		sw_sha256_add(u->compressed_hash, p, n);
 	u->compressed_bytes += n;
-	return img_inflate_add(u->decompressor, p, n, err);
+	return img_inflate_feed(u->decompressor, p, n, err);
 }
 
 static void finish_and_free(struct img_unpack *u, bool kill_child, struct img_unpack_result *result)
@@ -225,7 +226,7 @@ static void finish_and_free(struct img_unpack *u, bool kill_child, struct img_un
 		result->size = u->decompressed_bytes;
 	}
 	img_inflate_free(u->decompressor);
-	img_split_abort(u->split);
+	img_split_abort(u->split_writer);
 	if (kill_child)
 		kill(u->child, SIGKILL);
 	close(u->sock);
@@ -251,8 +252,8 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 		shutdown(u->sock, SHUT_WR);
 		rc = read_child_result(u, err);
 	}
-	if (rc == 0 && u->split != NULL)
-		rc = img_split_end(take_ptr(&u->split), err);
+	if (rc == 0 && u->split_writer != NULL)
+		rc = img_split_end(take_ptr(&u->split_writer), err);
 	finish_and_free(u, rc < 0, &result);
 	if (rc == 0)
 		*ret = result;

@@ -21,7 +21,7 @@ struct log_record {
 
 struct log_options {
 	int64_t since_ns; /* older records are skipped; 0 skips none */
-	int64_t tail;     /* how many of the last lines to read, or -1 for all */
+	int64_t tail;     /* read only the last `tail` lines; -1 reads all */
 	bool follow;      /* also return lines that are written after reading has begun */
 };
 
@@ -37,7 +37,7 @@ void log_reader_close(struct log_reader *r);
 enum log_result {
 	LOG_END,    /* no more records for now; to follow the log, call again later */
 	LOG_RECORD, /* a record was stored in *ret */
-	LOG_AGAIN,  /* this call hit its read limit before it found a record: call again */
+	LOG_AGAIN,  /* no record in the part of the log that this call read: call again */
 };
 
 /** Returns an enum log_result or an error. Each call reads a limited part of the log. */

@@ -1,5 +1,5 @@
-# The shim is linked statically against musl, so that each container's copy uses only tens of KiB and needs no
-# libraries.
+# Every container has its own swarm-shim process. The program is linked statically against musl, so that it uses only
+# tens of KiB of memory and needs no shared libraries.
 file(GLOB shim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
 file(GLOB shim_headers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.h)
 set(shim ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/swarm-shim)

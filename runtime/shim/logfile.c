@@ -73,7 +73,7 @@ static void write_line(struct logfile *l, struct output_stream *s, char tag)
 	s->line_len = 0;
 }
 
-void log_add(struct logfile *l, struct output_stream *s, const char *p, size_t n)
+void log_append_output(struct logfile *l, struct output_stream *s, const char *p, size_t n)
 {
 	while (n > 0) {
 		size_t space = LINE_MAX_BYTES - s->line_len;

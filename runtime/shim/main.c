@@ -306,7 +306,7 @@ static void read_stream(struct shim *s, struct output_stream *stream)
 		s->runtime_output_len += len;
 		return;
 	}
-	log_add(&s->log, stream, buf, (size_t)n);
+	log_append_output(&s->log, stream, buf, (size_t)n);
 	attach_write(&s->attach, stream == &s->err, buf, (size_t)n);
 }
 

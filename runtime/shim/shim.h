@@ -29,7 +29,7 @@ struct logfile {
 
 void log_open(struct logfile *l);
 /** Appends output. Complete lines are written immediately, and the rest is buffered. */
-void log_add(struct logfile *l, struct output_stream *s, const char *p, size_t n);
+void log_append_output(struct logfile *l, struct output_stream *s, const char *p, size_t n);
 /** Writes the buffered line, even though it has no newline yet. */
 void log_flush(struct logfile *l, struct output_stream *s);
 

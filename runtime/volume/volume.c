@@ -22,8 +22,8 @@
 
 struct vol_store {
 	char *dir;
-	pthread_mutex_t lock;  /* never held during I/O */
-	struct sw_strmap uses; /* a set of "CONTAINER_ID\tVOLUME_NAME" strings */
+	pthread_mutex_t lock;           /* never held during I/O */
+	struct sw_strmap usage_records; /* a set of "CONTAINER_ID\tVOLUME_NAME" strings */
 	/*
 	 * The names of the claimed volumes. A thread claims a volume while it creates, mounts,
 	 * unmounts or removes it.
@@ -83,7 +83,7 @@ void vol_store_close(struct vol_store *s)
 {
 	if (s == NULL)
 		return;
-	sw_strmap_fini(&s->uses, NULL);
+	sw_strmap_fini(&s->usage_records, NULL);
 	sw_strmap_fini(&s->claims, NULL);
 	pthread_cond_destroy(&s->claim_released);
 	pthread_mutex_destroy(&s->lock);
@@ -168,7 +168,7 @@ static bool is_mounted(const char *path)
 	if (real_parent == NULL && errno == ENOENT)
 		return false;
 	if (real_parent == NULL || (f = setmntent("/proc/self/mounts", "r")) == NULL)
-		return true; /* the safe answer: nothing gets mounted twice or removed */
+		return true; /* assume so, to avoid mounting it twice or deleting its files */
 	real_path = sw_asprintf("%s%s", real_parent, last_slash);
 	while (!found && getmntent_r(f, &entry, line, sizeof line) != NULL)
 		found = sw_streq(entry.mnt_dir, real_path);
@@ -197,16 +197,16 @@ static int mount_with_options(const char *name, const char *stored_options, cons
 
 /* ---- tracking which containers use a volume ---- */
 
-static const char *volume_name_of_use(const char *use)
+static const char *volume_name_in_record(const char *record)
 {
-	return strchr(use, '\t') + 1;
+	return strchr(record, '\t') + 1;
 }
 
-static const char *find_use(const struct vol_store *s, const char *name)
+static const char *find_usage_record(const struct vol_store *s, const char *name)
 {
-	for (size_t i = 0; i < s->uses.n_entries; i++)
-		if (sw_streq(volume_name_of_use(s->uses.entries[i].key), name))
-			return s->uses.entries[i].key;
+	for (size_t i = 0; i < s->usage_records.n_entries; i++)
+		if (sw_streq(volume_name_in_record(s->usage_records.entries[i].key), name))
+			return s->usage_records.entries[i].key;
 	return NULL;
 }
 
@@ -236,7 +236,7 @@ static void unmount_if_unused(struct vol_store *s, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s/_data", s->dir, name);
 
-	if (find_use(s, name) != NULL)
+	if (find_usage_record(s, name) != NULL)
 		return;
 	pthread_mutex_unlock(&s->lock);
 	while (is_mounted(path) && umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
@@ -250,7 +250,7 @@ int vol_acquire(struct vol_store *s, const char *name, char *const *options,
 	sw_autofree char *dir = NULL, *path = NULL, *stored_options = NULL;
 	int rc;
 
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	if (!vol_name_is_valid(name))
 		return sw_fail(err, SW_EINVAL,
 			       "volume name \"%s\": only letters, digits, _, . and - are allowed",
@@ -278,7 +278,7 @@ void vol_mark_used(struct vol_store *s, const char *name, const char *container_
 	sw_autofree char *key = sw_asprintf("%s\t%s", container_id, name);
 
 	pthread_mutex_lock(&s->lock);
-	sw_strmap_set(&s->uses, key, s);
+	sw_strmap_set(&s->usage_records, key, s);
 	pthread_mutex_unlock(&s->lock);
 }
 
@@ -287,15 +287,15 @@ void vol_release(struct vol_store *s, const char *container_id)
 	size_t id_len = strlen(container_id);
 	char **names = NULL;
 
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	pthread_mutex_lock(&s->lock);
-	for (size_t i = s->uses.n_entries; i-- > 0;)
-		if (strncmp(s->uses.entries[i].key, container_id, id_len) == 0 &&
-		    s->uses.entries[i].key[id_len] == '\t') {
-			sw_autofree char *use = sw_strdup(s->uses.entries[i].key);
+	for (size_t i = s->usage_records.n_entries; i-- > 0;)
+		if (strncmp(s->usage_records.entries[i].key, container_id, id_len) == 0 &&
+		    s->usage_records.entries[i].key[id_len] == '\t') {
+			sw_autofree char *record = sw_strdup(s->usage_records.entries[i].key);
 
-			names = sw_strv_add(names, volume_name_of_use(use));
-			sw_strmap_remove(&s->uses, use);
+			names = sw_strv_add(names, volume_name_in_record(record));
+			sw_strmap_remove(&s->usage_records, record);
 		}
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		/*
@@ -303,7 +303,7 @@ void vol_release(struct vol_store *s, const char *container_id)
 		 * even claim it: the claim may be held by a thread that is waiting for a file
 		 * server.
 		 */
-		if (find_use(s, *name) != NULL)
+		if (find_usage_record(s, *name) != NULL)
 			continue;
 		claim_volume(s, *name);
 		unmount_if_unused(s, *name);
@@ -461,11 +461,11 @@ char **vol_list_containers(struct vol_store *s, const char *name)
 	char **container_ids = NULL;
 
 	pthread_mutex_lock(&s->lock);
-	for (size_t i = 0; i < s->uses.n_entries; i++) {
-		const char *use = s->uses.entries[i].key;
-		sw_autofree char *container_id = sw_strndup(use, strcspn(use, "\t"));
+	for (size_t i = 0; i < s->usage_records.n_entries; i++) {
+		const char *record = s->usage_records.entries[i].key;
+		sw_autofree char *container_id = sw_strndup(record, strcspn(record, "\t"));
 
-		if (sw_streq(volume_name_of_use(use), name))
+		if (sw_streq(volume_name_in_record(record), name))
 			container_ids = sw_strv_add(container_ids, container_id);
 	}
 	pthread_mutex_unlock(&s->lock);
@@ -475,10 +475,10 @@ char **vol_list_containers(struct vol_store *s, const char *name)
 int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 {
 	sw_autofree char *path = NULL, *data_dir = NULL, *trash_dir = NULL;
-	const char *use;
+	const char *record;
 	int rc = 0;
 
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 	if (!vol_name_is_valid(name))
 		return sw_fail(err, SW_EINVAL, "volume name \"%s\" is not valid", name);
 	path = sw_asprintf("%s/%s", s->dir, name);
@@ -487,10 +487,10 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	pthread_mutex_lock(&s->lock);
 	claim_volume(s, name);
 	unmount_if_unused(s, name);
-	use = find_use(s, name);
-	if (use != NULL)
+	record = find_usage_record(s, name);
+	if (record != NULL)
 		rc = sw_fail(err, SW_EPRECOND, "volume %s is used by container %.*s", name,
-			     (int)strcspn(use, "\t"), use);
+			     (int)strcspn(record, "\t"), record);
 	pthread_mutex_unlock(&s->lock);
 	if (rc == 0 && !sw_path_exists(path))
 		rc = sw_fail(err, SW_ENOTFOUND, "volume %s does not exist on this node", name);
@@ -515,7 +515,7 @@ char *vol_anonymous_name(const char *container_id, size_t i)
 	return sw_asprintf("anon-%s-%zu", container_id, i);
 }
 
-char *vol_owner_of_anonymous(const char *name)
+char *vol_container_id_from_anonymous_name(const char *name)
 {
 	const char *container_id = sw_skip_prefix(name, "anon-"),
 		   *end = container_id != NULL ? strrchr(container_id, '-') : NULL;

@@ -53,7 +53,7 @@ char *vol_anonymous_name(const char *container_id, size_t i);
  * Returns the ID of the container that owns an anonymous volume, or NULL for a named volume. The
  * caller frees the result.
  */
-char *vol_owner_of_anonymous(const char *name);
+char *vol_container_id_from_anonymous_name(const char *name);
 /** Removes the anonymous volumes of a removed container. */
 int vol_remove_anonymous(struct vol_store *s, const char *container_id,
 			 struct sw_error *err) SW_MUST_CHECK;

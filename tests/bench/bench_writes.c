@@ -75,8 +75,8 @@ static void send_next(struct call *c)
 	spec.name = name;
 	spec.task = &task;
 	request.spec = &spec;
-	rpc_unary(c->channel, &cli_methods[METHOD_ServiceCreate], &request.base, CALL_TIMEOUT_MS,
-		  call_on_reply, c);
+	rpc_call_unary(c->channel, &cli_methods[METHOD_ServiceCreate], &request.base,
+		       CALL_TIMEOUT_MS, call_on_reply, c);
 }
 
 int main(int argc, char **argv)

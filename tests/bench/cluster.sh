@@ -1,6 +1,6 @@
 #!/bin/bash
-# Measures deploys, removals, memory, writes and failover on three managers.
-# Each line shows a measurement, its design target and, for comparison, the figure for Docker's swarm mode.
+# Benchmarks a cluster of three managers: deployment and removal times, memory use, write throughput and failover.
+# Each line of output shows a measurement, its design target and, for comparison, the figure for Docker's swarm mode.
 #
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
@@ -22,8 +22,8 @@ elapsed_ms() { # COMMAND...
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 format_rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
-# Prints the memory of several processes, counting shared pages once. Dirty pages are counted for every process.
-# A mapped file's clean pages are counted only for the process with the largest number of those pages.
+# Prints the total memory use of several processes, counting shared pages once. Dirty pages are counted for every
+# process. For each mapped file, clean pages are counted only for the process that has the most of them.
 combined_memory() { # PID...
 	local p
 	for p; do sed "s/^/$p /" "/proc/$p/smaps"; done | awk '
@@ -55,7 +55,7 @@ networks:
 YML
 }
 
-# The baseline: starts containers like those of print_stack_file with the OCI runtime alone, two at a time.
+# As a baseline, calls the OCI runtime directly to start COUNT containers, two at a time, and then to delete them.
 run_bare_runtime() { # COUNT
 	local bundle n=$1 i
 	bundle=$(mktemp -d)
@@ -112,7 +112,7 @@ shim_pss=$(for p in /proc/[0-9]*; do
 	[ "$(cat "$p/comm" 2>/dev/null)" = swarm-shim ] && cat "$p/smaps_rollup"
 done 2>/dev/null | awk '/^Pss:/ { s += $2; n++ } END { if (n) printf "%.2f", s / n }')
 print_row "memory per container: swarm-shim (PSS)" "$shim_pss KiB" "shim + agent <= 307 KiB; Docker: 4800 KiB"
-print_row "memory per container: agent, mean of $n_containers" \
+print_row "memory per container: agent, $n_containers containers" \
 	"$(((pss_after - pss_before) / (n_containers > 0 ? n_containers : 1))) KiB"
 cpu_ms() { awk '{ ns += $1 } END { printf "%d", ns / 1e6 }' "/proc/$1"/task/*/schedstat; } # PID
 agent_pid=$(cat "$run_dir/n1/agent.pid") manager_pid=$(cat "$run_dir/n1/run/manager.pid")

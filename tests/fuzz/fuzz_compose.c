@@ -41,9 +41,9 @@ static struct input split_input(const char *p, size_t n)
 }
 
 /*
- * Returns a part of the input as the file's content. The first character of the file's name selects
- * the part: c.yml is part 0, a.yml is part 1, and b.yml is part 2. The file .env is always
- * ENV_PART.
+ * Pretends to read `path`, and returns one part of the input instead. The first character of the
+ * file name selects the part: c.yml gets part 0, a.yml gets part 1, and b.yml gets part 2. A .env
+ * file always gets part 3.
  */
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)

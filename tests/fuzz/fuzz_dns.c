@@ -59,7 +59,7 @@ static void check_answer(const uint8_t *p, size_t n, const struct dns_query *que
 
 	sw_rand_init(&rng, 1);
 	SW_ASSERT(query->question_end <= n && strlen(query->name) < DNS_NAME_SIZE);
-	if (zone_answer(&v, 1, query, &rng, &result) != ZONE_ANSWER)
+	if (zone_lookup(&v, 1, query, &rng, &result) != ZONE_ANSWER)
 		return;
 	answer.addresses = result.addresses;
 	answer.n_addresses = result.n_addresses;

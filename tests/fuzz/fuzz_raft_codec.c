@@ -1,7 +1,7 @@
 // links: consensus
 /*
- * Fuzzes Raft frames from another manager. Decoding must terminate. Re-encoding a decoded frame
- * must preserve its size, type and term.
+ * Fuzzes the decoder for the Raft frames that managers exchange. Decoding must terminate.
+ * Re-encoding a decoded frame must preserve its size, type and term.
  */
 #include "base/assert.h"
 #include "manager/consensus/codec.h"

@@ -102,7 +102,7 @@ static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const ui
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	const struct rpc_table tables[] = {{methods, NULL}, {0}};
+	const struct rpc_method_table tables[] = {{methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables, .max_message_bytes = 1 << 16};
 	struct rpc_server *server;
 	uv_loop_t loop;

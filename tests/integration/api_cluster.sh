@@ -1,6 +1,6 @@
 #!/bin/bash
 # Uses Docker's own clients to create a cluster of three managers and a worker, and to inspect and change it.
-# `python_client NAME` imitates the API calls of a third-party tool. That helper and others are in api/lib.sh.
+# `python_client NAME` imitates the API calls of a third-party tool. The helpers are defined in api/lib.sh.
 set -uo pipefail
 LAB=${LAB:-apic}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -69,10 +69,10 @@ volumes: { data: {} }
 YML
 echo "== listing and inspecting"
 check "swarmctl deploys a stack" ctl n1 stack deploy -d -c "$work_dir/stack.yml" shop
-check "the visualizer's calls work while tasks are starting" output_matches '^4 ' python_client visualizer
+check "Swarm Visualizer's calls work while tasks are starting" output_matches '^4 ' python_client visualizer
 check "the stack's web service runs" within 120 has_running_tasks n1 shop_web 2
 check "its data service runs" within 120 has_running_tasks n1 shop_data 1
-# Run these checks with /usr/bin/docker. If $DOCKER or the PATH selects a different docker CLI, repeat them with it.
+# Run these checks with /usr/bin/docker. If $DOCKER or the PATH selects another docker CLI, run them with both.
 selected_docker=$docker
 for docker in $(printf '%s\n' /usr/bin/docker "$selected_docker" | uniq); do
 	echo "-- $(docker_cli --version)"
@@ -105,7 +105,7 @@ for v in "" /v1.24 /v1.41 /v1.51; do
 	check "GET $v/services lists both services" \
 		output_is "shop_data shop_web" sorted jq -r '.[].Spec.Name' <(api $v/services)
 done
-check "the visualizer's calls work" output_is "4 3" via_read_only_socket python_client visualizer
+check "Swarm Visualizer's calls work" output_is "4 3" via_read_only_socket python_client visualizer
 check "Portainer's calls work" python_client portainer
 check "docker-py's high-level classes work" python_client high_level_classes
 addresses=$(via_read_only_socket python_client traefik)
@@ -114,7 +114,7 @@ for address in $addresses; do
 	check "the address $address answers" within 60 output_is first ctl n1 exec shop_data wget -qO- "$address"
 done
 
-# Start Prometheus now, so that it has time to discover its targets. They are checked at the end of the next section.
+# Start Prometheus now, so that it has time to discover its targets. The next section checks what it has found.
 for role in nodes services tasks; do
 	echo "- { job_name: $role, scrape_interval: 1h, dockerswarm_sd_configs: [{ host: 'unix://$run_dir/n1/run/docker-ro.sock', role: $role, refresh_interval: 5s }] }"
 done | sed '1i scrape_configs:' >"$work_dir/prometheus.yml"
@@ -207,7 +207,7 @@ check "the slow task is still running, and docker kill stops it" docker_cli kill
 check "the background deploy, which had to wait for that task, succeeds" wait $!
 check "swarmctl removes the stack that docker deployed" ctl n1 stack rm s2
 check "its network is gone" output_is "" ctl n1 network ls -q
-check "the image for the demo application in deploy/shop is built" \
+check "docker builds the image of the demo application (deploy/shop)" \
 	docker_cli build -q -t shop/web "$repo_dir/deploy/shop/web"
 check "the demo's stack file is deployed, using the image built in the cluster" \
 	not output_matches "could not be accessed|error" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
@@ -246,15 +246,15 @@ check "the label change is rolled back" docker_cli service rollback -d web
 check "no task is replaced" output_is "$tasks" sorted docker_cli service ps -q -f desired-state=running web
 update_50_times() { for i in $(seq 50); do docker_cli service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" docker_cli service update -d --force --update-delay 1s web
-check "50 more updates succeed while the first is in progress" update_50_times
+check "50 more updates succeed while that update is in progress" update_50_times
 check "an update based on an old version is accepted if no other client has changed the service" \
 	python_client update_from_stale_version web
 check "an update based on an old version is refused if another client has changed the service" \
 	output_matches "^500 update out of sequence" python_client conflicting_updates web
-update_ten_times_at_once() {
+update_10_times_at_once() {
 	seq 10 | xargs -P 10 -I N "$lab_script" ctl n1 service update -d --label-add updateN=1 web
 }
-check "ten concurrent updates by swarmctl succeed" update_ten_times_at_once
+check "ten concurrent updates by swarmctl succeed" update_10_times_at_once
 check "none of their changes is lost" \
 	output_is 10 service_field web '.Spec.Labels | keys | map(select(startswith("update"))) | length'
 check "a job runs to completion" \
@@ -270,20 +270,21 @@ build_and_push() { # VERSION
 		docker_cli push $registry/app && docker_cli rmi $registry/app
 }
 check "a wrong password is refused" within 60 fails_with "401|unauthorized" login mule
-check "service create with a wrong registry password is refused too" output_is 401 http_status /services/create \
+check "a request to create a service is also refused if the registry password is wrong" \
+	output_is 401 http_status /services/create \
 	-d "{\"TaskTemplate\":{\"ContainerSpec\":{\"Image\":\"$registry/app\"}}}" \
 	-H "X-Registry-Auth: $(echo '{"username":"gordon","password":"mule"}' | base64 -w 0)"
 check "no credentials were stored" output_is "" ctl n1 registry ls -q
 check "login succeeds" login horse
 check "push succeeds" build_and_push 1
-DOCKER_CONFIG=$work_dir/nobody check "a private base image needs a login" \
+DOCKER_CONFIG=$work_dir/no-login check "a private base image needs a login" \
 	fails_with "401|unauthorized" via_node n2 docker_cli build - <<<"FROM $registry/app"
 check "the build uses the client's credentials" via_node n2 docker_cli build - <<<"FROM $registry/app"
 check "a worker pulls the private image" docker_cli service create "${fast_rollout_options[@]}" \
 	--name app --with-registry-auth --constraint node.role==worker $registry/app sleep 100000
 check "the cluster has stored exactly one registry login" output_is $registry ctl n1 registry ls --format '{{.Name}}'
 app_revision=$(service_field app .RevisionID) web_revision=$(service_field web .RevisionID)
-# These are the commands that Shepherd, a tool for automatic image updates, runs for each service.
+# Shepherd is a tool that updates images automatically. It runs these commands for each service.
 update_like_shepherd() {
 	for s in app web; do
 		docker_cli service update -q --detach=false --with-registry-auth \
@@ -322,7 +323,7 @@ check "swarmctl shows the node as drained" \
 check "the drain is reported as an event" \
 	within 60 output_matches "node update .*availability.new=drain" docker_cli events --since 1h --until 0s -f node=n5
 check "the node is promoted" docker_cli node promote n5
-check "its socket now answers requests about the cluster" \
+check "the node now answers requests about the cluster" \
 	within 120 output_matches "reachable" via_node n5 docker_cli node inspect -f '{{.ManagerStatus.Reachability}}' self
 check "the new manager's keys are encrypted" within 120 grep -q SWLOCK "/var/lib/swarm-lab/$LAB/n5/identity/disk-key"
 "$lab_script" kill n5 all

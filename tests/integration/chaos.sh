@@ -59,7 +59,7 @@ inject_fault() { # kill|cut NODE
 	esac
 	fault="$1 $2" heal_at=$((SECONDS + 1 + RANDOM % 10))
 }
-# Ends the current fault. If a node was killed, another action may have restarted its agent since then. The agent is
+# Ends the current fault. If a node was killed, random_action may have restarted its agent since then. The agent is
 # therefore killed again before the node is started.
 heal() {
 	case $fault in
@@ -107,10 +107,10 @@ all_nodes_ready() { output_is $node_count sh -c "'$lab_script' ctl n1 node ls --
 check "all nodes are back" within 30 all_nodes_ready
 check "the stack converges" deploy n1 "$(scaled_time_limit 60)" ""
 for s in "${service_names[@]}"; do check "$s runs" within 10 has_running_tasks n1 "c_$s" 3; done
-start_clients "$work_dir/calm"
+start_clients "$work_dir/recovered"
 sleep 10 # no request may fail during this time
 stop_clients
 check "every request is answered" \
-	output_is "" grep -h ' error \| wrong ' "$work_dir"/calm.1 "$work_dir"/calm.2 "$work_dir"/calm.3
-record_pass "$(cat "$work_dir"/calm.* | awk '/ requests$/ { n += $1 } END { print n }') requests were sent"
+	output_is "" grep -h ' error \| wrong ' "$work_dir"/recovered.1 "$work_dir"/recovered.2 "$work_dir"/recovered.3
+record_pass "$(cat "$work_dir"/recovered.* | awk '/ requests$/ { n += $1 } END { print n }') requests were sent"
 finish_test

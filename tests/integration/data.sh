@@ -47,9 +47,9 @@ echo "== the database's node goes down"
 check "the node is down" within 15 node_is "$data_node" down
 wait_pattern="its data .volume s_db. is on $data_node, which has been down since .* UTC."
 wait_pattern+=" To start with an empty volume elsewhere: swarmctl volume forget s_db"
-check "service ps shows what the task is waiting for" \
+check "'service ps' shows what the task is waiting for" \
 	within 10 output_matches "$wait_pattern" ctl n1 service ps --no-trunc s_db
-check "swarmctl explain gives the same reason" output_matches "$wait_pattern" ctl n1 explain s_db
+check "'swarmctl explain' gives the same reason" output_matches "$wait_pattern" ctl n1 explain s_db
 check "a service whose volume is only a cache (x-cache) moves to another node" within 15 has_running_tasks n1 s_scratch 1
 "$lab_script" start "$data_node"
 check "the database runs again when its node returns" within 30 has_running_tasks n1 s_db 1
@@ -61,8 +61,8 @@ check "the stack is removed" ctl n1 stack rm s
 check "the stack is deployed again" ctl n1 stack deploy -c "$work_dir/s.yml" s
 check "the database runs where its data is" output_is "$data_node" task_node s_db
 check "the database has three rows" within 5 output_is 3 count_rows s_db
-check "volume inspect shows the node" output_matches "\"Node\": \"$data_node\"" ctl n1 volume inspect s_db
-check "volume inspect shows the last task that used the volume" \
+check "'volume inspect' shows the node" output_matches "\"Node\": \"$data_node\"" ctl n1 volume inspect s_db
+check "'volume inspect' shows the last task that used the volume" \
 	output_matches '"LastUsedBy": "s_(db|reader).1"' ctl n1 volume inspect s_db
 
 echo "== the node is drained"
@@ -79,10 +79,11 @@ check "the database has four rows" within 5 output_is 4 count_rows s_db
 echo "== giving up the data on a dead node"
 "$lab_script" kill "$data_node" all
 check "the node is down" within 15 node_is "$data_node" down
-check "the task waits, and its status suggests volume forget" \
+check "the task waits, and its status suggests 'volume forget'" \
 	within 10 output_matches "swarmctl volume forget" ctl n1 service ps --no-trunc s_db
-check "node rm names the volumes in use" output_matches "has volumes that are in use: s_db" ctl n1 node rm "$data_node"
-check "volume forget succeeds" ctl n1 volume forget s_db
+check "'node rm' lists the volumes that are in use" \
+	output_matches "has volumes that are in use: s_db" ctl n1 node rm "$data_node"
+check "'volume forget' succeeds" ctl n1 volume forget s_db
 check "the database starts on another node" within 20 has_running_tasks n1 s_db 1
 check "its volume starts empty" within 5 output_is 1 count_rows s_db
 

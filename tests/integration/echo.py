@@ -1,7 +1,7 @@
-"""A server and a client for testing address translation. The server reports the client's address as it sees it.
+"""A server and a client for testing address translation. The server reports the source address of each request.
 
 echo.py serve NAME PORT
-    answers TCP and UDP over IPv4 and IPv6 with "NAME CLIENT_ADDRESS CLIENT_PORT BYTES_RECEIVED"
+    listens on TCP and UDP, over IPv4 and IPv6; each answer is "NAME CLIENT_ADDRESS CLIENT_PORT BYTES_RECEIVED"
 echo.py ask tcp|udp HOST PORT [SOURCE_PORT [BYTES]]
     sends one request, and prints the answer or the name of the error
 echo.py hold tcp|udp HOST PORT

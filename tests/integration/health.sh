@@ -1,5 +1,6 @@
 #!/bin/bash
-# Tests health checks, which decide when a task gets traffic and when it is replaced. They must survive an agent crash.
+# Tests health checks, which decide when a task gets traffic and when it is replaced. The checks must resume after the
+# agent crashes. Helpers such as `check`, `within` and `ctl` (which runs swarmctl on a node) come from lib.sh.
 set -uo pipefail
 LAB=${LAB:-ihealth}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -15,8 +16,8 @@ node_and_pid() {
 	list_containers "$node" | awk -v id="$id" -v n="$node" '$1 == id { print n, $2 }'
 }
 container_root() { local p; p=$(node_and_pid "$1"); echo "/proc/${p#* }/root"; }
-# touch_in_container SERVICE FILE: creates the file in the service's container. Fails while the container is being created,
-# because at that stage its process still has the host's root folder.
+# touch_in_container SERVICE FILE: creates the file in the service's container. Fails while the container is being
+# created, because at that stage its process still uses the host's root directory.
 touch_in_container() {
 	local root
 	root=$(container_root "$1")
@@ -30,7 +31,8 @@ count_addresses() {
 	p=$(node_and_pid "$2")
 	nsenter -t "${p#* }" -n -m busybox nslookup "tasks.$1" 127.0.0.11 2>/dev/null | awk '/^Address/ && !/127.0.0.11/ { print $NF }' | wc -l
 }
-count_processes() { # WORD: counts the processes in this lab's containers whose command line contains WORD
+# count_processes WORD: counts the processes whose command line contains WORD, in all of this lab's containers
+count_processes() {
 	local n=0 p
 	for p in $(for p in $(cat "$run_dir"/n*/run/cgroup); do cat /sys/fs/cgroup/pids/"$p"/*/cgroup.procs /sys/fs/cgroup/"$p"/*/cgroup.procs 2>/dev/null; done); do
 		tr '\0' ' ' <"/proc/$p/cmdline" 2>/dev/null | grep -qF -- "$1" && n=$((n + 1))
@@ -161,7 +163,7 @@ check "the health check is turned off" ctl n1 service update -d --no-healthcheck
 check "the task runs without a health check" within 20 output_matches '^running [^(]*$' task_states checked
 ctl n1 service rm checked >/dev/null
 
-echo "== a version that is never healthy"
+echo "== an update whose tasks never become healthy"
 write_web_stack() { # FILE UPDATE-ORDER: the tasks are healthy if FILE exists in their image
 	cat >"$work_dir/web.yml" <<YML
 services:

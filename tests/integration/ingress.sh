@@ -1,10 +1,10 @@
 #!/bin/bash
-# Tests ports that are published on every node, from the point of view of both the client and the task. The client is
-# outside the three-node cluster. The tasks run echo.py, which replies with a server name and the client's address.
+# Tests published ports, checking both what the client sees and what the task sees. The client is outside the
+# three-node cluster. The tasks run echo.py, which replies with a server name and the client's address.
 set -uo pipefail
 LAB=${LAB:-ingress}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-client_ip=192.168.77.254 client_ip6=fd77::254 # node nN has 192.168.77.N and fd77::N
+client_ip=192.168.77.254 client_ip6=fd77::254 # node n1 has 192.168.77.1 and fd77::1, and so on
 
 run_outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 ask_from_outside() { # tcp|udp HOST PORT [SOURCE-PORT [BYTES]]
@@ -192,18 +192,21 @@ check "a connection to [::1] is refused at once, so that clients of localhost fa
 	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp ::1 9000 | grep -q Refused"
 check "n2 reaches its own port over UDP" \
 	bash -c "on_node n2 python3 $integration_dir/echo.py ask udp 192.168.77.2 9001 | grep -q '^remote 192.168.77.2 '"
-task_netns=$(task_netns n1 t_all)
+container_netns=$(task_netns n1 t_all)
 check "a container connects to its own node's port" \
-	bash -c "on_node n1 nsenter --net=$task_netns python3 $integration_dir/echo.py ask tcp 192.168.77.1 9100 | grep -q '^n[123] '"
+	bash -c "on_node n1 nsenter --net=$container_netns python3 $integration_dir/echo.py ask tcp 192.168.77.1 9100 |
+	grep -q '^n[123] '"
 check "a container connects to another node's port" bash -c \
-	"on_node n1 nsenter --net=$task_netns python3 $integration_dir/echo.py ask tcp 192.168.77.3 9000 |
+	"on_node n1 nsenter --net=$container_netns python3 $integration_dir/echo.py ask tcp 192.168.77.3 9000 |
 	grep -q '^remote 192.168.77.1 '"
 
 check "a container connects to its own node's port over IPv6" \
 	bash -c \
-	"on_node n1 nsenter --net=$task_netns python3 $integration_dir/echo.py ask tcp fd77::1 9100 | grep -q '^n[123] '"
+	"on_node n1 nsenter --net=$container_netns python3 $integration_dir/echo.py ask tcp fd77::1 9100 |
+	grep -q '^n[123] '"
 check "a container connects to another node's port over IPv6" bash -c \
-	"on_node n1 nsenter --net=$task_netns python3 $integration_dir/echo.py ask tcp fd77::3 9000 | grep -q '^remote fd77::1 '"
+	"on_node n1 nsenter --net=$container_netns python3 $integration_dir/echo.py ask tcp fd77::3 9000 |
+	grep -q '^remote fd77::1 '"
 
 echo "== restricted and unpublished ports"
 check "127.0.0.1:5432 answers on the node" \
@@ -220,7 +223,7 @@ check "the port is closed on another node, and over IPv4" \
 check "a port bound to an interface answers over IPv4 and IPv6" \
 	bash -c "ask_from_outside tcp 192.168.77.1 9700 | grep -q '^iface $client_ip ' &&
 	ask_from_outside tcp fd77::3 9700 | grep -q '^iface $client_ip6 '"
-check "a port bound to one interface is closed on the others, even if its interface does not exist" bash -c \
+check "a port bound to one interface is closed on all others, even if the named interface is missing" bash -c \
 	"ask_from_outside tcp 192.168.77.1 9701 | grep -q Refused &&
 	on_node n1 python3 $integration_dir/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
 check "a port can be bound to both an interface and an address" \
@@ -240,7 +243,8 @@ check "internal IPv6 addresses of nodes and containers are not reachable from ou
 check "the node's internal address is not reachable from outside" \
 	bash -c "! ask_from_outside tcp 198.18.0.1 9000 && ! ask_from_outside tcp 198.18.0.1 5432"
 check "a container is not reachable from outside" bash -c "! ask_from_outside tcp 172.18.0.2 9000"
-check "a port that is not published is refused" bash -c "ask_from_outside tcp 192.168.77.1 9999 | grep -q Refused"
+check "a connection to an unpublished port is refused" \
+	bash -c "ask_from_outside tcp 192.168.77.1 9999 | grep -q Refused"
 
 echo "== host mode and automatically assigned ports"
 check "a host-mode port answers on the task's node" \
@@ -388,7 +392,7 @@ echo >&"${LONG_LIVED[1]}"
 read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "a long-lived connection is opened" test "${line%% *}" = remote
 for n in n1 n2 n3; do "$lab_script" kill $n agent; "$lab_script" start $n; done
-# Publish a new port as a marker. An agent that has a rule for the new port has also rewritten the old ports' rules.
+# Publish a new port as a marker. Once an agent has a rule for it, we know that the agent has rewritten all its rules.
 ctl n1 service create -q -d --name marker --constraint node.hostname==n1 --stop-signal KILL -p 9377:9000 busybox sleep 100000 >/dev/null
 for n in n1 n2 n3; do
 	check "the restarted agent on $n has written its rules" \
@@ -399,10 +403,10 @@ echo >&"${LONG_LIVED[1]}"
 read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "the connection survives the restart of all agents" test "${line%% *}" = remote
 "$lab_script" cut n2
-check "n2, which runs the task, is the only node that is down" \
+check "only the task's node, n2, is down" \
 	within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
 check "net check reports the dead node" fails_with '^- +- +n2 +- +node n2 is down' net_check
-# This is retried, because a probe may be sent to n2 until n2's tasks have been removed from the rules.
+# This check is retried, because probes can still be routed to n2 while the rules include its tasks.
 check "net check probes the other nodes" \
 	within 5 fails_with '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
 echo >&"${LONG_LIVED[1]}"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Deploys, inspects and removes a stack from a simulated laptop, which has only swarmctl and an operator's context.
+# Deploys, inspects and removes a stack from a simulated laptop. The laptop has only swarmctl and a context, which holds
+# the managers' addresses and an operator's credentials.
 set -uo pipefail
 LAB=${LAB:-ilaptop}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -24,7 +25,7 @@ configs:
   c: { content: "a config" }
 YML
 # Runs swarmctl as if on a laptop, outside the nodes. /run and /var/lib are hidden, so it finds no local socket.
-# The two arguments "x" are placeholders: the first becomes $0, and `shift` drops the second.
+# The two "x" arguments are placeholders: the first becomes $0, and `shift` drops the second.
 laptop_ctl() {
 	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && shift && exec "$@"' \
 		x x env -i HOME="$work_dir/home" PATH=/usr/bin:/bin "$work_dir/bin/swarmctl" "$@"
@@ -54,7 +55,7 @@ check "the secret's value is not shown" not output_matches s3cret laptop_ctl sec
 check "secret rm succeeds" laptop_ctl secret rm s
 check "swarmctl events shows the service" output_matches shop_web laptop_ctl events --since 10m --until now
 check "the stack is removed" laptop_ctl stack rm shop
-check "nothing runs" output_is 0 count_containers
+check "no containers are left" output_is 0 count_containers
 
 echo "== the laptop is stolen"
 laptop_ctl events >"$work_dir/events" 2>&1 &

@@ -12,7 +12,7 @@ chmod -R 755 package
 publish_release() { # VERSION DESCRIPTION
 	printf 'Package: sample\nVersion: %s\nArchitecture: all\nMaintainer: nobody\nDescription: %s\n' "$@" >package/DEBIAN/control
 	dpkg-deb --build package "sample_$1_all.deb" &&
-		release_for_test "$work_dir/www" "file:$work_dir/www" "sample_$1_all.deb"
+		publish_with_test_key "$work_dir/www" "file:$work_dir/www" "sample_$1_all.deb"
 }
 printf 'Dir "%s/apt";\nAPT::Sandbox::User root;\n' "$work_dir" >apt.conf
 with_apt_config() { APT_CONFIG=$work_dir/apt.conf "$@"; }

@@ -7,9 +7,14 @@
  *	rt_driver DIR SHIM RUNTIME wait
  *		adopts existing containers, waits for them to exit, and removes them
  *
- * The environment sets further options: RT_CGROUP (the parent cgroup), RT_MIRROR (a mirror of
- * Docker Hub), RT_USER (the container's user), RT_INIT (adds an init process) and RT_VOLUME
- * (mounts a volume at /etc). For the RT_EXEC variables, see exec_in_container.
+ * Further options come from environment variables:
+ *
+ *	RT_CGROUP	the parent cgroup
+ *	RT_MIRROR	a mirror of Docker Hub
+ *	RT_USER		the container's user
+ *	RT_INIT		if set, the container gets an init process
+ *	RT_VOLUME	if set, a volume is mounted at /etc
+ *	RT_EXEC*	see exec_in_container
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -46,7 +51,7 @@ static void container_on_removed(struct rt_container *c, const struct sw_error *
 
 	if (err != NULL)
 		d->exit_status = print_error(err);
-	printf("removed %s\n", rt_id(c));
+	printf("removed %s\n", rt_container_id(c));
 	if (--d->n_containers == 0)
 		uv_stop(&d->loop);
 }
@@ -56,7 +61,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 	struct driver *d = ctx;
 	struct sw_error err;
 
-	printf("exit %s %d %s%s%s\n", rt_id(c), e->code, e->oom_killed ? "oom " : "",
+	printf("exit %s %d %s%s%s\n", rt_container_id(c), e->code, e->oom_killed ? "oom " : "",
 	       e->status_lost ? "lost " : "", e->reason);
 	fflush(stdout);
 	if (rt_remove(c, container_on_removed, d, &err) < 0)
@@ -73,7 +78,7 @@ static void exec_on_end(const struct rt_process_result *result, void *ctx)
 	(void)!rt_kill(ctx, SIGKILL, &err);
 }
 
-/* Tells the shell to exit with the status UID + 20, and prints the terminal's output. */
+/* Tells the shell to exit with its user ID plus 20, and then prints the terminal's output. */
 static void exec_on_terminal(int fd, void *ctx)
 {
 	char buf[4096];
@@ -89,16 +94,17 @@ static void exec_on_terminal(int fd, void *ctx)
 /*
  * Runs the shell script RT_EXEC in the container, and then kills the container. If RT_EXEC_PLAIN is
  * set, RT_EXEC names a program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY
- * provides a terminal. RT_EXEC_STOP stops the script as soon as it prints anything, so the script
- * must set its traps before it prints.
+ * provides a terminal. If RT_EXEC_STOP is set, the script is stopped as soon as it prints anything.
+ * A script that handles signals must therefore install its handlers before it prints.
  */
 static void exec_in_container(struct rt_container *c)
 {
 	static const struct rt_process_ops ops = {exec_on_terminal, exec_on_end};
 	char *argv[] = {(char *)"sh", (char *)"-c", getenv("RT_EXEC"), NULL};
-	char *plain_argv[] = {getenv("RT_EXEC"), NULL};
+	char *no_shell_argv[] = {getenv("RT_EXEC"), NULL};
 	char *env[] = {(char *)"FROM_EXEC=yes", NULL};
-	struct rt_process_spec spec = {.argv = getenv("RT_EXEC_PLAIN") != NULL ? plain_argv : argv,
+	struct rt_process_spec spec = {.argv = getenv("RT_EXEC_PLAIN") != NULL ? no_shell_argv
+									       : argv,
 				       .env = env,
 				       .user = getenv("RT_EXEC_USER"),
 				       .tty = getenv("RT_EXEC_TTY") != NULL,
@@ -131,7 +137,7 @@ static void container_on_started(struct rt_container *c, const struct sw_error *
 	struct sw_error call_err;
 
 	if (err == NULL) {
-		printf("running %s %d\n", rt_id(c), (int)rt_pid(c));
+		printf("running %s %d\n", rt_container_id(c), (int)rt_container_pid(c));
 		fflush(stdout);
 		if (getenv("RT_EXEC") != NULL)
 			exec_in_container(c);
@@ -289,8 +295,9 @@ int main(int argc, char **argv)
 	options.runtime = argv[3];
 	if (rt_open(&d.loop, &options, d.images, d.volumes, &d.rt, &err) < 0)
 		return print_error(&err);
-	for (struct rt_container *c = rt_next(d.rt, NULL); c != NULL; c = rt_next(d.rt, c)) {
-		printf("found %s %s\n", rt_id(c), rt_state_name(rt_state_of(c)));
+	for (struct rt_container *c = rt_next_container(d.rt, NULL); c != NULL;
+	     c = rt_next_container(d.rt, c)) {
+		printf("found %s %s\n", rt_container_id(c), rt_state_name(rt_state_of(c)));
 		d.n_containers++;
 	}
 	fflush(stdout);

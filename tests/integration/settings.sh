@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tests the cluster-wide settings that `init` and `update` accept: placement, task history, heartbeats and address
-# pools. Each host reserves some resources for itself.
+# pools. Also tests the agent's options that reserve resources for the host.
 set -uo pipefail
 LAB=${LAB:-iset}
 export SWARM_AGENT_OPTIONS="--reserve-memory 300M --reserve-cpus 0.5"
@@ -22,7 +22,7 @@ create_service() { # NAME OPTION...
 	ctl n1 service create -d --name "$name" "$@" busybox sleep 100000
 }
 wait_running() { within 20 has_running_tasks n1 "$1" "$2"; } # SERVICE REPLICAS
-node_count_is() { # SERVICE COUNT
+runs_on_n_nodes() { # SERVICE COUNT
 	[ "$(nodes_of_service "$1" | wc -l)" = "$2" ] || { nodes_of_service "$1"; return 1; }
 }
 count_tasks() { ctl n1 service ps "$1" -q | wc -l; }
@@ -33,7 +33,7 @@ start_lab 3 1
 echo "== resources reserved for the host"
 check "the node reports its memory minus the reservation" \
 	output_is $(($(host_memory_bytes) - (300 << 20))) node_memory_bytes n2
-check "a new service reserves more memory than any node reports" \
+check "a new service requests more memory than any node offers" \
 	create_service large --reserve-memory $(($(host_memory_bytes) - (200 << 20)))
 check "the task waits and reports why" \
 	within 5 output_matches 'insufficient resources' ctl n1 service ps large --no-trunc
@@ -45,7 +45,7 @@ check "an invalid strategy is refused" \
 	update_is_refused 'placement-strategy: expected spread or binpack, not "pack"' --placement-strategy pack
 check "an invalid history limit is refused" \
 	update_is_refused 'task-history-limit: expected a number' --task-history-limit many
-check "an invalid heartbeat is refused" \
+check "an invalid heartbeat period is refused" \
 	update_is_refused 'heartbeat 100 ms: expected 500ms to 5m' --dispatcher-heartbeat 100ms
 check "an invalid certificate expiry is refused" update_is_refused 'expected 1h to' --cert-expiry 5m
 check "a partly valid update is refused" \
@@ -59,18 +59,18 @@ check "an unknown pool can't be removed" update_is_refused 'has no address pool'
 check "the last pool can't be removed" update_is_refused 'address pools \(0\)' --addr-pool-rm 10.0.0.0/8
 
 echo "== placement"
-check "a service is created while the strategy is spread" create_service spread --replicas 3 --reserve-memory 20M
+check "a service is created under the spread strategy" create_service spread --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running spread 3
-check "they run on three nodes" node_count_is spread 3
+check "they run on three nodes" runs_on_n_nodes spread 3
 check "the strategy is set to binpack" output_matches 'Swarm updated' ctl n1 update --placement-strategy binpack
 check "cluster inspect shows the strategy" output_is '"binpack"' get_setting Placement
 check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running packed 3
-check "they run on one node" node_count_is packed 1
+check "they run on one node" runs_on_n_nodes packed 1
 check "a service without reservations is created" create_service unreserved --replicas 3
 check "its tasks run" wait_running unreserved 3
-check "they are spread over three nodes despite binpack" node_count_is unreserved 3
-check "the first service's tasks are not moved" node_count_is spread 3
+check "they are spread over three nodes despite binpack" runs_on_n_nodes unreserved 3
+check "the first service's tasks are not moved" runs_on_n_nodes spread 3
 check "there is nothing to rebalance" output_matches 'nothing to move' ctl n1 rebalance --plan
 check "the strategy is set back to spread" ctl n1 update --placement-strategy spread
 check "now there is something to rebalance" output_matches 'would move packed' ctl n1 rebalance --plan
@@ -85,13 +85,13 @@ check "its task is replaced again" force_update single
 check "only the running task remains" within 5 output_is 1 count_tasks single
 
 echo "== how soon a silent node is detected"
-check "a slow heartbeat is configured" ctl n1 update --dispatcher-heartbeat 20s
+check "a long heartbeat period is configured" ctl n1 update --dispatcher-heartbeat 20s
 all_ready() { output_is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
-# The next check lets time pass, so that each node's last heartbeat is several seconds old. The heartbeat period is then
-# shortened to 500 ms, which must not cause any node to be marked as down.
+# The next check runs for 4 seconds, so that each node's last heartbeat is several seconds old. The heartbeat period is
+# then shortened to 500 ms, which must not cause any node to be marked as down.
 check "nodes stay ready between heartbeats" throughout 4 all_ready
-check "a fast heartbeat is configured" ctl n1 update --dispatcher-heartbeat 500ms
-check "no node is marked as down while the heartbeat changes" throughout 4 all_ready
+check "a short heartbeat period is configured" ctl n1 update --dispatcher-heartbeat 500ms
+check "no node is marked as down when the period changes" throughout 4 all_ready
 "$lab_script" cut n3
 check "a silent node is detected within three seconds" within 3 node_is n3 down
 "$lab_script" heal
@@ -125,5 +125,5 @@ check "the subnet size is applied" output_is 26 get_setting SubnetSize n3
 check "the history limit is applied" output_is 2 get_setting TaskHistoryLimit n3
 check "the strategy is applied" output_is '"binpack"' get_setting Placement n3
 check "the expiry is applied" output_is $((48 * 3600 * 1000)) get_setting NodeCertMs n3
-check "the heartbeat is applied" output_is 2000 get_setting HeartbeatMs n3
+check "the heartbeat period is applied" output_is 2000 get_setting HeartbeatMs n3
 finish_test

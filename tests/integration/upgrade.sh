@@ -1,8 +1,9 @@
 #!/bin/bash
-# Tests two releases in one cluster, under a steady load. The nodes are upgraded one by one, then downgraded all at
-# once, and then upgraded again. Finally, the cluster's level (the version of its stored state) is raised, which rules
-# out a downgrade. Both releases are built from this source tree. In the new one, proto/level.c is compiled differently,
-# so that changing the placement strategy requires level 0.2.
+# Tests upgrades and downgrades of a cluster under a steady load. The nodes are upgraded one by one, then downgraded all
+# at once, and then upgraded again. Finally, the test raises the cluster's level, which is the version of its stored
+# state. After that, a downgrade is impossible.
+# The old and the new release are both built from this source tree. In the new release, proto/level.c is compiled
+# differently, so that changing the placement strategy requires level 0.2.
 set -uo pipefail
 LAB=${LAB:-tupgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -17,7 +18,7 @@ services:
 YML
 release_of() { ctl n1 node ls --format '{{.Hostname}} {{.EngineVersion}}' | awk -v n="$1" '$1 == n { print $2 }'; }
 manager_pid() { cat "$run_dir/$1/run/manager.pid"; }
-# runs_release NODE FOLDER: succeeds if the node runs the swarm-managerd in FOLDER, and that manager responds.
+# runs_release NODE FOLDER: succeeds if the node's manager is running FOLDER/swarm-managerd and responds.
 runs_release() { output_is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
 cluster_level() { ctl n1 cluster inspect --format '{{.Level}}'; }
 inspect_cluster() { ctl n1 cluster inspect; }
@@ -27,7 +28,7 @@ write_is_replicated() { # NAME: creates a config with that name, and succeeds on
 	for n in n1 n2 n3; do within 5 output_matches "$1" ctl $n config ls || return; done
 }
 install_release() { "$lab_script" upgrade "$1" "$2"; } # NODE FOLDER
-install_all() { # FOLDER NODE...: installs on all these nodes at once
+install_on_nodes() { # FOLDER NODE...: installs on all these nodes at once
 	local n pids=()
 	for n in "${@:2}"; do install_release "$n" "$1" & pids+=($!); done
 	wait "${pids[@]}"
@@ -90,33 +91,33 @@ mkdir "$work_dir/broken"
 cp -L "$new_release"/* "$work_dir/broken" # the agent looks for the other programs in its own folder
 printf '#!/bin/sh\nexit 1\n' >"$work_dir/broken/swarm-managerd"
 chmod 755 "$work_dir" "$work_dir/broken" "$work_dir/broken/swarm-managerd"
-followers=() current_leader=$(current_leader)
-for n in n1 n2 n3; do [ "$n" = "$current_leader" ] || followers+=($n); done
-check "the broken release is installed on two managers" install_all "$work_dir/broken" "${followers[@]}"
+followers=() leader_node=$(current_leader)
+for n in n1 n2 n3; do [ "$n" = "$leader_node" ] || followers+=($n); done
+check "the broken release is installed on two managers" install_on_nodes "$work_dir/broken" "${followers[@]}"
 count_postponed_restarts() { # prints how many followers have postponed their restart
 	local n
 	for n in "${followers[@]}"; do grep -E 'restarting the manager|manager restart postponed' "$run_dir/$n/agent.log" | tail -n 1; done | grep -c 'too few of the other managers'
 }
 check "after the first manager fails to start, the second postpones its restart" \
 	within 30 output_is 1 count_postponed_restarts
-check "the cluster still works" ctl "$current_leader" config create during-outage "$work_dir/stack.yml"
-check "both managers can be downgraded" install_all "$old_release" "${followers[@]}"
+check "the cluster still works" ctl "$leader_node" config create during-outage "$work_dir/stack.yml"
+check "both managers can be downgraded" install_on_nodes "$old_release" "${followers[@]}"
 for n in "${followers[@]}"; do check "$n runs the old release" within 60 runs_release $n "$old_release"; done
 check "new writes reach all managers" write_is_replicated recovered
 
 echo "== downgrade all at once, before the level is raised"
 start_time=$(now)
-check "all nodes are downgraded" install_all "$old_release" n1 n2 n3 n4
+check "all nodes are downgraded" install_on_nodes "$old_release" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the old release" within 90 runs_release $n "$old_release"; done
 check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
 check "new writes reach all managers" write_is_replicated all-old
 
 echo "== upgrade all at once"
 start_time=$(now)
-check "all nodes are upgraded" install_all "$new_release" n1 n2 n3 n4
+check "all nodes are upgraded" install_on_nodes "$new_release" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the new release" within 90 runs_release $n "$new_release"; done
 check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
-check "the change to the next level is scheduled" within 10 output_matches '"NextLevelAt"' inspect_cluster
+check "a level change is scheduled" within 10 output_matches '"NextLevelAt"' inspect_cluster
 check "the cluster stays at level 0.1" output_is 0.1 cluster_level
 check "automatic level changes are turned off" ctl n1 update --level hold
 check "the change is no longer scheduled" not output_matches '"NextLevelAt"' inspect_cluster
@@ -140,16 +141,16 @@ for n in 1 4; do
 done
 
 echo "== downgrading is no longer possible"
-log_of() { tail -n 30 "$run_dir/$1/agent.log"; }
+agent_log_tail() { tail -n 30 "$run_dir/$1/agent.log"; }
 follower=n1
 [ "$(current_leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old_release"
 # A manager normally restarts only with the leader's approval, but the leader now refuses nodes with the old release.
 check "its manager restarts without approval, and logs which release it needs" within 90 output_matches \
 	'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' \
-	log_of $follower
+	agent_log_tail $follower
 check "its agent logs the required release too" \
-	within 20 output_matches 'needs release 0.2 or later on all nodes: upgrade this node' log_of $follower
+	within 20 output_matches 'needs release 0.2 or later on all nodes: upgrade this node' agent_log_tail $follower
 check "$follower is upgraded again" install_release $follower "$new_release"
 check "the node is ready" within 60 node_is $follower ready n3 # asks n3 for the node's state
 check "it works as a manager" within 60 write_is_replicated upgraded-again

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tests the virtual addresses (VIPs) of services: name resolution, load balancing and refused connections. No request
-# may be lost while tasks are being replaced.
+# may be lost while tasks are being replaced. The stack is named v, so its services are v_web, v_client and so on.
 set -uo pipefail
 LAB=${LAB:-vip}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -133,10 +133,10 @@ check "no request was lost through the published port: $(head -n 1 "$work_dir/lo
 sed -n '2,$p' "$work_dir/load.port.out" | sed 's/^/     /'
 
 echo "== a task is not stopped until it has accepted its queued connections"
-# queue.py PID TIMEOUT_MS runs in the task's network namespace. It connects to its own listening socket, waits for a
-# line of input, and accepts the connection shortly afterwards. Just before accepting, it reports whether the task's
-# process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and reports whether it
-# is dead or alive.
+# queue.py PID TIMEOUT_MS runs in the task's network namespace. It opens a listening socket and connects to it. It
+# waits for a line of input, and accepts the connection shortly afterwards. Just before accepting, it reports whether
+# the task's process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and reports
+# whether the process is dead or alive.
 cat >"$work_dir/queue.py" <<'PY'
 import os, socket, sys, time
 def task_is_alive():
@@ -190,8 +190,8 @@ for n in n2 n3; do
 	within 10 output_matches ':9000' on_node $n nsenter --net="$ns" ss -Hlnu
 done
 echo_vip=$(resolve echo)
-# For each line of input, a sender sends a datagram and prints the answer, which begins with the name of the node that
-# answered. A sender always uses the same socket.
+# A sender keeps one socket open (echo.py's "hold" mode). For each line of input, it sends a datagram and prints the
+# reply, which begins with the name of the node that answered.
 run_sender() { on_node n1 nsenter --net="$client_ns" python3 "$integration_dir/echo.py" hold udp "$echo_vip" 9000; }
 coproc FIRST { run_sender; }
 first_in=${FIRST[1]} first_out=${FIRST[0]}
@@ -204,7 +204,7 @@ query_second_sender() { echo >&8 && read -r -t "$(scaled_time_limit 5)" line <&9
 for i in 1 2 3 4 5 6; do
 	first_node=$(query_first_sender) second_node=$(query_second_sender)
 	[ "$first_node" = "$second_node" ] || break
-	# Other clients also advance the round robin, so both senders may get the same task. Try a new sender.
+	# The round-robin balancer also serves other clients, so both senders may get the same task. Try a new sender.
 	exec 8>&- 9<&-
 	run_sender <"$work_dir/second_in" >"$work_dir/second_out" &
 	background_pids+=($!)

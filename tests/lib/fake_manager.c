@@ -494,7 +494,7 @@ static void listen_for_operators(struct rpc_server *server)
 static _Noreturn void serve(const char *dir, int ready_fd)
 {
 	static struct rpc_method methods[METHOD_COUNT][2];
-	static struct rpc_table tables[METHOD_COUNT + 1];
+	static struct rpc_method_table tables[METHOD_COUNT + 1];
 	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_server *server;
 	struct sw_error err;
@@ -510,7 +510,7 @@ static _Noreturn void serve(const char *dir, int ready_fd)
 		m->routing = RPC_NOT_ROUTED;
 		m->handle = handle_call;
 		canned_methods[i] = (struct canned_method){&fake->canned, m, should_answer_early};
-		tables[n++] = (struct rpc_table){m, &canned_methods[i]};
+		tables[n++] = (struct rpc_method_table){m, &canned_methods[i]};
 	}
 	uv_loop_init(&loop);
 	server = rpc_server_new(&loop, &options);

@@ -1,8 +1,8 @@
 /*
- * Replaces the client side of proto/rpc. Two kinds of calls get an automatic reply and are not
- * printed: List calls, which are served from `objects`, and calls that have a preset reply. Other
- * calls are printed with the prefix ">", and stay open until the transcript (the test's script)
- * ends them.
+ * Replaces the client side of proto/rpc in tests of HTTP handlers. A transcript (the test's script)
+ * controls this mock. Each call is printed with the prefix ">", and stays open until the transcript
+ * ends it. Two kinds of calls are instead answered automatically, and are not printed: calls that
+ * have a preset reply, and List calls, which return the objects that the transcript has stored.
  */
 #include "base/assert.h"
 #include "base/id.h"
@@ -38,7 +38,7 @@ static json_t *preset_replies; /* by method name; a JSON null disables the autom
 static ProtobufCMessage *objects[OBJECTS_MAX]; /* the cluster's state, as the transcript set it */
 static size_t n_objects;
 
-static void stream_on_ended(void *arg)
+static void deliver_stream_end(void *arg)
 {
 	struct rpc_stream *s = arg;
 
@@ -57,7 +57,7 @@ static void end_stream(struct rpc_stream *s, ProtobufCMessage *owned_reply)
 	s->ended = true;
 	s->reply = owned_reply;
 	sw_list_remove(&s->link);
-	mock_loop_defer(stream_on_ended, s);
+	mock_loop_defer(deliver_stream_end, s);
 }
 
 /* The ID is the first field of every kind of object. */
@@ -123,7 +123,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return true;
 }
 
-size_t rpc_stream_queued(const struct rpc_stream *s)
+size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return s->queued_bytes;
 }
@@ -161,24 +161,25 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 	mock_print("disconnect from the %s", c->name);
 }
 
-/* The next two functions are needed only to link cli/client.c. No handler calls them. */
+/* The next two functions are needed only to link cli/client.c. They are never called. */
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
 {
 	abort();
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t deadline_ms,
-	       void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg),
-	       void *arg)
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status,
+			       void *arg),
+		    void *arg)
 {
 	abort();
 }
 
-/* ---- commands ---- */
+/* ---- transcript commands ---- */
 
 /* Consumes a method's name from `args`, and returns the oldest open call of that method. */
-static struct rpc_stream *find_stream(char **args)
+static struct rpc_stream *find_stream_by_method(char **args)
 {
 	const char *name = transcript_next_word(args);
 
@@ -229,7 +230,7 @@ void mock_calls_disable_auto_reply(char *args)
 
 void mock_calls_send(char *args)
 {
-	struct rpc_stream *s = find_stream(&args);
+	struct rpc_stream *s = find_stream_by_method(&args);
 	sw_automsg ProtobufCMessage *m = msg_text_read(s->method->reply_type, args);
 
 	s->ops.on_message(s, m, s->arg);
@@ -237,7 +238,7 @@ void mock_calls_send(char *args)
 
 void mock_calls_send_event(char *args)
 {
-	struct rpc_stream *s = find_stream(&args);
+	struct rpc_stream *s = find_stream_by_method(&args);
 	sw_automsg ProtobufCMessage *event = msg_text_read(&pb__event__descriptor, args);
 	sw_automsg Pb__WatchEvent *m = msg_new(&pb__watch_event__descriptor);
 
@@ -248,14 +249,14 @@ void mock_calls_send_event(char *args)
 
 void mock_calls_reply(char *args)
 {
-	struct rpc_stream *s = find_stream(&args);
+	struct rpc_stream *s = find_stream_by_method(&args);
 
 	end_stream(s, msg_text_read(s->method->reply_type, args));
 }
 
 void mock_calls_end(char *args)
 {
-	struct rpc_stream *s = find_stream(&args);
+	struct rpc_stream *s = find_stream_by_method(&args);
 
 	s->status = mock_parse_error(args);
 	end_stream(s, NULL);
@@ -263,7 +264,7 @@ void mock_calls_end(char *args)
 
 void mock_calls_set_queued_bytes(char *args)
 {
-	struct rpc_stream *s = find_stream(&args);
+	struct rpc_stream *s = find_stream_by_method(&args);
 
 	s->queued_bytes = strtoul(args, NULL, 10);
 	if (s->queued_bytes == 0 && s->awaits_writable) {

@@ -1,15 +1,16 @@
 /**
  * Scripted replacements for the code around an HTTP handler: the HTTP server that calls the
- * handler, and the RPC client that the handler uses. They run on the mock event loop (mock.h). The
- * functions that take `args` are commands for transcripts (test scripts); test_http_handlers.c
- * documents their arguments.
+ * handler, and the RPC client that the handler uses. They run on the mock event loop (mock.h).
+ *
+ * The tests are driven by scripts called transcripts. Each function that takes `args` implements
+ * one transcript command. The arguments are documented in test_http_handlers.c.
  */
 #pragma once
 
 #include "proto/http/server.h"
 #include "tests/lib/mock.h"
 
-/* ---- mock_http.c. Commands apply to the newest request that is still open. ---- */
+/* ---- mock_http.c. Each command applies to the newest request that is still open. ---- */
 
 /** The options most recently passed to http_server_new. */
 extern struct http_server_options mock_http_server_options;
@@ -32,7 +33,7 @@ void mock_http_stop_reading(char *args);
 void mock_http_resume_reading(char *args);
 void mock_http_hang_up(char *args);
 
-/* ---- mock_calls.c. Commands name a method, and apply to its oldest open call. ---- */
+/* ---- mock_calls.c. Commands apply to the oldest open call to the given RPC method. ---- */
 
 /** A mock channel. Its name appears in the output, to show where each call goes. */
 struct rpc_channel {

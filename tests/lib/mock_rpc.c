@@ -41,7 +41,7 @@ struct rpc_stream {
 
 static struct rpc_server {
 	struct rpc_server_options options;
-	struct rpc_table tables[16];
+	struct rpc_method_table tables[16];
 	/*
 	 * These fields describe the next incoming call. mock_rpc_set_caller and
 	 * mock_rpc_set_send_capacity set them.
@@ -120,7 +120,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 }
 
 /* The mock has no queue. It returns 1 if the stream is full, and 0 otherwise. */
-size_t rpc_stream_queued(const struct rpc_stream *s)
+size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return s->send_capacity == 0;
 }
@@ -275,10 +275,11 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	return s;
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t deadline_ms,
-	       void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg),
-	       void *arg)
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status,
+			       void *arg),
+		    void *arg)
 {
 	struct rpc_stream *s = rpc_call(c, m, deadline_ms, NULL, arg);
 
@@ -319,7 +320,7 @@ static _Noreturn void abort_not_found(const char *kind, const char *name)
 
 static const struct rpc_method *find_method(const char *name, void **ret_arg)
 {
-	for (const struct rpc_table *t = server.tables; t->methods != NULL; t++)
+	for (const struct rpc_method_table *t = server.tables; t->methods != NULL; t++)
 		for (const struct rpc_method *m = t->methods; m->path != NULL; m++)
 			if (sw_streq(strrchr(m->path, '/') + 1, name)) {
 				*ret_arg = t->arg;
@@ -447,8 +448,8 @@ void mock_rpc_disconnect(char *args)
 		if (!sw_streq(c->address, address))
 			continue;
 		c->is_down = true;
-		if (c->options.on_state != NULL)
-			c->options.on_state(c, false, &reason, c->options.arg);
+		if (c->options.on_state_change != NULL)
+			c->options.on_state_change(c, false, &reason, c->options.arg);
 	}
 }
 
@@ -469,8 +470,8 @@ void mock_rpc_complete_handshake(char *args)
 			     c->options.admit(c->options.arg, &peer, &err) != 0;
 		if (c->is_down)
 			mock_print("%s is refused: %s", args, err.msg);
-		else if (c->options.on_state != NULL)
-			c->options.on_state(c, true, &(struct sw_error){0}, c->options.arg);
+		else if (c->options.on_state_change != NULL)
+			c->options.on_state_change(c, true, &(struct sw_error){0}, c->options.arg);
 	}
 }
 
@@ -480,7 +481,7 @@ void mock_rpc_print_methods(char *args)
 	static const char *const routes[] = {"any manager", "the leader",
 					     "the leader, with retries"};
 
-	for (const struct rpc_table *t = server.tables; t->methods != NULL; t++)
+	for (const struct rpc_method_table *t = server.tables; t->methods != NULL; t++)
 		for (const struct rpc_method *m = t->methods; m->path != NULL; m++) {
 			sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(200);
 

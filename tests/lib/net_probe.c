@@ -38,7 +38,7 @@ static struct probe {
 	uv_loop_t *loop;
 	struct sw_buf *out;
 	int original_ns;          /* the namespace in which the test runs */
-	int sockets[MAX_SOCKETS]; /* a stack, with the DNS servers at the bottom */
+	int sockets[MAX_SOCKETS]; /* a stack; the first two are the fake DNS servers */
 	size_t n_sockets;
 	char **flows; /* the arguments of each probe_add_flow call, in order */
 	char **lines; /* result lines, not yet sorted */
@@ -72,7 +72,7 @@ static int compare_strings(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static void put_sorted_lines(void)
+static void print_sorted_lines(void)
 {
 	sw_autostrv char **lines = take_ptr(&probe.lines);
 
@@ -107,7 +107,7 @@ void probe_run_shell(char *args)
 /* ---- interfaces ---- */
 
 /* Describes the interface `l`. `s` holds the interfaces and addresses of its namespace. */
-static char *link_text(const struct netns_state *s, const struct kernel_link *l)
+static char *format_interface(const struct netns_state *s, const struct kernel_link *l)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
@@ -118,12 +118,12 @@ static char *link_text(const struct netns_state *s, const struct kernel_link *l)
 			sw_buf_addf(&b, " on %s", s->links[i].name);
 	if (l->kind == LINK_KIND_VXLAN)
 		sw_buf_addf(&b, " vni %u from %s:%u", l->vni,
-			    addr_text(ADDR_IPV4, l->local_address).text, l->port);
+			    addr_format(ADDR_IPV4, l->local_address).text, l->port);
 	for (size_t i = 0; i < s->n_addrs; i++) {
 		const struct kernel_addr *a = &s->addrs[i];
 
 		if (a->index == l->index)
-			sw_buf_addf(&b, " %s/%u%s", addr_text(a->family, a->address).text,
+			sw_buf_addf(&b, " %s/%u%s", addr_format(a->family, a->address).text,
 				    a->prefix_len +
 					    (a->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0),
 				    a->leased ? " leased" : "");
@@ -143,19 +143,19 @@ void probe_list_links(char *args)
 	/* Some kernels put unused tunnel devices into every namespace. */
 	for (size_t i = 0; i < s.n_links; i++)
 		if (s.links[i].kind != LINK_KIND_OTHER || sw_ends_with(s.links[i].name, "wg"))
-			add_line(link_text(&s, &s.links[i]));
-	put_sorted_lines();
+			add_line(format_interface(&s, &s.links[i]));
+	print_sorted_lines();
 	for (size_t i = 0; i < s.n_fdb; i++)
 		add_line(sw_asprintf("MAC :%02x is at %s", s.fdb[i].mac[5],
-				     addr_text(ADDR_IPV4, s.fdb[i].node_address).text));
+				     addr_format(ADDR_IPV4, s.fdb[i].node_address).text));
 	for (size_t i = 0; i < s.n_neighs; i++)
 		add_line(sw_asprintf("%s has MAC :%02x",
-				     addr_text(ADDR_IPV4, s.neighs[i].address).text,
+				     addr_format(ADDR_IPV4, s.neighs[i].address).text,
 				     s.neighs[i].mac[5]));
 	for (enum addr_family f = 0; f < ADDR_N_FAMILIES; f++)
 		if (s.gateways[f] != 0)
-			add_line(sw_asprintf("default via %s", addr_text(f, s.gateways[f]).text));
-	put_sorted_lines();
+			add_line(sw_asprintf("default via %s", addr_format(f, s.gateways[f]).text));
+	print_sorted_lines();
 	netns_state_fini(&s);
 	rtnetlink_close(rtnl);
 }
@@ -231,7 +231,7 @@ void probe_list_flows(char *args)
 	nfct_callback_register(h, NFCT_T_ALL, conntrack_on_entry, NULL);
 	assert_int_equal(nfct_query(h, NFCT_Q_DUMP, &(uint32_t){AF_UNSPEC}), 0);
 	nfct_close(h);
-	put_sorted_lines();
+	print_sorted_lines();
 }
 
 /* ---- sockets ---- */
@@ -331,7 +331,7 @@ static void answer_query(int fd, uint32_t address)
  * Formats an A or PTR record. The record's name must be compressed to two bytes, so that the type
  * is in byte 3, the TTL's low byte is byte 9, and the data starts at byte 12.
  */
-static char *record_text(const uint8_t *r)
+static char *format_dns_record(const uint8_t *r)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
@@ -369,8 +369,8 @@ void probe_await_dns_reply(char *args)
 				     (reply[2] & 2) != 0 ? ", truncated" : ""));
 	else
 		for (unsigned i = 0; i < reply[7]; i++, record += 12 + record[11])
-			add_line(record_text(record));
-	put_sorted_lines();
+			add_line(format_dns_record(record));
+	print_sorted_lines();
 }
 
 void probe_begin(uv_loop_t *loop, struct sw_buf *out)

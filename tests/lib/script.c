@@ -1,6 +1,6 @@
 /*
  * Drives parts of the agent with transcripts (test scripts; see script.h). Each line of a
- * transcript holds one or more commands, and whatever they print makes up that line's results.
+ * transcript holds one or more commands. Their output is recorded as that line's results.
  */
 #include "tests/lib/script.h"
 
@@ -22,7 +22,7 @@ enum {
 struct rpc_stream {
 	const struct rpc_stream_ops *ops;
 	void *arg;
-	const ProtobufCMessageDescriptor *in; /* the type of message that the agent receives */
+	const ProtobufCMessageDescriptor *incoming_type; /* what the agent receives */
 	bool paused, canceled;
 };
 
@@ -33,7 +33,7 @@ static pthread_mutex_t results_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), thread_results = SW_BUF_INIT(MAX_TEXT);
 static struct rpc_stream streams[MAX_STREAMS], *latest_stream = streams;
 static bool stream_is_full, ignore_threads;
-static unsigned n_async_handles_when_idle; /* while no thread is working */
+static unsigned n_async_handles_when_idle; /* the count when no thread is working */
 static unsigned n_refused_sends;
 static uint64_t call_deadline_ms; /* for incoming calls; measured on the frozen clock */
 static struct unary_call {
@@ -123,11 +123,11 @@ void script_run_until_idle(void)
 
 /* ---- proto/rpc ---- */
 
-static struct rpc_stream *open_stream(const ProtobufCMessageDescriptor *in)
+static struct rpc_stream *open_stream(const ProtobufCMessageDescriptor *incoming_type)
 {
 	latest_stream++;
 	SW_ASSERT(latest_stream < streams + MAX_STREAMS);
-	latest_stream->in = in;
+	latest_stream->incoming_type = incoming_type;
 	return latest_stream;
 }
 
@@ -218,9 +218,10 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	return latest_stream;
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t timeout_ms,
-	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
+		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
+		    void *arg)
 {
 	sw_autofree char *prefix = sw_asprintf(" %s", strrchr(m->path, '/') + 1);
 
@@ -250,15 +251,15 @@ static void do_call(char *args)
 
 	while (strcmp(m->name, name) != 0)
 		m++;
-	request = msg_text_read(m->in, args);
-	m->handle(open_stream(m->in), request, script->arg);
+	request = msg_text_read(m->request_type, args);
+	m->handle(open_stream(m->request_type), request, script->arg);
 	if (*args != 0 && latest_stream->ops != NULL && latest_stream->ops->on_message != NULL)
 		latest_stream->ops->on_message(latest_stream, request, latest_stream->arg);
 }
 
 static void do_send(char *args)
 {
-	sw_automsg ProtobufCMessage *m = msg_text_read(latest_stream->in, args);
+	sw_automsg ProtobufCMessage *m = msg_text_read(latest_stream->incoming_type, args);
 
 	latest_stream->ops->on_message(latest_stream, m, latest_stream->arg);
 }
@@ -372,7 +373,7 @@ static const struct transcript_command commands[] = {
 	{"send-large", do_send_large}, /* N FIELDS: like send; "%" becomes N bytes */
 	{"half-close", do_half_close},
 	{"end", do_end},                 /* [CODE]: ends all streams */
-	{"stream", do_set_stream_state}, /* full|writable */
+	{"stream", do_set_stream_state}, /* full|writable: makes sends fail or succeed */
 	{"deadline", do_set_deadline},   /* MS: sets the deadline of later calls */
 	{"reply", do_reply},             /* FIELDS: replies to the agent's latest unary call */
 	{"refuse", do_refuse},           /* TEXT: fails the agent's latest unary call */

@@ -23,7 +23,7 @@ extern uv_loop_t script_loop;
 /** An RPC method of the agent. */
 struct script_method {
 	const char *name;
-	const ProtobufCMessageDescriptor *in; /* the type of its request */
+	const ProtobufCMessageDescriptor *request_type;
 	void (*handle)(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 };
 

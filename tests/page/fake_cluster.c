@@ -36,7 +36,7 @@ static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 	sw_autofree uint8_t *entry = NULL;
 	size_t n = store_tx_pack(tx, &entry);
 
-	return store_apply(cluster.store, store_index(cluster.store) + 1, entry, n, err);
+	return store_apply(cluster.store, store_applied_index(cluster.store) + 1, entry, n, err);
 }
 
 /*
@@ -118,7 +118,8 @@ static void cluster_on_tick(struct sw_timer *timer)
 	for (uint64_t id = 1, now = sw_mono_ms(); id <= cluster.n_nodes; id++)
 		if (id != cluster.silent_node_id) {
 			leader_record_heartbeat(cluster.leader, id, now);
-			leader_record_applied_index(cluster.leader, id, store_index(cluster.store));
+			leader_record_applied_index(cluster.leader, id,
+						    store_applied_index(cluster.store));
 		}
 	for (struct omap_iter it = omap_begin(&cluster.changed_tasks); omap_next(&it) != NULL;) {
 		const Pb__Task *t = store_task(cluster.store, it.key.first);
@@ -205,7 +206,7 @@ int main(int argc, char **argv)
 				  .list_managers = list_managers,
 				  .self_node_id = 1,
 				  .loop = uv_default_loop()};
-	struct rpc_table tables[] = {{control_methods}, {agent_methods}, {0}};
+	struct rpc_method_table tables[] = {{control_methods}, {agent_methods}, {0}};
 	struct store_watcher watcher = {.on_change = store_on_change};
 	struct rpc_server *server;
 	struct sw_timer tick;

@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const http = require('node:http');
-const { problems, screenshotAndAudit, main, newPage, step, swarmctl, top, waitUntil, work } = require('./lib.js');
+const { problems, screenshotAndAudit, main, newPage, step, swarmctl, repoRoot, waitUntil, work } = require('./lib.js');
 
 const MARKUP = '<img src=x onerror=document.title=1>';
 const STACK = `services:
@@ -21,7 +21,7 @@ configs:
 const SERVE_SCRIPT = '[ "$PAYMENT_URL" ] || { echo "config: PAYMENT_URL is not set"; exit 1; }; ' +
 	'echo listening; echo ready; exec sleep 100000';
 
-const lab = (...args) => execFileSync(`${top}/deploy/lab`, args, { stdio: 'ignore' });
+const lab = (...args) => execFileSync(`${repoRoot}/deploy/lab`, args, { stdio: 'ignore' });
 const { ctl, deploy, runStatusCommand, startDashboard } = swarmctl('--context', 'ann');
 const memoryMiB = child => Number(/VmRSS:\s*(\d+)/.exec(fs.readFileSync(`/proc/${child.pid}/status`))[1]) / 1024;
 

@@ -9,8 +9,8 @@ const { chromium } = require('playwright-core');
 const TIMEOUT_MS = 60e3;
 const VIEWPORTS = { narrow: { width: 390, height: 844 }, wide: { width: 1440, height: 900 } };
 
-// `top` is the repository's root. `work` is a temporary folder, which the programs also use as their HOME.
-const top = path.join(__dirname, '../..'), screenshotDir = `${top}/build/page/shots`;
+// `work` is a temporary folder, which the programs also use as their HOME.
+const repoRoot = path.join(__dirname, '../..'), screenshotDir = `${repoRoot}/build/page/shots`;
 const work = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: work, XDG_CONFIG_HOME: work };
 const programPath = name => `${process.env.SWARM_BIN}/${name}`;
 const children = [];
@@ -161,5 +161,5 @@ async function main(body) {
 
 module.exports = {
 	main, newPage, problems, screenshotAndAudit, stackOfIdenticalServices, startSimulatedCluster, step, swarmctl,
-	top, waitUntil, work,
+	repoRoot, waitUntil, work,
 };

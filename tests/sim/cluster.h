@@ -132,8 +132,8 @@ struct world {
 	uint64_t last_file_version;
 	/* (ID of a secret or config, 0) -> its content, cast to a pointer */
 	struct omap file_contents;
-	/* (stack ID, generation) -> its digest, cast to a pointer */
-	struct omap generation_digests;
+	/* (stack ID, generation) -> its fingerprint, cast to a pointer */
+	struct omap generation_fingerprints;
 	uint64_t n_deploys_checked; /* the number of acknowledged deploys that were checked */
 	uint64_t job_ids[2];        /* [0] is a plain job, [1] a scheduled one */
 	uint64_t data_service_id;   /* created by cluster_data.c */
@@ -216,7 +216,7 @@ bool node_sees_task_as(const struct agent *a, const struct store *s, const Pb__T
 /* cluster_client.c */
 void client_tick(struct world *w);
 /** Returns the context in which the manager handles an operator's request. */
-struct control request_context_of(struct manager *m);
+struct control control_context_of(struct manager *m);
 /** Completion callback for manager_propose: `arg` is a struct expected_service. */
 void client_on_write_done(void *arg, int rc);
 /** Like manager_propose, but refuses a write that the real API would queue behind other writes. */
@@ -239,7 +239,7 @@ bool is_failing_image(const char *image);
 /* cluster_files.c */
 void files_create(struct manager *m, struct store_tx *tx);
 /** Writes new content for one file, and checks that only the services that use it are updated. */
-void files_rewrite(struct manager *m, struct expected_file *f);
+void rewrite_file(struct manager *m, struct expected_file *f);
 /** Adds references to a random subset of the files. */
 void files_add_refs(struct world *w, Pb__ContainerSpec *c);
 /**
@@ -277,12 +277,12 @@ void check_device_assignments(struct manager *m, const Pb__Node *n);
 void check_special_services_at_end(struct manager *m);
 
 /* cluster_nodes.c */
-void nodes_add_one(struct store_tx *tx, uint64_t id);
+void add_simulated_node(struct store_tx *tx, uint64_t id);
 /** Returns the agent that currently has this node ID, or NULL. */
-struct agent *agent_of(struct world *w, uint64_t node_id);
-void nodes_replace_one(struct world *w, struct manager *leader);
+struct agent *find_agent_by_node_id(struct world *w, uint64_t node_id);
+void replace_random_node_if_down(struct world *w, struct manager *leader);
 /** After the faults, completes each join that was committed but never answered. */
-void nodes_finish_joins(struct world *w, const struct store *s);
+void finish_pending_joins(struct world *w, const struct store *s);
 
 /* cluster_releases.c */
 void releases_init(struct world *w);
@@ -290,7 +290,7 @@ void releases_tick(struct world *w, bool inject_faults);
 /** Tells the leader which level the agent supports. */
 void releases_report_level(const struct agent *a, struct manager *leader);
 /** After the faults, upgrades all hosts so that the level rises. */
-void releases_upgrade_all(struct world *w);
+void upgrade_all_hosts(struct world *w);
 
 /* cluster_stacks.c */
 /** Deploys, rolls back or removes the stack. */

@@ -52,7 +52,7 @@ static void send_report(struct agent *a)
 		return;
 	leader_record_heartbeat(leader->leader, a->node_id, a->world->sim.now_ms);
 	assigner_set_leader_raft_index(a->world->managers[a->manager_index].assigner, a->node_id,
-				       store_index(leader->store));
+				       store_applied_index(leader->store));
 	if (!a->is_network_stuck)
 		leader_record_applied_index(
 			leader->leader, a->node_id,

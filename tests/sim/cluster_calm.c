@@ -1,10 +1,10 @@
 /*
- * Heals the cluster after the faults, then runs the calm phase. Hosts do not fail in the calm
- * phase, so updates and drains must stay within each service's budget: the number of its tasks that
- * may be down at once.
+ * Runs the last two phases of a simulation, after fault injection has ended. The first phase heals
+ * the cluster. In the second, the calm phase, no host fails, so updates and drains must stay within
+ * each service's budget. The budget is the number of the service's tasks that may be down at once.
  *
- * client_on_write_done records a write's outcome in a struct expected_service. This file has no use
- * for the outcome, so it passes a dummy, `ignored_outcome`.
+ * client_on_write_done records a write's outcome in a `struct expected_service`. This file does not
+ * need the outcome, so it passes a dummy named `ignored_outcome`.
  */
 #include "manager/leader/propagation.h"
 #include "proto/task_state.h"
@@ -37,8 +37,10 @@ static void run_and_check_budgets(struct world *w, uint64_t duration_ms)
 
 			if (s != NULL && !s->removing && !w->services[i].had_failing_image &&
 			    n_healthy[i] < w->services[i].min_running)
-				world_fail(w, "fewer tasks run than the update's budget allows",
-					   n_healthy[i], w->services[i].min_running);
+				world_fail(
+					w,
+					"the number of healthy tasks is below the required minimum",
+					n_healthy[i], w->services[i].min_running);
 		}
 	}
 }
@@ -113,7 +115,7 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;) {
-		struct agent *a = agent_of(w, t->node_id);
+		struct agent *a = find_agent_by_node_id(w, t->node_id);
 
 		if (a == NULL || !task_counts_as_replica(t) ||
 		    !host_task_is_healthy(&a->host, t->id))
@@ -128,7 +130,7 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 /*
  * Makes one container of each service fail. Depending on the service's restart policy, either the
  * agent restarts the container or the managers replace the task. All other tasks must keep running.
- * check_task_may_start verifies that a restarting task gets no connections.
+ * A separate check, check_task_may_start, verifies that a restarting task gets no connections.
  */
 static void fail_one_task_per_service(struct world *w, bool make_unhealthy, uint64_t duration_ms)
 {
@@ -202,7 +204,7 @@ static void rewrite_secret_or_config(struct world *w)
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 	}
 	if (leader != NULL)
-		files_rewrite(leader, f);
+		rewrite_file(leader, f);
 	run_and_check_budgets(w, 60000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
@@ -212,13 +214,13 @@ static void rewrite_secret_or_config(struct world *w)
 			continue;
 		if (is_file_used_by_service(leader, f, s->id) ==
 		    (live_tasks_digest(leader->store, s->id) == w->services[i].tasks_digest))
-			world_fail(w, "new content did not update exactly the services that use it",
+			world_fail(w, "new content caused the wrong set of services to be updated",
 				   s->id, f->acked_version_id);
 	}
 }
 
 /* If nodes stop applying network changes, a scale-down may be delayed but must still finish. */
-static void scale_down_with_stuck_networks(struct world *w)
+static void scale_down_while_network_changes_hang(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 	static struct expected_service ignored_outcome;
@@ -330,7 +332,7 @@ static void run_calm_phase(struct world *w)
 	rewrite_secret_or_config(w);
 	if (w->failure[0] == 0)
 		check_final_state(w);
-	scale_down_with_stuck_networks(w);
+	scale_down_while_network_changes_hang(w);
 	update_all_services(w, IMAGE_UNHEALTHY);
 	run_and_check_budgets(w, 60000);
 	if (w->failure[0] == 0)
@@ -383,12 +385,12 @@ void world_heal(struct world *w)
 	world_run(w, 10000, false);
 	leader = find_leader(w);
 	if (leader != NULL)
-		nodes_finish_joins(w, leader->store);
+		finish_pending_joins(w, leader->store);
 	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].is_down = w->agents[i].is_cut_off = w->agents[i].is_network_stuck =
 			false;
 	world_run(w, 5000, false);
-	releases_upgrade_all(w);
+	upgrade_all_hosts(w);
 	/* Healing does not undo drains, so make sure that at least one node accepts tasks. */
 	leader = find_leader(w);
 	if (leader != NULL && store_node(leader->store, w->agents[0].node_id) != NULL) {

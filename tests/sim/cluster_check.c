@@ -45,7 +45,8 @@ const struct store *newest_store(const struct world *w)
 
 	for (int i = 0; i < N_MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL &&
-		    (newest == NULL || store_index(w->managers[i].store) > store_index(newest)))
+		    (newest == NULL ||
+		     store_applied_index(w->managers[i].store) > store_applied_index(newest)))
 			newest = w->managers[i].store;
 	return newest;
 }
@@ -210,9 +211,10 @@ void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 	}
 	check_secret_or_config_change(m, c);
 	stacks_check_change(m, c);
-	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&agent_of(m->world, c->id) != NULL &&
+	if (c->kind == PB__KIND__KIND_NODE &&
+	    c->new != NULL &&find_agent_by_node_id(m->world, c->id) != NULL &&
 	    (!is_ready((const Pb__Node *)c->old) || !is_ready((const Pb__Node *)c->new)))
-		agent_of(m->world, c->id)->last_not_ready_ms = m->world->sim.now_ms;
+		find_agent_by_node_id(m->world, c->id)->last_not_ready_ms = m->world->sim.now_ms;
 	if (c->kind == PB__KIND__KIND_SERVICE) {
 		const char *violation = sim_job_check_change((const Pb__Service *)c->old,
 							     (const Pb__Service *)c->new);

@@ -65,7 +65,7 @@ bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(v
 	return true;
 }
 
-struct control request_context_of(struct manager *m)
+struct control control_context_of(struct manager *m)
 {
 	return (struct control){.env = {.store = m->store,
 					.leader = m->leader,
@@ -131,7 +131,7 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
  */
 static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec *owned_spec)
 {
-	struct control c = request_context_of(m);
+	struct control c = control_context_of(m);
 	struct sw_error err;
 	int change;
 
@@ -329,7 +329,7 @@ void client_tick(struct world *w)
 	if (sw_rand_below(&w->sim.rand, 200) == 0)
 		stacks_tick(w, leader);
 	if (sw_rand_below(&w->sim.rand, 300) == 0)
-		nodes_replace_one(w, leader);
+		replace_random_node_if_down(w, leader);
 	if (sw_rand_below(&w->sim.rand, 2000) == 0)
 		create_network(w, leader);
 	if (sw_rand_below(&w->sim.rand, 1000) == 0)
@@ -343,7 +343,7 @@ void client_tick(struct world *w)
 	else if (sim_chance(&w->sim, 20))
 		client_suspend_schedule(w, leader, sim_chance(&w->sim, 50));
 	else if (sim_chance(&w->sim, 60))
-		files_rewrite(leader, &w->files[sw_rand_below(&w->sim.rand, N_FILES)]);
+		rewrite_file(leader, &w->files[sw_rand_below(&w->sim.rand, N_FILES)]);
 	else
 		randomize_availability(w, leader);
 }

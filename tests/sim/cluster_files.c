@@ -45,7 +45,7 @@ static Pb__SecretSpec *new_file_spec(struct world *w, const struct expected_file
 static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx,
 				     struct expected_file *f, uint64_t *ret_id)
 {
-	struct control c = request_context_of(m);
+	struct control c = control_context_of(m);
 	Pb__SecretSpec *spec = new_file_spec(m->world, f);
 	enum ctl_file_change change =
 		ctl_put_secret_or_config(&c, tx, f->kind, &spec->base, 0, ret_id);
@@ -154,11 +154,11 @@ static void rewrite_on_done(void *arg, int rc)
 	free(r);
 }
 
-void files_rewrite(struct manager *m, struct expected_file *f)
+void rewrite_file(struct manager *m, struct expected_file *f)
 {
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
 	struct rewrite *r = sw_new(struct rewrite);
-	struct control c = request_context_of(m);
+	struct control c = control_context_of(m);
 
 	*r = (struct rewrite){.manager = m, .file = f};
 	if (put_file(m, tx, f, &r->version_id) != CTL_FILE_REPLACED)

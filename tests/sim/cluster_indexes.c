@@ -1,7 +1,7 @@
 /*
- * The managers' indexes of reservations and addresses must always equal indexes rebuilt from the
- * store. Only followers are checked, because a leader's indexes may include decisions that have not
- * reached its store yet.
+ * Each manager keeps in-memory indexes of reservations and addresses. This check rebuilds them from
+ * the store and expects the same result. Only followers are checked, because a leader's indexes may
+ * include decisions that have not reached its store yet.
  */
 #include "manager/alloc/internal.h"
 #include "manager/sched/internal.h"
@@ -34,6 +34,7 @@ static bool same_keys_and_values(const struct omap *a, const struct omap *b)
 	return omap_count(a) == omap_count(b);
 }
 
+/* Each map has two bitmaps: the addresses in use, and the addresses claimed by services. */
 static bool same_address_maps(const struct allocator *a, const struct allocator *b)
 {
 	struct omap_iter it = omap_begin(&a->address_maps);
@@ -103,6 +104,7 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 	return same_keys(&a->waiting, &b->waiting) ? NULL : "pending tasks";
 }
 
+/* m->leader holds the allocator and the scheduler. It exists on followers too. */
 void check_allocator_and_scheduler(struct manager *m)
 {
 	struct allocator *alloc = allocator_new(m->store);
@@ -116,7 +118,7 @@ void check_allocator_and_scheduler(struct manager *m)
 
 		snprintf(text, sizeof text, "a manager's cached indexes differ from its store: %s",
 			 difference);
-		world_fail(m->world, text, (uint64_t)m->host_number, store_index(m->store));
+		world_fail(m->world, text, (uint64_t)m->host_number, store_applied_index(m->store));
 	}
 	allocator_free(alloc);
 	sched_free(sched);

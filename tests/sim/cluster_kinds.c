@@ -136,7 +136,7 @@ static void check_credentials(struct manager *m)
 	for (const Pb__Task *t;
 	     r != NULL &&
 	     (t = store_next_service_task(m->store, m->world->device_service_id, &it)) != NULL;) {
-		const struct agent *a = agent_of(m->world, t->node_id);
+		const struct agent *a = find_agent_by_node_id(m->world, t->node_id);
 
 		if (t->state == PB__TASK_STATE__TASK_RUNNING && task_counts_as_replica(t) &&
 		    a != NULL && a->credentials_version != strtoull(r->spec->auth, NULL, 10))

@@ -3,7 +3,7 @@
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
 
-void nodes_add_one(struct store_tx *tx, uint64_t id)
+void add_simulated_node(struct store_tx *tx, uint64_t id)
 {
 	Pb__Node *n = sw_new(Pb__Node);
 	Pb__GenericResource *device = sw_new(Pb__GenericResource);
@@ -26,7 +26,7 @@ void nodes_add_one(struct store_tx *tx, uint64_t id)
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-struct agent *agent_of(struct world *w, uint64_t node_id)
+struct agent *find_agent_by_node_id(struct world *w, uint64_t node_id)
 {
 	for (int i = 0; i < N_AGENTS; i++)
 		if (w->agents[i].node_id == node_id)
@@ -57,7 +57,7 @@ static void replacement_on_done(void *arg, int rc)
  * Replaces a host that is down, as an operator would: removes its node, and adds the host again as
  * a new node.
  */
-void nodes_replace_one(struct world *w, struct manager *leader)
+void replace_random_node_if_down(struct world *w, struct manager *leader)
 {
 	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, N_AGENTS)];
 	const Pb__Node *n = store_node(leader->store, a->node_id);
@@ -70,14 +70,14 @@ void nodes_replace_one(struct world *w, struct manager *leader)
 	tx = store_tx_new(leader->store, sw_wall_ms());
 	a->next_node_id = ++w->last_node_id;
 	store_tx_remove(tx, PB__KIND__KIND_NODE, a->node_id);
-	nodes_add_one(tx, a->next_node_id);
+	add_simulated_node(tx, a->next_node_id);
 	if (!client_propose(leader, tx, replacement_on_done, a))
 		a->next_node_id = 0;
 	store_tx_free(tx);
 }
 
 /* Reinstalls each host whose join request was committed but never answered. */
-void nodes_finish_joins(struct world *w, const struct store *s)
+void finish_pending_joins(struct world *w, const struct store *s)
 {
 	for (int i = 0; i < N_AGENTS; i++) {
 		struct agent *a = &w->agents[i];

@@ -79,5 +79,6 @@ void check_overview(struct manager *m)
 	else if (!down_nodes_are_reported_correctly(expected, m->store))
 		violation = "the overview is wrong about nodes that are down";
 	if (violation != NULL)
-		world_fail(m->world, violation, (uint64_t)m->host_number, store_index(m->store));
+		world_fail(m->world, violation, (uint64_t)m->host_number,
+			   store_applied_index(m->store));
 }

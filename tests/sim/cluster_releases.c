@@ -85,7 +85,7 @@ static void raise_level(struct manager *leader)
 	const Pb__Cluster *cluster = store_cluster(leader->store);
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	struct control c = request_context_of(leader);
+	struct control c = control_context_of(leader);
 	static struct expected_service unused_expectation;
 	struct store_tx *tx;
 
@@ -122,7 +122,7 @@ void releases_tick(struct world *w, bool inject_faults)
 		raise_level(leader);
 }
 
-void releases_upgrade_all(struct world *w)
+void upgrade_all_hosts(struct world *w)
 {
 	for (int i = 0; i < N_MANAGERS; i++)
 		install_manager_release(&w->managers[i], NEW_LEVEL);

@@ -138,12 +138,12 @@ static void bootstrap_cluster(struct world *w)
 		add_network(tx, NETWORK_ID, NETWORK_NAME);
 		add_network(tx, SECOND_NETWORK_ID, SECOND_NETWORK_NAME);
 		for (uint64_t id = 1; id <= N_AGENTS; id++)
-			nodes_add_one(tx, id);
+			add_simulated_node(tx, id);
 		w->last_node_id = N_AGENTS;
 		files_create(leader, tx);
 		w->job_ids[0] = sim_job_create(tx, &w->sim.rand, "job", false);
 		w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
-		control = request_context_of(leader);
+		control = control_context_of(leader);
 		w->data_service_id = data_create_service(tx, &control);
 		kinds_create_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
@@ -194,7 +194,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	omap_fini(&w->stopping_since);
 	omap_fini(&w->running_since);
 	omap_fini(&w->file_contents);
-	omap_fini(&w->generation_digests);
+	omap_fini(&w->generation_fingerprints);
 	sim_fini(&w->sim);
 	for (int i = 0; i < N_AGENTS; i++)
 		agent_fini(&w->agents[i]);

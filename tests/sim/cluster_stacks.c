@@ -4,11 +4,11 @@
  * secret's value. Each is between 1 and N_VALUES, so some deploys are identical. The image version
  * also determines which service publishes the port.
  *
- * Each deployed spec of the stack is stored as a "generation". The invariants:
+ * Each version of the stack's spec is stored as a "generation". These invariants are checked:
  * - A generation never changes.
  * - A secret is kept for as long as a stored generation uses it.
  * - At most ten generations are kept.
- * - The services match a deploy or rollback as soon as it is acknowledged.
+ * - As soon as a deploy or rollback is acknowledged, the services have the requested spec.
  * - An identical deploy changes nothing.
  * - At the end, the stack matches its newest generation, and all of its tasks are running.
  */
@@ -29,11 +29,11 @@ enum { N_SERVICES = 2, N_VALUES = 4, REPLICAS = 2, KEPT_GENERATIONS = 10, PORT =
 struct pending_deploy { /* a deploy or rollback in progress */
 	struct manager *manager;
 	uint64_t stack_id, generation;
-	uint64_t digest; /* from deploy_digest() */
+	uint64_t fingerprint; /* from make_fingerprint() */
 };
 
 /* Combines the two numbers that describe a deploy into one, which is never 0. */
-static uint64_t deploy_digest(uint64_t image_version, uint64_t secret_value)
+static uint64_t make_fingerprint(uint64_t image_version, uint64_t secret_value)
 {
 	return image_version << 32 | secret_value;
 }
@@ -59,29 +59,29 @@ static const Pb__Stack *find_stack(const struct store *store)
 	return (const Pb__Stack *)store_find_by_name(store, PB__KIND__KIND_STACK, STACK_NAME);
 }
 
-/* Returns the deploy_digest() that all of the stack's services share, or 0 if they differ. */
-static uint64_t current_digest(const struct store *store, uint64_t stack_id)
+/* Returns the fingerprint that all of the stack's services share, or 0 if they differ. */
+static uint64_t current_fingerprint(const struct store *store, uint64_t stack_id)
 {
 	struct store_iter it = {0};
-	uint64_t common_digest = 0;
+	uint64_t common_fingerprint = 0;
 	size_t n = 0;
 
 	for (const Pb__Service *s; (s = store_next_stack_service(store, stack_id, &it)) != NULL;
 	     n++) {
 		const Pb__Revision *r = store_revision(store, s->revision_id);
 		const Pb__ContainerSpec *c = r != NULL ? r->task->container : NULL;
-		uint64_t digest =
+		uint64_t fingerprint =
 			c == NULL || c->n_secrets != 1
 				? 0
-				: deploy_digest(parse_image_version(c->image),
-						secret_value_of(store_secret(
-							store, c->secrets[0]->object_id)));
+				: make_fingerprint(parse_image_version(c->image),
+						   secret_value_of(store_secret(
+							   store, c->secrets[0]->object_id)));
 
-		if (n > 0 && digest != common_digest)
+		if (n > 0 && fingerprint != common_fingerprint)
 			return 0;
-		common_digest = digest;
+		common_fingerprint = fingerprint;
 	}
-	return n == N_SERVICES ? common_digest : 0;
+	return n == N_SERVICES ? common_fingerprint : 0;
 }
 
 static struct omap_key generation_key(const Pb__StackGeneration *g)
@@ -118,15 +118,16 @@ static void check_generation_unchanged(struct manager *m, const Pb__StackGenerat
 					? secret_value_of(store_secret(m->store, g->secret_ids[0]))
 					: 0,
 		 image_version = parse_image_version(g->spec->services[0]->task->container->image);
-	uintptr_t previous = (uintptr_t)omap_get(&m->world->generation_digests, generation_key(g)),
-		  current = (uintptr_t)deploy_digest(image_version, secret_value);
+	uintptr_t previous = (uintptr_t)omap_get(&m->world->generation_fingerprints,
+						 generation_key(g)),
+		  current = (uintptr_t)make_fingerprint(image_version, secret_value);
 
 	/* A snapshot restores rows in any order, so the secret may not exist yet. */
 	if (secret_value == 0)
 		return;
 	if (previous != 0 && previous != current)
 		world_fail(m->world, "a stored generation was modified", g->generation, current);
-	omap_set(&m->world->generation_digests, generation_key(g), (void *)current);
+	omap_set(&m->world->generation_fingerprints, generation_key(g), (void *)current);
 }
 
 void stacks_check_change(struct manager *m, const struct store_change *c)
@@ -172,7 +173,7 @@ bool is_secret_in_use(const struct store *store, uint64_t secret_id)
 	return false;
 }
 
-/* ---- operators ---- */
+/* ---- simulated operator requests ---- */
 
 static void publish_port(Pb__ServiceSpec *s)
 {
@@ -237,10 +238,11 @@ static void deploy_on_done(void *arg, int rc)
 	const Pb__Stack *s = rc == 0 ? find_stack(d->manager->store) : NULL;
 
 	if (s != NULL && s->generation == d->generation && !s->removing) {
-		uint64_t actual = current_digest(d->manager->store, s->id);
+		uint64_t actual = current_fingerprint(d->manager->store, s->id);
 
-		if (actual != d->digest)
-			world_fail(w, "the services do not match the deploy", d->digest, actual);
+		if (actual != d->fingerprint)
+			world_fail(w, "the services do not match the deploy", d->fingerprint,
+				   actual);
 		w->n_deploys_checked++;
 	}
 	if (rc == 0 && (s == NULL || s->generation < d->generation))
@@ -249,14 +251,14 @@ static void deploy_on_done(void *arg, int rc)
 }
 
 static void propose_deploy(struct manager *leader, struct store_tx *tx,
-			   const Pb__StackApplyReply *r, uint64_t digest)
+			   const Pb__StackApplyReply *r, uint64_t fingerprint)
 {
 	struct pending_deploy *d = sw_new(struct pending_deploy);
 
 	*d = (struct pending_deploy){.manager = leader,
 				     .stack_id = r->stack_id,
 				     .generation = r->generation,
-				     .digest = digest};
+				     .fingerprint = fingerprint};
 	if (!client_propose(leader, tx, deploy_on_done, d))
 		free(d);
 }
@@ -276,10 +278,10 @@ static void deploy_random_spec(struct world *w, struct manager *leader)
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	struct control c = request_context_of(leader);
+	struct control c = control_context_of(leader);
 	const Pb__Stack *old = find_stack(leader->store);
-	bool is_identical = old != NULL && current_digest(leader->store, old->id) ==
-						   deploy_digest(image_version, secret_value);
+	bool is_identical = old != NULL && current_fingerprint(leader->store, old->id) ==
+						   make_fingerprint(image_version, secret_value);
 	struct sw_error err;
 	int rc;
 
@@ -288,7 +290,7 @@ static void deploy_random_spec(struct world *w, struct manager *leader)
 	if (rc == 0 && reply->changed && is_identical)
 		world_fail(w, "an identical deploy changed something", image_version, secret_value);
 	if (rc == 0)
-		propose_deploy(leader, tx, reply, deploy_digest(image_version, secret_value));
+		propose_deploy(leader, tx, reply, make_fingerprint(image_version, secret_value));
 	else if (rc != SW_EUNAVAIL) /* SW_EUNAVAIL: the stack is still being removed */
 		world_fail(w, err.msg, image_version, secret_value);
 	msg_free(&request.spec->base);
@@ -302,7 +304,7 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
 	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	struct control c = request_context_of(leader);
+	struct control c = control_context_of(leader);
 	struct store_iter it = {0};
 	const Pb__StackGeneration *target = NULL;
 	struct sw_error err;
@@ -316,8 +318,9 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 	request.generation = target->generation;
 	rc = ctl_tx_for_stack_rollback(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0)
-		propose_deploy(leader, tx, reply,
-			       (uintptr_t)omap_get(&w->generation_digests, generation_key(target)));
+		propose_deploy(
+			leader, tx, reply,
+			(uintptr_t)omap_get(&w->generation_fingerprints, generation_key(target)));
 	else if (rc != SW_EUNAVAIL)
 		world_fail(w, err.msg, target->generation, s->generation);
 	msg_free(&reply->base);
@@ -335,7 +338,7 @@ static void remove_stack(struct manager *leader)
 	Pb__Ref request = PB__REF__INIT;
 	Pb__StackRemoveReply *reply = sw_new(Pb__StackRemoveReply);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	struct control c = request_context_of(leader);
+	struct control c = control_context_of(leader);
 	struct sw_error err;
 
 	pb__stack_remove_reply__init(reply);
@@ -372,11 +375,11 @@ void stacks_check_final_state(struct manager *m)
 		world_fail(m->world, "a removed stack is still there", s->id, s->generation);
 		return;
 	}
-	expected =
-		(uintptr_t)omap_get(&m->world->generation_digests, omap_pair(s->id, s->generation));
-	if (expected == 0 || expected != current_digest(m->store, s->id))
+	expected = (uintptr_t)omap_get(&m->world->generation_fingerprints,
+				       omap_pair(s->id, s->generation));
+	if (expected == 0 || expected != current_fingerprint(m->store, s->id))
 		world_fail(m->world, "a stack does not match its generation", expected,
-			   current_digest(m->store, s->id));
+			   current_fingerprint(m->store, s->id));
 	stacks_check_store(m);
 	for (const Pb__Service *svc;
 	     (svc = store_next_stack_service(m->store, s->id, &it)) != NULL;)

@@ -241,7 +241,7 @@ static void end_program(struct rt_container *c, int code)
 	c->exit = (struct rt_exit){.code = code};
 	c->program_generation++;
 	if (c->host->tasks != NULL)
-		tasks_on_exit(c->host->tasks, c, &c->exit);
+		tasks_on_container_exit(c->host->tasks, c, &c->exit);
 }
 
 void host_crash_task(struct host *h, uint64_t task_id)
@@ -464,7 +464,7 @@ struct rt_container *rt_find(struct rt *rt, const char *id)
 		       : NULL;
 }
 
-struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
+struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after)
 {
 	struct omap_iter it = omap_seek(&((struct host *)rt)->containers,
 					omap_id(after != NULL ? after->task_id + 1 : 0));
@@ -472,7 +472,7 @@ struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
 	return omap_next(&it);
 }
 
-const char *rt_id(const struct rt_container *c)
+const char *rt_container_id(const struct rt_container *c)
 {
 	return c->id;
 }
@@ -487,7 +487,7 @@ const struct rt_exit *rt_exit_of(const struct rt_container *c)
 	return &c->exit;
 }
 
-pid_t rt_pid(const struct rt_container *c)
+pid_t rt_container_pid(const struct rt_container *c)
 {
 	return c->state == RT_RUNNING ? (pid_t)(c->task_id % 30000 + 1) : 0;
 }
@@ -639,7 +639,7 @@ static void reconcile_after_agent_start(struct host *h)
 	omap_fini(&stale_sandboxes);
 	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next)
 		if (omap_get(&h->containers, omap_id(c->task_id)) == c && c->state == RT_EXITED)
-			tasks_on_exit(h->tasks, c, &c->exit);
+			tasks_on_container_exit(h->tasks, c, &c->exit);
 }
 
 void host_start_agent(struct host *h)

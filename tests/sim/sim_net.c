@@ -24,14 +24,15 @@ static void deliver_packet(void *arg, bool is_due)
 static void schedule_packet(struct sim_net *net, int from, int to, const uint8_t *p, size_t len)
 {
 	struct packet *packet = sw_alloc(sizeof *packet + len);
-	uint64_t due_ms = net->sim->now_ms + sw_rand_range(&net->sim->rand, 1, net->max_delay_ms);
+	uint64_t arrival_ms =
+		net->sim->now_ms + sw_rand_range(&net->sim->rand, 1, net->max_delay_ms);
 
 	*packet = (struct packet){.net = net, .from = from, .to = to, .len = len};
 	memcpy(packet->data, p, len);
-	if (net->in_order && due_ms < net->last_due_ms[from][to])
-		due_ms = net->last_due_ms[from][to];
-	net->last_due_ms[from][to] = due_ms;
-	sim_schedule(net->sim, due_ms - net->sim->now_ms, deliver_packet, packet);
+	if (net->in_order && arrival_ms < net->last_arrival_ms[from][to])
+		arrival_ms = net->last_arrival_ms[from][to];
+	net->last_arrival_ms[from][to] = arrival_ms;
+	sim_schedule(net->sim, arrival_ms - net->sim->now_ms, deliver_packet, packet);
 }
 
 bool sim_net_send(struct sim_net *net, int from, int to, const uint8_t *p, size_t len)

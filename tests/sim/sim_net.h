@@ -15,7 +15,7 @@ struct sim_net {
 	bool in_order; /* like TCP: nothing is lost, duplicated or reordered while a link is up */
 	bool blocked[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* indexed by sender, then receiver */
 	/* the arrival time of the last packet sent on each link */
-	uint64_t last_due_ms[SIM_MAX_HOSTS][SIM_MAX_HOSTS];
+	uint64_t last_arrival_ms[SIM_MAX_HOSTS][SIM_MAX_HOSTS];
 	void (*deliver)(void *arg, int from, int to, const uint8_t *p, size_t n);
 	void *arg;
 };

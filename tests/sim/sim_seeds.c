@@ -40,7 +40,8 @@ int sim_run_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), 
 		else if (sw_streq(argv[i], "--seeds"))
 			n_seeds = value;
 		else if (sw_streq(argv[i], "--from"))
-			first_seed = sw_streq(argv[i + 1], "fresh") ? sw_rand_seed() >> 16 : value;
+			first_seed =
+				sw_streq(argv[i + 1], "fresh") ? sw_rand_new_seed() >> 16 : value;
 	}
 	sw_log_init("sim", n_seeds > 1 ? SW_LOG_ERROR : SW_LOG_INFO);
 	for (uint64_t seed = first_seed; seed < first_seed + n_seeds; seed++)

@@ -4,7 +4,7 @@
 
 struct sim_event {
 	uint64_t due_ms, sequence;
-	void (*fn)(void *arg, bool is_due);
+	void (*fn)(void *arg, bool is_due); /* is_due is false if the simulation ends first */
 	void *arg;
 };
 

@@ -70,17 +70,18 @@ static inline void world_free(struct world *w)
 }
 
 /* The type of the ctl_tx_for_* functions, which turn a request into a transaction. */
-typedef int (*build_fn)(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			ProtobufCMessage *reply, struct sw_error *err);
+typedef int (*build_tx_fn)(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			   ProtobufCMessage *reply, struct sw_error *err);
 
 /* Handles the request and, if it is accepted, commits the resulting transaction. */
-static inline int handle_request(struct world *w, build_fn build, const void *request, void *reply)
+static inline int handle_request(struct world *w, build_tx_fn build_tx, const void *request,
+				 void *reply)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	int rc;
 
 	w->err = (struct sw_error){0};
-	rc = build(&w->control, tx, request, reply, &w->err);
+	rc = build_tx(&w->control, tx, request, reply, &w->err);
 	if (rc == 0 && !store_tx_is_empty(tx))
 		commit(w, tx);
 	store_tx_free(tx);

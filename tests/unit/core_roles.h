@@ -62,7 +62,7 @@ static inline int try_propose(void)
 
 static inline void expect_not_leader(int expected_proposal_status)
 {
-	assert_false(consensus_core_is_elected(w.core) || consensus_core_is_leader(w.core));
+	assert_false(consensus_core_is_elected(w.core) || consensus_core_is_ready_leader(w.core));
 	assert_int_equal(try_propose(), expected_proposal_status);
 	assert_int_equal(consensus_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
 	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, "m4"), SW_ENOTLEADER);

@@ -465,7 +465,7 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 	receive_ack(voter, consensus_core_last_index(w.core));
 	if (second_voter != 0)
 		receive_ack(second_voter, consensus_core_last_index(w.core));
-	assert_true(consensus_core_is_leader(w.core));
+	assert_true(consensus_core_is_ready_leader(w.core));
 }
 
 /* In a group of two or three members, the vote of one peer is enough. */

@@ -133,7 +133,7 @@ static inline void start_manager(struct group *g, size_t i)
 }
 
 /* Returns the first manager's store. */
-static inline const struct store *first_store(const struct group *g)
+static inline const struct store *first_manager_store(const struct group *g)
 {
 	return g->members[0].manager->store;
 }
@@ -155,7 +155,7 @@ static inline void commit_changes(struct group *g,
 				  void (*add_changes)(struct group *g, struct store_tx *tx))
 {
 	do {
-		struct store_tx *tx = store_tx_new(first_store(g), 1);
+		struct store_tx *tx = store_tx_new(first_manager_store(g), 1);
 		unsigned before = g->n_writes;
 
 		add_changes(g, tx);
@@ -171,7 +171,7 @@ static inline void put_node_with_role(struct group *g, struct store_tx *tx)
 {
 	Pb__Node *n;
 
-	if (store_node(first_store(g), g->node_id) != NULL) {
+	if (store_node(first_manager_store(g), g->node_id) != NULL) {
 		n = store_tx_edit(tx, PB__KIND__KIND_NODE, g->node_id);
 	} else {
 		n = sw_new(Pb__Node);
@@ -185,7 +185,7 @@ static inline void put_node_with_role(struct group *g, struct store_tx *tx)
 	n->spec->role = g->role;
 }
 
-static inline void write_node(struct group *g, uint64_t id, Pb__NodeRole role)
+static inline void commit_node(struct group *g, uint64_t id, Pb__NodeRole role)
 {
 	g->node_id = id;
 	g->role = role;
@@ -229,7 +229,7 @@ static inline int group_setup(void **state)
 	}
 	write_bootstrap(g->world, &g->members[0]);
 	start_manager(g, 0);
-	while (!g->members[0].manager->is_leader || store_cluster(first_store(g)) == NULL)
+	while (!g->members[0].manager->is_leader || store_cluster(first_manager_store(g)) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	return 0;
 }

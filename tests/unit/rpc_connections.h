@@ -1,6 +1,6 @@
 /**
- * Helpers for tests of RPC connections. A test that needs every connection attempt to fail uses the
- * string "no port" as the address.
+ * Helpers for tests of RPC connections. The parameter `w` is the test fixture, which holds a server
+ * and a client channel.
  */
 #pragma once
 
@@ -36,7 +36,7 @@ static inline void reopen_channel(struct world *w, struct rpc_channel_options op
 	rpc_tls_unref(options.tls);
 }
 
-#define REOPEN(...) reopen_channel(w, (struct rpc_channel_options){__VA_ARGS__})
+#define REOPEN_CHANNEL(...) reopen_channel(w, (struct rpc_channel_options){__VA_ARGS__})
 
 /* Opens a TCP connection from 127.0.0.N, where N is `last_octet`. */
 static inline int connect_from(struct world *w, unsigned last_octet)
@@ -52,20 +52,20 @@ static inline int connect_from(struct world *w, unsigned last_octet)
 	return fd;
 }
 
-static inline bool is_closed(int fd)
+static inline bool is_closed_by_peer(int fd)
 {
 	return recv(fd, &(char){0}, 1, MSG_DONTWAIT) == 0;
 }
 
 /*
- * Starts a call that the server holds (leaves unanswered), and waits until it reaches the server.
- * Returns the client's stream; the server's stream is w->held_stream.
+ * Calls the SLOW method and waits until the call reaches the server, which holds it without
+ * answering. Returns the client's stream; the server's stream is w->held_stream.
  */
 static inline struct rpc_stream *start_held_call(struct world *w)
 {
 	struct rpc_stream *s = start_call(w, &methods[SLOW]);
-	unsigned n_handled_before = w->calls_handled;
+	unsigned n_dispatched_before = w->calls_dispatched;
 
-	UNTIL(w->calls_handled > n_handled_before);
+	UNTIL(w->calls_dispatched > n_dispatched_before);
 	return s;
 }

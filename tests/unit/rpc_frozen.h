@@ -7,7 +7,7 @@
 /* Runs the loop of the fixture `w` until the condition holds. */
 #define UNTIL(condition) LOOP_UNTIL(&w->loop, condition)
 
-static inline int setup_frozen(void **state)
+static inline int setup_frozen_clock(void **state)
 {
 	loop_time_freeze();
 	setup(state);
@@ -16,7 +16,7 @@ static inline int setup_frozen(void **state)
 	return 0;
 }
 
-static inline int teardown_frozen(void **state)
+static inline int teardown_frozen_clock(void **state)
 {
 	loop_time_resume();
 	teardown(state);

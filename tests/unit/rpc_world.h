@@ -48,7 +48,7 @@ struct world {
 	/* Seen by the handlers. */
 	struct rpc_stream *held_stream; /* a call that its handler has left unanswered */
 	struct sw_error server_status;
-	unsigned server_calls_ended, server_messages, calls_handled;
+	unsigned server_calls_ended, server_messages, calls_dispatched;
 	size_t flood_messages_sent, refused_sends;
 	enum rpc_role caller_role;
 	char caller_name[65];
@@ -227,7 +227,7 @@ static const struct rpc_stream_ops count_ops = {
 
 static inline void record_caller(struct world *w, struct rpc_stream *s)
 {
-	w->calls_handled++;
+	w->calls_dispatched++;
 	w->caller_role = rpc_stream_peer(s)->role;
 	snprintf(w->caller_name, sizeof w->caller_name, "%s", rpc_stream_peer(s)->name);
 }
@@ -257,7 +257,7 @@ static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void
 	struct world *w = arg;
 
 	(void)m;
-	w->calls_handled++;
+	w->calls_dispatched++;
 	w->held_stream = s;
 	rpc_stream_set_ops(s, &end_ops, w);
 }
@@ -267,7 +267,7 @@ static inline void do_answer_only_retry(struct rpc_stream *s, const ProtobufCMes
 {
 	struct world *w = arg;
 
-	if (w->calls_handled == 0)
+	if (w->calls_dispatched == 0)
 		do_hold(s, m, arg);
 	else
 		do_unary(s, m, arg);
@@ -279,7 +279,7 @@ static inline void do_hold_without_ops(struct rpc_stream *s, const ProtobufCMess
 	struct world *w = arg;
 
 	(void)m;
-	w->calls_handled++;
+	w->calls_dispatched++;
 	w->held_stream = s;
 }
 
@@ -306,7 +306,8 @@ static inline void send_flood(struct rpc_stream *s, void *arg)
 	while (w->flood_messages_sent < FLOOD_COUNT) {
 		if (!send_reply(s, FLOOD_BYTES)) {
 			w->refused_sends++;
-			assert_true(rpc_stream_queued(s) < RPC_QUEUE_BYTES + FLOOD_BYTES + 64);
+			assert_true(rpc_stream_queued_bytes(s) <
+				    RPC_QUEUE_BYTES + FLOOD_BYTES + 64);
 			return;
 		}
 		w->flood_messages_sent++;
@@ -404,7 +405,7 @@ static inline void listen_on(struct world *w, struct rpc_server *s, const char *
 
 static inline void start_server(struct world *w)
 {
-	const struct rpc_table tables[] = {{methods, w}, {0}};
+	const struct rpc_method_table tables[] = {{methods, w}, {0}};
 	const struct rpc_server_options options = {.tables = tables, .arg = w, .admit = admit};
 
 	w->server = rpc_server_new(&w->loop, &options);
@@ -424,8 +425,10 @@ static inline void channel_on_state_change(struct rpc_channel *c, bool up,
 
 static inline void start_channel(struct world *w, struct rpc_tls *tls)
 {
-	const struct rpc_channel_options options = {
-		.address = w->address, .tls = tls, .on_state = channel_on_state_change, .arg = w};
+	const struct rpc_channel_options options = {.address = w->address,
+						    .tls = tls,
+						    .on_state_change = channel_on_state_change,
+						    .arg = w};
 
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
@@ -503,7 +506,7 @@ static inline void start_unary_call(struct world *w, const struct rpc_method *m,
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
 	request.token = (char *)text;
-	rpc_unary(w->channel, m, &request.base, timeout_ms, client_on_reply, w);
+	rpc_call_unary(w->channel, m, &request.base, timeout_ms, client_on_reply, w);
 }
 
 static inline void call_and_wait(struct world *w, const struct rpc_method *m)

@@ -23,8 +23,8 @@ static void an_ipv6_address_embeds_the_ipv4_address(void **state)
 	struct in6_addr ipv6 = addr_to_ipv6(TASK_ADDRESS), other;
 
 	(void)state;
-	assert_string_equal(addr_text(ADDR_IPV4, TASK_ADDRESS).text, "172.18.0.5");
-	assert_string_equal(addr_text(ADDR_IPV6, TASK_ADDRESS).text, "fd6e:86b3:4c05::ac12:5");
+	assert_string_equal(addr_format(ADDR_IPV4, TASK_ADDRESS).text, "172.18.0.5");
+	assert_string_equal(addr_format(ADDR_IPV6, TASK_ADDRESS).text, "fd6e:86b3:4c05::ac12:5");
 	assert_int_equal(addr_from_ipv6(&ipv6), TASK_ADDRESS);
 	assert_int_equal(inet_pton(AF_INET6, "fd6e:86b3:4c05:1::ac12:5", &other), 1);
 	assert_int_equal(addr_from_ipv6(&other), 0);
@@ -114,24 +114,25 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 }
 
 /* Interface 0 is on an overlay network. Interface 1 leads to the gate, for outbound traffic. */
-static struct plan_sandbox make_sandbox(struct plan_interface interfaces[2], bool ipv6)
+static struct desired_sandbox_state make_sandbox(struct desired_interface_state interfaces[2],
+						 bool ipv6)
 {
-	interfaces[0] = (struct plan_interface){
+	interfaces[0] = (struct desired_interface_state){
 		.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix_len = 20};
-	interfaces[1] =
-		(struct plan_interface){.address = TASK_ADDRESS, .mtu = 1450, .prefix_len = 16};
-	return (struct plan_sandbox){.task_id = 1,
-				     .interfaces = interfaces,
-				     .n_interfaces = 2,
-				     .gateway = 0xac120001,
-				     .has_ipv6 = ipv6};
+	interfaces[1] = (struct desired_interface_state){
+		.address = TASK_ADDRESS, .mtu = 1450, .prefix_len = 16};
+	return (struct desired_sandbox_state){.task_id = 1,
+					      .interfaces = interfaces,
+					      .n_interfaces = 2,
+					      .gateway = 0xac120001,
+					      .has_ipv6 = ipv6};
 }
 
 static void a_sandbox_has_ipv6_only_for_outbound_traffic(void **state)
 {
 	static const struct netns_state empty;
-	struct plan_interface interfaces[2];
-	struct plan_sandbox sandbox = make_sandbox(interfaces, true);
+	struct desired_interface_state interfaces[2];
+	struct desired_sandbox_state sandbox = make_sandbox(interfaces, true);
 	struct plan plan = {0};
 
 	(void)state;
@@ -158,8 +159,8 @@ static void existing_addresses_are_not_added_again(void **state)
 				     .addrs = addrs,
 				     .n_addrs = 2,
 				     .gateways = {0xac120001, 0xac120001}};
-	struct plan_interface interfaces[2];
-	struct plan_sandbox sandbox = make_sandbox(interfaces, true);
+	struct desired_interface_state interfaces[2];
+	struct desired_sandbox_state sandbox = make_sandbox(interfaces, true);
 	struct plan plan = {0};
 
 	(void)state;
@@ -194,7 +195,7 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 				       .node_number = 3,
 				       .vni = 4096,
 				       .vxlan_port = 4789,
-				       .gate_interface = "xup"};
+				       .interface_to_gate = "xup"};
 	struct plan plan = {0};
 
 	(void)state;

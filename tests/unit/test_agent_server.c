@@ -1,7 +1,7 @@
 // links: agent
 /*
- * Tests access control on the port where an agent accepts calls from other nodes. The agent
- * authorizes callers with the roster, which lists the managers and the revoked certificates.
+ * Tests access control on the port where an agent accepts calls from other nodes. The agent checks
+ * each caller against the roster, which lists the managers and the revoked certificates.
  */
 #include "agent/server.h"
 #include "base/fs.h"
@@ -9,7 +9,7 @@
 #include "proto/msg.h"
 #include "tests/unit/rpc_world.h"
 
-/* An agent's server cannot be closed, so all tests share one, which is never freed. */
+/* An agent's server cannot be closed, so the tests share one server and never free it. */
 static struct world *fixture;
 static struct server *server;
 
@@ -43,7 +43,7 @@ static int call_and_get_status(const char *method_name, struct rpc_tls *tls)
 		.address = fixture->address, .tls = tls, .fail_fast = true};
 	struct rpc_channel *channel = rpc_channel_new(&fixture->loop, &options);
 	sw_autofree char *path = sw_asprintf("/swarm.v1.%s", method_name);
-	struct rpc_method method = methods[BIDI];
+	struct rpc_method method = methods[BIDI]; /* a bidirectional streaming method */
 
 	method.path = path;
 	fixture->client_calls_ended = 0;
@@ -82,7 +82,7 @@ static void workers_may_only_fetch_images_and_anonymous_clients_are_refused(void
 static void a_node_outside_a_cluster_saves_no_roster(void **state)
 {
 	/* A server is never freed. A static pointer keeps it from being reported as a leak. */
-	static struct server *volatile lone_server;
+	static struct server *volatile standalone_server;
 	static uv_loop_t loop;
 	char dir[] = "/tmp/test_agent_server.XXXXXX";
 	struct identity identity = {0};
@@ -90,10 +90,10 @@ static void a_node_outside_a_cluster_saves_no_roster(void **state)
 
 	(void)state;
 	uv_loop_init(&loop);
-	lone_server = server_new(&(struct server_env){
+	standalone_server = server_new(&(struct server_env){
 		.loop = &loop, .identity = &identity, .identity_dir = mkdtemp(dir)});
 	roster.index = 1;
-	assert_true(server_set_roster(lone_server, &roster));
+	assert_true(server_set_roster(standalone_server, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(rmdir(dir), 0); /* fails unless the directory is empty */
 }

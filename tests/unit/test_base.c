@@ -32,7 +32,7 @@
 #include <cmocka.h>
 
 /* Compares omap (an ordered map) with a plain array under random operations. */
-static void omap_agrees_with_a_model(void **state)
+static void omap_agrees_with_a_plain_array(void **state)
 {
 	enum { N_KEYS = 600 };
 	static char is_present[N_KEYS];
@@ -346,7 +346,7 @@ static const char *capture_stderr(void (*action)(void))
 
 static void call_blocking_function(void)
 {
-	SW_WARN_IF_ON_LOOP();
+	SW_WARN_IF_ON_LOOP_THREAD();
 }
 
 static void allow_and_call_blocking_function(void)
@@ -454,7 +454,7 @@ static void random_values_cover_their_range(void **state)
 
 	(void)state;
 	sw_rand_secure_bytes(secret, sizeof secret);
-	assert_true(secret[0] != 0 && secret[3] != 0 && sw_rand_seed() != sw_rand_seed());
+	assert_true(secret[0] != 0 && secret[3] != 0 && sw_rand_new_seed() != sw_rand_new_seed());
 	sw_rand_init(&r, 1);
 	for (int i = 0; i < 100; i++)
 		seen_mask |= 1U << sw_rand_range(&r, 4, 7);
@@ -462,26 +462,26 @@ static void random_values_cover_their_range(void **state)
 }
 
 /*
- * The number of upcoming getrandom calls that will misbehave. These calls alternately fail with
- * EINTR and return a single byte. The byte is this variable's current value, as an ASCII digit.
+ * The number of upcoming getrandom calls that will misbehave. Every other one fails with EINTR, and
+ * the rest return a single byte. The byte is this variable's current value, as an ASCII digit.
  */
-static int faulty_getrandom_calls;
+static int n_faulty_getrandom_calls;
 
 ssize_t getrandom(void *p, size_t n, unsigned flags)
 {
-	if (faulty_getrandom_calls == 0)
+	if (n_faulty_getrandom_calls == 0)
 		return syscall(SYS_getrandom, p, n, flags);
-	*(char *)p = (char)('0' + faulty_getrandom_calls);
+	*(char *)p = (char)('0' + n_faulty_getrandom_calls);
 	errno = EINTR;
-	return faulty_getrandom_calls-- % 2 == 0 ? -1 : 1;
+	return n_faulty_getrandom_calls-- % 2 == 0 ? -1 : 1;
 }
 
-static void a_secret_is_filled_despite_interruptions(void **state)
+static void random_bytes_are_read_in_full_despite_interruptions(void **state)
 {
 	char secret[4] = "";
 
 	(void)state;
-	faulty_getrandom_calls = 6;
+	n_faulty_getrandom_calls = 6;
 	sw_rand_secure_bytes(secret, 3);
 	assert_string_equal(secret, "531");
 }
@@ -560,7 +560,7 @@ void *dlopen(const char *name, int flags)
 
 static void a_missing_or_incomplete_libcurl_is_reported(void **state)
 {
-	/* Each case is the library to load, and part of the expected error message. */
+	/* Each case is {library to load, part of the expected error message}. */
 	static const char *const cases[][2] = {{"libnone.so", "libnone.so"},
 					       {"libc.so.6", "curl_easy_cleanup"}};
 	const struct curl_lib *lib;
@@ -633,7 +633,7 @@ static void clocks_agree_with_the_kernel_at_full_resolution(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(omap_agrees_with_a_model),
+		cmocka_unit_test(omap_agrees_with_a_plain_array),
 		cmocka_unit_test(omap_finds_keys_in_a_range_that_was_emptied),
 		cmocka_unit_test(omap_iteration_resumes_after_any_change),
 		cmocka_unit_test(omap_iterates_over_key_pairs_with_the_same_first_element),
@@ -654,7 +654,7 @@ int main(void)
 		cmocka_unit_test(only_transient_errors_are_retryable),
 		cmocka_unit_test(timestamps_are_in_utc),
 		cmocka_unit_test(random_values_cover_their_range),
-		cmocka_unit_test(a_secret_is_filled_despite_interruptions),
+		cmocka_unit_test(random_bytes_are_read_in_full_despite_interruptions),
 		cmocka_unit_test(metrics_are_escaped_and_histograms_are_cumulative),
 		cmocka_unit_test(http_requests_have_limits_and_can_be_cancelled),
 		cmocka_unit_test(a_missing_or_incomplete_libcurl_is_reported),

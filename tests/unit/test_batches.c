@@ -1,7 +1,7 @@
 // links: manager
 /*
- * Tests how a manager that is a Raft follower forwards its agents' status reports to the leader in
- * batches. The leader and the link (connection) to it are simulated.
+ * Tests how a Raft follower forwards its agents' status reports to the leader in batches. The
+ * leader and the link (connection) to it are simulated.
  */
 #include "manager/internal.h"
 
@@ -32,10 +32,11 @@ struct member_link *links_find_leader(const struct manager *m, struct sw_error *
 
 const struct rpc_method raft_methods[RAFT_STATUS + 1] = {{0}};
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t deadline_ms,
-	       void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg),
-	       void *arg)
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status,
+			       void *arg),
+		    void *arg)
 {
 	(void)c, (void)m, (void)request, (void)deadline_ms;
 	fake.reply_cb = cb;
@@ -50,8 +51,8 @@ void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, 
 	fake.deferred_rc = rc;
 }
 
-/* The real function schedules the next pass of the leader's loop. */
-void manager_arm_pass_timer(struct manager *m)
+/* A pass is one iteration of the leader's loop. */
+void manager_schedule_next_pass(struct manager *m)
 {
 	(void)m;
 }
@@ -74,20 +75,20 @@ const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
 	return &peer;
 }
 
-void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *b)
+void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *b)
 {
 	(void)m, (void)node_id, (void)b;
 }
 
 /* ---- tests ---- */
 
-/* Records the calls to batch_on_reported. */
+/* Records the calls to batch_on_done. */
 struct outcome {
 	int n_calls;
 	int last_rc;
 };
 
-static void batch_on_reported(void *arg, int rc, uint64_t index)
+static void batch_on_done(void *arg, int rc, uint64_t index)
 {
 	struct outcome *outcome = arg;
 
@@ -106,7 +107,7 @@ static void a_batch_is_abandoned_when_the_leader_changes(void **state)
 	struct outcome outcome = {0};
 
 	(void)state;
-	batches_send(&m, &b, batch_on_reported, &outcome);
+	batches_send(&m, &b, batch_on_done, &outcome);
 	batches_on_leader_changed(&m);
 	assert_int_equal(outcome.n_calls, 0); /* the callback is deferred */
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
@@ -126,11 +127,11 @@ static void a_late_reply_does_not_affect_the_next_batch(void **state)
 	void *first_reply_arg;
 
 	(void)state;
-	batches_send(&m, &b, batch_on_reported, &first);
+	batches_send(&m, &b, batch_on_done, &first);
 	first_reply_arg = fake.reply_arg;
 	batches_on_leader_changed(&m);
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
-	batches_send(&m, &b, batch_on_reported, &second);
+	batches_send(&m, &b, batch_on_done, &second);
 	fake.reply_cb(NULL, &timeout, first_reply_arg);
 	fake.deferred_cb = NULL;
 	batches_on_leader_changed(&m);

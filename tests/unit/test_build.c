@@ -118,7 +118,7 @@ static void finish_context(struct fixture *f, const char *const *texts)
 	uint64_t missing_bytes;
 	size_t n;
 
-	assert_int_equal(bld_context_seal(f->context, &f->err), 0);
+	assert_int_equal(bld_context_finalize(f->context, &f->err), 0);
 	n = bld_context_find_missing(f->context, &missing_indexes, &missing_bytes);
 	for (size_t i = 0; i < n; i++)
 		assert_int_equal(bld_context_store_part(
@@ -274,7 +274,7 @@ static void archives_are_unpacked_by_add_but_not_by_copy(void **state)
 						 "", &f->err),
 				 0);
 	}
-	assert_int_equal(bld_context_seal(f->context, &f->err), 0);
+	assert_int_equal(bld_context_finalize(f->context, &f->err), 0);
 	assert_int_equal(bld_context_find_missing(f->context, &missing_indexes, &missing_bytes), 2);
 	for (uint32_t i = 0; i < 2; i++)
 		assert_int_equal(

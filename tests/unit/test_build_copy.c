@@ -173,8 +173,8 @@ static void mtimes_from_the_build_context_override_those_on_disk(void **state)
 	sw_sha256_hex("text", 4, hex);
 	assert_int_equal(bld_context_add(context, "d/file", S_IFREG, 4, 77, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(context, "d/link", S_IFLNK, 0, 0, "", "file", &err), 0);
-	assert_int_equal(bld_context_seal(context, &err), 0);
-	copy_options.mtime_context = context;
+	assert_int_equal(bld_context_finalize(context, &err), 0);
+	copy_options.mtime_source = context;
 	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
 	assert_attributes("to/file", "100640 1:2", 77);
 	assert_attributes("to/link", "120777 3:4", 200);
@@ -270,13 +270,13 @@ static void the_depth_of_folders_is_limited(void **state)
 	(void)state;
 	for (int i = 0; i < DEPTH_MAX; i++)
 		assert_int_equal(mkdir(strcat(path, "/d"), 0755), 0);
-	assert_int_equal(bld_copy_digest(&src_root, "d", NULL, hex, &err), 0);
+	assert_int_equal(bld_hash_copy_source(&src_root, "d", NULL, hex, &err), 0);
 	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
-	assert_int_equal(bld_copy_digest(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
+	assert_int_equal(bld_hash_copy_source(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
 	assert_int_equal(bld_copy_path(&copy_options, ".", "/", &err), SW_ETOOBIG);
 }
 
-/* The folder "from" has one real entry, which takes it over the limit. */
+/* The fake entries reach the limit exactly, and the one real entry in "from" exceeds it. */
 static void a_folder_with_too_many_entries_is_an_error(void **state)
 {
 	char hex[65], **found = NULL;
@@ -285,7 +285,7 @@ static void a_folder_with_too_many_entries_is_an_error(void **state)
 	n_fake_entries = FOLDER_ENTRIES_MAX;
 	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "more than 4194304 entries");
 	n_fake_entries = FOLDER_ENTRIES_MAX;
-	assert_int_equal(bld_copy_digest(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
+	assert_int_equal(bld_hash_copy_source(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
 	n_fake_entries = FOLDER_ENTRIES_MAX;
 	assert_int_equal(bld_copy_find_matches(&src_root, "d*", &found, &err), SW_ETOOBIG);
 }
@@ -333,15 +333,18 @@ static void a_digest_covers_everything_except_timestamps(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		assert_int_equal(bld_copy_digest(&src_root, "d/file", NULL, before[0], &err), 0);
-		assert_int_equal(bld_copy_digest(&src_root, ".", NULL, before[1], &err), 0);
+		assert_int_equal(bld_hash_copy_source(&src_root, "d/file", NULL, before[0], &err),
+				 0);
+		assert_int_equal(bld_hash_copy_source(&src_root, ".", NULL, before[1], &err), 0);
 		assert_int_equal(system(cases[i].command), 0);
-		assert_int_equal(bld_copy_digest(&src_root, "d/file", NULL, after[0], &err), 0);
-		assert_int_equal(bld_copy_digest(&src_root, ".", NULL, after[1], &err), 0);
+		assert_int_equal(bld_hash_copy_source(&src_root, "d/file", NULL, after[0], &err),
+				 0);
+		assert_int_equal(bld_hash_copy_source(&src_root, ".", NULL, after[1], &err), 0);
 		assert_int_equal(!sw_streq(before[0], after[0]), cases[i].file_digest_changes);
 		assert_int_equal(!sw_streq(before[1], after[1]), cases[i].folder_digest_changes);
 	}
-	assert_int_equal(bld_copy_digest(&src_root, "none", NULL, after[0], &err), SW_ENOTFOUND);
+	assert_int_equal(bld_hash_copy_source(&src_root, "none", NULL, after[0], &err),
+			 SW_ENOTFOUND);
 }
 
 static void a_digest_covers_file_capabilities(void **state)
@@ -352,12 +355,12 @@ static void a_digest_covers_file_capabilities(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(paths); i++) {
-		assert_int_equal(bld_copy_digest(&src_root, paths[i], NULL, before, &err), 0);
+		assert_int_equal(bld_hash_copy_source(&src_root, paths[i], NULL, before, &err), 0);
 		capability[4]++; /* the set of permitted capabilities */
 		if (setxattr("from/d/file", "security.capability", capability, sizeof capability,
 			     0) < 0)
 			skip();
-		assert_int_equal(bld_copy_digest(&src_root, paths[i], NULL, after, &err), 0);
+		assert_int_equal(bld_hash_copy_source(&src_root, paths[i], NULL, after, &err), 0);
 		assert_string_not_equal(before, after);
 	}
 }
@@ -394,13 +397,15 @@ static void a_closed_overlay_mount_leaves_nothing_behind(void **state)
 	assert_int_equal(mkdir("mounts", 0700), 0);
 	assert_failed(bld_root_open_dir_writable(store, "mounts", "none", &first_root, &err),
 		      "mount the file");
-	assert_int_equal(bld_root_open(store, "mounts", NULL, false, &first_root, &err), 0);
+	assert_int_equal(
+		bld_root_open(store, "mounts", NULL, /* writable */ false, &first_root, &err), 0);
 	assert_null(first_root.upper_dir);
 	assert_null(first_root.mount_point);
 	empty_lower_dir = sw_strdup(first_root.empty_lower_dir);
 	bld_root_close(&first_root, NULL);
 	assert_false(sw_path_exists(empty_lower_dir));
-	assert_int_equal(bld_root_open(store, "mounts", NULL, true, &first_root, &err), 0);
+	assert_int_equal(
+		bld_root_open(store, "mounts", NULL, /* writable */ true, &first_root, &err), 0);
 	assert_int_equal(bld_root_open_dir_writable(store, "mounts", "from", &second_root, &err),
 			 0);
 	bld_root_close(&first_root, NULL);
@@ -416,13 +421,13 @@ static void leftover_mounts_are_removed_but_their_parent_folder_is_kept(void **s
 {
 	(void)state;
 	mount_destination(NULL);
-	assert_int_equal(mkdir("to/left", 0700), 0);
+	assert_int_equal(mkdir("to/leftover", 0700), 0);
 	for (int i = 0; i < 2; i++)
-		assert_int_equal(mount("tmpfs", "to/left", "tmpfs", 0, NULL), 0);
+		assert_int_equal(mount("tmpfs", "to/leftover", "tmpfs", 0, NULL), 0);
 	write_file("to/kept", "");
 	bld_root_remove_leftovers("none");
 	bld_root_remove_leftovers("to");
-	assert_false(sw_path_exists("to/left"));
+	assert_false(sw_path_exists("to/leftover"));
 	assert_true(sw_path_exists("to/kept"));
 }
 

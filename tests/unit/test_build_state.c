@@ -1,5 +1,5 @@
 // links: build
-/* Tests the configuration of an image while it is being built. */
+/* Tests the image configuration that the builder maintains during a build. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/image.h"
@@ -23,9 +23,9 @@ static void the_history_marks_steps_without_a_layer(void **state)
 
 	(void)state;
 	assert_int_equal(bld_image_init(&image, NULL, 0, "amd64", &err), 0);
-	bld_image_add_history(&image, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
-	bld_image_add_history(&image, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
-	bld_image_add_history(&image, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
+	bld_image_record_step(&image, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
+	bld_image_record_step(&image, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
+	bld_image_record_step(&image, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
 	json_array_foreach (json_object_get(image.doc, "history"), i, step)
 		n_layers += !json_is_true(json_object_get(step, "empty_layer"));
 	assert_int_equal(i, 3);
@@ -83,9 +83,9 @@ static void entries_that_are_not_strings_are_skipped(void **state)
 	assert_string_equal(env[0], "PATH=/bin");
 	shell = bld_image_shell(&image);
 	assert_string_equal(shell[0], "bash");
-	triggers = bld_image_take_triggers(&image);
+	triggers = bld_image_take_onbuild_triggers(&image);
 	assert_string_equal(triggers[0], "USER u");
-	assert_null(bld_image_take_triggers(&image));
+	assert_null(bld_image_take_onbuild_triggers(&image));
 	bld_image_fini(&image);
 }
 
@@ -109,7 +109,7 @@ static void a_step_with_invalid_utf8_is_still_added_to_the_history(void **state)
 
 	(void)state;
 	assert_int_equal(bld_image_init(&image, NULL, 0, "amd64", NULL), 0);
-	bld_image_add_history(&image, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
+	bld_image_record_step(&image, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
 	step = json_array_get(json_object_get(image.doc, "history"), 0);
 	assert_non_null(step);
 	assert_string_equal(json_string_value(json_object_get(step, "created_by")), "COPY caf? /");

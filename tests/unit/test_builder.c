@@ -245,7 +245,7 @@ static struct bld_context *context_from_folder(char *folder)
 		paths = sw_strv_add(paths, e->fts_path);
 	}
 	fts_close(tree);
-	SW_ASSERT(bld_context_seal(c, NULL) == 0);
+	SW_ASSERT(bld_context_finalize(c, NULL) == 0);
 	for (size_t i = bld_context_find_missing(c, &missing_indexes, &missing_bytes); i-- > 0;) {
 		sw_autofree char *data = NULL;
 		size_t n;

@@ -1,9 +1,9 @@
 // links: manager
 /*
  * Tests the RPCs that an operator makes to a manager. The manager is real, with its Raft log and
- * RPC server, but the agent is a fake. The fixture (struct group, from manager_world.h) holds a
- * group of managers; these tests use only the first one. The fixture's `world` holds the event
- * loop, the CA and the RPC client.
+ * RPC server, but the agent is a fake. The fixture is a group of managers (manager_world.h), but
+ * these tests use only the first manager. The group's `world` field holds the event loop, the CA
+ * and the RPC client. The fake agent listens on world->second_server.
  */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"
@@ -28,7 +28,7 @@ static int call_method(struct group *g, const char *path, const ProtobufCMessage
 {
 	unsigned replies_before = g->n_replies;
 
-	rpc_unary(g->world->channel, find_method(path), request, 3000, on_reply, g);
+	rpc_call_unary(g->world->channel, find_method(path), request, 3000, on_reply, g);
 	run_until(g->world, &g->n_replies, replies_before + 1);
 	return g->last_status.code;
 }
@@ -62,7 +62,7 @@ static void writes_succeed_before_and_after_an_exclusive_write(void **state)
 
 /* How many watch events of each type were received. */
 static struct {
-	unsigned n_clusters, n_tokens, n_syncs;
+	unsigned n_clusters, n_tokens, n_sync_events;
 } received;
 
 static void watch_on_event(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -84,7 +84,7 @@ static void watch_on_event(struct rpc_stream *s, const ProtobufCMessage *m, void
 		assert_string_equal(t->secret, "");
 		received.n_tokens++;
 	}
-	received.n_syncs += e->action == PB__WATCH_EVENT__ACTION__SYNC;
+	received.n_sync_events += e->action == PB__WATCH_EVENT__ACTION__SYNC;
 }
 
 static void a_watch_shows_no_secrets(void **state)
@@ -99,7 +99,7 @@ static void a_watch_shows_no_secrets(void **state)
 	s = rpc_call(g->world->channel, find_method("/swarm.v1.Control/Watch"), 0, &ops, NULL);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	run_until(g->world, &received.n_syncs, 1);
+	run_until(g->world, &received.n_sync_events, 1);
 	assert_int_equal(received.n_clusters, 1);
 	assert_int_equal(received.n_tokens, 2);
 	rpc_stream_cancel(s);
@@ -140,7 +140,7 @@ static const struct rpc_method agent_methods[] = {
 
 static void start_agent(struct group *g)
 {
-	const struct rpc_table tables[] = {{agent_methods, NULL}, {0}};
+	const struct rpc_method_table tables[] = {{agent_methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	struct credentials creds =
 		make_node_credentials(g->world, WORKER_ID, PKI_OU_WORKER, DAY_MS);
@@ -195,8 +195,8 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 }
 
 /*
- * Records a heartbeat from the agent, schedules one pass of the leader's work, and runs the event
- * loop once.
+ * Records a heartbeat from the agent, schedules an iteration of the leader's control loop, and runs
+ * the event loop once.
  */
 static void run_with_heartbeat(struct group *g)
 {
@@ -212,9 +212,9 @@ static void logs_in_follow_mode_resume_where_the_stream_broke(void **state)
 	struct rpc_stream *s;
 
 	start_agent(g);
-	write_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
+	commit_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
 	commit_changes(g, add_service_with_task);
-	while (store_node(first_store(g), WORKER_ID)->state != PB__NODE_STATE__NODE_READY)
+	while (store_node(first_manager_store(g), WORKER_ID)->state != PB__NODE_STATE__NODE_READY)
 		run_with_heartbeat(g);
 	connect_as_operator(g);
 	request.ref = (char *)"web";

@@ -69,13 +69,14 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t deadline_ms,
-	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
+		    void *arg)
 {
 }
 
-size_t rpc_stream_queued(const struct rpc_stream *s)
+size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return 0;
 }

@@ -37,7 +37,7 @@ static struct rpc_stream {
 	uint64_t deadline_ms;
 	bool is_full, client_done_sending, paused, was_paused;
 	unsigned n_calls;
-	unsigned failing_call; /* the first call that fails, counting from 1; 0 for none */
+	unsigned first_failing_call_number; /* counts from 1; 0 if no call fails */
 	/* Each call receives the messages in this list that match its reply type. */
 	const ProtobufCMessage *const *replies;
 	const struct rpc_method *method;
@@ -60,9 +60,10 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t deadline_ms,
-	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
+		    void *arg)
 {
 }
 
@@ -97,7 +98,7 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	peer.deadline_ms = deadline_ms;
 	peer.client_done_sending = false;
 	assert_true(++peer.n_calls < 200);
-	if (peer.n_calls == peer.failing_call)
+	if (peer.n_calls == peer.first_failing_call_number)
 		peer.status.code = SW_EIO;
 	uv_idle_init((uv_loop_t *)c, &peer.idle);
 	uv_idle_start(&peer.idle, peer_on_idle);
@@ -123,7 +124,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return !s->is_full && sw_write_all(s->upload_fd, data->data, data->len) == 0;
 }
 
-size_t rpc_stream_queued(const struct rpc_stream *s)
+size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return 0;
 }
@@ -241,7 +242,8 @@ static void the_top_command_redraws_its_table_on_a_terminal_until_a_call_fails(v
 	int status;
 
 	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
-	peer = (struct rpc_stream){.replies = replies, .failing_call = 4, .download_fd = -1};
+	peer = (struct rpc_stream){
+		.replies = replies, .first_failing_call_number = 4, .download_fd = -1};
 	fflush(stdout);
 	dup2(slave, 1);
 	status = cli_main(2, (char *[]){"swarmctl", "top", NULL});
@@ -343,7 +345,7 @@ static void standard_input_stays_open_and_in_blocking_mode(void **state)
 	assert_int_equal(fcntl(0, F_GETFL), O_RDONLY);
 }
 
-static void exec_without_input_half_closes_the_call(void **state)
+static void the_call_is_half_closed_if_exec_has_no_input(void **state)
 {
 	const Pb__ExecReply reply_without_status = PB__EXEC_REPLY__INIT;
 	const ProtobufCMessage *const replies[] = {&reply_without_status.base, NULL};
@@ -454,7 +456,7 @@ void passphrase_free(char *p)
 }
 
 /* A mistyped passphrase would make a new backup useless. */
-static void only_creating_a_backup_asks_for_the_passphrase_twice(void **state)
+static void the_passphrase_is_confirmed_only_for_a_new_backup(void **state)
 {
 	assert_int_equal(run_command("swarmctl cluster backup file", ""), 1);
 	assert_true(asked_to_confirm);
@@ -474,13 +476,13 @@ int main(void)
 		cmocka_unit_test(a_broken_pipe_on_standard_output_is_not_an_error),
 		cmocka_unit_test(no_input_is_lost_when_the_stream_is_full),
 		cmocka_unit_test(standard_input_stays_open_and_in_blocking_mode),
-		cmocka_unit_test(exec_without_input_half_closes_the_call),
+		cmocka_unit_test(the_call_is_half_closed_if_exec_has_no_input),
 		cmocka_unit_test(a_call_is_cancelled_when_its_output_cannot_be_written),
 		cmocka_unit_test(a_ca_rotation_is_polled_until_the_timeout),
 		cmocka_unit_test(an_upload_follows_a_symlink_only_if_asked_to),
 		cmocka_unit_test(a_failed_upload_is_cancelled),
 		cmocka_unit_test(a_download_is_complete_when_cp_returns),
-		cmocka_unit_test(only_creating_a_backup_asks_for_the_passphrase_twice),
+		cmocka_unit_test(the_passphrase_is_confirmed_only_for_a_new_backup),
 	};
 
 	alarm(300);

@@ -76,10 +76,11 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 }
 
-/* The client uses rpc_unary only for the Quorum method, which lists the unreachable managers. */
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t deadline_ms,
-	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
+/* The client uses rpc_call_unary only for the Quorum method, which lists unreachable managers. */
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
+		    void *arg)
 {
 	sw_automsg ProtobufCMessage *reply =
 		peer.quorum_reply ? msg_text_read(m->reply_type, peer.quorum_reply) : NULL;
@@ -135,7 +136,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 }
 
 /* The queue never drains. */
-size_t rpc_stream_queued(const struct rpc_stream *s)
+size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return (size_t)s->n_sent * MESSAGE_SIZE;
 }

@@ -251,16 +251,17 @@ static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 			      "  key: {name: the.key, content: x}\n",
 			      &r),
 			 0);
-	assert_string_equal(compose_position_of(&r, "service s_web: no such key"),
+	assert_string_equal(compose_position_for_error(&r, "service s_web: no such key"),
 			    "stack.yml:2:3: services.web");
-	assert_string_equal(compose_position_of(&r, "service s_web-2 publishes port 80 twice"),
-			    "stack.yml:3:3: services.web-2");
-	assert_string_equal(compose_position_of(&r, "network s_n: subnet"),
+	assert_string_equal(
+		compose_position_for_error(&r, "service s_web-2 publishes port 80 twice"),
+		"stack.yml:3:3: services.web-2");
+	assert_string_equal(compose_position_for_error(&r, "network s_n: subnet"),
 			    "stack.yml:7:3: networks.n");
-	assert_string_equal(compose_position_of(&r, "secret the.key: template"),
+	assert_string_equal(compose_position_for_error(&r, "secret the.key: template"),
 			    "stack.yml:9:3: secrets.key");
-	assert_null(compose_position_of(&r, "service s_webx: not in this file"));
-	assert_null(compose_position_of(&r, "no manager answers"));
+	assert_null(compose_position_for_error(&r, "service s_webx: not in this file"));
+	assert_null(compose_position_for_error(&r, "no manager answers"));
 	compose_result_fini(&r);
 }
 
@@ -291,9 +292,9 @@ static void an_error_is_traced_to_the_object_with_the_longest_matching_name(void
 			      "  b: {name: k 2, external: true}\n  c: {name: k, external: true}\n",
 			      &r),
 			 0);
-	assert_string_equal(compose_position_of(&r, "secret k 2: not found"),
+	assert_string_equal(compose_position_for_error(&r, "secret k 2: not found"),
 			    "stack.yml:3:3: secrets.b");
-	assert_string_equal(compose_position_of(&r, "secret k: not found"),
+	assert_string_equal(compose_position_for_error(&r, "secret k: not found"),
 			    "stack.yml:2:3: secrets.a");
 	compose_result_fini(&r);
 }

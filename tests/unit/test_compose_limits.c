@@ -44,7 +44,7 @@ static void expect_load(struct compose_loader loader, const char *text, const ch
 	loader.diag = diag_new();
 	root = load_files(&loader, scope_new(&loader, NULL, "/w"), paths, NULL, NULL);
 	if (root != NULL)
-		resolve_all_environments(&loader, root);
+		resolve_all_service_environments(&loader, root);
 	report = diag_render(loader.diag);
 	if (diag_error_count(loader.diag) != (message != NULL) ||
 	    strstr(report, message ?: "") == NULL)

@@ -356,12 +356,12 @@ static void missing_bind_sources_are_created(void **state)
 	assert_true(fixture_container(&r, "a")->mounts[0]->create_host_path);
 	assert_true(fixture_container(&r, "a")->mounts[1]->create_host_path);
 	assert_false(fixture_container(&r, "a")->mounts[2]->create_host_path);
-	assert_int_equal(sw_strv_len(r.relative_binds), 1);
-	assert_string_equal(r.relative_binds[0], "a.yml:1:36: services.a.volumes[0]");
+	assert_int_equal(sw_strv_len(r.relative_bind_positions), 1);
+	assert_string_equal(r.relative_bind_positions[0], "a.yml:1:36: services.a.volumes[0]");
 	compose_result_fini(&r);
 	fixture_load_text(versioned, &r);
 	assert_false(fixture_container(&r, "a")->mounts[0]->create_host_path);
-	assert_null(r.relative_binds);
+	assert_null(r.relative_bind_positions);
 	compose_result_fini(&r);
 }
 

@@ -156,7 +156,7 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	(void)state;
 	while (fixture.exited_container == NULL)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	assert_string_equal(rt_id(fixture.exited_container), "web1");
+	assert_string_equal(rt_container_id(fixture.exited_container), "web1");
 	assert_int_equal(fixture.exit_info.code, 3);
 	assert_int_equal(fixture.exit_info.exited_at_ms, 1234);
 	sw_autofree char *secrets_dir = path_of("run/files/web1");

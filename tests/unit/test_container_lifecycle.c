@@ -97,9 +97,9 @@ static void do_agent(char *args)
 static void do_list_containers(char *args)
 {
 	(void)args;
-	for (struct rt_container *c = NULL; (c = rt_next(agent->rt, c)) != NULL;)
-		sandbox_print("%s: %s%s", rt_id(c), rt_state_name(rt_state_of(c)),
-			      rt_pid(c) > 0 ? ", has a process" : "");
+	for (struct rt_container *c = NULL; (c = rt_next_container(agent->rt, c)) != NULL;)
+		sandbox_print("%s: %s%s", rt_container_id(c), rt_state_name(rt_state_of(c)),
+			      rt_container_pid(c) > 0 ? ", has a process" : "");
 }
 
 static void do_select(char *args)

@@ -78,7 +78,7 @@ static void invalid_paths_and_file_types_are_refused(void **state)
 	assert_int_equal(add_file(c, "a\nb", "x", &err), 0);
 	assert_int_equal(add_file(c, "\xff\xfe", "x", &err), 0);
 	assert_int_equal(bld_context_add(c, "f", S_IFIFO | 0644, 0, 0, "", "", &err), SW_EINVAL);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	bld_context_free(c);
 }
 
@@ -90,7 +90,7 @@ static void duplicate_paths_are_refused(void **state)
 	(void)state;
 	assert_int_equal(add_file(c, "a", "x", &err), 0);
 	assert_int_equal(add_file(c, "a", "y", &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), SW_EINVAL);
+	assert_int_equal(bld_context_finalize(c, &err), SW_EINVAL);
 	bld_context_free(c);
 }
 
@@ -104,7 +104,7 @@ static void identical_files_are_requested_only_once(void **state)
 	(void)state;
 	assert_int_equal(add_file(c, "b", "same", &err), 0);
 	assert_int_equal(add_file(c, "a", "same", &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_find_missing(c, &missing, &missing_bytes), 1);
 	assert_int_equal(missing_bytes, 4);
 	assert_int_equal(bld_context_store_part(c, missing[0], "sam", 3, true, &err), SW_ECONFLICT);
@@ -132,7 +132,7 @@ static void truncated_content_is_requested_again(void **state)
 	(void)state;
 	assert_int_equal(system(truncate_command), 0);
 	assert_int_equal(add_file(c, "b", "same", &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_find_missing(c, &missing, &missing_bytes), 1);
 	bld_context_free(c);
 }
@@ -176,7 +176,7 @@ static void content_is_identified_by_digest_mode_and_size(void **state)
 	assert_int_equal(add_file(c, "b", "two", &err), 0);
 	assert_int_equal(bld_context_add(c, "c", S_IFREG | 0755, 3, 0, hex, "", &err), 0);
 	assert_int_equal(add_file(c, "d", "one", &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(count_missing(c), 3);
 	assert_int_equal(bld_context_store_part(c, 0, "one", 3, true, &err), 0);
 	assert_int_equal(count_missing(c), 2);
@@ -209,7 +209,7 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(files); i++)
 		assert_int_equal(add_file(c, files[i].text, files[i].text, &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	for (uint32_t i = 0; i < SW_COUNT(files); i++) {
 		sw_autofree char *path = content_path(dir, files[i].text);
 
@@ -250,7 +250,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
 	assert_int_equal(add_file(c, "a/b/c/file", "x", &err), 0);
 	assert_int_equal(bld_context_add(c, "a/b", S_IFDIR | 01770, 0, 42, "", "", &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_mtime(c, "./a/b/"), 42);
 	assert_int_equal(bld_context_mtime(c, "a/b/c/file"), -1);
 	assert_int_equal(bld_context_read_file(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
@@ -288,7 +288,7 @@ static void the_total_size_does_not_overflow(void **state)
 						 sw_sha256_hex(path, 1, hex), "", &err),
 				 0);
 	}
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_find_missing(c, &missing, &missing_bytes), 3);
 	assert_true(missing_bytes == UINT64_MAX);
 	bld_context_free(c);
@@ -352,7 +352,7 @@ static void the_digest_of_a_folder_depends_on_its_own_files_only(void **state)
 			add_folders(c, 0, 2);
 			assert_int_equal(add_file(c, "0/file", contents[i][0], &err), 0);
 			assert_int_equal(add_file(c, "1/file", contents[i][1], &err), 0);
-			assert_int_equal(bld_context_seal(c, &err), 0);
+			assert_int_equal(bld_context_finalize(c, &err), 0);
 			assert_int_equal(bld_context_digest(c, patterns[k], NULL, hex[i], &err), 0);
 			bld_context_free(c);
 		}
@@ -374,7 +374,7 @@ static void a_symlink_cannot_be_created_through_another_symlink(void **state)
 	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
 	assert_int_equal(bld_context_add(c, "a", S_IFLNK | 0777, 0, 0, "", pool_dir, &err), 0);
 	assert_int_equal(bld_context_add(c, "a/x", S_IFLNK | 0777, 0, 0, "", "/", &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_not_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
 	assert_false(sw_path_exists(outside_path));
 	bld_context_free(c);
@@ -397,7 +397,7 @@ static void malformed_entries_and_uploads_are_refused(void **state)
 	assert_int_equal(add_file(c, "b", "bb", &err), 0);
 	add_folders(c, 0, 1);
 	assert_int_equal(bld_context_store_part(c, 0, "a", 1, false, &err), SW_EINVAL);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_store_part(c, 2, "a", 1, false, &err), SW_EINVAL);
 	assert_int_equal(bld_context_store_part(c, 3, "a", 1, false, &err), SW_EINVAL);
 	assert_int_equal(bld_context_store_part(c, 0, "a", 1, false, &err), 0);
@@ -413,7 +413,7 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 
 	(void)state;
 	assert_int_equal(add_file(c, "a", "unfinished file", &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_store_part(c, 0, "unfinished", 10, false, &err), 0);
 	bld_context_free(c);
 	assert_int_equal(system(check_command), 0);
@@ -444,7 +444,7 @@ static void compute_digest(const struct digest_input *in, const char *pattern, c
 	assert_int_equal(bld_context_add(c, file, S_IFREG | in->mode, 1, 0, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->link_target, &err), 0);
 	assert_int_equal(add_file(c, log, in->log_text, &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_digest(c, pattern, exclusions, hex, &err), 0);
 	bld_ignore_free(exclusions);
 	bld_context_free(c);
@@ -496,7 +496,7 @@ static void a_path_that_names_or_crosses_a_symlink_has_no_digest(void **state)
 	assert_int_equal(bld_context_add(c, "d", S_IFDIR | 0755, 0, 0, "", "", &err), 0);
 	assert_int_equal(bld_context_add(c, "d/link", S_IFLNK | 0777, 0, 0, "", "..", &err), 0);
 	assert_int_equal(add_file(c, "d/link.txt", "x", &err), 0);
-	assert_int_equal(bld_context_seal(c, &err), 0);
+	assert_int_equal(bld_context_finalize(c, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		assert_int_equal(bld_context_digest(c, rows[i].pattern, NULL, hex, &err),
 				 rows[i].rc);

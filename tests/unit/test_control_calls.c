@@ -130,7 +130,7 @@ static void record_changes(const struct store_tx *tx)
 		uint64_t id;
 
 		while (kind != PB__KIND__KIND_EVENT &&
-		       store_tx_next_edit(tx, kind, &it, &id, &updated)) {
+		       store_tx_next_changed_object(tx, kind, &it, &id, &updated)) {
 			const struct store_object *old = store_get(fixture.store, kind, id);
 			const char *kind_name = kind_value->name + strlen("KIND_");
 			sw_autofree char *label =
@@ -320,11 +320,11 @@ static void run_until_idle(void)
 /* Starts a fresh manager. Called at the start of each transcript or test. */
 static void start_manager(const char *transcript_name)
 {
-	const struct rpc_table tables[] = {{control_methods, NULL},
-					   {control_task_methods, NULL},
-					   {control_image_methods, NULL},
-					   {0}};
-	struct rpc_table tables_with_arg[SW_COUNT(tables)];
+	const struct rpc_method_table tables[] = {{control_methods, NULL},
+						  {control_task_methods, NULL},
+						  {control_image_methods, NULL},
+						  {0}};
+	struct rpc_method_table tables_with_arg[SW_COUNT(tables)];
 	const struct rpc_server_options options = {.tables = tables_with_arg};
 	Pb__Cluster *cluster = sw_new(Pb__Cluster);
 	struct control_env env = {.list_managers = fake_list_managers,
@@ -363,7 +363,7 @@ static void start_manager(const char *transcript_name)
 	leader_begin_term(env.leader, NOW_MS);
 	fixture.control = control_new(&env);
 	for (size_t i = 0; i < SW_COUNT(tables); i++)
-		tables_with_arg[i] = (struct rpc_table){tables[i].methods, fixture.control};
+		tables_with_arg[i] = (struct rpc_method_table){tables[i].methods, fixture.control};
 	fixture.manager_server = rpc_server_new(&fixture.loop, &options);
 	assert_int_equal(
 		rpc_server_listen_unix(fixture.manager_server, fixture.socket_path, 0600, &err), 0);
@@ -809,7 +809,7 @@ static void start_agent(void)
 	};
 	static struct rpc_method method_lists[SW_COUNT(methods)][2];
 	static struct canned_method handler_args[SW_COUNT(methods)];
-	static struct rpc_table tables[SW_COUNT(methods) + 1];
+	static struct rpc_method_table tables[SW_COUNT(methods) + 1];
 	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_tls *tls = new_tls_credentials("1node10000000", PKI_OU_WORKER);
 	sw_autofree char *address = sw_asprintf(AGENT_IP ":%d", AGENT_PORT);
@@ -822,7 +822,7 @@ static void start_agent(void)
 		method_lists[i][0].handle = canned_handle_call;
 		handler_args[i] =
 			(struct canned_method){fixture.fake_agent, &method_lists[i][0], NULL};
-		tables[i] = (struct rpc_table){method_lists[i], &handler_args[i]};
+		tables[i] = (struct rpc_method_table){method_lists[i], &handler_args[i]};
 	}
 	fixture.agent_server = rpc_server_new(&fixture.loop, &options);
 	assert_int_equal(rpc_server_listen_tls(fixture.agent_server, address, tls, &err), 0);

@@ -202,7 +202,7 @@ static void the_top_name_is_the_last_path_component_or_a_dot(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *top = copy_top_level_name(rows[i][0]);
+		sw_autofree char *top = copy_get_top_level_name(rows[i][0]);
 
 		assert_string_equal(top, rows[i][1]);
 	}

@@ -196,7 +196,7 @@ static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **stat
 	receive_append(2, 3, 3, 3, 3, NULL, 0);
 	assert_int_equal(consensus_core_applied_index(w.core), 3);
 	advance_clock(2000);
-	assert_true(consensus_core_is_leader(w.core));
+	assert_true(consensus_core_is_ready_leader(w.core));
 	assert_int_equal(consensus_core_term(w.core), 4);
 	assert_int_equal(w.term, 4);
 	assert_int_equal(w.vote, 1);
@@ -541,7 +541,7 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "V"}));
 	advance_clock(50);
-	assert_true(consensus_core_is_leader(w.core));
+	assert_true(consensus_core_is_ready_leader(w.core));
 	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance_clock(50);
 	last_index = consensus_core_last_index(w.core);

@@ -132,7 +132,8 @@ static void frames_are_parsed_even_if_they_arrive_one_byte_at_a_time(void **stat
 		{"818100000000ff", "880203ef."},                 /* not UTF-8 */
 		{"81ff7fffffffffffffff0000000061", "880203f1."}, /* too long */
 	};
-	sw_autofree char *accept_value = websocket_accept_value("dGhlIHNhbXBsZSBub25jZQ==");
+	sw_autofree char *accept_value =
+		websocket_compute_accept_header("dGhlIHNhbXBsZSBub25jZQ==");
 
 	(void)state;
 	assert_string_equal(accept_value, "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");

@@ -131,7 +131,8 @@ static void commit(struct store_tx *owned_tx)
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(owned_tx, &p);
 
-	assert_int_equal(store_apply(fixture.store, store_index(fixture.store) + 1, p, n, NULL), 0);
+	assert_int_equal(
+		store_apply(fixture.store, store_applied_index(fixture.store) + 1, p, n, NULL), 0);
 	store_tx_free(owned_tx);
 }
 
@@ -235,7 +236,7 @@ static void commit_operator_change(struct store_tx *owned_tx)
 		events_set_actor(owned_tx, "ann");
 	}
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(owned_tx, PB__KIND__KIND_EVENT, &it, &id, &object);)
+	     store_tx_next_changed_object(owned_tx, PB__KIND__KIND_EVENT, &it, &id, &object);)
 		format_change(PB__KIND__KIND_EVENT, NULL, object, &b);
 	show(sw_buf_str(&b));
 	commit(owned_tx);
@@ -362,7 +363,7 @@ static void do_run(char *args)
 		uint64_t wait_ms;
 
 		run_until_idle();
-		if (store_index(before) != store_index(fixture.store)) {
+		if (store_applied_index(before) != store_applied_index(fixture.store)) {
 			show_changes(before, fixture.now_ms != start_ms);
 			before = copy_store_to(store_new());
 		}
@@ -527,7 +528,7 @@ static void do_explain(char *args)
 {
 	const Pb__Task *t = store_task(fixture.store, parse_id(&args));
 
-	show(sched_reason_name(sched_reason_of(t)));
+	show(sched_reason_name(sched_wait_reason(t)));
 	sched_explain(leader_get_scheduler(fixture.leader), t, show_node_verdict, NULL);
 }
 
@@ -604,14 +605,14 @@ static void do_check_event_names(char *args)
 	struct sw_error err;
 
 	while (*args != 0)
-		if (events_check_name(transcript_next_word(&args), &err) != 0)
+		if (events_check_kind_and_action(transcript_next_word(&args), &err) != 0)
 			show(err.msg);
 }
 
-static void do_show_late_nodes(char *args)
+static void do_show_overdue_nodes(char *args)
 {
 	uint64_t ids[3];
-	size_t n = leader_list_late_nodes(fixture.leader, ids, (size_t)atoi(args));
+	size_t n = leader_list_overdue_nodes(fixture.leader, ids, (size_t)atoi(args));
 
 	for (size_t i = 0; i < n; i++)
 		show(sw_id_format(ids[i]).text);
@@ -670,7 +671,7 @@ static void do_mark_applied(char *args)
 {
 	while (*args != 0)
 		leader_record_applied_index(fixture.leader, parse_id(&args),
-					    store_index(fixture.store));
+					    store_applied_index(fixture.store));
 }
 
 static void session_on_wake(void *arg, uint64_t node_id)
@@ -698,7 +699,7 @@ static void format_message(const char *name, void *m, const char *edit, struct s
  */
 static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 {
-	assert_int_equal(m->version, store_index(fixture.store));
+	assert_int_equal(m->version, store_applied_index(fixture.store));
 	for (size_t i = 0; i < m->n_tasks; i++) {
 		const Pb__Task *t = m->tasks[i]->task;
 
@@ -844,12 +845,12 @@ static const struct transcript_command commands[] = {
 	{"repeat", do_repeat}, /* N COMMAND: runs COMMAND N times; % stands for 1, 2, …, N */
 	/* makes the leader limit each pass to one row (stored object) */
 	{"limit-rows", do_limit_rows},
-	{"pass", do_pass},            /* runs a single pass, and shows the changes */
-	{"count", do_count},          /* KIND: shows how many such objects exist */
-	{"find", do_find},            /* KIND NAME: shows the object's ID */
-	{"explain", do_explain},      /* TASK: shows why it is pending, node by node */
-	{"match", do_match},          /* CONSTRAINT: shows the nodes that satisfy it */
-	{"late", do_show_late_nodes}, /* N: shows up to N nodes whose heartbeats are late */
+	{"pass", do_pass},               /* runs a single pass, and shows the changes */
+	{"count", do_count},             /* KIND: shows how many such objects exist */
+	{"find", do_find},               /* KIND NAME: shows the object's ID */
+	{"explain", do_explain},         /* TASK: shows why it is pending, node by node */
+	{"match", do_match},             /* CONSTRAINT: shows the nodes that satisfy it */
+	{"late", do_show_overdue_nodes}, /* N: shows up to N nodes whose heartbeats are late */
 	/* The check-* commands show an error or warning, or nothing if all is well. */
 	{"check-service", do_check_service}, /* NAME SPEC: checks ports and addresses */
 	{"check-network", do_check_network}, /* SPEC: checks the subnet */

@@ -61,7 +61,7 @@ void tasks_for_each_container(const struct tasks *tasks,
 	cb(&(Pb__TaskAssignment){.service_name = "db"}, (const struct rt_container *)"b", arg);
 }
 
-const char *rt_id(const struct rt_container *c)
+const char *rt_container_id(const struct rt_container *c)
 {
 	return (const char *)c;
 }

@@ -213,7 +213,7 @@ static void start_dispatcher(struct fixture *f)
 					   .send_reports = fake_report,
 					   .get_manager_addresses = stub_manager_addresses,
 					   .arg = f};
-	struct rpc_table tables[2] = {{dispatcher_methods, NULL}, {0}};
+	struct rpc_method_table tables[2] = {{dispatcher_methods, NULL}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	struct rpc_channel_options channel_options = {0};
 	struct rpc_tls *tls = new_tls_context(f, PKI_OU_MANAGER);
@@ -286,7 +286,7 @@ static void dispatcher_on_closed(void *arg)
 	((struct fixture *)arg)->dispatcher = NULL;
 }
 
-static void refcount_on_closed(struct sw_refcount *c)
+static void refcount_on_zero(struct sw_refcount *c)
 {
 	(void)c;
 }
@@ -302,7 +302,7 @@ static int teardown(void **state)
 	rpc_server_close(f->server, 0, NULL, NULL);
 	sw_deferred_close(&f->answer_later);
 	sw_timer_close(&f->timeout);
-	sw_refcount_call_when_zero(&f->refcount, refcount_on_closed);
+	sw_refcount_call_when_zero(&f->refcount, refcount_on_zero);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	store_free(f->store);

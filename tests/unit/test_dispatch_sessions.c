@@ -87,7 +87,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return !s->is_full;
 }
 
-size_t rpc_stream_queued(const struct rpc_stream *s)
+size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return s->queued_bytes;
 }
@@ -144,7 +144,7 @@ static void fire_timer_after(uint64_t ms)
 static void answer_report(int rc)
 {
 	assert_non_null(take_ptr(&fixture.report));
-	fixture.report_cb(fixture.report_arg, rc, store_index(fixture.store));
+	fixture.report_cb(fixture.report_arg, rc, store_applied_index(fixture.store));
 	run_loop_once();
 }
 
@@ -167,7 +167,8 @@ static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 		store_tx_remove(tx, kind, id);
 	n = store_tx_pack(tx, &packed);
 	assert_int_equal(
-		store_apply(fixture.store, store_index(fixture.store) + 1, packed, n, NULL), 0);
+		store_apply(fixture.store, store_applied_index(fixture.store) + 1, packed, n, NULL),
+		0);
 	store_tx_free(tx);
 }
 

@@ -1,8 +1,9 @@
 // links: overlay
 /*
  * Tests how the embedded DNS server forwards a container's queries for external names to upstream
- * servers. A sandbox is a container's network namespace. The test program runs in its own network
- * namespace so that it can listen on port 53.
+ * servers. The DNS server represents each container by its network namespace, called a sandbox.
+ *
+ * The test program runs in its own network namespace so that it can listen on port 53.
  */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
@@ -41,7 +42,7 @@ static size_t stub_get_views(void *arg, uint64_t task_id, const struct view **re
 	return 0;
 }
 
-static void refcount_on_closed(struct sw_refcount *c)
+static void refcount_on_zero(struct sw_refcount *c)
 {
 	(void)c;
 }
@@ -125,7 +126,7 @@ static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 		assert_int_equal(answer[3] & 15, cases[i].rcode);
 		dns_sandbox_close(sandbox);
 		dns_server_close(server);
-		sw_refcount_call_when_zero(&refcount, refcount_on_closed);
+		sw_refcount_call_when_zero(&refcount, refcount_on_zero);
 		uv_run(&loop, UV_RUN_DEFAULT);
 	}
 	assert_int_equal(uv_loop_close(&loop), 0);
@@ -164,7 +165,7 @@ static int teardown(void **state)
 	(void)state;
 	dns_sandbox_close(fixture.sandbox);
 	dns_server_close(fixture.server);
-	sw_refcount_call_when_zero(&fixture.refcount, refcount_on_closed);
+	sw_refcount_call_when_zero(&fixture.refcount, refcount_on_zero);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	close(fixture.client);
 	for (size_t i = 0; i < SW_COUNT(fixture.upstreams); i++)
@@ -196,7 +197,7 @@ static uint16_t await_query(int upstream, int flags)
 	return ntohs(id);
 }
 
-/* Resolves a query through the upstream server, and returns the forwarded query's ID. */
+/* Sends a query, makes `upstream` answer it, and returns the ID that `upstream` received. */
 static uint16_t resolve_through(int upstream)
 {
 	uint16_t id;
@@ -256,7 +257,7 @@ static void forwarded_queries_have_random_ids(void **state)
 	assert_true(ids_differ);
 }
 
-static void responses_and_truncated_headers_from_a_client_are_ignored(void **state)
+static void the_server_ignores_responses_and_truncated_headers_from_clients(void **state)
 {
 	static const uint8_t truncated_header[DNS_HEADER_SIZE - 1] = {7};
 	static const uint8_t response[DNS_HEADER_SIZE] = {8, 0, 0x80};
@@ -284,7 +285,7 @@ static void expect_query_limit(int client, int limit)
 	expect_answer(client, DNS_SERVFAIL);
 }
 
-static void a_sandbox_is_allowed_eight_pending_queries_during_a_flood_from_another(void **state)
+static void a_flood_from_one_sandbox_limits_the_others_to_eight_pending_queries(void **state)
 {
 	sw_autoclose int flooder = open_udp("127.0.1.12", false);
 	struct dns_sandbox *sandbox;
@@ -378,7 +379,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	dns_sandbox_close(sandboxes[0]);
 	dns_sandbox_close(sandboxes[1]);
 	dns_server_close(server);
-	sw_refcount_call_when_zero(&refcount, refcount_on_closed);
+	sw_refcount_call_when_zero(&refcount, refcount_on_zero);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
@@ -393,10 +394,10 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(unusable_upstreams_are_skipped_immediately, teardown),
 		cmocka_unit_test_teardown(forwarded_queries_have_random_ids, teardown),
-		cmocka_unit_test_teardown(responses_and_truncated_headers_from_a_client_are_ignored,
-					  teardown),
 		cmocka_unit_test_teardown(
-			a_sandbox_is_allowed_eight_pending_queries_during_a_flood_from_another,
+			the_server_ignores_responses_and_truncated_headers_from_clients, teardown),
+		cmocka_unit_test_teardown(
+			a_flood_from_one_sandbox_limits_the_others_to_eight_pending_queries,
 			teardown),
 		cmocka_unit_test_teardown(changes_to_resolv_conf_take_effect, teardown),
 		cmocka_unit_test(a_flood_from_one_container_does_not_starve_another),

@@ -25,7 +25,7 @@
 
 static bool all_handles_closed;
 
-static void refcount_on_closed(struct sw_refcount *c)
+static void refcount_on_zero(struct sw_refcount *c)
 {
 	(void)c;
 	all_handles_closed = true;
@@ -64,7 +64,7 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 	for (size_t i = 0; i < SW_COUNT(sandboxes); i++)
 		dns_sandbox_close(sandboxes[i]);
 	dns_server_close(server);
-	sw_refcount_call_when_zero(&refcount, refcount_on_closed);
+	sw_refcount_call_when_zero(&refcount, refcount_on_zero);
 	assert_false(all_handles_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_true(all_handles_closed);

@@ -138,14 +138,14 @@ static void print_paths(json_t *owned_json, char *paths)
 }
 
 /* Returns a view of the objects that the transcript has created, with the given output options. */
-static const struct docker_view *make_view(bool with_extensions, bool include_unset)
+static const struct docker_view *make_view(bool include_extensions, bool include_unset)
 {
 	static struct docker_view view;
 
 	view = (struct docker_view){.networks = {&objects[NETWORK], objects[NETWORK] != NULL},
 				    .revisions = {&objects[REVISION], objects[REVISION] != NULL},
 				    .cluster = (Pb__ClusterReply *)objects[CLUSTER],
-				    .with_extensions = with_extensions,
+				    .include_extensions = include_extensions,
 				    .include_unset = include_unset};
 	return &view;
 }

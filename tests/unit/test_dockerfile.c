@@ -516,7 +516,7 @@ static json_t *instr_to_json(const struct bld_instr *instr)
 		set_healthcheck_fields(object, instr);
 		break;
 	case BLD_ONBUILD:
-		trigger = bld_instr_trigger_text(instr);
+		trigger = bld_instr_onbuild_trigger(instr);
 		set_string_field(object, "expression", trigger);
 		break;
 	default:

@@ -82,7 +82,7 @@ static void text_that_only_resembles_a_timestamp_prefix_is_kept(void **state)
 }
 
 /*
- * The shim is the parent process of a container. The shim reports the container's PID on file
+ * The shim, which is a container's parent process, reports the container's PID on file
  * descriptor 3.
  */
 static void a_shim_must_reply_with_a_pid(void **state)
@@ -100,7 +100,7 @@ static void a_shim_must_reply_with_a_pid(void **state)
 	assert_int_equal(pid, 0);
 }
 
-static void the_host_file_limit_is_the_hard_rlimit_of_this_process(void **state)
+static void the_open_files_limit_is_the_hard_rlimit_of_this_process(void **state)
 {
 	struct rlimit limit;
 
@@ -173,7 +173,7 @@ int main(void)
 		cmocka_unit_test(log_prefixes_are_stripped_from_runtime_messages),
 		cmocka_unit_test(text_that_only_resembles_a_timestamp_prefix_is_kept),
 		cmocka_unit_test(a_shim_must_reply_with_a_pid),
-		cmocka_unit_test(the_host_file_limit_is_the_hard_rlimit_of_this_process),
+		cmocka_unit_test(the_open_files_limit_is_the_hard_rlimit_of_this_process),
 		cmocka_unit_test(processes_in_other_pid_namespaces_are_not_killed),
 		cmocka_unit_test(a_runtime_returns_its_exit_code_or_is_killed_at_the_deadline),
 		cmocka_unit_test(the_output_of_a_runtime_is_read_to_its_end),

@@ -109,8 +109,8 @@ static void every_change_of_the_raft_id_is_synced(void **state)
 	expect_synced(mkdir("d/raft", 0700), "d 755");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
 	/*
-	 * The call above moved the retired ID's Raft log to raft.removed. The log must stay there
-	 * when the new ID is retired and replaced in turn.
+	 * The call above moved the retired ID's Raft log to raft.removed. That log must stay there
+	 * even after the new ID has also been retired and replaced.
 	 */
 	raft_id_retire("d");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
@@ -130,7 +130,8 @@ static void files_written_by_the_cli_are_private_and_synced(void **state)
 	expect_synced(context_save("a", "text", &err), "a.ctx.tmp 600, contexts 700");
 	expect_synced(registry_auth_save("r.example", "YTpi", &err),
 		      "config.json.tmp 600, docker 700");
-	backup_append_bootstrap(&content, "head", 4); /* every backup begins with a header */
+	/* The content of every backup begins with a ManagerBootstrap message. This is a dummy. */
+	backup_append_bootstrap_message(&content, "head", 4);
 	expect_synced(backup_write("d/backup", "a passphrase", &header, &content, &err),
 		      "backup.tmp 600, d 755");
 }

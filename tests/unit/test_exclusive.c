@@ -12,7 +12,7 @@
 #include "tests/unit/control_world.h"
 
 /* Builds the transaction for `request`, and returns whether it is exclusive. */
-static bool is_exclusive(struct world *w, build_fn build_tx, const void *request, void *reply)
+static bool is_exclusive(struct world *w, build_tx_fn build_tx, const void *request, void *reply)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	bool exclusive;

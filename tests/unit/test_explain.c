@@ -1,6 +1,6 @@
 // links: sched
 /*
- * Tests how the scheduler explains why a node can't run a task. Each explanation has a reason,
+ * Tests the scheduler's explanations of why a node can't run a task. Each explanation has a reason,
  * usually followed by details in parentheses.
  */
 #include "base/mem.h"
@@ -262,9 +262,7 @@ static void a_node_at_the_replica_limit_is_reported(void **state)
 	expect_explanation(f, "max replicas per node limit reached (1)");
 }
 
-/*
- * Regression test: an explanation without details, like the one below, used to crash the manager.
- */
+/* Regression test: this explanation has no details, which used to crash the manager. */
 static void a_node_that_cannot_encrypt_network_traffic_is_reported(void **state)
 {
 	struct fixture *f = *state;
@@ -282,7 +280,7 @@ static void a_node_that_cannot_encrypt_network_traffic_is_reported(void **state)
 	attachment->network_id = NETWORK_ID;
 	msg_add(&f->task_spec->networks, &f->task_spec->n_networks, attachment);
 	msg_set_str(&f->node->description->wireguard_key, "");
-	expect_explanation(f, "cannot encrypt the task's network: install wireguard-go");
+	expect_explanation(f, "cannot encrypt the task's traffic: install wireguard-go");
 }
 
 int main(void)

@@ -19,7 +19,7 @@
 enum { TEXT_MAX = 1 << 16 };
 
 /* The gate interface, "abcup", is where our traffic enters and leaves the host's network stack. */
-static const struct firewall_config our_config = {.gate_interface = "abcup",
+static const struct firewall_config our_config = {.interface_to_gate = "abcup",
 						  .chain_name = "swarm-abc"};
 
 /* Returns the changes that are needed, given a listing (the output of `iptables -S`). */

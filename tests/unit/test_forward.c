@@ -43,7 +43,7 @@ static void forward_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 static struct world *setup_follower(void **state, const char *org_unit)
 {
 	struct world *w = *state;
-	const struct rpc_table tables[] = {{follower_methods, w}, {0}};
+	const struct rpc_method_table tables[] = {{follower_methods, w}, {0}};
 	const struct rpc_server_options options = {
 		.tables = tables, .arg = w, .leader_channel = find_leader};
 	struct rpc_channel_options leader_channel_options = {0};
@@ -52,9 +52,9 @@ static struct world *setup_follower(void **state, const char *org_unit)
 	for (int i = 0; i < N_METHODS; i++) {
 		follower_methods[i] = methods[i];
 		follower_methods[i].routing =
-			i >= LEADER_CALL && i < FORWARDED ? RPC_LEADER : RPC_NOT_ROUTED;
+			i >= LEADER_CALL && i < FORWARDED ? RPC_TO_LEADER : RPC_NOT_ROUTED;
 	}
-	follower_methods[LEADER_IDEMPOTENT].routing = RPC_LEADER_RETRY;
+	follower_methods[LEADER_IDEMPOTENT].routing = RPC_TO_LEADER_WITH_RETRY;
 	follower_methods[FORWARDED].handle = forward_call;
 	follower_methods[FORWARDED_UNARY].handle = forward_call;
 	start_server(w);
@@ -148,7 +148,7 @@ static void a_call_waits_for_a_leader(void **state)
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_handled, 2);
+	assert_int_equal(w->calls_dispatched, 2);
 
 	/*
 	 * Waiting callers receive an error when the server closes, unless they have cancelled
@@ -167,7 +167,7 @@ static void a_call_waits_for_a_leader(void **state)
 	run_until(w, &w->client_calls_ended, 4);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_string_equal(w->client_status.msg, "this manager is stopping: try another manager");
-	assert_int_equal(w->calls_handled, 2);
+	assert_int_equal(w->calls_dispatched, 2);
 }
 
 /*
@@ -198,7 +198,7 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, N_CALLS);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_handled, MAX_WAITING);
+	assert_int_equal(w->calls_dispatched, MAX_WAITING);
 	call_and_wait(w, &methods[LEADER_CALL]);
 	assert_int_equal(w->client_status.code, 0);
 }
@@ -223,7 +223,7 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	rpc_stream_half_close(streams[0]);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_handled, 2);
+	assert_int_equal(w->calls_dispatched, 2);
 }
 
 /* Calls beyond a client's quota are refused, but other clients are still served. */
@@ -246,7 +246,7 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, N_CALLS + 1);
-	assert_int_equal(w->calls_handled, 129);
+	assert_int_equal(w->calls_dispatched, 129);
 	rpc_channel_close(worker_channel, NULL, NULL);
 }
 
@@ -256,12 +256,12 @@ static void the_outcome_of_a_write_is_unknown_when_the_leader_is_lost(void **sta
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_unary_call(w, &methods[LEADER_SLOW], "hello", 5000);
-	run_until(w, &w->calls_handled, 1);
+	run_until(w, &w->calls_dispatched, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EUNKNOWN);
-	assert_int_equal(w->calls_handled, 1);
+	assert_int_equal(w->calls_dispatched, 1);
 }
 
 static void idempotent_calls_are_retried(void **state)
@@ -269,13 +269,13 @@ static void idempotent_calls_are_retried(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 5000);
-	run_until(w, &w->calls_handled, 1);
+	run_until(w, &w->calls_dispatched, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	w->follower_became_leader = true;
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_handled, 2);
+	assert_int_equal(w->calls_dispatched, 2);
 	assert_int_equal(w->bytes_received, 5);
 }
 
@@ -285,12 +285,12 @@ static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
-	run_until(w, &w->calls_handled, 1);
+	run_until(w, &w->calls_dispatched, 1);
 	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_handled, 2);
+	assert_int_equal(w->calls_dispatched, 2);
 }
 
 /* The old leader is silent, and a third manager has been elected. */
@@ -304,13 +304,13 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 
 	snprintf(address, sizeof address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
-	run_until(w, &w->calls_handled, 1);
+	run_until(w, &w->calls_dispatched, 1);
 	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_handled, 2);
+	assert_int_equal(w->calls_dispatched, 2);
 	rpc_channel_close(old_leader_channel, NULL, NULL);
 }
 
@@ -444,7 +444,7 @@ static void a_call_forwarded_to_a_specific_server_is_never_retried(void **state)
 			  &(struct sw_error){.code = SW_ECANCELED, .msg = "by the handler"});
 	expect_end(w, 1, SW_ECANCELED, "by the handler");
 	start_call(w, &methods[SLOW]);
-	UNTIL(w->calls_handled == 2);
+	UNTIL(w->calls_dispatched == 2);
 	rpc_stream_cancel(w->held_stream);
 	expect_end(w, 2, SW_EUNAVAIL, "the connection was closed");
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
@@ -510,20 +510,20 @@ static void a_write_is_retried_only_if_the_leader_has_not_started_to_process_it(
 	const struct sw_error deposed = {.code = SW_ENOTLEADER};
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->calls_handled == 1);
+	UNTIL(w->calls_dispatched == 1);
 	rpc_stream_finish(w->held_stream, &deposed);
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
-	UNTIL(w->calls_handled == 2);
+	UNTIL(w->calls_dispatched == 2);
 	stream_abort(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
-	UNTIL(w->calls_handled == 3);
+	UNTIL(w->calls_dispatched == 3);
 	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	advance_clock(w, 1);
 	expect_end(w, 1, SW_EUNKNOWN, "the leader has changed");
-	assert_int_equal(w->calls_handled, 3);
+	assert_int_equal(w->calls_dispatched, 3);
 }
 
 static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
@@ -538,7 +538,7 @@ static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
 		advance_clock(w, 1);
 	}
 	expect_call(w, LEADER_CALL, 0, "");
-	assert_int_equal(w->calls_handled, 2);
+	assert_int_equal(w->calls_dispatched, 2);
 	reply_with_text(w->held_stream, "done");
 	expect_end(w, 2, 0, "");
 }
@@ -612,7 +612,7 @@ static void anonymous_callers_share_the_quota_of_their_address(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_channel *old_channels[5];
 
-	follower_methods[PUBLIC].routing = RPC_LEADER;
+	follower_methods[PUBLIC].routing = RPC_TO_LEADER;
 	w->no_leader = true;
 	for (size_t i = 0; i < SW_COUNT(old_channels); i++) {
 		old_channels[i] = w->channel;
@@ -636,7 +636,7 @@ static void a_slow_caller_throttles_the_leader(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s = start_call(w, &methods[FLOOD_REPLIES]);
 
-	follower_methods[FLOOD_REPLIES].routing = RPC_LEADER;
+	follower_methods[FLOOD_REPLIES].routing = RPC_TO_LEADER;
 	rpc_stream_pause(s, true);
 	UNTIL(s->in.len == RPC_STREAM_WINDOW_BYTES && sole_stream_of(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
@@ -670,7 +670,7 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 int main(void)
 {
 #define REAL_TIME(f)   cmocka_unit_test_setup_teardown(f, setup, teardown)
-#define FROZEN_TIME(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define FROZEN_TIME(f) cmocka_unit_test_setup_teardown(f, setup_frozen_clock, teardown_frozen_clock)
 	const struct CMUnitTest tests[] = {
 		FROZEN_TIME(a_follower_forwards_calls_to_the_leader),
 		REAL_TIME(a_follower_reports_that_there_is_no_leader),

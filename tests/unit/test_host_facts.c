@@ -71,7 +71,7 @@ uint32_t net_underlay_mtu(const struct net *net)
 	return 1400;
 }
 
-/* Instead of a real struct net, the tests pass a string, which is returned as the key. */
+/* Instead of a real struct net, the tests pass a string. This fake returns it as the key. */
 const char *net_wireguard_key(const struct net *net, const char **ret_error)
 {
 	*ret_error = "a reason";
@@ -149,7 +149,7 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 }
 
 /* Reads the facts from a fake /proc and /sys/fs/cgroup, which `script` fills with files. */
-static const struct host_facts *read_facts_from_files(const char *script)
+static const struct host_facts *read_facts_from_fake_files(const char *script)
 {
 	const struct host_facts *facts;
 	int status;
@@ -174,7 +174,7 @@ static void ipv6_and_kernel_sockets_are_found(void **state)
 		"{ row 2000 01 10; row 2000 0A 11; row 2001 0A 12; } >net/tcp6 && "
 		"{ row 4789 07 13; row %d 07 14; } >net/udp6",
 		WIREGUARD_PORT);
-	const struct host_facts *facts = read_facts_from_files(script);
+	const struct host_facts *facts = read_facts_from_fake_files(script);
 
 	(void)state;
 	assert_string_equal(facts->ports[HOST_PORT_MANAGER].used_by, "nginx");
@@ -198,7 +198,7 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		const struct host_facts *facts = read_facts_from_files(rows[i][0]);
+		const struct host_facts *facts = read_facts_from_fake_files(rows[i][0]);
 
 		assert_int_equal(sw_strv_len(facts->missing_controllers), 1);
 		assert_string_equal(facts->missing_controllers[0], rows[i][1]);
@@ -206,8 +206,8 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 }
 
 /*
- * To find out whether overlayfs works, the agent tries a mount in a folder named "check". Each
- * script creates a file with that name, so the mount fails.
+ * To find out whether overlayfs works, the agent tries to mount it under a folder named "check".
+ * Each script creates a regular file with that name, so the mount fails.
  */
 static void overlayfs_is_reported_as_missing_only_if_the_kernel_does_not_list_it(void **state)
 {
@@ -222,7 +222,7 @@ static void overlayfs_is_reported_as_missing_only_if_the_kernel_does_not_list_it
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		const struct host_facts *facts = read_facts_from_files(rows[i].script);
+		const struct host_facts *facts = read_facts_from_fake_files(rows[i].script);
 
 		assert_int_equal(sw_strv_has(facts->missing_features, "overlayfs"),
 				 rows[i].lacks_overlayfs);
@@ -259,7 +259,7 @@ static void a_host_whose_facts_cannot_be_read_does_not_pass_the_check(void **sta
 }
 
 /* The address of eth1 has a limited lifetime (see setup), so it looks like a DHCP address. */
-static void advertising_a_dhcp_address_is_reported_but_naming_its_interface_is_not(void **state)
+static void dhcp_is_reported_only_if_the_leased_address_itself_is_advertised(void **state)
 {
 	(void)state;
 	assert_string_equal(read_facts("advertise: 10.2.0.1", false)->dhcp_interface, "eth1");
@@ -269,7 +269,7 @@ static void advertising_a_dhcp_address_is_reported_but_naming_its_interface_is_n
 	assert_non_null(read_facts("advertise: eth9", false)->address_error);
 }
 
-static void kernel_and_dns_and_disk_facts_are_collected(void **state)
+static void facts_about_the_kernel_dns_and_disk_are_collected(void **state)
 {
 	const struct host_facts *facts;
 
@@ -345,7 +345,7 @@ static void a_host_with_both_cgroup_versions_is_described_as_hybrid(void **state
 	assert_string_equal(description->cgroup, "hybrid");
 }
 
-static void a_lost_address_is_replaced_by_the_source_address_of_the_default_route(void **state)
+static void the_default_route_supplies_the_address_if_the_old_one_is_gone(void **state)
 {
 	struct sw_error err;
 	char ip[64];
@@ -456,7 +456,8 @@ static Pb__NodeDescription *fetch_description(void)
 
 	uv_loop_init(&loop);
 	channel = rpc_channel_new(&loop, &(struct rpc_channel_options){.address = address});
-	rpc_unary(channel, &info_method, request, TIMEOUT_S * 1000, info_on_reply, &description);
+	rpc_call_unary(channel, &info_method, request, TIMEOUT_S * 1000, info_on_reply,
+		       &description);
 	while (description == NULL)
 		uv_run(&loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
@@ -546,14 +547,12 @@ int main(void)
 			overlayfs_is_reported_as_missing_only_if_the_kernel_does_not_list_it),
 		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
 		cmocka_unit_test(a_host_whose_facts_cannot_be_read_does_not_pass_the_check),
-		cmocka_unit_test(
-			advertising_a_dhcp_address_is_reported_but_naming_its_interface_is_not),
-		cmocka_unit_test(kernel_and_dns_and_disk_facts_are_collected),
+		cmocka_unit_test(dhcp_is_reported_only_if_the_leased_address_itself_is_advertised),
+		cmocka_unit_test(facts_about_the_kernel_dns_and_disk_are_collected),
 		cmocka_unit_test(a_node_description_lists_each_routed_subnet_once),
 		cmocka_unit_test(a_node_description_has_at_most_256_routes),
 		cmocka_unit_test(a_host_with_both_cgroup_versions_is_described_as_hybrid),
-		cmocka_unit_test(
-			a_lost_address_is_replaced_by_the_source_address_of_the_default_route),
+		cmocka_unit_test(the_default_route_supplies_the_address_if_the_old_one_is_gone),
 		cmocka_unit_test(the_egress_subnet_is_kept_while_it_is_free),
 		cmocka_unit_test(invalid_options_are_refused),
 		cmocka_unit_test(an_agent_applies_its_options_and_notifies_systemd_when_ready),

@@ -23,7 +23,7 @@ static unsigned n_refused_probes;
  * The next two functions stand in for the leader module. There is one node, and its heartbeat is
  * always overdue.
  */
-size_t leader_list_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
+size_t leader_list_overdue_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
 	(void)l;
 	assert_true(max > 0);
@@ -89,14 +89,14 @@ static void only_a_refused_connection_is_reported_to_the_leader(void **state)
 	uv_loop_init(&loop);
 	m.loop = &loop;
 	sw_list_init(&m.probes);
-	hosts_probe_late_nodes(&m); /* nothing is listening */
+	hosts_probe_overdue_nodes(&m); /* nothing is listening */
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(n_refused_probes, 1);
 	assert_int_equal(listen(fd, 1), 0);
-	hosts_probe_late_nodes(&m);
+	hosts_probe_overdue_nodes(&m);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	hosts_probe_late_nodes(&m);
-	hosts_close(&m); /* abandons the probe, as a timeout would */
+	hosts_probe_overdue_nodes(&m);
+	hosts_cancel_probes(&m); /* abandons the probe, as a timeout would */
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(n_refused_probes, 1);
 	assert_int_equal(uv_loop_close(&loop), 0);

@@ -81,7 +81,7 @@ static void send_read_only_request(char *args)
 
 static void add_read_only_client_bytes(char *args)
 {
-	dockerd.read_only_client_bytes += (size_t)atol(args);
+	dockerd.read_only_cache_bytes += (size_t)atol(args);
 }
 
 static void add_exec_bytes(char *args)
@@ -319,7 +319,7 @@ static void end_transcript(void)
 		sw_list_remove(link);
 		sw_list_append(&old_execs, link);
 	}
-	SW_ASSERT(dockerd.read_only_client_bytes == 0 && dockerd.n_builds == 0);
+	SW_ASSERT(dockerd.read_only_cache_bytes == 0 && dockerd.n_builds == 0);
 }
 
 int main(void)

@@ -1,5 +1,5 @@
 // links: container overlay
-/* Tests that a helper program that hangs is killed when its time limit expires. */
+/* Tests that a hung helper program is killed when its time limit expires. */
 #include "overlay/program.h"
 #include "runtime/container/driver.h"
 #include "tests/unit/frozen_time.h"

@@ -90,7 +90,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 {
 	struct world *w = *state;
 	char dir[] = "/tmp/test_image_gc.XXXXXX";
-	const struct rpc_table tables[] = {{manager_methods, NULL}, {0}};
+	const struct rpc_method_table tables[] = {{manager_methods, NULL}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	struct img_store *store;
 	struct statvfs disk;

@@ -352,7 +352,7 @@ static void slow_call_work(struct answer *a)
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_own_thread(&script_loop, arg, s, m, slow_call_work);
+	answer_removal_in_thread(&script_loop, arg, s, m, slow_call_work);
 }
 
 static const struct transcript_command commands[] = {

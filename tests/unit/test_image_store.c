@@ -84,9 +84,9 @@ static void do_print_synced(char *args)
 
 /*
  * The next two functions replace those in base/blocking.c, to count how often the store takes its
- * lock: lock_store calls sw_warn_if_on_loop each time.
+ * lock: lock_store calls sw_warn_if_on_loop_thread each time.
  */
-void sw_warn_if_on_loop(const char *function)
+void sw_warn_if_on_loop_thread(const char *function)
 {
 	locks_taken += sw_streq(function, "lock_store");
 }
@@ -382,8 +382,8 @@ static void do_upload(char *args)
 {
 	sw_autoclose int fd = open(args, O_RDONLY);
 
-	succeeded(img_registry_send_blob(registry, "DIGEST", fd, (uint64_t)lseek(fd, 0, SEEK_END),
-					 &error));
+	succeeded(img_registry_upload_blob(registry, "DIGEST", fd, (uint64_t)lseek(fd, 0, SEEK_END),
+					   &error));
 }
 
 /* ---- peers: the other nodes ---- */

@@ -67,9 +67,9 @@ static int decompress(const struct sw_buf *b, size_t chunk_size, size_t expected
 	int rc = 0;
 
 	for (size_t offset = 0; rc == 0 && offset < b->len; offset += chunk_size)
-		rc = img_inflate_add(z, b->data + offset,
-				     b->len - offset < chunk_size ? b->len - offset : chunk_size,
-				     NULL);
+		rc = img_inflate_feed(z, b->data + offset,
+				      b->len - offset < chunk_size ? b->len - offset : chunk_size,
+				      NULL);
 	rc = rc ?: img_inflate_end(z, NULL);
 	img_inflate_free(z);
 	assert_true(rc != 0 ||

@@ -574,7 +574,7 @@ static int setup(void **state)
 	add_context_file("d/b", contents[2]);
 	assert_int_equal(bld_context_add(fixture.context, "l", S_IFLNK | 0777, 0, 0, "", "a", &err),
 			 0);
-	assert_int_equal(bld_context_seal(fixture.context, &err), 0);
+	assert_int_equal(bld_context_finalize(fixture.context, &err), 0);
 	sw_autofree uint32_t *missing_indexes = NULL;
 	size_t n = bld_context_find_missing(fixture.context, &missing_indexes, &bytes);
 

@@ -75,7 +75,7 @@ static int fixture_setup(void **state)
 	struct ca_env env = {.get_manager_addresses = fake_get_manager_addresses};
 	struct ca_bootstrap bootstrap = {
 		.cluster_id = 1, .node_id = NODE_ID, .manager_address = "m:1"};
-	struct rpc_table tables[2] = {{ca_methods, NULL}, {0}};
+	struct rpc_method_table tables[2] = {{ca_methods, NULL}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	struct store_tx *tx;
 	struct world *w;
@@ -144,7 +144,8 @@ static int call_issue(struct world *w, const char *ou, const Pb__IssueRequest *r
 	start_channel(w, ou != NULL ? make_tls(w, ou, "cluster1", DAY_MS)
 				    : rpc_tls_new(NULL, NULL, w->ca, &err));
 	authority.n_replies = 0;
-	rpc_unary(w->channel, &ca_methods[1] /* Issue */, &request->base, 5000, issue_on_reply, w);
+	rpc_call_unary(w->channel, &ca_methods[1] /* Issue */, &request->base, 5000, issue_on_reply,
+		       w);
 	run_until(w, &authority.n_replies, 1);
 	rpc_channel_close(w->channel, NULL, NULL);
 	w->channel = NULL;

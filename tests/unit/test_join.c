@@ -139,7 +139,7 @@ static const struct rpc_method new_cluster_manager_methods[] = {
 static int start_node(void *arg, struct sw_error *err)
 {
 	struct fixture *f = arg;
-	const struct rpc_table tables[] = {{new_cluster_manager_methods, f}, {0}};
+	const struct rpc_method_table tables[] = {{new_cluster_manager_methods, f}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	sw_autofree char *dir = sw_asprintf("%s/manager", f->run_dir),
 			 *path = sw_asprintf("%s/manager.sock", dir);
@@ -159,7 +159,7 @@ static int start_node(void *arg, struct sw_error *err)
 static int fixture_setup(void **state)
 {
 	struct fixture *f = sw_new(struct fixture);
-	const struct rpc_table tables[] = {{server_methods, f}, {0}};
+	const struct rpc_method_table tables[] = {{server_methods, f}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	sw_autofree char *secret = pki_token_new_secret();
 	struct sw_error err;
@@ -230,8 +230,8 @@ static int call_join(struct fixture *f, const char *first_address, const char *a
 	request.managers = first_address != NULL ? managers : managers + 1;
 	request.n_managers = first_address != NULL ? 2 : 1;
 	request.advertise = (char *)advertise;
-	rpc_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base, TEST_TIMEOUT_MS,
-		  join_on_reply, f);
+	rpc_call_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base,
+		       TEST_TIMEOUT_MS, join_on_reply, f);
 	run_until(f->world, &f->world->client_calls_ended, 1);
 	return f->world->client_status.code;
 }
@@ -287,15 +287,15 @@ static void joining_needs_a_valid_token_and_a_manager(void **state)
 	struct fixture *f = *state;
 
 	request.token = f->token;
-	rpc_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base, TEST_TIMEOUT_MS,
-		  join_on_reply, f);
+	rpc_call_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base,
+		       TEST_TIMEOUT_MS, join_on_reply, f);
 	run_until(f->world, &f->world->client_calls_ended, 1);
 	assert_int_equal(f->world->client_status.code, SW_EINVAL);
 	assert_string_equal(f->world->client_status.msg,
 			    "the address of a manager (HOST:PORT) is required");
 	request.token = (char *)"nonsense";
-	rpc_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base, TEST_TIMEOUT_MS,
-		  join_on_reply, f);
+	rpc_call_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base,
+		       TEST_TIMEOUT_MS, join_on_reply, f);
 	run_until(f->world, &f->world->client_calls_ended, 2);
 	assert_non_null(strstr(f->world->client_status.msg, "token"));
 }
@@ -349,8 +349,8 @@ static int call_init(struct fixture *f, const Pb__InitRequest *request)
 {
 	unsigned calls_ended_before = f->world->client_calls_ended;
 
-	rpc_unary(f->world->channel, &server_methods[INIT_METHOD], &request->base, TEST_TIMEOUT_MS,
-		  init_on_reply, f);
+	rpc_call_unary(f->world->channel, &server_methods[INIT_METHOD], &request->base,
+		       TEST_TIMEOUT_MS, init_on_reply, f);
 	run_until(f->world, &f->world->client_calls_ended, calls_ended_before + 1);
 	return f->world->client_status.code;
 }

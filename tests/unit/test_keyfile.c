@@ -43,13 +43,13 @@ static int teardown(void **state)
  */
 static void expect_key(bool encrypted)
 {
-	sw_autofree char *key = NULL, *read_without_secret = NULL;
+	sw_autofree char *key = NULL, *unencrypted_key = NULL;
 	struct stat st;
 	size_t n;
 
 	assert_int_equal(keyfile_read("file", &key, &n, NULL), 0);
 	assert_true(n == 3 && sw_streq(key, "key"));
-	assert_int_equal(keyfile_read_with_secret(NULL, "file", &read_without_secret, &n, NULL),
+	assert_int_equal(keyfile_read_with_secret(NULL, "file", &unencrypted_key, &n, NULL),
 			 encrypted ? SW_EAUTH : 0);
 	assert_true(stat("file", &st) == 0 && (st.st_mode & 0777) == 0640);
 }
@@ -85,9 +85,11 @@ static void the_key_derived_from_a_passphrase_is_stable(void **state)
 	assert_true(
 		sw_unhex("c1bc3f1dce8241c2de9986d419de878c5f8783", sizeof ciphertext, ciphertext));
 	assert_int_equal(passphrase_key_new("a long passphrase", SALT, 16, &key, NULL), 0);
-	assert_true(passphrase_decrypt(key, CHUNK_INDEX, false, ciphertext, 3, plaintext));
+	assert_true(passphrase_decrypt(key, CHUNK_INDEX, false /* is_last */, ciphertext, 3,
+				       plaintext));
 	ciphertext[sizeof ciphertext - 1] ^= 1;
-	assert_false(passphrase_decrypt(key, CHUNK_INDEX, false, ciphertext, 3, plaintext));
+	assert_false(passphrase_decrypt(key, CHUNK_INDEX, false /* is_last */, ciphertext, 3,
+					plaintext));
 	passphrase_key_free(key);
 }
 

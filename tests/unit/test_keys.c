@@ -552,7 +552,7 @@ static void every_type_has_a_description_for_use_in_error_messages(void **state)
 	assert_string_equal(schema_type_text(TYPE_COMMAND), "a command line or a list of words");
 	assert_string_equal(schema_type_text(TYPE_PAIRS), "a mapping or a list of KEY=VALUE");
 	assert_string_equal(schema_type_text(TYPE_OBJECT), "a mapping");
-	assert_string_equal(schema_type_text(TYPE_NAMED), "a mapping of names");
+	assert_string_equal(schema_type_text(TYPE_NAMED_OBJECTS), "a mapping of names");
 	assert_string_equal(schema_type_text(TYPE_LIST), "a list");
 }
 

@@ -511,7 +511,7 @@ static void layers_and_images_in_use_are_not_removed(void **state)
 	add_layer(store, "from a container's image", &container_layer);
 	add_image(store, "docker.io/library/run:1", container_layer.diff_id);
 	img_store_hold_layer(store, held_layer.diff_id);
-	assert_int_equal(img_store_get_pinned(store, "run:1", &image, &err), 0);
+	assert_int_equal(img_store_get_and_pin(store, "run:1", &image, &err), 0);
 
 	assert_int_equal(img_store_prune(store, true, &n, &bytes, &err), 0);
 	assert_true(img_store_has_layer(store, held_layer.diff_id));

@@ -207,7 +207,7 @@ static size_t fail_pass(struct world *w, int rc)
 	size_t n = 0;
 
 	assert_non_null(tx);
-	for (uint64_t id; store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &object);)
+	for (uint64_t id; store_tx_next_changed_object(tx, PB__KIND__KIND_TASK, &it, &id, &object);)
 		n++;
 	store_tx_free(tx);
 	leader_finish_pass(w->leader, rc);

@@ -347,7 +347,7 @@ struct rt_container *rt_find(struct rt *rt, const char *id)
 	return host.containers[msg_text_id(id)].exists ? &host.containers[msg_text_id(id)] : NULL;
 }
 
-struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
+struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after)
 {
 	(void)rt;
 	for (struct rt_container *c = (after ?: host.containers) + 1;
@@ -372,7 +372,7 @@ const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 	return c->has_health_check ? &without_start_period : NULL;
 }
 
-const char *rt_id(const struct rt_container *c)
+const char *rt_container_id(const struct rt_container *c)
 {
 	return c->id.text;
 }
@@ -383,7 +383,7 @@ const char *rt_image_id(const struct rt_container *c)
 	return "sha256:1";
 }
 
-pid_t rt_pid(const struct rt_container *c)
+pid_t rt_container_pid(const struct rt_container *c)
 {
 	return c->state == RT_RUNNING ? FAKE_PID : 0;
 }
@@ -510,9 +510,9 @@ static void do_restart_agent(char *args)
 						     .on_docker_mount = tasks_on_docker_mount});
 	assert_int_equal(tasks_load(agent->tasks, &err), 0);
 	tasks_report_all(agent->tasks);
-	for (struct rt_container *c = NULL; (c = rt_next(NULL, c)) != NULL;)
+	for (struct rt_container *c = NULL; (c = rt_next_container(NULL, c)) != NULL;)
 		if (c->state == RT_EXITED)
-			tasks_on_exit(agent->tasks, c, &c->exit);
+			tasks_on_container_exit(agent->tasks, c, &c->exit);
 }
 
 /* ---- commands ---- */
@@ -579,7 +579,7 @@ static void do_exit(char *args)
 	if (strchr(args, ':') != NULL)
 		snprintf(c->exit.reason, sizeof c->exit.reason, "%s", strchr(args, ':') + 2);
 	if (strstr(args, "unseen") == NULL)
-		tasks_on_exit(agent->tasks, c, &c->exit);
+		tasks_on_container_exit(agent->tasks, c, &c->exit);
 }
 
 static void do_crash(char *args)

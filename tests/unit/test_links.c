@@ -244,7 +244,7 @@ static void only_permanent_neighbours_are_read(void **state)
 	assert_int_equal(rtnetlink_read_state(rtnl, &actual, &err), 0);
 	assert_int_equal(actual.n_neighs, 1);
 	assert_true(actual.neighs[0].address == 0x0a000003 && actual.neighs[0].mac[5] == 3);
-	assert_int_equal(plan_find_link(&actual, "vxlan0")->local_address, 0);
+	assert_int_equal(netns_state_find_link(&actual, "vxlan0")->local_address, 0);
 	netns_state_fini(&actual);
 	rtnetlink_close(rtnl);
 }
@@ -346,9 +346,9 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 		0);
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
 	assert_int_equal(rtnetlink_read_state(rtnl, &actual, &err), 0);
-	bridge = plan_find_link(&actual, "br0");
-	veth = plan_find_link(&actual, "veth9");
-	tunnel = plan_find_link(&actual, "tunnel");
+	bridge = netns_state_find_link(&actual, "br0");
+	veth = netns_state_find_link(&actual, "veth9");
+	tunnel = netns_state_find_link(&actual, "tunnel");
 	assert_true(bridge->kind == LINK_KIND_BRIDGE && bridge->up);
 	assert_true(veth->master == bridge->index && !veth->up && !veth->isolated);
 	assert_true(veth->mtu == 1400 && veth->mac[5] == 7);

@@ -90,16 +90,16 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **state)
 {
 	struct fixture f = fixture_new();
-	/* A node is late once it has been silent for half the grace period. */
-	uint64_t late_node_ids[LAST_NODE];
+	/* A node is overdue once it has been silent for half the grace period. */
+	uint64_t overdue_node_ids[LAST_NODE];
 
 	(void)state;
 	advance_time(&f, 1000, LAST_NODE);
 	advance_time(&f, GRACE_MS / 2 - 100, LAST_NODE - 1);
-	assert_int_equal(liveness_list_late_nodes(f.liveness, late_node_ids, LAST_NODE), 0);
+	assert_int_equal(liveness_list_overdue_nodes(f.liveness, overdue_node_ids, LAST_NODE), 0);
 	advance_time(&f, 100, LAST_NODE - 1);
-	assert_int_equal(liveness_list_late_nodes(f.liveness, late_node_ids, LAST_NODE), 1);
-	assert_int_equal(late_node_ids[0], LAST_NODE);
+	assert_int_equal(liveness_list_overdue_nodes(f.liveness, overdue_node_ids, LAST_NODE), 1);
+	assert_int_equal(overdue_node_ids[0], LAST_NODE);
 	for (uint64_t ms = GRACE_MS / 2; ms < LIVENESS_AGENT_RESTART_MS; ms += 500) {
 		assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 		liveness_record_refusal(f.liveness, LAST_NODE);

@@ -51,7 +51,7 @@ static int teardown(void **state)
 
 static void append_to_log(struct fixture *f, const char *text)
 {
-	log_add(&f->log, &f->stream, text, strlen(text));
+	log_append_output(&f->log, &f->stream, text, strlen(text));
 }
 
 /*
@@ -68,10 +68,10 @@ static char *read_log(const struct fixture *f, const char *suffix)
 		return lines;
 	for (char *line = strtok_r(content, "\n", &strtok_state); line != NULL;
 	     line = strtok_r(NULL, "\n", &strtok_state)) {
-		char *extended_lines = sw_asprintf("%s%s|", lines, strchr(line, ' ') + 1);
+		char *joined = sw_asprintf("%s%s|", lines, strchr(line, ' ') + 1);
 
 		free(lines);
-		lines = extended_lines;
+		lines = joined;
 	}
 	return lines;
 }
@@ -100,7 +100,7 @@ static void log_files_are_rotated_and_the_oldest_one_is_removed(void **state)
 	f->log.max_files = 2;
 	log_open(&f->log);
 	for (const char *line = "1\n2\n3\n4\n5\n"; *line != 0; line += 2) {
-		log_add(&f->log, &f->stream, line, 2);
+		log_append_output(&f->log, &f->stream, line, 2);
 		assert_int_equal(stat(f->path, &st), 0);
 		assert_true(st.st_size <= f->log.max_size);
 	}
@@ -112,7 +112,7 @@ static void log_files_are_rotated_and_the_oldest_one_is_removed(void **state)
 	assert_string_equal(removed_text, "");
 }
 
-static void a_long_line_is_split_and_read_back_with_its_stream_and_time(void **state)
+static void a_long_line_is_split_and_keeps_its_stream_name_and_timestamp(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *line = sw_asprintf("%0*d\n", LINE_MAX_BYTES + 2, 7);
@@ -159,7 +159,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(log_files_are_rotated_and_the_oldest_one_is_removed,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_long_line_is_split_and_read_back_with_its_stream_and_time, setup,
+			a_long_line_is_split_and_keeps_its_stream_name_and_timestamp, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			lines_already_in_a_reopened_file_count_towards_the_limit, setup, teardown),

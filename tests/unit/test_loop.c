@@ -37,18 +37,18 @@ static void busy_timer_on_due(struct sw_timer *t)
 		sw_timer_set(t, 0);
 }
 
-static void deferred_call_on_run(struct sw_deferred *l)
+static void deferred_call_on_run(struct sw_deferred *call)
 {
-	struct fixture *f = container_of(l, struct fixture, deferred_call);
+	struct fixture *f = container_of(call, struct fixture, deferred_call);
 
 	f->n_calls_before_deferred = f->n_calls;
 	sw_timer_close(&f->timer);
 	sw_deferred_close(&f->deferred_call);
 }
 
-static void fixture_on_closed(struct sw_refcount *c)
+static void fixture_on_closed(struct sw_refcount *refcount)
 {
-	(void)c;
+	(void)refcount;
 }
 
 static void a_timer_that_is_always_due_does_not_block_the_loop(void **state)
@@ -73,9 +73,9 @@ static void counting_timer_on_due(struct sw_timer *t)
 	container_of(t, struct fixture, timer)->n_calls++;
 }
 
-static void counting_deferred_call_on_run(struct sw_deferred *l)
+static void counting_deferred_call_on_run(struct sw_deferred *call)
 {
-	container_of(l, struct fixture, deferred_call)->n_calls++;
+	container_of(call, struct fixture, deferred_call)->n_calls++;
 }
 
 static void callbacks_run_once_and_leave_the_loop_idle(void **state)
@@ -124,9 +124,9 @@ static void job_on_step(struct sw_job *j)
 	n_steps_done++;
 }
 
-static void owner_on_closed(struct sw_refcount *c)
+static void owner_on_closed(struct sw_refcount *refcount)
 {
-	(void)c;
+	(void)refcount;
 	assert_int_equal(n_steps_done++, 2);
 }
 
@@ -154,8 +154,8 @@ static void a_resolver_error_is_not_mistaken_for_an_errno(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(sw_fail_uv(&err, UV_EAI_NONAME, "look up a"), SW_EUNAVAIL);
-	assert_string_equal(err.msg, "look up a: unknown node or service");
+	assert_int_equal(sw_fail_uv(&err, UV_EAI_NONAME, "look up example.com"), SW_EUNAVAIL);
+	assert_string_equal(err.msg, "look up example.com: unknown node or service");
 }
 
 int main(void)

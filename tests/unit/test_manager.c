@@ -4,8 +4,8 @@
  * managers, the forwarding of agent reports, and recovery from the loss of a majority.
  *
  * `struct group` and its helpers come from manager_world.h. At the start of each test, only the
- * first manager is running. `write_node` stores a node with the given ID and role. `g->world` holds
- * the event loop and the test's RPC client.
+ * first manager is running. `commit_node` stores a node with the given ID and role. `g->world`
+ * holds the event loop and the test's RPC client.
  */
 #include "proto/level.h"
 #include "tests/unit/manager_world.h"
@@ -14,7 +14,7 @@
 static void add_other_managers(struct group *g)
 {
 	for (size_t i = 1; i < N_MANAGERS; i++) {
-		write_node(g, FIRST_MANAGER_ID + i, PB__NODE_ROLE__MANAGER);
+		commit_node(g, FIRST_MANAGER_ID + i, PB__NODE_ROLE__MANAGER);
 		start_manager(g, i);
 		while (count_voters(g) < i + 1 ||
 		       store_node(g->members[i].manager->store, FIRST_MANAGER_ID + i) == NULL)
@@ -31,7 +31,8 @@ static int request_raft_join(struct group *g, uint64_t node_id)
 	connect_to(g, 0, node_id, PKI_OU_MANAGER);
 	request.raft_id = 12345;
 	request.address = (char *)"127.0.0.1:1";
-	rpc_unary(g->world->channel, &raft_methods[RAFT_JOIN], &request.base, 5000, on_reply, g);
+	rpc_call_unary(g->world->channel, &raft_methods[RAFT_JOIN], &request.base, 5000, on_reply,
+		       g);
 	run_until(g->world, &g->n_replies, n_replies_before + 1);
 	return g->last_status.code;
 }
@@ -40,11 +41,11 @@ static void only_managers_can_join_the_raft_group(void **state)
 {
 	struct group *g = *state;
 
-	write_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
+	commit_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
 	assert_int_equal(request_raft_join(g, WORKER_ID), SW_EDENIED);
 	assert_int_equal(request_raft_join(g, WORKER_ID + 1), SW_EDENIED); /* an unknown node */
 	assert_int_equal(count_voters(g), 1);
-	assert_int_equal(store_node(first_store(g), WORKER_ID)->raft_id, 0);
+	assert_int_equal(store_node(first_manager_store(g), WORKER_ID)->raft_id, 0);
 }
 
 static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -90,7 +91,7 @@ static void a_follower_forwards_agent_reports(void **state)
 	struct rpc_stream *s;
 
 	add_other_managers(g);
-	write_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
+	commit_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
 	while (store_node(g->members[1].manager->store, WORKER_ID) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	connect_to(g, 1, WORKER_ID, PKI_OU_WORKER);
@@ -103,7 +104,7 @@ static void a_follower_forwards_agent_reports(void **state)
 	assert_true(rpc_stream_send(s, &message.base));
 	do {
 		uv_run(&g->world->loop, UV_RUN_ONCE);
-		node = store_node(first_store(g), WORKER_ID);
+		node = store_node(first_manager_store(g), WORKER_ID);
 	} while (node->state != PB__NODE_STATE__NODE_READY || node->description == NULL);
 	assert_string_equal(node->description->hostname, "n9");
 	rpc_stream_cancel(s);
@@ -179,7 +180,7 @@ static bool has_event(const struct store *s, const char *action)
 }
 
 /*
- * Each manager sends the leader a digest of its state. The leader calls compare_digest, which
+ * Each manager sends the leader a digest of its state. The leader calls compare_state_digest, which
  * records an event if that digest differs from the leader's own.
  */
 static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
@@ -188,15 +189,15 @@ static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 	struct manager *m = g->members[0].manager;
 	Pb__StatusBatch batch = PB__STATUS_BATCH__INIT;
 
-	batch.index = store_index(m->store);
+	batch.index = store_applied_index(m->store);
 	batch.digest = store_digest(m->store);
-	compare_digest(m, FIRST_MANAGER_ID, &batch);
+	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
 	assert_int_equal(omap_count(&m->diverged_nodes), 0);
 	batch.digest++;
-	compare_digest(m, FIRST_MANAGER_ID, &batch);
+	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
 	batch.digest--;
 	batch.index++; /* a digest for an entry that the leader has not applied is ignored */
-	compare_digest(m, FIRST_MANAGER_ID, &batch);
+	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
 	assert_int_equal(omap_count(&m->diverged_nodes), 1);
 	while (!has_event(m->store, "diverged"))
 		uv_run(&g->world->loop, UV_RUN_ONCE);
@@ -209,14 +210,15 @@ static void managers_report_which_level_they_support(void **state)
 
 	add_other_managers(g);
 	for (size_t i = 0; i < N_MANAGERS; i++)
-		assert_int_equal(store_node(first_store(g), FIRST_MANAGER_ID + i)->manager_level,
-				 highest_supported_level);
+		assert_int_equal(
+			store_node(first_manager_store(g), FIRST_MANAGER_ID + i)->manager_level,
+			highest_supported_level);
 }
 
 static void raise_level(struct group *g, struct store_tx *tx)
 {
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER,
-				      store_cluster(first_store(g))->id))
+				      store_cluster(first_manager_store(g))->id))
 		->level = LEVEL(9, 0);
 }
 
@@ -224,7 +226,7 @@ static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
 {
 	struct group *g = *state;
 
-	write_node(g, WORKER_ID, PB__NODE_ROLE__MANAGER); /* a worker that has been promoted */
+	commit_node(g, WORKER_ID, PB__NODE_ROLE__MANAGER); /* a worker that has been promoted */
 	store_set_supported_level(g->members[0].manager->store, LEVEL(9, 0));
 	commit_changes(g, raise_level);
 	assert_int_equal(request_raft_join(g, WORKER_ID), SW_EPRECOND);
@@ -247,9 +249,9 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	assert_int_equal(count_voters(g), 1);
 	assert_false(sw_path_exists(marker_path));
-	assert_true(has_event(first_store(g), "recover"));
+	assert_true(has_event(first_manager_store(g), "recover"));
 	for (unsigned i = 0; i < N_MANAGERS; i++) {
-		const Pb__Node *node = store_node(first_store(g), FIRST_MANAGER_ID + i);
+		const Pb__Node *node = store_node(first_manager_store(g), FIRST_MANAGER_ID + i);
 
 		assert_int_equal(node->spec->role == PB__NODE_ROLE__MANAGER, i == 0);
 		assert_int_equal(node->raft_id != 0, i == 0);

@@ -450,7 +450,7 @@ static void do_send_digest(char *args)
 {
 	Pb__StatusBatch batch = PB__STATUS_BATCH__INIT;
 
-	batch.index = store_index(fixture.manager->store);
+	batch.index = store_applied_index(fixture.manager->store);
 	batch.digest = store_digest(fixture.manager->store) + sw_streq(args, "wrong");
 	mock_rpc_call("<", "Status", &batch.base);
 }

@@ -1,7 +1,7 @@
 // links: image
 /*
- * Tests how an image's manifests and configuration are parsed. They come from untrusted sources, so
- * every field must be checked.
+ * Tests how an image's manifests and configuration are parsed. These documents come from untrusted
+ * sources, so every field must be checked.
  */
 #include "base/buf.h"
 #include "base/mem.h"
@@ -24,8 +24,8 @@
 	"'os':'linux','architecture':'arm','rootfs':{'type':'layers','diff_ids':[" DIGEST "]}"
 
 /*
- * Returns the text of a JSON object that has the members of `base` and `overrides`. On a conflict,
- * `overrides` wins. Both arguments use single quotes in place of double quotes.
+ * Merges two lists of JSON members into one object, and returns its text. If a key is in both
+ * lists, `overrides` wins. Both arguments use single quotes in place of double quotes.
  */
 static char *make_document(const char *base, const char *overrides)
 {
@@ -238,7 +238,7 @@ static void the_closest_platform_is_chosen(void **state)
 			 &entries[5]);
 }
 
-static void an_empty_variant_counts_as_none_and_ties_go_to_the_first_entry(void **state)
+static void an_empty_variant_is_ignored_and_the_first_entry_wins_a_tie(void **state)
 {
 	struct img_descriptor entries[] = {{0},
 					   {.platform = {"linux", "arm64", "v9"}},
@@ -281,7 +281,7 @@ static void each_machine_type_maps_to_its_oci_platform(void **state)
 	}
 }
 
-static void an_index_is_recognized_by_its_media_type_or_else_by_its_content(void **state)
+static void an_index_is_recognized_by_its_media_type_or_its_content(void **state)
 {
 	static const struct {
 		const char *media_type, *members;
@@ -367,9 +367,9 @@ int main(void)
 		cmocka_unit_test(health_check_durations_become_milliseconds_and_retries_are_capped),
 		cmocka_unit_test(the_length_of_each_list_in_a_configuration_is_limited),
 		cmocka_unit_test(the_closest_platform_is_chosen),
-		cmocka_unit_test(an_empty_variant_counts_as_none_and_ties_go_to_the_first_entry),
+		cmocka_unit_test(an_empty_variant_is_ignored_and_the_first_entry_wins_a_tie),
 		cmocka_unit_test(each_machine_type_maps_to_its_oci_platform),
-		cmocka_unit_test(an_index_is_recognized_by_its_media_type_or_else_by_its_content),
+		cmocka_unit_test(an_index_is_recognized_by_its_media_type_or_its_content),
 		cmocka_unit_test(docker_and_oci_layer_types_are_accepted),
 		cmocka_unit_test(the_number_of_layers_is_limited),
 		cmocka_unit_test(a_document_is_one_object_of_limited_size_with_unique_keys),

@@ -44,7 +44,7 @@ static void commit(struct store_tx *tx)
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(tx, &p);
 
-	assert_int_equal(store_apply(store, store_index(store) + 1, p, n, NULL), 0);
+	assert_int_equal(store_apply(store, store_applied_index(store) + 1, p, n, NULL), 0);
 	store_tx_free(tx);
 }
 
@@ -54,7 +54,7 @@ static void add_object(Pb__Kind kind, const char *fields)
 	struct store_object *object = msg_text_read(store_kinds[kind].descriptor, fields);
 	struct store_tx *tx = store_tx_new(store, 1);
 
-	object->id = store_index(store) + 1;
+	object->id = store_applied_index(store) + 1;
 	if (kind == PB__KIND__KIND_TASK)
 		((Pb__Task *)object)->service_id = 1;
 	store_tx_create(tx, kind, object);
@@ -272,10 +272,10 @@ static void misspelled_event_names_are_refused(void **state)
 						    "task.down"};
 
 	(void)state;
-	assert_int_equal(events_check_name("node", NULL), 0);
-	assert_int_equal(events_check_name("task.fail", NULL), 0);
+	assert_int_equal(events_check_kind_and_action("node", NULL), 0);
+	assert_int_equal(events_check_kind_and_action("task.fail", NULL), 0);
 	for (size_t i = 0; i < SW_COUNT(invalid_names); i++)
-		assert_int_equal(events_check_name(invalid_names[i], NULL), SW_EINVAL);
+		assert_int_equal(events_check_kind_and_action(invalid_names[i], NULL), SW_EINVAL);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

@@ -81,9 +81,9 @@ static void tasks_of_this_host_are_not_peers(void **state)
 	feed_task(&f.view_feed, 3, LOCAL_ADDR);
 	batch_add_networks(&f.net, f.batch);
 	assert_int_equal(f.batch->n_networks, 1);
-	assert_int_equal(f.batch->networks[0].plan.n_peers, 1);
-	assert_int_equal(f.batch->networks[0].plan.peers[0].address, 0x0a090002);
-	assert_int_equal(f.batch->networks[0].plan.peers[0].node_address, REMOTE_ADDR);
+	assert_int_equal(f.batch->networks[0].desired.n_peers, 1);
+	assert_int_equal(f.batch->networks[0].desired.peers[0].address, 0x0a090002);
+	assert_int_equal(f.batch->networks[0].desired.peers[0].node_address, REMOTE_ADDR);
 	fixture_fini(&f);
 }
 
@@ -320,7 +320,7 @@ static void encryption_waits_for_node_numbers(void **state)
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	feed_task(&f.view_feed, 2, REMOTE_ADDR);
 	batch_add_networks(&f.net, f.batch);
-	assert_int_equal(f.batch->networks[0].plan.n_peers, 0);
+	assert_int_equal(f.batch->networks[0].desired.n_peers, 0);
 	batch_add_wireguard(&f.net, f.batch);
 	assert_false(f.batch->wireguard.should_configure);
 	assert_int_equal(f.batch->wireguard.err.code, SW_EUNAVAIL);
@@ -418,7 +418,7 @@ static bool update_lb_rules(struct fixture *f, struct sandbox *sandbox, int erro
 	struct sync_batch *batch = sync_batch_new("/run/x", "x");
 	bool rules_written;
 
-	batch_add_lb(&f->net, sandbox, batch);
+	batch_add_load_balancing(&f->net, sandbox, batch);
 	rules_written = batch->n_lb_updates > 0;
 	if (rules_written) {
 		batch->lb_updates[0].err.code = error_code;
@@ -502,12 +502,12 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 	feed_task_removal(&f.view_feed, 2);
 	lb_refresh(f.network.lb, f.view_feed.view, 0);
 	net_lb_trim_history(&f.net);
-	batch_add_lb(&f.net, &sandboxes[0], f.batch);
+	batch_add_load_balancing(&f.net, &sandboxes[0], f.batch);
 	assert_null(strstr(f.batch->lb_updates[0].commands, "delete table"));
 	assert_int_equal(f.batch->lb_updates[0].n_flow_filters, 1);
 	assert_int_equal(f.batch->lb_updates[0].flow_filters[0].backend, 0x0a090002);
 	lagging_generations[0] = 1; /* older than the history */
-	batch_add_lb(&f.net, &sandboxes[0], f.batch);
+	batch_add_load_balancing(&f.net, &sandboxes[0], f.batch);
 	assert_non_null(strstr(f.batch->lb_updates[1].commands, "delete table"));
 	omap_fini(&f.net.sandboxes);
 	lb_free(f.network.lb);
@@ -599,7 +599,7 @@ static void published_ports_are_saved_for_the_next_agent(void **state)
 
 	assert_int_equal(sw_write_file_nosync(path, "\xff", 1, 0600, NULL), 0);
 	gate_load_saved(&next_agent); /* a damaged file is ignored */
-	assert_false(next_agent.gate_from_saved_state);
+	assert_false(next_agent.gate_uses_saved_state);
 	gate_remove_saved(&next_agent);
 	assert_int_equal(rmdir(folder), 0);
 	sync_batch_free(second_batch);
@@ -610,7 +610,7 @@ static void published_ports_are_saved_for_the_next_agent(void **state)
 static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(void **state)
 {
 	const struct net_sandbox_spec spec = {.task_id = 3, .has_egress = true};
-	struct sync_sandbox result = {.plan.task_id = 3, .resolver_fd = -1};
+	struct sync_sandbox result = {.desired.task_id = 3, .resolver_fd = -1};
 	struct sandbox *sandbox = sw_new(struct sandbox);
 	struct fixture f;
 
@@ -703,7 +703,7 @@ static void a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone(void 
 	fixture_init_with_gate(&f, "/nonexistent", NULL);
 	feed_task_removal(&f.view_feed, 2);
 	gate_refresh(f.net.gate, f.view_feed.view, 1, 0);
-	f.net.gate_from_saved_state = true;
+	f.net.gate_uses_saved_state = true;
 	batch_add_gate(&f.net, f.batch);
 	assert_int_equal(f.batch->n_ingress_ports, 1);
 	assert_null(f.batch->gate.commands);

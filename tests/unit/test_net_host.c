@@ -62,7 +62,7 @@ static struct fixture {
 } fixture;
 
 #define PRINT(...) sw_buf_addf(&fixture.out, __VA_ARGS__)
-#define IP_TEXT(a) addr_text(ADDR_IPV4, a).text
+#define IP_TEXT(a) addr_format(ADDR_IPV4, a).text
 
 static bool is_shown(const char *part)
 {
@@ -91,7 +91,7 @@ static void print_host(const struct sync_batch *batch)
 
 static void print_network(const struct sync_network *network)
 {
-	const struct plan_net *p = &network->plan;
+	const struct desired_network_state *p = &network->desired;
 
 	PRINT("network %s: mtu %u%s", sw_id_format(p->id).text, p->mtu,
 	      network->is_encrypted ? " encrypted" : "");
@@ -103,15 +103,15 @@ static void print_network(const struct sync_network *network)
 static void print_sandbox(const struct sync_sandbox *sandbox)
 {
 	PRINT("%s %s", sandbox->is_new ? "create" : "check",
-	      sw_id_format(sandbox->plan.task_id).text);
-	for (const struct plan_interface *interface = sandbox->plan.interfaces;
-	     interface < sandbox->plan.interfaces + sandbox->plan.n_interfaces; interface++)
+	      sw_id_format(sandbox->desired.task_id).text);
+	for (const struct desired_interface_state *interface = sandbox->desired.interfaces;
+	     interface < sandbox->desired.interfaces + sandbox->desired.n_interfaces; interface++)
 		PRINT(", %s/%u mtu %u as %s on %s", IP_TEXT(interface->address),
 		      interface->prefix_len, interface->mtu, interface->outer_name,
 		      interface->bridge_name);
-	if (sandbox->plan.gateway != 0)
-		PRINT(", via %s", IP_TEXT(sandbox->plan.gateway));
-	PRINT("%s\n", sandbox->plan.has_ipv6 ? " with ipv6" : "");
+	if (sandbox->desired.gateway != 0)
+		PRINT(", via %s", IP_TEXT(sandbox->desired.gateway));
+	PRINT("%s\n", sandbox->desired.has_ipv6 ? " with ipv6" : "");
 }
 
 static void print_port(Pb__Protocol protocol, unsigned port, const struct addr_binding *binding,

@@ -1,7 +1,8 @@
 // links: overlay
 /*
- * Tests that the creation of a sandbox (a task's network namespace) times out if the managers never
- * send a "view" (a description) of the task's network. Needs root.
+ * Tests the timeout for creating a sandbox, which is a task's network namespace. A node can't
+ * create one until the managers have sent a description of the task's network, called a view. This
+ * test needs root.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -45,7 +46,7 @@ static void timer_on_timeout(uv_timer_t *t)
 }
 
 /* Runs the loop long enough for the periodic timer of `struct net` to fire. */
-static void tick(uv_loop_t *loop)
+static void wait_for_tick(uv_loop_t *loop)
 {
 	bool timed_out = false;
 	uv_timer_t t;
@@ -87,10 +88,10 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 		net_sandbox_create(net, &sandbox, sandbox_on_created, NULL);
 	}
 	fake_now_ms += VIEW_WAIT_MS;
-	tick(&loop);
+	wait_for_tick(&loop);
 	assert_int_equal(n_failed_sandboxes, 0);
 	fake_now_ms++;
-	tick(&loop);
+	wait_for_tick(&loop);
 	assert_int_equal(n_failed_sandboxes, N_SANDBOXES);
 	net_destroy(net, net_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);

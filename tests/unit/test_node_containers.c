@@ -169,7 +169,7 @@ static const char *wait_for_outcome(struct world *w)
 
 static int fixture_setup(void **state)
 {
-	static const struct rpc_table tables[] = {{server_methods, &env}, {0}};
+	static const struct rpc_method_table tables[] = {{server_methods, &env}, {0}};
 	int rc = setup(state);
 	struct world *w = *state;
 
@@ -200,7 +200,7 @@ static int fixture_teardown(void **state)
 
 static void a_name_takes_precedence_over_an_id_prefix(void **state)
 {
-	/* Each row has a request and its result: the one-digit IDs of the tasks, or an error. */
+	/* Each row has a request and its result. "12" means that tasks 1 and 2 are listed. */
 	static const char *const rows[][2] = {
 		{"", "12"},
 		{"after_id: 0000000000001", "2"},
@@ -289,8 +289,8 @@ static void clients_get_new_events_and_can_ask_for_recent_ones(void **state)
 	for (int i = 0; i < 1000; i++)
 		event_history_add(env.event_history, SERVICE_TASK, TASK_EVENT_START);
 	call_method(w, EVENTS, "");
-	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_STARTING);
-	/* The event of an unknown task is dropped. */
+	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_BEFORE_START);
+	/* An event for an unknown task is dropped. */
 	event_history_add(env.event_history, N_TASKS + 1, TASK_EVENT_START);
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_START);
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_DIE);

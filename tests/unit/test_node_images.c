@@ -470,10 +470,10 @@ static void image_calls_behave_as_in_their_transcripts(void **state)
 
 static void start_server(void)
 {
-	const struct rpc_table tables[] = {{local_methods, &fixture.local_env},
-					   {local_image_methods, &fixture.images_env},
-					   {peer_methods, &fixture.images_env},
-					   {0}};
+	const struct rpc_method_table tables[] = {{local_methods, &fixture.local_env},
+						  {local_image_methods, &fixture.images_env},
+						  {peer_methods, &fixture.images_env},
+						  {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	struct sw_error err;
 

@@ -98,12 +98,12 @@ enum rt_state rt_state_of(const struct rt_container *c)
 	return c->state;
 }
 
-pid_t rt_pid(const struct rt_container *c)
+pid_t rt_container_pid(const struct rt_container *c)
 {
 	return c->pid;
 }
 
-const char *rt_id(const struct rt_container *c)
+const char *rt_container_id(const struct rt_container *c)
 {
 	return c->id;
 }

@@ -315,8 +315,8 @@ static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
 				  (char *)cases[i][1]};
 
 		c->privileged = true;
-		assert_non_null(grant_find_missing(c, grants, 2));
-		assert_null(grant_find_missing(c, grants, 3));
+		assert_non_null(find_missing_grant(c, grants, 2));
+		assert_null(find_missing_grant(c, grants, 3));
 	}
 }
 

@@ -1,7 +1,7 @@
 // links: cli
 /*
- * Tests an operator's contexts. A context is a file in the user's configuration folder that holds a
- * cluster's addresses and the credentials for that cluster.
+ * Tests an operator's contexts. A context is a file that holds a cluster's addresses and the
+ * credentials for that cluster. It is kept in the user's configuration folder.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -36,7 +36,8 @@ static int teardown(void **state)
 }
 
 /*
- * Returns the text of a new context whose certificate has the given lifetime. The caller frees it.
+ * Returns the text of a new context whose certificate has the given lifetime. The caller frees
+ * the text.
  */
 static char *make_context(int64_t lifetime_ms)
 {
@@ -167,10 +168,10 @@ static void the_current_context_is_remembered(void **state)
 	struct sw_error err;
 
 	(void)state;
-	sw_autofree char *initial_name = context_current();
+	sw_autofree char *initial_name = context_read_saved_name();
 	assert_string_equal(initial_name, "");
 	assert_int_equal(context_use("lab", &err), 0);
-	sw_autofree char *name = context_current();
+	sw_autofree char *name = context_read_saved_name();
 	assert_string_equal(name, "lab");
 }
 

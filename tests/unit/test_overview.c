@@ -42,7 +42,8 @@ static void commit(struct store_tx *owned_tx)
 
 	store_tx_free(owned_tx);
 	assert_int_equal(
-		store_apply(fixture.store, store_index(fixture.store) + 1, packed, n, NULL), 0);
+		store_apply(fixture.store, store_applied_index(fixture.store) + 1, packed, n, NULL),
+		0);
 }
 
 static void remove_object(Pb__Kind kind, uint64_t id)

@@ -199,7 +199,8 @@ static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	struct peers_env env = {.loop = &w->loop, .tls = &tls};
-	const struct rpc_table tables[] = {{manager_methods, NULL}, {fake_peer_methods, NULL}, {0}};
+	const struct rpc_method_table tables[] = {
+		{manager_methods, NULL}, {fake_peer_methods, NULL}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	struct pull pull = {.in_order = true};
 	char dir[] = "/tmp/test_peers.XXXXXX";
@@ -263,7 +264,7 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 	assert_int_equal(img_store_add_image(env.store, config, strlen(config), NULL, 0, names,
 					     &request.image_id, &err),
 			 0);
-	const struct rpc_table tables[] = {
+	const struct rpc_method_table tables[] = {
 		{manager_methods, NULL}, {real_peer_methods, peers_new(&env)}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	use_world(w);
@@ -271,13 +272,13 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
-	rpc_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
-		  client_on_image, w);
+	rpc_call_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
+		       client_on_image, w);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 	fixture.authorized = true;
-	rpc_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
-		  client_on_image, w);
+	rpc_call_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
+		       client_on_image, w);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, strlen(config));
@@ -361,7 +362,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	assert_int_equal(img_store_open(target_dir, &target_env.store, &err), 0);
 	import_image(tmp_dir, source_env.store);
 	source_peers = peers_new(&source_env);
-	const struct rpc_table tables[] = {
+	const struct rpc_method_table tables[] = {
 		{manager_methods, NULL}, {real_peer_methods, source_peers}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	use_world(w);

@@ -156,9 +156,9 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	assert_int_equal(pki_check_cert(cert, key, ca->cert, &err), SW_EAUTH);
 	assert_int_equal(pki_check_cert_ignoring_time(cert, key, ca->cert, &err), 0);
 	assert_int_equal(pki_check_cert_ignoring_time(cert, key, ca->other_cert, &err), SW_EAUTH);
-	assert_int_equal(pki_extend(ca->cert, ca->other_key, cert, HOUR_MS, &extended, &err),
+	assert_int_equal(pki_extend_cert(ca->cert, ca->other_key, cert, HOUR_MS, &extended, &err),
 			 SW_EINVAL);
-	assert_int_equal(pki_extend(ca->cert, ca->key, cert, HOUR_MS, &extended, &err), 0);
+	assert_int_equal(pki_extend_cert(ca->cert, ca->key, cert, HOUR_MS, &extended, &err), 0);
 	assert_int_equal(pki_check_cert(extended, key, ca->cert, &err), 0);
 	assert_int_equal(pki_cert_info_from_pem(cert, &before, &err), 0);
 	assert_int_equal(pki_cert_info_from_pem(extended, &after, &err), 0);
@@ -439,7 +439,7 @@ static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void
 			 0);
 	chain = sw_asprintf("%s%s", forged_cert, node_cert);
 	assert_int_equal(pki_check_cert_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
-	assert_int_equal(pki_extend(root, root_key, node_cert, 1000, &extended, &err), 0);
+	assert_int_equal(pki_extend_cert(root, root_key, node_cert, 1000, &extended, &err), 0);
 	assert_int_equal(pki_cert_info_from_pem(node_cert, &before, &err)
 				 ?: pki_cert_info_from_pem(extended, &after, &err),
 			 0);
@@ -550,7 +550,7 @@ static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **sta
 		int rc;
 
 		clock_offset_s = -48 * 3600;
-		rc = pki_extend(ca->cert, ca->key, ca->cert, HOUR_MS, &extended, NULL);
+		rc = pki_extend_cert(ca->cert, ca->key, ca->cert, HOUR_MS, &extended, NULL);
 		clock_offset_s = 0;
 		assert_int_equal(rc ?: pki_cert_info_from_pem(extended, &after, NULL), 0);
 		assert_true(after.not_before_ms < before.not_before_ms - 24 * HOUR_MS);
@@ -584,7 +584,7 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 		assert_non_null(sw_skip_prefix(err.msg, cases[i][3]));
 		assert_int_equal(ERR_peek_error(), 0);
 	}
-	assert_int_equal(pki_extend(ca->cert, "", ca->cert, 0, &out, &err), SW_EINVAL);
+	assert_int_equal(pki_extend_cert(ca->cert, "", ca->cert, 0, &out, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "the private key is empty");
 	assert_int_equal(pki_check_cert("", NULL, ca->cert, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "the certificate is empty");
@@ -609,7 +609,7 @@ static void certificates_have_the_expected_key_usage_digest_and_lifetime(void **
 	assert_int_equal(X509_get_key_usage(x509), KU_DIGITAL_SIGNATURE);
 	assert_int_equal(X509_get_extended_key_usage(x509), XKU_SSL_SERVER | XKU_SSL_CLIENT);
 	X509_free(x509);
-	assert_int_equal(pki_extend(ca->cert, ca->key, cert, 3 * HOUR_MS, &extended, NULL), 0);
+	assert_int_equal(pki_extend_cert(ca->cert, ca->key, cert, 3 * HOUR_MS, &extended, NULL), 0);
 	assert_int_equal(pki_cert_info_from_pem(ca->cert, &root, NULL), 0);
 	assert_int_equal(pki_cert_info_from_pem(cert, &leaf, NULL), 0);
 	assert_int_equal(pki_cert_info_from_pem(extended, &extended_leaf, NULL), 0);
@@ -670,10 +670,12 @@ static void damaged_pem_never_passes_a_check(void **state)
 					 SW_EINVAL);
 			assert_int_equal(pki_cross_sign(ca->cert, text, ca->key, &out, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_extend(text, ca->key, ca->cert, 0, &out, err_or_null),
-					 SW_EINVAL);
-			assert_int_equal(pki_extend(ca->cert, ca->key, text, 0, &out, err_or_null),
-					 SW_EINVAL);
+			assert_int_equal(
+				pki_extend_cert(text, ca->key, ca->cert, 0, &out, err_or_null),
+				SW_EINVAL);
+			assert_int_equal(
+				pki_extend_cert(ca->cert, ca->key, text, 0, &out, err_or_null),
+				SW_EINVAL);
 			assert_int_equal(
 				pki_sign(text, ca->key, text, "n", "u", "c", 0, &out, err_or_null),
 				SW_EINVAL);

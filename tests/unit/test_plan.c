@@ -122,7 +122,8 @@ static void the_order_of_entries_does_not_matter(void **state)
 		 .master = PLAN_BRIDGE_INDEX,
 		 .up = true}};
 	struct kernel_neigh neighs[] = {{.address = ADDR_B}, {.address = ADDR_A}};
-	const struct plan_net desired = {.has_vxlan = true, .peers = peers, .n_peers = 2};
+	const struct desired_network_state desired = {
+		.has_vxlan = true, .peers = peers, .n_peers = 2};
 	const struct netns_state actual = {
 		.links = net_links, .n_links = 2, .neighs = neighs, .n_neighs = 2};
 	struct plan p = {0};
@@ -182,14 +183,16 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 		{{.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX},
 		 PLAN_SET_LINK},
 		{{.name = "lo", .index = 1}, PLAN_SET_LINK},
-		{{.name = "gw1", .kind = LINK_KIND_BRIDGE, .index = PLAN_BRANCH_INDEX + 1},
+		{{.name = "gw1", .kind = LINK_KIND_BRIDGE, .index = PLAN_BRANCH_BASE_INDEX + 1},
 		 PLAN_SET_LINK},
 		{{.name = "gu1", .kind = LINK_KIND_VETH, .up = true}, PLAN_SET_LINK},
 		{{.name = "gu1", .kind = LINK_KIND_VETH, .isolated = true}, PLAN_SET_LINK},
 	};
-	const struct host_net_config host = {
-		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup", .node_number = 3};
-	const struct plan_net net = {.has_vxlan = true};
+	const struct host_net_config host = {.gateway = 0xac130001,
+					     .prefix_len = 16,
+					     .interface_to_gate = "xup",
+					     .node_number = 3};
+	const struct desired_network_state net = {.has_vxlan = true};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -226,7 +229,7 @@ static void an_address_on_another_link_does_not_count(void **state)
 static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 {
 	const struct host_net_config host = {
-		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "absent"};
+		.gateway = 0xac130001, .prefix_len = 16, .interface_to_gate = "absent"};
 	struct kernel_link uplink = {
 		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct netns_state gate = {.links = &uplink, .n_links = 1};
@@ -248,10 +251,10 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 		int inner_index;
 		bool has_outer_end;
 	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
-	struct plan_interface interface = {
+	struct desired_interface_state interface = {
 		.network_id = 77, .address = ADDR_A, .prefix_len = 24, .outer_name = "va"};
 	struct kernel_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix_len = 24};
-	const struct plan_sandbox sandbox = {.interfaces = &interface, .n_interfaces = 1};
+	const struct desired_sandbox_state sandbox = {.interfaces = &interface, .n_interfaces = 1};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -279,9 +282,9 @@ static void foreign_routes_are_left_alone(void **state)
 {
 	/* The first subnet, 172.18.0.0/16, is already used by docker_gwbridge. */
 	struct host_net_config with_conflict = {
-		.gateway = 0xac120001, .prefix_len = 16, .gate_interface = "xup"};
+		.gateway = 0xac120001, .prefix_len = 16, .interface_to_gate = "xup"};
 	struct host_net_config without_conflict = {
-		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup"};
+		.gateway = 0xac130001, .prefix_len = 16, .interface_to_gate = "xup"};
 	struct kernel_link uplink = {
 		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct netns_state gate = {.links = &uplink, .n_links = 1};
@@ -289,9 +292,9 @@ static void foreign_routes_are_left_alone(void **state)
 	unsigned n_routes = 0;
 
 	(void)state;
-	assert_string_equal(plan_conflicting_interface(&with_conflict, &docker_host),
+	assert_string_equal(plan_find_conflicting_interface(&with_conflict, &docker_host),
 			    "docker_gwbridge");
-	assert_null(plan_conflicting_interface(&without_conflict, &docker_host));
+	assert_null(plan_find_conflicting_interface(&without_conflict, &docker_host));
 	plan_host_link_diff(&without_conflict, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n_steps; i++)
 		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_OUTER) {

@@ -42,9 +42,9 @@ enum { MAX_PEERS = 8, NETWORK_ID = 0x4e, MAX_TEXT_SIZE = 1 << 16 };
 static struct {
 	struct netns_state host, gate, net, sandbox; /* the actual state of each namespace */
 	struct host_net_config desired_host;
-	struct plan_net desired_net;
-	struct plan_sandbox desired_sandbox;
-	struct plan_interface interfaces[2];
+	struct desired_network_state desired_net;
+	struct desired_sandbox_state desired_sandbox;
+	struct desired_interface_state interfaces[2];
 	struct remote_endpoint peer_gates[MAX_PEERS],
 		peer_tasks[MAX_PEERS]; /* on the other nodes */
 	int last_ifindex;
@@ -54,7 +54,7 @@ static struct {
 
 static struct kernel_link *find_link(struct netns_state *s, const char *name)
 {
-	return (struct kernel_link *)plan_find_link(s, name);
+	return (struct kernel_link *)netns_state_find_link(s, name);
 }
 
 /* If `index` is 0, an unused index is chosen. */
@@ -144,9 +144,9 @@ static void apply_link_step(struct netns_state *s, const struct plan_step *step)
 static void remove_link_or_pair(struct netns_state *outer, struct netns_state *inner,
 				const char *name)
 {
-	const struct kernel_link *l = plan_find_link(outer, name) != NULL
-					      ? plan_find_link(outer, name)
-					      : plan_find_link(inner, name);
+	const struct kernel_link *l = netns_state_find_link(outer, name) != NULL
+					      ? netns_state_find_link(outer, name)
+					      : netns_state_find_link(inner, name);
 	bool veth = l != NULL && l->kind == LINK_KIND_VETH;
 
 	remove_link(outer, name);
@@ -161,9 +161,9 @@ static void remove_link_or_pair(struct netns_state *outer, struct netns_state *i
 			remove_link(outer, fixture.interfaces[i].outer_name);
 		}
 	}
-	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.gate_interface)) {
+	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.interface_to_gate)) {
 		remove_link(inner, "up0");
-		remove_link(outer, fixture.desired_host.gate_interface);
+		remove_link(outer, fixture.desired_host.interface_to_gate);
 	}
 }
 
@@ -183,7 +183,7 @@ static void apply_step(const struct plan_step *step, struct netns_state *outer,
 		break;
 	case PLAN_ADD_BRIDGE:
 	case PLAN_ADD_VXLAN:
-		assert_null(plan_find_link(s, step->name));
+		assert_null(netns_state_find_link(s, step->name));
 		l = add_link(s, step->name,
 			     step->op == PLAN_ADD_BRIDGE ? LINK_KIND_BRIDGE : LINK_KIND_VXLAN,
 			     step->index);
@@ -236,7 +236,7 @@ static void append_address(struct sw_buf *b, const struct plan_step *step, const
 			   uint32_t address)
 {
 	if (address != 0)
-		sw_buf_addf(b, " %s%s", label, addr_text(step->family, address).text);
+		sw_buf_addf(b, " %s%s", label, addr_format(step->family, address).text);
 }
 
 static void append_step(struct sw_buf *b, const struct plan_step *step)
@@ -432,24 +432,24 @@ static void begin_file(const char *file)
 							.mtu = 1450,
 							.underlay_address = 0x0a000001,
 							.underlay_mtu = 1500,
-							.gate_interface = "swup",
+							.interface_to_gate = "swup",
 							.peers = fixture.peer_gates};
-	fixture.desired_net = (struct plan_net){.id = NETWORK_ID,
-						.has_vxlan = true,
-						.vni = 4097,
-						.local_address = 0x0a000001,
-						.mtu = 1450,
-						.port = 4789,
-						.peers = fixture.peer_tasks};
-	fixture.interfaces[0] = (struct plan_interface){.address = 0xac120007,
-							.mtu = 1450,
-							.prefix_len = 16,
-							.outer_name = "swe7",
-							.bridge_name = "gw0"};
-	fixture.desired_sandbox = (struct plan_sandbox){.task_id = 7,
-							.interfaces = fixture.interfaces,
-							.n_interfaces = 1,
-							.gateway = 0xac120001};
+	fixture.desired_net = (struct desired_network_state){.id = NETWORK_ID,
+							     .has_vxlan = true,
+							     .vni = 4097,
+							     .local_address = 0x0a000001,
+							     .mtu = 1450,
+							     .port = 4789,
+							     .peers = fixture.peer_tasks};
+	fixture.interfaces[0] = (struct desired_interface_state){.address = 0xac120007,
+								 .mtu = 1450,
+								 .prefix_len = 16,
+								 .outer_name = "swe7",
+								 .bridge_name = "gw0"};
+	fixture.desired_sandbox = (struct desired_sandbox_state){.task_id = 7,
+								 .interfaces = fixture.interfaces,
+								 .n_interfaces = 1,
+								 .gateway = 0xac120001};
 }
 
 static void end_file(void)

@@ -57,7 +57,7 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
 	return sink(ctx, fixture.layer.data + offset, fixture.layer.len - (size_t)offset, err);
 }
 
-int64_t img_registry_retry_after_s(const struct img_registry *r)
+int64_t img_registry_seconds_until_retry(const struct img_registry *r)
 {
 	(void)r;
 	return 0;

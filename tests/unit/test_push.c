@@ -201,7 +201,7 @@ static int push(struct sw_error *err)
 	int fd = memfd_create("blob", MFD_CLOEXEC), rc;
 
 	assert_int_equal(ftruncate(fd, BLOB_SIZE), 0);
-	rc = img_registry_send_blob(r, DIGEST, fd, BLOB_SIZE, err);
+	rc = img_registry_upload_blob(r, DIGEST, fd, BLOB_SIZE, err);
 	close(fd);
 	img_registry_free(r);
 	return rc;

@@ -21,7 +21,7 @@
 	}
 /*
  * A snapshot frame in term 5 with a two-byte chunk. The arguments are the snapshot's index and
- * term, the configuration's index, the snapshot's total size, and the chunk's offset.
+ * term, the log index of its Raft configuration, its total size, and the chunk's offset.
  */
 #define SNAPSHOT(...)                                      \
 	{                                                  \
@@ -188,7 +188,7 @@ static void damaged_configurations_are_refused(void **state)
 	for (size_t n = 0; n <= 20; n++) /* one_voter is 20 bytes plus padding */
 		assert_int_equal(consensus_conf_is_valid(one_voter, n), n == 20);
 	memcpy(conf, one_voter, sizeof one_voter);
-	conf[19] = 2; /* the largest valid role number (a spare) */
+	conf[19] = 2; /* the highest valid role number; libraft calls this role "spare" */
 	assert_true(consensus_conf_is_valid(conf, sizeof one_voter));
 	memset(roles, 'V', CONSENSUS_MAX_MEMBERS + 1);
 	assert_false(consensus_conf_is_valid(conf, encode_raft_conf(roles, conf)));

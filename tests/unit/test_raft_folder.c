@@ -4,8 +4,8 @@
  * failures are reported to callers.
  *
  * Each test runs in a temporary working directory, in which the data folder is "raft". The folder
- * holds the database ("raft.db"), the encryption key ("key"), a file that counts the committed
- * transactions ("mark") and the snapshots ("snap-INDEX").
+ * holds the database ("raft.db"), the encryption key ("key"), the snapshots ("snap-INDEX") and a
+ * count of the committed transactions ("mark").
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -129,6 +129,7 @@ static void append_entries(uint64_t first_index, const char *letters)
 /*
  * Queues a snapshot that covers the log up to entry 10. If `from_leader` is set, it is installed as
  * if the leader had sent it. Otherwise it is taken locally, and entries 9 and up stay in the log.
+ * `meta.conf` is the Raft configuration, which lists the members.
  */
 static void queue_snapshot(bool from_leader)
 {
@@ -278,7 +279,7 @@ static void a_missing_or_unusable_path_is_reported(void **state)
 	assert_non_null(strstr(fixture.err.msg, "creating snapshot none/"));
 	assert_int_not_equal(snapshot_open("none", NULL, 7, &f, &fixture.err), 0);
 	assert_non_null(strstr(fixture.err.msg, strerror(ENOENT)));
-	snapshot_remove_below("none", 7);
+	snapshot_remove_older_than("none", 7);
 	reopen_and_expect_log(1, "");
 	assert_int_equal(unlink("raft/mark"), 0);
 	assert_int_not_equal(reopen(), 0);
@@ -326,7 +327,7 @@ static void a_successful_term_write_clears_the_error_of_a_failed_one(void **stat
 	assert_false(consensus_disk_get_error(fixture.disk, &fixture.err));
 }
 
-/* The queued write keeps failing, because a folder has the name of the snapshot's file. */
+/* The queued write keeps failing, because a folder occupies the snapshot file's path. */
 static void a_successful_term_write_does_not_hide_a_failing_queued_write(void **state)
 {
 	(void)state;
@@ -765,7 +766,7 @@ static void a_non_leader_refuses_requests_and_limits_its_request_queue(void **st
 	assert_int_equal(consensus_count_in_flight(fixture.member), 0);
 }
 
-static void closing_answers_every_request(void **state)
+static void every_request_is_answered_when_the_member_closes(void **state)
 {
 	int submitted_answer = PENDING, queued_answer = PENDING, membership_answer = PENDING;
 
@@ -843,7 +844,7 @@ static void a_proposal_has_an_unknown_outcome_if_the_leader_is_deposed(void **st
 	assert_int_equal(drain_queue_and_get_leader(), 2);
 }
 
-static void closing_leaves_the_outcome_of_a_membership_change_unknown(void **state)
+static void a_membership_change_has_an_unknown_outcome_if_the_member_closes(void **state)
 {
 	int membership_answer = PENDING, barrier_answer = PENDING;
 
@@ -1000,14 +1001,16 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_non_leader_refuses_requests_and_limits_its_request_queue, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(closing_answers_every_request, setup, teardown),
+		cmocka_unit_test_setup_teardown(every_request_is_answered_when_the_member_closes,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_follower_limits_queued_frames_and_forgets_a_lost_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_proposal_has_an_unknown_outcome_if_the_leader_is_deposed, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			closing_leaves_the_outcome_of_a_membership_change_unknown, setup, teardown),
+			a_membership_change_has_an_unknown_outcome_if_the_member_closes, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			each_proposal_gets_its_own_index_but_barriers_share_an_index, setup,
 			teardown),

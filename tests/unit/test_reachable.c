@@ -122,7 +122,7 @@ static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state
 			((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state =
 				PB__NODE_STATE__NODE_DOWN;
 		propagation_reset(prop);
-		propagation_record_applied(prop, 1, w->log_index);
+		propagation_set_applied_index(prop, 1, w->log_index);
 		propagation_run(prop, tx, 1, MAX_EDITS);
 		assert_int_equal(
 			((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable,
@@ -178,7 +178,7 @@ static void a_node_must_confirm_only_while_it_has_an_active_task(void **state)
 		change.old = store_get(w->store, PB__KIND__KIND_TASK, 12);
 		change.new = (const struct store_object *)&changed_task;
 		propagation_on_change(prop, &change, w->log_index + 1);
-		propagation_record_applied(prop, 1, w->log_index);
+		propagation_set_applied_index(prop, 1, w->log_index);
 		assert_int_equal(is_wait_over_at(w, prop, 11, 1), !rows[i].must_wait);
 		propagation_free(prop);
 		world_free(w);
@@ -239,21 +239,21 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 	assert_int_equal(commit(w, tx), 0);
 	propagation_reset(prop);
 	/*
-	 * propagation_record_applied returns true only if the index differs from the recorded one.
+	 * propagation_set_applied_index returns true only if the index has changed.
 	 */
-	assert_true(propagation_record_applied(prop, 2, 7));
+	assert_true(propagation_set_applied_index(prop, 2, 7));
 	change.old = change.new = store_get(w->store, PB__KIND__KIND_NODE, 2);
 	propagation_on_change(prop, &change, w->log_index);
 	propagation_on_change(prop, &(struct store_change){.kind = PB__KIND__KIND_EVENT, .id = 2},
 			      w->log_index);
-	assert_false(propagation_record_applied(prop, 2, 7));
+	assert_false(propagation_set_applied_index(prop, 2, 7));
 	change.new = NULL;
 	propagation_on_change(prop, &change, w->log_index);
-	assert_true(propagation_record_applied(prop, 2, 7));
+	assert_true(propagation_set_applied_index(prop, 2, 7));
 
 	/* A removed node does not have to confirm, even if its task is still in the store. */
 	propagation_on_elected(prop);
-	propagation_record_applied(prop, 1, w->log_index);
+	propagation_set_applied_index(prop, 1, w->log_index);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->desired =

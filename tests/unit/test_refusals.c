@@ -14,14 +14,14 @@ struct step {
 	const char *request; /* in the format of lib/msg_text.h */
 };
 
-static void run_steps(struct world *w, build_fn build,
+static void run_steps(struct world *w, build_tx_fn build_tx,
 		      const ProtobufCMessageDescriptor *request_type,
 		      const ProtobufCMessageDescriptor *reply_type, const struct step *step)
 {
 	for (; step->request != NULL; step++) {
 		sw_automsg ProtobufCMessage *request = msg_text_read(request_type, step->request),
 					    *reply = msg_new(reply_type);
-		int rc = handle_request(w, build, request, reply);
+		int rc = handle_request(w, build_tx, request, reply);
 
 		if (rc != step->expected_rc)
 			fail_msg("%s returned %s (%s)", step->request, sw_code_name(rc),
@@ -121,7 +121,7 @@ static void webhooks_need_distinct_http_urls_and_do_not_receive_past_events(void
 	assert_int_equal(
 		update_cluster(w, "webhooks { url: \"http://a\" } webhooks { url: \"https://a\" }"),
 		0);
-	/* All events from before the update count as already delivered. */
+	/* A new webhook treats all earlier events as already delivered. */
 	assert_int_equal(store_cluster(w->store)->webhooks[1]->delivered_index, w->log_index - 1);
 	world_free(w);
 }
@@ -193,7 +193,7 @@ static void the_host_and_credentials_of_a_registry_are_limited_in_length(void **
 static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 {
 	static const struct {
-		build_fn build;
+		build_tx_fn build_tx;
 		const ProtobufCMessageDescriptor *request_type, *reply_type;
 	} rows[] = {
 		{ctl_tx_for_ca_rotate, &pb__empty__descriptor, &pb__id_reply__descriptor},
@@ -214,7 +214,7 @@ static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 		sw_automsg ProtobufCMessage *request = msg_new(rows[i].request_type),
 					    *reply = msg_new(rows[i].reply_type);
 
-		assert_int_equal(handle_request(w, rows[i].build, request, reply), SW_EUNAVAIL);
+		assert_int_equal(handle_request(w, rows[i].build_tx, request, reply), SW_EUNAVAIL);
 	}
 	assert_int_equal(handle_request(w, ctl_tx_for_join_token_get,
 					&(Pb__JoinTokenRequest)PB__JOIN_TOKEN_REQUEST__INIT,

@@ -134,9 +134,10 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 	return pki_check_cert_ignoring_time(cert, key, ca, err);
 }
 
-void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t ms, void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
-	       void *arg)
+void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
+		    const ProtobufCMessage *request, uint64_t ms,
+		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
+		    void *arg)
 {
 	(void)m, (void)ms;
 	assert_null(fixture.request);

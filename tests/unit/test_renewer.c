@@ -91,7 +91,7 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 		 RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, ca_on_issue},
 		{0},
 	};
-	const struct rpc_table tables[] = {{ca_methods, w}, {0}};
+	const struct rpc_method_table tables[] = {{ca_methods, w}, {0}};
 	struct credentials creds =
 		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, cluster_id, DAY_MS);
 	struct sw_error err;

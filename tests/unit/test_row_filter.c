@@ -80,7 +80,7 @@ static void labels_match_by_key_or_by_key_and_value(void **state)
 	assert_false(row_matches("label=tier=fro") || row_matches("label=ti"));
 }
 
-static void for_each_key_at_least_one_filter_must_match(void **state)
+static void at_least_one_filter_per_key_must_match(void **state)
 {
 	(void)state;
 	assert_true(row_matches_two_filters("name=db", "name=web"));
@@ -91,7 +91,7 @@ static void for_each_key_at_least_one_filter_must_match(void **state)
 
 static void valid_keys_are_listed_as_the_user_would_type_them(void **state)
 {
-	sw_autofree char *keys = filter_list_keys(row);
+	sw_autofree char *keys = filter_valid_keys_text(row);
 
 	(void)state;
 	assert_string_equal(keys, "id, name, desired-state, label");
@@ -108,7 +108,7 @@ int main(void)
 		TEST(numbers_never_match),
 		TEST(keys_with_a_common_prefix_are_distinct),
 		TEST(labels_match_by_key_or_by_key_and_value),
-		TEST(for_each_key_at_least_one_filter_must_match),
+		TEST(at_least_one_filter_per_key_must_match),
 		TEST(valid_keys_are_listed_as_the_user_would_type_them),
 	};
 

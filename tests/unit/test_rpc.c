@@ -96,11 +96,11 @@ static void a_sender_can_ask_to_be_notified_when_its_queue_is_empty(void **state
 	run_until(w, &w->client_messages, 1);
 	assert_int_equal(w->writable_events, 0);
 	assert_true(send_request(s, 2));
-	assert_true(rpc_stream_queued(s) > 0);
+	assert_true(rpc_stream_queued_bytes(s) > 0);
 	rpc_stream_notify_when_empty(s);
 	assert_int_equal(w->writable_events, 0);
 	run_until(w, &w->writable_events, 1);
-	assert_int_equal(rpc_stream_queued(s), 0);
+	assert_int_equal(rpc_stream_queued_bytes(s), 0);
 	run_until(w, &w->client_messages, 2);
 	rpc_stream_notify_when_empty(s);
 	assert_int_equal(w->writable_events, 1);
@@ -129,7 +129,7 @@ static void a_refusal_says_which_role_is_required(void **state)
 	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 	assert_non_null(strstr(w->client_status.msg, "requires the role manager"));
-	assert_int_equal(w->calls_handled, 0);
+	assert_int_equal(w->calls_dispatched, 0);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
@@ -162,7 +162,7 @@ static void expect_no_connection(struct world *w, struct rpc_tls *tls)
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "could not connect"));
-	assert_int_equal(w->calls_handled, 0);
+	assert_int_equal(w->calls_dispatched, 0);
 	assert_int_equal(w->connects, 0);
 }
 
@@ -213,7 +213,7 @@ static void a_server_signed_by_a_foreign_ca_is_refused(void **state)
 static void a_worker_that_poses_as_a_manager_is_refused(void **state)
 {
 	struct world *w = *state;
-	const struct rpc_table tables[] = {{methods, w}, {0}};
+	const struct rpc_method_table tables[] = {{methods, w}, {0}};
 	const struct rpc_server_options options = {.tables = tables, .arg = w};
 	struct rpc_tls *tls = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
 	struct sw_error err;
@@ -245,7 +245,7 @@ static void a_refused_peer_receives_the_reason(void **state)
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "revoked yesterday"));
-	assert_int_equal(w->calls_handled, 0);
+	assert_int_equal(w->calls_dispatched, 0);
 	assert_int_equal(w->connects, 0);
 }
 
@@ -280,7 +280,7 @@ static void a_cancellation_reaches_the_other_side(void **state)
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	run_until(w, &w->calls_handled, 1);
+	run_until(w, &w->calls_dispatched, 1);
 	rpc_stream_cancel(s);
 	assert_int_equal(w->client_calls_ended, 0); /* on_end never runs inside rpc_stream_cancel */
 	run_until(w, &w->server_calls_ended, 1);
@@ -289,7 +289,7 @@ static void a_cancellation_reaches_the_other_side(void **state)
 	assert_int_equal(w->server_status.code, SW_ECANCELED);
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls_handled, 2);
+	run_until(w, &w->calls_dispatched, 2);
 	rpc_stream_cancel(w->held_stream);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
@@ -303,7 +303,7 @@ static void a_late_reply_is_dropped(void **state)
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	run_until(w, &w->calls_handled, 1);
+	run_until(w, &w->calls_dispatched, 1);
 	rpc_stream_cancel(s);
 	run_until(w, &w->client_calls_ended, 1);
 	call_and_wait(w, &methods[UNARY]); /* ensures that the cancellation has arrived */
@@ -346,7 +346,7 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 
 	rpc_channel_keep_connected(w->channel, true);
 	start_unary_call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls_handled, 1);
+	run_until(w, &w->calls_dispatched, 1);
 	start_ms = uv_now(&w->loop);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
@@ -413,7 +413,7 @@ static void a_closing_server_lets_calls_finish(void **state)
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls_handled, 1);
+	run_until(w, &w->calls_dispatched, 1);
 	rpc_server_close(w->server, 5000, NULL, NULL);
 	w->server = NULL;
 	run_until(w, &w->disconnects, 1); /* the GOAWAY has arrived, and the call continues */
@@ -487,7 +487,7 @@ static void the_number_of_calls_waiting_for_a_connection_is_limited(void **state
 	snprintf(w->address, sizeof w->address, "127.0.0.1:1");
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	for (unsigned i = 0; i <= RPC_MAX_WAITING_CALLS; i++)
-		rpc_unary(w->channel, &methods[UNARY], &request.base, 0, client_on_reply, w);
+		rpc_call_unary(w->channel, &methods[UNARY], &request.base, 0, client_on_reply, w);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	assert_int_equal(w->client_calls_ended, 1);
@@ -513,8 +513,8 @@ static void health_can_be_checked_and_watched(void **state)
 	rpc_stream_cancel(s);
 	run_until(w, &w->client_calls_ended, 1);
 	request.service = (char *)"no.such";
-	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 5000, client_on_reply,
-		  w);
+	rpc_call_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 5000,
+		       client_on_reply, w);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 }
@@ -633,10 +633,10 @@ static void an_undecodable_request_is_refused_as_invalid(void **state)
 
 	m.request_type = wrong_message.base.descriptor;
 	wrong_message.node_id = 1;
-	rpc_unary(w->channel, &m, &wrong_message.base, TEST_TIMEOUT_MS, client_on_reply, w);
+	rpc_call_unary(w->channel, &m, &wrong_message.base, TEST_TIMEOUT_MS, client_on_reply, w);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EINVAL);
-	assert_int_equal(w->calls_handled, 0);
+	assert_int_equal(w->calls_dispatched, 0);
 }
 
 static void a_unary_call_has_exactly_one_request(void **state)
@@ -654,7 +654,7 @@ static void a_unary_call_has_exactly_one_request(void **state)
 		run_until(w, &w->client_calls_ended, n_requests + 1);
 		assert_int_equal(w->client_status.code, n_requests == 1 ? 0 : SW_EINVAL);
 	}
-	assert_int_equal(w->calls_handled, 1);
+	assert_int_equal(w->calls_dispatched, 1);
 }
 
 static void another_user_cannot_call_through_the_unix_socket(void **state)
@@ -684,8 +684,9 @@ static void another_user_cannot_call_through_the_unix_socket(void **state)
 
 int main(void)
 {
-#define TEST(f)              cmocka_unit_test_setup_teardown(f, setup, teardown)
-#define FROZEN_CLOCK_TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define FROZEN_CLOCK_TEST(f) \
+	cmocka_unit_test_setup_teardown(f, setup_frozen_clock, teardown_frozen_clock)
 	const struct CMUnitTest tests[] = {
 		TEST(unary_calls_work_over_tls),
 		TEST(streams_of_all_kinds_work),

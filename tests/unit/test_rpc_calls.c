@@ -39,7 +39,7 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		start_unary_call(w, &methods[SLOW], "", 0);
-		UNTIL(w->calls_handled > i);
+		UNTIL(w->calls_dispatched > i);
 		for (int k = 0; k < cases[i].n_replies; k++)
 			assert_true(rpc_stream_send_packed(w->held_stream, cases[i].bytes,
 							   strlen(cases[i].bytes)));
@@ -316,10 +316,10 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, NULL, NULL);
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
-	rpc_unary(w->channel, &methods[UNARY], &request.base, 0, NULL, NULL);
+	rpc_call_unary(w->channel, &methods[UNARY], &request.base, 0, NULL, NULL);
 	rpc_stream_notify_when_empty(s);
 	rpc_stream_half_close(s);
-	UNTIL(w->server_calls_ended == 1 && w->calls_handled == 2);
+	UNTIL(w->server_calls_ended == 1 && w->calls_dispatched == 2);
 	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 0, &client_ops, w);
 	expect_call(w, UNARY, 0, "");
 	w->held_stream =
@@ -382,8 +382,8 @@ static int check_health(struct world *w, const char *service)
 	int result = 0;
 
 	request.service = (char *)service;
-	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 0, health_on_reply,
-		  &result);
+	rpc_call_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 0, health_on_reply,
+		       &result);
 	while (result == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	return result;
@@ -493,7 +493,7 @@ static void a_health_watch_reports_only_changes_and_only_for_a_known_service(voi
 
 int main(void)
 {
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen_clock, teardown_frozen_clock)
 	const struct CMUnitTest tests[] = {
 		TEST(a_paused_reader_gets_its_messages_before_the_call_ends),
 		TEST(a_unary_call_needs_exactly_one_valid_reply),

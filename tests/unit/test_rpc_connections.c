@@ -3,10 +3,10 @@
  * Tests how RPC connections are established: how addresses are resolved and how certificates are
  * checked. A root is a CA certificate. The clock moves only when a test calls advance_clock().
  *
- * The helpers come from rpc_connections.h. REOPEN replaces the client's channel with one that has
- * the given options; REOPEN(0) uses the defaults. expect_call makes a call, and checks its error
- * code and message. start_held_call starts a call that the server leaves unanswered, and stores the
- * server's stream in w->held_stream.
+ * The helpers come from rpc_connections.h. REOPEN_CHANNEL replaces the client's channel with one
+ * that has the given options; REOPEN_CHANNEL(0) uses the defaults. expect_call makes a call, and
+ * checks its error code and message. start_held_call starts a call that the server leaves
+ * unanswered, and stores the server's stream in w->held_stream.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -45,9 +45,9 @@ static void every_address_of_a_name_is_tried_eventually(void **state)
 
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "managers:%d", rpc_server_port(w->server));
-	while (w->calls_handled == 0) {
+	while (w->calls_dispatched == 0) {
 		assert_true(w->client_calls_ended < 100);
-		REOPEN(0);
+		REOPEN_CHANNEL(0);
 		call_and_wait(w, &methods[UNARY]);
 	}
 }
@@ -67,7 +67,7 @@ static void the_error_says_why_an_address_is_unusable(void **state)
 	struct world *w = *state;
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		REOPEN(.address = cases[i][0]);
+		REOPEN_CHANNEL(.address = cases[i][0]);
 		expect_call(w, UNARY, SW_EUNAVAIL, cases[i][1]);
 	}
 }
@@ -80,9 +80,9 @@ static void the_address_of_a_node_is_never_a_unix_socket(void **state)
 {
 	struct world *w = *state;
 
-	REOPEN(.address = "unix:/proc/none", .node_id = 1);
+	REOPEN_CHANNEL(.address = "unix:/proc/none", .node_id = 1);
 	expect_call(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
-	REOPEN(.address = "unix:/proc/none", .allow_any_node = true);
+	REOPEN_CHANNEL(.address = "unix:/proc/none", .allow_any_node = true);
 	expect_call(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
 }
 
@@ -93,7 +93,7 @@ static void an_overlong_host_name_is_refused(void **state)
 	for (int length = 255; length <= 256; length++) {
 		sw_autofree char *address = sw_asprintf("%0*d:1", length, 0);
 
-		REOPEN(.address = address);
+		REOPEN_CHANNEL(.address = address);
 		expect_call(w, UNARY, SW_EUNAVAIL, "");
 		assert_int_equal(sw_skip_prefix(channel_last_error(w->channel), "look up") != NULL,
 				 length == 255);
@@ -136,7 +136,7 @@ static void calls_work_over_ipv6(void **state)
 	strcpy(w->address, "[::1]:0");
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "[::1]:%d", rpc_server_port(w->server));
-	REOPEN(0);
+	REOPEN_CHANNEL(0);
 	start_held_call(w);
 	assert_non_null(sw_skip_prefix(rpc_stream_peer(w->held_stream)->address, "[::1]:"));
 }
@@ -199,7 +199,7 @@ static void the_peer_is_described_by_its_certificate(void **state)
 	struct pki_cert_info subject;
 
 	start_server(w);
-	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
+	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	start_held_call(w);
 	peer = rpc_stream_peer(w->held_stream);
 	assert_int_equal(pki_cert_info_from_pem(cert, &subject, NULL), 0);
@@ -228,7 +228,7 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 	assert_int_equal(rpc_tls_renew(tls, cert, key, "damaged", NULL), SW_EINVAL);
 	assert_int_equal(rpc_tls_renew(tls, "damaged", key, w->ca, NULL), SW_EINVAL);
 	start_server(w);
-	REOPEN(.tls = tls);
+	REOPEN_CHANNEL(.tls = tls);
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
@@ -254,17 +254,17 @@ static void an_anonymous_client_that_has_a_root_verifies_the_server(void **state
 	sw_autofree char *other_ca = NULL, *other_key = NULL;
 
 	start_server(w);
-	REOPEN(.tls = rpc_tls_new(NULL, NULL, NULL, NULL));
+	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, NULL, NULL));
 	expect_call(w, PUBLIC, 0, "");
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
 	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
-	REOPEN(.tls = rpc_tls_new(NULL, NULL, other_ca, NULL));
+	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, other_ca, NULL));
 	expect_call(w, PUBLIC, SW_EUNAVAIL, "cannot verify the other end's certificate: ");
 	w->second_server = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
 	assert_int_equal(rpc_server_listen_tls(w->second_server, "127.0.0.1:0", tls, NULL), 0);
 	rpc_tls_unref(tls);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second_server));
-	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
+	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
 	expect_call(w, PUBLIC, SW_EUNAVAIL,
 		    "belongs to cluster cluster2; this is cluster cluster1");
 }
@@ -281,7 +281,7 @@ static void the_server_picks_h2_among_the_offered_protocols(void **state)
 
 		SSL_CTX_set_alpn_protos(rpc_tls_ctx(tls), (const uint8_t *)offers[i],
 					(unsigned)strlen(offers[i]));
-		REOPEN(.tls = tls);
+		REOPEN_CHANNEL(.tls = tls);
 		expect_call(w, UNARY, i < 3 ? 0 : SW_EUNAVAIL, i < 3 ? "" : "TLS handshake");
 	}
 }
@@ -296,7 +296,7 @@ static void a_node_certificate_must_contain_a_node_id(void **state)
 				  DAY_MS, &cert, NULL),
 			 0);
 	start_server(w);
-	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
+	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	expect_call(w, UNARY, SW_EUNAVAIL, "");
 }
 
@@ -311,7 +311,7 @@ static void rechecking_admission_does_not_extend_the_grace_period(void **state)
 	sw_autoclose int idle_client_fd = -1;
 
 	start_server(w);
-	REOPEN(.keepalive_ms = DAY_MS);
+	REOPEN_CHANNEL(.keepalive_ms = DAY_MS);
 	start_held_call(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
 	assert_int_equal(rpc_tls_renew(w->held_stream->conn->tls, ca, ca_key, ca, NULL), 0);
@@ -334,16 +334,16 @@ static void each_kind_of_refusal_gives_the_expected_error(void **state)
 
 	start_server(w);
 	SSL_CTX_set_alpn_protos(rpc_tls_ctx(tls_without_h2), NULL, 0);
-	REOPEN(.tls = tls_without_h2);
+	REOPEN_CHANNEL(.tls = tls_without_h2);
 	expect_call(w, PUBLIC, SW_EUNAVAIL, "does not speak HTTP/2");
-	REOPEN(.tls = make_tls(w, "visitor", "cluster1", DAY_MS));
+	REOPEN_CHANNEL(.tls = make_tls(w, "visitor", "cluster1", DAY_MS));
 	expect_call(w, PUBLIC, SW_EUNAVAIL, "");
-	REOPEN(.tls = make_tls(w, PKI_OU_VIEWER, "cluster1", DAY_MS));
+	REOPEN_CHANNEL(.tls = make_tls(w, PKI_OU_VIEWER, "cluster1", DAY_MS));
 	expect_call(w, UNARY, SW_EDENIED, "is read-only");
 	w->refuse_all = true;
-	REOPEN(0);
+	REOPEN_CHANNEL(0);
 	expect_call(w, PUBLIC, SW_EREVOKED, "revoked yesterday");
-	assert_int_equal(w->calls_handled, 0);
+	assert_int_equal(w->calls_dispatched, 0);
 }
 
 static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections(void **state)
@@ -358,9 +358,9 @@ static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connect
 			 *chain = sw_asprintf("%s%s", cert, cross_signed_root);
 
 	start_server(w);
-	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
+	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	expect_call(w, UNARY, SW_EAUTH, "does not trust our certificate");
-	REOPEN(.tls = rpc_tls_new(chain, key, w->ca, NULL));
+	REOPEN_CHANNEL(.tls = rpc_tls_new(chain, key, w->ca, NULL));
 	assert_int_equal(rpc_tls_renew(start_held_call(w)->conn->tls, cert, key, ca, NULL), 0);
 	advance_clock(w, 20000);
 	expect_end(w, 2, SW_ECANCELED, "the root CA was rotated");
@@ -377,13 +377,13 @@ static void a_worker_may_be_the_server_if_allow_any_node_is_set(void **state)
 	w->server = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
 	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, NULL), 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
-	REOPEN(.tls = tls, .allow_any_node = true);
+	REOPEN_CHANNEL(.tls = tls, .allow_any_node = true);
 	expect_call(w, UNARY, SW_EUNSUPP, "has no method");
 }
 
 int main(void)
 {
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen_clock, teardown_frozen_clock)
 	const struct CMUnitTest tests[] = {
 		TEST(every_address_of_a_name_is_tried_eventually),
 		TEST(the_error_says_why_an_address_is_unusable),

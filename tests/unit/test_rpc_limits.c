@@ -4,18 +4,20 @@
  * presents a certificate, and silent until the peer sends something. The clock moves only when a
  * test calls advance_clock().
  *
- * The helpers come from rpc_connections.h. UNTIL runs the event loop until a condition holds.
- * REOPEN replaces the client's channel with one that has the given options. expect_call makes a
- * call, and checks its error code and message. expect_end waits until the given number of calls
- * have ended, and checks the last of them in the same way. start_held_call starts a call that the
- * server leaves unanswered, and stores the server's stream in w->held_stream. A channel whose
- * address is "no port" can never connect.
+ * The test fixture, `struct world`, and these helpers come from rpc_connections.h:
+ * - UNTIL runs the event loop until a condition holds.
+ * - REOPEN_CHANNEL replaces the client's channel with one that has the given options.
+ * - expect_call makes a call and checks its error code and message.
+ * - expect_end waits until the given number of calls have ended, and checks the last call's error
+ *   code and message.
+ * - start_held_call starts a call that the server leaves unanswered. It stores the server's stream
+ *   in w->held_stream.
  */
 #include "tests/unit/rpc_connections.h"
 
 /* ---- Limits on connections, calls and messages ---- */
 
-static void too_many_connections_from_one_address_evict_its_oldest_silent_one(void **state)
+static void an_address_over_its_limit_loses_its_oldest_silent_connection(void **state)
 {
 	struct world *w = *state;
 	int fds[66]; /* 1 from 127.0.0.2 and 65 from 127.0.0.3; the limit per address is 64 */
@@ -29,9 +31,9 @@ static void too_many_connections_from_one_address_evict_its_oldest_silent_one(vo
 		UNTIL(w->server->n_conns == i);
 		fds[i] = connect_from(w, 3);
 	}
-	UNTIL(is_closed(fds[2]));
+	UNTIL(is_closed_by_peer(fds[2]));
 	for (size_t i = 0; i < SW_COUNT(fds); i++) {
-		assert_int_equal(is_closed(fds[i]), i == 2);
+		assert_int_equal(is_closed_by_peer(fds[i]), i == 2);
 		close(fds[i]);
 	}
 }
@@ -134,7 +136,7 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 
 	start_server(w);
 	w->server->options.max_message_bytes = 100;
-	REOPEN(.max_message_bytes = 100);
+	REOPEN_CHANNEL(.max_message_bytes = 100);
 	for (unsigned over_limit = 0; over_limit < 2; over_limit++) {
 		int code = over_limit ? SW_ETOOBIG : 0;
 		const char *error = over_limit ? "exceeds the limit of 100 bytes" : "";
@@ -166,24 +168,24 @@ static void a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent(vo
 	struct rpc_stream *s;
 	uint32_t flags = 0;
 
-	strcpy(w->address, "no port");
+	strcpy(w->address, "no port"); /* an invalid address, so the channel never connects */
 	start_channel(w, NULL);
 	s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
 	stream_force_send(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_PREFIX_BYTES);
 	assert_true(s->queue_full);
 	assert_false(send_request(s, 1));
-	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
+	stream_dequeue_output(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
 	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 0);
-	stream_provide_data(s, bytes, 1, &flags);
+	stream_dequeue_output(s, bytes, 1, &flags);
 	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 1);
 	rpc_stream_notify_when_empty(s);
-	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
+	stream_dequeue_output(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
 	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 1);
 	assert_int_equal(s->out.len, 1); /* The bytes that were sent have been freed. */
-	stream_provide_data(s, bytes, 1, &flags);
+	stream_dequeue_output(s, bytes, 1, &flags);
 	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 2);
 	assert_int_equal(s->out.len, 0);
@@ -223,7 +225,7 @@ static size_t discard_input(struct conn *c)
 	return n > 0 ? (size_t)n : 0;
 }
 
-static void sending_resumes_when_the_socket_has_room_even_if_the_peer_is_silent(void **state)
+static void sending_resumes_when_the_socket_has_room_even_if_the_peer_sends_nothing(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
@@ -279,7 +281,7 @@ static void connections_over_the_limit_are_closed(void **state)
 	w->server->options.max_connections = 1;
 	expect_call(w, UNARY, 0, "");
 	surplus_fd = connect_from(w, 1);
-	UNTIL(is_closed(surplus_fd));
+	UNTIL(is_closed_by_peer(surplus_fd));
 }
 
 static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void **state)
@@ -288,7 +290,7 @@ static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void *
 	struct rpc_stream *s;
 
 	start_server(w);
-	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
+	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
 	expect_call(w, PUBLIC, 0, "");
 	s = rpc_call(w->channel, &methods[PUBLIC], 0, &client_ops, w);
 	assert_int_equal(nghttp2_session_get_remote_settings(
@@ -392,9 +394,9 @@ static void a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state(void 
 
 int main(void)
 {
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen_clock, teardown_frozen_clock)
 	const struct CMUnitTest tests[] = {
-		TEST(too_many_connections_from_one_address_evict_its_oldest_silent_one),
+		TEST(an_address_over_its_limit_loses_its_oldest_silent_connection),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
 		TEST(the_oldest_connection_is_evicted_only_if_none_is_silent),
 		TEST(the_limit_per_peer_counts_live_connections_with_the_same_name_and_role),
@@ -402,7 +404,7 @@ int main(void)
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),
 		TEST(a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent),
 		TEST(a_full_socket_delays_messages_without_losing_them),
-		TEST(sending_resumes_when_the_socket_has_room_even_if_the_peer_is_silent),
+		TEST(sending_resumes_when_the_socket_has_room_even_if_the_peer_sends_nothing),
 		TEST(both_ends_announce_their_limits),
 		TEST(a_peer_that_does_not_speak_http2_is_disconnected),
 		TEST(connections_over_the_limit_are_closed),

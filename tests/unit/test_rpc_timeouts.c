@@ -4,10 +4,10 @@
  * only when a test calls advance_clock().
  *
  * The helpers come from rpc_connections.h. UNTIL runs the event loop until a condition holds.
- * REOPEN replaces the client's channel with one that has the given options. expect_call makes a
- * call, and checks its error code and message. expect_end waits until the given number of calls
- * have ended, and checks the last of them in the same way. start_held_call starts a call that the
- * server leaves unanswered, and stores the server's stream in w->held_stream. Some tests use
+ * REOPEN_CHANNEL replaces the client's channel with one that has the given options. expect_call
+ * makes a call, and checks its error code and message. expect_end waits until the given number of
+ * calls have ended, and checks the last of them in the same way. start_held_call starts a call that
+ * the server leaves unanswered, and stores the server's stream in w->held_stream. Some tests use
  * the invalid address "no port" to keep a channel from connecting.
  */
 #include "tests/unit/rpc_connections.h"
@@ -25,7 +25,7 @@ static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		struct conn *c;
 
-		REOPEN(.keepalive_ms = cases[i].keepalive_ms);
+		REOPEN_CHANNEL(.keepalive_ms = cases[i].keepalive_ms);
 		c = start_held_call(w)->conn;
 		expect_call(w, UNARY, 0, "");
 		for (int ping = 0; ping < 10; ping++) {
@@ -52,7 +52,7 @@ static void connecting_to_a_silent_server_times_out(void **state)
 	assert_int_equal(sw_listen_tcp("127.0.0.1:0", &fd, NULL), 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", sw_socket_port(fd));
 	for (unsigned i = 0; i < 2; i++) {
-		REOPEN(.connect_timeout_ms = i * 700); /* 0 selects the default of 5 s */
+		REOPEN_CHANNEL(.connect_timeout_ms = i * 700); /* 0 selects the default of 5 s */
 		start_call(w, &methods[UNARY]);
 		advance_clock(w, 0);
 		advance_clock(w, i == 0 ? 4999 : 699);
@@ -70,12 +70,12 @@ static void anonymous_connections_expire(void **state)
 
 	start_server(w);
 	silent_fd = connect_from(w, 1);
-	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
+	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
 	expect_call(w, PUBLIC, 0, "");
 	advance_clock(w, RPC_HANDSHAKE_TIMEOUT_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 2);
 	advance_clock(w, 1);
-	UNTIL(is_closed(silent_fd));
+	UNTIL(is_closed_by_peer(silent_fd));
 	advance_clock(w, RPC_ANONYMOUS_LIFETIME_MS - RPC_HANDSHAKE_TIMEOUT_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 1);
 	advance_clock(w, 1);
@@ -101,7 +101,7 @@ static void each_call_ends_at_its_own_deadline(void **state)
 
 	for (unsigned i = 3; i > 0; i--)
 		start_unary_call(w, &methods[SLOW], "", i * 1000);
-	UNTIL(w->calls_handled == 3);
+	UNTIL(w->calls_dispatched == 3);
 	uv_read_stop(&newest_conn(w->server)->uv.stream); /* The server sees no cancellation. */
 	for (unsigned i = 1; i <= 3; i++) {
 		advance_clock(w, 999);
@@ -186,7 +186,7 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	uint64_t delay_ms = 0;
 
-	REOPEN(.address = "no port");
+	REOPEN_CHANNEL(.address = "no port");
 	rpc_channel_keep_connected(w->channel, true);
 	advance_clock(w, 0);
 	for (unsigned i = 0; i < 12; i++) {
@@ -251,7 +251,7 @@ static void idle_clients_and_health_watches_do_not_delay_closing(void **state)
 	rpc_stream_half_close(watch);
 	UNTIL(watch->n_received == 1);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
-	UNTIL(w->server_closed && is_closed(silent_fd) && w->client_calls_ended == 1);
+	UNTIL(w->server_closed && is_closed_by_peer(silent_fd) && w->client_calls_ended == 1);
 }
 
 static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state)
@@ -331,7 +331,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 
 	for (unsigned i = 0; i < SW_COUNT(addresses); i++) {
 		w->channel_closed = false;
-		REOPEN(.address = addresses[i]);
+		REOPEN_CHANNEL(.address = addresses[i]);
 		/* Run the channel's event dispatcher (its hub), so that it starts connecting. */
 		hub_run(start_call(w, &methods[UNARY])->hub);
 		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
@@ -426,7 +426,7 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 
 int main(void)
 {
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen_clock, teardown_frozen_clock)
 	const struct CMUnitTest tests[] = {
 		TEST(keepalives_distinguish_an_idle_server_from_a_dead_one),
 		TEST(connecting_to_a_silent_server_times_out),

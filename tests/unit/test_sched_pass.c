@@ -49,7 +49,8 @@ static void commit(void)
 
 	store_tx_free(fixture.tx);
 	assert_int_equal(
-		store_apply(fixture.store, store_index(fixture.store) + 1, packed, n, NULL), 0);
+		store_apply(fixture.store, store_applied_index(fixture.store) + 1, packed, n, NULL),
+		0);
 	fixture.tx = store_tx_new(fixture.store, ++fixture.now_ms);
 }
 
@@ -332,8 +333,8 @@ static void a_node_without_a_description_has_no_resources(void **state)
 	assert_string_equal(commit_and_explain(1),
 			    "insufficient resources (memory: 1 MiB requested, 0 of 0 MiB free);"
 			    "not available for new tasks (it is paused);");
-	assert_true(sched_task_may_stay(store_revision(fixture.store, 1)->task,
-					store_node(fixture.store, 1)));
+	assert_true(sched_task_may_stay_on_node(store_revision(fixture.store, 1)->task,
+						store_node(fixture.store, 1)));
 }
 
 static void a_task_without_a_revision_has_no_requirements(void **state)

@@ -93,6 +93,7 @@ static void errors_say_whether_a_secret_or_a_config_is_at_fault_and_why(void **s
 		{true, 1, "root", "", "secret owner \"root\" is not a numeric user or group ID"},
 		{false, 2, "1", "4294967296",
 		 "config owner \"4294967296\" is not a numeric user or group ID"},
+		/* In these messages, "key" is the name of the secret or config. */
 		{true, 2, "", "", "secret key has not arrived from the manager"},
 		{false, 1, "", "", "config key has not arrived from the manager"},
 	};

@@ -174,9 +174,9 @@ static struct node *node_new(struct world *w, const char *ou)
 	 * leaks.
 	 */
 	static struct node nodes[16], *next = nodes;
-	static const struct rpc_table end_of_tables = {0};
+	static const struct rpc_method_table end_of_tables = {0};
 	struct node *node = next++;
-	const struct rpc_table tables[] = {{manager_methods, &node->manager}, end_of_tables};
+	const struct rpc_method_table tables[] = {{manager_methods, &node->manager}, end_of_tables};
 	const struct rpc_server_options options = {.tables = tables};
 	struct sw_error err;
 	struct credentials creds;

@@ -32,7 +32,7 @@ static struct fixture {
 	bool queue_full;                  /* makes rpc_stream_send refuse messages */
 	unsigned n_connection_attempts, n_cancels, n_hellos, n_heartbeats, n_statuses,
 		last_batch_size;
-	unsigned n_assignment_updates, n_removals, n_cert_rejections, n_address_saves;
+	unsigned n_assignment_updates, n_node_removals, n_cert_rejections, n_address_saves;
 } fixtures[16], *f = fixtures;
 
 /* ---- fakes ---- */
@@ -114,7 +114,7 @@ static void node_on_assignments(void *arg, const Pb__Assignments *m)
 static void node_on_removed(void *arg)
 {
 	(void)arg;
-	f->n_removals++;
+	f->n_node_removals++;
 }
 
 static void node_on_cert_rejected(void *arg)
@@ -153,7 +153,7 @@ static int setup(void **state)
 	f++;
 	loop_time_freeze();
 	/* Start the clock at the beginning of a heartbeat interval. */
-	frozen_at_ms += (int64_t)sw_ms_to_next_period(CLUSTER_DEFAULT_HEARTBEAT_MS);
+	frozen_at_ms += (int64_t)sw_ms_until_next_period(CLUSTER_DEFAULT_HEARTBEAT_MS);
 	uv_loop_init(&f->loop);
 	sw_rand_init(&f->rand, 1);
 	f->identity = (struct identity){.cert = "cert",
@@ -245,7 +245,7 @@ static void an_error_on_the_stream_of_a_stopped_session_has_no_effect(void **sta
 		end_stream(codes[i]);
 		assert_false(uv_loop_alive(&f->loop));
 	}
-	assert_int_equal(f->n_removals + f->n_cert_rejections, 0);
+	assert_int_equal(f->n_node_removals + f->n_cert_rejections, 0);
 }
 
 static void a_restarted_session_waits_for_its_previous_stream_to_end(void **state)

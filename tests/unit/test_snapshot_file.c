@@ -71,8 +71,8 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 					&bytes_left, &err),
 			 0);
 	assert_string_equal(sync_log, "fd"); /* first the file, then its directory */
-	snapshot_remove_below("snapshots", SNAPSHOT_INDEX - 1);
-	snapshot_remove_below("snapshots", SNAPSHOT_INDEX);
+	snapshot_remove_older_than("snapshots", SNAPSHOT_INDEX - 1);
+	snapshot_remove_older_than("snapshots", SNAPSHOT_INDEX);
 	assert_true(can_load(seal, SNAPSHOT_SIZE));
 	assert_false(can_load(seal, SNAPSHOT_SIZE - 1));
 	assert_int_equal(glob("snapshots/*", 0, NULL, &files), 0);
@@ -86,7 +86,7 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 					    &bytes_left, &err),
 			     0);
 	dir_sync_fails = false;
-	snapshot_remove_below("snapshots", SNAPSHOT_INDEX + 1);
+	snapshot_remove_older_than("snapshots", SNAPSHOT_INDEX + 1);
 	assert_int_equal(rmdir("snapshots"), 0);
 	seal_free(seal);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, &err), 0);

@@ -43,18 +43,18 @@ static void stalls_of_a_second_or_more_add_up(void **state)
 }
 
 /*
- * Periodic timers take their delay from sw_ms_to_next_period so that they fire together, no matter
- * when they were started.
+ * Periodic timers take their delay from sw_ms_until_next_period so that they fire together, no
+ * matter when they were started.
  */
 static void a_periodic_timer_is_due_at_the_next_multiple_of_its_period(void **state)
 {
 	(void)state;
 	fake_now_ms = 7001;
-	assert_int_equal(sw_ms_to_next_period(1000), 999);
+	assert_int_equal(sw_ms_until_next_period(1000), 999);
 	fake_now_ms = 7700;
-	assert_int_equal(sw_ms_to_next_period(500), 300);
+	assert_int_equal(sw_ms_until_next_period(500), 300);
 	fake_now_ms = 8000;
-	assert_int_equal(sw_ms_to_next_period(1000), 1000);
+	assert_int_equal(sw_ms_until_next_period(1000), 1000);
 }
 
 int main(void)

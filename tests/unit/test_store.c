@@ -255,7 +255,7 @@ static void a_snapshot_survives_a_round_trip(void **state)
 	assert_int_equal(commit(s, tx), 0);
 	n = save_snapshot(s, saved, sizeof saved, 7);
 	assert_int_equal(store_restore(restored, saved, n, &err), 0);
-	assert_int_equal(store_index(restored), store_index(s));
+	assert_int_equal(store_applied_index(restored), store_applied_index(s));
 	assert_true(store_digest(restored) == store_digest(s));
 	assert_int_equal(save_snapshot(restored, saved_again, sizeof saved_again, 4096), n);
 	assert_memory_equal(saved, saved_again, n);
@@ -381,7 +381,7 @@ static void invalid_commands_are_refused(void **state)
 
 	(void)state;
 	assert_int_equal(store_apply(s, 100, "\xff\xff\xff", 3, &err), SW_ECORRUPT);
-	assert_int_equal(store_index(s), 100);
+	assert_int_equal(store_applied_index(s), 100);
 	assert_non_null(store_service(s, 7));
 	store_free(s);
 }
@@ -670,7 +670,7 @@ static void a_restore_replaces_the_whole_state_and_needs_an_intact_snapshot(void
 	for (size_t size = 0; size <= n + 1; size++) {
 		assert_int_equal(store_restore(target, data, size, NULL),
 				 size == n ? 0 : SW_ECORRUPT);
-		assert_true(size != n || store_index(target) == 1);
+		assert_true(size != n || store_applied_index(target) == 1);
 	}
 	assert_int_equal(store_count(target, PB__KIND__KIND_SERVICE), 0);
 	/* Change the row's ID from 7 to 9. Only the digest can reveal this damage. */

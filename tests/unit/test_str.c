@@ -1,7 +1,7 @@
 // links: base
 /*
- * Tests the helpers that parse numbers, hex, base64 and socket addresses, truncate text, and listen
- * on a port.
+ * Tests the parsers for numbers, hex, base64 and socket addresses. Also tests the helpers that
+ * truncate text, validate an interface name and listen on a port.
  */
 #include "base/listen.h"
 #include "base/mem.h"

@@ -331,21 +331,21 @@ static void set_up_gate_network(struct fixture *f)
 	run_shell("ip address add 192.168.77.1/24 dev up0 && ip address add fd77::1/64 dev up0 "
 		  "nodad && "
 		  "ip address add 172.18.0.1/16 dev gw0 && ip address add %s/112 dev gw0 nodad",
-		  addr_text(ADDR_IPV6, GATEWAY).text);
+		  addr_format(ADDR_IPV6, GATEWAY).text);
 	run_shell("nsenter -t %d -n sh -c 'ip address add 192.168.77.99/24 dev eth0 && "
 		  "ip address add fd77::99/64 dev eth0 nodad && ip link set eth0 up && "
 		  "ip route add 198.18.0.0/15 via 192.168.77.1 && "
 		  "ip route add %s/111 via fd77::1'",
-		  f->client.pid, addr_text(ADDR_IPV6, node_identity_address(0)).text);
+		  f->client.pid, addr_format(ADDR_IPV6, node_identity_address(0)).text);
 	for (uint32_t i = 1; i <= 6; i++)
 		run_shell("nsenter -t %d -n sh -c 'ip address add %s/16 dev eth0 && "
 			  "ip address add %s/112 dev eth0 nodad'",
-			  f->servers[0].pid, addr_text(ADDR_IPV4, GATEWAY + i).text,
-			  addr_text(ADDR_IPV6, GATEWAY + i).text);
+			  f->servers[0].pid, addr_format(ADDR_IPV4, GATEWAY + i).text,
+			  addr_format(ADDR_IPV6, GATEWAY + i).text);
 	run_shell("nsenter -t %d -n sh -c 'ip link set eth0 up && ip route add default via "
 		  "172.18.0.1 && "
 		  "ip route add default via %s'",
-		  f->servers[0].pid, addr_text(ADDR_IPV6, GATEWAY).text);
+		  f->servers[0].pid, addr_format(ADDR_IPV6, GATEWAY).text);
 	start_serving_at(&f->servers[0], in6addr_any, TARGET_PORT);
 }
 
@@ -470,7 +470,7 @@ static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned
 						    .node_number = SELF,
 						    .vxlan_port = 4789,
 						    .encrypted_vxlan_port = 4790,
-						    .gate_interface = "xup",
+						    .interface_to_gate = "xup",
 						    .wireguard_interface = "xwg"};
 	struct gate_port ports[] = {{.published = PUBLISHED_PORT},
 				    {.published = PUBLISHED_PORT + 1}};

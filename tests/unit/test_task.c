@@ -233,18 +233,18 @@ struct rt_container *rt_find(struct rt *rt, const char *id)
 	return c;
 }
 
-struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
+struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after)
 {
 	(void)rt, (void)after;
 	return NULL;
 }
 
-const char *rt_id(const struct rt_container *c)
+const char *rt_container_id(const struct rt_container *c)
 {
 	return c->id;
 }
 
-pid_t rt_pid(const struct rt_container *c)
+pid_t rt_container_pid(const struct rt_container *c)
 {
 	(void)c;
 	return 77;
@@ -439,7 +439,7 @@ static void exit_container(struct rt_container *c, int code)
 {
 	const struct rt_exit result = {.code = code};
 
-	tasks_on_exit(fixture->tasks, c, &result);
+	tasks_on_container_exit(fixture->tasks, c, &result);
 }
 
 /* ---- setup ---- */

@@ -2,7 +2,7 @@
 /*
  * Tests the data and the status that a caller receives when it copies files out of a container. The
  * agent runs the program swarm-tar to pack the files; here, a child process of the test stands in
- * for it.
+ * for it. The test fixture is `struct world`, from rpc_world.h.
  */
 #include "agent/call/call.h"
 #include "base/process.h"
@@ -68,6 +68,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 	((struct world *)arg)->bytes_received += ((const Pb__CopyReply *)m)->data.len;
 }
 
+/* copy_on_call, the agent's handler for the Copy method, is the code under test. */
 static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
 	 RPC_BIDI, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, copy_on_call},
@@ -90,7 +91,7 @@ static void run_copy(struct world *w, bool slow_reader)
 	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
 						  .on_end = client_on_end};
 	struct call_env env = {.loop = &w->loop};
-	const struct rpc_table tables[] = {{served_methods, &env}, {0}};
+	const struct rpc_method_table tables[] = {{served_methods, &env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	Pb__CopyRequest request = PB__COPY_REQUEST__INIT;
 	Pb__CopyStart start = PB__COPY_START__INIT;
@@ -109,8 +110,8 @@ static void run_copy(struct world *w, bool slow_reader)
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	rpc_stream_pause(s, slow_reader);
-	while (slow_reader &&
-	       (server_stream(w) == NULL || rpc_stream_queued(server_stream(w)) < RPC_QUEUE_BYTES))
+	while (slow_reader && (server_stream(w) == NULL ||
+			       rpc_stream_queued_bytes(server_stream(w)) < RPC_QUEUE_BYTES))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	rpc_stream_pause(s, false);
 	run_until(w, &w->client_calls_ended, 1);

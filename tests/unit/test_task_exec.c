@@ -91,7 +91,7 @@ static struct rpc_stream *start_exec(struct world *w, struct call_env *env, bool
 {
 	static const struct rpc_stream_ops ops = {.on_message = client_on_exec_reply,
 						  .on_end = client_on_end};
-	const struct rpc_table tables[] = {{served_methods, env}, {0}};
+	const struct rpc_method_table tables[] = {{served_methods, env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	char *command[] = {(char *)"sleep"};
 	Pb__ExecRequest request = PB__EXEC_REQUEST__INIT;

@@ -93,7 +93,7 @@ static void forward_one_connection(struct world *w, bool fill_queue)
 	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
 						  .on_end = client_on_end};
 	struct call_env env = {.loop = &w->loop};
-	const struct rpc_table tables[] = {{served_methods, &env}, {0}};
+	const struct rpc_method_table tables[] = {{served_methods, &env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	struct sockaddr_in address = {.sin_family = AF_INET,
 				      .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};

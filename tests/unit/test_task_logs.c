@@ -125,7 +125,7 @@ static struct rpc_stream *request_logs(struct world *w, const struct call_env *e
 	static const struct rpc_stream_ops ops = {.on_message = caller_on_line,
 						  .on_end = caller_on_end};
 	static uint64_t service_id = 7;
-	const struct rpc_table tables[] = {{served_methods, (void *)env}, {0}};
+	const struct rpc_method_table tables[] = {{served_methods, (void *)env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_stream *s;
 

@@ -1,8 +1,8 @@
 // links: base
 /*
- * Tests the rendering of Go-style templates, including the position and reason that each error
- * reports. In "check mode" (`check_only`), a template is validated before its values are known. The
- * "work limit" is the maximum number of steps that evaluating a template may take.
+ * Tests the rendering of Go-style templates, including the position and message of each error. In
+ * "check mode" (`check_only`), a template is validated before its values are known.
+ * The "work limit" is the maximum number of steps that evaluating a template may take.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -241,7 +241,7 @@ static void check_mode_accepts_expressions_that_depend_on_unknown_values(void **
 				     "template:1:18: can't evaluate field Nope");
 }
 
-static void a_failed_lookup_fails_the_template(void **state)
+static void rendering_fails_if_a_lookup_fails(void **state)
 {
 	(void)state;
 	assert_render_fails("a{{secret \"none\"}}", "template:1:4: there is no secret \"none\"");
@@ -388,7 +388,7 @@ static void an_argument_may_be_negative(void **state)
 	assert_renders("{{eq .N -1}} {{print -2 -}} !", "false -2!");
 }
 
-static void variables_last_until_their_block_ends(void **state)
+static void variables_are_scoped_to_their_block(void **state)
 {
 	(void)state;
 	assert_renders("{{$s := .Sub}}{{$s.Deep}} {{$s | len}}", "x 1");
@@ -449,7 +449,7 @@ static void the_size_of_values_and_the_number_of_variables_are_limited(void **st
 		"{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = json "
 		"$a}}{{end}}",
 		"template:1:67: an argument of json is too long");
-	/* A single operation on a large value uses up many steps of the work limit. */
+	/* A single operation on a large value uses up a large part of the work limit. */
 	assert_render_fails(
 		"{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		"$a}}{{end}}{{range split `,,,,,,,,,` `,`}}{{if split $a `a`}}{{end}}{{end}}",
@@ -473,9 +473,7 @@ static void templates_exactly_at_the_limits_are_accepted(void **state)
 		sw_buf_add_str(&declarations, "{{$a:=1}}");
 	sw_buf_add_str(&declarations, "{{$a = 2}}{{$a}}");
 	assert_renders(sw_buf_str(&declarations), "2");
-	/*
-	 * A loop's variables count toward the limit on variables only once, not once per iteration.
-	 */
+	/* A loop's variables are counted only once, not once per iteration. */
 	assert_renders("{{range $i, $v := split `,,,,,,,,,,,,,,,,,,,,` `,`}}{{$v}}{{end}}", "");
 	assert_renders("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		       "$a}}{{end}}{{len $a}}",
@@ -493,11 +491,11 @@ int main(void)
 		cmocka_unit_test(the_size_of_values_and_the_number_of_variables_are_limited),
 		cmocka_unit_test(templates_exactly_at_the_limits_are_accepted),
 		cmocka_unit_test(the_examples_from_the_docker_manual_work),
-		cmocka_unit_test(variables_last_until_their_block_ends),
+		cmocka_unit_test(variables_are_scoped_to_their_block),
 		cmocka_unit_test(each_error_includes_its_position),
 		cmocka_unit_test(check_mode_validates_branches_that_are_not_taken),
 		cmocka_unit_test(check_mode_accepts_expressions_that_depend_on_unknown_values),
-		cmocka_unit_test(a_failed_lookup_fails_the_template),
+		cmocka_unit_test(rendering_fails_if_a_lookup_fails),
 		cmocka_unit_test(nesting_depth_and_output_size_are_limited),
 		cmocka_unit_test(a_missing_field_is_an_error_but_a_missing_map_key_is_not),
 		cmocka_unit_test(only_the_branch_that_is_taken_produces_output),

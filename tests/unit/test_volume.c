@@ -245,8 +245,8 @@ static void volume_names_are_limited_to_255_characters(void **state)
 	assert_true(vol_name_is_valid(name + 1));
 	assert_false(vol_name_is_valid(""));
 	/* These look like the names of anonymous volumes, but are not. */
-	assert_null(vol_owner_of_anonymous("anon-ymous"));
-	assert_null(vol_owner_of_anonymous("data-1"));
+	assert_null(vol_container_id_from_anonymous_name("anon-ymous"));
+	assert_null(vol_container_id_from_anonymous_name("data-1"));
 }
 
 static void populating_handles_missing_folders_conflicts_and_deep_trees(void **state)

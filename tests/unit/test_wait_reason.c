@@ -1,6 +1,6 @@
 // links: agent_task
 /*
- * Tests how a task that is stuck in one step of its lifecycle reports what it is waiting for.
+ * Tests the wait reason, which explains why a task is stuck in one step of its lifecycle.
  * format_wait_reason takes the step, the operation in progress on the task's container (or NULL),
  * and the task's status message.
  */

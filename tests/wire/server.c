@@ -263,7 +263,7 @@ static void stdin_on_read(uv_stream_t *in, ssize_t n, const uv_buf_t *buf)
 
 int main(int argc, char **argv)
 {
-	const struct rpc_table tables[] = {{methods, NULL}, {0}};
+	const struct rpc_method_table tables[] = {{methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_server *s;
 	struct rpc_tls *tls;

@@ -1,11 +1,13 @@
-// What the page knows about the cluster, and the connection that keeps this data up to date. The data is an "overview":
-// a grid with services as rows and nodes as columns. In a large cluster, several services or nodes are collapsed into a
-// group that shares one row or column. The user can expand such a group.
+// Holds the page's data about the cluster, and keeps it up to date. The data is an "overview": a grid with services as
+// rows and nodes as columns. In a large cluster, several services or nodes are collapsed into a group that shares one
+// row or column. The heading of such a row or column has a `fold` field that identifies the group. The user can expand
+// a group.
 import { Connection } from './connection.js';
 
 const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview of the cluster every second
 const FIRST_OVERVIEW_TIMEOUT_MS = 30e3;
-const LEADERLESS_TIMEOUT_MS = 15e3; // a manager with no leader for this long may be isolated, so we try another
+// If a manager has had no leader for this long, it may be isolated, so we try another manager.
+const LEADERLESS_TIMEOUT_MS = 15e3;
 
 export const cluster = {
 	overview: null, // the latest overview: an OverviewReply with all of its rows and columns
@@ -61,8 +63,8 @@ export function setExpandedGroups(groups) {
 }
 
 /**
- * Sets the search text. If any row or column is a collapsed group (`heading.fold`), this also restarts the overview
- * stream, so that each match gets its own row or column.
+ * Sets the search text. If any row or column is a collapsed group, this also restarts the overview stream, so that
+ * each match gets its own row or column.
  */
 export function setSearch(text) {
 	const { rows = [], columns = [] } = cluster.overview ?? {};
@@ -73,7 +75,10 @@ export function setSearch(text) {
 		overviewAbortController.abort();
 }
 
-/** A reply contains only the rows and columns that changed. The others are taken from the previous overview. */
+/**
+ * Returns the row or column for each key. A reply contains only those that changed, so the others are taken from the
+ * previous overview.
+ */
 function mergeByKey(keys, previous = [], changed) {
 	const itemByKey = new Map([...previous, ...changed].map(item => [item.heading.key, item]));
 
@@ -119,7 +124,7 @@ function followOverview() {
 	});
 }
 
-/** Keeps reconnecting, trying each manager in turn, until the access key is refused. */
+/** Connects to a manager, and tries the next one whenever the connection fails. Stops if the access key is refused. */
 export async function connect(key) {
 	setInterval(() => Date.now() > overviewDeadline && connection.close(), 1000);
 	for (let attempt = 0, failures = 0; cluster.outage?.code !== 'WRONG_KEY'; attempt++) {

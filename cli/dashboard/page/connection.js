@@ -13,8 +13,8 @@ export class Connection {
 	#hello = Promise.withResolvers();
 
 	/**
-	 * Resolves to the server's hello message, { write, manager }: whether changes are allowed, and the manager's
-	 * name. Rejects with the code WRONG_KEY or NO_SERVER.
+	 * Resolves to the server's hello message, in which `write` says whether changes are allowed and `manager` is the
+	 * manager's name. Rejects with the code WRONG_KEY or NO_SERVER.
 	 */
 	hello = this.#hello.promise;
 

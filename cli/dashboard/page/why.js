@@ -20,6 +20,7 @@ function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
 	let isFetching = false;
 
 	async function refresh() {
+		// dataChanged remembers the previous data for each element; errorBox only serves as the key.
 		if (isFetching ||
 			!dataChanged(errorBox,
 				[watchedState(), Math.floor(cluster.overview.time_ms / REFRESH_INTERVAL_MS)]))
@@ -46,8 +47,8 @@ const factList = pairs =>
 
 /** Draws the service's tasks as blocks. During an update, the old and new versions are shown separately. */
 function tasksByVersion(row) {
-	const [from, to] = versionNames(row), { running, ...otherCounts } = row.total;
-	const groups = row.updating ? [[to, otherCounts], [from, { running }]]
+	const [oldVersion, newVersion] = versionNames(row), { running, ...otherCounts } = row.total;
+	const groups = row.updating ? [[newVersion, otherCounts], [oldVersion, { running }]]
 		: [[row.image.split(':').at(-1), row.total]];
 
 	return groups.filter(([, counts]) => countTasks(counts) > 0).map(([name, counts]) =>
@@ -57,8 +58,8 @@ function tasksByVersion(row) {
 }
 
 /**
- * Draws a chart that compares what a task requests with what is free on the nodes that come closest to having enough.
- * The chart shows either memory or CPU, whichever is scarcer.
+ * Draws a chart that compares a task's request with each node's free resources. The chart lists the nodes that come
+ * closest to having enough. It shows either memory or CPU, whichever is scarcer.
  */
 function shortageChart({ reservation: requested, nodes, count: nodeCount }) {
 	const freeToRequestedRatio = (node, resource) =>

@@ -312,7 +312,7 @@ static int check_onbuild_instr(struct bld_instr *instr, struct sw_error *err)
 	return 0;
 }
 
-char *bld_instr_trigger_text(const struct bld_instr *instr)
+char *bld_instr_onbuild_trigger(const struct bld_instr *instr)
 {
 	const struct bld_node *trigger = instr->node->trigger;
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);

@@ -104,7 +104,7 @@ const char *bld_instr_nth_flag_value(const struct bld_instr *instr, enum bld_fla
 /** Whether a boolean flag was given and is true. */
 bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag);
 /** The text of the instruction after ONBUILD, with its heredocs. The caller frees the result. */
-char *bld_instr_trigger_text(const struct bld_instr *instr);
+char *bld_instr_onbuild_trigger(const struct bld_instr *instr);
 const char *bld_instr_kind_name(enum bld_instr_kind k);
 /**
  * For ADD and COPY: the index of the heredoc that node->args[arg_index] refers to, or -1 if that

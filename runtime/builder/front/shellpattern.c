@@ -11,7 +11,7 @@
 #include "base/str.h"
 
 enum { STEPS_MAX = 20000000, RESULT_MAX_BYTES = 1 << 20 };
-enum { ANY_TEXT = 0x110000, ANY_CHAR }; /* wildcards; these values lie outside Unicode */
+enum { ANY_STRING = 0x110000, ANY_CHAR }; /* the wildcards * and ?; not valid code points */
 enum { NO_MATCH = -1, TOO_MANY_STEPS = -2 };
 
 struct decoded_text { /* an invalid UTF-8 byte counts as one character */
@@ -54,7 +54,7 @@ static struct decoded_text decode_text(const char *s, bool is_pattern)
 		if (is_pattern && c == '\\' && s[1] != 0)
 			c = decode_char(++s, &len);
 		else if (is_pattern && c == '*')
-			c = ANY_TEXT;
+			c = ANY_STRING;
 		else if (is_pattern && c == '?')
 			c = ANY_CHAR;
 		t.chars[t.n++] = c;
@@ -80,14 +80,14 @@ static void reverse_text(struct decoded_text *t)
 static void add_position(const struct matcher *m, bool *set, size_t position)
 {
 	set[position] = true;
-	while (position < m->pattern->n && m->pattern->chars[position] == ANY_TEXT)
+	while (position < m->pattern->n && m->pattern->chars[position] == ANY_STRING)
 		set[++position] = true;
 }
 
 /*
- * Matches the pattern against the value, beginning at the index `start`. Returns the index just
- * past the shortest match, or past the longest if `longest` is set. On failure, returns NO_MATCH or
- * TOO_MANY_STEPS.
+ * Matches the pattern against the part of the value that begins at index `start`. Returns the index
+ * just past the shortest match, or past the longest if `longest` is set. On failure, returns
+ * NO_MATCH or TOO_MANY_STEPS.
  */
 static ssize_t match_at(struct matcher *m, size_t start, bool longest)
 {
@@ -111,9 +111,9 @@ static ssize_t match_at(struct matcher *m, size_t start, bool longest)
 			uint32_t expected = m->pattern->chars[k];
 
 			if (!m->current[k] ||
-			    (expected < ANY_TEXT && expected != m->value->chars[i]))
+			    (expected < ANY_STRING && expected != m->value->chars[i]))
 				continue;
-			add_position(m, m->next, expected == ANY_TEXT ? k : k + 1);
+			add_position(m, m->next, expected == ANY_STRING ? k : k + 1);
 			can_continue = true;
 		}
 		m->n_steps += pattern_len + 1;

@@ -1,5 +1,6 @@
 #!/bin/sh
-# The shop's page shows the hostname and the products. With the query "pay", it adds the payment gateway's response.
+# The shop's page shows the hostname and the products.
+# If the URL ends in "?pay", the page also shows the payment gateway's response.
 export PGPASSWORD PGCONNECT_TIMEOUT=3
 PGPASSWORD=$(cat /run/secrets/postgres_password)
 printf 'Content-Type: text/plain\r\n\r\n'
