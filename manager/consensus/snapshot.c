@@ -224,10 +224,10 @@ int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t m
 		rc = sw_fail(err, SW_ETOOBIG,
 			     "snapshot %llu is too large (%zu bytes; the limit is %llu)",
 			     (unsigned long long)index, n, (unsigned long long)max_bytes);
-	else if (f->size == 0)
-		rc = load_chunk(f, 0, err); /* even an empty snapshot is authenticated */
 	else if (snapshot_read(f, 0, p, n, err) != n)
 		rc = SW_ECORRUPT;
+	else if (n % CHUNK_BYTES == 0) /* the last chunk is empty, but must still be verified */
+		rc = load_chunk(f, n / CHUNK_BYTES, err);
 	snapshot_close(f);
 	if (rc != 0) {
 		free(p);

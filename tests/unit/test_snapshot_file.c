@@ -92,10 +92,35 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, &err), 0);
 }
 
+/* The file is cut so that its second chunk looks like an empty last chunk. */
+static void a_snapshot_that_is_truncated_just_after_a_chunk_is_refused(void **state)
+{
+	enum { MAGIC_BYTES = 8, CHUNK_BYTES = 1 << 20 };
+	char dir[] = "/tmp/test_snapshot_file.XXXXXX";
+	size_t bytes_left = 2 * CHUNK_BYTES;
+	struct seal *seal;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(chdir(mkdtemp(dir)) ?: mkdir("snapshots", 0700), 0);
+	assert_int_equal(seal_load("key", true, &seal, &err), 0);
+	assert_int_equal(snapshot_write("snapshots", seal, SNAPSHOT_INDEX, supply_next_chunk,
+					&bytes_left, &err),
+			 0);
+	assert_true(can_load(seal, SNAPSHOT_SIZE));
+	assert_int_equal(truncate("snapshots/snap-00000000000000000007",
+				  MAGIC_BYTES + CHUNK_BYTES + 2 * SEAL_OVERHEAD),
+			 0);
+	assert_false(can_load(seal, SNAPSHOT_SIZE));
+	seal_free(seal);
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, &err), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_snapshot_is_synced_when_written_and_verified_when_loaded),
+		cmocka_unit_test(a_snapshot_that_is_truncated_just_after_a_chunk_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
