@@ -18,10 +18,11 @@
 #include "manager/manager.h"
 #include "manager/monitor/cluster_metrics.h"
 #include "manager/monitor/webhooks.h"
+#include "proto/cluster.h"
 #include "proto/local.pb-c.h"
 #include "proto/pki/pki.h"
 
-enum { MAX_MEMBERS = 16, MAX_ADDRESS_BYTES = 128 };
+enum { MAX_ADDRESS_BYTES = 128 };
 
 /** The connections to another member. */
 struct member_link {

@@ -193,8 +193,8 @@ static void apply_configured_address(struct manager *m, const struct consensus_m
 
 void links_update(struct manager *m)
 {
-	struct consensus_member members[MAX_MEMBERS];
-	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
+	struct consensus_member members[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	uint64_t conf_index = consensus_members_index(m->consensus);
 	sw_auto(omap) struct omap obsolete = {0};
 	struct omap_iter it = omap_begin(&m->links);

@@ -126,8 +126,8 @@ static const struct rpc_stream_ops join_ops = {.on_end = join_on_stream_end};
 /* Returns the member with the given Raft ID, or a zeroed struct if there is none. */
 static struct consensus_member find_member(const struct manager *m, uint64_t raft_id)
 {
-	struct consensus_member members[MAX_MEMBERS];
-	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
+	struct consensus_member members[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 
 	for (size_t i = 0; i < n; i++)
 		if (members[i].raft_id == raft_id)
@@ -370,8 +370,8 @@ static void clear_membership(struct manager *m, const Pb__Node *n)
 /* Returns the Raft ID of an orphan (a member that belongs to no node), or 0. */
 static uint64_t find_orphan(const struct manager *m)
 {
-	struct consensus_member members[MAX_MEMBERS];
-	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
+	struct consensus_member members[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 
 	for (size_t i = 0; i < n; i++)
 		if (!members[i].self && membership_node_id(m, members[i].raft_id) == 0)
@@ -415,8 +415,8 @@ void membership_reconcile(struct manager *m)
 char **membership_addresses(void *arg)
 {
 	struct manager *m = arg;
-	struct consensus_member members[MAX_MEMBERS];
-	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
+	struct consensus_member members[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	char **addresses = NULL;
 
 	for (size_t i = 0; i < n; i++)
@@ -440,9 +440,9 @@ uint64_t membership_node_id(const struct manager *m, uint64_t raft_id)
 size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	struct manager *m = arg;
-	struct consensus_member members[MAX_MEMBERS];
-	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
-	static char addresses[MAX_MEMBERS][128];
+	struct consensus_member members[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+	static char addresses[CLUSTER_MANAGERS_MAX][128];
 
 	for (size_t i = 0; i < n && i < cap; i++) {
 		pb__manager_status__init(&out[i]);

@@ -32,8 +32,8 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
  */
 static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 {
-	struct consensus_member members[MAX_MEMBERS];
-	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
+	struct consensus_member members[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	unsigned n_voters = 0, n_reachable = 0, n_diverged = 0;
 	struct sw_metric metric;
 

@@ -142,8 +142,8 @@ int recovery_schedule_for_next_start(void *arg, struct sw_error *err)
 	SW_ALLOW_BLOCKING(); /* this is rare, and the file is small */
 	sw_autofree char *path = marker_path(arg);
 	struct sw_buf lost_ids = SW_BUF_INIT(MARKER_BYTES_MAX);
-	Pb__ManagerStatus managers[MAX_MEMBERS];
-	size_t n = membership_status(arg, managers, MAX_MEMBERS);
+	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
+	size_t n = membership_status(arg, managers, CLUSTER_MANAGERS_MAX);
 	int rc;
 
 	for (size_t i = 0; i < n; i++)

@@ -15,8 +15,8 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 	struct manager *m = arg;
 	Pb__TurnReply reply = PB__TURN_REPLY__INIT;
 	struct turn_request req = {.node_id = rpc_stream_peer(s)->node_id};
-	struct consensus_member members[MAX_MEMBERS];
-	size_t n = consensus_members(m->consensus, members, MAX_MEMBERS);
+	struct consensus_member members[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	const char *reason_to_wait;
 
 	(void)msg;

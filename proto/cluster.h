@@ -9,6 +9,7 @@ enum {
 	CLUSTER_DEFAULT_TASK_HISTORY = 5,    /* tasks kept per replica, including the current one */
 	CLUSTER_DEFAULT_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
 	CLUSTER_DEFAULT_CERT_EXPIRY_HOURS = 90 * 24,
+	CLUSTER_MANAGERS_MAX = 64,
 	CLUSTER_WEBHOOKS_MAX = 8,
 	CLUSTER_BACKUP_STATE_BYTES_MAX = 1 << 30, /* size of the cluster state in a backup */
 };

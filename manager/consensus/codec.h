@@ -8,13 +8,14 @@
 
 #include "base/buf.h"
 #include "manager/consensus/core.h"
+#include "proto/cluster.h"
 
 enum {
 	/* Entries are added to a frame until the frame reaches this size. */
 	CONSENSUS_TARGET_FRAME_BYTES = 1024 * 1024,
 	CONSENSUS_MAX_FRAME_BYTES = 2 * CONSENSUS_TARGET_FRAME_BYTES,
 	CONSENSUS_MAX_CONF_BYTES = 64 * 1024, /* for an encoded configuration (list of members) */
-	CONSENSUS_MAX_MEMBERS = 64,
+	CONSENSUS_MAX_MEMBERS = CLUSTER_MANAGERS_MAX,
 	CONSENSUS_MAX_ADDRESS_LEN = 127,
 };
 #define CONSENSUS_MAX_SNAPSHOT_BYTES ((uint64_t)1 << 30)

@@ -72,7 +72,7 @@ static const struct rpc_stream_ops backup_ops = {.on_writable = backup_on_writab
 static void pack_metadata(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
 {
 	Pb__ManagerBootstrap metadata = PB__MANAGER_BOOTSTRAP__INIT;
-	Pb__ManagerStatus statuses[16];
+	Pb__ManagerStatus statuses[CLUSTER_MANAGERS_MAX];
 	char *addresses[SW_COUNT(statuses)];
 	uint64_t last_index;
 

@@ -5,6 +5,7 @@
 #include "base/loop.h"
 #include "base/strmap.h"
 #include "manager/control/control.h"
+#include "proto/cluster.h"
 
 struct control {
 	struct control_env env;

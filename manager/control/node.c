@@ -165,7 +165,7 @@ static const Pb__JoinToken *find_join_token(const struct store *s, Pb__NodeRole 
 
 static void add_manager_addresses(struct control *c, char ***addresses, size_t *n)
 {
-	Pb__ManagerStatus managers[16];
+	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
 	size_t n_managers = c->env.list_managers(c->env.arg, managers, SW_COUNT(managers));
 
 	for (size_t i = 0; i < n_managers; i++)

@@ -11,7 +11,6 @@
 
 enum {
 	READERS_MAX = 32,
-	MANAGERS_MAX = 16,
 	SUMMARY_INTERVAL_MS = 1000,
 	TASKS_PER_BATCH = 20000, /* tasks to scan before yielding to the event loop */
 	LEADER_QUERY_INTERVAL_MS = 3000,
@@ -97,10 +96,11 @@ static bool reader_query_leader(struct reader *r)
 	return true;
 }
 
-static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out[MANAGERS_MAX])
+static size_t reader_list_managers(const struct reader *r,
+				   Pb__ManagerStatus out[CLUSTER_MANAGERS_MAX])
 {
 	const struct control_env *env = &r->control->env;
-	size_t n = env->list_managers(env->arg, out, MANAGERS_MAX);
+	size_t n = env->list_managers(env->arg, out, CLUSTER_MANAGERS_MAX);
 	bool is_follower = false;
 
 	for (size_t i = 0; i < n; i++)
@@ -132,7 +132,7 @@ static void reader_on_timer(struct sw_timer *t)
 {
 	struct reader *r = container_of(t, struct reader, timer);
 	const struct proposer *proposer = &r->control->env.proposer;
-	Pb__ManagerStatus managers[MANAGERS_MAX];
+	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
 	const struct overview_context context = {proposer->wall_ms(proposer->arg), managers,
 						 reader_list_managers(r, managers),
 						 leader_get_scheduler(r->control->env.leader)};

@@ -98,7 +98,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	struct control *c = arg;
 	Pb__ClusterReply r = PB__CLUSTER_REPLY__INIT;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	Pb__ManagerStatus statuses[16], *managers[16];
+	Pb__ManagerStatus statuses[CLUSTER_MANAGERS_MAX], *managers[CLUSTER_MANAGERS_MAX];
 	struct store_object *copy;
 	struct sw_error err;
 

@@ -6,8 +6,6 @@
 
 #include "base/str.h"
 
-enum { MANAGERS_MAX = 16 };
-
 /* The name of a manager, for messages. */
 static const char *manager_name(const struct control *c, const Pb__ManagerStatus *m)
 {
@@ -20,10 +18,11 @@ static const char *manager_name(const struct control *c, const Pb__ManagerStatus
  * Fills `ret_names` with the names of the lost managers, and returns the count. Returns 0 if
  * there is a leader or if the reachable managers form a majority.
  */
-static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[MANAGERS_MAX],
-				 char *ret_names[MANAGERS_MAX])
+static size_t find_lost_managers(const struct control *c,
+				 Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX],
+				 char *ret_names[CLUSTER_MANAGERS_MAX])
 {
-	size_t n = c->env.list_managers(c->env.arg, managers, MANAGERS_MAX), n_lost = 0;
+	size_t n = c->env.list_managers(c->env.arg, managers, CLUSTER_MANAGERS_MAX), n_lost = 0;
 	bool has_leader = false;
 
 	for (size_t i = 0; i < n; i++) {
@@ -41,14 +40,15 @@ static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus mana
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__QuorumReply r = PB__QUORUM_REPLY__INIT;
-	Pb__ManagerStatus managers[MANAGERS_MAX];
-	char *lost[MANAGERS_MAX];
-	uint64_t unreachable[MANAGERS_MAX];
+	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
+	char *lost[CLUSTER_MANAGERS_MAX];
+	uint64_t unreachable[CLUSTER_MANAGERS_MAX];
 	const struct control *c = arg;
 
 	(void)m;
 	r.unreachable_ids = unreachable;
-	for (size_t i = 0, n = c->env.list_managers(c->env.arg, managers, MANAGERS_MAX); i < n; i++)
+	for (size_t i = 0, n = c->env.list_managers(c->env.arg, managers, CLUSTER_MANAGERS_MAX);
+	     i < n; i++)
 		if (!managers[i].reachable && rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
 			unreachable[r.n_unreachable_ids++] = managers[i].raft_id;
 	r.lost_managers = lost;
@@ -60,8 +60,8 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
 	Pb__RecoverReply r = PB__RECOVER_REPLY__INIT;
-	Pb__ManagerStatus managers[MANAGERS_MAX];
-	char *lost[MANAGERS_MAX];
+	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
+	char *lost[CLUSTER_MANAGERS_MAX];
 	struct sw_error err;
 	int rc = 0;
 

@@ -31,7 +31,7 @@ struct request {
 /* The consensus layer's state. `options.fsm` holds the callbacks of the manager's state machine. */
 static struct consensus {
 	struct consensus_options options;
-	struct consensus_member members[8];
+	struct consensus_member members[32];
 	size_t n_members;
 	uint64_t applied_index;
 	uint64_t members_index, leader_id;
