@@ -43,11 +43,11 @@ struct agent {
 
 	struct identity identity;
 	struct rpc_tls *tls; /* NULL until this node first joins */
-	struct net *net;     /* NULL while this node is in no cluster */
+	struct net *net;     /* container networking; NULL while not in a cluster */
 
 	/* the modules in cluster/ */
 	struct session *session;
-	struct managerd *managerd;
+	struct managerd *managerd;   /* starts and stops this node's swarm-managerd */
 	struct restarter *restarter; /* restarts the manager after an upgrade */
 	struct renewer *renewer;     /* renews this node's certificate */
 	struct autolock *autolock;
@@ -56,7 +56,7 @@ struct agent {
 	struct rt *rt;          /* creates and runs containers */
 	struct oci_finder *oci; /* finds the OCI runtime program, such as crun */
 	struct tasks *tasks;
-	struct disk *disk;
+	struct disk *disk; /* detects when the disk is full */
 	/* the modules in image/ */
 	struct img_store *images;
 	struct img_puller_options pull_options;
@@ -102,10 +102,10 @@ static void init_names_and_paths(struct agent *a)
 }
 
 /*
- * Records the name of this agent's cgroup (the same in every hierarchy), for tools that clean up
- * after the agent.
+ * Saves the name of this agent's cgroup to a file, for tools that clean up after the agent. The
+ * name is the same in every cgroup hierarchy.
  */
-static int record_cgroup(const struct agent *a, struct sw_error *err)
+static int save_cgroup_name(const struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/cgroup", a->options.run_dir);
 	const char *name = a->cgroup_parent + 1; /* without the leading slash */
@@ -188,8 +188,8 @@ static int refresh_address(struct agent *a, struct sw_error *err)
 {
 	const char *advertise =
 		a->options.advertise != NULL ? a->options.advertise : a->identity.advertise;
-	char host[64];
-	int rc = host_address_resolve(advertise, a->identity.address, host, err);
+	char address[64];
+	int rc = host_address_resolve(advertise, a->identity.address, address, err);
 
 	if (rc != 0)
 		return rc;
@@ -197,12 +197,12 @@ static int refresh_address(struct agent *a, struct sw_error *err)
 		free(a->identity.listen);
 		a->identity.listen = sw_strdup(a->options.listen);
 	}
-	if (sw_streq(host, a->identity.address))
+	if (sw_streq(address, a->identity.address))
 		return 0;
-	sw_info("address changed", SW_STR("address", host),
+	sw_info("address changed", SW_STR("address", address),
 		SW_STR("previous", a->identity.address));
 	free(a->identity.address);
-	a->identity.address = sw_strdup(host);
+	a->identity.address = sw_strdup(address);
 	return identity_write_addresses(&a->identity, a->identity_dir, err);
 }
 
@@ -212,14 +212,16 @@ static int refresh_address(struct agent *a, struct sw_error *err)
  */
 static void set_fallback_managers(struct agent *a)
 {
-	sw_strv_free(a->identity.fallbacks);
-	a->identity.fallbacks = NULL;
+	sw_strv_free(a->identity.fallback_managers);
+	a->identity.fallback_managers = NULL;
 	for (char *const *m = a->options.managers; m != NULL && *m != NULL; m++)
-		a->identity.fallbacks = identity_add_manager(a->identity.fallbacks, *m);
+		a->identity.fallback_managers =
+			identity_add_manager(a->identity.fallback_managers, *m);
 	if (a->identity.role == PB__NODE_ROLE__MANAGER) {
 		sw_autofree char *local_manager = managerd_address(&a->identity);
 
-		a->identity.fallbacks = sw_strv_add(a->identity.fallbacks, local_manager);
+		a->identity.fallback_managers =
+			sw_strv_add(a->identity.fallback_managers, local_manager);
 	}
 }
 
@@ -260,7 +262,7 @@ static int start_node(void *arg, struct sw_error *err)
 	return 0;
 }
 
-/* Starts the node from the identity on its disk, if it has one. `unlock_key` may be NULL. */
+/* Starts the node with its saved identity, if it has one. `unlock_key` may be NULL. */
 static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 {
 	SW_ALLOW_BLOCKING(); /* safe: the node is not sending heartbeats yet */
@@ -392,7 +394,7 @@ static int verify_manager(void *arg, struct rpc_peer *manager, struct sw_error *
 static Pb__NodeDescription *build_node_description(void *arg)
 {
 	const struct agent *a = arg;
-	const char *disk_error = disk_problem(a->disk);
+	const char *disk_error = disk_full_message(a->disk);
 	const struct node_description_input input = {
 		.hostname = a->options.hostname,
 		.address = a->identity.address,
@@ -578,7 +580,7 @@ static void create_image_modules(struct agent *a)
 
 	a->image_gc = image_gc_new(&gc_env);
 	a->peers = peers_new(&peers_env);
-	a->pull_options.peer_ops = peers_puller_ops(a->peers);
+	a->pull_options.peer_ops = peers_get_puller_ops(a->peers);
 	a->puller = img_puller_new(a->loop, a->images, &a->pull_options);
 	a->images_env = (struct images_env){
 		.loop = a->loop,
@@ -623,7 +625,7 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 	};
 	int rc;
 
-	a->oci = oci_new(a->loop, a->options.runtime, send_node_description, a);
+	a->oci = oci_finder_new(a->loop, a->options.runtime, send_node_description, a);
 	/*
 	 * A missing OCI runtime is not fatal, because it may be installed later. Until then, the
 	 * managers place no tasks here.
@@ -649,7 +651,7 @@ static void agent_on_image_pulled(void *arg)
 	struct agent *a = arg;
 
 	image_gc_run_now(a->image_gc);
-	peers_report_soon(a->peers);
+	peers_schedule_report(a->peers);
 }
 
 static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event event)
@@ -816,7 +818,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	init_names_and_paths(a);
 	if ((rc = find_manager_user(a, err)) != 0 ||
 	    (rc = sw_mkdir_p(o->state_dir, 0711, err)) != 0 ||
-	    (rc = sw_mkdir_p(o->run_dir, 0755, err)) != 0 || (rc = record_cgroup(a, err)) != 0 ||
+	    (rc = sw_mkdir_p(o->run_dir, 0755, err)) != 0 || (rc = save_cgroup_name(a, err)) != 0 ||
 	    (rc = records_create_dir(a->records_dir, err)) != 0)
 		return rc; /* the process exits, so nothing needs to be cleaned up */
 	create_cluster_modules(a);
@@ -839,8 +841,8 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 
 /*
  * The agent exits without cleaning up. When it starts again, it recovers its state from the disk
- * and the kernel, as it would after a crash. Only the processes started by `exec` are killed,
- * because their clients would have no way to reconnect.
+ * and the kernel, as it would after a crash. It kills only the processes started by `exec`, because
+ * their clients would have no way to reconnect.
  */
 void agent_exit(struct agent *a)
 {

@@ -14,7 +14,10 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 
-/* swarm-dockerd inherits the two Docker API sockets as descriptors FIRST_FD and FIRST_FD + 1. */
+/*
+ * swarm-dockerd, our Docker API server, inherits its two sockets as descriptors FIRST_FD and
+ * FIRST_FD + 1.
+ */
 enum { N_SOCKETS = 2, FIRST_FD = 3 };
 enum { RESTART_DELAY_MS = 500 }; /* how long to wait after swarm-dockerd has failed */
 
@@ -112,8 +115,9 @@ static bool is_bound_to(int fd, const char *path)
 }
 
 /*
- * Takes the sockets from a swarm-dockerd that was started before the agent restarted, and stops
- * that process, which may be from an earlier release. Returns false if there is no such process.
+ * Takes the sockets from a swarm-dockerd that was started before the agent restarted. Then kills
+ * that process, because it may be running an older version. Returns false if there is no such
+ * process.
  */
 static bool take_over_sockets(struct docker_socket *d)
 {

@@ -74,7 +74,7 @@ static void host_check_on_first_reply(const ProtobufCMessage *reply, const struc
 				      void *arg)
 {
 	struct host_check *check = arg;
-	struct host_probed_manager *m = &check->facts.managers[check->facts.n_managers++];
+	struct host_manager_probe *m = &check->facts.managers[check->facts.n_managers++];
 	static uint8_t padding[PADDING_BYTES];
 	Pb__RootRequest request = PB__ROOT_REQUEST__INIT;
 
@@ -136,8 +136,7 @@ static void host_check_on_facts_read(struct sw_job *job)
 	for (size_t i = 0; i < check->request->n_managers; i++)
 		check->managers =
 			identity_add_manager(check->managers, check->request->managers[i]);
-	check->facts.managers =
-		sw_new_n(struct host_probed_manager, check->request->n_managers + 1);
+	check->facts.managers = sw_new_n(struct host_manager_probe, check->request->n_managers + 1);
 	check->tls = rpc_tls_new(NULL, NULL, NULL, &err);
 	contact_next_manager(check);
 }

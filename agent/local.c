@@ -79,8 +79,9 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		return;
 	}
 	/*
-	 * A correct key also starts the node. If starting fails, exit so that systemd restarts the
-	 * agent. The key does not have to be entered again after that restart.
+	 * If the key is correct, env->unlock also starts the node. If the node fails to start, we
+	 * exit so that systemd restarts the agent. The key does not have to be entered again after
+	 * that restart.
 	 */
 	if (env->unlock(env->arg, ((const Pb__UnlockRequest *)m)->key, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));
@@ -95,22 +96,23 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 }
 
 /* A ClusterLeave or HostStop call that is waiting for the node to stop. */
-struct leave_call {
+struct shutdown_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 };
 
-static void leave_call_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void shutdown_call_on_stream_end(struct rpc_stream *s, const struct sw_error *status,
+					void *arg)
 {
 	(void)s;
 	(void)status;
-	((struct leave_call *)arg)->stream = NULL;
+	((struct shutdown_call *)arg)->stream = NULL;
 }
 
-static const struct rpc_stream_ops leave_ops = {.on_end = leave_call_on_stream_end};
+static const struct rpc_stream_ops shutdown_call_ops = {.on_end = shutdown_call_on_stream_end};
 
-static void reply_to_leave_call(void *arg)
+static void reply_to_shutdown_call(void *arg)
 {
-	struct leave_call *call = arg;
+	struct shutdown_call *call = arg;
 	Pb__LeaveReply r = PB__LEAVE_REPLY__INIT;
 
 	if (call->stream != NULL) {
@@ -123,7 +125,7 @@ static void reply_to_leave_call(void *arg)
 static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct local_env *env = arg;
-	struct leave_call *call;
+	struct shutdown_call *call;
 
 	if (env->identity->locked && !((const Pb__LeaveRequest *)m)->force) {
 		fail_call(s, SW_EPRECOND,
@@ -148,16 +150,16 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 			  sw_id_format(env->identity->node_id).text);
 		return;
 	}
-	call = sw_new(struct leave_call);
+	call = sw_new(struct shutdown_call);
 	call->stream = s;
-	rpc_stream_set_ops(s, &leave_ops, call);
-	env->leave(env->arg, reply_to_leave_call, call);
+	rpc_stream_set_ops(s, &shutdown_call_ops, call);
+	env->leave(env->arg, reply_to_shutdown_call, call);
 }
 
 static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct local_env *env = arg;
-	struct leave_call *call;
+	struct shutdown_call *call;
 
 	(void)m;
 	if (env->identity->locked) {
@@ -170,13 +172,13 @@ static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, 
 						 : "this node is not in a cluster");
 		return;
 	}
-	call = sw_new(struct leave_call);
+	call = sw_new(struct shutdown_call);
 	call->stream = s;
-	rpc_stream_set_ops(s, &leave_ops, call);
+	rpc_stream_set_ops(s, &shutdown_call_ops, call);
 	if (env->identity->stopped)
-		reply_to_leave_call(call);
+		reply_to_shutdown_call(call);
 	else
-		env->stop(env->arg, reply_to_leave_call, call);
+		env->stop(env->arg, reply_to_shutdown_call, call);
 }
 
 static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -246,7 +248,7 @@ static void remove_volume(struct answer *a)
 
 static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_removal_in_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
+	answer_in_removal_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
 }
 
 /* Defines a method for local clients. */

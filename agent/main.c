@@ -144,11 +144,12 @@ int main(int argc, char **argv)
 	char *state_dir = NULL, *run_dir = NULL, *advertise = NULL, *listen = NULL, *runtime = NULL;
 	char *shim = NULL, *managerd = NULL, *manager_user = NULL, *hostname = NULL,
 	     *egress_subnet = NULL;
-	char *peer_port = NULL, *watermark = NULL, *reserve_cpus = NULL, *reserve_memory = NULL;
+	char *peer_port = NULL, *disk_watermark = NULL, *reserve_cpus = NULL,
+	     *reserve_memory = NULL;
 	char **mirrors = NULL, **insecure_registries = NULL, **labels = NULL,
 	     **generic_resources = NULL, **allowed_privileges = NULL;
 	char **cert_dirs = NULL, **managers = NULL;
-	char *metrics_addr = NULL, *docker_socket_on_off = NULL, *docker_group = NULL;
+	char *metrics_addr = NULL, *docker_socket_setting = NULL, *docker_group = NULL;
 	bool debug = false, check_only = false;
 	const struct sw_option option_table[] = {
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
@@ -156,11 +157,11 @@ int main(int argc, char **argv)
 		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
 		 "Folder for sockets and namespaces"},
 		{"advertise-addr", SW_OPTION_STRING, &advertise, NULL,
-		 "Address or interface of this host"},
+		 "Address or interface to advertise to other nodes"},
 		{"manager", SW_OPTION_LIST, &managers, NULL,
 		 "Manager (name or address) to try if no known manager answers (can be repeated)"},
 		{"listen-addr", SW_OPTION_STRING, &listen, NULL,
-		 "Listen address of this node's manager"},
+		 "Address that this node's manager listens on"},
 		{"runtime", SW_OPTION_STRING, &runtime, "crun", "OCI runtime"},
 		{"shim", SW_OPTION_STRING, &shim, NULL, "Path of swarm-shim"},
 		{"managerd", SW_OPTION_STRING, &managerd, NULL, "Path of swarm-managerd"},
@@ -169,10 +170,10 @@ int main(int argc, char **argv)
 		{"hostname", SW_OPTION_STRING, &hostname, NULL, "Name of this node"},
 		{"egress-subnet", SW_OPTION_STRING, &egress_subnet, NULL,
 		 "Subnet for the containers' outbound traffic"},
-		{"disk-watermark", SW_OPTION_STRING, &watermark, "85",
+		{"disk-watermark", SW_OPTION_STRING, &disk_watermark, "85",
 		 "Disk usage, in percent, above which unused images are removed (0 to disable)"},
 		{"peer-port", SW_OPTION_STRING, &peer_port, "2378",
-		 "Port that other nodes use for image layers, logs and exec (0 to disable)"},
+		 "Port for serving image layers, logs and exec to other nodes (0 to disable)"},
 		{"metrics-addr", SW_OPTION_STRING, &metrics_addr, "127.0.0.1:9323",
 		 "Address or interface on which to serve /metrics and /healthz, or \"off\""},
 		{"registry-mirror", SW_OPTION_LIST, &mirrors, NULL,
@@ -195,7 +196,7 @@ int main(int argc, char **argv)
 		 "Privilege that containers may request: privileged, devices[=GLOB], pid-host, "
 		 "ipc-host, cgroupns-host, userns-host, unconfined (can be repeated)"},
 		{"check", SW_OPTION_FLAG, &check_only, NULL, "Check the options and exit"},
-		{"docker-socket", SW_OPTION_STRING, &docker_socket_on_off, "on",
+		{"docker-socket", SW_OPTION_STRING, &docker_socket_setting, "on",
 		 "Serve the Docker API on docker.sock and docker-ro.sock: on or off"},
 		{"docker-group", SW_OPTION_STRING, &docker_group, NULL,
 		 "Group that may use the Docker sockets (equivalent to root access)"},
@@ -203,7 +204,7 @@ int main(int argc, char **argv)
 		{0},
 	};
 	struct agent_options options = {0};
-	uint64_t peer_port_number = 0, watermark_percent = 0;
+	uint64_t peer_port_number = 0, disk_watermark_percent = 0;
 	struct sw_error err = {0};
 	int notify_fd;
 
@@ -226,8 +227,8 @@ int main(int argc, char **argv)
 	}
 	sw_log_init("agent", debug ? SW_LOG_DEBUG : SW_LOG_INFO);
 	signal(SIGPIPE, SIG_IGN);
-	if (!sw_parse_u64(watermark, 100, &watermark_percent)) {
-		sw_err("bad options", SW_STR("disk-watermark", watermark));
+	if (!sw_parse_u64(disk_watermark, 100, &disk_watermark_percent)) {
+		sw_err("bad options", SW_STR("disk-watermark", disk_watermark));
 		return 2;
 	}
 	if (!sw_parse_u64(peer_port, 65535, &peer_port_number)) {
@@ -235,7 +236,7 @@ int main(int argc, char **argv)
 		return 2;
 	}
 	options = (struct agent_options){
-		.disk_watermark_percent = (unsigned)watermark_percent,
+		.disk_watermark_percent = (unsigned)disk_watermark_percent,
 		.peer_port = (unsigned)peer_port_number,
 		.state_dir = state_dir,
 		.run_dir = run_dir,
@@ -259,8 +260,8 @@ int main(int argc, char **argv)
 		.stall_detector = &program.stall_detector,
 		.docker_group = docker_group,
 	};
-	if (!unit_parse_bool(docker_socket_on_off, &options.serve_docker_api)) {
-		sw_err("bad options", SW_STR("docker-socket", docker_socket_on_off));
+	if (!unit_parse_bool(docker_socket_setting, &options.serve_docker_api)) {
+		sw_err("bad options", SW_STR("docker-socket", docker_socket_setting));
 		return 2;
 	}
 	if (parse_reservations(reserve_cpus, reserve_memory, &options, &err) != 0) {

@@ -58,24 +58,27 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 		"The agent's release, and the newest state format (level) it supports.");
 	sw_metric_add(m, 1, "version", program_version, "level",
 		      level_text(highest_supported_level).text, NULL);
-	sw_metric_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
-			is_manager(env));
-	sw_metric_gauge(out, "swarm_node_locked",
-			"Whether this node is waiting for its unlock key.", env->identity->locked);
-	sw_metric_gauge(out, "swarm_agent_attached",
-			"Whether this node has a session with a manager.",
-			session_manager_address(env->session) != NULL);
+	sw_metric_write_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
+			      is_manager(env));
+	sw_metric_write_gauge(out, "swarm_node_locked",
+			      "Whether this node is waiting for its unlock key.",
+			      env->identity->locked);
+	sw_metric_write_gauge(out, "swarm_agent_attached",
+			      "Whether this node has a session with a manager.",
+			      session_manager_address(env->session) != NULL);
 	if (identity_in_cluster(env->identity))
-		sw_metric_gauge(out, "swarm_certificate_expiry_timestamp_seconds",
-				"Time at which this node's certificate expires.",
-				(double)env->identity->not_after_ms / 1000);
+		sw_metric_write_gauge(out, "swarm_certificate_expiry_timestamp_seconds",
+				      "Time at which this node's certificate expires.",
+				      (double)env->identity->not_after_ms / 1000);
 	if (statvfs(env->state_dir, &fs) == 0 && fs.f_blocks > 0)
-		sw_metric_gauge(out, "swarm_disk_free_ratio",
-				"Fraction of free space on the disk that holds this node's state.",
-				(double)fs.f_bavail / (double)fs.f_blocks);
-	sw_metric_gauge(out, "swarm_networks_pending",
-			"Networks whose latest change has not been applied to the kernel yet.",
-			*env->net != NULL ? net_count_unapplied_networks(*env->net) : 0);
+		sw_metric_write_gauge(
+			out, "swarm_disk_free_ratio",
+			"Fraction of free space on the disk that holds this node's state.",
+			(double)fs.f_bavail / (double)fs.f_blocks);
+	sw_metric_write_gauge(
+		out, "swarm_networks_pending",
+		"Networks whose latest change has not been applied to the kernel yet.",
+		*env->net != NULL ? net_count_unapplied_networks(*env->net) : 0);
 	m = sw_metric_begin(out, "swarm_loop_stall_seconds_total", "counter",
 			    "Total duration of event loop stalls that lasted a second or more.");
 	sw_metric_add(m, (double)env->stall_detector->stalled_ms / 1000, NULL);
@@ -119,8 +122,8 @@ static void reply_to_scrape(const struct metrics_env *env, struct http_request *
 	if (manager_reply != NULL)
 		sw_buf_add_str(&text, manager_reply->text);
 	else if (is_manager(env)) /* the manager is down: report no leader, to trigger an alert */
-		sw_metric_gauge(&text, "swarm_raft_has_leader",
-				"Whether this manager knows of a leader.", 0);
+		sw_metric_write_gauge(&text, "swarm_raft_has_leader",
+				      "Whether this manager knows of a leader.", 0);
 	http_reply(r, 200, "text/plain; version=0.0.4; charset=utf-8", text.data, text.len);
 }
 

@@ -164,9 +164,9 @@ int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 		.day = (uint32_t)bits[3],
 		.month = (uint32_t)bits[4],
 		.weekday = (uint32_t)(bits[5] | (bits[5] >> 7 & 1)) & 0x7f, /* 7 is Sunday too */
-		.any_hour = bits[2] == 0xffffff,                            /* all 24 bits */
-		.any_day = starts_with_wildcard(words[3 - first_field]),
-		.any_weekday = starts_with_wildcard(words[5 - first_field]),
+		.matches_every_hour = bits[2] == 0xffffff,                  /* all 24 bits */
+		.day_has_wildcard = starts_with_wildcard(words[3 - first_field]),
+		.weekday_has_wildcard = starts_with_wildcard(words[5 - first_field]),
 	};
 	return 0;
 }
@@ -185,12 +185,13 @@ static bool day_matches(const struct sw_cron *c, const struct sw_date *d)
 
 	if (!has_bit(c->month, d->month))
 		return false;
-	return c->any_day || c->any_weekday ? day_of_month_matches && weekday_matches
-					    : day_of_month_matches || weekday_matches;
+	return c->day_has_wildcard || c->weekday_has_wildcard
+		       ? day_of_month_matches && weekday_matches
+		       : day_of_month_matches || weekday_matches;
 }
 
 /* Returns the position of the first set bit at or after `from`, or -1. */
-static int next_bit(uint64_t bits, int from)
+static int next_set_bit(uint64_t bits, int from)
 {
 	for (int i = from; i < 64; i++)
 		if (has_bit(bits, i))
@@ -202,18 +203,19 @@ static int next_bit(uint64_t bits, int from)
  * Searches the day that begins at `midnight_s` (local time). Returns the first due time after
  * `after_s`, or INT64_MAX if there is none.
  */
-static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int64_t midnight_s,
-			   int64_t after_s)
+static int64_t next_due_time_in_day(const struct sw_cron *c, const struct sw_zone *z,
+				    int64_t midnight_s, int64_t after_s)
 {
-	for (int hour = -1; (hour = next_bit(c->hour, hour + 1)) >= 0;) {
+	for (int hour = -1; (hour = next_set_bit(c->hour, hour + 1)) >= 0;) {
 		/* Skip whole hours and minutes that have already passed. */
 		if (sw_zone_to_utc(z, midnight_s + hour * 3600 + 3599) <= after_s)
 			continue;
-		for (int minute = -1; (minute = next_bit(c->minute, minute + 1)) >= 0;) {
+		for (int minute = -1; (minute = next_set_bit(c->minute, minute + 1)) >= 0;) {
 			if (sw_zone_to_utc(z, midnight_s + hour * 3600 + minute * 60 + 59) <=
 			    after_s)
 				continue;
-			for (int second = -1; (second = next_bit(c->second, second + 1)) >= 0;) {
+			for (int second = -1;
+			     (second = next_set_bit(c->second, second + 1)) >= 0;) {
 				int64_t due_s = sw_zone_to_utc(z, midnight_s + hour * 3600 +
 									  minute * 60 + second);
 
@@ -225,7 +227,8 @@ static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int
 	return INT64_MAX;
 }
 
-static int64_t next_by_local_time(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s)
+static int64_t next_due_time_by_local_clock(const struct sw_cron *c, const struct sw_zone *z,
+					    int64_t after_s)
 {
 	int64_t local_s = after_s + sw_zone_offset(z, after_s);
 	/*
@@ -239,7 +242,7 @@ static int64_t next_by_local_time(const struct sw_cron *c, const struct sw_zone 
 
 		if (!day_matches(c, &d))
 			continue;
-		due_s = next_in_day(c, z, day_number * SECONDS_PER_DAY, after_s);
+		due_s = next_due_time_in_day(c, z, day_number * SECONDS_PER_DAY, after_s);
 		if (due_s != INT64_MAX)
 			return due_s;
 	}
@@ -247,10 +250,10 @@ static int64_t next_by_local_time(const struct sw_cron *c, const struct sw_zone 
 }
 
 /*
- * Finds the next due time of an expression that matches all 24 hours. Such an expression follows
- * elapsed time instead of the local clock, so that a clock change neither repeats nor skips a run.
+ * Finds the next due time of an expression that matches all 24 hours. The search steps through UTC
+ * instead of local time, so that the runs keep their usual intervals across a clock change.
  */
-static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zone *z,
+static int64_t next_due_time_by_utc(const struct sw_cron *c, const struct sw_zone *z,
 				    int64_t after_s)
 {
 	int64_t candidate_s = after_s + 1;
@@ -264,10 +267,10 @@ static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zon
 			candidate_s += 3600 - d.minute * 60 - d.second;
 			continue;
 		}
-		second = next_bit(c->second, d.second);
+		second = next_set_bit(c->second, d.second);
 		if (has_bit(c->minute, d.minute) && second >= 0)
 			return candidate_s + second - d.second;
-		minute = next_bit(c->minute, d.minute + 1);
+		minute = next_set_bit(c->minute, d.minute + 1);
 		candidate_s += (minute < 0 ? 60 : minute) * 60 - d.minute * 60 - d.second;
 	}
 	return INT64_MAX;
@@ -275,6 +278,6 @@ static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zon
 
 int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s)
 {
-	return c->any_hour ? next_by_elapsed_time(c, z, after_s)
-			   : next_by_local_time(c, z, after_s);
+	return c->matches_every_hour ? next_due_time_by_utc(c, z, after_s)
+				     : next_due_time_by_local_clock(c, z, after_s);
 }

@@ -9,11 +9,10 @@
  * cron, if neither day-of-month nor day-of-week begins with "*", a day needs to match only one of
  * the two. If there are only five fields, the seconds field defaults to 0.
  *
- * An expression with a fixed hour is due exactly once for each time of day that it names, even when
- * the clocks change for daylight saving. If the change skips that time, the expression is due at
- * the moment of the change. If the time occurs twice, the expression is due at the first
- * occurrence. An expression that matches every hour (*) follows elapsed time instead of the local
- * clock.
+ * Daylight saving time needs special rules for expressions that name specific hours. If a clock
+ * change skips a scheduled time, the expression is due at the moment of the change. If a scheduled
+ * time occurs twice, only the first occurrence counts. An expression that matches every hour (*)
+ * keeps its usual intervals across a clock change.
  */
 #pragma once
 
@@ -26,8 +25,9 @@ struct sw_cron {
 	/* One bit mask per field: bit n is set if the value n matches. */
 	uint64_t second, minute;
 	uint32_t hour, day, month, weekday;
-	bool any_day, any_weekday; /* the corresponding field begins with '*' or '?' */
-	bool any_hour;             /* all 24 hours match */
+	/* whether the corresponding field begins with '*' or '?' */
+	bool day_has_wildcard, weekday_has_wildcard;
+	bool matches_every_hour; /* all 24 hours match */
 };
 
 enum { SW_CRON_TEXT_SIZE = 256 }; /* the maximum size of an expression, including the NUL */

@@ -16,7 +16,7 @@ enum { CONNECT_TIMEOUT_S = 10, STALL_TIMEOUT_S = 30, REDIRECTS_MAX = 5 };
 
 static struct curl_lib curl;
 static bool is_loaded;
-/* Serialises the loading of the library. */
+/* Ensures that only one thread at a time loads the library. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 static int load_library(struct sw_error *err)
@@ -51,7 +51,7 @@ static int load_library(struct sw_error *err)
 	return 0;
 }
 
-/* If loading fails, the next call tries again, in case the library has been installed since. */
+/* If loading fails, the next call tries again, because the library may be installed later. */
 int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *err)
 {
 	int rc;

@@ -43,7 +43,7 @@ void sw_metric_add(struct sw_metric m, double value, ...)
 	sw_buf_addf(m.out, "%s %.15g\n", n_labels > 0 ? "}" : "", value);
 }
 
-void sw_metric_gauge(struct sw_buf *out, const char *name, const char *help, double value)
+void sw_metric_write_gauge(struct sw_buf *out, const char *name, const char *help, double value)
 {
 	sw_metric_add(sw_metric_begin(out, name, "gauge", help), value, NULL);
 }

@@ -15,7 +15,7 @@ struct sw_metric sw_metric_begin(struct sw_buf *out, const char *name, const cha
 /** Adds a sample. The variable arguments are label names and values in pairs, followed by NULL. */
 void sw_metric_add(struct sw_metric m, double value, ...) __attribute__((sentinel));
 /** Writes a gauge with one sample and no labels. */
-void sw_metric_gauge(struct sw_buf *out, const char *name, const char *help, double value);
+void sw_metric_write_gauge(struct sw_buf *out, const char *name, const char *help, double value);
 
 enum { SW_HISTOGRAM_BUCKETS = 12 };
 

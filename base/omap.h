@@ -1,6 +1,6 @@
 /**
- * An ordered map from a pair of 64-bit integers to a pointer: the basis of every table and index in
- * the manager's store.
+ * An ordered map. Each key is a pair of 64-bit integers, and each value is a pointer. Every table
+ * and index in the manager's store is built on this map.
  *
  * Entries are kept sorted in fixed-size chunks, and a sorted array points to the chunks. A map with
  * a million entries takes about 26 bytes per entry, and iteration reads memory sequentially.
@@ -19,12 +19,12 @@ struct omap_key {
 };
 
 /** The key for an object that is looked up by its ID alone. */
-static inline struct omap_key omap_id(uint64_t id)
+static inline struct omap_key omap_id_key(uint64_t id)
 {
 	return (struct omap_key){id, 0};
 }
 
-static inline struct omap_key omap_pair(uint64_t first, uint64_t second)
+static inline struct omap_key omap_pair_key(uint64_t first, uint64_t second)
 {
 	return (struct omap_key){first, second};
 }
@@ -72,7 +72,6 @@ void omap_resume(struct omap_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *omap_next(struct omap_iter *it);
 /**
- * Iterates over the entries whose key prefix (key.first) equals `first`. Works like omap_next, but
- * returns NULL if the next entry has a different prefix.
+ * Like omap_next, but returns NULL unless the next entry's key begins with `first`.
  */
 void *omap_next_with_prefix(struct omap_iter *it, uint64_t first);

@@ -92,7 +92,7 @@ static int read_config(const struct sw_option *table, const char *path,
 			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option %s", path,
 				       line_number, name);
 		if (option->kind == SW_OPTION_FLAG &&
-		    omap_has(set_on_command_line, omap_id((uint64_t)(option - table))))
+		    omap_has(set_on_command_line, omap_id_key((uint64_t)(option - table))))
 			continue;
 		value = equals != NULL ? trim_spaces(equals + 1) : "true";
 		if (!set_option(option, value, true))
@@ -139,7 +139,7 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 		if (option == NULL) /* --config, which is not in the table */
 			config_path = value;
 		else if (set_option(option, value != NULL ? value : "true", false))
-			omap_set(&set_on_command_line, omap_id((uint64_t)(option - table)),
+			omap_set(&set_on_command_line, omap_id_key((uint64_t)(option - table)),
 				 option->variable);
 		else
 			return sw_fail(err, SW_EINVAL, "%s: expected true or false", argv[i]);

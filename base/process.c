@@ -72,8 +72,8 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	return spawn_with_fds(argv, fds, n, POSIX_SPAWN_SETSID, ret, err);
 }
 
-int sw_spawn_in_new_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
-			  struct sw_error *err)
+int sw_spawn_in_new_process_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+				  struct sw_error *err)
 {
 	return spawn_with_fds(argv, fds, n, POSIX_SPAWN_SETPGROUP, ret, err);
 }

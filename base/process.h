@@ -11,14 +11,13 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-enum { SW_SPAWN_MAX_FDS = 5 }; /* the maximum number of descriptors that sw_spawn can pass on */
+enum { SW_SPAWN_MAX_FDS = 5 }; /* the most descriptors that sw_spawn can give a program */
 
 /**
  * Starts the program argv[0] (looked up in PATH) in a new session, so that kill(-PID) also reaches
  * its children. fds[i] becomes descriptor i of the program. If fds[i] is -1, the program gets
- * /dev/null instead. It also gets /dev/null for any of descriptors 0 to 2 that `fds` does not
- * cover. No other file is inherited, even if a library opened it without CLOEXEC. Does not wait for
- * the program.
+ * /dev/null instead. Descriptors 0 to 2 also default to /dev/null if `fds` is too short. No other
+ * file is inherited, even if a library opened it without CLOEXEC. Does not wait for the program.
  */
 int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -28,8 +27,8 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
  * short commands: the kernel may give each session its own share of CPU time (autogroup), so many
  * commands in separate sessions would starve their parent.
  */
-int sw_spawn_in_new_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
-			  struct sw_error *err) SW_MUST_CHECK;
+int sw_spawn_in_new_process_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+				  struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Like sw_spawn, but the program stays in our process group: it may use the terminal, and Ctrl-C

@@ -21,7 +21,7 @@ enum {
 /* A clock change: the moment at which the zone's offset from UTC changes. */
 struct transition {
 	int64_t time;   /* seconds since 1970 */
-	int32_t offset; /* seconds east of UTC from then on */
+	int32_t offset; /* the new offset, in seconds east of UTC */
 };
 
 /*
@@ -246,8 +246,8 @@ void sw_zone_free(struct sw_zone *z)
 /* ---- offsets ---- */
 
 /*
- * Returns the local time at which the rule takes effect in `year`. The result counts seconds since
- * 1970 on the local clock.
+ * Returns the local time at which the rule takes effect in `year`. The result is in seconds since
+ * the start of 1970, local time.
  */
 static int64_t rule_local_time(const struct dst_rule *r, int64_t year)
 {
@@ -297,9 +297,9 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc_s)
 }
 
 /*
- * Tries the offset in force a day earlier, and then the offset in force a day later. They differ
- * only if the clocks change in between. One of them gives the right answer, unless the change skips
- * the time `local_s`.
+ * Tries two offsets: the one that applies a day before `local_s`, and the one that applies a day
+ * after it. They differ only if the clocks change in between. One of them gives the right answer,
+ * unless the clocks jump forward over `local_s`.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local_s)
 {

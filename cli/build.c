@@ -16,7 +16,9 @@
 enum { ENTRIES_PER_BATCH = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
 
 struct missing_file {
-	/* The build context that holds the file, and the file's position in that context's list. */
+	/*
+	 * The index of the file's build context, and the file's index in that context's file list.
+	 */
 	uint32_t context_index, entry_index;
 };
 
@@ -29,7 +31,7 @@ struct exchange {
 	struct client *client;
 	struct build_request *build;
 	const struct build_observer *observer;
-	enum { SEND_START, SEND_ENTRIES, AWAIT_MISSING, SEND_FILES, ALL_SENT } phase;
+	enum { SEND_START, SEND_ENTRIES, AWAIT_MISSING_LIST, SEND_FILES, ALL_SENT } phase;
 	size_t context_index, entry_index; /* the position of the next file list entry to send */
 	struct missing_file *missing;
 	size_t n_missing, cap_missing;
@@ -97,7 +99,7 @@ void build_add_image_context(struct build_request *b, const char *name, const ch
 	msg_set_str(&add_context(b, name)->image, image);
 }
 
-void build_add_string(char ***list, size_t *n, const char *text)
+void build_append_string(char ***list, size_t *n, const char *text)
 {
 	*list = sw_realloc(*list, sizeof **list * (*n + 1));
 	(*list)[(*n)++] = sw_strdup(text);
@@ -141,7 +143,7 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
 	msg_set_str(&b->start->dockerfile_path, dockerfile != NULL ? dockerfile : "Dockerfile");
 	rc = read_dockerfile(b, path, err);
 	if (rc == 0)
-		rc = build_ignore_read(context_dir, path, &ignore, err);
+		rc = build_read_dockerignore(context_dir, path, &ignore, err);
 	if (rc == 0)
 		rc = build_add_folder_context(b, "", context_dir, ignore, err);
 	bld_ignore_free(ignore);
@@ -154,8 +156,8 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
  * Sets *ret to ex->request, the next message to send. The caller must already have filled in the
  * field of ex->request that `part_case` selects.
  */
-static int yield_request(struct exchange *ex, Pb__BuildRequest__PartCase part_case,
-			 ProtobufCMessage **ret)
+static int set_next_request(struct exchange *ex, Pb__BuildRequest__PartCase part_case,
+			    ProtobufCMessage **ret)
 {
 	ex->request.part_case = part_case;
 	*ret = &ex->request.base;
@@ -197,9 +199,9 @@ static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 	}
 	message->last = ex->context_index == ex->build->start->n_contexts;
 	if (message->last)
-		ex->phase = AWAIT_MISSING;
+		ex->phase = AWAIT_MISSING_LIST;
 	ex->request.entries = message;
-	return yield_request(ex, PB__BUILD_REQUEST__PART_ENTRIES, ret);
+	return set_next_request(ex, PB__BUILD_REQUEST__PART_ENTRIES, ret);
 }
 
 static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct sw_error *err)
@@ -231,7 +233,7 @@ static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct s
 		ex->next_missing++;
 	}
 	ex->request.file = &ex->file;
-	return yield_request(ex, PB__BUILD_REQUEST__PART_FILE, ret);
+	return set_next_request(ex, PB__BUILD_REQUEST__PART_FILE, ret);
 }
 
 /* Implements client_stream_ops.next. */
@@ -243,11 +245,11 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 	case SEND_START:
 		ex->phase = SEND_ENTRIES;
 		ex->request.start = ex->build->start;
-		return yield_request(ex, PB__BUILD_REQUEST__PART_START, ret);
+		return set_next_request(ex, PB__BUILD_REQUEST__PART_START, ret);
 	case SEND_ENTRIES:
 		return next_entry_batch(ex, ret);
-	case AWAIT_MISSING:
-		return CLIENT_NEXT_LATER;
+	case AWAIT_MISSING_LIST:
+		return CLIENT_NEXT_NOT_READY;
 	case SEND_FILES:
 		if (ex->next_missing < ex->n_missing)
 			return next_file_chunk(ex, ret, err);
@@ -288,7 +290,7 @@ static void build_on_event(const ProtobufCMessage *m, void *arg)
 
 		if (rc < 0 && ex->err.code == 0) {
 			sw_fail_sys(&ex->err, -rc, "write the output");
-			client_stop(ex->client);
+			client_cancel_call(ex->client);
 		}
 	}
 	if (e->image != NULL && ex->image == NULL)
@@ -300,7 +302,7 @@ static void build_on_interrupt(void *arg)
 	struct exchange *ex = arg;
 
 	sw_fail(&ex->err, SW_ECANCELED, "the build was cancelled");
-	client_stop(ex->client);
+	client_cancel_call(ex->client);
 }
 
 static void build_on_tick(void *arg)
@@ -332,7 +334,7 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 
 /*
  * Drops tags that were not requested. The build may have run on a worker node, and a malicious
- * worker could otherwise take over the tags of other images.
+ * worker could claim tags that belong to other images.
  */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {
@@ -406,9 +408,9 @@ int build_run_with_observer(struct client *client, struct build_request *b,
 	pb__build_entries__init(&ex->entries);
 	pb__build_file__init(&ex->file);
 	if (rc == 0)
-		rc = client_stream(ex->client,
-				   b->via_manager ? METHOD_NodeBuild : METHOD_ImageBuild, NULL,
-				   &ops, ex, err);
+		rc = client_call_streaming(ex->client,
+					   b->via_manager ? METHOD_NodeBuild : METHOD_ImageBuild,
+					   NULL, &ops, ex, err);
 	if (ex->err.code != 0) {
 		*err = ex->err;
 		rc = err->code;
@@ -434,7 +436,7 @@ static void progress_on_step(const Pb__BuildStepEvent *s, void *arg)
 	build_progress_on_event(arg, s);
 }
 
-static bool tick_progress_and_continue(void *arg)
+static bool progress_on_tick(void *arg)
 {
 	build_progress_tick(arg);
 	return true;
@@ -443,7 +445,7 @@ static bool tick_progress_and_continue(void *arg)
 int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 	      struct sw_error *err)
 {
-	struct build_observer observer = {progress_on_step, tick_progress_and_continue,
+	struct build_observer observer = {progress_on_step, progress_on_tick,
 					  .interruptible = true};
 	struct client *client;
 	int rc = cli_get_client(cli, &client, err);

@@ -34,7 +34,7 @@ int build_add_folder_context(struct build_request *b, const char *name, const ch
 /** Adds a named context whose files come from an image. */
 void build_add_image_context(struct build_request *b, const char *name, const char *image);
 /** Appends to one of the string lists in the BuildStart message. */
-void build_add_string(char ***list, size_t *n, const char *text);
+void build_append_string(char ***list, size_t *n, const char *text);
 /**
  * Reads the Dockerfile, its ignore file and the files in `context_dir`. `dockerfile` is the
  * Dockerfile's path; NULL means <context_dir>/Dockerfile.

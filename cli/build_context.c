@@ -88,7 +88,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 
 	if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : sw_fail_sys(w->err, errno, "stat %s", rel_path);
-	excluded = w->ignore != NULL && bld_ignore_excludes(w->ignore, rel_path);
+	excluded = w->ignore != NULL && bld_ignore_is_excluded(w->ignore, rel_path);
 	if (excluded && (!S_ISDIR(st.st_mode) || !bld_ignore_may_reinclude(w->ignore, rel_path)))
 		return 0;
 	if (!S_ISDIR(st.st_mode) && !S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode)) {
@@ -196,8 +196,8 @@ void build_files_fini(struct build_files *f)
 	*f = (struct build_files){0};
 }
 
-int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignore **ret,
-		      struct sw_error *err)
+int build_read_dockerignore(const char *root, const char *dockerfile, struct bld_ignore **ret,
+			    struct sw_error *err)
 {
 	sw_autofree char *dockerfile_ignore_path = sw_asprintf("%s.dockerignore", dockerfile);
 	sw_autofree char *context_ignore_path = sw_asprintf("%s/.dockerignore", root), *text = NULL;

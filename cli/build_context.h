@@ -38,5 +38,5 @@ void build_files_fini(struct build_files *f);
  * Reads the ignore patterns from <dockerfile>.dockerignore or, if that file does not exist, from
  * <root>/.dockerignore. Sets *ret to NULL if neither file exists.
  */
-int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignore **ret,
-		      struct sw_error *err) SW_MUST_CHECK;
+int build_read_dockerignore(const char *root, const char *dockerfile, struct bld_ignore **ret,
+			    struct sw_error *err) SW_MUST_CHECK;

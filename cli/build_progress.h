@@ -1,4 +1,4 @@
-/** Shows the progress of a build: a live list of steps on a terminal, and plain lines elsewhere. */
+/** Shows a build's progress as a live list of steps or, without a terminal, as plain lines. */
 #pragma once
 
 #include "proto/local.pb-c.h"
@@ -15,8 +15,8 @@ struct build_progress *build_progress_new(bool live, bool quiet);
 /** Reports an event from one step of the build, such as its start or a line of output. */
 void build_progress_on_event(struct build_progress *p, const Pb__BuildStepEvent *event);
 /**
- * Redraws a live display, at most every 100 ms. Call it regularly: build_progress_on_event does not
- * redraw.
+ * Redraws a live display, at most once every 100 ms. Call it regularly: build_progress_on_event
+ * does not redraw.
  */
 void build_progress_tick(struct build_progress *p);
 /** Draws the final state and frees `p`, which may be NULL. */

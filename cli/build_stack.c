@@ -15,12 +15,12 @@ static void fill_request(struct build_request *request, const struct compose_bui
 	Pb__BuildStart *s = request->start;
 
 	for (char **arg = section->args; arg != NULL && *arg != NULL; arg++)
-		build_add_string(&s->args, &s->n_args, *arg);
+		build_append_string(&s->args, &s->n_args, *arg);
 	for (char **label = section->labels; label != NULL && *label != NULL; label++)
-		build_add_string(&s->labels, &s->n_labels, *label);
-	build_add_string(&s->tags, &s->n_tags, section->image);
+		build_append_string(&s->labels, &s->n_labels, *label);
+	build_append_string(&s->tags, &s->n_tags, section->image);
 	for (char **tag = section->tags; tag != NULL && *tag != NULL; tag++)
-		build_add_string(&s->tags, &s->n_tags, *tag);
+		build_append_string(&s->tags, &s->n_tags, *tag);
 	msg_set_str(&s->target, section->target);
 	msg_set_str(&s->network, section->network);
 	s->no_cache = section->no_cache;
@@ -41,7 +41,7 @@ static int read_dockerfile_and_context(struct build_request *request,
 					      (uint8_t *)sw_strdup(section->dockerfile_inline)};
 		msg_set_str(&request->start->dockerfile_path, "dockerfile_inline");
 		path = sw_asprintf("%s/Dockerfile", section->context);
-		rc = build_ignore_read(section->context, path, &ignore, err);
+		rc = build_read_dockerignore(section->context, path, &ignore, err);
 		if (rc == 0)
 			rc = build_add_folder_context(request, "", section->context, ignore, err);
 		bld_ignore_free(ignore);

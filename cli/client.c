@@ -1,5 +1,5 @@
 /*
- * The RPC client: its channels to the managers and the agent, and the loop that waits for their
+ * The RPC client. It opens channels to the managers and the agent, and runs a loop that waits for
  * replies. A context is a file that holds the addresses and credentials for a remote cluster.
  */
 #include "cli/client.h"
@@ -24,7 +24,7 @@
 enum { RETRY_WINDOW_MS = 10000, MANAGER_START_TIMEOUT_MS = 5000, MANAGER_POLL_MS = 50 };
 /* The timeout for calls that delete many files or stop containers. */
 enum { LONG_CALL_TIMEOUT_MS = 30 * 60 * 1000 };
-enum { SLOW_CALL_MS = 2000, QUORUM_QUERY_TIMEOUT_MS = 1000 };
+enum { SLOW_CALL_THRESHOLD_MS = 2000, QUORUM_QUERY_TIMEOUT_MS = 1000 };
 enum { SEND_HIGH_WATER_BYTES = 256 * 1024 }; /* half of the send queue's limit */
 enum { CALL_TIMEOUT_MS = 30000, CONNECT_TIMEOUT_MS = 4000, MANAGER_PROBE_TIMEOUT_MS = 6000 };
 enum { MAX_LISTED_OBJECTS = 4 << 20 };
@@ -41,13 +41,13 @@ struct client {
 	struct rpc_stream *stream;
 	const struct client_stream_ops *ops;
 	void *arg;
-	bool finished; /* the call has ended */
-	bool stopped;  /* client_stop was called */
+	bool finished;  /* the call has ended */
+	bool cancelled; /* client_cancel_call was called */
 	/* `interrupted`: a signal arrived. `half_closed`: we have finished sending. */
 	bool interrupted, half_closed;
 	struct sw_error status;
 	uv_timer_t tick_timer, slow_call_timer;
-	bool quorum_warned; /* the user was warned that quorum is lost */
+	bool warned_about_quorum; /* the user was warned that quorum is lost */
 	uv_signal_t sigint, sigterm;
 };
 
@@ -157,9 +157,9 @@ static int connect_agent(struct client *c, struct sw_error *err)
 }
 
 /*
- * Sets `err` to explain why no manager answers on this host, and where to find one. Sets
- * *ret_starting if this node has the manager role, in which case the manager process may still be
- * starting.
+ * Fills in `err` with a message that says why no manager answers on this host, and where to find
+ * one. Sets *ret_starting if this node has the manager role, because its manager process may then
+ * still be starting.
  */
 static int explain_no_manager(struct client *c, const char *path, bool *ret_starting,
 			      struct sw_error *err)
@@ -230,7 +230,7 @@ static void client_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	struct client *c = arg;
 
 	(void)s;
-	if (!c->stopped && c->ops->on_message != NULL)
+	if (!c->cancelled && c->ops->on_message != NULL)
 		c->ops->on_message(m, c->arg);
 }
 
@@ -239,7 +239,7 @@ static void client_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	struct client *c = arg;
 
 	(void)s;
-	if (c->status.code == 0 && !c->stopped)
+	if (c->status.code == 0 && !c->cancelled)
 		c->status = *status;
 	c->finished = true;
 	c->stream = NULL;
@@ -251,14 +251,14 @@ static void send_more(struct client *c)
 		ProtobufCMessage *m = NULL;
 		int rc;
 
-		if (c->stream == NULL || c->stopped)
+		if (c->stream == NULL || c->cancelled)
 			return;
 		rc = c->ops->next(&m, c->arg, &c->status);
 		if (rc < 0) {
 			rpc_stream_cancel(c->stream);
 			return;
 		}
-		if (rc == CLIENT_NEXT_LATER)
+		if (rc == CLIENT_NEXT_NOT_READY)
 			return;
 		if (rc == CLIENT_NEXT_END) {
 			c->half_closed = true;
@@ -283,7 +283,7 @@ static void client_on_tick(uv_timer_t *t)
 	if (c->ops->next != NULL && !c->half_closed && c->stream != NULL &&
 	    rpc_stream_queued_bytes(c->stream) < SEND_HIGH_WATER_BYTES)
 		send_more(c);
-	if (!c->stopped && c->ops->on_tick != NULL)
+	if (!c->cancelled && c->ops->on_tick != NULL)
 		c->ops->on_tick(c->arg);
 }
 
@@ -304,11 +304,11 @@ static void watch_signal(struct client *c, uv_signal_t *s, int signum)
 		uv_signal_start(s, client_on_signal, signum);
 }
 
-void client_stop(struct client *c)
+void client_cancel_call(struct client *c)
 {
-	if (c->stopped)
+	if (c->cancelled)
 		return;
-	c->stopped = true;
+	c->cancelled = true;
 	if (c->stream != NULL)
 		rpc_stream_cancel(c->stream);
 }
@@ -321,9 +321,9 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 	struct sw_buf names = {.max = 4096};
 
 	(void)status;
-	if (r == NULL || r->n_lost_managers == 0 || c->finished || c->quorum_warned)
+	if (r == NULL || r->n_lost_managers == 0 || c->finished || c->warned_about_quorum)
 		return;
-	c->quorum_warned = true;
+	c->warned_about_quorum = true;
 	for (size_t i = 0; i < r->n_lost_managers; i++) {
 		if (i > 0)
 			sw_buf_add_str(&names, i + 1 < r->n_lost_managers ? ", " : " and ");
@@ -338,8 +338,7 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 
 /*
  * Managers delay calls while there is no leader, so a slow call may mean that they have lost their
- * majority (the quorum). This callback asks the manager about the quorum, in order to warn the user
- * if it is lost.
+ * quorum. This callback asks the manager whether that has happened, so that the user can be warned.
  */
 static void client_on_slow_call(uv_timer_t *t)
 {
@@ -362,7 +361,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 
 	c->ops = ops;
 	c->arg = arg;
-	c->finished = c->stopped = c->interrupted = c->half_closed = false;
+	c->finished = c->cancelled = c->interrupted = c->half_closed = false;
 	c->status = (struct sw_error){0};
 	c->stream = rpc_call(ch, &cli_methods[m], ops->timeout_ms, &stream_ops, c);
 	uv_timer_init(&c->loop, &c->tick_timer);
@@ -373,8 +372,8 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	c->slow_call_timer.data = c;
 	c->call_channel = ch;
 	/* The managers' methods come first in enum cli_method; the rest are the agent's. */
-	if (m < MANAGER_METHOD_COUNT && !c->quorum_warned)
-		uv_timer_start(&c->slow_call_timer, client_on_slow_call, SLOW_CALL_MS, 0);
+	if (m < MANAGER_METHOD_COUNT && !c->warned_about_quorum)
+		uv_timer_start(&c->slow_call_timer, client_on_slow_call, SLOW_CALL_THRESHOLD_MS, 0);
 	watch_signal(c, &c->sigint, SIGINT);
 	watch_signal(c, &c->sigterm, SIGTERM);
 	if (request != NULL) {
@@ -489,8 +488,8 @@ struct retry {
 };
 
 /*
- * Returns whether to repeat the failed call. Before returning true, it sleeps. If a context is in
- * use, it also reconnects, possibly to another of the context's managers.
+ * Returns whether to repeat the failed call. If so, this function first waits for the back-off
+ * delay. When a context is in use, it also reconnects, possibly to a different manager.
  */
 static bool prepare_retry(struct client *c, enum cli_method m, struct retry *retry,
 			  struct sw_error *err)
@@ -517,8 +516,8 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 	return true;
 }
 
-int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
-		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
+int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMessage *request,
+			  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
 	bool to_manager = m < MANAGER_METHOD_COUNT;
 	int rc = to_manager ? connect_manager(c, err) : connect_agent(c, err);
@@ -542,7 +541,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 	do {
 		msg_free(reply);
 		reply = NULL;
-		rc = client_stream(c, m, request, &ops, &reply, err);
+		rc = client_call_streaming(c, m, request, &ops, &reply, err);
 	} while (rc != 0 && prepare_retry(c, m, &retry, err));
 	if (rc == 0 && reply == NULL)
 		rc = sw_fail(err, SW_EINTERNAL, "%s: empty reply", cli_methods[m].path);
@@ -555,7 +554,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 
 /* ---- lists ---- */
 
-const ProtobufCMessageDescriptor *client_kind_descriptor(Pb__Kind kind)
+const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind)
 {
 	static const ProtobufCMessageDescriptor *const kinds[] = {
 		[PB__KIND__KIND_CLUSTER] = &pb__cluster__descriptor,
@@ -625,7 +624,7 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct object_
 {
 	static const struct client_stream_ops ops = {.on_message = collect_page,
 						     .timeout_ms = CALL_TIMEOUT_MS};
-	struct page_collector collector = {.descriptor = client_kind_descriptor(request->kind)};
+	struct page_collector collector = {.descriptor = client_descriptor_for_kind(request->kind)};
 	struct retry retry = {0};
 	int rc;
 
@@ -633,7 +632,7 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct object_
 		object_list_fini(&collector.objects);
 		collector.cap = 0;
 		collector.decode_failed = false;
-		rc = client_stream(c, METHOD_List, &request->base, &ops, &collector, err);
+		rc = client_call_streaming(c, METHOD_List, &request->base, &ops, &collector, err);
 	} while (rc != 0 && prepare_retry(c, METHOD_List, &retry, err));
 	if (rc == 0 && collector.decode_failed)
 		rc = sw_fail(

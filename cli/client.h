@@ -31,9 +31,9 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 
 /** The return values of client_stream_ops.next. */
 enum {
-	CLIENT_NEXT_END = 0,     /* there are no more messages */
-	CLIENT_NEXT_MESSAGE = 1, /* *ret is the next message */
-	CLIENT_NEXT_LATER = 2,   /* there is nothing to send yet; ask again shortly */
+	CLIENT_NEXT_END = 0,       /* there are no more messages */
+	CLIENT_NEXT_MESSAGE = 1,   /* *ret is the next message */
+	CLIENT_NEXT_NOT_READY = 2, /* there is nothing to send yet; ask again shortly */
 };
 
 struct client_stream_ops {
@@ -56,14 +56,14 @@ struct client_stream_ops {
 };
 /**
  * Makes a streaming call, and blocks until it ends. `request` is NULL if ops->next supplies the
- * messages. Any callback may end the call with client_stop. Returns the status of the call, or 0
- * after client_stop.
+ * messages. Any callback may end the call with client_cancel_call. Returns the status of the call,
+ * or 0 after client_cancel_call.
  */
-int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
-		  const struct client_stream_ops *ops, void *arg,
-		  struct sw_error *err) SW_MUST_CHECK;
+int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMessage *request,
+			  const struct client_stream_ops *ops, void *arg,
+			  struct sw_error *err) SW_MUST_CHECK;
 /** Cancels the call in progress. */
-void client_stop(struct client *c);
+void client_cancel_call(struct client *c);
 /** Whether a call that failed with `err` is both safe to retry and worth retrying. */
 bool client_may_retry(enum cli_method m, const struct sw_error *err);
 /** Sleeps for the next back-off delay. */
@@ -107,4 +107,4 @@ void object_list_fini(struct object_list *o);
 bool object_list_add_page(struct object_list *o, size_t *cap,
 			  const ProtobufCMessageDescriptor *descriptor, const Pb__ListReply *page);
 /** Returns the message descriptor for `kind`, or NULL if that kind is never listed. */
-const ProtobufCMessageDescriptor *client_kind_descriptor(Pb__Kind kind);
+const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind);

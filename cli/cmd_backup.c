@@ -50,7 +50,7 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 	pb__backup_header__init(&d.header);
 	d.header.version = (char *)SW_VERSION;
 	if (rc == 0)
-		rc = client_stream(c, METHOD_Backup, &request.base, &ops, &d, err);
+		rc = client_call_streaming(c, METHOD_Backup, &request.base, &ops, &d, err);
 	if (rc == 0 && (d.content.overflow || d.header.cluster_id == 0))
 		rc = sw_fail(err, SW_ETOOBIG,
 			     "the cluster state that the manager sent is invalid or too large");

@@ -37,12 +37,12 @@ static void read_args_tags_and_labels(struct cli *cli, Pb__BuildStart *s)
 		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", option, value) : NULL;
 
 		if (pair != NULL || strchr(option, '=') != NULL)
-			build_add_string(&s->args, &s->n_args, pair != NULL ? pair : option);
+			build_append_string(&s->args, &s->n_args, pair != NULL ? pair : option);
 	}
 	for (size_t i = 0; (option = cli_option_nth_value(cli, "tag", i)) != NULL; i++)
-		build_add_string(&s->tags, &s->n_tags, option);
+		build_append_string(&s->tags, &s->n_tags, option);
 	for (size_t i = 0; (option = cli_option_nth_value(cli, "label", i)) != NULL; i++)
-		build_add_string(&s->labels, &s->n_labels, option);
+		build_append_string(&s->labels, &s->n_labels, option);
 }
 
 /* Returns the value of `key` in a list of "KEY=VALUE" fields, or NULL. */
@@ -299,7 +299,9 @@ static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_e
 	request.reference = (char *)name;
 	if (auth != NULL)
 		request.auth = auth;
-	return rc != 0 ? rc : client_stream(c, METHOD_ImagePush, &request.base, &ops, &quiet, err);
+	return rc != 0 ? rc
+		       : client_call_streaming(c, METHOD_ImagePush, &request.base, &ops, &quiet,
+					       err);
 }
 
 /* Handles --iidfile and --push, and prints the new image's ID and names. */
@@ -388,7 +390,7 @@ static void save_on_data(const ProtobufCMessage *m, void *arg)
 
 	if (rc < 0) {
 		sw_fail_sys(&w->err, -rc, "write the archive");
-		client_stop(w->client);
+		client_cancel_call(w->client);
 	}
 }
 
@@ -416,7 +418,7 @@ int cmd_image_save(struct cli *cli, struct sw_error *err)
 	request.refs = cli->args;
 	request.n_refs = cli->n_args;
 	request.format = (char *)(format != NULL ? format : "docker");
-	rc = client_stream(w.client, METHOD_ImageSave, &request.base, &ops, &w, err);
+	rc = client_call_streaming(w.client, METHOD_ImageSave, &request.base, &ops, &w, err);
 	if (w.err.code != 0) {
 		*err = w.err;
 		rc = err->code;

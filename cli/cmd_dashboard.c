@@ -1,6 +1,6 @@
 /*
- * dashboard: starts the web server (implemented in cli/dashboard/) and gives it access to the
- * managers. Runs until a signal terminates the process.
+ * The `dashboard` command starts the web server (implemented in cli/dashboard/) and gives it access
+ * to the managers. It runs until a signal terminates the process.
  */
 #include "base/str.h"
 #include "cli/cmd.h"
@@ -10,14 +10,14 @@
 
 #include <stdio.h>
 
-static struct rpc_channel *connect_manager(void *arg, size_t attempt, char **ret_name)
+static struct rpc_channel *open_manager_channel(void *arg, size_t attempt, char **ret_name)
 {
 	return client_new_channel(((struct cli *)arg)->client, attempt, ret_name);
 }
 
 /*
- * Pins a stack's images to their digests. This runs on a helper thread, so it creates its own
- * client: the existing client's loop is in use by the main thread.
+ * Pins a stack's images to their digests. This function runs on a helper thread. It creates its own
+ * client, because the main thread is using the existing client's event loop.
  */
 static int resolve_stack_images(void *arg, const struct compose_result *stack,
 				struct sw_buf *warnings, struct sw_error *err)
@@ -68,7 +68,7 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 		.allow_writes = cli_flag_is_on(cli, "write"),
 		.methods = cli_methods,
 		.n_methods = MANAGER_METHOD_COUNT,
-		.connect = connect_manager,
+		.connect = open_manager_channel,
 		.resolve_images = resolve_stack_images,
 		.arg = cli,
 	};

@@ -50,8 +50,8 @@ static json_t *event_to_row(const struct event_watcher *watcher, const Pb__Event
  * event=ACTION, TYPE=NAME and TYPE=ID, where TYPE is the object's type, as in service=web.
  *
  * The row has no keys for Docker's filters, so we add them temporarily under the special key
- * "FilterOnly", which filter_row_matches also searches. The name and the ID both need the key TYPE,
- * so the ID goes in a second "FilterOnly" object, nested inside the first.
+ * "FilterOnly", which filter_row_matches also searches. The name and the ID would have the same key
+ * (the type), so the ID goes in a second "FilterOnly" object, nested inside the first.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {
@@ -124,7 +124,7 @@ static void events_on_message(const ProtobufCMessage *m, void *arg)
 	watcher->caught_up |= notification->action == PB__WATCH_EVENT__ACTION__SYNC;
 	if (notification->action == PB__WATCH_EVENT__ACTION__SYNC &&
 	    watcher->until_ms <= sw_wall_ms()) {
-		client_stop(watcher->client);
+		client_cancel_call(watcher->client);
 		return;
 	}
 	if (notification->action != PB__WATCH_EVENT__ACTION__PUT ||
@@ -142,9 +142,9 @@ static void events_on_message(const ProtobufCMessage *m, void *arg)
 								 "Attributes", "name", e->name));
 	if (e->created_ms >= watcher->since_ms && e->created_ms <= watcher->until_ms &&
 	    matches_filters(watcher, row, e) && print_row(watcher, row, e, &watcher->err) != 0)
-		client_stop(watcher->client);
+		client_cancel_call(watcher->client);
 	if (ferror(stdout))
-		client_stop(watcher->client);
+		client_cancel_call(watcher->client);
 	json_decref(row);
 	msg_free(&e->base);
 }
@@ -154,12 +154,12 @@ static void events_on_tick(void *arg)
 	struct event_watcher *watcher = arg;
 
 	if (watcher->caught_up && sw_wall_ms() > watcher->until_ms)
-		client_stop(watcher->client);
+		client_cancel_call(watcher->client);
 }
 
 static void events_on_interrupt(void *arg)
 {
-	client_stop(((struct event_watcher *)arg)->client);
+	client_cancel_call(((struct event_watcher *)arg)->client);
 }
 
 int cmd_events(struct cli *cli, struct sw_error *err)
@@ -184,8 +184,8 @@ int cmd_events(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_get_client(cli, &watcher.client, err);
 	if (rc == 0)
-		rc = client_stream(watcher.client, METHOD_Watch, &request.base, &ops, &watcher,
-				   err);
+		rc = client_call_streaming(watcher.client, METHOD_Watch, &request.base, &ops,
+					   &watcher, err);
 	if (rc == 0 && watcher.err.code != 0) {
 		*err = watcher.err;
 		rc = err->code;

@@ -1,7 +1,7 @@
 /*
- * The commands `host check` and `host stop`. `init` and `join` also use this file to check the
- * host. The agent runs the checks, and reports their results as "findings". A finding's `item`
- * field holds the name of the check.
+ * Implements the commands `host check` and `host stop`, as well as the host check that precedes
+ * `init` and `join`. The agent runs the checks, and reports their results as "findings". A
+ * finding's `item` field holds the name of the check.
  */
 #include "cli/cmd.h"
 #include "cli/host_check.h"

@@ -202,7 +202,7 @@ static int send_archive(struct cli *cli, const char *path, const char *import_as
 	upload->request.import_as = (char *)import_as;
 	upload->fd = fd;
 	upload->quiet = cli_flag_is_on(cli, "quiet");
-	rc = client_stream(c, METHOD_ImageLoad, NULL, &ops, upload, err);
+	rc = client_call_streaming(c, METHOD_ImageLoad, NULL, &ops, upload, err);
 	free(upload);
 	return rc;
 }
@@ -245,7 +245,8 @@ int cmd_image_pull(struct cli *cli, struct sw_error *err)
 	request.reference = cli->args[0];
 	if (auth != NULL)
 		request.auth = auth;
-	return rc != 0 ? rc : client_stream(c, METHOD_ImagePull, &request.base, &ops, cli, err);
+	return rc != 0 ? rc
+		       : client_call_streaming(c, METHOD_ImagePull, &request.base, &ops, cli, err);
 }
 
 static int remove_image(struct cli *cli, size_t i, void *ctx, struct sw_error *err)

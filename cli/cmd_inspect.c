@@ -31,19 +31,19 @@ static void json_forms_fini(struct json_forms *f)
 /* The state of one inspect command. Related objects are fetched once and cached here. */
 struct inspection {
 	struct cli *cli;
-	struct docker_view view; /* the options and related objects for converting to JSON */
+	struct docker_json_context json_context; /* options and related objects */
 	Pb__ClusterReply *cluster;
 	bool networks_loaded, revisions_loaded;
 	json_t *results;    /* the objects to print as a JSON array */
 	struct sw_buf text; /* the output of a template or --pretty */
 };
 
-static struct docker_view view_for_full_form(const struct inspection *inspection)
+static struct docker_json_context context_for_full_form(const struct inspection *inspection)
 {
-	struct docker_view v = inspection->view;
+	struct docker_json_context json_context = inspection->json_context;
 
-	v.include_unset = true;
-	return v;
+	json_context.include_unset = true;
+	return json_context;
 }
 
 /* ---- looking up objects ---- */
@@ -56,16 +56,16 @@ static int load_related_objects(struct inspection *inspection, Pb__Kind kind, st
 	if (kind == PB__KIND__KIND_NODE && inspection->cluster == NULL)
 		rc = cli_call_rpc(inspection->cli, METHOD_ClusterGet, &request.base,
 				  &inspection->cluster, err);
-	inspection->view.cluster = inspection->cluster;
+	inspection->json_context.cluster = inspection->cluster;
 	if ((kind == PB__KIND__KIND_SERVICE || kind == PB__KIND__KIND_TASK) &&
 	    !inspection->networks_loaded)
 		inspection->networks_loaded =
 			(rc = cli_fetch_all(inspection->cli, PB__KIND__KIND_NETWORK,
-					    &inspection->view.networks, err)) == 0;
+					    &inspection->json_context.networks, err)) == 0;
 	if (rc == 0 && kind == PB__KIND__KIND_TASK && !inspection->revisions_loaded)
 		inspection->revisions_loaded =
 			(rc = cli_fetch_all(inspection->cli, PB__KIND__KIND_REVISION,
-					    &inspection->view.revisions, err)) == 0;
+					    &inspection->json_context.revisions, err)) == 0;
 	return rc;
 }
 
@@ -75,15 +75,15 @@ static int load_related_objects(struct inspection *inspection, Pb__Kind kind, st
  */
 static void add_network_containers(struct cli *cli, ProtobufCMessage *network, struct json_forms *f)
 {
-	const struct docker_view v = {.networks = {&network, 1}};
+	const struct docker_json_context json_context = {.networks = {&network, 1}};
 	sw_automsg Pb__ContainersReply *reply = NULL;
 	struct sw_error ignored_err;
 
 	if (host_list_containers(cli, "" /* all containers */, &reply, &ignored_err) != 0)
 		return;
 	for (size_t i = 0; i < reply->n_containers; i++) {
-		docker_network_add_container(f->compact, reply->containers[i], &v);
-		docker_network_add_container(f->full, reply->containers[i], &v);
+		docker_network_add_container(f->compact, reply->containers[i], &json_context);
+		docker_network_add_container(f->full, reply->containers[i], &json_context);
 	}
 }
 
@@ -100,10 +100,10 @@ static int find_cluster_object(struct inspection *inspection, Pb__Kind kind, con
 			     : client_get(c, kind, ref, &object, err);
 	if (rc != 0 || (rc = load_related_objects(inspection, kind, err)) != 0)
 		return rc;
-	const struct docker_view full_view = view_for_full_form(inspection);
+	const struct docker_json_context full_context = context_for_full_form(inspection);
 
-	*ret = (struct json_forms){docker_object_json(object, &inspection->view),
-				   docker_object_json(object, &full_view)};
+	*ret = (struct json_forms){docker_object_json(object, &inspection->json_context),
+				   docker_object_json(object, &full_context)};
 	if (kind == PB__KIND__KIND_NETWORK)
 		add_network_containers(inspection->cli, object, ret);
 	return 0;
@@ -119,15 +119,15 @@ static int find_container(struct cli *cli, const char *ref, struct json_forms *r
 
 	if (rc != 0)
 		return rc;
-	struct docker_view v = {
+	struct docker_json_context json_context = {
 		.networks = {(ProtobufCMessage **)reply->networks, reply->n_networks}};
 
 	if (*reply->containers[0]->image_id != 0 &&
 	    (rc = host_get_image(cli, reply->containers[0]->image_id, &image, err)) != 0)
 		return rc;
-	ret->compact = docker_container_json(reply->containers[0], image, &v);
-	v.include_unset = true;
-	ret->full = docker_container_json(reply->containers[0], image, &v);
+	ret->compact = docker_container_json(reply->containers[0], image, &json_context);
+	json_context.include_unset = true;
+	ret->full = docker_container_json(reply->containers[0], image, &json_context);
 	return 0;
 }
 
@@ -240,7 +240,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_autojson json_t *results = json_array();
 	struct inspection inspection = {.cli = cli,
-					.view = {.include_extensions = true},
+					.json_context = {.include_extensions = true},
 					.results = results,
 					.text = SW_BUF_INIT(OUTPUT_BYTES_MAX)};
 	int rc;
@@ -253,8 +253,8 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 	if (json_array_size(results) > 0)
 		(void)!cli_print_inspect_output(cli, results, err);
 	sw_buf_fini(&inspection.text);
-	object_list_fini(&inspection.view.networks);
-	object_list_fini(&inspection.view.revisions);
+	object_list_fini(&inspection.json_context.networks);
+	object_list_fini(&inspection.json_context.revisions);
 	msg_free((ProtobufCMessage *)inspection.cluster);
 	return rc;
 }
@@ -297,8 +297,9 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER &&
 	    (rc = cli_call_rpc(cli, METHOD_ClusterGet, &empty.base, &cluster, err)) == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
-	info = docker_info_json(host, images->n_images, nodes.n_items,
-				&(struct docker_view){.cluster = cluster, .include_unset = true});
+	info = docker_info_json(
+		host, images->n_images, nodes.n_items,
+		&(struct docker_json_context){.cluster = cluster, .include_unset = true});
 	if (rc != 0)
 		set_text_at_path(info, "Swarm.Error", err->msg);
 	return print_formatted(cli, info, err);

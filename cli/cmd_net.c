@@ -149,14 +149,14 @@ static void add_probe_row(struct report *r, const struct probe *p)
 
 /* Adds a row such as "ok on 3 nodes, slowest 0.62 ms". */
 static void add_summary_row(struct report *r, const Pb__NetCheckPort *port,
-			    const struct probe_counts *t)
+			    const struct probe_counts *counts)
 {
-	const char *plural = t->n_nodes_reached == 1 ? "" : "s";
+	const char *plural = counts->n_nodes_reached == 1 ? "" : "s";
 	sw_autofree char *text =
-		t->n_inconclusive > 0
-			? sw_asprintf("not refused on %zu node%s", t->n_nodes_reached, plural)
-			: sw_asprintf("ok on %zu node%s, slowest %.2f ms", t->n_nodes_reached,
-				      plural, (double)t->slowest_us / 1000);
+		counts->n_inconclusive > 0
+			? sw_asprintf("not refused on %zu node%s", counts->n_nodes_reached, plural)
+			: sw_asprintf("ok on %zu node%s, slowest %.2f ms", counts->n_nodes_reached,
+				      plural, (double)counts->slowest_us / 1000);
 
 	add_row(r, port, "*", "*", text);
 }
@@ -164,23 +164,24 @@ static void add_summary_row(struct report *r, const Pb__NetCheckPort *port,
 /* `probes` must be sorted by target node. */
 static struct probe_counts count_outcomes(const struct probe *probes, size_t n)
 {
-	struct probe_counts t = {0};
+	struct probe_counts counts = {0};
 	const Pb__NetCheckNode *previous_target = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		t.n_failed += probes[i].outcome->failed;
-		t.n_passed += probes[i].outcome->passed;
-		t.n_inapplicable += !probes[i].outcome->passed && !probes[i].outcome->failed;
+		counts.n_failed += probes[i].outcome->failed;
+		counts.n_passed += probes[i].outcome->passed;
+		counts.n_inapplicable += !probes[i].outcome->passed && !probes[i].outcome->failed;
 		if (!probes[i].outcome->passed)
 			continue;
-		t.n_inconclusive += probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REPLY;
-		t.n_nodes_reached += probes[i].to != previous_target;
-		t.slowest_us = probes[i].result->latency_us > t.slowest_us
-				       ? probes[i].result->latency_us
-				       : t.slowest_us;
+		counts.n_inconclusive +=
+			probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REPLY;
+		counts.n_nodes_reached += probes[i].to != previous_target;
+		counts.slowest_us = probes[i].result->latency_us > counts.slowest_us
+					    ? probes[i].result->latency_us
+					    : counts.slowest_us;
 		previous_target = probes[i].to;
 	}
-	return t;
+	return counts;
 }
 
 /* `probes` must contain only the probes of `port`. */
@@ -188,10 +189,10 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 			  const struct probe *probes, size_t n)
 {
 	bool show_all = cli_flag_is_on(r->cli, "all");
-	struct probe_counts t = count_outcomes(probes, n);
+	struct probe_counts counts = count_outcomes(probes, n);
 
-	r->n_tried_probes += t.n_passed + t.n_failed;
-	r->n_failed_probes += t.n_failed;
+	r->n_tried_probes += counts.n_passed + counts.n_failed;
+	r->n_failed_probes += counts.n_failed;
 	/* A skipped port counts as a failure only if `skip_is_failure` is set. */
 	if (*port->skip_reason != 0) {
 		r->n_unprobed_ports += port->skip_is_failure;
@@ -201,20 +202,20 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 	for (size_t i = 0; i < n; i++)
 		if (show_all || probes[i].outcome->failed)
 			add_probe_row(r, &probes[i]);
-	if (t.n_passed == 0 && t.n_failed == 0) {
+	if (counts.n_passed == 0 && counts.n_failed == 0) {
 		r->n_unprobed_ports++;
 		add_row(r, port, "-", "-",
-			t.n_inapplicable > 0
+			counts.n_inapplicable > 0
 				? "none of the responding nodes has this address"
 				: "none of the nodes that could probe this port responded");
-	} else if (t.n_failed == 0 && !show_all) {
-		add_summary_row(r, port, &t);
+	} else if (counts.n_failed == 0 && !show_all) {
+		add_summary_row(r, port, &counts);
 	}
 }
 
 /*
  * Adds rows for problems with the node itself: a firewall warning, or an error. n->error says why
- * the node sent no results, and is worded to follow "node NAME".
+ * the node sent no results; it completes a sentence that begins with "node NAME".
  */
 static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
 {

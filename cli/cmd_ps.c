@@ -51,8 +51,9 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 {
 	sw_autojson json_t *summary =
 		docker_container_summary(c, get_image_cached(cli, c, image_cache), sw_wall_ms(),
-					 &(struct docker_view){0} /* default options */);
-	sw_autofree char *name = container_name(c), *image = image_display_name(container_image(c));
+					 &(struct docker_json_context){0} /* default options */);
+	sw_autofree char *name = container_name(c),
+			 *image = image_display_name(container_image_name(c));
 	sw_autofree char *ports =
 		cli_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
 				 c->assignment->task);
@@ -64,7 +65,7 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	set_json_at_path(
 		row, "ID",
 		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, text_at_path(summary, "Id")));
-	set_text_at_path(row, "Image", no_trunc ? container_image(c) : image);
+	set_text_at_path(row, "Image", no_trunc ? container_image_name(c) : image);
 	set_text_at_path(row, "Command", command);
 	set_text_at_path(
 		row, "RunningFor",

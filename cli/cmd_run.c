@@ -55,7 +55,7 @@ static void run_on_event(const ProtobufCMessage *m, void *arg)
 	}
 	r->wait_is_over = task_reached_awaited_state(r);
 	if (r->wait_is_over || r->job_removed)
-		client_stop(r->client);
+		client_cancel_call(r->client);
 }
 
 static void run_on_interrupt(void *arg)
@@ -63,7 +63,7 @@ static void run_on_interrupt(void *arg)
 	struct one_off_run *r = arg;
 
 	r->interrupted = true;
-	client_stop(r->client);
+	client_cancel_call(r->client);
 }
 
 static int wait_for_task(struct one_off_run *r, bool wait_for_exit, struct sw_error *err)
@@ -81,7 +81,7 @@ static int wait_for_task(struct one_off_run *r, bool wait_for_exit, struct sw_er
 	request.service_id = r->job_id;
 	request.snapshot = true;
 	while (!r->wait_is_over && !r->job_removed && !r->interrupted) {
-		rc = client_stream(r->client, METHOD_Watch, &request.base, &ops, r, err);
+		rc = client_call_streaming(r->client, METHOD_Watch, &request.base, &ops, r, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
 			return rc;
 		if (rc != 0)
@@ -120,7 +120,7 @@ static int follow_output(struct one_off_run *r, struct sw_error *err)
 	request.until_end = true;
 	request.tail = -1;                 /* all lines */
 	request.min_index = r->task_index; /* a lagging manager must first catch up to this index */
-	return client_stream(r->client, METHOD_ServiceLogs, &request.base, &ops, r, err);
+	return client_call_streaming(r->client, METHOD_ServiceLogs, &request.base, &ops, r, err);
 }
 
 /* ---- the command ---- */

@@ -437,7 +437,7 @@ static void logs_on_line(const ProtobufCMessage *m, void *arg)
 		end_partial_line(l);
 	fflush(out);
 	if (ferror(stdout))
-		client_stop(l->client);
+		client_cancel_call(l->client);
 }
 
 static void logs_on_interrupt(void *arg)
@@ -445,7 +445,7 @@ static void logs_on_interrupt(void *arg)
 	struct log_printer *l = arg;
 
 	l->interrupted = true;
-	client_stop(l->client);
+	client_cancel_call(l->client);
 }
 
 static int fill_logs_request(struct cli *cli, Pb__LogsRequest *request, struct sw_error *err)
@@ -484,7 +484,8 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_get_client(cli, &l.client, err);
 	if (rc == 0)
-		rc = client_stream(l.client, METHOD_ServiceLogs, &request.base, &ops, &l, err);
+		rc = client_call_streaming(l.client, METHOD_ServiceLogs, &request.base, &ops, &l,
+					   err);
 	end_partial_line(&l);
 	if (l.interrupted)
 		cli->exit_status = EXIT_INTERRUPTED;

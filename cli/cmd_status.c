@@ -49,8 +49,8 @@ static void print_problem(struct client *c, const Pb__Problem *problem, int64_t 
 	logs_request.ref = task_id.text;
 	logs_request.tail = 1;
 	if (problem->task_id != 0)
-		(void)!client_stream(c, METHOD_ServiceLogs, &logs_request.base, &ops, NULL,
-				     &ignored_err);
+		(void)!client_call_streaming(c, METHOD_ServiceLogs, &logs_request.base, &ops, NULL,
+					     &ignored_err);
 	if (problem->since_ms != 0)
 		print_line("  Since: ", human_time_ago(problem->since_ms, now_ms, ago_text));
 	if (problem->command[0] != 0)

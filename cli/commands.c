@@ -187,7 +187,7 @@ static const struct cli_option node_update_options[] = {
 static const struct cli_option run_options[] = {
 	{"name", 0, "NAME", "Task name (default: generated)"},
 	// clang-format off
-	SERVICE_TASK_VALUE_OPTIONS(VALUE_OPTION)
+	TASK_VALUE_OPTIONS(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
 	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)

@@ -5,8 +5,8 @@
 #pragma once
 
 /**
- * Asks the helper called `name` for the server's credentials. Returns the base64-encoded
- * "user:password", which the caller frees. If the helper fails, prints a warning with the helper's
- * output and returns NULL.
+ * Asks the helper called `name` for the credentials to use with `server`. Returns "user:password"
+ * in base64; the caller frees the result. Prints a warning with the helper's output and returns
+ * NULL if the helper fails.
  */
 char *credential_helper_get(const char *name, const char *server);

@@ -1,8 +1,8 @@
 /*
  * Decides whether a new or changed service has converged or failed. A task that is not known to be
  * healthy counts as ready only after it has stayed up for the "monitor period". Task states are
- * ordered. Except in a job, a desired state above TASK_RUNNING means that the task is meant to
- * stop.
+ * ordered: a desired state later than TASK_RUNNING means that the task should stop, unless it
+ * belongs to a job.
  */
 #include "cli/outcome.h"
 
@@ -14,16 +14,15 @@ enum {
 };
 
 /*
- * Counts the tasks of the job's last run. A job's progress is measured in completed tasks, so
- * tally.running counts those instead. The count includes completed tasks that have since been
- * deleted (run->deleted_tasks).
+ * Counts the tasks of the job's last run. For a job, tally.running is the number of completed
+ * tasks, including those that have since been deleted (run->deleted_tasks).
  */
-static struct outcome_tally count_job_tasks(const struct observed_state *input,
+static struct outcome_tally count_job_tasks(const struct observed_state *observed,
 					    const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
 	struct outcome_tally tally = {.desired = s->spec->replicas};
-	struct omap_iter it = omap_begin(&input->tasks);
+	struct omap_iter it = omap_begin(&observed->tasks);
 
 	if (run == NULL)
 		return tally;
@@ -43,12 +42,12 @@ static struct outcome_tally count_job_tasks(const struct observed_state *input,
 	return tally;
 }
 
-static int64_t monitor_period_ms(const struct observed_state *input, const Pb__Service *s)
+static int64_t monitor_period_ms(const struct observed_state *observed, const Pb__Service *s)
 {
 	const Pb__UpdateConfig *c = s->spec->update;
 
-	if (input->monitor_ms >= 0)
-		return input->monitor_ms;
+	if (observed->monitor_ms >= 0)
+		return observed->monitor_ms;
 	return c != NULL && c->_monitor_case == PB__UPDATE_CONFIG___MONITOR_MONITOR_MS
 		       ? (int64_t)c->monitor_ms
 		       : DEFAULT_MONITOR_MS;
@@ -63,21 +62,23 @@ static bool is_up(const Pb__Task *t)
  * Whether a task of the current revision had already been up for the monitor period when we began
  * watching the service. If so, the service's other tasks need not wait out that period.
  */
-static bool has_proved_stable(const struct observed_state *input, const Pb__Service *s)
+static bool has_proved_stable(const struct observed_state *observed, const Pb__Service *s)
 {
-	struct omap_iter it = omap_begin(&input->tasks);
+	struct omap_iter it = omap_begin(&observed->tasks);
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id && is_up(t) &&
-		    input->watch_start_ms - task_up_since_ms(t) >= monitor_period_ms(input, s))
+		    observed->watch_start_ms - task_up_since_ms(t) >=
+			    monitor_period_ms(observed, s))
 			return true;
 	return false;
 }
 
-struct outcome_tally outcome_count_tasks(const struct observed_state *input, const Pb__Service *s)
+struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
+					 const Pb__Service *s)
 {
 	struct outcome_tally tally = {0};
-	struct omap_iter it = omap_begin(&input->tasks);
+	struct omap_iter it = omap_begin(&observed->tasks);
 	int64_t monitor_ms;
 
 	/*
@@ -87,14 +88,14 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *input, con
 	bool is_updating = service_is_updating(s);
 
 	if (service_is_job(s))
-		return count_job_tasks(input, s);
+		return count_job_tasks(observed, s);
 	tally.desired = s->spec->replicas;
-	monitor_ms = has_proved_stable(input, s) ? 0 : monitor_period_ms(input, s);
+	monitor_ms = has_proved_stable(observed, s) ? 0 : monitor_period_ms(observed, s);
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
 			continue;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING &&
-		    t->state_ms < input->watch_start_ms)
+		    t->state_ms < observed->watch_start_ms)
 			continue; /* it was stopped before we began watching */
 		if (t->message[0] != 0 &&
 		    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
@@ -107,14 +108,14 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *input, con
 		tally.running += is_up(t);
 		tally.ready += is_up(t) && t->reachable &&
 			       (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
-				input->now_ms - task_up_since_ms(t) >= monitor_ms);
+				observed->now_ms - task_up_since_ms(t) >= monitor_ms);
 	}
 	return tally;
 }
 
-bool outcome_has_converged(const struct observed_state *input, const Pb__Service *s)
+bool outcome_has_converged(const struct observed_state *observed, const Pb__Service *s)
 {
-	struct outcome_tally tally = outcome_count_tasks(input, s);
+	struct outcome_tally tally = outcome_count_tasks(observed, s);
 
 	if (s->removing || (service_is_job(s) && s->spec->schedule != NULL))
 		return true;
@@ -125,9 +126,9 @@ bool outcome_has_converged(const struct observed_state *input, const Pb__Service
 	       !service_is_updating(s);
 }
 
-bool outcome_was_rolled_back(const struct observed_state *input, const Pb__Service *s)
+bool outcome_was_rolled_back(const struct observed_state *observed, const Pb__Service *s)
 {
-	return !input->rollback_requested && s->update != NULL &&
+	return !observed->rollback_requested && s->update != NULL &&
 	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
 }
 
@@ -135,10 +136,10 @@ bool outcome_was_rolled_back(const struct observed_state *input, const Pb__Servi
  * Whether the service is stuck: it has failed tasks that its restart policy will not replace, and
  * no other tasks are starting.
  */
-static bool is_stuck(const struct observed_state *input, const Pb__Service *s)
+static bool is_stuck(const struct observed_state *observed, const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
-	struct omap_iter it = omap_begin(&input->tasks);
+	struct omap_iter it = omap_begin(&observed->tasks);
 	size_t n_failed = 0, n_starting = 0;
 
 	if (service_is_job(s) || service_is_global(s) || p == NULL ||
@@ -151,42 +152,43 @@ static bool is_stuck(const struct observed_state *input, const Pb__Service *s)
 		n_starting += task_counts_as_replica(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
 	}
 	return n_failed > 0 && n_starting == 0 &&
-	       outcome_count_tasks(input, s).running + n_failed >= s->spec->replicas &&
-	       !outcome_has_converged(input, s) && !service_is_updating(s);
+	       outcome_count_tasks(observed, s).running + n_failed >= s->spec->replicas &&
+	       !outcome_has_converged(observed, s) && !service_is_updating(s);
 }
 
-const Pb__Task *outcome_find_crashing_task(const struct observed_state *input, const Pb__Service *s)
+const Pb__Task *outcome_find_crashing_task(const struct observed_state *observed,
+					   const Pb__Service *s)
 {
-	struct omap_iter it = omap_begin(&input->tasks);
-	int64_t monitor_ms = monitor_period_ms(input, s);
+	struct omap_iter it = omap_begin(&observed->tasks);
+	int64_t monitor_ms = monitor_period_ms(observed, s);
 
 	if (service_is_job(s) || monitor_ms == 0)
 		return NULL;
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id &&
 		    t->desired <= PB__TASK_STATE__TASK_RUNNING && task_is_crash_looping(t) &&
-		    (!is_up(t) || input->now_ms - task_up_since_ms(t) < monitor_ms))
+		    (!is_up(t) || observed->now_ms - task_up_since_ms(t) < monitor_ms))
 			return t;
 	return NULL;
 }
 
-bool outcome_has_failed(const struct observed_state *input, const Pb__Service *s)
+bool outcome_has_failed(const struct observed_state *observed, const Pb__Service *s)
 {
-	return service_update_is_paused(s) || outcome_was_rolled_back(input, s) ||
-	       is_stuck(input, s) || outcome_find_crashing_task(input, s) != NULL ||
+	return service_update_is_paused(s) || outcome_was_rolled_back(observed, s) ||
+	       is_stuck(observed, s) || outcome_find_crashing_task(observed, s) != NULL ||
 	       (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED) &&
 		s->spec->schedule == NULL);
 }
 
-const char *outcome_state_text(const struct observed_state *input, const Pb__Service *s)
+const char *outcome_state_text(const struct observed_state *observed, const Pb__Service *s)
 {
-	struct outcome_tally tally = outcome_count_tasks(input, s);
+	struct outcome_tally tally = outcome_count_tasks(observed, s);
 	const struct service_progress progress = {
 		.running = tally.running,
 		.desired = tally.desired,
-		.converged = outcome_has_converged(input, s),
-		.failed = outcome_has_failed(input, s),
-		.rolled_back = outcome_was_rolled_back(input, s),
+		.converged = outcome_has_converged(observed, s),
+		.failed = outcome_has_failed(observed, s),
+		.rolled_back = outcome_was_rolled_back(observed, s),
 	};
 
 	return service_state_label(s, &progress);

@@ -31,13 +31,14 @@ struct outcome_tally {
 	const Pb__Task *problem_task; /* the task that most recently failed or was held up */
 };
 
-struct outcome_tally outcome_count_tasks(const struct observed_state *input, const Pb__Service *s);
-bool outcome_has_converged(const struct observed_state *input, const Pb__Service *s);
-bool outcome_has_failed(const struct observed_state *input, const Pb__Service *s);
+struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
+					 const Pb__Service *s);
+bool outcome_has_converged(const struct observed_state *observed, const Pb__Service *s);
+bool outcome_has_failed(const struct observed_state *observed, const Pb__Service *s);
 /** Whether the update was rolled back automatically, rather than at the user's request. */
-bool outcome_was_rolled_back(const struct observed_state *input, const Pb__Service *s);
+bool outcome_was_rolled_back(const struct observed_state *observed, const Pb__Service *s);
 /** Returns a task that is in a crash loop, or NULL. */
-const Pb__Task *outcome_find_crashing_task(const struct observed_state *input,
+const Pb__Task *outcome_find_crashing_task(const struct observed_state *observed,
 					   const Pb__Service *s);
 /** Returns a short description of the service's state, for display. */
-const char *outcome_state_text(const struct observed_state *input, const Pb__Service *s);
+const char *outcome_state_text(const struct observed_state *observed, const Pb__Service *s);

@@ -1,7 +1,7 @@
 /**
- * Reads registry credentials from where `docker login` stores them: config.json (under
- * $DOCKER_CONFIG or ~/.docker), or a credential helper named in that file (credsStore,
- * credHelpers). New credentials are always written to config.json. See
+ * Reads the registry credentials that `docker login` has stored. They are either in config.json,
+ * under $DOCKER_CONFIG or ~/.docker, or in a credential helper that the file names in credsStore or
+ * credHelpers. New credentials are always written to config.json. See
  * https://docs.docker.com/reference/cli/docker/login/
  */
 #pragma once

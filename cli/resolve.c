@@ -128,7 +128,7 @@ static bool needs_lookup(const char *image, const char *deployed_image, enum res
 {
 	if (image_is_pinned(image))
 		return deployed_image != NULL && !sw_streq(deployed_image, image);
-	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_CHANGED && deployed_image == NULL);
+	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_IF_CHANGED && deployed_image == NULL);
 }
 
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
@@ -144,7 +144,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		const char *deployed_image = find_deployed_image(deployed_services, specs[i]);
 
 		if (needs_lookup(*image, deployed_image, policy))
-			sw_strmap_set(&image_names, *image, cli); /* the value is a dummy */
+			sw_strmap_set(&image_names, *image, cli); /* `cli` is a dummy value */
 		else if (deployed_image != NULL)
 			msg_set_str(image, deployed_image);
 	}

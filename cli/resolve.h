@@ -11,7 +11,7 @@
 
 enum resolve_policy {
 	RESOLVE_ALWAYS,
-	RESOLVE_CHANGED, /* only images whose name or tag has changed */
+	RESOLVE_IF_CHANGED, /* only images whose name or tag has changed */
 	RESOLVE_NEVER,
 };
 

@@ -1,6 +1,6 @@
 /*
- * Prepares a loaded stack for deployment: pins its images to digests, and warns about folders and
- * images that the nodes may lack.
+ * Prepares a parsed stack file for deployment: pins its images to digests, and warns about folders
+ * and images that the nodes may lack.
  */
 #include "cli/resolve.h"
 
@@ -11,8 +11,8 @@
 
 /*
  * With Docker Compose, a bind mount refers to a folder on the local host. In a cluster, it refers
- * to a folder on whichever node runs the task. For each bind mount with a relative source path,
- * relative_bind_positions gives its position in the stack file.
+ * to a folder on whichever node runs the task. The list `relative_bind_positions` says where the
+ * stack file declares bind mounts with a relative source path.
  */
 static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded_stack,
 				     struct sw_error *err)

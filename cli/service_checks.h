@@ -1,6 +1,6 @@
 /**
- * Rejects options of `service create` and `service update` that conflict with each other or with
- * the service's mode.
+ * Checks the options of `service create` and `service update`. Options must not conflict with each
+ * other or with the service's mode.
  */
 #pragma once
 

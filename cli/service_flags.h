@@ -1,7 +1,7 @@
 /**
- * Tables of the `service create` and `service update` options that change a service's spec. An
- * option that changes a list has three names: for example, --env for `create`, and --env-add and
- * --env-rm for `update`.
+ * These tables list the options of `service create` and `service update` that change a service's
+ * spec. An option that changes a list has three names: for example, --env for `create`, and
+ * --env-add and --env-rm for `update`.
  *
  * Unless stated otherwise, the columns are: name, placeholder for the value, setter, help text. The
  * setter is the function that applies the option. Its name is written without the prefix, so
@@ -12,7 +12,7 @@
 #include "cli/command.h"
 
 /* Single-valued options that apply to any task, including those started by `swarmctl run`. */
-#define SERVICE_TASK_VALUE_OPTIONS(X)                                                           \
+#define TASK_VALUE_OPTIONS(X)                                                                   \
 	X("entrypoint", "COMMAND", entrypoint, "Overwrite the default ENTRYPOINT of the image") \
 	X("health-cmd", "COMMAND", health_cmd, "Command to run to check health")                \
 	X("health-interval", "DURATION", health_interval,                                       \
@@ -38,7 +38,7 @@
 	X("stop-signal", "SIGNAL", stop_signal, "Signal to stop the container")
 
 /* Single-valued options that apply only to services: scale, schedule, restarts and updates. */
-#define SERVICE_LEVEL_VALUE_OPTIONS(X)                                                           \
+#define SERVICE_ONLY_VALUE_OPTIONS(X)                                                            \
 	X("endpoint-mode", "MODE", endpoint_mode, "Endpoint mode: vip (default) or dnsrr")       \
 	X("max-concurrent", "N", max_concurrent,                                                 \
 	  "Number of job tasks to run concurrently (default: all)")                              \
@@ -85,7 +85,7 @@
 	X("update-progress-deadline", "DURATION", update_progress_deadline,                      \
 	  "Maximum time for each new task to start (default 10m)")
 
-#define SERVICE_VALUE_OPTIONS(X) SERVICE_TASK_VALUE_OPTIONS(X) SERVICE_LEVEL_VALUE_OPTIONS(X)
+#define SERVICE_VALUE_OPTIONS(X) TASK_VALUE_OPTIONS(X) SERVICE_ONLY_VALUE_OPTIONS(X)
 
 /* Options that also have a one-letter form, which is given in the second column. */
 #define SERVICE_SHORT_OPTIONS(X)                                                         \
@@ -107,9 +107,14 @@
 	X("log-opt", "KEY=VALUE", log_opt, "Logging driver option (can be repeated)")
 
 /*
- * Options that add to or remove from a list. Columns: name for `create`, letter, name for `update`
- * (without -add or -rm), placeholder for the value, placeholder for -rm, setter, and a noun phrase
- * that completes the help texts "Add …" and "Remove …".
+ * Options that add items to a list or remove them. The columns are:
+ * - the option's name in `create`;
+ * - its one-letter form, or 0;
+ * - its name in `update`, without the -add or -rm suffix;
+ * - the placeholder for a value to add;
+ * - the placeholder for a value to remove;
+ * - the setter;
+ * - a noun phrase that completes the help texts "Add …" and "Remove …".
  */
 #define SERVICE_LIST_OPTIONS(X)                                                                 \
 	X("config", 0, "config", "CONFIG", "CONFIG", config, "a config")                        \
@@ -142,6 +147,6 @@ int service_flags_set_image(Pb__ServiceSpec *spec, const char *image,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Sets the container's command. If `n_words` is 0, the image's command is used. */
 void service_flags_set_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words);
-/** Applies the -rm options to the spec first, and then the others, in command-line order. */
+/** Applies the options to the spec in command-line order, but those ending in -rm come first. */
 int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec,
 			struct sw_error *err) SW_MUST_CHECK;

@@ -1,4 +1,4 @@
-/* Applies the single-valued options and the switches of `service create` and `service update`. */
+/* Applies the single-valued and boolean options of `service create` and `service update`. */
 #include "cli/service_flags_internal.h"
 
 #include "base/str.h"
@@ -80,12 +80,14 @@ static int parse_enum(const char *const *enum_names, const char *value, int *ret
 }
 
 /*
- * SET expands to the signature of an option's setter. The SET_* macros below define whole setters.
+ * SETTER expands to the signature of an option's setter. The *_SETTER macros below define complete
+ * setters.
  */
-#define SET(name) int flag_set_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
+#define SETTER(name) \
+	int flag_set_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
-#define SET_ENUM(name, field, Enum, ...)                                     \
-	SET(name)                                                            \
+#define ENUM_SETTER(name, field, Enum, ...)                                  \
+	SETTER(name)                                                         \
 	{                                                                    \
 		static const char *const enum_names[] = {__VA_ARGS__, NULL}; \
 		int i, rc = parse_enum(enum_names, value, &i, err);          \
@@ -95,50 +97,50 @@ static int parse_enum(const char *const *enum_names, const char *value, int *ret
 		return rc;                                                   \
 	}
 
-#define SET_STRING(name, field)                                 \
-	SET(name)                                               \
+#define STRING_SETTER(name, field)                              \
+	SETTER(name)                                            \
 	{                                                       \
 		(void)err;                                      \
 		msg_set_str(&s->task->container->field, value); \
 		return 0;                                       \
 	}
 
-#define SET_NUMBER(name, field, parse)               \
-	SET(name)                                    \
+#define NUMBER_SETTER(name, field, parse)            \
+	SETTER(name)                                 \
 	{                                            \
 		return parse(value, &s->field, err); \
 	}
 
 /* Defines a setter for a field of a submessage, which is created when first needed. */
-#define SET_NESTED(name, parent, Type, snake_name, field, parse) \
-	SET(name)                                                \
-	{                                                        \
-		ENSURE_MSG(s->parent, Type, snake_name);         \
-		return parse(value, &s->parent->field, err);     \
+#define NESTED_SETTER(name, parent, Type, snake_name, field, parse) \
+	SETTER(name)                                                \
+	{                                                           \
+		ENSURE_MSG(s->parent, Type, snake_name);            \
+		return parse(value, &s->parent->field, err);        \
 	}
 
-SET_ENUM(endpoint_mode, endpoint_mode, Pb__EndpointMode, "vip", "dnsrr")
-SET_ENUM(rebalance, rebalance, Pb__Rebalance, "never", "on-join")
-SET_STRING(hostname, hostname)
-SET_STRING(stop_signal, stop_signal)
-SET_STRING(user, user)
-SET_STRING(workdir, workdir)
-SET_NUMBER(replicas, replicas, parse_u64)
-SET_NUMBER(max_concurrent, max_concurrent, parse_u64)
-SET_NESTED(limit_cpu, task->limits, Pb__Resources, resources, nano_cpus, parse_nano_cpus)
-SET_NESTED(limit_memory, task->limits, Pb__Resources, resources, memory, parse_bytes)
-SET_NESTED(limit_pids, task->limits, Pb__Resources, resources, pids, parse_u64)
-SET_NESTED(reserve_cpu, task->reservations, Pb__Resources, resources, nano_cpus, parse_nano_cpus)
-SET_NESTED(reserve_memory, task->reservations, Pb__Resources, resources, memory, parse_bytes)
-SET_NESTED(max_per_node, task->placement, Pb__Placement, placement, max_replicas_per_node,
-	   parse_u64)
-SET_NESTED(restart_max_attempts, task->restart, Pb__RestartPolicy, restart_policy, max_attempts,
-	   parse_u64)
-SET_NESTED(restart_window, task->restart, Pb__RestartPolicy, restart_policy, window_ms,
-	   parse_duration_ms)
+ENUM_SETTER(endpoint_mode, endpoint_mode, Pb__EndpointMode, "vip", "dnsrr")
+ENUM_SETTER(rebalance, rebalance, Pb__Rebalance, "never", "on-join")
+STRING_SETTER(hostname, hostname)
+STRING_SETTER(stop_signal, stop_signal)
+STRING_SETTER(user, user)
+STRING_SETTER(workdir, workdir)
+NUMBER_SETTER(replicas, replicas, parse_u64)
+NUMBER_SETTER(max_concurrent, max_concurrent, parse_u64)
+NESTED_SETTER(limit_cpu, task->limits, Pb__Resources, resources, nano_cpus, parse_nano_cpus)
+NESTED_SETTER(limit_memory, task->limits, Pb__Resources, resources, memory, parse_bytes)
+NESTED_SETTER(limit_pids, task->limits, Pb__Resources, resources, pids, parse_u64)
+NESTED_SETTER(reserve_cpu, task->reservations, Pb__Resources, resources, nano_cpus, parse_nano_cpus)
+NESTED_SETTER(reserve_memory, task->reservations, Pb__Resources, resources, memory, parse_bytes)
+NESTED_SETTER(max_per_node, task->placement, Pb__Placement, placement, max_replicas_per_node,
+	      parse_u64)
+NESTED_SETTER(restart_max_attempts, task->restart, Pb__RestartPolicy, restart_policy, max_attempts,
+	      parse_u64)
+NESTED_SETTER(restart_window, task->restart, Pb__RestartPolicy, restart_policy, window_ms,
+	      parse_duration_ms)
 
 /* An empty value restores the image's default. */
-SET(entrypoint)
+SETTER(entrypoint)
 {
 	Pb__ContainerSpec *c = s->task->container;
 	char **words = split_shell_words(value);
@@ -153,7 +155,7 @@ SET(entrypoint)
 	return 0;
 }
 
-SET(oom_score_adj)
+SETTER(oom_score_adj)
 {
 	int64_t n;
 
@@ -163,7 +165,7 @@ SET(oom_score_adj)
 	return 0;
 }
 
-SET(stop_grace_period)
+SETTER(stop_grace_period)
 {
 	Pb__ContainerSpec *c = s->task->container;
 
@@ -171,7 +173,7 @@ SET(stop_grace_period)
 	return parse_duration_ms(value, &c->stop_grace_ms, err);
 }
 
-SET(log_driver)
+SETTER(log_driver)
 {
 	(void)err;
 	if (!spec_supports_log_driver(value))
@@ -183,7 +185,7 @@ SET(log_driver)
 	return 0;
 }
 
-SET(restart_condition)
+SETTER(restart_condition)
 {
 	static const char *const enum_names[] = {"any", "on-failure", "none", NULL};
 	int i, rc = parse_enum(enum_names, value, &i, err);
@@ -194,7 +196,7 @@ SET(restart_condition)
 	return rc;
 }
 
-SET(restart_delay)
+SETTER(restart_delay)
 {
 	ENSURE_MSG(s->task->restart, Pb__RestartPolicy, restart_policy);
 	s->task->restart->_delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
@@ -218,32 +220,32 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
  * "continue", or NULL.
  */
 #define UPDATE_SETTERS(config, extra_action)                                                       \
-	SET(config##_parallelism)                                                                  \
+	SETTER(config##_parallelism)                                                               \
 	{                                                                                          \
 		return parse_u64(value, &ensure_update_config(&s->config)->parallelism, err);      \
 	}                                                                                          \
-	SET(config##_delay)                                                                        \
+	SETTER(config##_delay)                                                                     \
 	{                                                                                          \
 		return parse_duration_ms(value, &ensure_update_config(&s->config)->delay_ms, err); \
 	}                                                                                          \
-	SET(config##_monitor)                                                                      \
+	SETTER(config##_monitor)                                                                   \
 	{                                                                                          \
 		ensure_update_config(&s->config)->_monitor_case =                                  \
 			PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;                                    \
 		return parse_duration_ms(value, &s->config->monitor_ms, err);                      \
 	}                                                                                          \
-	SET(config##_progress_deadline)                                                            \
+	SETTER(config##_progress_deadline)                                                         \
 	{                                                                                          \
 		ensure_update_config(&s->config)->_progress_timeout_case =                         \
 			PB__UPDATE_CONFIG___PROGRESS_TIMEOUT_PROGRESS_TIMEOUT_MS;                  \
 		return parse_duration_ms(value, &s->config->progress_timeout_ms, err);             \
 	}                                                                                          \
-	SET(config##_max_failure_ratio)                                                            \
+	SETTER(config##_max_failure_ratio)                                                         \
 	{                                                                                          \
 		return parse_ratio(value, &ensure_update_config(&s->config)->max_failure_ratio,    \
 				   err);                                                           \
 	}                                                                                          \
-	SET(config##_order)                                                                        \
+	SETTER(config##_order)                                                                     \
 	{                                                                                          \
 		static const char *const enum_names[] = {"stop-first", "start-first", NULL};       \
 		int i, rc = parse_enum(enum_names, value, &i, err);                                \
@@ -252,7 +254,7 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 			ensure_update_config(&s->config)->order = (Pb__UpdateOrder)i;              \
 		return rc;                                                                         \
 	}                                                                                          \
-	SET(config##_failure_action)                                                               \
+	SETTER(config##_failure_action)                                                            \
 	{                                                                                          \
 		static const char *const enum_names[] = {"pause", "continue", extra_action, NULL}; \
 		int i, rc = parse_enum(enum_names, value, &i, err);                                \
@@ -280,7 +282,7 @@ static Pb__Healthcheck *ensure_healthcheck(Pb__ServiceSpec *s)
 }
 
 /* An empty value restores the image's default. */
-SET(health_cmd)
+SETTER(health_cmd)
 {
 	Pb__Healthcheck *h = ensure_healthcheck(s);
 
@@ -293,7 +295,7 @@ SET(health_cmd)
 	return 0;
 }
 
-SET(health_retries)
+SETTER(health_retries)
 {
 	uint64_t n;
 
@@ -303,22 +305,22 @@ SET(health_retries)
 	return 0;
 }
 
-SET(health_interval)
+SETTER(health_interval)
 {
 	return parse_duration_ms(value, &ensure_healthcheck(s)->interval_ms, err);
 }
 
-SET(health_timeout)
+SETTER(health_timeout)
 {
 	return parse_duration_ms(value, &ensure_healthcheck(s)->timeout_ms, err);
 }
 
-SET(health_start_period)
+SETTER(health_start_period)
 {
 	return parse_duration_ms(value, &ensure_healthcheck(s)->start_period_ms, err);
 }
 
-SET(health_start_interval)
+SETTER(health_start_interval)
 {
 	return parse_duration_ms(value, &ensure_healthcheck(s)->start_interval_ms, err);
 }
@@ -332,7 +334,7 @@ static Pb__Schedule *ensure_schedule(Pb__ServiceSpec *s)
 }
 
 /* An empty value removes the schedule. */
-SET(schedule)
+SETTER(schedule)
 {
 	(void)err;
 	if (value[0] == 0) {
@@ -344,14 +346,14 @@ SET(schedule)
 	return 0;
 }
 
-SET(schedule_timezone)
+SETTER(schedule_timezone)
 {
 	(void)err;
 	msg_set_str(&ensure_schedule(s)->timezone, value);
 	return 0;
 }
 
-SET(schedule_overlap)
+SETTER(schedule_overlap)
 {
 	static const char *const enum_names[] = {"allow", "forbid", "replace", NULL};
 	int i, rc = parse_enum(enum_names, value, &i, err);
@@ -361,7 +363,7 @@ SET(schedule_overlap)
 	return rc;
 }
 
-SET(schedule_suspend)
+SETTER(schedule_suspend)
 {
 	bool suspend;
 
@@ -371,8 +373,9 @@ SET(schedule_suspend)
 	return 0;
 }
 
-/* ---- switches ---- */
+/* ---- switches (boolean options) ---- */
 
+/* Applies the --init option. */
 void flag_switch_init(Pb__ServiceSpec *s, bool on)
 {
 	s->task->container->_init_case = PB__CONTAINER_SPEC___INIT_INIT;

@@ -1,6 +1,6 @@
 /**
- * Renders rows (JSON objects of strings) according to --format: as a table, as JSON lines, or
- * through a template.
+ * Renders rows according to --format: as a table, as JSON lines, or through a template. Each row is
+ * a JSON object whose values are strings.
  */
 #pragma once
 

@@ -249,7 +249,8 @@ static void print_log_tails(struct wait *w)
 		req.ref = id.text;
 		req.tail = LOG_TAIL_LINES;
 		fprintf(stderr, "Last output of %s.%u:\n", s->spec->name, t->slot);
-		(void)!client_stream(w->client, METHOD_ServiceLogs, &req.base, &ops, w, &ignored);
+		(void)!client_call_streaming(w->client, METHOD_ServiceLogs, &req.base, &ops, w,
+					     &ignored);
 	}
 }
 
@@ -262,8 +263,8 @@ static void apply_event(struct omap *objects, const ProtobufCMessageDescriptor *
 
 	if (event->action == PB__WATCH_EVENT__ACTION__PUT)
 		object = msg_unpack(descriptor, event->object.data, event->object.len);
-	msg_free(object != NULL ? omap_set(objects, omap_id(event->id), object)
-				: omap_remove(objects, omap_id(event->id)));
+	msg_free(object != NULL ? omap_set(objects, omap_id_key(event->id), object)
+				: omap_remove(objects, omap_id_key(event->id)));
 }
 
 static void watch_on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
@@ -295,7 +296,7 @@ static void watch_on_event(const ProtobufCMessage *m, void *arg)
 	evaluate_services(w);
 	if (w->done) {
 		show_progress(w);
-		client_stop(w->client);
+		client_cancel_call(w->client);
 	}
 }
 
@@ -307,10 +308,10 @@ static void watch_on_tick(void *arg)
 	w->needs_redraw |= w->done;
 	show_progress(w);
 	if (w->done) {
-		client_stop(w->client);
+		client_cancel_call(w->client);
 	} else if (sw_mono_ms() >= w->deadline_ms) {
 		w->timed_out = true;
-		client_stop(w->client);
+		client_cancel_call(w->client);
 	}
 }
 
@@ -319,7 +320,7 @@ static void watch_on_interrupt(void *arg)
 	struct wait *w = arg;
 
 	w->interrupted = true;
-	client_stop(w->client);
+	client_cancel_call(w->client);
 }
 
 static void clear_objects(struct omap *objects)
@@ -351,7 +352,7 @@ static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_erro
 		clear_objects(&w->observed.services);
 		clear_objects(&w->observed.tasks);
 		w->snapshot_complete = w->still_exists = false;
-		rc = client_stream(w->client, METHOD_Watch, &req->base, &ops, w, err);
+		rc = client_call_streaming(w->client, METHOD_Watch, &req->base, &ops, w, err);
 		if (rc != 0 && rc != SW_EUNAVAIL && rc != SW_EFULL && rc != SW_ENOTLEADER &&
 		    rc != SW_ETIMEOUT && rc != SW_EUNKNOWN && rc != SW_ECANCELED)
 			return rc;

@@ -66,7 +66,7 @@ static void drain_on_message(const ProtobufCMessage *m, void *arg)
 	}
 	if (d->snapshot_complete && remaining == 0) {
 		d->done = true;
-		client_stop(d->client);
+		client_cancel_call(d->client);
 	}
 }
 
@@ -77,7 +77,7 @@ static void drain_on_tick(void *arg)
 	if (sw_mono_ms() < d->deadline_ms)
 		return;
 	d->timed_out = true;
-	client_stop(d->client);
+	client_cancel_call(d->client);
 }
 
 static void drain_on_interrupt(void *arg)
@@ -85,7 +85,7 @@ static void drain_on_interrupt(void *arg)
 	struct drain_wait *d = arg;
 
 	d->interrupted = true;
-	client_stop(d->client);
+	client_cancel_call(d->client);
 }
 
 static void drain_clear_tasks(struct drain_wait *d)
@@ -109,7 +109,7 @@ static int watch_tasks(struct drain_wait *d, const Pb__WatchRequest *req, struct
 	do {
 		drain_clear_tasks(d);
 		d->snapshot_complete = false;
-		rc = client_stream(d->client, METHOD_Watch, &req->base, &ops, d, err);
+		rc = client_call_streaming(d->client, METHOD_Watch, &req->base, &ops, d, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
 			return rc;
 		if (rc != 0)

@@ -1,4 +1,4 @@
-# Finds all third-party libraries and tools. deploy/packages.list names their Debian packages.
+# Finds all third-party libraries and tools. Their Debian packages are listed in deploy/packages.list.
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(RAFT REQUIRED IMPORTED_TARGET raft>=0.22)
@@ -25,8 +25,8 @@ if(SW_STATIC_RAFT)
 endif()
 find_path(LLHTTP_SOURCES llhttp.c PATHS /usr/share/llhttp REQUIRED)
 find_path(LLHTTP_INCLUDE llhttp.h HINTS /usr/share/include/llhttp REQUIRED)
-find_library(WSLAY wslay REQUIRED)
-find_path(B612_FONT_DIR B612-Regular.otf PATHS /usr/share/fonts/opentype/b612 REQUIRED)
-find_program(HB_SUBSET hb-subset REQUIRED)
+find_library(WSLAY wslay REQUIRED) # a WebSocket library
+find_path(B612_FONT_DIR B612-Regular.otf PATHS /usr/share/fonts/opentype/b612 REQUIRED) # the dashboard's font
+find_program(HB_SUBSET hb-subset REQUIRED) # removes unused glyphs from that font
 find_program(PROTOC_C protoc-c REQUIRED)
 find_program(MUSL_GCC musl-gcc REQUIRED)

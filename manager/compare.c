@@ -44,11 +44,11 @@ void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusB
 {
 	if (batch->index == store_applied_index(m->store) &&
 	    batch->digest == store_digest(m->store))
-		omap_remove(&m->diverged_nodes, omap_id(node_id)); /* the states agree again */
+		omap_remove(&m->diverged_nodes, omap_id_key(node_id)); /* the states agree again */
 	if (!store_digest_differs(m->store, batch->index, batch->digest) ||
-	    omap_has(&m->diverged_nodes, omap_id(node_id)))
+	    omap_has(&m->diverged_nodes, omap_id_key(node_id)))
 		return;
-	omap_set(&m->diverged_nodes, omap_id(node_id), m);
+	omap_set(&m->diverged_nodes, omap_id_key(node_id), m);
 	report_divergence(m, node_id, batch->index);
 }
 

@@ -30,11 +30,11 @@ struct member_link {
 	uint64_t raft_id;
 	char address[MAX_ADDRESS_BYTES];
 	/* the last index in our Raft log when the member announced its address, or 0 */
-	uint64_t index_at_announcement;
+	uint64_t raft_index_at_announcement;
 	char configured_address[MAX_ADDRESS_BYTES]; /* from the latest Raft configuration */
 	struct rpc_channel *channel;                /* for Raft frames and agents' reports */
 	/* for forwarded calls; a separate channel, so that they can't starve Raft traffic */
-	struct rpc_channel *call_channel;
+	struct rpc_channel *forwarding_channel;
 	struct rpc_stream *stream; /* outgoing Raft frames; NULL while there is no stream */
 	unsigned n_closing;        /* number of channels that are still closing */
 };
@@ -69,10 +69,10 @@ struct manager {
 	struct sw_histogram proposal_latency;   /* covers only our own proposals */
 
 	struct store_watcher watcher;
-	struct sw_deferred next_pass;       /* runs the leader's next pass */
-	struct sw_deferred members_update;  /* handles a change to the Raft configuration */
-	struct sw_timer pass_timer;         /* fires when the leader's next pass is due */
-	struct sw_deferred callback_runner; /* runs `deferred_callbacks` */
+	struct sw_deferred next_pass;               /* runs the leader's next pass */
+	struct sw_deferred deferred_members_update; /* handles a change to the Raft configuration */
+	struct sw_timer pass_timer;                 /* fires when the leader's next pass is due */
+	struct sw_deferred callback_runner;         /* runs `deferred_callbacks` */
 	struct sw_list deferred_callbacks;
 	/* Raft index -> struct sw_error: our own entries that the store refused to apply */
 	struct omap apply_errors;
@@ -170,7 +170,7 @@ char **membership_addresses(void *arg);
  * Fills `out` with the status of each member, and returns the number of members. The addresses are
  * valid until the next call.
  */
-size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
+size_t membership_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap);
 
 /* recovery.c */
 /**
@@ -220,6 +220,9 @@ extern const struct rpc_method restart_methods[]; /* the handlers take a struct 
 extern const struct rpc_method metrics_methods[]; /* the handlers take a struct manager */
 
 /* zones.c */
-/** Returns a time zone from this host's tzdata, or NULL. The result is valid until zones_close. */
-const struct sw_zone *zones_get(void *arg, const char *name);
-void zones_close(struct manager *m);
+/**
+ * Returns a time zone from this host's tzdata, or NULL. The result is valid until zone_cache_close
+ * is called.
+ */
+const struct sw_zone *zone_cache_get(void *arg, const char *name);
+void zone_cache_close(struct manager *m);

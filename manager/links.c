@@ -1,9 +1,10 @@
 /*
- * Maintains the connections to the other managers: two channels to each member of the Raft group,
- * one for Raft frames and agents' reports, and one for calls that are forwarded to the leader.
+ * Maintains a link to every other manager (member) in the Raft group. A link has two channels. One
+ * carries Raft frames and agents' reports. The other carries calls that are forwarded to the
+ * leader.
  *
- * A member's address is the one that it last announced, unless a later Raft configuration gives it
- * a different one. Announcements are needed when all addresses change at once, because members must
+ * We use the address that a member last announced, unless a later Raft configuration lists a
+ * different one. Announcements are needed when all addresses change at once, because members must
  * find each other before they can agree on a new configuration.
  */
 #include "manager/internal.h"
@@ -34,7 +35,7 @@ const struct rpc_method raft_methods[] = {
 
 static struct member_link *find_link(const struct manager *m, uint64_t raft_id)
 {
-	return omap_get(&m->links, omap_id(raft_id));
+	return omap_get(&m->links, omap_id_key(raft_id));
 }
 
 /* ---- outgoing frames ---- */
@@ -106,9 +107,9 @@ static struct member_link *link_add(struct manager *m, uint64_t raft_id, const c
 	l->channel = rpc_channel_new(m->loop, &options);
 	rpc_channel_keep_connected(l->channel, true);
 	options.on_state_change = NULL;
-	l->call_channel = rpc_channel_new(m->loop, &options);
-	rpc_channel_keep_connected(l->call_channel, true);
-	omap_set(&m->links, omap_id(raft_id), l);
+	l->forwarding_channel = rpc_channel_new(m->loop, &options);
+	rpc_channel_keep_connected(l->forwarding_channel, true);
+	omap_set(&m->links, omap_id_key(raft_id), l);
 	return l;
 }
 
@@ -125,10 +126,10 @@ static void link_on_closed(void *arg)
 
 static void link_remove(struct member_link *l)
 {
-	omap_remove(&l->manager->links, omap_id(l->raft_id));
+	omap_remove(&l->manager->links, omap_id_key(l->raft_id));
 	sw_refcount_acquire(&l->manager->refcount);
 	l->n_closing = 2;
-	rpc_channel_close(l->call_channel, link_on_closed, l);
+	rpc_channel_close(l->forwarding_channel, link_on_closed, l);
 	rpc_channel_close(l->channel, link_on_closed, l);
 }
 
@@ -157,7 +158,7 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
 }
 
 /* Replaces the link with a new one if the address has changed. */
-static void link_move(struct member_link *l, const char *address)
+static void link_change_address(struct member_link *l, const char *address)
 {
 	struct member_link *moved;
 
@@ -168,13 +169,14 @@ static void link_move(struct member_link *l, const char *address)
 	moved = link_add(l->manager, l->raft_id, address);
 	snprintf(moved->configured_address, sizeof moved->configured_address, "%s",
 		 l->configured_address);
-	sw_deferred_schedule(&l->manager->members_update); /* agents need the address, too */
+	sw_deferred_schedule(
+		&l->manager->deferred_members_update); /* agents need the address, too */
 }
 
 /*
- * Adopts the configured address only if it has changed. A configuration in which only other members
- * have changed still lists this member's old address. The old address must not override one that
- * the member has announced in the meantime.
+ * Adopts the configured address only if it has changed. A new configuration that concerns other
+ * members still lists this member's old address, which must not override an address that the member
+ * has announced since.
  */
 static void apply_configured_address(struct manager *m, const struct consensus_member *member,
 				     uint64_t conf_index)
@@ -185,24 +187,24 @@ static void apply_configured_address(struct manager *m, const struct consensus_m
 	if (l == NULL)
 		l = link_add(m, member->raft_id, member->address);
 	changed = !sw_streq(l->configured_address, member->address) &&
-		  conf_index > l->index_at_announcement;
+		  conf_index > l->raft_index_at_announcement;
 	snprintf(l->configured_address, sizeof l->configured_address, "%s", member->address);
 	if (changed)
-		link_move(l, member->address);
+		link_change_address(l, member->address);
 }
 
 void links_update(struct manager *m)
 {
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
 	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
-	uint64_t conf_index = consensus_members_index(m->consensus);
+	uint64_t conf_index = consensus_configuration_index(m->consensus);
 	sw_auto(omap) struct omap obsolete = {0};
 	struct omap_iter it = omap_begin(&m->links);
 
 	for (struct member_link *l; (l = omap_next(&it)) != NULL;)
 		omap_set(&obsolete, it.key, l);
 	for (size_t i = 0; i < n; i++) {
-		omap_remove(&obsolete, omap_id(members[i].raft_id));
+		omap_remove(&obsolete, omap_id_key(members[i].raft_id));
 		if (members[i].raft_id != m->raft_id)
 			apply_configured_address(m, &members[i], conf_index);
 	}
@@ -234,7 +236,7 @@ struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err)
 {
 	const struct member_link *l = links_find_leader(arg, err);
 
-	return l != NULL ? l->call_channel : NULL;
+	return l != NULL ? l->forwarding_channel : NULL;
 }
 
 /* ---- incoming frames ---- */
@@ -248,7 +250,7 @@ struct inbound {
 };
 
 /*
- * Whether the Raft ID may belong to this node. A follower's state may date from before the node
+ * Whether the Raft ID may belong to this node. A follower may not know yet that the node has
  * joined, so a follower accepts any ID that is not in use by another node. The leader's state is
  * current, so the leader also refuses an ID that differs from the one stored for the node.
  */
@@ -272,8 +274,9 @@ static void apply_announced_address(struct manager *m, uint64_t raft_id, const c
 	if (l == NULL)
 		link_add(m, raft_id, address);
 	else
-		link_move(l, address);
-	consensus_last_entry(m->consensus, &term, &find_link(m, raft_id)->index_at_announcement);
+		link_change_address(l, address);
+	consensus_last_entry(m->consensus, &term,
+			     &find_link(m, raft_id)->raft_index_at_announcement);
 }
 
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
@@ -289,10 +292,10 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 }
 
 /*
- * If the caller is not a manager, ends the stream and returns true. A manager that was demoted
- * while it was cut off keeps asking for votes until it receives SW_EREVOKED, which means "you are
- * no longer a member". Only the leader sends that code, because a follower's state may predate the
- * caller's promotion.
+ * If the caller is not a manager, ends the stream and returns true. A manager may be demoted while
+ * it is disconnected. It then keeps asking for votes until it receives SW_EREVOKED, which means
+ * "you are no longer a member". Only the leader sends that code, because a follower's state may
+ * predate the caller's promotion.
  */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 {

@@ -26,7 +26,7 @@ static void main_on_closed(void *arg)
 	(void)arg;
 }
 
-static void close_signals(struct program *p)
+static void close_signal_handles(struct program *p)
 {
 	uv_close((uv_handle_t *)&p->sigterm, NULL);
 	uv_close((uv_handle_t *)&p->sighup, NULL);
@@ -38,7 +38,7 @@ static void program_stop(struct program *p)
 	if (p->stopping)
 		return;
 	p->stopping = true;
-	close_signals(p);
+	close_signal_handles(p);
 	sw_stall_detector_stop(&p->stall_detector);
 	manager_close(p->manager, main_on_closed, p);
 }
@@ -69,7 +69,7 @@ static void main_on_fatal(void *arg, const struct sw_error *reason)
 	exit(1);
 }
 
-static void install_signal(struct program *p, uv_signal_t *s, int signum, uv_signal_cb cb)
+static void install_signal_handler(struct program *p, uv_signal_t *s, int signum, uv_signal_cb cb)
 {
 	uv_signal_init(&p->loop, s);
 	s->data = p;
@@ -117,7 +117,7 @@ int main(int argc, char **argv)
 
 	mask_sighup(SIG_BLOCK);
 	/*
-	 * Sets the process name. A program that is executed through a file descriptor would
+	 * Set the process name. A program that is executed through a file descriptor would
 	 * otherwise be named after the descriptor's number.
 	 */
 	prctl(PR_SET_NAME, "swarm-managerd");
@@ -139,9 +139,9 @@ int main(int argc, char **argv)
 		sw_err("manager can't start", SW_ERR(&err));
 		return 1;
 	}
-	install_signal(&program, &program.sigterm, SIGTERM, main_on_stop_signal);
-	install_signal(&program, &program.sigint, SIGINT, main_on_stop_signal);
-	install_signal(&program, &program.sighup, SIGHUP, main_on_sighup);
+	install_signal_handler(&program, &program.sigterm, SIGTERM, main_on_stop_signal);
+	install_signal_handler(&program, &program.sigint, SIGINT, main_on_stop_signal);
+	install_signal_handler(&program, &program.sighup, SIGHUP, main_on_sighup);
 	mask_sighup(SIG_UNBLOCK);
 	sw_info("manager started", SW_STR("listen", manager_options.listen_address),
 		SW_STR("advertise", manager_options.advertise_address),

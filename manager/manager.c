@@ -97,7 +97,7 @@ static void proposal_on_result(void *arg, int status, uint64_t index)
 	}
 	sw_histogram_observe(&p->manager->proposal_latency,
 			     (double)(uv_hrtime() - p->started_ns) / 1e9);
-	failure = omap_remove(&p->manager->apply_errors, omap_id(index));
+	failure = omap_remove(&p->manager->apply_errors, omap_id_key(index));
 	if (failure != NULL)
 		err = *failure;
 	free(failure);
@@ -147,7 +147,7 @@ static void schedule_pass_if_needed(struct manager *m)
 
 void manager_schedule_next_pass(struct manager *m)
 {
-	uint64_t delay_ms = leader_ms_until_due(m->leader, sw_wall_ms(), sw_mono_ms());
+	uint64_t delay_ms = leader_ms_until_next_pass(m->leader, sw_wall_ms(), sw_mono_ms());
 
 	if (m->refcount.closing)
 		return;
@@ -288,7 +288,7 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 		free(omap_next(&it));
 		omap_remove(&m->apply_errors, it.key);
 	}
-	free(omap_set(&m->apply_errors, omap_id(index), sw_memdup(&err, sizeof err)));
+	free(omap_set(&m->apply_errors, omap_id_key(index), sw_memdup(&err, sizeof err)));
 }
 
 static void *fsm_snapshot_begin(void *arg)
@@ -367,7 +367,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
  */
 static void manager_on_members_update(struct sw_deferred *l)
 {
-	struct manager *m = container_of(l, struct manager, members_update);
+	struct manager *m = container_of(l, struct manager, deferred_members_update);
 
 	if (m->refcount.closing || m->consensus == NULL)
 		return;
@@ -382,7 +382,7 @@ static void fsm_on_members_changed(void *arg)
 	struct manager *m = arg;
 
 	if (!m->refcount.closing)
-		sw_deferred_schedule(&m->members_update);
+		sw_deferred_schedule(&m->deferred_members_update);
 }
 
 static void fsm_on_fatal(void *arg, const struct sw_error *reason)
@@ -548,12 +548,12 @@ static void create_components(struct manager *m)
 		.store = m->store,
 		.leader = m->leader,
 		.proposer = proposer,
-		.list_managers = membership_status,
+		.list_managers = membership_list_managers,
 		.leader_channel = links_leader_channel,
 		.get_last_entry = get_last_entry,
 		.recover = recovery_schedule_for_next_start,
 		.read_barrier = read_barrier,
-		.find_zone = zones_get,
+		.find_time_zone = zone_cache_get,
 		.self_node_id = m->node_id,
 		.loop = m->loop,
 		.tls = m->tls,
@@ -622,10 +622,11 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	sw_list_init(&m->probes);
 	m->store = store_new();
 	m->leader = leader_new(m->store, sw_rand_new_seed());
-	leader_set_time_zone_source(m->leader, zones_get, m);
+	leader_set_time_zone_source(m->leader, zone_cache_get, m);
 	sw_deferred_init(&m->next_pass, loop, &m->refcount, manager_on_pass);
 	sw_deferred_init(&m->callback_runner, loop, &m->refcount, callback_runner_on_run);
-	sw_deferred_init(&m->members_update, loop, &m->refcount, manager_on_members_update);
+	sw_deferred_init(&m->deferred_members_update, loop, &m->refcount,
+			 manager_on_members_update);
 	sw_timer_init(&m->pass_timer, loop, &m->refcount, manager_on_pass_timer);
 	m->watcher = (struct store_watcher){
 		.on_change = manager_on_store_change, .on_reset = manager_on_store_reset, .arg = m};
@@ -671,7 +672,7 @@ static void manager_on_all_closed(struct sw_refcount *c)
 	webhooks_free(m->webhooks);
 	cluster_metrics_fini(&m->cluster_metrics);
 	leader_free(m->leader);
-	zones_close(m);
+	zone_cache_close(m);
 	store_free(m->store);
 	rpc_tls_unref(m->tls);
 	free(m);
@@ -686,7 +687,7 @@ static void consensus_on_closed(void *arg)
 	store_unwatch(m->store, &m->watcher);
 	sw_deferred_close(&m->next_pass);
 	sw_deferred_close(&m->callback_runner);
-	sw_deferred_close(&m->members_update);
+	sw_deferred_close(&m->deferred_members_update);
 	sw_timer_close(&m->pass_timer);
 	sw_timer_close(&m->cert_timer);
 	sw_refcount_call_when_zero(&m->refcount, manager_on_all_closed);
@@ -706,7 +707,7 @@ static void dispatcher_on_closed(void *arg)
 	struct manager *m = arg;
 
 	m->dispatcher = NULL; /* fsm_on_leader_changed may still run, and checks for NULL */
-	control_free(m->control, control_on_closed, m);
+	control_close(m->control, control_on_closed, m);
 }
 
 static void server_on_closed(void *arg)

@@ -437,7 +437,7 @@ uint64_t membership_node_id(const struct manager *m, uint64_t raft_id)
 	return 0;
 }
 
-size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap)
+size_t membership_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	struct manager *m = arg;
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];

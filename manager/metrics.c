@@ -12,16 +12,18 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 	const char *leader_address;
 
 	consensus_last_entry(m->consensus, &term, &last_index);
-	sw_metric_gauge(out, "swarm_manager_leader", "Whether this manager is the leader.",
-			m->is_leader);
-	sw_metric_gauge(out, "swarm_raft_has_leader", "Whether this manager knows of a leader.",
-			consensus_leader_id(m->consensus, &leader_address) != 0);
-	sw_metric_gauge(out, "swarm_raft_behind_entries",
-			"Entries in this manager's log that it has not applied yet.",
-			last_index > applied_index ? (double)(last_index - applied_index) : 0);
-	sw_metric_gauge(out, "swarm_raft_disk_trouble",
-			"Whether writes to the Raft log are failing.",
-			consensus_has_disk_error(m->consensus));
+	sw_metric_write_gauge(out, "swarm_manager_leader", "Whether this manager is the leader.",
+			      m->is_leader);
+	sw_metric_write_gauge(out, "swarm_raft_has_leader",
+			      "Whether this manager knows of a leader.",
+			      consensus_leader_id(m->consensus, &leader_address) != 0);
+	sw_metric_write_gauge(out, "swarm_raft_behind_entries",
+			      "Entries in this manager's log that it has not applied yet.",
+			      last_index > applied_index ? (double)(last_index - applied_index)
+							 : 0);
+	sw_metric_write_gauge(out, "swarm_raft_disk_trouble",
+			      "Whether writes to the Raft log are failing.",
+			      consensus_has_disk_error(m->consensus));
 	sw_histogram_write(&m->proposal_latency, out, "swarm_raft_transaction_latency_seconds",
 			   "Time from proposing a change to applying it.");
 }
@@ -41,15 +43,15 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 		n_voters += members[i].voter;
 		n_reachable += members[i].voter && (members[i].self || members[i].reachable);
 		n_diverged += omap_has(&m->diverged_nodes,
-				       omap_id(membership_node_id(m, members[i].raft_id)));
+				       omap_id_key(membership_node_id(m, members[i].raft_id)));
 	}
 	metric = sw_metric_begin(out, "swarm_raft_members", "gauge", "Voting managers.");
 	sw_metric_add(metric, n_reachable, "state", "reachable", NULL);
 	sw_metric_add(metric, n_voters - n_reachable, "state", "unreachable", NULL);
-	sw_metric_gauge(out, "swarm_store_diverged",
-			"Managers whose state differs from the leader's.", n_diverged);
-	sw_metric_gauge(out, "swarm_webhooks_failing", "Webhooks whose last delivery failed.",
-			webhooks_count_failing(m->webhooks));
+	sw_metric_write_gauge(out, "swarm_store_diverged",
+			      "Managers whose state differs from the leader's.", n_diverged);
+	sw_metric_write_gauge(out, "swarm_webhooks_failing", "Webhooks whose last delivery failed.",
+			      webhooks_count_failing(m->webhooks));
 	cluster_metrics_write(&m->cluster_metrics, m->store, out);
 }
 

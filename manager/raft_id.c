@@ -1,4 +1,7 @@
-/* Stores a manager's Raft ID in its state folder, and cleans up after a retired ID. */
+/*
+ * Stores a manager's Raft ID in its state folder. When the Raft group removes the manager, the ID
+ * is retired, and the Raft log that belonged to it is cleaned up.
+ */
 #include "manager/raft_id.h"
 
 #include "base/blocking.h"
@@ -17,9 +20,8 @@
 #define RETIRED_SUFFIX ".removed"
 
 /*
- * An ID is retired when the Raft group removes this manager. If that has happened, this function
- * moves the retired ID's log out of the way. It is safe to repeat after a crash, because the file
- * with the retired ID is deleted last.
+ * Moves the Raft log out of the way if the ID has been retired. This function can safely run again
+ * after a crash, because the retired ID's file is deleted only in the last step.
  */
 static int move_retired_log_aside(const char *state_dir, struct sw_error *err)
 {

@@ -69,6 +69,7 @@ static int recovery_restore_snapshot(void *arg, uint64_t index, const uint8_t *d
 	return store_restore(((struct recovery *)arg)->store, data, n, err);
 }
 
+/* Adds this manager's node to the state. `ca_number` counts how often the CA has been replaced. */
 static void add_own_node(const struct manager *m, struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(store_tx_get_store(tx));
@@ -83,9 +84,9 @@ static void add_own_node(const struct manager *m, struct store_tx *tx)
 
 /*
  * Adjusts the recovered state: the other managers become workers. If one of them reconnects, it is
- * refused as a manager and learns its new role.
+ * denied manager access and learns its new role.
  */
-static void recovery_on_new_group(void *arg, uint64_t index)
+static void recovery_on_new_raft_group(void *arg, uint64_t index)
 {
 	struct recovery *r = arg;
 	struct store_tx *tx = store_tx_new(r->store, sw_wall_ms());
@@ -107,9 +108,9 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		edited->raft_id = 0;
 		msg_set_str(&edited->manager_address, "");
 		/*
-		 * Manager certificates signed before this time give the node only a worker's rights
-		 * (see ca_admit). That includes any certificate that is newer than the recovered
-		 * state.
+		 * From now on, the node's existing manager certificates grant only a worker's
+		 * rights (see ca_admit). This also applies to certificates that are too recent to
+		 * appear in the recovered state.
 		 */
 		edited->manager_cert_signed_ms = store_tx_now(tx);
 		if (r->lost_ids != NULL &&
@@ -143,7 +144,7 @@ int recovery_schedule_for_next_start(void *arg, struct sw_error *err)
 	sw_autofree char *path = marker_path(arg);
 	struct sw_buf lost_ids = SW_BUF_INIT(MARKER_BYTES_MAX);
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
-	size_t n = membership_status(arg, managers, CLUSTER_MANAGERS_MAX);
+	size_t n = membership_list_managers(arg, managers, CLUSTER_MANAGERS_MAX);
 	int rc;
 
 	for (size_t i = 0; i < n; i++)
@@ -195,7 +196,7 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	r.lost_ids = marker;
 	r.store = store_new();
 	rc = consensus_recover(raft_dir, m->raft_id, m->options.advertise_address, &fsm,
-			       recovery_on_new_group, err);
+			       recovery_on_new_raft_group, err);
 	store_free(r.store);
 	if (rc == 0)
 		rc = remove_marker(path, err);
@@ -229,7 +230,7 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 	if (rc == 0)
 		rc = consensus_create_group(raft_dir, m->raft_id, m->options.advertise_address,
 					    store_applied_index(r.store), m->bootstrap->term, &fsm,
-					    recovery_on_new_group, err);
+					    recovery_on_new_raft_group, err);
 	if (state != NULL)
 		explicit_bzero(state, n);
 	free(state);

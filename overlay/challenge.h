@@ -18,6 +18,6 @@ struct challenge {
  * Sends the SYN-ACK on the raw socket *fd. If *fd is -1, a socket is first opened in the calling
  * thread's network namespace. Failures are ignored.
  */
-void challenge_send(int *fd, const struct challenge *c);
-/** Closes the socket that challenge_send opened. `fd` may be -1. */
+void challenge_send_syn_ack(int *fd, const struct challenge *c);
+/** Closes the socket that challenge_send_syn_ack opened. `fd` may be -1. */
 void challenge_close_socket(int fd);

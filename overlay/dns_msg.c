@@ -116,7 +116,7 @@ static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsign
 
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret)
 {
-	struct dns_query q = {.udp_size = DNS_UDP_SIZE};
+	struct dns_query q = {.udp_size = DNS_DEFAULT_UDP_SIZE};
 	size_t offset;
 
 	if (n < DNS_HEADER_SIZE || n > DNS_MESSAGE_MAX || (p[2] & QR) != 0)
@@ -159,7 +159,7 @@ static size_t put_record_header(uint8_t *out, size_t offset, uint16_t type, uint
 {
 	put16(out + offset, 0xc000 | DNS_HEADER_SIZE); /* refers to the name in the question */
 	put16(out + offset + 2, type);
-	put16(out + offset + 4, DNS_IN);
+	put16(out + offset + 4, DNS_CLASS_IN);
 	put16(out + offset + 6, ttl >> 16);
 	put16(out + offset + 8, ttl);
 	put16(out + offset + 10, (uint32_t)len);

@@ -8,10 +8,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* sizes in bytes; DNS_UDP_SIZE is the limit for a UDP message without EDNS */
-enum { DNS_NAME_SIZE = 256, DNS_MESSAGE_MAX = 65535, DNS_UDP_SIZE = 512, DNS_HEADER_SIZE = 12 };
+/* sizes in bytes; DNS_DEFAULT_UDP_SIZE is the limit for a UDP message without EDNS */
+enum {
+	DNS_NAME_SIZE = 256,
+	DNS_MESSAGE_MAX = 65535,
+	DNS_DEFAULT_UDP_SIZE = 512,
+	DNS_HEADER_SIZE = 12
+};
 /* record types, and the Internet class */
-enum { DNS_A = 1, DNS_PTR = 12, DNS_AAAA = 28, DNS_OPT = 41, DNS_IN = 1 };
+enum { DNS_A = 1, DNS_PTR = 12, DNS_AAAA = 28, DNS_OPT = 41, DNS_CLASS_IN = 1 };
 /* response codes */
 enum {
 	DNS_OK = 0,
@@ -33,7 +38,7 @@ struct dns_query {
 	 * hyphens, underscores and dots are accepted.
 	 */
 	char name[DNS_NAME_SIZE];
-	size_t question_end; /* offset after the question */
+	size_t question_end; /* offset at which the question section ends */
 };
 
 /**
@@ -42,8 +47,8 @@ struct dns_query {
  */
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
 /**
- * Whether `answer`, from an upstream server, answers the query: it must have the same ID and the
- * same question (ignoring case). `question_end` is the offset at which the query's question ends.
+ * Whether an upstream server's answer matches the query. Both must have the same ID and the same
+ * question (ignoring case). `question_end` is the offset in `query` at which the question ends.
  */
 bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_end,
 		      const uint8_t *answer, size_t n);

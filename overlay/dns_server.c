@@ -212,7 +212,7 @@ static void send_rcode(struct dns_sandbox *sandbox, const struct sockaddr *to, c
 		       const struct dns_query *q, uint8_t rcode)
 {
 	struct dns_answer a = {.rcode = rcode};
-	uint8_t out[DNS_UDP_SIZE];
+	uint8_t out[DNS_DEFAULT_UDP_SIZE];
 
 	send_datagram(sandbox, to, out, dns_write_answer(query, q, &a, out, sizeof out));
 }

@@ -122,7 +122,7 @@ enum zone_verdict zone_lookup(const struct view *const *views, size_t n_views,
 
 	ret->n_addresses = 0;
 	ret->ptr_name[0] = 0;
-	if (q->class != DNS_IN)
+	if (q->class != DNS_CLASS_IN)
 		return ZONE_FORWARD;
 	if (q->type == DNS_PTR) {
 		if (!parse_reverse_name(q->name, &address))

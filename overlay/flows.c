@@ -164,7 +164,7 @@ static int end_found_flows(struct nfct_handle *h, const struct flow_search *s, s
 			return sw_fail_sys(err, errno, "delete a conntrack entry");
 		}
 		if (is_established_tcp4(ct))
-			challenge_send(
+			challenge_send_syn_ack(
 				&challenge_fd,
 				&(struct challenge){
 					.server = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_DST),

@@ -1,9 +1,9 @@
 /*
  * Tracks which nodes and tasks should get the connections to published ports. Each node has a gate,
  * a network namespace that routes those connections by their conntrack marks (see gate.h). The
- * input is the view: this node's copy of the ingress network's nodes, services and endpoints
- * (tasks). Each version of the resulting rules is called a generation, and generations are numbered
- * consecutively.
+ * input is a struct view, which holds this node's copy of the ingress network's nodes, services and
+ * endpoints (tasks). Each version of the resulting rules is called a generation, and generations
+ * are numbered consecutively.
  */
 #include "overlay/gate_internal.h"
 
@@ -53,14 +53,14 @@ void gate_free(struct gate *g)
 
 void gate_forget_task(struct gate *g, uint64_t task_id)
 {
-	omap_remove(&g->accepting_tasks, omap_id(task_id));
-	omap_remove(&g->stopped_tasks, omap_id(task_id));
+	omap_remove(&g->accepting_tasks, omap_id_key(task_id));
+	omap_remove(&g->stopped_tasks, omap_id_key(task_id));
 }
 
 void gate_set_accepting(struct gate *g, uint64_t task_id, bool accepting)
 {
 	gate_forget_task(g, task_id);
-	omap_set(accepting ? &g->accepting_tasks : &g->stopped_tasks, omap_id(task_id), g);
+	omap_set(accepting ? &g->accepting_tasks : &g->stopped_tasks, omap_id_key(task_id), g);
 }
 
 uint32_t gate_node_number(const struct gate *g)
@@ -147,23 +147,23 @@ static int compare_peers(const void *a, const void *b)
  */
 static void record_stale_node_flows(struct gate *g, uint32_t number)
 {
-	if (omap_set(&g->down_nodes, omap_id(number), g) != NULL)
+	if (omap_set(&g->down_nodes, omap_id_key(number), g) != NULL)
 		return;
 	record_stale_flow(
 		g, (struct flow_filter){.mark = number, .mask = UINT32_MAX, .all_protocols = true});
-	record_stale_flow(g, (struct flow_filter){.mark = GATE_REMOTE | number,
+	record_stale_flow(g, (struct flow_filter){.mark = GATE_MARK_FROM_REMOTE | number,
 						  .mask = UINT32_MAX,
 						  .all_protocols = true});
 }
 
 /**
  * Updates the list of other nodes' gates. Returns true if the list or this node's number has
- * changed. Skips any other node that has this host's address: such a node is left over from before
- * the host was reinstalled, and no longer has a gate.
+ * changed. If another node has the same address as this host, it is skipped: its entry dates from
+ * before the host was reinstalled, and it no longer has a gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {
-	const Pb__NodePeer *self = omap_get(&v->peers, omap_id(self_id));
+	const Pb__NodePeer *self = omap_get(&v->peers, omap_id_key(self_id));
 	struct omap_iter it = omap_begin(&v->peers);
 	struct remote_endpoint *peers = sw_new_n(struct remote_endpoint, omap_count(&v->peers) + 1);
 	size_t n = 0;
@@ -177,7 +177,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		if (p->down)
 			record_stale_node_flows(g, p->number);
 		else
-			omap_remove(&g->down_nodes, omap_id(p->number));
+			omap_remove(&g->down_nodes, omap_id_key(p->number));
 		peers[n++] = (struct remote_endpoint){node_identity_address(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
@@ -204,7 +204,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 /* Returns 0 if the node is unknown or down. */
 static uint32_t live_node_number(const struct view *v, uint64_t node_id)
 {
-	const Pb__NodePeer *p = omap_get(&v->peers, omap_id(node_id));
+	const Pb__NodePeer *p = omap_get(&v->peers, omap_id_key(node_id));
 
 	return p != NULL && !p->down ? p->number : 0;
 }
@@ -277,7 +277,7 @@ static bool publishes_udp(const struct gate_service *s)
 /**
  * Records the connections that a change to a service makes stale. When a task or node stops getting
  * new connections, existing UDP flows would keep sending to it, so they must be ended. This step is
- * skipped for services without UDP ports, because each search for flows has to list all of the
+ * skipped for services without UDP ports, because finding the flows requires a scan of all of the
  * host's connections.
  */
 static void record_stale_service_flows(struct gate *g, const struct gate_service *old,
@@ -319,18 +319,18 @@ enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NO_TASK };
 
 static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
 {
-	if (omap_has(&g->stopped_tasks, omap_id(e->task_id)))
+	if (omap_has(&g->stopped_tasks, omap_id_key(e->task_id)))
 		return STOPPED;
 	if (e->draining)
 		return DRAINING;
-	return e->ready || omap_has(&g->accepting_tasks, omap_id(e->task_id)) ? ACCEPTING
-									      : STARTING;
+	return e->ready || omap_has(&g->accepting_tasks, omap_id_key(e->task_id)) ? ACCEPTING
+										  : STARTING;
 }
 
 static enum readiness best_local_readiness(const struct gate *g, const struct view *v,
 					   uint64_t service_id, uint64_t self_id)
 {
-	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id(service_id));
+	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id_key(service_id));
 	enum readiness best = NO_TASK;
 
 	for (const Pb__Endpoint *e; (e = omap_next_with_prefix(&it, service_id)) != NULL;)
@@ -350,7 +350,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 {
 	struct gate_service *s = sw_new(struct gate_service);
 	struct omap_iter it =
-		omap_seek(&v->endpoints_by_service, omap_id(service_view->service_id));
+		omap_seek(&v->endpoints_by_service, omap_id_key(service_view->service_id));
 	size_t cap_marks = 0, cap_backends = 0, cap_local_addresses = 0;
 	enum readiness best;
 
@@ -361,8 +361,9 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	     (e = omap_next_with_prefix(&it, service_view->service_id)) != NULL;) {
 		uint32_t local_address =
 			e->node_id == self_id ? g->get_local_address(g->arg, e->task_id) : 0;
-		uint32_t mark = e->node_id == self_id ? (local_address != 0 ? GATE_LOCAL : 0)
-						      : live_node_number(v, e->node_id);
+		uint32_t mark = e->node_id == self_id
+					? (local_address != 0 ? GATE_MARK_TO_LOCAL : 0)
+					: live_node_number(v, e->node_id);
 
 		if (local_address != 0) {
 			sw_grow(s->local_addresses, cap_local_addresses, s->n_local_addresses + 1);
@@ -408,8 +409,8 @@ static void record_removed_ports(struct gate *g, const struct gate_service *old,
 }
 
 /*
- * How much has changed. The layout consists of the nodes, the published ports, and whether each
- * service is open (has a task that accepts connections).
+ * The extent of a change. The layout consists of the nodes, the published ports, and whether each
+ * service has a task that accepts connections.
  */
 enum change_level { UNCHANGED, TASKS_CHANGED, LAYOUT_CHANGED };
 
@@ -417,7 +418,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 					      uint64_t service_id, uint64_t self_id,
 					      uint64_t round_robin_offset)
 {
-	struct gate_service *old = omap_get(&g->services, omap_id(service_id)), *new;
+	struct gate_service *old = omap_get(&g->services, omap_id_key(service_id)), *new;
 	const Pb__ServiceView *service_view = view_get_service(v, service_id);
 	static const struct gate_service empty;
 	enum change_level change;
@@ -427,7 +428,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 			return UNCHANGED;
 		record_stale_service_flows(g, old, &empty);
 		record_removed_ports(g, old, &empty);
-		omap_remove(&g->services, omap_id(service_id));
+		omap_remove(&g->services, omap_id_key(service_id));
 		gate_service_free(old);
 		return LAYOUT_CHANGED;
 	}
@@ -450,7 +451,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 		change == LAYOUT_CHANGED ? new->last_change_generation : old->layout_generation;
 	new->round_robin_offset =
 		(size_t)(round_robin_offset % (new->n_marks > 0 ? new->n_marks : 1));
-	omap_set(&g->services, omap_id(service_id), new);
+	omap_set(&g->services, omap_id_key(service_id), new);
 	if (old != NULL) {
 		record_stale_service_flows(g, old, new);
 		record_removed_ports(g, old, new);
@@ -500,11 +501,11 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rou
 		g->nodes_generation = g->generation;
 }
 
-void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **filters,
-			      size_t *n, size_t *cap)
+void gate_collect_stale_flows(const struct gate *g, uint64_t since_generation,
+			      struct flow_filter **filters, size_t *n, size_t *cap)
 {
 	for (size_t i = 0; i < g->n_stale_flows; i++) {
-		if (g->stale_flows[i].generation <= since)
+		if (g->stale_flows[i].generation <= since_generation)
 			continue;
 		sw_grow(*filters, *cap, *n + 1);
 		(*filters)[(*n)++] = g->stale_flows[i].filter;
@@ -529,7 +530,7 @@ void gate_trim_history(struct gate *g, uint64_t generation)
 
 static int compare_ports(const void *a, const void *b)
 {
-	const struct gate_port *x = a, *y = b;
+	const struct ingress_port *x = a, *y = b;
 
 	if (x->published != y->published)
 		return x->published < y->published ? -1 : 1;
@@ -538,24 +539,24 @@ static int compare_ports(const void *a, const void *b)
 
 bool gate_service_is_accepting(const struct gate *g, uint64_t service_id)
 {
-	const struct gate_service *s = omap_get(&g->services, omap_id(service_id));
+	const struct gate_service *s = omap_get(&g->services, omap_id_key(service_id));
 
 	return s != NULL && s->n_marks > 0;
 }
 
-size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret)
+size_t gate_ports(const struct gate *g, bool include_non_accepting, struct ingress_port **ret)
 {
 	struct omap_iter it = omap_begin(&g->services);
-	struct gate_port *ports = NULL;
+	struct ingress_port *ports = NULL;
 	size_t n = 0, cap = 0;
 
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
-		for (size_t i = 0;
-		     i < s->n_ports && g->node_number != 0 && (include_closed || s->n_marks > 0);
+		for (size_t i = 0; i < s->n_ports && g->node_number != 0 &&
+				   (include_non_accepting || s->n_marks > 0);
 		     i++) {
 			sw_grow(ports, cap, n + 1);
-			ports[n++] = (struct gate_port){s->ports[i].protocol, s->ports[i].published,
-							s->ports[i].binding};
+			ports[n++] = (struct ingress_port){
+				s->ports[i].protocol, s->ports[i].published, s->ports[i].binding};
 		}
 	if (n > 0)
 		qsort(ports, n, sizeof *ports, compare_ports);

@@ -20,8 +20,8 @@
  * A connection's conntrack mark consists of the flags below and, in the low bits, a node's number.
  * That number identifies the node in the ingress network.
  */
-#define GATE_REMOTE 0x80000000U /* came from the node whose number is in the low bits */
-#define GATE_LOCAL  0x40000000U /* goes to one of this node's tasks */
+#define GATE_MARK_FROM_REMOTE 0x80000000U /* came from the node whose number is in the low bits */
+#define GATE_MARK_TO_LOCAL    0x40000000U /* goes to one of this node's tasks */
 /* With neither flag, the connection goes to the node whose number is in the low bits. */
 
 struct gate;
@@ -71,12 +71,12 @@ void gate_append_commands(const struct gate *g, uint64_t since, struct sw_buf *o
  */
 void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out);
 /**
- * Appends filters for the connections that became stale after generation `since`. The caller must
+ * Appends filters for the connections that became stale after `since_generation`. The caller must
  * end those connections after applying the commands. *filters is a dynamic array with length *n and
  * capacity *cap.
  */
-void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **filters,
-			      size_t *n, size_t *cap);
+void gate_collect_stale_flows(const struct gate *g, uint64_t since_generation,
+			      struct flow_filter **filters, size_t *n, size_t *cap);
 /**
  * Discards the records of stale connections and of removed nodes and ports, up to and including
  * `generation`. Call it once the gate has reached that generation and the stale connections have
@@ -85,7 +85,7 @@ void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_
 void gate_trim_history(struct gate *g, uint64_t generation);
 
 /** A port that this node accepts connections on. */
-struct gate_port {
+struct ingress_port {
 	Pb__Protocol protocol;
 	uint16_t published;
 	struct addr_binding binding;
@@ -97,7 +97,7 @@ struct gate_port {
 bool gate_service_is_accepting(const struct gate *g, uint64_t service_id);
 /**
  * Stores the sorted ports of all open services in *ret, which the caller frees, and returns how
- * many there are. With `include_closed`, closed services are included too; the agent uses this
- * while it does not yet know which tasks exist.
+ * many there are. With `include_non_accepting`, closed services are included too; the agent uses
+ * this while it does not yet know which tasks exist.
  */
-size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret);
+size_t gate_ports(const struct gate *g, bool include_non_accepting, struct ingress_port **ret);

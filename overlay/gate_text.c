@@ -94,10 +94,11 @@ static void append_service(const struct gate_service *s, struct sw_buf *out)
 
 /*
  * The gate's interfaces are up0 (to the host), vx (to other gates) and gw0 (to the containers). The
- * bits 0x80000000 and 0x40000000 are GATE_REMOTE and GATE_LOCAL (gate.h). The map "svc" sends each
- * port to the chain that chooses a node (append_node_choice). The map "loc" sends it to the chain
- * that chooses a local task (append_task_choice). The map "entry" translates another gate's MAC
- * address into a mark. The "identity" sets hold this node's addresses in the ingress network.
+ * bits 0x80000000 and 0x40000000 are GATE_MARK_FROM_REMOTE and GATE_MARK_TO_LOCAL (gate.h). The map
+ * "svc" sends each port to the chain that chooses a node (append_node_choice). The map "loc" sends
+ * it to the chain that chooses a local task (append_task_choice). The map "entry" translates
+ * another gate's MAC address into a mark. The "identity" sets hold this node's addresses in the
+ * ingress network.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
  * ensures that the choice is made only once. We use jump rather than goto because the rules that
@@ -160,8 +161,9 @@ static void append_node_elements(uint32_t node_number, const char *verb, struct 
 	sw_buf_addf(out,
 		    "%s element inet gate entry { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
 		    "%s element netdev gate nodes { 0x%x : %02x:%02x:%02x:%02x:%02x:%02x }\n",
-		    verb, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5], GATE_REMOTE | node_number,
-		    verb, node_number, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5]);
+		    verb, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5],
+		    GATE_MARK_FROM_REMOTE | node_number, verb, node_number, mac[0], mac[1], mac[2],
+		    mac[3], mac[4], mac[5]);
 }
 
 /**

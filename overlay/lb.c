@@ -1,7 +1,7 @@
 /*
- * Load balancing in one network. The input is the view: this node's copy of the network's services
- * and endpoints (task addresses). The output is the nftables rules for each sandbox (a container's
- * network namespace). Each version of those rules is called a generation.
+ * Load balancing in one network. The input is the view, which is this node's copy of the network's
+ * services and their endpoints (task addresses). The output is a set of nftables rules for each
+ * sandbox (a container's network namespace). Each version of those rules is called a generation.
  */
 #include "overlay/lb.h"
 
@@ -34,7 +34,7 @@ struct stale_flow {          /* connections to a backend that was removed or beg
 
 struct lb {
 	uint64_t network_id, generation;
-	uint64_t trimmed_up_to; /* the changes up to this generation have been discarded */
+	uint64_t trimmed_up_to; /* the history up to this generation has been discarded */
 	struct omap services;   /* service ID -> struct service */
 	struct stale_flow *stale_flows;
 	size_t n_stale_flows, cap_stale_flows;
@@ -86,7 +86,7 @@ static int compare_backends(const void *a, const void *b)
 /* Omits endpoints on nodes that are down, because connections to them would be lost. */
 static size_t collect_backends(const struct view *v, uint64_t service_id, struct backend **ret)
 {
-	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id(service_id));
+	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id_key(service_id));
 	struct backend *backends = NULL;
 	size_t n = 0, cap = 0;
 
@@ -103,8 +103,8 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 }
 
 /*
- * If an identical entry exists, it is updated and no new one is added. This keeps the list bounded
- * even when it can't be trimmed because a sandbox keeps failing to apply its rules.
+ * If an identical entry exists, it is updated and no new one is added. Otherwise the list could
+ * grow without limit, since it can't be trimmed while a sandbox keeps failing to apply its rules.
  */
 static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {
@@ -150,7 +150,7 @@ static bool diff_backends(struct lb *lb, const struct service *s, const struct b
 static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 			       uint64_t round_robin_offset)
 {
-	struct service *s = omap_get(&lb->services, omap_id(id));
+	struct service *s = omap_get(&lb->services, omap_id_key(id));
 	const Pb__ServiceView *service_view = view_get_service(v, id);
 	struct backend *backends = NULL;
 	size_t n;
@@ -170,7 +170,7 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	if (s == NULL) {
 		s = sw_new(struct service);
 		s->id = id;
-		omap_set(&lb->services, omap_id(id), s);
+		omap_set(&lb->services, omap_id_key(id), s);
 	}
 	s->vip = service_view->vip; /* constant for the life of the service */
 	if (!diff_backends(lb, s, backends, n) && !is_new) {
@@ -282,20 +282,20 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
  * match in the rule below, packets to such a service would be sent unchanged instead of being
  * rejected, and the client would wait for seconds.
  */
-static const char dispatch_rule[] = "ct state new ip daddr vmap @vips";
+static const char vip_dispatch_rule[] = "ct state new ip daddr vmap @vips";
 
 /*
  * While the agent restarts, nothing listens on the port of the sandbox's DNS resolver (127.0.0.11).
  * A client that gets "port unreachable" fails the lookup at once; one that gets no reply sends its
  * query again. This rule therefore drops the ICMP errors.
  */
-static const char silence_resolver_rule[] =
+static const char drop_resolver_icmp_rule[] =
 	"ip saddr 127.0.0.11 icmp type destination-unreachable drop";
 
 /**
  * Appends the commands for one service. They work regardless of the sandbox's existing rules. For a
- * removed service, they first add the chain and the map element and then delete them, since
- * deleting a missing object would fail.
+ * removed service, the chain and the map element are added before they are deleted, since deleting
+ * a missing object would fail.
  */
 static void append_service(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {
@@ -333,8 +333,8 @@ void lb_append_commands(const struct lb *lb, uint64_t old_generation, struct sw_
 			    "%s\n}\n"
 			    "chain resolver { type filter hook output priority 0;\n"
 			    "%s\n}\n}\n",
-			    network_id.text, network_id.text, network_id.text, dispatch_rule,
-			    silence_resolver_rule);
+			    network_id.text, network_id.text, network_id.text, vip_dispatch_rule,
+			    drop_resolver_icmp_rule);
 	}
 	/* Removals come first, because a new service may reuse a removed service's VIP. */
 	for (const struct service *s; old_generation != 0 && (s = omap_next(&it)) != NULL;)

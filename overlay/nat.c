@@ -75,7 +75,7 @@ static const struct binding_kind {
 	{"bound_at", true, true},
 };
 
-static bool has_binding_kind(const struct gate_port *port, const struct binding_kind *kind,
+static bool has_binding_kind(const struct ingress_port *port, const struct binding_kind *kind,
 			     enum addr_family f)
 {
 	return (size_t)port->protocol < SW_COUNT(protocols) &&
@@ -84,7 +84,7 @@ static bool has_binding_kind(const struct gate_port *port, const struct binding_
 	       (port->binding.interface[0] != 0) == kind->has_interface;
 }
 
-static void append_set_element(const struct gate_port *port, const struct binding_kind *kind,
+static void append_set_element(const struct ingress_port *port, const struct binding_kind *kind,
 			       struct sw_buf *out)
 {
 	if (kind->has_interface)
@@ -94,7 +94,7 @@ static void append_set_element(const struct gate_port *port, const struct bindin
 	sw_buf_addf(out, "%s . %u", protocols[port->protocol].name, port->published);
 }
 
-static void append_set_elements(const char *name_prefix, const struct gate_port *ingress_ports,
+static void append_set_elements(const char *name_prefix, const struct ingress_port *ingress_ports,
 				size_t n, enum addr_family f, struct sw_buf *out)
 {
 	for (const struct binding_kind *kind = binding_kinds;
@@ -148,7 +148,7 @@ static void append_ingress_rules(const char *name_prefix, const struct host_net_
  */
 static void append_family_ports(const char *name_prefix, const struct host_net_config *host,
 				enum addr_family f, const struct nat_host_port *ports,
-				size_t n_ports, const struct gate_port *ingress_ports,
+				size_t n_ports, const struct ingress_port *ingress_ports,
 				size_t n_ingress_ports, struct sw_buf *out)
 {
 	sw_autofree char *rule_start =
@@ -282,7 +282,7 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
 
 void nat_append_ports(const char *name_prefix, const struct host_net_config *host,
 		      const struct nat_host_port *ports, size_t n_ports,
-		      const struct gate_port *ingress_ports, size_t n_ingress_ports,
+		      const struct ingress_port *ingress_ports, size_t n_ingress_ports,
 		      struct sw_buf *out)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (host->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {

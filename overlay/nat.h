@@ -33,7 +33,7 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
  */
 void nat_append_ports(const char *name_prefix, const struct host_net_config *host,
 		      const struct nat_host_port *ports, size_t n_ports,
-		      const struct gate_port *ingress_ports, size_t n_ingress_ports,
+		      const struct ingress_port *ingress_ports, size_t n_ingress_ports,
 		      struct sw_buf *out);
 /** Replaces the set of subnets that other programs' containers use on this host. */
 void nat_append_foreign_subnets(const char *name_prefix, const struct netns_state *host_state,

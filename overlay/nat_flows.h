@@ -1,6 +1,6 @@
 /**
  * Ends stale UDP flows on the host. Because of connection tracking, a client's datagrams follow the
- * same path for as long as the client keeps sending, even if the rules change. A client that
+ * same path for as long as the client keeps sending, even if the NAT rules change. A client that
  * started sending before the port was published would never get through, nor would a client that
  * was sending to a task that has since been replaced. This module therefore ends each flow that the
  * current rules would send elsewhere. The next datagram then starts a new flow.
@@ -10,10 +10,10 @@
 #include "overlay/flows.h"
 #include "overlay/nat.h"
 
-struct nat_mappings { /* what the host's rules forward; the struct owns none of its pointers */
+struct nat_mappings { /* the host's port forwarding; all pointers are borrowed */
 	const struct host_net_config *host;
-	const struct nat_host_port *ports;     /* ports of local tasks */
-	const struct gate_port *ingress_ports; /* ports that are published on every node */
+	const struct nat_host_port *ports;        /* ports of local tasks */
+	const struct ingress_port *ingress_ports; /* ports that are published on every node */
 	size_t n_ports, n_ingress_ports;
 	/* the host's own addresses; IPv4 addresses are stored as ::ffff:a.b.c.d */
 	const struct in6_addr *local_addresses;

@@ -29,7 +29,7 @@ enum {
 
 struct network *network_get(const struct net *n, uint64_t id)
 {
-	return omap_get(&n->networks, omap_id(id));
+	return omap_get(&n->networks, omap_id_key(id));
 }
 
 struct network *network_get_or_add(struct net *n, uint64_t id)
@@ -41,7 +41,7 @@ struct network *network_get_or_add(struct net *n, uint64_t id)
 	network = sw_new(struct network);
 	network->view = view_new(id);
 	network->lb = lb_new(id);
-	omap_set(&n->networks, omap_id(id), network);
+	omap_set(&n->networks, omap_id_key(id), network);
 	return network;
 }
 
@@ -99,14 +99,14 @@ static void track_removal(struct net *n, const struct sync_removal *removal, int
 
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
 {
-	return omap_has(&n->removal_counts, omap_pair(id, kind));
+	return omap_has(&n->removal_counts, omap_pair_key(id, kind));
 }
 
 /*
  * VNI 0 stands for a network left by an earlier run. Its real VNI is not known, so its removal
  * conflicts with every overlay network.
  */
-bool network_awaits_removal(const struct net *n, const struct network *network)
+bool network_is_blocked_by_removal(const struct net *n, const struct network *network)
 {
 	const struct view *v = network->view;
 
@@ -329,8 +329,7 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 	 * updates use at most a third of the applier's time.
 	 */
 	if (batch->update_all_sandboxes)
-		n->update_all_not_before_ms =
-			sw_mono_ms() + 2 * (sw_mono_ms() - n->batch_started_ms);
+		n->next_full_update_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->batch_started_ms);
 	net_lb_record_results(n, batch);
 	record_network_results(n, batch);
 	gate_record_result(n, batch);
@@ -362,7 +361,7 @@ static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 		const struct sync_removal *removal = &batch->removals[i];
 
 		if (removal->is_sandbox && removal->offset_or_vni != 0)
-			omap_remove(&n->used_offsets, omap_id(removal->offset_or_vni));
+			omap_remove(&n->used_offsets, omap_id_key(removal->offset_or_vni));
 		track_removal(n, removal, -1);
 	}
 	bool had_removals = batch->n_removals > 0;
@@ -400,7 +399,7 @@ static void fail_overdue_sandboxes(struct net *n)
 		if (sandbox->state != SANDBOX_WAITING || now_ms <= sandbox->deadline_ms)
 			continue;
 		time_out_sandbox(n, sandbox);
-		it = omap_seek(&n->sandboxes, omap_id(task_id + 1));
+		it = omap_seek(&n->sandboxes, omap_id_key(task_id + 1));
 	}
 }
 
@@ -458,7 +457,7 @@ static void network_free(struct network *network)
 
 void net_forget_network(struct net *n, uint64_t network_id)
 {
-	struct network *network = omap_remove(&n->networks, omap_id(network_id));
+	struct network *network = omap_remove(&n->networks, omap_id_key(network_id));
 	uint32_t vni;
 
 	if (network == NULL)
@@ -611,7 +610,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	sw_timer_init(&n->tick_timer, loop, &n->refcount, net_on_tick);
 	sw_timer_set(&n->tick_timer, TICK_MS);
 	n->dns = dns_server_new(loop, &n->refcount, options->upstream_dns, sandbox_get_views, n);
-	gate_load_saved(n);
+	gate_load_saved_state(n);
 	*ret = n;
 	return 0;
 }
@@ -624,7 +623,7 @@ static void net_on_closed(struct sw_refcount *c)
 	sw_autofree char *folder = namespace_folder(n);
 
 	if (n->teardown_submitted)
-		ns_release_folder(folder);
+		ns_unmount_folder(folder);
 	net_free(n);
 	if (cb != NULL)
 		cb(arg);
@@ -658,7 +657,7 @@ static void submit_teardown(struct net *n)
 		net_queue_namespace_removal(
 			n, sync_network_path(n->run_dir, network->view->network_id),
 			network->view->network_id, 0, /* is_sandbox */ false);
-	gate_remove_saved(n);
+	gate_remove_saved_state(n);
 	wireguard_delete_key(n->run_dir);
 	batch->host = n->host;
 	batch->is_teardown = true;

@@ -27,7 +27,7 @@ static int compare_peer_addresses(const void *a, const void *b)
 /** Returns the node's WireGuard address, or 0 if the node can't receive encrypted traffic. */
 static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 {
-	const Pb__NodePeer *node = omap_get(&v->peers, omap_id(node_id));
+	const Pb__NodePeer *node = omap_get(&v->peers, omap_id_key(node_id));
 
 	return node != NULL && node->number != 0 && wireguard_is_valid_key(node->wireguard_key)
 		       ? wireguard_address(node->number)
@@ -80,7 +80,7 @@ void batch_add_networks(struct net *n, struct sync_batch *batch)
 
 	while ((network = omap_next(&it)) != NULL) {
 		if (!network->dirty || network->view->network == NULL ||
-		    network_awaits_removal(n, network))
+		    network_is_blocked_by_removal(n, network))
 			continue;
 		network->dirty = false;
 		if (view_needs_bridge(network->view)) {
@@ -133,7 +133,7 @@ void batch_add_sandboxes(struct net *n, struct sync_batch *batch)
 	/* New sandboxes go first, because their tasks are waiting to start. */
 	add_sandboxes_in_state(n, SANDBOX_WAITING, batch);
 	batch->update_all_sandboxes =
-		batch->n_sandboxes == 0 || n->batch_started_ms >= n->update_all_not_before_ms;
+		batch->n_sandboxes == 0 || n->batch_started_ms >= n->next_full_update_ms;
 	add_sandboxes_in_state(n, SANDBOX_READY, batch);
 	n->dirty = n->dirty || !batch->update_all_sandboxes;
 	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {

@@ -1,7 +1,7 @@
 /*
- * Inspects the host: the MTU of the interface that carries VXLAN (the underlay), IPv6 support, and
- * the namespaces that an earlier run of the agent left behind. Also parses the egress subnet, which
- * provides the containers' addresses for outbound traffic.
+ * Inspects the host to find the MTU of the underlay (the interface that carries VXLAN), whether
+ * IPv6 is usable, and which namespaces an earlier run of the agent left behind. Also parses the
+ * egress subnet, which provides the containers' addresses for outbound traffic.
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -103,8 +103,9 @@ int parse_egress_subnet(const char *text, struct host_net_config *h, struct sw_e
 }
 
 /**
- * Registers a leftover namespace. Its name is "n-ID" for a network, or "s-ID-OFFSET" for a
- * container's sandbox. OFFSET is the position of the sandbox's address in the egress subnet.
+ * Registers a leftover namespace. Its name is "n-ID" for a network, or "s-ID-OFFSET" for a sandbox.
+ * A sandbox is a container's network namespace. OFFSET is the position of the sandbox's address in
+ * the egress subnet.
  */
 static void register_namespace(struct net *n, const char *name)
 {
@@ -130,9 +131,9 @@ static void register_namespace(struct net *n, const char *name)
 	sandbox->state = SANDBOX_LEFTOVER;
 	sandbox->offset = (uint32_t)offset;
 	sandbox->path = sandbox_path(n, id, sandbox->offset);
-	omap_set(&n->sandboxes, omap_id(id), sandbox);
+	omap_set(&n->sandboxes, omap_id_key(id), sandbox);
 	if (offset != 0)
-		omap_set(&n->used_offsets, omap_id(offset), n);
+		omap_set(&n->used_offsets, omap_id_key(offset), n);
 }
 
 char *namespace_folder(const struct net *n)

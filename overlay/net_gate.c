@@ -58,11 +58,11 @@ bool gate_update_task(struct net *n, uint64_t task_id)
 {
 	struct network *ingress = find_ingress(n);
 	const Pb__Endpoint *e =
-		ingress != NULL ? omap_get(&ingress->view->endpoints, omap_id(task_id)) : NULL;
+		ingress != NULL ? omap_get(&ingress->view->endpoints, omap_id_key(task_id)) : NULL;
 
 	if (e == NULL)
 		return false;
-	omap_set(&ingress->view->changed_services, omap_id(e->service_id), n);
+	omap_set(&ingress->view->changed_services, omap_id_key(e->service_id), n);
 	gate_update(n);
 	return true;
 }
@@ -107,7 +107,7 @@ static void gate_save(struct net *n)
 	free(saved.peers);
 }
 
-void gate_load_saved(struct net *n)
+void gate_load_saved_state(struct net *n)
 {
 	sw_autofree char *path = saved_state_path(n), *data = NULL;
 	Pb__NetworkView *saved;
@@ -124,7 +124,7 @@ void gate_load_saved(struct net *n)
 	gate_update(n);
 }
 
-void gate_remove_saved(const struct net *n)
+void gate_remove_saved_state(const struct net *n)
 {
 	sw_autofree char *path = saved_state_path(n);
 

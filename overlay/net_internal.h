@@ -92,7 +92,7 @@ struct net {
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
 	bool gate_takeover_tried;   /* we have already tried to reuse an earlier run's rules */
-	bool gate_uses_saved_state; /* the ingress view came from gate_load_saved */
+	bool gate_uses_saved_state; /* the ingress view came from gate_load_saved_state */
 	/* The gate's generation increases with each change to its rules. */
 	uint64_t gate_saved_layout_generation; /* generation of the ports and nodes last saved */
 	uint64_t gate_applied_generation;      /* generation of the rules in the kernel */
@@ -131,7 +131,7 @@ struct net {
 	struct sw_rand rand;
 	uint64_t batch_started_ms; /* monotonic time at which the last batch began */
 	/* until this monotonic time, creating sandboxes takes priority over updating all of them */
-	uint64_t update_all_not_before_ms;
+	uint64_t next_full_update_ms;
 	bool verify_host;       /* the next batch must check the gate and the host's rules, too */
 	bool dirty;             /* a new batch is needed */
 	bool leftovers_removed; /* net_remove_leftovers has been called */
@@ -183,8 +183,8 @@ bool gate_update_task(struct net *n, uint64_t task_id);
  * Loads the ports and nodes that the previous run saved, so that published ports keep working until
  * the agent has connected to a manager.
  */
-void gate_load_saved(struct net *n);
-void gate_remove_saved(const struct net *n);
+void gate_load_saved_state(struct net *n);
+void gate_remove_saved_state(const struct net *n);
 void batch_add_gate(struct net *n, struct sync_batch *batch);
 void gate_record_result(struct net *n, const struct sync_batch *batch);
 
@@ -239,7 +239,7 @@ bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
  * Whether the network must wait for a pending removal: its own, or that of another network with the
  * same VNI.
  */
-bool network_awaits_removal(const struct net *n, const struct network *network);
+bool network_is_blocked_by_removal(const struct net *n, const struct network *network);
 /** Arranges for a batch to be submitted soon. */
 void net_schedule_batch(struct net *n);
 /** Marks everything dirty, so that it is compared with the kernel again. */

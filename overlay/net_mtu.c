@@ -46,7 +46,7 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 void net_check_underlay(struct net *n, bool rescan_interfaces)
 {
 	const struct network *ingress =
-		omap_get(&n->networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS));
+		omap_get(&n->networks, omap_id_key(PB__NETWORK_ID__NETWORK_INGRESS));
 	uint32_t mtu;
 
 	if (rescan_interfaces)

@@ -19,7 +19,7 @@ enum { OFFSET_FIRST = 2, OFFSET_MAX = 60000 };
 
 struct sandbox *sandbox_get(const struct net *n, uint64_t task_id)
 {
-	return omap_get(&n->sandboxes, omap_id(task_id));
+	return omap_get(&n->sandboxes, omap_id_key(task_id));
 }
 
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset)
@@ -42,9 +42,9 @@ void sandbox_free(struct net *n, struct sandbox *sandbox)
 
 void sandbox_discard(struct net *n, struct sandbox *sandbox)
 {
-	omap_remove(&n->sandboxes, omap_id(sandbox->task_id));
+	omap_remove(&n->sandboxes, omap_id_key(sandbox->task_id));
 	if (sandbox->state == SANDBOX_WAITING && sandbox->offset != 0)
-		omap_remove(&n->used_offsets, omap_id(sandbox->offset));
+		omap_remove(&n->used_offsets, omap_id_key(sandbox->offset));
 	if (sandbox->state != SANDBOX_WAITING)
 		net_queue_namespace_removal(n, take_ptr(&sandbox->path), sandbox->task_id,
 					    sandbox->offset,
@@ -100,9 +100,9 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 										    : offset + 1;
 		else
 			offset = i - main_bridge_max + 1;
-		if (offset > max_offset || omap_has(&n->used_offsets, omap_id(offset)))
+		if (offset > max_offset || omap_has(&n->used_offsets, omap_id_key(offset)))
 			continue;
-		omap_set(&n->used_offsets, omap_id(offset), n);
+		omap_set(&n->used_offsets, omap_id_key(offset), n);
 		n->last_offset = *ret = offset;
 		return 0;
 	}
@@ -175,7 +175,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 	sandbox->state = SANDBOX_WAITING;
 	sandbox->dirty = true;
 	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
-	omap_set(&n->sandboxes, omap_id(sandbox->task_id), sandbox);
+	omap_set(&n->sandboxes, omap_id_key(sandbox->task_id), sandbox);
 	net_schedule_batch(n);
 }
 
@@ -207,7 +207,7 @@ bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 		return false;
 	sandbox->on_gate_updated = on_updated;
 	sandbox->gate_updated_arg = arg;
-	omap_set(&n->tasks_awaiting_next_batch, omap_id(task_id), n);
+	omap_set(&n->tasks_awaiting_next_batch, omap_id_key(task_id), n);
 	return true;
 }
 
@@ -281,7 +281,7 @@ bool sandbox_is_ready_to_configure(const struct net *n, const struct sandbox *sa
 		const struct network *network = network_get(n, sandbox->networks[i].network_id);
 
 		if (network == NULL || network->view->network == NULL ||
-		    network_awaits_removal(n, network))
+		    network_is_blocked_by_removal(n, network))
 			return false;
 	}
 	return true;

@@ -37,7 +37,7 @@ static int compare_node_numbers(const void *a, const void *b)
 
 uint32_t net_own_node_number(const struct net *n, const struct view *v)
 {
-	const Pb__NodePeer *self = omap_get(&v->peers, omap_id(n->node_id));
+	const Pb__NodePeer *self = omap_get(&v->peers, omap_id_key(n->node_id));
 
 	return self != NULL ? self->number : 0;
 }

@@ -155,7 +155,7 @@ void ns_isolate_folder(const char *folder)
 		(void)mount(NULL, folder, NULL, MS_PRIVATE, NULL);
 }
 
-void ns_release_folder(const char *folder)
+void ns_unmount_folder(const char *folder)
 {
 	(void)umount2(folder, MNT_DETACH);
 }

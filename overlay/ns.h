@@ -1,5 +1,6 @@
 /**
- * Network namespaces that are bind-mounted on a file, so that they exist even without a process.
+ * Manages network namespaces. Each one is bind-mounted on a file, so that it persists even when no
+ * process uses it.
  *
  * Entering a namespace affects the whole calling thread, so only helper threads may enter one,
  * never the event loop's thread. A thread first opens its original namespace with ns_open_current.
@@ -41,12 +42,12 @@ void ns_shorten_conntrack_timeouts(void);
 void ns_switch_back(int original_ns_fd);
 
 /**
- * Turns the folder that holds the namespace mounts into a private mount point. Each container's
- * parent process (its shim) has its own mount namespace. Mounts that are later added to a private
- * folder are not copied into the shims' namespaces, and a shim can remove the mounts that it
- * inherited with one call. This is only an optimization, so failures are ignored. A folder that is
+ * Turns the folder that holds the namespace mounts into a private mount point. This helps the shims
+ * (the containers' parent processes), each of which has its own mount namespace. Later mounts in
+ * the folder are not propagated to the shims, and a shim needs only one call to remove all the
+ * mounts that it inherited. This is only an optimization, so failures are ignored. A folder that is
  * not empty is left as it is.
  */
 void ns_isolate_folder(const char *folder);
 /** Undoes ns_isolate_folder: unmounts the folder and all mounts in it. Ignores failures. */
-void ns_release_folder(const char *folder);
+void ns_unmount_folder(const char *folder);

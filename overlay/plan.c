@@ -4,7 +4,7 @@
  * published ports and outbound traffic (egress).
  *
  * A veth pair connects a sandbox (the inner namespace) to a bridge in the outer namespace. Steps
- * that do not involve a sandbox use PLAN_OUTER.
+ * that do not involve a sandbox use PLAN_OUTER_NETNS.
  */
 #include "overlay/plan.h"
 
@@ -161,12 +161,12 @@ static void diff_bridge(const struct desired_network_state *net, const struct ne
 	if (bridge != NULL && bridge->kind == LINK_KIND_BRIDGE &&
 	    bridge->index == PLAN_BRIDGE_INDEX) {
 		if (bridge->mtu != net->mtu || !bridge->up)
-			plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "br0")->mtu = net->mtu;
+			plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "br0")->mtu = net->mtu;
 		return;
 	}
 	if (bridge != NULL)
-		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "br0");
-	s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER, "br0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, "br0");
+	s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER_NETNS, "br0");
 	s->index = PLAN_BRIDGE_INDEX;
 	s->mtu = net->mtu;
 }
@@ -184,23 +184,23 @@ static bool diff_vxlan(const struct desired_network_state *net, const struct net
 	    vxlan->local_address == net->local_address && vxlan->index == PLAN_NET_VXLAN_INDEX) {
 		if (vxlan->mtu != net->mtu || !vxlan->up || vxlan->master != PLAN_BRIDGE_INDEX ||
 		    bridge == NULL) {
-			s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vxlan0");
+			s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "vxlan0");
 			s->mtu = net->mtu;
 			s->master = PLAN_BRIDGE_INDEX;
 		}
 		return true;
 	}
 	if (vxlan != NULL)
-		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "vxlan0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, "vxlan0");
 	if (!net->has_vxlan)
 		return false;
-	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_OUTER, "vxlan0");
+	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_OUTER_NETNS, "vxlan0");
 	s->index = PLAN_NET_VXLAN_INDEX;
 	s->vni = net->vni;
 	s->port = net->port;
 	s->address = net->local_address;
 	s->mtu = net->mtu;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vxlan0");
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "vxlan0");
 	s->mtu = net->mtu;
 	s->master = PLAN_BRIDGE_INDEX;
 	return false;
@@ -232,7 +232,7 @@ static int compare_neigh_addresses(const void *a, const void *b)
  */
 static void forget_learned_mac(struct plan *p, const char *device, const uint8_t mac[6])
 {
-	struct plan_step *s = plan_add_step(p, PLAN_FORGET_MAC, PLAN_OUTER, device);
+	struct plan_step *s = plan_add_step(p, PLAN_FORGET_MAC, PLAN_OUTER_NETNS, device);
 
 	s->index = PLAN_NET_VXLAN_INDEX;
 	memcpy(s->mac, mac, 6);
@@ -243,7 +243,7 @@ static void add_fdb_step(struct plan *p, enum plan_op op, const char *device, co
 {
 	/* "vx" is the gate's VXLAN device. Unlike a network's device, it is not on a bridge. */
 	bool is_gate = strcmp(device, "vx") == 0;
-	struct plan_step *s = plan_add_step(p, op, PLAN_OUTER, device);
+	struct plan_step *s = plan_add_step(p, op, PLAN_OUTER_NETNS, device);
 
 	s->index = is_gate ? PLAN_GATE_VXLAN_INDEX : PLAN_NET_VXLAN_INDEX;
 	memcpy(s->mac, mac, 6);
@@ -254,7 +254,7 @@ static void add_fdb_step(struct plan *p, enum plan_op op, const char *device, co
 
 static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 {
-	struct plan_step *s = plan_add_step(p, op, PLAN_OUTER, "vxlan0");
+	struct plan_step *s = plan_add_step(p, op, PLAN_OUTER_NETNS, "vxlan0");
 
 	s->index = PLAN_NET_VXLAN_INDEX;
 	s->address = address;
@@ -294,8 +294,8 @@ static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers,
 	}
 }
 
-void plan_fdb_diff(const struct remote_endpoint *peers, size_t n, const char *device,
-		   const struct netns_state *actual, bool device_kept, struct plan *p)
+void plan_fdb_changes(const struct remote_endpoint *peers, size_t n, const char *device,
+		      const struct netns_state *actual, bool device_kept, struct plan *p)
 {
 	struct kernel_fdb_entry *fdb = sw_memdup(actual->fdb, actual->n_fdb * sizeof *fdb);
 
@@ -327,8 +327,8 @@ static void diff_sorted_neighs(const struct desired_network_state *net,
 	}
 }
 
-void plan_net_diff(const struct desired_network_state *desired, const struct netns_state *actual,
-		   struct plan *p)
+void plan_net_changes(const struct desired_network_state *desired, const struct netns_state *actual,
+		      struct plan *p)
 {
 	struct kernel_neigh *neighs;
 	bool device_kept;
@@ -337,7 +337,7 @@ void plan_net_diff(const struct desired_network_state *desired, const struct net
 	device_kept = diff_vxlan(desired, actual, p);
 	if (!desired->has_vxlan)
 		return;
-	plan_fdb_diff(desired->peers, desired->n_peers, "vxlan0", actual, device_kept, p);
+	plan_fdb_changes(desired->peers, desired->n_peers, "vxlan0", actual, device_kept, p);
 	neighs = sw_memdup(actual->neighs, actual->n_neighs * sizeof *neighs);
 	if (actual->n_neighs > 0)
 		qsort(neighs, actual->n_neighs, sizeof *neighs, compare_neigh_addresses);
@@ -345,16 +345,16 @@ void plan_net_diff(const struct desired_network_state *desired, const struct net
 	free(neighs);
 }
 
-void plan_interface_diff(const struct desired_sandbox_state *sandbox, size_t i,
-			 const struct netns_state *inner_state,
-			 const struct netns_state *outer_state, struct plan *p)
+void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t i,
+			    const struct netns_state *inner_state,
+			    const struct netns_state *outer_state, struct plan *p)
 {
 	const struct desired_interface_state *desired = &sandbox->interfaces[i];
 	const struct kernel_link *bridge = netns_state_find_link(outer_state, desired->bridge_name);
 	const struct kernel_link *outer_link =
 					 netns_state_find_link(outer_state, desired->outer_name),
 				 *inner_link;
-	int index = PLAN_ETH_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
+	int index = PLAN_ETH0_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
 	bool isolated = desired->network_id == 0; /* network ID 0 means the egress interface */
 	static const struct netns_state empty_state;
 	char name[PLAN_NAME_SIZE];
@@ -367,11 +367,11 @@ void plan_interface_diff(const struct desired_sandbox_state *sandbox, size_t i,
 	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {
 		if (inner_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER, name);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER_NETNS, name);
 		else if (outer_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, desired->outer_name)
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, desired->outer_name)
 				->network_id = desired->network_id;
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, desired->outer_name);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, desired->outer_name);
 		s->network_id = desired->network_id;
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", name);
 		s->inner_index = index;
@@ -381,7 +381,7 @@ void plan_interface_diff(const struct desired_sandbox_state *sandbox, size_t i,
 	}
 	if (outer_link == NULL || outer_link->mtu != desired->mtu || !outer_link->up ||
 	    outer_link->master != master) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, desired->outer_name);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, desired->outer_name);
 		s->network_id = desired->network_id;
 		s->mtu = desired->mtu;
 		s->master = master;
@@ -391,15 +391,15 @@ void plan_interface_diff(const struct desired_sandbox_state *sandbox, size_t i,
 	 * the interface has joined the bridge.
 	 */
 	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, desired->outer_name);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, desired->outer_name);
 		s->network_id = desired->network_id;
 		s->isolated = isolated;
 	}
 	if (inner_link == NULL || inner_link->mtu != desired->mtu || !inner_link->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, name)->mtu = desired->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, name)->mtu = desired->mtu;
 	/* Only the egress interface gets an IPv6 address. */
-	plan_ensure_addr(p, PLAN_INNER, inner_link != NULL ? inner_state : &empty_state, index,
-			 desired->address, desired->prefix_len,
+	plan_ensure_addr(p, PLAN_INNER_NETNS, inner_link != NULL ? inner_state : &empty_state,
+			 index, desired->address, desired->prefix_len,
 			 sandbox->has_ipv6 && desired->network_id == 0);
 }
 
@@ -407,27 +407,28 @@ static int egress_ifindex(const struct desired_sandbox_state *sandbox)
 {
 	for (size_t i = 0; i < sandbox->n_interfaces; i++)
 		if (sandbox->interfaces[i].network_id == 0)
-			return PLAN_ETH_INDEX + (int)i;
+			return PLAN_ETH0_INDEX + (int)i;
 	return 0;
 }
 
-void plan_sandbox_diff(const struct desired_sandbox_state *sandbox,
-		       const struct netns_state *actual, struct plan *p)
+void plan_sandbox_changes(const struct desired_sandbox_state *sandbox,
+			  const struct netns_state *actual, struct plan *p)
 {
 	const struct kernel_link *lo = netns_state_find_link(actual, "lo");
 	bool links_changed = false;
 	struct plan_step *s;
 
 	for (size_t i = 0; i < p->n_steps; i++)
-		links_changed = links_changed || p->steps[i].op == PLAN_ADD_VETH ||
-				(p->steps[i].op == PLAN_SET_LINK && p->steps[i].side == PLAN_INNER);
+		links_changed =
+			links_changed || p->steps[i].op == PLAN_ADD_VETH ||
+			(p->steps[i].op == PLAN_SET_LINK && p->steps[i].side == PLAN_INNER_NETNS);
 	if (lo == NULL || !lo->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "lo");
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, "lo");
 	for (enum addr_family f = ADDR_IPV4;
 	     sandbox->gateway != 0 && f <= (sandbox->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		if (actual->gateways[f] == sandbox->gateway && !links_changed)
 			continue;
-		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_INNER, NULL);
+		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_INNER_NETNS, NULL);
 		s->family = f;
 		s->gateway = sandbox->gateway;
 		s->index = egress_ifindex(sandbox);

@@ -33,7 +33,7 @@ enum {
 	 */
 	PLAN_NET_VXLAN_INDEX = 1000001,  /* a network's vxlan0 */
 	PLAN_GATE_VXLAN_INDEX = 1000000, /* the gate's vx */
-	PLAN_ETH_INDEX = 2,              /* eth0; eth1 and the others follow */
+	PLAN_ETH0_INDEX = 2,             /* eth0; eth1 and the others follow */
 	/* Base indexes of the branches, and of the veth pairs that connect them to gw0. */
 	PLAN_BRANCH_BASE_INDEX = 900000,
 	PLAN_BRANCH_LINK_BASE_INDEX = 800000,
@@ -217,9 +217,9 @@ enum plan_op {
  * The namespace in which a step runs. For a sandbox's interface, the sandbox is the inner namespace
  * and the bridge is in the outer one. For the link between host and gate, the gate is the inner
  * namespace. A plan that involves only one namespace (the host's, the gate or a network's) uses
- * PLAN_OUTER.
+ * PLAN_OUTER_NETNS.
  */
-enum plan_side { PLAN_OUTER, PLAN_INNER };
+enum plan_side { PLAN_OUTER_NETNS, PLAN_INNER_NETNS };
 
 struct plan_step {
 	enum plan_op op;
@@ -265,18 +265,18 @@ void plan_ensure_addr(struct plan *p, enum plan_side side, const struct netns_st
  * Plans the forwarding entries of a VXLAN device. `device_kept` is false if the device is being
  * recreated.
  */
-void plan_fdb_diff(const struct remote_endpoint *peers, size_t n, const char *device,
-		   const struct netns_state *actual, bool device_kept, struct plan *p);
+void plan_fdb_changes(const struct remote_endpoint *peers, size_t n, const char *device,
+		      const struct netns_state *actual, bool device_kept, struct plan *p);
 
 /**
  * Plans the steps within the gate (plan_gate.c). Routes and rules are always included, even if they
  * already exist.
  */
-void plan_gate_diff(const struct host_net_config *desired, const struct netns_state *gate_state,
-		    struct plan *p);
+void plan_gate_changes(const struct host_net_config *desired, const struct netns_state *gate_state,
+		       struct plan *p);
 /** Plans the branch called `name`, and its link to gw0. */
-void plan_branch_diff(const struct host_net_config *desired, const char *name,
-		      const struct netns_state *gate_state, struct plan *p);
+void plan_branch_changes(const struct host_net_config *desired, const char *name,
+			 const struct netns_state *gate_state, struct plan *p);
 /**
  * Returns the name of a host interface, other than the link to the gate, that has an address in the
  * egress subnet and so would receive replies meant for the sandboxes. Returns NULL if there is
@@ -284,20 +284,20 @@ void plan_branch_diff(const struct host_net_config *desired, const char *name,
  */
 const char *plan_find_conflicting_interface(const struct host_net_config *desired,
 					    const struct netns_state *host_state);
-/** Plans the link between the host (PLAN_OUTER) and the gate (PLAN_INNER). */
-void plan_host_link_diff(const struct host_net_config *desired,
-			 const struct netns_state *host_state, const struct netns_state *gate_state,
-			 struct plan *p);
+/** Plans the link between the host (PLAN_OUTER_NETNS) and the gate (PLAN_INNER_NETNS). */
+void plan_host_link_changes(const struct host_net_config *desired,
+			    const struct netns_state *host_state,
+			    const struct netns_state *gate_state, struct plan *p);
 /** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
-void plan_net_diff(const struct desired_network_state *desired, const struct netns_state *actual,
-		   struct plan *p);
+void plan_net_changes(const struct desired_network_state *desired, const struct netns_state *actual,
+		      struct plan *p);
 /**
  * Plans interface `i` of the sandbox. `inner_state` is the state inside the sandbox, and
  * `outer_state` is the state of the bridge's namespace.
  */
-void plan_interface_diff(const struct desired_sandbox_state *sandbox, size_t i,
-			 const struct netns_state *inner_state,
-			 const struct netns_state *outer_state, struct plan *p);
+void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t i,
+			    const struct netns_state *inner_state,
+			    const struct netns_state *outer_state, struct plan *p);
 /** Plans the loopback interface and the default route, once the interfaces exist. */
-void plan_sandbox_diff(const struct desired_sandbox_state *sandbox,
-		       const struct netns_state *actual, struct plan *p);
+void plan_sandbox_changes(const struct desired_sandbox_state *sandbox,
+			  const struct netns_state *actual, struct plan *p);

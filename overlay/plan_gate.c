@@ -16,8 +16,8 @@
  * such packets take the same route, whose next hop does not exist. An nftables rule then rewrites
  * the destination MAC address to that of the chosen gate (overlay/gate_text.c).
  *
- * A plan can span two namespaces, called PLAN_OUTER and PLAN_INNER. In a plan that involves only
- * the gate, the gate is PLAN_OUTER.
+ * A plan can span two namespaces, called PLAN_OUTER_NETNS and PLAN_INNER_NETNS. In a plan that
+ * involves only the gate, the gate is PLAN_OUTER_NETNS.
  */
 #include "overlay/plan.h"
 
@@ -73,19 +73,19 @@ static void diff_gate_bridge(const struct host_net_config *h, const struct netns
 	struct plan_step *s;
 
 	if (link != NULL && (link->kind != LINK_KIND_BRIDGE || link->index != PLAN_BRIDGE_INDEX)) {
-		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "gw0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, "gw0");
 		link = NULL;
 	}
 	if (link == NULL) {
-		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER, "gw0");
+		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER_NETNS, "gw0");
 		s->index = PLAN_BRIDGE_INDEX;
 		s->mtu = h->mtu;
 		plan_mac_from_ipv4(h->gateway, s->mac);
 	} else if (link->mtu != h->mtu || !link->up) {
-		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "gw0")->mtu = h->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "gw0")->mtu = h->mtu;
 	}
-	plan_ensure_addr(p, PLAN_OUTER, link != NULL ? actual : &empty_state, PLAN_BRIDGE_INDEX,
-			 h->gateway, h->prefix_len, h->has_ipv6);
+	plan_ensure_addr(p, PLAN_OUTER_NETNS, link != NULL ? actual : &empty_state,
+			 PLAN_BRIDGE_INDEX, h->gateway, h->prefix_len, h->has_ipv6);
 }
 
 /** Returns true if the existing device is kept, along with its forwarding entries. */
@@ -102,21 +102,21 @@ static bool diff_gate_vxlan(const struct host_net_config *h, const struct netns_
 	    link->local_address == h->underlay_address && link->index == PLAN_GATE_VXLAN_INDEX &&
 	    memcmp(link->mac, mac, 6) == 0) {
 		if (link->mtu != h->mtu || !link->up)
-			plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vx")->mtu = h->mtu;
+			plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "vx")->mtu = h->mtu;
 		return true;
 	}
 	if (link != NULL)
-		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "vx");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, "vx");
 	if (h->node_number == 0)
 		return false;
-	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_OUTER, "vx");
+	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_OUTER_NETNS, "vx");
 	s->index = PLAN_GATE_VXLAN_INDEX;
 	s->vni = h->vni;
 	s->port = h->vxlan_port;
 	s->address = h->underlay_address;
 	s->mtu = h->mtu;
 	memcpy(s->mac, mac, 6);
-	plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vx")->mtu = h->mtu;
+	plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "vx")->mtu = h->mtu;
 	return false;
 }
 
@@ -126,18 +126,18 @@ static bool diff_gate_vxlan(const struct host_net_config *h, const struct netns_
  */
 static void add_mesh_route(enum addr_family f, struct plan *p)
 {
-	struct plan_step *s = plan_add_step(p, PLAN_PUT_NEIGH, PLAN_OUTER, "vx");
+	struct plan_step *s = plan_add_step(p, PLAN_PUT_NEIGH, PLAN_OUTER_NETNS, "vx");
 
 	s->family = f;
 	s->index = PLAN_GATE_VXLAN_INDEX;
 	s->address = DUMMY_NEXT_HOP;
 	plan_mac_from_ipv4(DUMMY_NEXT_HOP, s->mac);
-	s = plan_add_step(p, PLAN_PUT_ROUTE, PLAN_OUTER, "vx");
+	s = plan_add_step(p, PLAN_PUT_ROUTE, PLAN_OUTER_NETNS, "vx");
 	s->family = f;
 	s->index = PLAN_GATE_VXLAN_INDEX;
 	s->gateway = DUMMY_NEXT_HOP;
 	s->table = PLAN_MESH_ROUTING_TABLE;
-	s = plan_add_step(p, PLAN_PUT_MARK_RULE, PLAN_OUTER, NULL);
+	s = plan_add_step(p, PLAN_PUT_MARK_RULE, PLAN_OUTER_NETNS, NULL);
 	s->family = f;
 	s->table = PLAN_MESH_ROUTING_TABLE;
 }
@@ -163,7 +163,7 @@ static void diff_branch_link(const struct host_net_config *h, unsigned branch,
 	snprintf(branch_end, sizeof branch_end, "gd%u", branch);
 	link = netns_state_find_link(actual, gw0_end);
 	if (link == NULL) {
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, branch_end);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, branch_end);
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", gw0_end);
 		s->inner_index = PLAN_BRANCH_LINK_BASE_INDEX + (int)branch;
 		s->mtu = h->mtu;
@@ -172,32 +172,32 @@ static void diff_branch_link(const struct host_net_config *h, unsigned branch,
 	}
 	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
 		return;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, branch_end);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, branch_end);
 	s->mtu = h->mtu;
 	s->master = PLAN_BRANCH_BASE_INDEX + (int)branch;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, gw0_end);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, gw0_end);
 	s->mtu = h->mtu;
 	s->master = PLAN_BRIDGE_INDEX;
-	plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, gw0_end)->isolated = true;
+	plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, gw0_end)->isolated = true;
 }
 
 /*
  * The branch is attached to an isolated port of gw0, just as a sandbox is, so that sandboxes on
  * different branches can't reach each other through the gate.
  */
-void plan_branch_diff(const struct host_net_config *h, const char *name,
-		      const struct netns_state *actual, struct plan *p)
+void plan_branch_changes(const struct host_net_config *h, const char *name,
+			 const struct netns_state *actual, struct plan *p)
 {
 	const struct kernel_link *link = netns_state_find_link(actual, name);
 	unsigned branch = branch_number(name);
 	struct plan_step *s;
 
 	if (link == NULL) {
-		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER, name);
+		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER_NETNS, name);
 		s->index = PLAN_BRANCH_BASE_INDEX + (int)branch;
 		s->mtu = h->mtu;
 	} else if (link->mtu != h->mtu || !link->up) {
-		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, name)->mtu = h->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, name)->mtu = h->mtu;
 	}
 	diff_branch_link(h, branch, actual, p);
 }
@@ -208,7 +208,7 @@ static void diff_branches(const struct host_net_config *h, const struct netns_st
 	for (size_t i = 0; i < actual->n_links; i++)
 		if (actual->links[i].index > PLAN_BRANCH_BASE_INDEX &&
 		    actual->links[i].index < PLAN_GATE_VXLAN_INDEX)
-			plan_branch_diff(h, actual->links[i].name, actual, p);
+			plan_branch_changes(h, actual->links[i].name, actual, p);
 }
 
 /**
@@ -219,7 +219,8 @@ static void diff_branches(const struct host_net_config *h, const struct netns_st
 static void add_isolation_rule(const struct host_net_config *h, struct plan *p)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		struct plan_step *s = plan_add_step(p, PLAN_PUT_PROHIBIT_RULE, PLAN_OUTER, "gw0");
+		struct plan_step *s =
+			plan_add_step(p, PLAN_PUT_PROHIBIT_RULE, PLAN_OUTER_NETNS, "gw0");
 
 		s->family = f;
 		s->address = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
@@ -227,14 +228,14 @@ static void add_isolation_rule(const struct host_net_config *h, struct plan *p)
 	}
 }
 
-void plan_gate_diff(const struct host_net_config *h, const struct netns_state *actual,
-		    struct plan *p)
+void plan_gate_changes(const struct host_net_config *h, const struct netns_state *actual,
+		       struct plan *p)
 {
 	const struct kernel_link *lo = netns_state_find_link(actual, "lo");
 	bool vxlan_kept;
 
 	if (lo == NULL || !lo->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "lo");
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "lo");
 	diff_gate_bridge(h, actual, p);
 	diff_branches(h, actual, p);
 	add_isolation_rule(h, p);
@@ -246,12 +247,12 @@ void plan_gate_diff(const struct host_net_config *h, const struct netns_state *a
 	 * errors that originate here need this unique source address, because the gate's other
 	 * addresses are the same on every node.
 	 */
-	plan_ensure_addr(p, PLAN_OUTER, vxlan_kept ? actual : &empty_state, PLAN_GATE_VXLAN_INDEX,
-			 node_mesh_address(h->node_number), 32, h->has_ipv6);
+	plan_ensure_addr(p, PLAN_OUTER_NETNS, vxlan_kept ? actual : &empty_state,
+			 PLAN_GATE_VXLAN_INDEX, node_mesh_address(h->node_number), 32, h->has_ipv6);
 	add_mesh_route(ADDR_IPV4, p);
 	if (h->has_ipv6)
 		add_mesh_route(ADDR_IPV6, p);
-	plan_fdb_diff(h->peers, h->n_peers, "vx", actual, vxlan_kept, p);
+	plan_fdb_changes(h->peers, h->n_peers, "vx", actual, vxlan_kept, p);
 }
 
 /** A `prefix_len` of 0 means the default route. */
@@ -265,7 +266,7 @@ static void add_route(const struct host_net_config *h, struct plan *p, enum plan
 		s->address = address;
 		s->prefix_len = prefix_len;
 		s->gateway = gateway;
-		s->keep_existing = side == PLAN_OUTER; /* never replace a route on the host */
+		s->keep_existing = side == PLAN_OUTER_NETNS; /* never replace a route on the host */
 	}
 }
 
@@ -291,8 +292,8 @@ const char *plan_find_conflicting_interface(const struct host_net_config *h,
  * interface index of the host's end, so a plan that creates the link can't also assign addresses.
  * The addresses are planned by a second call, once the link exists.
  */
-void plan_host_link_diff(const struct host_net_config *h, const struct netns_state *host_state,
-			 const struct netns_state *gate_state, struct plan *p)
+void plan_host_link_changes(const struct host_net_config *h, const struct netns_state *host_state,
+			    const struct netns_state *gate_state, struct plan *p)
 {
 	const struct kernel_link *host_end =
 					 netns_state_find_link(host_state, h->interface_to_gate),
@@ -302,29 +303,29 @@ void plan_host_link_diff(const struct host_net_config *h, const struct netns_sta
 
 	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UPLINK_INDEX) {
 		if (gate_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER, "up0");
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER_NETNS, "up0");
 		else if (host_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, h->interface_to_gate);
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, h->interface_to_gate);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, h->interface_to_gate);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, h->interface_to_gate);
 		snprintf(s->inner_name, sizeof s->inner_name, "up0");
 		s->inner_index = PLAN_UPLINK_INDEX;
 		s->mtu = h->underlay_mtu;
 		plan_mac_from_ipv4(uplink_gate_address(h), s->mac);
-		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, "up0")->mtu = h->underlay_mtu;
 		return;
 	}
 	if (!host_end->up || host_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, h->interface_to_gate)->mtu =
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, h->interface_to_gate)->mtu =
 			h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
-	plan_ensure_addr(p, PLAN_OUTER, host_state, host_end->index, uplink_host_address(h), 30,
-			 h->has_ipv6);
-	plan_ensure_addr(p, PLAN_INNER, gate_state, PLAN_UPLINK_INDEX, uplink_gate_address(h), 30,
-			 h->has_ipv6);
-	add_route(h, p, PLAN_INNER, 0, 0, uplink_host_address(h));
-	add_route(h, p, PLAN_OUTER, subnet, h->prefix_len, uplink_gate_address(h));
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, "up0")->mtu = h->underlay_mtu;
+	plan_ensure_addr(p, PLAN_OUTER_NETNS, host_state, host_end->index, uplink_host_address(h),
+			 30, h->has_ipv6);
+	plan_ensure_addr(p, PLAN_INNER_NETNS, gate_state, PLAN_UPLINK_INDEX, uplink_gate_address(h),
+			 30, h->has_ipv6);
+	add_route(h, p, PLAN_INNER_NETNS, 0, 0, uplink_host_address(h));
+	add_route(h, p, PLAN_OUTER_NETNS, subnet, h->prefix_len, uplink_gate_address(h));
 	if (h->node_number != 0)
-		add_route(h, p, PLAN_OUTER, node_identity_address(h->node_number), 32,
+		add_route(h, p, PLAN_OUTER_NETNS, node_identity_address(h->node_number), 32,
 			  uplink_gate_address(h));
 }

@@ -18,8 +18,8 @@ int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err) SW_MUST_CHECK;
 void rtnetlink_close(struct rtnetlink *rtnl);
 
 /**
- * Reads the namespace's interfaces, addresses and default routes, and its VXLAN device's forwarding
- * and neighbour entries. The caller frees the contents of `ret`.
+ * Reads the namespace's interfaces, addresses and default routes. Also reads the forwarding and
+ * neighbour entries of its VXLAN device. The caller frees the contents of `ret`.
  */
 int rtnetlink_read_state(struct rtnetlink *rtnl, struct netns_state *ret,
 			 struct sw_error *err) SW_MUST_CHECK;
@@ -38,8 +38,8 @@ struct rtnetlink_namespaces {
 
 /**
  * Queues a step, first sending the current batch if it is full. An error may therefore come from an
- * earlier step. Queue PLAN_ADD_VXLAN steps on the host's socket, so that the devices' UDP sockets
- * stay in the host's namespace.
+ * earlier step. For a PLAN_ADD_VXLAN step, `rtnl` must have been opened in the host's namespace, so
+ * that the VXLAN device's UDP socket stays there.
  */
 int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 			 const struct rtnetlink_namespaces *namespaces,

@@ -141,7 +141,7 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 
 	for (size_t i = 0; i < p->n_steps && rc == 0; i++) {
 		const struct plan_step *s = &p->steps[i];
-		bool is_inner = s->side == PLAN_INNER || s->op == PLAN_ADD_VETH;
+		bool is_inner = s->side == PLAN_INNER_NETNS || s->op == PLAN_ADD_VETH;
 		struct rtnetlink *rtnl = s->op == PLAN_ADD_VXLAN ? ctx->host.rtnl
 					 : is_inner              ? inner->rtnl
 								 : outer->rtnl;
@@ -222,7 +222,7 @@ static int apply_network(struct sync_context *ctx, const struct sync_batch *batc
 		rc = netns_read_state(netns, err);
 	if (rc < 0)
 		return rc;
-	plan_net_diff(desired, &netns->state, &plan);
+	plan_net_changes(desired, &netns->state, &plan);
 	rc = execute_plan(ctx, netns, NULL, &plan, err);
 	plan_fini(&plan);
 	return rc;
@@ -278,7 +278,7 @@ static int create_branch(struct sync_context *ctx, const struct host_net_config 
 	struct plan p = {0};
 	int rc;
 
-	plan_branch_diff(h, name, &empty_state, &p);
+	plan_branch_changes(h, name, &empty_state, &p);
 	rc = execute_plan(ctx, &ctx->gate, &ctx->gate, &p, err);
 	plan_fini(&p);
 	return rc;
@@ -312,7 +312,7 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
 						      &outer_state, err);
 		}
 		if (rc == 0) {
-			plan_interface_diff(desired, i, &sandbox_ns->state, &outer_state, &p);
+			plan_interface_changes(desired, i, &sandbox_ns->state, &outer_state, &p);
 			rc = execute_plan(ctx, bridge_ns, sandbox_ns, &p, err);
 		}
 		changed = changed || p.n_steps > 0;
@@ -322,7 +322,7 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
 	if (rc == 0 && changed && !sandbox_ns->is_new)
 		rc = netns_read_state(sandbox_ns, err);
 	if (rc == 0)
-		plan_sandbox_diff(desired, &sandbox_ns->state, &sandbox_plan);
+		plan_sandbox_changes(desired, &sandbox_ns->state, &sandbox_plan);
 	if (rc == 0)
 		rc = execute_plan(ctx, NULL, sandbox_ns, &sandbox_plan, err);
 	plan_fini(&sandbox_plan);
@@ -471,10 +471,10 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 	    netns_read_state(&netns, NULL) == 0) {
 		for (size_t i = 0; i < netns.state.n_links; i++)
 			if (netns.state.links[i].kind != LINK_KIND_OTHER)
-				plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER,
+				plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER_NETNS,
 					      netns.state.links[i].name);
 		if (plan.n_steps > 0)
-			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
+			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER_NETNS, NULL);
 		if (execute_plan(ctx, &netns, NULL, &plan, err) < 0)
 			err = NULL; /* keep the first error; the mount is removed anyway */
 		plan_fini(&plan);
@@ -499,13 +499,13 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_batc
 		if (!batch->removals[i].is_sandbox || batch->removals[i].offset_or_vni == 0)
 			continue;
 		plan_egress_veth_name(
-			plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER, NULL)->name,
+			plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER_NETNS, NULL)->name,
 			batch->name_prefix, batch->removals[i].offset_or_vni);
 		if (plan.n_steps % REMOVAL_BATCH_SIZE == 0)
-			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
+			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER_NETNS, NULL);
 	}
 	if (plan.n_steps > 0)
-		plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER, NULL);
+		plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER_NETNS, NULL);
 	if (plan.n_steps > 0 && netns_open(ctx, &gate, path, NETNS_OPEN_EXISTING, NULL) == 0 &&
 	    execute_plan(ctx, &gate, NULL, &plan, &err) < 0)
 		sw_warn("failed to remove the egress interfaces in one batch",

@@ -99,7 +99,7 @@ struct sync_batch {
 	struct host_net_config host; /* the batch owns host.peers */
 	struct sync_gate gate;
 	struct sync_wireguard wireguard;
-	struct gate_port *ingress_ports; /* owned: ports published on every node */
+	struct ingress_port *ingress_ports; /* owned: ports published on every node */
 	size_t n_ingress_ports;
 	const char *run_dir, *name_prefix; /* these outlive the batch */
 	struct sync_network *networks;

@@ -125,7 +125,7 @@ static int apply_gate_devices(struct sync_context *ctx, const struct host_net_co
 	struct plan p = {0};
 	int rc;
 
-	plan_gate_diff(h, &ctx->gate.state, &p);
+	plan_gate_changes(h, &ctx->gate.state, &p);
 	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
 	if (rc == 0 && plan_invalidates_state(&p))
 		rc = netns_read_state(&ctx->gate, err);
@@ -164,7 +164,7 @@ static int apply_host_link(struct sync_context *ctx, const struct host_net_confi
 		struct plan p = {0};
 
 		write_host_settings(h);
-		plan_host_link_diff(h, &ctx->host.state, &ctx->gate.state, &p);
+		plan_host_link_changes(h, &ctx->host.state, &ctx->gate.state, &p);
 		rc = execute_plan(ctx, &ctx->host, &ctx->gate, &p, err);
 		if (rc == 0 && plan_invalidates_state(&p)) {
 			rc = netns_read_state(&ctx->gate, err);

@@ -1,7 +1,7 @@
 /*
  * Sets up the WireGuard interface, its key and its peers. This code runs on one of the threads
  * that configure the kernel. A plan is a list of configuration steps. All the steps in this file
- * run in the host's network namespace, which plans refer to as PLAN_OUTER.
+ * run in the host's network namespace, which plans refer to as PLAN_OUTER_NETNS.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -35,11 +35,12 @@ static int set_address_and_mtu(struct sync_context *ctx, const struct host_net_c
 	if (link == NULL)
 		return sw_fail(err, SW_EIO, "the WireGuard interface %s did not appear",
 			       h->wireguard_interface);
-	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_OUTER, h->wireguard_interface);
+	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_OUTER_NETNS, h->wireguard_interface);
 	s->index = link->index;
 	s->address = wireguard_address(wireguard->node_number);
 	s->prefix_len = 16; /* all WireGuard addresses are in one /16 */
-	plan_add_step(&p, PLAN_SET_LINK, PLAN_OUTER, h->wireguard_interface)->mtu = wireguard->mtu;
+	plan_add_step(&p, PLAN_SET_LINK, PLAN_OUTER_NETNS, h->wireguard_interface)->mtu =
+		wireguard->mtu;
 	rc = execute_plan(ctx, &ctx->host, NULL, &p, err);
 	plan_fini(&p);
 	return rc;

@@ -131,19 +131,19 @@ static bool update_name_index(void *arg, const char *name)
 
 static void mark_service_changed(struct view *v, uint64_t service_id)
 {
-	omap_set(&v->changed_services, omap_id(service_id), v);
+	omap_set(&v->changed_services, omap_id_key(service_id), v);
 }
 
 bool view_remove_endpoint(struct view *v, uint64_t task_id)
 {
-	Pb__Endpoint *e = omap_remove(&v->endpoints, omap_id(task_id));
+	Pb__Endpoint *e = omap_remove(&v->endpoints, omap_id_key(task_id));
 
 	if (e == NULL)
 		return false;
 	visit_all_names(e, update_name_index,
 			&(struct name_index_update){v, e, .is_adding = false});
-	omap_remove(&v->endpoints_by_address, omap_pair(e->address, task_id));
-	omap_remove(&v->endpoints_by_service, omap_pair(e->service_id, task_id));
+	omap_remove(&v->endpoints_by_address, omap_pair_key(e->address, task_id));
+	omap_remove(&v->endpoints_by_service, omap_pair_key(e->service_id, task_id));
 	mark_service_changed(v, e->service_id);
 	msg_free(&e->base);
 	return true;
@@ -164,7 +164,7 @@ static bool is_known_address(const struct view *v, uint32_t address)
 static void mark_address_pending(struct view *v, uint32_t address, uint64_t version)
 {
 	if (address != 0 && !is_known_address(v, address))
-		omap_set(&v->pending_addresses, omap_id(address), (void *)(uintptr_t)version);
+		omap_set(&v->pending_addresses, omap_id_key(address), (void *)(uintptr_t)version);
 }
 
 static void mark_new_addresses_pending(struct view *v, const Pb__NetworkView *update)
@@ -189,7 +189,7 @@ void view_mark_applied(struct view *v, uint64_t version)
 
 bool view_address_is_reachable(const struct view *v, uint32_t address)
 {
-	return !omap_has(&v->pending_addresses, omap_id(address));
+	return !omap_has(&v->pending_addresses, omap_id_key(address));
 }
 
 /* ---- endpoints, services and peers ---- */
@@ -199,9 +199,9 @@ static void put_endpoint(struct view *v, const Pb__Endpoint *update)
 	Pb__Endpoint *e = msg_clone_of(Pb__Endpoint, update);
 
 	view_remove_endpoint(v, e->task_id);
-	omap_set(&v->endpoints, omap_id(e->task_id), e);
-	omap_set(&v->endpoints_by_address, omap_pair(e->address, e->task_id), e);
-	omap_set(&v->endpoints_by_service, omap_pair(e->service_id, e->task_id), e);
+	omap_set(&v->endpoints, omap_id_key(e->task_id), e);
+	omap_set(&v->endpoints_by_address, omap_pair_key(e->address, e->task_id), e);
+	omap_set(&v->endpoints_by_service, omap_pair_key(e->service_id, e->task_id), e);
 	mark_service_changed(v, e->service_id);
 	visit_all_names(e, update_name_index, &(struct name_index_update){v, e, .is_adding = true});
 }
@@ -227,7 +227,7 @@ static void update_service_indexes(struct view *v, Pb__ServiceView *s, bool is_a
 
 static void remove_service(struct view *v, uint64_t id)
 {
-	Pb__ServiceView *s = omap_remove(&v->services, omap_id(id));
+	Pb__ServiceView *s = omap_remove(&v->services, omap_id_key(id));
 
 	if (s == NULL)
 		return;
@@ -241,14 +241,14 @@ static void put_service(struct view *v, const Pb__ServiceView *update)
 	Pb__ServiceView *s = msg_clone_of(Pb__ServiceView, update);
 
 	remove_service(v, s->service_id);
-	omap_set(&v->services, omap_id(s->service_id), s);
+	omap_set(&v->services, omap_id_key(s->service_id), s);
 	update_service_indexes(v, s, /* is_adding */ true);
 	mark_service_changed(v, s->service_id);
 }
 
 static void remove_peer(struct view *v, uint64_t node_id)
 {
-	Pb__NodePeer *p = omap_remove(&v->peers, omap_id(node_id));
+	Pb__NodePeer *p = omap_remove(&v->peers, omap_id_key(node_id));
 
 	msg_free(p != NULL ? &p->base : NULL);
 }
@@ -267,7 +267,7 @@ static void put_peer(struct view *v, const Pb__NodePeer *update)
 	if (view_node_is_down(v, update->node_id) != update->down)
 		mark_services_changed_for_node(v, update->node_id);
 	remove_peer(v, update->node_id);
-	omap_set(&v->peers, omap_id(update->node_id), msg_clone_of(Pb__NodePeer, update));
+	omap_set(&v->peers, omap_id_key(update->node_id), msg_clone_of(Pb__NodePeer, update));
 }
 
 static void free_messages(struct omap *m)
@@ -338,7 +338,7 @@ bool view_merge(struct view *v, const Pb__NetworkView *update)
 
 bool view_node_is_down(const struct view *v, uint64_t node_id)
 {
-	const Pb__NodePeer *p = omap_get(&v->peers, omap_id(node_id));
+	const Pb__NodePeer *p = omap_get(&v->peers, omap_id_key(node_id));
 
 	return p != NULL && p->down;
 }
@@ -420,7 +420,7 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg)
 {
 	uint64_t hash = hash_name(name);
-	struct omap_iter it = omap_seek(&v->endpoints_by_name, omap_id(hash));
+	struct omap_iter it = omap_seek(&v->endpoints_by_name, omap_id_key(hash));
 	const Pb__Endpoint *e;
 	size_t n = 0;
 
@@ -453,7 +453,7 @@ size_t view_find_services(const struct view *v, const char *name,
 			  void (*visit)(void *arg, const Pb__ServiceView *s), void *arg)
 {
 	uint64_t hash = hash_name(name);
-	struct omap_iter it = omap_seek(&v->services_by_name, omap_id(hash));
+	struct omap_iter it = omap_seek(&v->services_by_name, omap_id_key(hash));
 	const Pb__ServiceView *s;
 	size_t n = 0;
 
@@ -468,12 +468,12 @@ size_t view_find_services(const struct view *v, const char *name,
 
 const Pb__ServiceView *view_get_service(const struct view *v, uint64_t service_id)
 {
-	return omap_get(&v->services, omap_id(service_id));
+	return omap_get(&v->services, omap_id_key(service_id));
 }
 
 const Pb__ServiceView *view_service_by_vip(const struct view *v, uint32_t address)
 {
-	struct omap_iter it = omap_seek(&v->services_by_vip, omap_id(address));
+	struct omap_iter it = omap_seek(&v->services_by_vip, omap_id_key(address));
 
 	return address != 0 ? omap_next_with_prefix(&it, address) : NULL;
 }
@@ -485,7 +485,7 @@ bool view_endpoint_accepts_connections(const Pb__Endpoint *e)
 
 const Pb__Endpoint *view_endpoint_by_address(const struct view *v, uint32_t address)
 {
-	struct omap_iter it = omap_seek(&v->endpoints_by_address, omap_id(address));
+	struct omap_iter it = omap_seek(&v->endpoints_by_address, omap_id_key(address));
 
 	return omap_next_with_prefix(&it, address);
 }

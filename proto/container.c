@@ -71,7 +71,7 @@ char *container_name(const Pb__Container *c)
 	return standalone != NULL ? sw_strdup(standalone->name) : task_name(c->assignment);
 }
 
-const char *container_image(const Pb__Container *c)
+const char *container_image_name(const Pb__Container *c)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
 

@@ -39,7 +39,7 @@ int container_compare_newest_first(const void *a, const void *b);
  */
 char *container_name(const Pb__Container *c);
 /** Returns the image name that the user specified. */
-const char *container_image(const Pb__Container *c);
+const char *container_image_name(const Pb__Container *c);
 /** Adds a task's com.docker.swarm.* labels to `labels`. */
 void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n);
 /** Adds all the container's labels to `labels`. */

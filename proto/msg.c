@@ -88,7 +88,7 @@ static const void *field_pointer(const ProtobufCMessage *m, const ProtobufCField
 	return (const char *)m + f->offset;
 }
 
-/* Whether the field belongs to a oneof in which it is not the selected member. */
+/* Whether the field is a member of a oneof, but not the selected one. */
 static bool is_unselected_oneof_member(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	uint32_t oneof_case;
@@ -211,7 +211,7 @@ void *msg_clone(const ProtobufCMessage *m)
 	return clone_message(m, false);
 }
 
-void *msg_clone_with_unknown(const ProtobufCMessage *m)
+void *msg_clone_with_unknown_fields(const ProtobufCMessage *m)
 {
 	return clone_message(m, true);
 }
@@ -275,7 +275,7 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 	return total;
 }
 
-static bool is_default(const ProtobufCFieldDescriptor *f, const void *p)
+static bool is_zero_or_empty(const ProtobufCFieldDescriptor *f, const void *p)
 {
 	static const char zero[sizeof(ProtobufCBinaryData)];
 	char *const *str = p;
@@ -303,7 +303,7 @@ bool msg_find(const ProtobufCMessage *m,
 		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 			n = element_count(m, f);
 			memcpy(&p, p, sizeof p); /* follow the pointer to the elements */
-		} else if (in_oneof ? is_unselected_oneof_member(m, f) : is_default(f, p)) {
+		} else if (in_oneof ? is_unselected_oneof_member(m, f) : is_zero_or_empty(f, p)) {
 			n = 0;
 		}
 		if (n > 0 && visit(arg, m, f->name) == MSG_FOUND)

@@ -18,7 +18,7 @@ size_t msg_type_size(ProtobufCType t);
 size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);
 /**
  * Unpacks a message. Returns NULL if the bytes are not a valid message of this type, or if
- * unpacking would need far more memory than the size of the input justifies. The nesting depth is
+ * unpacking would need too much memory relative to the size of the input. The nesting depth is
  * bounded, since no message type contains itself.
  */
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
@@ -28,7 +28,7 @@ void *msg_clone(const ProtobufCMessage *m);
  * Like msg_clone, but keeps unknown fields from a newer release. Use it for objects that will be
  * stored again.
  */
-void *msg_clone_with_unknown(const ProtobufCMessage *m);
+void *msg_clone_with_unknown_fields(const ProtobufCMessage *m);
 bool msg_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
 /** Does nothing if `m` is NULL. */
 void msg_free(ProtobufCMessage *m);
@@ -62,7 +62,7 @@ size_t msg_heap_size(const ProtobufCMessage *m);
 void msg_set_str(char **field, const char *s);
 /** Appends a copy of `s` to a repeated field. */
 void msg_add_str(char ***field, size_t *n, const char *s);
-/** Appends a message to a repeated field, which then owns it. `field` is the field's address. */
+/** Appends a message to a repeated field, which then owns it. Pass the field by address. */
 void msg_add(void *field, size_t *n, void *m);
 
 struct Pb__KeyValue;

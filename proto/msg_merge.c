@@ -158,8 +158,9 @@ static void merge_list(const struct merge *merge, const ProtobufCFieldDescriptor
 void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		const ProtobufCMessage *sent)
 {
-	const struct merge merge = {
-		.result = msg_clone_with_unknown(stored), .sent = msg_clone(sent), .shown = shown};
+	const struct merge merge = {.result = msg_clone_with_unknown_fields(stored),
+				    .sent = msg_clone(sent),
+				    .shown = shown};
 
 	for (unsigned i = 0; i < stored->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &stored->descriptor->fields[i];

@@ -100,7 +100,7 @@ static struct entry *entry_new(const Pb__Container *c, enum task_event event)
 	msg_set_str(&e->kind, "container");
 	msg_set_str(&e->action, docker_event_names[event]);
 	container_add_labels(c, &e->attributes, &e->n_attributes);
-	msg_kv_set(&e->attributes, &e->n_attributes, "image", container_image(c));
+	msg_kv_set(&e->attributes, &e->n_attributes, "image", container_image_name(c));
 	if (event == TASK_EVENT_DIE)
 		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", exit_code);
 	entry->packed.len = msg_pack(&e->base, &entry->packed.data);

@@ -91,7 +91,7 @@ static void track_container_log(const Pb__TaskAssignment *assignment,
 	const struct log_options options = {.since_ns = sub->request->since_ms * 1000000,
 					    .tail = sub->n_scans > 1 ? -1 : sub->request->tail,
 					    .follow = sub->request->follow};
-	struct task_log *log = omap_get(&sub->task_logs, omap_id(task_id));
+	struct task_log *log = omap_get(&sub->task_logs, omap_id_key(task_id));
 
 	if (log != NULL)
 		log->last_seen_scan = sub->n_scans;
@@ -104,7 +104,7 @@ static void track_container_log(const Pb__TaskAssignment *assignment,
 	log->last_seen_scan = sub->n_scans;
 	log->task_name = task_display_name(assignment);
 	log->reader = log_reader_open(rt_log_path(container), &options);
-	omap_set(&sub->task_logs, omap_id(task_id), log);
+	omap_set(&sub->task_logs, omap_id_key(task_id), log);
 }
 
 /* ---- lines ---- */
@@ -158,7 +158,7 @@ static int read_next_line(struct subscription *sub, struct task_log *log)
 	} else if (result == LOG_END && log->last_seen_scan != sub->n_scans &&
 		   tasks_is_task_finished(sub->env->tasks, log->task_id)) {
 		/* The container was removed. Close its log, so that the disk space is freed. */
-		task_log_free(omap_remove(&sub->task_logs, omap_id(log->task_id)));
+		task_log_free(omap_remove(&sub->task_logs, omap_id_key(log->task_id)));
 	} else if (result < 0 || (result == LOG_END && stop_at_eof)) {
 		log_reader_close(log->reader);
 		log->reader = NULL;
@@ -192,7 +192,7 @@ static void send_lines(struct subscription *sub)
 		tasks_for_each_container(sub->env->tasks, track_container_log, sub);
 	}
 	while (flush_unsent_line(sub)) {
-		struct omap_iter it = omap_seek(&sub->task_logs, omap_id(sub->current_task_id));
+		struct omap_iter it = omap_seek(&sub->task_logs, omap_id_key(sub->current_task_id));
 		struct task_log *log = omap_next(&it);
 
 		if (log == NULL && sub->current_task_id != 0) {

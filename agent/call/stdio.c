@@ -1,6 +1,6 @@
 /*
- * Connects a program's standard input, output and error to an RPC stream. Each of these files has a
- * relay, which does the non-blocking reads and writes.
+ * Connects a program's standard input, output and error to an RPC stream. Each of the three has a
+ * `struct relay`, which does the non-blocking reads and writes.
  */
 #include "agent/call/stdio.h"
 

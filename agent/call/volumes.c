@@ -19,10 +19,10 @@ struct volumes_call {
 	Pb__VolumesRequest *request;
 	Pb__NodeUsage *reply;
 	struct sw_strmap task_names;        /* container ID -> task name */
-	struct sw_strmap active_containers; /* IDs of containers not being shut down */
+	struct sw_strmap active_containers; /* IDs of containers that are not stopping */
 };
 
-static void index_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
+static void remember_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	struct volumes_call *call = arg;
 
@@ -122,7 +122,7 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	pb__node_usage__init(call->reply);
 	call->reply->node_id = *env->node_id;
 	call->reply->node = sw_strdup(env->hostname);
-	tasks_for_each_container(env->tasks, index_container, call);
+	tasks_for_each_container(env->tasks, remember_container, call);
 	rpc_stream_set_ops(s, &ops, call);
 	sw_job_start_dedicated(&call->job, env->loop, NULL, remove_and_list_in_thread,
 			       volumes_on_listed);

@@ -1,5 +1,6 @@
 /**
- * Autolock: the private keys on a manager's disk can't be read without the cluster's unlock key.
+ * With autolock enabled, the private keys on a manager's disk can't be read without the cluster's
+ * unlock key.
  *
  * The private keys are encrypted with a per-node "disk key" (proto/pki/keyfile.h), and the disk key
  * is encrypted with the unlock key. The unlock key can therefore be changed with a single atomic
@@ -15,7 +16,7 @@
 
 struct autolock;
 
-/** Everything referenced here must outlive the struct autolock. */
+/** Everything that these fields point to must outlive the `struct autolock`. */
 struct autolock_env {
 	uv_loop_t *loop;
 	const char *identity_dir, *manager_dir, *run_dir;
@@ -28,7 +29,7 @@ struct autolock_env {
 	void *arg;
 };
 
-/** Creates the only instance, which is never freed. */
+/** Creates the agent's single `struct autolock`, which is never freed. */
 struct autolock *autolock_new(const struct autolock_env *env);
 /**
  * Makes the private keys readable. `unlock_key` may be NULL. Returns SW_EAUTH if the node stays

@@ -13,11 +13,11 @@ struct node_description_input {
 	const char *address;  /* this host's advertised address */
 	const char *runtime;  /* the OCI runtime's name and version, or "" if there is no runtime */
 	const char *problem;  /* why no container can run here, or NULL */
-	bool disk_full;       /* the cause of `problem` is a full disk */
+	bool disk_full;       /* whether `problem` is due to a full disk */
 	char *const *labels;  /* engine labels, "key=value" */
 	char *const *allowed_privileges; /* privileges that containers may request */
 	char *const *generic_resources;  /* generic resources, already validated */
-	uint64_t reserved_nano_cpus;     /* CPU reserved for the host */
+	uint64_t reserved_nano_cpus;     /* CPU capacity reserved for the host */
 	uint64_t reserved_memory;        /* bytes of memory reserved for the host */
 	unsigned peer_port;              /* port for calls from other nodes */
 	const struct net *net;           /* NULL until the node joins a cluster */

@@ -13,9 +13,9 @@
 enum { ROUTE_FILE_MAX_BYTES = 16 << 20, SUBNET_PREFIX_LEN = 16 };
 
 /*
- * The ranges from which the egress subnet is chosen. The private ranges are tried first, then the
- * carrier-grade NAT range (RFC 6598). 10.0.0.0/8 is left out because clusters allocate their
- * networks from it.
+ * The ranges from which the egress subnet (for containers' outbound traffic) is chosen. The private
+ * ranges are tried first, then the carrier-grade NAT range (RFC 6598). 10.0.0.0/8 is left out
+ * because clusters allocate their networks from it.
  */
 static const struct {
 	uint8_t first_octet, second_octet_min, second_octet_max;

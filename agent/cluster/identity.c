@@ -13,34 +13,36 @@
 
 enum { MAX_FILE_BYTES = 64 * 1024, MANAGER_PORT = 2377 };
 
-void identity_fini(struct identity *id)
+void identity_fini(struct identity *identity)
 {
-	free(id->cert);
-	if (id->key != NULL)
-		pki_free_secret(id->key);
-	free(id->ca);
-	sw_strv_free(id->managers);
-	sw_strv_free(id->fallbacks);
-	free(id->advertise);
-	free(id->address);
-	free(id->listen);
-	*id = (struct identity){0};
+	free(identity->cert);
+	if (identity->key != NULL)
+		pki_free_secret(identity->key);
+	free(identity->ca);
+	sw_strv_free(identity->managers);
+	sw_strv_free(identity->fallback_managers);
+	free(identity->advertise);
+	free(identity->address);
+	free(identity->listen);
+	*identity = (struct identity){0};
 }
 
-/* Copies the node ID, cluster ID, role and validity period from the certificate into `id`. */
-static int read_cert_fields(struct identity *id, struct sw_error *err)
+/* Copies the node ID, cluster ID, role and validity period from the certificate into `identity`. */
+static int read_cert_fields(struct identity *identity, struct sw_error *err)
 {
-	struct pki_cert_info s = {0};
-	int rc = pki_cert_info_from_pem(id->cert, &s, err);
+	struct pki_cert_info info = {0};
+	int rc = pki_cert_info_from_pem(identity->cert, &info, err);
 
 	if (rc != 0)
 		return rc;
-	if (!sw_id_parse(s.cn, &id->node_id) || !sw_id_parse(s.o, &id->cluster_id))
+	if (!sw_id_parse(info.cn, &identity->node_id) ||
+	    !sw_id_parse(info.o, &identity->cluster_id))
 		return sw_fail(err, SW_ECORRUPT,
 			       "the certificate does not identify a cluster node");
-	id->role = sw_streq(s.ou, PKI_OU_MANAGER) ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	id->not_before_ms = s.not_before_ms;
-	id->not_after_ms = s.not_after_ms;
+	identity->role =
+		sw_streq(info.ou, PKI_OU_MANAGER) ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
+	identity->not_before_ms = info.not_before_ms;
+	identity->not_after_ms = info.not_after_ms;
 	return 0;
 }
 
@@ -77,9 +79,9 @@ static int activate_next_cert(const char *dir, struct sw_error *err)
 	return sw_rename(next_path, path, err);
 }
 
-/* Completes an identity_write that was interrupted after it had replaced the key. */
-static int finish_interrupted_write(const char *dir, const char *key_path, struct identity *id,
-				    struct sw_error *err)
+/* Finishes the work of identity_write() if it was interrupted after replacing the key. */
+static int finish_interrupted_write(const char *dir, const char *key_path,
+				    struct identity *identity, struct sw_error *err)
 {
 	sw_autofree char *next_cert = read_text_file(dir, "cert.next");
 	struct sw_error ignored;
@@ -87,12 +89,12 @@ static int finish_interrupted_write(const char *dir, const char *key_path, struc
 	int rc;
 
 	if (next_cert == NULL ||
-	    pki_check_cert_ignoring_time(next_cert, id->key, id->ca, &ignored) != 0)
+	    pki_check_cert_ignoring_time(next_cert, identity->key, identity->ca, &ignored) != 0)
 		return 0;
 	if (stat(dir, &dir_stat) < 0)
 		return sw_fail_sys(err, errno, "stat %s", dir);
-	free(id->cert);
-	id->cert = take_ptr(&next_cert);
+	free(identity->cert);
+	identity->cert = take_ptr(&next_cert);
 	rc = set_group(key_path, dir_stat.st_gid, err);
 	return rc == 0 ? activate_next_cert(dir, err) : rc;
 }
@@ -103,25 +105,25 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 	sw_autofree char *ca_path = sw_asprintf("%s/ca.pem", dir);
 	sw_autofree char *managers = read_text_file(dir, "managers");
 	sw_autofree char *key_path = sw_asprintf("%s/key.pem", dir);
-	struct identity id = {0};
-	int rc = sw_read_file(cert_path, MAX_FILE_BYTES, &id.cert, NULL, err);
+	struct identity identity = {0};
+	int rc = sw_read_file(cert_path, MAX_FILE_BYTES, &identity.cert, NULL, err);
 
 	if (rc == 0)
-		rc = sw_read_file(ca_path, MAX_FILE_BYTES, &id.ca, NULL, err);
+		rc = sw_read_file(ca_path, MAX_FILE_BYTES, &identity.ca, NULL, err);
 	if (rc == SW_ENOTFOUND || (rc == 0 && !sw_path_exists(key_path))) {
-		identity_fini(&id);
+		identity_fini(&identity);
 		return sw_fail(err, SW_ENOTFOUND, "this node is not in a cluster");
 	}
 	if (rc == 0)
-		rc = keyfile_read(key_path, &id.key, NULL, err);
+		rc = keyfile_read(key_path, &identity.key, NULL, err);
 	if (rc == 0)
-		rc = finish_interrupted_write(dir, key_path, &id, err);
+		rc = finish_interrupted_write(dir, key_path, &identity, err);
 	if (rc == 0)
-		rc = pki_check_cert_ignoring_time(id.cert, id.key, id.ca, err);
+		rc = pki_check_cert_ignoring_time(identity.cert, identity.key, identity.ca, err);
 	if (rc == 0)
-		rc = read_cert_fields(&id, err);
+		rc = read_cert_fields(&identity, err);
 	if (rc != 0) {
-		identity_fini(&id);
+		identity_fini(&identity);
 		sw_wrap(err, "failed to load the identity from %s", dir);
 		return rc;
 	}
@@ -130,15 +132,15 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 
 		for (size_t i = 0; lines[i] != NULL; i++)
 			if (lines[i][0] != 0)
-				id.managers = sw_strv_add(id.managers, lines[i]);
+				identity.managers = sw_strv_add(identity.managers, lines[i]);
 		sw_strv_free(lines);
 	}
-	id.advertise = read_first_line(dir, "advertise");
-	id.address = read_first_line(dir, "address");
-	if (id.address == NULL)
-		id.address = sw_strdup("");
-	id.listen = read_first_line(dir, "listen");
-	*ret = id;
+	identity.advertise = read_first_line(dir, "advertise");
+	identity.address = read_first_line(dir, "address");
+	if (identity.address == NULL)
+		identity.address = sw_strdup("");
+	identity.listen = read_first_line(dir, "listen");
+	*ret = identity;
 	return 0;
 }
 
@@ -173,17 +175,17 @@ int identity_write(const char *dir, gid_t group, const char *cert, const char *k
 	return rc != 0 ? rc : activate_next_cert(dir, err);
 }
 
-int identity_set_credentials(struct identity *id, char *owned_cert, char *owned_key, char *owned_ca,
-			     struct sw_error *err)
+int identity_set_credentials(struct identity *identity, char *owned_cert, char *owned_key,
+			     char *owned_ca, struct sw_error *err)
 {
-	free(id->cert);
-	free(id->ca);
-	if (id->key != NULL)
-		pki_free_secret(id->key);
-	id->cert = owned_cert;
-	id->key = owned_key;
-	id->ca = owned_ca;
-	return read_cert_fields(id, err);
+	free(identity->cert);
+	free(identity->ca);
+	if (identity->key != NULL)
+		pki_free_secret(identity->key);
+	identity->cert = owned_cert;
+	identity->key = owned_key;
+	identity->ca = owned_ca;
+	return read_cert_fields(identity, err);
 }
 
 int identity_write_managers(const char *dir, char *const *managers, struct sw_error *err)
@@ -199,16 +201,16 @@ int identity_write_managers(const char *dir, char *const *managers, struct sw_er
 	return write_text_file(dir, "managers", text, 0644, 0, err);
 }
 
-int identity_write_addresses(const struct identity *id, const char *dir, struct sw_error *err)
+int identity_write_addresses(const struct identity *identity, const char *dir, struct sw_error *err)
 {
-	int rc = identity_write_managers(dir, id->managers, err);
+	int rc = identity_write_managers(dir, identity->managers, err);
 
-	if (rc == 0 && id->advertise != NULL)
-		rc = write_text_file(dir, "advertise", id->advertise, 0644, 0, err);
-	if (rc == 0 && id->address != NULL)
-		rc = write_text_file(dir, "address", id->address, 0644, 0, err);
-	if (rc == 0 && id->listen != NULL)
-		rc = write_text_file(dir, "listen", id->listen, 0644, 0, err);
+	if (rc == 0 && identity->advertise != NULL)
+		rc = write_text_file(dir, "advertise", identity->advertise, 0644, 0, err);
+	if (rc == 0 && identity->address != NULL)
+		rc = write_text_file(dir, "address", identity->address, 0644, 0, err);
+	if (rc == 0 && identity->listen != NULL)
+		rc = write_text_file(dir, "listen", identity->listen, 0644, 0, err);
 	return rc;
 }
 
@@ -221,32 +223,32 @@ char **identity_add_manager(char **managers, const char *address)
 	return sw_strv_has(managers, with_port) ? managers : sw_strv_add(managers, with_port);
 }
 
-bool identity_set_managers(struct identity *id, char *const *managers, size_t n)
+bool identity_set_managers(struct identity *identity, char *const *managers, size_t n)
 {
 	size_t n_equal = 0;
 
-	while (n_equal < n && id->managers != NULL && id->managers[n_equal] != NULL &&
-	       sw_streq(id->managers[n_equal], managers[n_equal]))
+	while (n_equal < n && identity->managers != NULL && identity->managers[n_equal] != NULL &&
+	       sw_streq(identity->managers[n_equal], managers[n_equal]))
 		n_equal++;
-	if (n_equal == n && sw_strv_len(id->managers) == n)
+	if (n_equal == n && sw_strv_len(identity->managers) == n)
 		return false;
-	sw_strv_free(id->managers);
-	id->managers = NULL;
+	sw_strv_free(identity->managers);
+	identity->managers = NULL;
 	for (size_t i = 0; i < n; i++)
-		id->managers = sw_strv_add(id->managers, managers[i]);
+		identity->managers = sw_strv_add(identity->managers, managers[i]);
 	return true;
 }
 
-int identity_remove(struct identity *id, const char *dir, struct sw_error *err)
+int identity_remove(struct identity *identity, const char *dir, struct sw_error *err)
 {
-	identity_fini(id);
+	identity_fini(identity);
 	return sw_remove_tree(dir, err);
 }
 
-int64_t identity_renewal_time_ms(const struct identity *id, uint64_t random_value)
+int64_t identity_renewal_time_ms(const struct identity *identity, uint64_t random_value)
 {
-	int64_t lifetime_ms = id->not_after_ms - id->not_before_ms;
+	int64_t lifetime_ms = identity->not_after_ms - identity->not_before_ms;
 
-	return id->not_before_ms + lifetime_ms / 2 +
+	return identity->not_before_ms + lifetime_ms / 2 +
 	       (int64_t)(random_value % (uint64_t)(lifetime_ms * 3 / 10 + 1));
 }

@@ -24,7 +24,7 @@ struct identity {
 	 * Fallback addresses (host:port), tried when none of `managers` answers. They are not saved
 	 * to disk.
 	 */
-	char **fallbacks;
+	char **fallback_managers;
 	char *advertise; /* the address or interface given to `init` or `join`, or "" */
 	char *address;   /* the address of this host that `advertise` resolves to */
 	char *listen;    /* address:port to listen on while this node is a manager */
@@ -33,21 +33,21 @@ struct identity {
 	bool stopped;    /* `swarmctl host stop` has finished; implies `leaving` */
 };
 
-void identity_fini(struct identity *id);
-static inline bool identity_in_cluster(const struct identity *id)
+void identity_fini(struct identity *identity);
+static inline bool identity_in_cluster(const struct identity *identity)
 {
-	return id->cert != NULL && !id->leaving;
+	return identity->cert != NULL && !identity->leaving;
 }
 /** Returns false if the certificate has expired or, because a clock is wrong, is not valid yet. */
-static inline bool identity_is_valid_at(const struct identity *id, int64_t wall_ms)
+static inline bool identity_is_valid_at(const struct identity *identity, int64_t wall_ms)
 {
-	return id->not_before_ms <= wall_ms && wall_ms < id->not_after_ms;
+	return identity->not_before_ms <= wall_ms && wall_ms < identity->not_after_ms;
 }
 /** Returns SW_ENOTFOUND when no identity is stored. An expired certificate is not an error. */
 int identity_load(const char *dir, struct identity *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes the identity to disk, and makes the key readable by `group`, the group of the manager's
- * user. All of the identity_write functions perform blocking I/O.
+ * Writes the identity to disk, and makes the key readable by `group`, so that the manager process
+ * can read it. All of the identity_write functions perform blocking I/O.
  */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err) SW_MUST_CHECK;
@@ -55,12 +55,12 @@ int identity_write(const char *dir, gid_t group, const char *cert, const char *k
  * Replaces the certificate, key and root certificates, in memory only. Takes ownership of the three
  * strings.
  */
-int identity_set_credentials(struct identity *id, char *owned_cert, char *owned_key, char *owned_ca,
-			     struct sw_error *err) SW_MUST_CHECK;
+int identity_set_credentials(struct identity *identity, char *owned_cert, char *owned_key,
+			     char *owned_ca, struct sw_error *err) SW_MUST_CHECK;
 int identity_write_managers(const char *dir, char *const *managers,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Writes `managers`, `advertise`, `address` and `listen` to disk. */
-int identity_write_addresses(const struct identity *id, const char *dir,
+int identity_write_addresses(const struct identity *identity, const char *dir,
 			     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Adds `address` ("host[:port]") to a list of managers, and returns the list. An address without a
@@ -68,11 +68,11 @@ int identity_write_addresses(const struct identity *id, const char *dir,
  */
 char **identity_add_manager(char **managers, const char *address);
 /** Replaces the list of managers, in memory only. Returns false if nothing changed. */
-bool identity_set_managers(struct identity *id, char *const *managers, size_t n);
-/** Clears `id`, and deletes `dir` with everything in it. */
-int identity_remove(struct identity *id, const char *dir, struct sw_error *err) SW_MUST_CHECK;
+bool identity_set_managers(struct identity *identity, char *const *managers, size_t n);
+/** Clears `identity`, and deletes `dir` with everything in it. */
+int identity_remove(struct identity *identity, const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
  * The wall-clock time at which to renew the certificate: after 50% to 80% of its lifetime,
  * depending on `random_value`.
  */
-int64_t identity_renewal_time_ms(const struct identity *id, uint64_t random_value);
+int64_t identity_renewal_time_ms(const struct identity *identity, uint64_t random_value);

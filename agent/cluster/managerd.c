@@ -366,7 +366,7 @@ static void ensure_running(struct managerd *m)
 	}
 	argv = add_join_options(
 		add_join_options(build_base_arguments(m), m->env.identity->managers),
-		m->env.identity->fallbacks);
+		m->env.identity->fallback_managers);
 	argv = sw_strv_add(sw_strv_add(argv, "--disk-key"), disk_key_path);
 	pid = spawn_managerd(m, argv);
 	sw_strv_free(argv);

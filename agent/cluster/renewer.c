@@ -50,7 +50,7 @@ struct renewal {
 	struct sw_error err;
 };
 
-static void renew_on_manager_stopped(void *arg)
+static void managerd_on_stopped(void *arg)
 {
 	(void)arg;
 	sw_info("manager stopped: this node is now a worker");
@@ -69,7 +69,7 @@ static void apply_role(const struct renewer_env *env)
 		else
 			managerd_start(env->managerd);
 	} else if (managerd_should_run(env->managerd)) {
-		managerd_stop(env->managerd, true, renew_on_manager_stopped, NULL);
+		managerd_stop(env->managerd, true /* wipe */, managerd_on_stopped, NULL);
 	}
 }
 
@@ -196,7 +196,7 @@ static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 	const struct renewer_env *env = &renewal->owner->env;
 	const char *manager =
 		manager_choice_next(&renewal->owner->manager_choice, env->identity->managers,
-				    env->identity->fallbacks, env->rand);
+				    env->identity->fallback_managers, env->rand);
 	struct rpc_tls *tls =
 		manager != NULL ? rpc_tls_new(NULL, NULL, env->identity->ca, NULL) : NULL;
 
@@ -232,10 +232,9 @@ static bool cert_is_unusable(const struct renewer *r)
 
 /*
  * Creates the signing request, normally with a new key. If the certificate is unusable, or the root
- * certificate is being rotated, the existing key is reused instead. The reason is that the agent
- * could be killed before it writes the new certificate. By the time the agent restarts, the old
- * certificate may no longer be trusted, and the managers could then recognise the node only by its
- * key.
+ * certificate is being rotated, the existing key is reused instead. This matters if the agent is
+ * killed before it writes the new certificate. When it restarts, the managers may no longer trust
+ * the old certificate, but they can still recognise the node by its key.
  */
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)

@@ -25,7 +25,7 @@ struct renewer_env {
 	struct rpc_tls *const *tls; /* switched to the new certificate after each renewal */
 	const struct session *session;
 	struct managerd *managerd;
-	/** Checks that a manager can be trusted, before a request is sent to it. */
+	/** Checks that a manager can be trusted before a request is sent to it. */
 	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Called when the managers have removed this node. */
 	void (*on_removed)(void *arg);

@@ -107,11 +107,11 @@ static void add_queued_acks(struct session *s, Pb__AgentMessage *m)
 static void dequeue_sent(struct session *s, Pb__AgentMessage *m)
 {
 	for (size_t i = 0; i < m->n_statuses; i++) {
-		omap_remove(&s->statuses, omap_id(m->statuses[i]->task_id));
+		omap_remove(&s->statuses, omap_id_key(m->statuses[i]->task_id));
 		msg_free(&m->statuses[i]->base);
 	}
 	for (size_t i = 0; i < m->n_acks; i++)
-		network_ack_free(omap_remove(&s->acks, omap_id(m->acks[i]->network_id)));
+		network_ack_free(omap_remove(&s->acks, omap_id_key(m->acks[i]->network_id)));
 }
 
 static bool send_updates(struct session *s, bool is_heartbeat)
@@ -170,7 +170,7 @@ static void session_on_writable(struct rpc_stream *stream, void *arg)
 void session_send_status(struct session *s, const Pb__TaskStatus *status)
 {
 	Pb__TaskStatus *old =
-		omap_set(&s->statuses, omap_id(status->task_id), msg_clone(&status->base));
+		omap_set(&s->statuses, omap_id_key(status->task_id), msg_clone(&status->base));
 
 	msg_free(old != NULL ? &old->base : NULL);
 	sw_deferred_schedule(&s->deferred_flush);
@@ -183,7 +183,7 @@ void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t v
 
 	ack->version = err == NULL ? version : 0;
 	ack->error = err != NULL ? sw_strdup(err->msg) : NULL;
-	old = omap_set(&s->acks, omap_id(network_id), ack);
+	old = omap_set(&s->acks, omap_id_key(network_id), ack);
 	if (old != NULL)
 		network_ack_free(old);
 	sw_deferred_schedule(&s->deferred_flush);
@@ -376,7 +376,7 @@ static void connect_to_manager(struct session *s)
 	if (!s->running || s->stream != NULL)
 		return;
 	manager = manager_choice_next(&s->manager_choice, s->env.identity->managers,
-				      s->env.identity->fallbacks, s->env.rand);
+				      s->env.identity->fallback_managers, s->env.rand);
 	if (manager == NULL || *s->env.tls == NULL ||
 	    !identity_is_valid_at(s->env.identity, sw_wall_ms())) {
 		retry_later(s);

@@ -153,7 +153,7 @@ static void check_clock(const struct host_facts *facts, const struct checklist_i
 			Pb__HostCheckReply *reply)
 {
 	for (size_t i = 0; i < facts->n_managers; i++) {
-		const struct host_probed_manager *manager = &facts->managers[i];
+		const struct host_manager_probe *manager = &facts->managers[i];
 		int64_t skew_s = llabs(manager->clock_ahead_ms) / 1000;
 
 		if (manager->error != NULL || skew_s < CLOCK_SKEW_WARNING_S)

@@ -20,14 +20,14 @@ struct host_port_status {
 	char *used_by;   /* the other program that is using the port, or NULL */
 };
 
-struct host_probed_manager {      /* a manager of the cluster being joined */
+struct host_manager_probe {       /* a manager of the cluster being joined */
 	char *address, *error;    /* `error` is NULL or a phrase such as "does not answer" */
 	bool drops_large_packets; /* small packets get through, but full-size ones don't */
 	int64_t clock_ahead_ms;   /* how far the manager's clock is ahead of this host's */
 };
 
 /**
- * All strings and lists except `state_dir` are freed by host_facts_fini. A NULL member means that
+ * All strings and lists except `state_dir` are freed by host_facts_fini. A NULL field means that
  * there is nothing to report.
  */
 struct host_facts {
@@ -49,7 +49,7 @@ struct host_facts {
 	char **resolvers;            /* addresses of name servers */
 	struct egress_route *routes; /* this host's routes */
 	size_t n_routes;
-	struct host_probed_manager *managers;
+	struct host_manager_probe *managers;
 	size_t n_managers;
 	char *read_error; /* why the facts could not be read */
 };
@@ -59,6 +59,6 @@ void host_facts_fini(struct host_facts *facts);
 /**
  * Checks each aspect of the host (kernel, ports, clock and so on), and adds at least one finding
  * per aspect to `ret`. A finding is a verdict with an explanation. Does no I/O.
- * If the facts could not be read, adds only one finding, which refuses the host.
+ * If the facts could not be read, adds a single finding with the verdict HOST_REFUSED.
  */
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret);

@@ -74,7 +74,7 @@ void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 		     build_reply_in_thread, answer_on_reply_built);
 }
 
-void answer_removal_in_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
+void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 			      const ProtobufCMessage *request, void (*build_reply)(struct answer *))
 {
 	struct answer *a;

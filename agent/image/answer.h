@@ -33,6 +33,6 @@ void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
  * For removals, which may delete gigabytes: `build_reply` runs on its own thread. The call is
  * refused if too many removals are running.
  */
-void answer_removal_in_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
+void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 			      const ProtobufCMessage *request,
 			      void (*build_reply)(struct answer *));

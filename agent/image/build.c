@@ -2,9 +2,9 @@
  * Handles the ImageBuild call: receives the build contexts (receive.c), runs the builder
  * (runtime/builder) on threads, and reports progress.
  *
- * The build's threads never touch the event loop: they queue their events and their requests (for
- * an image or a network) under a lock, and wake the loop with an async handle. A thread that makes
- * a request waits on a condition variable for the answer.
+ * The build's threads never touch the event loop: they add events and requests to queues that a
+ * lock protects, and wake the loop with an async handle. A thread that requests an image or a
+ * network then waits on a condition variable for the answer.
  */
 #include "agent/image/images.h"
 #include "agent/image/receive.h"
@@ -63,7 +63,7 @@ struct build_call {
 	struct bld_context *contexts[CONTEXTS_MAX];
 	size_t n_contexts;
 	bool building;
-	char *dockerfile_name, *dockerfile;
+	char *dockerfile_name, *dockerfile_text;
 	size_t dockerfile_size;
 	uint64_t started_at_ms;
 
@@ -239,7 +239,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 	char **args = copy_to_strv(start->args, start->n_args),
 	     **labels = copy_to_strv(start->labels, start->n_labels);
 	struct bld_options options = {.dockerfile_name = call->dockerfile_name,
-				      .dockerfile_text = call->dockerfile,
+				      .dockerfile_text = call->dockerfile_text,
 				      .dockerfile_len = call->dockerfile_size,
 				      .target = start->target,
 				      .build_args = args,
@@ -253,8 +253,9 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .n_secrets = start->n_secrets,
 				      .network = start->network,
 				      .platform = start->platform,
-				      .epoch = start->keep_times ? IMG_KEEP_TIMESTAMPS
-								 : start->source_date_epoch,
+				      .source_date_epoch = start->keep_times
+								   ? IMG_KEEP_TIMESTAMPS
+								   : start->source_date_epoch,
 				      .memory = start->memory,
 				      .nano_cpus = start->nano_cpus};
 	int rc;
@@ -317,7 +318,7 @@ static void *build_thread(void *ctx)
 
 /* ---- on the loop ---- */
 
-static void free_call(struct build_call *call)
+static void free_build_call(struct build_call *call)
 {
 	for (size_t i = 0; i < call->start_message->n_secrets; i++)
 		explicit_bzero(call->start_message->secrets[i]->data.data,
@@ -329,7 +330,7 @@ static void free_call(struct build_call *call)
 	pthread_mutex_destroy(&call->lock);
 	pthread_cond_destroy(&call->state_changed);
 	free(call->dockerfile_name);
-	free(call->dockerfile);
+	free(call->dockerfile_text);
 	free(call->image_id);
 	msg_free(call->image != NULL ? &call->image->base : NULL);
 	free(call->netns);
@@ -340,7 +341,7 @@ static void free_call(struct build_call *call)
 static void build_on_async_closed(uv_handle_t *h)
 {
 	struct build_call *call = container_of((uv_async_t *)h, struct build_call, wakeup);
-	free_call(call);
+	free_build_call(call);
 }
 
 static void abort_build(struct build_call *call, const struct sw_error *err)
@@ -350,7 +351,7 @@ static void abort_build(struct build_call *call, const struct sw_error *err)
 		rpc_stream_finish(call->stream, err);
 	}
 	call->stream = NULL;
-	free_call(call);
+	free_build_call(call);
 }
 
 static void complete_request(struct loop_request *r)
@@ -498,7 +499,7 @@ static bool send_events(struct build_call *call)
 	}
 }
 
-static void send_image(struct build_call *call)
+static void send_image_summary(struct build_call *call)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 
@@ -517,7 +518,7 @@ static void build_on_image_reported(void *arg)
 
 	if (call->stream != NULL) {
 		if (call->err.code == 0)
-			send_image(call);
+			send_image_summary(call);
 		rpc_stream_set_ops(call->stream, NULL, NULL);
 		rpc_stream_finish(call->stream, call->err.code != 0 ? &call->err : NULL);
 		call->stream = NULL;
@@ -549,9 +550,7 @@ static void build_on_wakeup(uv_async_t *h)
 	peers_report_images(call->env->peers, build_on_image_reported, call);
 }
 
-/*
- * Uses the Dockerfile text in the request, if any. Otherwise reads the file from the build context.
- */
+/* Takes the Dockerfile from the request if it is there, and from the build context otherwise. */
 static int load_dockerfile(struct build_call *call, struct sw_error *err)
 {
 	const Pb__BuildStart *start = call->start_message;
@@ -560,13 +559,14 @@ static int load_dockerfile(struct build_call *call, struct sw_error *err)
 	call->dockerfile_name =
 		sw_strdup(*start->dockerfile_path != 0 ? start->dockerfile_path : "Dockerfile");
 	if (start->dockerfile_text.len > 0) {
-		call->dockerfile = sw_alloc(start->dockerfile_text.len + 1);
-		memcpy(call->dockerfile, start->dockerfile_text.data, start->dockerfile_text.len);
+		call->dockerfile_text = sw_alloc(start->dockerfile_text.len + 1);
+		memcpy(call->dockerfile_text, start->dockerfile_text.data,
+		       start->dockerfile_text.len);
 		call->dockerfile_size = start->dockerfile_text.len;
 		return 0;
 	}
 	rc = bld_context_read_file(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX_BYTES,
-				   &call->dockerfile, &call->dockerfile_size, err);
+				   &call->dockerfile_text, &call->dockerfile_size, err);
 	return rc < 0 ? sw_wrap(err, "Dockerfile") : 0;
 }
 
@@ -690,7 +690,7 @@ static void build_on_stream_end(struct rpc_stream *s, const struct sw_error *sta
 	(void)status;
 	call->stream = NULL;
 	if (!call->building) {
-		free_call(call);
+		free_build_call(call);
 		return;
 	}
 	pthread_mutex_lock(&call->lock);

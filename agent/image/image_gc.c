@@ -100,8 +100,8 @@ static unsigned low_watermark(const struct image_gc_env *env)
 /* ---- the collection, which runs on a thread ---- */
 
 /*
- * An image must be kept if a service needs it, or if this may be the only copy. `image->local`
- * means that the image was built or loaded in the cluster, so no registry has it.
+ * An image must be kept if a service needs it, or if this may be the only copy. No registry has an
+ * image that was built or loaded in the cluster.
  */
 static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 {
@@ -115,7 +115,7 @@ static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 			return true;
 	}
 	return sw_strmap_has(&gc->needed_images, image->id) ||
-	       (image->local && image->names != NULL &&
+	       (image->built_or_loaded && image->names != NULL &&
 		!sw_strmap_has(&gc->kept_elsewhere, image->id));
 }
 
@@ -147,7 +147,7 @@ static void trim_build_cache(struct image_gc *gc, const struct cache_limits *lim
 
 	if (img_store_prune_cached_steps(gc->env.store, cutoff_ms, limits->step_bytes,
 					 &gc->n_steps_removed, &gc->err) == 0 &&
-	    bld_pool_prune(contexts_dir, limits->context_bytes, &gc->err) == 0)
+	    bld_context_prune_pool(contexts_dir, limits->context_bytes, &gc->err) == 0)
 		(void)!bld_caches_prune(caches_dir, cutoff_ms, limits->folder_bytes,
 					&gc->n_folders_removed, &freed_bytes, &gc->err);
 }
@@ -158,10 +158,10 @@ static void collect_in_thread(struct sw_job *j)
 
 	gc->err = (struct sw_error){0};
 	gc->n_images_removed = gc->n_steps_removed = gc->n_folders_removed = 0;
-	if (img_store_prune_unfinished(gc->env.store,
-				       gc->over_watermark ? INT64_MAX
-							  : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS,
-				       &gc->err) != 0)
+	if (img_store_prune_leftovers(gc->env.store,
+				      gc->over_watermark ? INT64_MAX
+							 : sw_wall_ms() - IMG_LEFTOVER_RETENTION_MS,
+				      &gc->err) != 0)
 		return;
 	if (gc->over_watermark || gc->trim_due)
 		trim_build_cache(gc, gc->over_watermark ? &zero_limits : &normal_limits);

@@ -1,7 +1,7 @@
 /*
- * Handles the calls on the agent's socket that deal with stored images: list, inspect, tag, push
- * and so on. Calls with a single reply use a struct answer, which builds the reply on another
- * thread. Streaming calls use a pump, which forwards a thread's output to the caller.
+ * Handles the agent's local API calls for stored images: list, inspect, tag, push and so on. A call
+ * with a single reply builds that reply on another thread (see answer.h). A streaming call forwards
+ * a thread's output to the caller (see pump.h).
  */
 #include "agent/image/images.h"
 
@@ -154,7 +154,7 @@ static void remove_one_image(struct answer *a)
 	}
 	r = sw_new(Pb__ImageRemoveReply);
 	pb__image_remove_reply__init(r);
-	/* Unless `ref` is a prefix of the image's ID, it is a name, which has now been removed. */
+	/* `ref` is either a prefix of the image's ID or a name. Report a name as untagged. */
 	if (sw_skip_prefix(image->id, ref) == NULL)
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
 	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
@@ -167,15 +167,15 @@ static void remove_one_image(struct answer *a)
 
 void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_removal_in_thread(loop_of(arg), arg, s, m, remove_one_image);
+	answer_in_removal_thread(loop_of(arg), arg, s, m, remove_one_image);
 }
 
 static void prune_images(struct answer *a)
 {
 	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)a->request;
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(a)->state_dir);
-	size_t n_images = 0, n_steps = 0, n_folders = 0;
-	uint64_t image_bytes = 0, folder_bytes = 0;
+	size_t n_images = 0, n_steps = 0, n_cache_folders = 0;
+	uint64_t image_bytes = 0, cache_bytes = 0;
 	Pb__ImagePruneReply *r = sw_new(Pb__ImagePruneReply);
 	int rc = 0;
 
@@ -186,19 +186,19 @@ static void prune_images(struct answer *a)
 						  request->keep_bytes, &n_steps, &a->err);
 	if (request->build_cache && rc == 0)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
-				      &n_folders, &folder_bytes, &a->err);
+				      &n_cache_folders, &cache_bytes, &a->err);
 	if (rc == 0)
 		(void)!img_store_prune(env_of(a)->store, request->all, &n_images, &image_bytes,
 				       &a->err);
 	r->images = (uint32_t)n_images;
 	r->steps = (uint32_t)n_steps;
-	r->caches = (uint32_t)n_folders;
-	r->bytes = image_bytes + folder_bytes;
+	r->caches = (uint32_t)n_cache_folders;
+	r->bytes = image_bytes + cache_bytes;
 }
 
 void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_removal_in_thread(loop_of(arg), arg, s, m, prune_images);
+	answer_in_removal_thread(loop_of(arg), arg, s, m, prune_images);
 }
 
 /* ---- save ---- */
@@ -209,8 +209,8 @@ struct save_job {
 	bool use_oci_format; /* instead of Docker's archive format */
 };
 
-static int save_produce_archive(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-				struct sw_error *err)
+static int produce_archive(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
+			   struct sw_error *err)
 {
 	struct save_job *job = arg;
 
@@ -218,7 +218,7 @@ static int save_produce_archive(void *arg, img_sink sink, void *ctx, const atomi
 	return img_save(job->env->store, job->refs, job->use_oci_format, sink, ctx, err);
 }
 
-static bool save_send_chunk(struct rpc_stream *s, const void *p, size_t n)
+static bool send_archive_chunk(struct rpc_stream *s, const void *p, size_t n)
 {
 	Pb__ImageData d = PB__IMAGE_DATA__INIT;
 
@@ -237,7 +237,7 @@ static void save_job_free(void *arg)
 void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {
-		.produce = save_produce_archive, .send = save_send_chunk, .free = save_job_free};
+		.produce = produce_archive, .send = send_archive_chunk, .free = save_job_free};
 	const Pb__ImageSaveRequest *request = (const Pb__ImageSaveRequest *)m;
 	struct save_job *job = sw_new(struct save_job);
 
@@ -255,7 +255,7 @@ struct push_job {
 	char *ref, *auth, *digest;
 };
 
-struct line_sink { /* passes progress lines from the push's thread to the stream */
+struct line_sink { /* forwards progress lines from the worker thread to the stream */
 	img_sink sink;
 	void *ctx;
 };
@@ -282,7 +282,7 @@ static int push_image(void *arg, img_sink sink, void *ctx, const atomic_bool *ca
 	return img_push(job->env->store, job->ref, &options, &job->digest, err);
 }
 
-static bool push_send_progress(struct rpc_stream *s, const void *p, size_t n)
+static bool send_push_progress(struct rpc_stream *s, const void *p, size_t n)
 {
 	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
 	sw_autofree char *line = sw_strndup(p, n);
@@ -291,7 +291,7 @@ static bool push_send_progress(struct rpc_stream *s, const void *p, size_t n)
 	return rpc_stream_send(s, &m.base);
 }
 
-static void push_send_digest(struct rpc_stream *s, void *arg)
+static void send_pushed_digest(struct rpc_stream *s, void *arg)
 {
 	struct push_job *job = arg;
 	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
@@ -309,7 +309,7 @@ static void push_send_digest(struct rpc_stream *s, void *arg)
  * Reports this node's images to the managers before the call ends, so that a service deployed right
  * after the push uses the pushed image.
  */
-static void push_report_images(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
+static void report_images_after_push(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	peers_report_images(((struct push_job *)arg)->env->peers, cb, cb_arg);
 }
@@ -329,9 +329,9 @@ static void push_job_free(void *arg)
 void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {.produce = push_image,
-					    .send = push_send_progress,
-					    .send_final = push_send_digest,
-					    .before_finish = push_report_images,
+					    .send = send_push_progress,
+					    .send_final = send_pushed_digest,
+					    .after_produce = report_images_after_push,
 					    .free = push_job_free};
 	const Pb__ImagePushRequest *request = (const Pb__ImagePushRequest *)m;
 	struct push_job *job = sw_new(struct push_job);

@@ -13,10 +13,10 @@ struct peers *peers_new(const struct peers_env *env)
 void peers_schedule_full_report(struct peers *p)
 {
 	p->full_report_sent = false;
-	peers_report_soon(p);
+	peers_schedule_report(p);
 }
 
-const struct img_peer_ops *peers_puller_ops(const struct peers *p)
+const struct img_peer_ops *peers_get_puller_ops(const struct peers *p)
 {
 	return &p->puller_ops;
 }

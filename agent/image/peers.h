@@ -11,7 +11,7 @@
 
 struct peers;
 
-/** Everything referenced here must outlive the struct peers. */
+/** Everything referenced here must outlive the `struct peers` instance. */
 struct peers_env {
 	uv_loop_t *loop;
 	struct img_store *store;
@@ -21,7 +21,7 @@ struct peers_env {
 
 struct peers *peers_new(const struct peers_env *env);
 /** Returns the callbacks that the image puller uses to fetch from other nodes. */
-const struct img_peer_ops *peers_puller_ops(const struct peers *p);
+const struct img_peer_ops *peers_get_puller_ops(const struct peers *p);
 /**
  * Schedules a report of all images, rather than just the changes. Call this when the node has
  * joined a cluster.
@@ -34,11 +34,11 @@ void peers_schedule_full_report(struct peers *p);
  */
 void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg);
 /** Schedules a report without waiting for it. Call this when an image may have been added. */
-void peers_report_soon(struct peers *p);
+void peers_schedule_report(struct peers *p);
 
 /**
  * These handle calls from other nodes: the first returns an image's metadata, and the second
- * streams a layer. `arg` points to the struct peers.
+ * streams a layer. `arg` points to the `struct peers` instance.
  */
 void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -1,4 +1,4 @@
-/** The definition of struct peers. Only the peers*.c files may include this header. */
+/** The state for sharing images with other nodes (peers). Private to the peers*.c files. */
 #pragma once
 
 #include "agent/image/peers.h"
@@ -19,17 +19,17 @@ struct peers {
 	/* fetching: peers_fetch.c */
 	uv_async_t wakeup; /* lets a thread that is pulling an image wake the event loop */
 	pthread_mutex_t lock;
-	pthread_cond_t request_changed; /* a request is done, or has received data */
+	pthread_cond_t request_changed; /* signalled when a request ends or receives data */
 	struct sw_list requests;        /* requests that the event loop has not started yet */
 	struct sw_list layer_requests;  /* layer transfers in progress */
 	/* reporting: peers_report.c */
 	struct sw_timer report_timer;
-	struct sw_job list_job; /* fills `images` or `list_error` on a worker thread */
+	struct sw_job image_listing_job; /* fills `images` or `listing_error` on a worker thread */
 	struct img_image **images;
 	size_t n_images;
-	struct sw_error list_error;
-	uint64_t listed_change_count;     /* img_store_change_count() when `images` was read */
-	uint64_t reported_change_count;   /* the same count, as of the last successful report */
+	struct sw_error listing_error;
+	uint64_t change_count_at_listing; /* img_store_change_count() when `images` was read */
+	uint64_t change_count_at_report;  /* its value at the last successful report */
 	struct sw_strmap reported_images; /* image ID -> fingerprint of what was last reported */
 	bool reporting;         /* a report is being prepared or has not been answered yet */
 	bool full_report_sent;  /* if false, the next report lists all images */

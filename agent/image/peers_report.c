@@ -40,7 +40,7 @@ static uint64_t fingerprint_of(const struct img_image *image)
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 	uint64_t hash;
 
-	sw_buf_addf(&b, "%s %d", image->digest, image->local);
+	sw_buf_addf(&b, "%s %d", image->digest, image->built_or_loaded);
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		sw_buf_addf(&b, " %s", *name);
 	hash = sw_hash(sw_buf_str(&b), b.len);
@@ -65,7 +65,7 @@ static Pb__ImageChange *new_image_change(const struct img_image *image)
 	msg_set_str(&change->image_id, image->id);
 	msg_set_str(&change->digest, image->digest);
 	change->size = image->size;
-	change->local = image->local;
+	change->local = image->built_or_loaded;
 	for (char **name = image->names; name != NULL && *name != NULL; name++) {
 		change->names =
 			sw_realloc(change->names, sizeof *change->names * (change->n_names + 1));
@@ -117,7 +117,7 @@ static void notify_waiters(struct peers *p, bool notify_all)
 	sw_list_each_safe (l, &p->waiters) {
 		struct waiter *w = sw_list_entry(l, struct waiter, link);
 
-		if (!notify_all && w->change_count > p->reported_change_count)
+		if (!notify_all && w->change_count > p->change_count_at_report)
 			continue;
 		sw_list_remove(&w->link);
 		w->cb(w->arg);
@@ -130,10 +130,10 @@ static void peers_report_on_timer(struct sw_timer *t);
 static bool managers_are_up_to_date(const struct peers *p)
 {
 	return p->full_report_sent &&
-	       p->reported_change_count == img_store_change_count(p->env.store);
+	       p->change_count_at_report == img_store_change_count(p->env.store);
 }
 
-void peers_report_soon(struct peers *p)
+void peers_schedule_report(struct peers *p)
 {
 	sw_timer_set(&p->report_timer, 0);
 }
@@ -167,7 +167,7 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 			sw_strmap_set(&p->reported_images, p->images[i]->id,
 				      (void *)(uintptr_t)fingerprint_of(p->images[i]));
 		p->full_report_sent = true;
-		p->reported_change_count = p->listed_change_count;
+		p->change_count_at_report = p->change_count_at_listing;
 	}
 	free_images(p);
 	notify_waiters(p, status->code != 0);
@@ -178,17 +178,17 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 
 static void list_images_in_thread(struct sw_job *j)
 {
-	struct peers *p = container_of(j, struct peers, list_job);
+	struct peers *p = container_of(j, struct peers, image_listing_job);
 
-	p->listed_change_count = img_store_change_count(p->env.store);
-	p->list_error.code = 0;
-	if (img_store_list(p->env.store, &p->images, &p->n_images, &p->list_error) != 0)
+	p->change_count_at_listing = img_store_change_count(p->env.store);
+	p->listing_error.code = 0;
+	if (img_store_list(p->env.store, &p->images, &p->n_images, &p->listing_error) != 0)
 		p->n_images = 0;
 }
 
 static void peers_report_on_listed(struct sw_job *j)
 {
-	struct peers *p = container_of(j, struct peers, list_job);
+	struct peers *p = container_of(j, struct peers, image_listing_job);
 	struct rpc_channel *manager_channel = session_channel(p->env.session);
 	Pb__ImageReport *r = sw_new(Pb__ImageReport);
 	struct sw_error status = {0};
@@ -206,9 +206,9 @@ static void peers_report_on_listed(struct sw_job *j)
 	if (r->full && p->n_images > CHANGES_PER_REPORT_MAX)
 		sw_warn("too many images: other nodes can't fetch those beyond the limit",
 			SW_INT("images", p->n_images), SW_INT("limit", CHANGES_PER_REPORT_MAX));
-	if (p->list_error.code != 0) {
-		sw_warn("failed to list images", SW_ERR(&p->list_error));
-		peers_report_on_reply(NULL, &p->list_error, p);
+	if (p->listing_error.code != 0) {
+		sw_warn("failed to list images", SW_ERR(&p->listing_error));
+		peers_report_on_reply(NULL, &p->listing_error, p);
 	} else if (manager_channel == NULL) {
 		sw_fail(&status, SW_EUNAVAIL, "not connected to a manager");
 		peers_report_on_reply(NULL, &status, p);
@@ -235,7 +235,7 @@ static void peers_report_on_timer(struct sw_timer *t)
 		return;
 	}
 	p->reporting = true;
-	sw_job_start(&p->list_job, p->env.loop, NULL, list_images_in_thread,
+	sw_job_start(&p->image_listing_job, p->env.loop, NULL, list_images_in_thread,
 		     peers_report_on_listed);
 }
 

@@ -130,8 +130,8 @@ static void pump_on_wakeup(uv_async_t *h)
 		return;
 	pump->thread_joined = true;
 	pthread_join(pump->thread, NULL);
-	if (pump->err.code == 0 && pump->ops->before_finish != NULL)
-		pump->ops->before_finish(pump->arg, pump_finish, pump);
+	if (pump->err.code == 0 && pump->ops->after_produce != NULL)
+		pump->ops->after_produce(pump->arg, pump_finish, pump);
 	else
 		pump_finish(pump);
 }

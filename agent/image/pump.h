@@ -1,6 +1,6 @@
 /**
  * A pump carries bytes from a producer thread to an RPC stream. The buffer between the two is
- * bounded, so a slow stream slows the thread down. The thread is cancelled when the caller
+ * bounded, so a slow stream slows the thread down. The thread is cancelled when the RPC client
  * disconnects.
  */
 #pragma once
@@ -24,7 +24,7 @@ struct pump_ops {
 	 */
 	bool (*send)(struct rpc_stream *s, const void *p, size_t n);
 	/**
-	 * Sends a last message. Runs on the event loop after `produce` has succeeded, just before
+	 * Sends a final message. Runs on the event loop after `produce` has succeeded, just before
 	 * the stream is ended. May be NULL.
 	 */
 	void (*send_final)(struct rpc_stream *s, void *arg);
@@ -32,7 +32,7 @@ struct pump_ops {
 	 * Runs on the event loop after `produce` has succeeded, and before `send_final`. The pump
 	 * waits until this function calls `cb`. May be NULL.
 	 */
-	void (*before_finish)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
+	void (*after_produce)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void (*free)(void *arg); /* frees the `arg` that was passed to pump_start */
 };
 

@@ -273,8 +273,8 @@ static void write_chunks_in_thread(struct sw_job *j)
 	while (r->chunks_being_written != NULL && !atomic_load(&r->stop_requested)) {
 		struct chunk *p = r->chunks_being_written;
 
-		if (bld_context_store_part(r->contexts[p->context], p->index, p->data, p->len,
-					   p->is_last, &r->err) < 0)
+		if (bld_context_store_chunk(r->contexts[p->context], p->index, p->data, p->len,
+					    p->is_last, &r->err) < 0)
 			return;
 		r->n_files_written += p->is_last;
 		r->chunks_being_written = p->next;

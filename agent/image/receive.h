@@ -1,9 +1,9 @@
 /**
  * Receives the contexts (source folders) of a build. The client first sends a list of the entries
- * (files, folders and links) in each context. This node caches the files of earlier builds, so it
- * requests only the files that are not in the cache. Everything that blocks, such as looking up
- * entries or writing files, runs in jobs on worker threads. The stream is paused when the jobs fall
- * behind. The phases are:
+ * (files, folders and links) in each context. This node caches files from earlier builds, and
+ * requests only those that it lacks. Blocking work, such as looking up entries or writing files, is
+ * done by jobs on worker threads. The client's RPC stream is paused when those jobs fall behind.
+ * The phases are:
  *
  *	RECEIVING_ENTRIES → FINDING_MISSING_FILES → REQUESTING_FILES → RECEIVING_FILES
  */
@@ -32,7 +32,7 @@ int receiver_add_file_chunk(struct receiver *r, const Pb__BuildFile *f,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Call this when the client has sent everything, even if writes are still in progress. */
 void receiver_end_input(struct receiver *r);
-/** Call this when the stream has room again. */
+/** Call this when the stream can accept outgoing messages again. */
 void receiver_on_writable(struct receiver *r);
 /**
  * Transfers ownership of the contexts to the caller. Call this after `on_done` has reported

@@ -1,7 +1,7 @@
 /*
  * Handles two calls that query a registry. Peer.Resolve asks for a tag's current digest, and
  * Local.RegistryCheck tests whether the registry accepts a login. Both queries block, so each runs
- * in a pump, which does the work on a thread and sends the output to the caller.
+ * in a "pump": a worker thread whose output is streamed to the caller.
  */
 #include "agent/image/images.h"
 #include "agent/image/pump.h"

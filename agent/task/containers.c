@@ -1,7 +1,7 @@
 /*
  * Describes, starts and stops individual containers on behalf of local clients. A "standalone
- * container" is one made with `docker run` or `docker create`: it is a task too, but it is started
- * and stopped by the user instead of by a service.
+ * container" is one made with `docker run` or `docker create`. Like a service's container, it is
+ * represented by a task, but the user decides when it starts and stops.
  */
 #include "agent/task/task.h"
 
@@ -12,7 +12,7 @@
 
 static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
-	struct task *t = tasks_next_task(tasks, task_id - 1);
+	struct task *t = tasks_first_after_id(tasks, task_id - 1);
 
 	if (t != NULL && t->id == task_id)
 		return t;
@@ -45,7 +45,8 @@ static void describe_container(struct task *t, Pb__Container *c)
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
 	c->failing_streak = t->health.failing_streak;
 	/*
-	 * `t->container` must not be read during creation, because a worker thread is modifying it.
+	 * While the container is being created, a worker thread modifies its details, so they must
+	 * not be read.
 	 */
 	if (t->container == NULL || rt_state_of(t->container) == RT_CREATING)
 		return;
@@ -53,13 +54,13 @@ static void describe_container(struct task *t, Pb__Container *c)
 		c->image_id = (char *)rt_image_id(t->container);
 	if (c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		c->pid = (uint32_t)rt_container_pid(t->container);
-	c->finished_ms = rt_exit_of(t->container)->exited_at_ms;
-	c->oom_killed = rt_exit_of(t->container)->oom_killed;
+	c->finished_ms = rt_exit_info(t->container)->exited_at_ms;
+	c->oom_killed = rt_exit_info(t->container)->oom_killed;
 }
 
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret)
 {
-	struct task *t = tasks_next_task(tasks, after_id);
+	struct task *t = tasks_first_after_id(tasks, after_id);
 
 	if (t != NULL)
 		describe_container(t, ret);

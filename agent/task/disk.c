@@ -212,7 +212,7 @@ struct disk *disk_new(const struct disk_env *env)
 	return d;
 }
 
-const char *disk_problem(const struct disk *d)
+const char *disk_full_message(const struct disk *d)
 {
 	return d->problem;
 }

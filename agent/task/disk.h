@@ -1,9 +1,9 @@
 /**
- * Watches the disk that holds this node's state. When it is full, finds the task or volume that
- * filled it.
+ * Watches the disk that holds this node's state. When the disk is full, searches for the task or
+ * volume that filled it.
  *
- * The search runs on its own thread; the callback fires on the loop. A single instance lasts for
- * the life of the program.
+ * The search runs on its own thread; the callback runs on the event loop. There is only one
+ * `struct disk`, which is never freed.
  */
 #pragma once
 
@@ -12,15 +12,15 @@
 
 struct disk;
 
-/** Everything referenced here must outlive the struct disk. */
+/** Everything that these fields point to must outlive the `struct disk`. */
 struct disk_env {
 	uv_loop_t *loop;
 	const char *state_dir, *hostname;
 	struct vol_store *volumes;
 	const struct tasks *tasks;
 	/**
-	 * Called when the disk becomes full or has space again. By then, disk_problem reflects the
-	 * new state.
+	 * Called when the disk becomes full or has space again. By then, disk_full_message reflects
+	 * the new state.
 	 */
 	void (*on_change)(void *arg, bool full);
 	void *arg;
@@ -32,4 +32,4 @@ struct disk *disk_new(const struct disk_env *env);
  * Returns a message such as "the disk of node n1 is full: task web.1 takes up 3.2 GB", or NULL
  * if the disk is not full.
  */
-const char *disk_problem(const struct disk *d);
+const char *disk_full_message(const struct disk *d);

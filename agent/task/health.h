@@ -41,4 +41,4 @@ struct health health_resume(uint64_t now_ms, uint64_t delay_ms);
  * ignored.
  */
 bool health_record_probe(struct health *h, const struct rt_health_config *check, bool success,
-			 uint64_t probe_began_ms, uint64_t now_ms);
+			 uint64_t probe_started_ms, uint64_t now_ms);

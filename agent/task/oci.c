@@ -15,7 +15,7 @@ struct oci_finder {
 	void *arg;
 	struct sw_timer timer;
 	struct sw_job version_job;
-	char found_version[64]; /* written by the job, then copied to `version` on the loop */
+	char job_result[64]; /* written by the job, then copied to `version` on the loop */
 	char version[64];
 	struct sw_error problem; /* its code is 0 if there is no problem */
 };
@@ -25,20 +25,20 @@ static void query_version_in_thread(struct sw_job *j)
 	struct oci_finder *oci = container_of(j, struct oci_finder, version_job);
 	struct sw_error ignored;
 
-	if (rt_runtime_version(oci->program, oci->found_version, sizeof oci->found_version,
-			       &ignored) != 0)
-		oci->found_version[0] = 0;
+	if (rt_runtime_version(oci->program, oci->job_result, sizeof oci->job_result, &ignored) !=
+	    0)
+		oci->job_result[0] = 0;
 }
 
 static void oci_on_version(struct sw_job *j)
 {
 	struct oci_finder *oci = container_of(j, struct oci_finder, version_job);
 
-	if (oci->found_version[0] == 0) {
+	if (oci->job_result[0] == 0) {
 		sw_timer_set(&oci->timer, RETRY_INTERVAL_MS);
 		return;
 	}
-	snprintf(oci->version, sizeof oci->version, "%s", oci->found_version);
+	snprintf(oci->version, sizeof oci->version, "%s", oci->job_result);
 	oci->problem = (struct sw_error){0};
 	oci->on_found(oci->arg);
 }
@@ -50,8 +50,8 @@ static void oci_on_timer(struct sw_timer *t)
 	sw_job_start(&oci->version_job, oci->loop, NULL, query_version_in_thread, oci_on_version);
 }
 
-struct oci_finder *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
-			   void *arg)
+struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
+				  void *arg)
 {
 	struct oci_finder *oci = sw_new(struct oci_finder);
 

@@ -15,8 +15,8 @@ struct oci_finder;
  * event loop if a later search finds the runtime. `program` is the name or path of the runtime's
  * executable. The string is not copied, so it must stay valid.
  */
-struct oci_finder *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
-			   void *arg);
+struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
+				  void *arg);
 /** Returns the runtime's name and version, such as "crun 1.8.1", or "" if none has been found. */
 const char *oci_version(const struct oci_finder *oci);
 /** Returns the reason why containers can't run here, or NULL if they can. */

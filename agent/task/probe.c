@@ -1,8 +1,8 @@
 /*
- * Runs health check probes when they are due (as computed by health.c). Between its probes, a
- * container needs no timer or process, only an entry in a shared schedule. At most
+ * Runs health check probes at the times that health.c computes. All containers share one schedule
+ * and one timer, so no container needs a process of its own between probes. At most
  * CONCURRENT_PROBES_MAX probes run in parallel, so that hung probes don't fill the host with
- * processes. Further probes are delayed, but never skipped.
+ * processes. Probes beyond that limit are delayed, but never skipped.
  */
 #include "agent/task/task.h"
 
@@ -38,7 +38,7 @@ static void schedule_probe(struct probes *p, struct task *t)
 {
 	t->probe_at_ms = t->health.next_probe_ms;
 	if (t->probe_at_ms != UINT64_MAX)
-		omap_set(&p->schedule, omap_pair(t->probe_at_ms, t->id), t);
+		omap_set(&p->schedule, omap_pair_key(t->probe_at_ms, t->id), t);
 }
 
 /* Turns a failed probe's output into one line for display. */
@@ -64,8 +64,8 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 {
 	enum health_state previous_state = t->health.state;
 	bool success = r->code == 0 && !r->timed_out, was_failing = t->probe_failing;
-	bool counted = health_record_probe(&t->health, t->health_check, success, t->probe_at_ms,
-					   sw_mono_ms());
+	bool counts_toward_limit = health_record_probe(&t->health, t->health_check, success,
+						       t->probe_at_ms, sw_mono_ms());
 	sw_autofree char *failure_text = success ? sw_strdup("") : format_failure(t, r);
 
 	/* An unhealthy standalone container is not stopped and may recover, so keep probing. */
@@ -75,18 +75,18 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	 * A result is reported to the managers only in these cases:
 	 * - it changes the health state;
 	 * - it starts or ends a series of failures;
-	 * - it is the first failure in the series that counts towards the retry limit.
+	 * - it is the first failure in the series that counts toward the retry limit.
 	 */
 	t->probe_failing = !success;
 	if (t->health.state != previous_state || (success && was_failing) ||
-	    (!success && (!was_failing || (counted && t->health.failing_streak == 1))))
+	    (!success && (!was_failing || (counts_toward_limit && t->health.failing_streak == 1))))
 		task_report_health(t, failure_text);
 }
 
 static void probe_on_result(const struct rt_exec_result *r, void *ctx)
 {
 	struct task *t = ctx;
-	struct probes *p = tasks_probes(t->tasks);
+	struct probes *p = tasks_get_probes(t->tasks);
 
 	p->n_running--;
 	t->probe = NULL;
@@ -168,7 +168,7 @@ void probes_stop_for_task(struct probes *p, struct task *t)
 		t->probe = NULL;
 		p->n_running--;
 	} else {
-		omap_remove(&p->schedule, omap_pair(t->probe_at_ms, t->id));
+		omap_remove(&p->schedule, omap_pair_key(t->probe_at_ms, t->id));
 	}
 	t->health_check = NULL;
 	arm_probe_timer(p);

@@ -95,9 +95,9 @@ static int fill_file(const struct file_context *ctx, struct rt_file *file, const
 	return 0;
 }
 
-int task_load_files(const struct task *t, const Pb__ContainerSpec *spec,
-		    const json_t *template_values, struct rt_file **ret, size_t *ret_n,
-		    struct sw_error *err)
+int task_load_secrets_and_configs(const struct task *t, const Pb__ContainerSpec *spec,
+				  const json_t *template_values, struct rt_file **ret,
+				  size_t *ret_n, struct sw_error *err)
 {
 	const struct file_context ctx = {
 		t->tasks, {spec, find_file_data, t->tasks}, template_values};

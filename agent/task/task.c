@@ -155,7 +155,7 @@ static void fail_task(struct task *t, const struct sw_error *err)
 	tasks_release_permit(t->tasks, t);
 	sw_warn("task failed", SW_ID("task", t->id), SW_ERR(err));
 	t->step = STEP_ENDED;
-	probes_stop_for_task(tasks_probes(t->tasks), t);
+	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	leave_networks(t);
 	report_state(t, had_process ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_REJECTED,
 		     err->msg);
@@ -396,7 +396,8 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	int rc = expand_container_templates(container_spec, template_data, err);
 
 	if (rc == 0)
-		rc = task_load_files(t, container_spec, template_data, &files, &n_files, err);
+		rc = task_load_secrets_and_configs(t, container_spec, template_data, &files,
+						   &n_files, err);
 	for (size_t i = 0; t->env->on_docker_mount != NULL && i < container_spec->n_mounts; i++)
 		if (mount_is_docker_socket(container_spec->mounts[i]))
 			t->env->on_docker_mount(t->env->arg, container_spec->mounts[i]);
@@ -460,7 +461,7 @@ static void begin_health_checks(struct task *t)
 	t->step = STEP_RUNNING;
 	t->up_since_ms = 0; /* set when the first probe succeeds */
 	t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
-	probes_start_for_task(tasks_probes(t->tasks), t, /* was_healthy */ false);
+	probes_start_for_task(tasks_get_probes(t->tasks), t, /* was_healthy */ false);
 	tasks_save_record(t->tasks, t);
 	/*
 	 * As in Docker, the health of a standalone container (one created by `docker run`) is only
@@ -491,7 +492,7 @@ static void mark_healthy(struct task *t)
  */
 static void stop_unhealthy_container(struct task *t, const char *probe_output)
 {
-	probes_stop_for_task(tasks_probes(t->tasks), t);
+	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	t->health_error = sw_asprintf("unhealthy: %s", probe_output);
 	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	t->status.restarting = true;
@@ -687,7 +688,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	bool stop_requested = t->stop_requested, unhealthy = t->health_error != NULL;
 	struct rt_exit effective_exit = *e;
 
-	probes_stop_for_task(tasks_probes(t->tasks), t);
+	probes_stop_for_task(tasks_get_probes(t->tasks), t);
 	t->status.exit_code = e->code;
 	emit_exit_events(t, e);
 	effective_exit.code = unhealthy && e->code == 0 ? 1 : e->code;
@@ -754,7 +755,7 @@ static void begin_cleanup(struct task *t)
 	struct sw_error err;
 
 	leave_networks(t);
-	t->step = STEP_CLEANING;
+	t->step = STEP_CLEANING_UP;
 	if (t->container != NULL) {
 		t->busy = true;
 		if (rt_remove(t->container, task_on_container_removed, t, &err) != 0)
@@ -798,7 +799,7 @@ static void advance_shutdown(struct task *t)
 	case STEP_RUNNING:
 		t->step = STEP_STOPPING;
 		t->stop_requested = true;
-		probes_stop_for_task(tasks_probes(t->tasks), t);
+		probes_stop_for_task(tasks_get_probes(t->tasks), t);
 		task_stop_when_idle(t);
 		tasks_rearm_timer(t->tasks);
 		return;
@@ -814,7 +815,7 @@ static void advance_shutdown(struct task *t)
 		else
 			report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, "");
 		break;
-	case STEP_CLEANING:
+	case STEP_CLEANING_UP:
 	case STEP_REMOVED:
 		break;
 	default:
@@ -897,7 +898,7 @@ static void take_over_running_container(struct task *t, struct rt_container *c,
 		msg_set_str(&t->status.message, t->health_error);
 		rt_stop(c, 0, -1); /* default signal and grace period */
 	} else if (rt_state_of(c) == RT_RUNNING) {
-		probes_start_for_task(tasks_probes(t->tasks), t, record->healthy);
+		probes_start_for_task(tasks_get_probes(t->tasks), t, record->healthy);
 	}
 }
 
@@ -923,7 +924,7 @@ static bool recreate_if_incomplete(struct task *t, struct rt_container *c)
 {
 	struct sw_error err;
 
-	if (rt_state_of(c) != RT_EXITED || !rt_exit_of(c)->creation_interrupted ||
+	if (rt_state_of(c) != RT_EXITED || !rt_exit_info(c)->creation_interrupted ||
 	    rt_remove(c, task_on_incomplete_container_removed, t, &err) != 0)
 		return false;
 	t->step = STEP_IDLE;
@@ -931,7 +932,7 @@ static bool recreate_if_incomplete(struct task *t, struct rt_container *c)
 	return true;
 }
 
-void task_take_over(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
+void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
 	const Pb__TaskStatus *final_status = record->status;
 

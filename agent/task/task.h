@@ -1,9 +1,9 @@
 /**
- * A task on this node. This header is private to its folder.
+ * A task on this node. This header is private to agent/task.
  *
- * Each task is owned by a `struct tasks`, and is freed by tasks_delete_task after its cleanup.
- * Everything here runs on the event loop. task_advance begins the task's next step, and may be
- * called at any time. The operations that it starts report their results through callbacks.
+ * Each task is owned by a `struct tasks`. Once the task has been cleaned up, tasks_delete_task
+ * frees it. Everything here runs on the event loop. task_advance begins the task's next step, and
+ * may be called at any time. The operations that it starts report their results through callbacks.
  */
 #pragma once
 
@@ -26,7 +26,7 @@ enum task_step {
 	STEP_STOPPING,         /* it is being stopped; task_on_exit comes next */
 	STEP_AWAITING_RESTART, /* its container has exited, and may be restarted (restart.c) */
 	STEP_ENDED,            /* its container is kept to preserve the log */
-	STEP_CLEANING,         /* its container is being removed */
+	STEP_CLEANING_UP,      /* its container is being removed */
 	STEP_REMOVED,
 };
 
@@ -38,7 +38,7 @@ struct task {
 	Pb__Revision *revision;
 	Pb__TaskStatus status; /* status.message is freed with the task */
 	enum task_step step;
-	enum task_step last_checked_step; /* its step at the last task_check_for_stall */
+	enum task_step last_checked_step; /* its step at the last check for a stall */
 	unsigned n_checks_in_step;        /* consecutive checks that found it in that step */
 	struct rt_container *container;
 	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
@@ -48,7 +48,7 @@ struct task {
 	bool removed;          /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
 	bool stopped_manually; /* tasks_stop_container was called since the task started */
-	bool desired_running;  /* standalone only: the user wants it to be running */
+	bool desired_running;  /* for `docker run` containers: the user wants it to be running */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* it is waiting for the task that it replaces to stop */
 	/*
@@ -64,7 +64,7 @@ struct task {
 	struct health health;
 	const struct rt_health_config *health_check; /* NULL unless the container is being probed */
 	struct rt_exec *probe;                       /* the running probe, or NULL */
-	uint64_t probe_at_ms;    /* start of `probe`, or due time of the next probe */
+	uint64_t probe_at_ms;    /* when `probe` started, or when the next probe is due */
 	bool probe_failing;      /* the last probe failed */
 	int64_t started_wall_ms; /* wall clock: when the container was last started */
 	uint64_t record_digest;  /* digest of the last saved record, or 0 if none was saved */
@@ -73,14 +73,14 @@ struct task {
 
 struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t id);
 void task_free(struct task *t);
-/** Whether the task was removed from this node, or the managers want it shut down. */
+/** Returns true if the task was removed from this node or the managers want to shut it down. */
 bool task_should_stop(const struct task *t);
 /** Begins the next step, unless one is in progress. It is safe to call this at any time. */
 void task_advance(struct task *t);
 /** Handles the exit of the task's container. */
 void task_on_exit(struct task *t, const struct rt_exit *e);
 /** Restores the task from its record after an agent restart. `c` is its container, or NULL. */
-void task_take_over(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
+void task_restore_from_record(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
 /**
  * Called every STALL_CHECK_INTERVAL_MS. If the task is stuck in one step, reports what it is
  * waiting for. Returns true if an earlier attempt to remove the task's container failed; the caller
@@ -95,8 +95,8 @@ void task_restart(struct task *t);
  */
 void task_stop_when_idle(struct task *t);
 /**
- * Reports a change in the task's health, or a failed probe. `probe_output` comes from the last
- * probe.
+ * Reports that the task's health has changed or that a probe has failed. `probe_output` comes from
+ * the last probe.
  */
 void task_report_health(struct task *t, const char *probe_output);
 /**
@@ -104,15 +104,15 @@ void task_report_health(struct task *t, const char *probe_output);
  * task uses the host's network or has no network. The caller frees ret->ports.
  */
 bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret);
-/** Whether the task has its own network namespace, on the cluster's networks. */
+/** Whether the task has its own network namespace, connected to the cluster's networks. */
 static inline bool task_has_sandbox(const struct task *t)
 {
 	return t->revision->task->network_mode[0] == 0;
 }
 
 /**
- * Whether the task is a standalone container: one made with `docker run` or `docker create`, not by
- * a service.
+ * Whether the task is a standalone container: one created by `docker run` or `docker create`
+ * rather than by a service.
  */
 static inline bool task_is_standalone(const struct task *t)
 {
@@ -172,14 +172,14 @@ uint64_t restart_due_ms(const struct task *t);
 /** Whether tasks_remove_all has been called and is still in progress. */
 bool tasks_is_removing_all(const struct tasks *tasks);
 /** The first task with an ID greater than `after_id`, or NULL. */
-struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id);
+struct task *tasks_first_after_id(const struct tasks *tasks, uint64_t after_id);
 /**
- * The credentials for the image's registry, in the form that img_pull takes, or NULL if the
+ * The credentials for the image's registry, in the format that img_pull expects, or NULL if the
  * managers have sent none.
  */
 const char *tasks_registry_auth(const struct tasks *tasks, const char *image);
 /**
- * Whether the container needs secrets or configs, but no manager has sent them since this agent
+ * Returns true if the container needs secrets or configs that no manager has sent since this agent
  * started. task_advance is called when they arrive.
  */
 bool tasks_must_wait_for_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c);
@@ -191,13 +191,13 @@ const Pb__Config *tasks_find_config(const struct tasks *tasks, uint64_t id);
  */
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id);
 /**
- * Saves the task's record if the agent will need it after a restart. Call this when the task's
+ * Saves the task's record if the agent would need it after restarting. Call this when the task's
  * status has changed.
  */
 void tasks_save_if_needed(struct tasks *tasks, struct task *t);
 /** Deletes the task's record, then removes and frees the task. */
 void tasks_delete_task(struct tasks *tasks, struct task *t);
-struct probes *tasks_probes(const struct tasks *tasks);
+struct probes *tasks_get_probes(const struct tasks *tasks);
 /** Writes the task's record to disk, if it has changed. */
 void tasks_save_record(struct tasks *tasks, struct task *t);
 /**
@@ -214,8 +214,8 @@ bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
 /** Wakes the tasks that are waiting for the slot of `t`. Call this when `t` has ended. */
 void tasks_release_slot(struct tasks *tasks, const struct task *t);
 /**
- * Asks for the task's permit to create its container (agent/task/start_limiter.h). Returns true if
- * the permit is granted now. Otherwise, task_advance is called when a permit is available.
+ * Requests a permit for the task to create its container (agent/task/start_limiter.h). Returns true
+ * if the permit is granted now. Otherwise, task_advance is called when a permit is available.
  */
 bool tasks_acquire_permit(struct tasks *tasks, struct task *t);
 /** Gives up the task's permit, if it has one, so that another task can proceed. */
@@ -225,7 +225,8 @@ void tasks_release_permit(struct tasks *tasks, struct task *t);
 /** Returns the contents of /etc/hosts. */
 char *task_hosts_file(const struct task *t, const char *hostname);
 /**
- * Returns the contents of /etc/resolv.conf, or NULL if the host's file is used and can't be read.
+ * Returns the contents of /etc/resolv.conf, or NULL if the task needs a copy of the host's file and
+ * that file can't be read.
  */
 char *task_resolv_conf(const struct task *t);
 /** Returns Docker's labels, such as com.docker.swarm.task.id=… */
@@ -243,7 +244,7 @@ struct template_inputs task_template_values(const struct task *t);
  * Returns the task's secrets and configs as files, with placeholders filled in from
  * `template_values`. The caller frees the files with task_files_free, even after a failure.
  */
-int task_load_files(const struct task *t, const Pb__ContainerSpec *spec,
-		    const json_t *template_values, struct rt_file **ret, size_t *ret_n,
-		    struct sw_error *err);
+int task_load_secrets_and_configs(const struct task *t, const Pb__ContainerSpec *spec,
+				  const json_t *template_values, struct rt_file **ret,
+				  size_t *ret_n, struct sw_error *err);
 void task_files_free(struct rt_file *files, size_t n);

@@ -80,7 +80,7 @@ static void tasks_on_due(struct sw_timer *timer)
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		if (next_due_ms(t) <= now_ms && !t->busy)
-			omap_set(&due_tasks, omap_pair(next_due_ms(t), t->id), t);
+			omap_set(&due_tasks, omap_pair_key(next_due_ms(t), t->id), t);
 	it = omap_begin(&due_tasks);
 	for (struct task *t; n_left_in_batch-- > 0 && (t = omap_next(&it)) != NULL;) {
 		if (t->step == STEP_STOPPING)
@@ -218,7 +218,7 @@ void tasks_delete_task(struct tasks *tasks, struct task *t)
 {
 	task_emit_event(t, TASK_EVENT_DESTROY);
 	records_remove(tasks->env.records_dir, t->id);
-	omap_remove(&tasks->tasks, omap_id(t->id));
+	omap_remove(&tasks->tasks, omap_id_key(t->id));
 	task_free(t);
 	if (tasks->on_all_removed != NULL && omap_count(&tasks->tasks) == 0) {
 		void (*cb)(void *) = tasks->on_all_removed;
@@ -241,9 +241,9 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 	t->started_wall_ms = owned_record->started_ms;
 	owned_record->assignment = NULL;
 	owned_record->revision = NULL;
-	task_take_over(t, rt_find(tasks->env.rt, sw_id_format(t->id).text), owned_record);
+	task_restore_from_record(t, rt_find(tasks->env.rt, sw_id_format(t->id).text), owned_record);
 	msg_free(&owned_record->base);
-	omap_set(&tasks->tasks, omap_id(t->id), t);
+	omap_set(&tasks->tasks, omap_id_key(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
 	    task_make_sandbox_spec(t, &sandbox)) {
 		const char *netns = net_sandbox_adopt(*tasks->env.net, &sandbox);
@@ -252,7 +252,7 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 		t->netns = netns != NULL ? sw_strdup(netns) : NULL;
 		for (size_t i = 0; i < t->assignment->task->n_networks; i++)
 			omap_set(&tasks->networks,
-				 omap_id(t->assignment->task->networks[i]->network_id), tasks);
+				 omap_id_key(t->assignment->task->networks[i]->network_id), tasks);
 		free((void *)sandbox.ports);
 	}
 }
@@ -282,7 +282,8 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 		uint64_t id;
 
 		next = rt_next_container(tasks->env.rt, c);
-		if (sw_id_parse(rt_container_id(c), &id) && omap_has(&tasks->tasks, omap_id(id)))
+		if (sw_id_parse(rt_container_id(c), &id) &&
+		    omap_has(&tasks->tasks, omap_id_key(id)))
 			continue;
 		if (rt_remove(c, tasks_on_stray_removed, NULL, &remove_err) != 0)
 			sw_warn("stray container not removed", SW_ERR(&remove_err));
@@ -295,7 +296,7 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 
 static void store_copy(struct omap *map, uint64_t id, const ProtobufCMessage *object)
 {
-	msg_free(omap_set(map, omap_id(id), msg_clone(object)));
+	msg_free(omap_set(map, omap_id_key(id), msg_clone(object)));
 }
 
 static void store_objects(struct tasks *tasks, const Pb__Assignments *m)
@@ -312,14 +313,14 @@ static void store_objects(struct tasks *tasks, const Pb__Assignments *m)
 		if (r->spec != NULL)
 			store_copy(&tasks->registries, r->id, &r->base);
 		else
-			msg_free(omap_remove(&tasks->registries, omap_id(r->id)));
+			msg_free(omap_remove(&tasks->registries, omap_id_key(r->id)));
 	}
 }
 
 static void forget_network(struct tasks *tasks, uint64_t network_id)
 {
-	omap_remove(&tasks->networks, omap_id(network_id));
-	msg_free(omap_remove(&tasks->network_specs, omap_id(network_id)));
+	omap_remove(&tasks->networks, omap_id_key(network_id));
+	msg_free(omap_remove(&tasks->network_specs, omap_id_key(network_id)));
 	if (*tasks->env.net != NULL)
 		net_forget_network(*tasks->env.net, network_id);
 }
@@ -331,7 +332,7 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 
 		if (view->network != NULL && view->network->spec != NULL)
 			store_copy(&tasks->network_specs, view->network_id, &view->network->base);
-		omap_set(&tasks->networks, omap_id(view->network_id), tasks);
+		omap_set(&tasks->networks, omap_id_key(view->network_id), tasks);
 		if (*tasks->env.net != NULL)
 			net_apply_view(*tasks->env.net, view);
 	}
@@ -350,9 +351,9 @@ static void drop_unused_networks(struct tasks *tasks)
 
 	for (const struct task *t; (t = omap_next(&it)) != NULL;)
 		for (size_t i = 0; i < t->assignment->task->n_networks; i++)
-			omap_set(&used, omap_id(t->assignment->task->networks[i]->network_id),
+			omap_set(&used, omap_id_key(t->assignment->task->networks[i]->network_id),
 				 tasks);
-	omap_set(&used, omap_id(PB__NETWORK_ID__NETWORK_INGRESS), tasks);
+	omap_set(&used, omap_id_key(PB__NETWORK_ID__NETWORK_INGRESS), tasks);
 	it = omap_begin(&tasks->networks);
 	while (omap_next(&it) != NULL)
 		if (!omap_has(&used, it.key))
@@ -368,8 +369,8 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 		       struct omap *changed_tasks)
 {
 	const Pb__Task *task = assignment->task;
-	struct task *t = omap_get(&tasks->tasks, omap_id(task->id));
-	const Pb__Revision *revision = omap_get(&tasks->revisions, omap_id(task->revision_id));
+	struct task *t = omap_get(&tasks->tasks, omap_id_key(task->id));
+	const Pb__Revision *revision = omap_get(&tasks->revisions, omap_id_key(task->revision_id));
 
 	if (t == NULL) {
 		/* A task needs no action if it had already ended when it arrived. */
@@ -381,7 +382,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 			return;
 		}
 		t = task_new(tasks, &tasks->env, task->id);
-		omap_set(&tasks->tasks, omap_id(task->id), t);
+		omap_set(&tasks->tasks, omap_id_key(task->id), t);
 	}
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
@@ -394,13 +395,13 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
 	    task->desired > PB__TASK_STATE__TASK_RUNNING)
 		tasks_save_record(tasks, t);
-	omap_set(changed_tasks, omap_id(t->id), t);
+	omap_set(changed_tasks, omap_id_key(t->id), t);
 }
 
 static void mark_removed(struct task *t, struct omap *changed_tasks)
 {
 	t->removed = true;
-	omap_set(changed_tasks, omap_id(t->id), t);
+	omap_set(changed_tasks, omap_id_key(t->id), t);
 }
 
 /* A task that is missing from a snapshot is no longer assigned to this node. */
@@ -412,9 +413,9 @@ static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
 
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->task != NULL)
-			omap_set(&listed, omap_id(m->tasks[i]->task->id), tasks);
+			omap_set(&listed, omap_id_key(m->tasks[i]->task->id), tasks);
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
-		if (!omap_has(&listed, omap_id(t->id)))
+		if (!omap_has(&listed, omap_id_key(t->id)))
 			mark_removed(t, changed_tasks);
 	omap_fini(&listed);
 }
@@ -455,13 +456,13 @@ static void drop_unused_objects(struct tasks *tasks)
 		const Pb__ContainerSpec *spec = t->revision->task->container;
 		const Pb__Registry *registry = find_registry(tasks, spec->image);
 
-		omap_set(&used, omap_id(t->revision->id), tasks);
+		omap_set(&used, omap_id_key(t->revision->id), tasks);
 		if (registry != NULL)
-			omap_set(&used, omap_id(registry->id), tasks);
+			omap_set(&used, omap_id_key(registry->id), tasks);
 		for (size_t i = 0; i < spec->n_secrets; i++)
-			omap_set(&used, omap_id(spec->secrets[i]->object_id), tasks);
+			omap_set(&used, omap_id_key(spec->secrets[i]->object_id), tasks);
 		for (size_t i = 0; i < spec->n_configs; i++)
-			omap_set(&used, omap_id(spec->configs[i]->object_id), tasks);
+			omap_set(&used, omap_id_key(spec->configs[i]->object_id), tasks);
 	}
 	for (size_t k = 0; k < SW_COUNT(maps); k++) {
 		struct omap unused = {0};
@@ -491,7 +492,7 @@ void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m)
 	if (m->snapshot)
 		remove_unlisted_tasks(tasks, m, &changed_tasks);
 	for (size_t i = 0; i < m->n_removed_tasks; i++) {
-		struct task *t = omap_get(&tasks->tasks, omap_id(m->removed_tasks[i]));
+		struct task *t = omap_get(&tasks->tasks, omap_id_key(m->removed_tasks[i]));
 
 		if (t != NULL)
 			mark_removed(t, &changed_tasks);
@@ -513,8 +514,9 @@ void tasks_report_all(struct tasks *tasks)
 void tasks_on_container_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e)
 {
 	uint64_t id;
-	struct task *t =
-		sw_id_parse(rt_container_id(c), &id) ? omap_get(&tasks->tasks, omap_id(id)) : NULL;
+	struct task *t = sw_id_parse(rt_container_id(c), &id)
+				 ? omap_get(&tasks->tasks, omap_id_key(id))
+				 : NULL;
 
 	if (t != NULL && t->container == c && t->step < STEP_ENDED)
 		task_on_exit(t, e);
@@ -538,7 +540,7 @@ void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg)
 
 /* ---- queries ---- */
 
-struct probes *tasks_probes(const struct tasks *tasks)
+struct probes *tasks_get_probes(const struct tasks *tasks)
 {
 	return tasks->probes;
 }
@@ -562,25 +564,25 @@ bool tasks_must_wait_for_secrets(const struct tasks *tasks, const Pb__ContainerS
 
 const Pb__Secret *tasks_find_secret(const struct tasks *tasks, uint64_t id)
 {
-	return omap_get(&tasks->secrets, omap_id(id));
+	return omap_get(&tasks->secrets, omap_id_key(id));
 }
 
 const Pb__Config *tasks_find_config(const struct tasks *tasks, uint64_t id)
 {
-	return omap_get(&tasks->configs, omap_id(id));
+	return omap_get(&tasks->configs, omap_id_key(id));
 }
 
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id)
 {
-	const Pb__Network *n = omap_get(&tasks->network_specs, omap_id(id));
+	const Pb__Network *n = omap_get(&tasks->network_specs, omap_id_key(id));
 
 	return n != NULL && n->spec->internal;
 }
 
 static void *first_after(const struct omap *map, uint64_t id)
 {
-	/* omap_id(id) is the pair (id, 0), so this seeks just past it. */
-	struct omap_iter it = omap_seek(map, omap_pair(id, 1));
+	/* omap_id_key(id) is the pair (id, 0), so this seeks just past it. */
+	struct omap_iter it = omap_seek(map, omap_pair_key(id, 1));
 
 	return omap_next(&it);
 }
@@ -590,7 +592,7 @@ const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_
 	return first_after(&tasks->network_specs, after_id);
 }
 
-struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id)
+struct task *tasks_first_after_id(const struct tasks *tasks, uint64_t after_id)
 {
 	return first_after(&tasks->tasks, after_id);
 }
@@ -612,7 +614,7 @@ size_t tasks_count_running(const struct tasks *tasks)
 
 bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id)
 {
-	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
+	const struct task *t = omap_get(&tasks->tasks, omap_id_key(task_id));
 
 	return t == NULL || t->step >= STEP_ENDED ||
 	       (task_is_kept_stopped(t) && t->step != STEP_RUNNING);
@@ -639,7 +641,7 @@ void tasks_for_each_container(const struct tasks *tasks,
 struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint64_t task_id,
 						 struct sw_error *err)
 {
-	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
+	const struct task *t = omap_get(&tasks->tasks, omap_id_key(task_id));
 
 	if (t == NULL)
 		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id_format(task_id).text,

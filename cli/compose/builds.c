@@ -1,7 +1,7 @@
 /*
  * Reads each service's `build:` section for `stack deploy --build`: what to build, and what to name
- * the image. `struct compose_loader` holds the state of loading the stack files. Each file has a
- * scope: its variables, and the base folder for its relative paths.
+ * the image. A `struct compose_loader` holds the state that is needed while the stack files are
+ * loaded. Each file has a scope: its variables, and the base folder for its relative paths.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -36,7 +36,7 @@ static char **read_pairs(struct compose_loader *l, const struct yaml_node *build
 		const struct yaml_node *node = map->pairs[i].value;
 		const char *name = map->pairs[i].key->text;
 		const char *value = yaml_is_null(node)
-					    ? scope_get(scope_of_yaml_node(l, node), name)
+					    ? scope_get_var(scope_of_yaml_node(l, node), name)
 					    : node->text;
 		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", name, value) : NULL;
 
@@ -66,7 +66,7 @@ static char **read_tags(struct compose_loader *l, const struct yaml_node *build,
 	return tags;
 }
 
-char *loader_build_context_path(const struct compose_loader *l, const struct yaml_node *context)
+char *loader_resolve_build_context(const struct compose_loader *l, const struct yaml_node *context)
 {
 	if (strstr(context->text, "://") != NULL)
 		return sw_strdup(context->text);
@@ -80,7 +80,7 @@ static char *copy_text_or_empty(const struct yaml_node *map, const char *key)
 	return sw_strdup(text != NULL ? text : "");
 }
 
-/* diag_report prints the key's path in front of each message. */
+/* These messages have no subject, because diag_report prints the key's path before them. */
 static void warn_about_ignored_keys(struct compose_loader *l, const struct yaml_node *build,
 				    const struct compose_path *path)
 {
@@ -105,7 +105,7 @@ static void fill_build(struct compose_loader *l, const struct yaml_node *build,
 {
 	const struct yaml_node *context = yaml_get(build, "context");
 
-	b->context = context != NULL ? loader_build_context_path(l, context)
+	b->context = context != NULL ? loader_resolve_build_context(l, context)
 				     : scope_resolve_path(scope_of_yaml_node(l, build), ".");
 	b->dockerfile = copy_text_or_empty(build, "dockerfile");
 	b->dockerfile_inline = copy_text_or_empty(build, "dockerfile_inline");

@@ -3,7 +3,7 @@
  * type as a TYPE_* constant. A schema_level lists the keys of one kind of mapping, such as a
  * service.
  *
- * Each function that returns a node returns the normalized value, or NULL after reporting an error.
+ * Most functions here return the normalized YAML node, or report an error and return NULL.
  * Messages such as "must be a mapping" are printed after the key's path.
  */
 #include "cli/compose/check.h"
@@ -279,7 +279,7 @@ static struct yaml_node *check_object_list(struct schema_checker *c, const struc
 	size_t kept = 0;
 
 	if (n->kind != YAML_SEQ)
-		return report_wrong_type(c, n, path, schema_type_text(TYPE_LIST));
+		return report_wrong_type(c, n, path, schema_type_text(TYPE_OBJECT_LIST));
 	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
@@ -317,7 +317,7 @@ static struct yaml_node *check_value(struct schema_checker *c, const struct sche
 		return check_pairs(c, k, n, path);
 	case TYPE_NAMED_OBJECTS:
 		return check_named_objects(c, k, n, path);
-	case TYPE_LIST:
+	case TYPE_OBJECT_LIST:
 		return check_object_list(c, k, n, path);
 	case TYPE_OBJECT:
 		if (n->kind != YAML_MAP)
@@ -351,12 +351,12 @@ static bool check_key(struct schema_checker *c, const struct schema_level *level
 		diag_report(c->diag, DIAG_ERROR, pair->key, path, "is not supported: %s", k->note);
 		return false;
 	}
-	if (!from_short_form && k->since_minor != SCHEMA_COMPOSE_SPEC &&
-	    k->since_minor > c->minor_version) {
+	if (!from_short_form && k->since_minor_version != SCHEMA_COMPOSE_SPEC &&
+	    k->since_minor_version > c->minor_version) {
 		diag_report(c->diag, DIAG_ERROR, pair->key, path,
 			    "is not available in version 3.%u; "
 			    "set the version to \"3.%u\" or later, or omit the version",
-			    c->minor_version, k->since_minor);
+			    c->minor_version, k->since_minor_version);
 		return false;
 	}
 	return true;
@@ -370,8 +370,8 @@ static bool check_entry(struct schema_checker *c, const struct schema_level *lev
 	struct yaml_node *n;
 
 	if (k == NULL &&
-	    (level->unknown_keys == LEVEL_OPEN ||
-	     (level->unknown_keys == LEVEL_EXTENSIBLE && sw_skip_prefix(pair->key->text, "x-"))))
+	    (level->unknown_keys == LEVEL_ALLOWS_ANY_KEY ||
+	     (level->unknown_keys == LEVEL_ALLOWS_X_KEYS && sw_skip_prefix(pair->key->text, "x-"))))
 		return true;
 	if (!check_key(c, level, k, pair, from_short_form, path))
 		return false;
@@ -379,7 +379,7 @@ static bool check_entry(struct schema_checker *c, const struct schema_level *lev
 	if (n == NULL)
 		return false;
 	pair->value = n;
-	/* Some keys are ignored only under the rules of `docker stack deploy`, not Compose's. */
+	/* Some keys are ignored by `docker stack deploy`, but take effect under Compose's rules. */
 	if (k->support == SCHEMA_IGNORED &&
 	    (c->uses_stack_deploy_rules || !k->ignored_only_in_version_3))
 		diag_report(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);

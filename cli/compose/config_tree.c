@@ -93,7 +93,7 @@ static struct yaml_node *render_bytes(struct compose_loader *l, const char *leve
 static struct yaml_node *render_build_context(struct compose_loader *l, struct yaml_node *n)
 {
 	sw_autofree char *absolute =
-		l->uses_stack_deploy_rules ? NULL : loader_build_context_path(l, n);
+		l->uses_stack_deploy_rules ? NULL : loader_resolve_build_context(l, n);
 
 	return absolute ? yaml_new_string(l->pool, absolute, n) : n;
 }
@@ -222,7 +222,7 @@ static struct yaml_node *render_value(struct compose_loader *l, const struct sch
 		return NULL;
 	if (k->type == TYPE_NAMED_OBJECTS)
 		return n->n_children == 0 ? NULL : render_named_objects(l, k, n);
-	if (k->type == TYPE_LIST && n->kind == YAML_SEQ)
+	if (k->type == TYPE_OBJECT_LIST && n->kind == YAML_SEQ)
 		return render_list(l, k, n);
 	if (k->type == TYPE_OBJECT)
 		return n->kind == YAML_MAP ? render_mapping(l, k->sublevel, n) : NULL;

@@ -1,6 +1,6 @@
 /**
- * Helpers for converting the merged YAML tree of a stack's files to a StackSpec. Internal to this
- * folder.
+ * Helpers that convert a YAML tree to a StackSpec. The tree is the result of merging the stack's
+ * files. This header is internal to this folder.
  */
 #pragma once
 
@@ -61,9 +61,9 @@ void converter_report_error(struct converter *c, const struct yaml_node *node,
 
 void sort_pairs_by_key(Pb__KeyValue **pairs, size_t n);
 /**
- * Returns the full name of the network, volume, secret or config `object`, which is defined under
- * `key`. An explicit `name` takes precedence. Otherwise the result is `key`, prefixed with the
- * stack's name and an underscore unless the object is external. The caller frees the result.
+ * Returns the full name of `object`: a network, volume, secret or config that is defined under
+ * `key`. An explicit `name` takes precedence. Otherwise the result is "<stack>_<key>", or just the
+ * key if the object is external. The caller frees the result.
  */
 char *object_full_name(struct converter *c, const struct yaml_node *object, const char *key);
 bool object_is_external(const struct yaml_node *object);
@@ -90,7 +90,7 @@ void convert_top_level_objects(struct converter *c);
 /**
  * These functions warn about values that have no effect, and report errors for unsupported ones.
  */
-void check_service_support(struct converter *c, const struct yaml_node *service,
-			   const struct compose_path *path);
-void check_network_support(struct converter *c, const struct yaml_node *network,
-			   const struct compose_path *path);
+void report_unsupported_service_settings(struct converter *c, const struct yaml_node *service,
+					 const struct compose_path *path);
+void report_unsupported_network_settings(struct converter *c, const struct yaml_node *network,
+					 const struct compose_path *path);

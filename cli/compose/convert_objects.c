@@ -5,7 +5,7 @@
 #include "proto/container.h"
 #include "proto/msg.h"
 
-/* Docker's size limits. They are exclusive: the data must be at least one byte smaller. */
+/* Docker's size limits. The data must be strictly smaller than the limit. */
 enum {
 	SECRET_BYTES_LIMIT = 512000,
 	CONFIG_BYTES_LIMIT = 1024000,
@@ -60,7 +60,7 @@ static void convert_network(struct converter *c, const char *key, const struct y
 		msg_add_str(&c->spec->external_networks, &c->spec->n_external_networks, name);
 		return;
 	}
-	check_network_support(c, object, path);
+	report_unsupported_network_settings(c, object, path);
 	out = NEW_MESSAGE(Pb__NetworkSpec, PB__NETWORK_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->driver, driver && *driver ? driver : "overlay");
@@ -98,7 +98,7 @@ static bool read_data(struct converter *c, const struct yaml_node *object,
 		   *content = yaml_get_text(object, "content");
 	const char *variable = yaml_get_text(object, "environment");
 	struct sw_error err = {0};
-	sw_autofree char *absolute = NULL;
+	sw_autofree char *absolute_path = NULL;
 	char *data = NULL;
 	size_t len = 0;
 
@@ -111,8 +111,8 @@ static bool read_data(struct converter *c, const struct yaml_node *object,
 		return false;
 	}
 	if (variable) {
-		content = scope_get(scope_of_yaml_node(c->loader, yaml_get(object, "environment")),
-				    variable);
+		content = scope_get_var(
+			scope_of_yaml_node(c->loader, yaml_get(object, "environment")), variable);
 		if (content == NULL) {
 			converter_report_error(c, yaml_get(object, "environment"), path,
 					       "environment", "the variable %.60s is not set",
@@ -121,9 +121,9 @@ static bool read_data(struct converter *c, const struct yaml_node *object,
 		}
 	}
 	if (file) {
-		absolute = scope_resolve_path(
+		absolute_path = scope_resolve_path(
 			scope_of_yaml_node(c->loader, yaml_get(object, "file")), file);
-		if (loader_read_file(c->loader, absolute, limit_bytes, &data, &len, &err)) {
+		if (loader_read_file(c->loader, absolute_path, limit_bytes, &data, &len, &err)) {
 			converter_report_error(c, yaml_get(object, "file"), path, "file", "%s",
 					       err.msg);
 			return false;

@@ -270,7 +270,7 @@ void convert_service(struct converter *c, const char *service_key, const struct 
 	convert_networks(c, out, service_key, service, &path);
 	convert_logging(out->task, service);
 	convert_platform(c, out->task, service, &path);
-	check_service_support(c, service, &path);
+	report_unsupported_service_settings(c, service, &path);
 	convert_depends_on(c, out, service_key, service, &path);
 	msg_add(&c->spec->services, &c->spec->n_services, out);
 }

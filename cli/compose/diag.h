@@ -1,6 +1,7 @@
 /**
- * Errors and warnings about stack files, each with a position and a key path. They are printed in
- * source order, with the source line and a caret.
+ * Collects errors and warnings about stack files. Each message has a position in the file and a key
+ * path, such as services.web.ports[0]. Messages are printed in source order. Each one quotes the
+ * source line and marks the position with a caret.
  */
 #pragma once
 
@@ -21,8 +22,8 @@ enum {
 };
 
 /**
- * One step on the key path from the root of the YAML tree to a value. Each step is a local variable
- * of the function that visits that value.
+ * One step on the key path from the root of the YAML tree to a value. Steps are not allocated:
+ * each one lives on the call stack while its value is being visited.
  */
 struct compose_path {
 	const struct compose_path *parent; /* NULL for a top-level key */

@@ -204,7 +204,7 @@ bool document_read(struct compose_loader *l, const struct scope *scope, const ch
 		l->has_chosen_rules = true;
 		yaml_append_item(l->pool, docs, root);
 		if (l->uses_stack_deploy_rules) {
-			yaml_warn_extra_document(reader);
+			yaml_warn_if_more_documents(reader);
 			break;
 		}
 	}

@@ -1,6 +1,6 @@
 /**
- * Parses Compose's env file format. `.env` always has this format. So do the files that a service
- * lists under `env_file`, unless the stack file declares version 3.x.
+ * Parses Compose's env file format. The `.env` file always uses this format. So do the files listed
+ * in a service's `env_file`, unless the stack file declares version 3.x.
  *
  *	PLAIN=the rest of the line   # a comment must be preceded by a space
  *	DOUBLE="two\nlines, $VARIABLES"
@@ -22,8 +22,8 @@ struct dotenv_position {
 
 /**
  * Parses `text` and adds its variables to `variables`. The values are strings, which the caller
- * frees. A name without "=" takes its value from `env`, or is omitted if `env` has none. On
- * failure, `error_pos` receives the position of the error.
+ * frees. A name without "=" takes its value from `env`, or is omitted if `env` does not define it.
+ * On failure, `error_pos` receives the position of the error.
  */
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
 		 struct dotenv_position *error_pos, struct sw_error *err) SW_MUST_CHECK;

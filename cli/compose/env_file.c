@@ -26,7 +26,7 @@ struct env_reader {
 static const char *env_lookup(void *arg, const char *name)
 {
 	const struct env_reader *r = arg;
-	const char *value = scope_get(r->scope, name);
+	const char *value = scope_get_var(r->scope, name);
 
 	return value ? value : yaml_get_text(r->environment, name);
 }
@@ -55,7 +55,7 @@ static int parse_raw_line(struct env_reader *r, char *line, struct sw_error *err
 		*eq = 0;
 	if (*line == 0 || has_space(line))
 		return sw_fail(err, SW_EINVAL, "\"%.60s\" is not a variable name", line);
-	value = eq ? eq + 1 : scope_get(r->scope, line);
+	value = eq ? eq + 1 : scope_get_var(r->scope, line);
 	if (value)
 		free(sw_strmap_set(&r->file_variables, line, sw_strdup(value)));
 	return 0;
@@ -126,8 +126,8 @@ static struct yaml_node *resolve_value(const struct env_reader *r, const struct 
 {
 	bool has_no_value = yaml_is_null(pair->value) ||
 			    (r->loader->uses_stack_deploy_rules && *pair->value->text == 0);
-	const char *value = has_no_value ? scope_get(scope_of_yaml_node(r->loader, pair->value),
-						     pair->key->text)
+	const char *value = has_no_value ? scope_get_var(scope_of_yaml_node(r->loader, pair->value),
+							 pair->key->text)
 					 : NULL;
 
 	return value ? yaml_new_string(r->loader->pool, value, pair->value) : pair->value;
@@ -161,7 +161,7 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 		sw_strmap_set(&all_variables, environment->pairs[i].key->text,
 			      resolve_value(&r, &environment->pairs[i]));
 	for (size_t i = 0; i < all_variables.n_entries; i++)
-		n_values += yaml_value_count(all_variables.entries[i].value);
+		n_values += yaml_node_weight(all_variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->has_override_tag =
 		environment_is_reset || (environment && environment->has_override_tag);

@@ -1,6 +1,6 @@
 /**
- * Copies a parsed YAML tree, expanding its aliases, merge keys (`<<`) and variables. The copied
- * nodes keep their positions in the file.
+ * Copies a parsed YAML tree, expanding its aliases, merge keys (`<<`) and variables. Each copied
+ * node remembers where it appears in the source file.
  */
 #pragma once
 

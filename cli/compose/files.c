@@ -43,8 +43,8 @@ static char *find_first_existing_file(struct compose_loader *l, const char *fold
  */
 char **find_default_stack_files(const struct scope *cwd_scope)
 {
-	const char *compose_file = scope_get(cwd_scope, "COMPOSE_FILE");
-	const char *separator = scope_get(cwd_scope, "COMPOSE_PATH_SEPARATOR");
+	const char *compose_file = scope_get_var(cwd_scope, "COMPOSE_FILE");
+	const char *separator = scope_get_var(cwd_scope, "COMPOSE_PATH_SEPARATOR");
 	sw_autofree char *folder = sw_strdup("");
 
 	if (!sw_is_empty(compose_file))

@@ -110,7 +110,7 @@ static void check_same_version(struct compose_loader *l, const struct yaml_node 
 static void choose_stack_name(struct compose_loader *l, const struct scope *scope,
 			      const struct yaml_node *docs)
 {
-	const char *chosen = scope_get(scope, "COMPOSE_PROJECT_NAME"), *raw_name = NULL;
+	const char *chosen = scope_get_var(scope, "COMPOSE_PROJECT_NAME"), *raw_name = NULL;
 	sw_autofree char *expanded_name = NULL;
 	struct sw_error ignored; /* the error is reported later, when the file is expanded */
 

@@ -139,7 +139,7 @@ void merge_finalize(struct compose_loader *l, struct yaml_node *root);
 void loader_collect_builds(struct compose_loader *l, const char *stack_name,
 			   const struct yaml_node *root, struct compose_result *ret);
 /** Resolves a build context to an absolute path or a URL, which the caller frees. */
-char *loader_build_context_path(const struct compose_loader *l, const struct yaml_node *context);
+char *loader_resolve_build_context(const struct compose_loader *l, const struct yaml_node *context);
 /**
  * Adds the position of every service, network, volume, secret and config to ret->object_positions.
  */

@@ -84,7 +84,7 @@ void apply_profiles(struct compose_loader *l, struct yaml_node *root,
 	for (size_t i = 0; i < l->options->n_profiles; i++)
 		active_profiles = sw_strv_add(active_profiles, l->options->profiles[i]);
 	if (active_profiles == NULL)
-		active_profiles = split_profiles(scope_get(project_scope, "COMPOSE_PROFILES"));
+		active_profiles = split_profiles(scope_get_var(project_scope, "COMPOSE_PROFILES"));
 	for (size_t i = 0; i < services->n_children; i++)
 		if (is_service_active(services->pairs[i].value, active_profiles))
 			services->pairs[n_kept++] = services->pairs[i];

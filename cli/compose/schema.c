@@ -23,8 +23,8 @@
 	static const struct schema_key variable##_keys[] = {__VA_ARGS__};    \
 	static const struct schema_level variable = {title, variable##_keys, \
 						     SW_COUNT(variable##_keys), unknown_keys}
-#define LEVEL(...)            LEVEL_WITH_POLICY(LEVEL_CLOSED, __VA_ARGS__)
-#define EXTENSIBLE_LEVEL(...) LEVEL_WITH_POLICY(LEVEL_EXTENSIBLE, __VA_ARGS__)
+#define LEVEL(...)            LEVEL_WITH_POLICY(LEVEL_REJECTS_UNKNOWN_KEYS, __VA_ARGS__)
+#define EXTENSIBLE_LEVEL(...) LEVEL_WITH_POLICY(LEVEL_ALLOWS_X_KEYS, __VA_ARGS__)
 #define SPEC                  SCHEMA_COMPOSE_SPEC
 #define SUBLEVEL(l)           .sublevel = &(l)
 #define NORMALIZE(f)          .normalize = (f)
@@ -57,7 +57,7 @@ LEVEL(generic_resource, "generic_resources[]",
 LEVEL(limits, "limits", {"cpus", TYPE_TEXT, 0}, {"memory", TYPE_BYTES, 0}, {"pids", TYPE_INT, 9});
 
 LEVEL(reservations, "reservations", {"cpus", TYPE_TEXT, 0}, {"memory", TYPE_BYTES, 0},
-      {"generic_resources", TYPE_LIST, 5, SUBLEVEL(generic_resource)},
+      {"generic_resources", TYPE_OBJECT_LIST, 5, SUBLEVEL(generic_resource)},
       {"devices", TYPE_ANY, SPEC, REFUSE("use generic_resources and node labels instead")});
 
 LEVEL(resources, "resources", {"limits", TYPE_OBJECT, 0, SUBLEVEL(limits)},
@@ -69,7 +69,8 @@ LEVEL(restart_policy, "restart_policy", {"condition", TYPE_TEXT, 0}, {"delay", T
 LEVEL(preference, "preferences[]", {"spread", TYPE_TEXT, 3});
 
 LEVEL(placement, "placement", {"constraints", TYPE_TEXT_LIST, 0},
-      {"preferences", TYPE_LIST, 3, SUBLEVEL(preference)}, {"max_replicas_per_node", TYPE_INT, 8});
+      {"preferences", TYPE_OBJECT_LIST, 3, SUBLEVEL(preference)},
+      {"max_replicas_per_node", TYPE_INT, 8});
 
 LEVEL(schedule_history, "history", {"success", TYPE_INT, SPEC}, {"failure", TYPE_INT, SPEC});
 
@@ -159,7 +160,7 @@ LEVEL(include, "include[]", {"path", TYPE_TEXT_LIST, SPEC, REQUIRED},
       {"project_directory", TYPE_TEXT, SPEC}, {"env_file", TYPE_TEXT_LIST, SPEC});
 
 /* Any key is accepted here. At build time, builds.c warns about the keys that it ignores. */
-LEVEL_WITH_POLICY(LEVEL_OPEN, build, "build", {"context", TYPE_TEXT, 0},
+LEVEL_WITH_POLICY(LEVEL_ALLOWS_ANY_KEY, build, "build", {"context", TYPE_TEXT, 0},
 		  {"dockerfile", TYPE_TEXT, 0}, {"dockerfile_inline", TYPE_TEXT, 0},
 		  {"target", TYPE_TEXT, 0}, {"network", TYPE_TEXT, 0}, {"args", TYPE_PAIRS, 0},
 		  {"labels", TYPE_PAIRS, 0}, {"additional_contexts", TYPE_PAIRS, 0},
@@ -169,7 +170,7 @@ LEVEL_WITH_POLICY(LEVEL_OPEN, build, "build", {"context", TYPE_TEXT, 0},
 EXTENSIBLE_LEVEL(
 	service, "services", {"image", TYPE_TEXT, 0}, {"entrypoint", TYPE_COMMAND, 0, NULLABLE},
 	{"command", TYPE_COMMAND, 0, NULLABLE}, {"environment", TYPE_PAIRS, 0},
-	{"env_file", TYPE_LIST, 0, SUBLEVEL(env_file), NORMALIZE(normalize_env_file)},
+	{"env_file", TYPE_OBJECT_LIST, 0, SUBLEVEL(env_file), NORMALIZE(normalize_env_file)},
 	{"labels", TYPE_PAIRS, 0}, {"deploy", TYPE_OBJECT, 0, SUBLEVEL(deploy), NULLABLE},
 	{"x-cron", TYPE_OBJECT, 0, SUBLEVEL(schedule),
 	 NOTE("same as deploy.schedule, for files that other tools also read")},
@@ -183,11 +184,11 @@ EXTENSIBLE_LEVEL(
 	{"networks", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(service_network),
 	 NORMALIZE(normalize_name_list)},
 	{"network_mode", TYPE_TEXT, 0, NOTE("host, none, bridge or default")},
-	{"ports", TYPE_LIST, 0, SUBLEVEL(port), NORMALIZE(normalize_ports)},
-	{"volumes", TYPE_LIST, 0, SUBLEVEL(mount), NORMALIZE(normalize_volumes)},
+	{"ports", TYPE_OBJECT_LIST, 0, SUBLEVEL(port), NORMALIZE(normalize_ports)},
+	{"volumes", TYPE_OBJECT_LIST, 0, SUBLEVEL(mount), NORMALIZE(normalize_volumes)},
 	{"tmpfs", TYPE_TEXT_LIST, 0},
-	{"secrets", TYPE_LIST, 1, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
-	{"configs", TYPE_LIST, 3, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
+	{"secrets", TYPE_OBJECT_LIST, 1, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
+	{"configs", TYPE_OBJECT_LIST, 3, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
 	{"depends_on", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(dependency), NORMALIZE(normalize_depends_on),
 	 NOTE("a service waits for its dependencies only before its first tasks are created")},
 	{"restart", TYPE_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
@@ -262,7 +263,7 @@ LEVEL(ipam_config, "ipam.config[]", {"subnet", TYPE_TEXT, 0}, {"gateway", TYPE_T
       {"aux_addresses", TYPE_PAIRS, SPEC, WARN("addresses can't be reserved")});
 
 LEVEL(ipam, "ipam", {"driver", TYPE_TEXT, 0, NOTE("only the default driver is supported")},
-      {"config", TYPE_LIST, 0, SUBLEVEL(ipam_config)},
+      {"config", TYPE_OBJECT_LIST, 0, SUBLEVEL(ipam_config)},
       {"options", TYPE_PAIRS, SPEC, WARN("the IPAM driver has no options")});
 
 EXTENSIBLE_LEVEL(network, "networks", {"name", TYPE_TEXT, 0}, {"driver", TYPE_TEXT, 0},
@@ -301,12 +302,13 @@ static const struct schema_key top_keys[] = {
 	{"volumes", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(volume)},
 	{"secrets", TYPE_NAMED_OBJECTS, 1, SUBLEVEL(secret)},
 	{"configs", TYPE_NAMED_OBJECTS, 3, SUBLEVEL(config)},
-	{"include", TYPE_LIST, SPEC, SUBLEVEL(include), NORMALIZE(normalize_include), NULLABLE},
+	{"include", TYPE_OBJECT_LIST, SPEC, SUBLEVEL(include), NORMALIZE(normalize_include),
+	 NULLABLE},
 	{"models", TYPE_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
 };
 
 const struct schema_level schema_top_level = {"top level", top_keys, SW_COUNT(top_keys),
-					      LEVEL_EXTENSIBLE};
+					      LEVEL_ALLOWS_X_KEYS};
 
 const struct schema_key *schema_find(const struct schema_level *level, const char *name)
 {
@@ -351,7 +353,7 @@ const char *schema_type_text(enum schema_type t)
 		[TYPE_PAIRS] = "a mapping or a list of KEY=VALUE",
 		[TYPE_OBJECT] = "a mapping",
 		[TYPE_NAMED_OBJECTS] = "a mapping of names",
-		[TYPE_LIST] = "a list",
+		[TYPE_OBJECT_LIST] = "a list",
 	};
 
 	return texts[t];
@@ -373,7 +375,7 @@ void schema_walk(const struct schema_level *root,
 			const struct schema_key *k = &current.level->keys[i];
 			sw_autofree char *path = sw_asprintf("%s%s", current.prefix, k->name);
 			const char *suffix = k->type == TYPE_NAMED_OBJECTS ? ".*."
-					     : k->type == TYPE_LIST        ? "[]."
+					     : k->type == TYPE_OBJECT_LIST ? "[]."
 									   : ".";
 
 			visit(arg, path, k);

@@ -26,7 +26,7 @@ enum schema_type {
 	TYPE_PAIRS,         /* a mapping of single values, or a list of KEY=VALUE */
 	TYPE_OBJECT,        /* a mapping with the keys of `sublevel` */
 	TYPE_NAMED_OBJECTS, /* a mapping from user-chosen names to TYPE_OBJECT values */
-	TYPE_LIST,          /* a list in which each item is a TYPE_OBJECT */
+	TYPE_OBJECT_LIST,   /* a list in which each item is a TYPE_OBJECT */
 };
 
 /** What happens when a file uses a key. */
@@ -36,7 +36,7 @@ enum schema_support {
 	SCHEMA_REFUSED,  /* rejected, with an error that gives a reason or an alternative */
 };
 
-/* Special values of schema_key.since_minor, below. The latest file format is version 3.13. */
+/* Special values of schema_key.since_minor_version. The latest file format is version 3.13. */
 enum { SCHEMA_COMPOSE_SPEC = 255, SCHEMA_LATEST_MINOR = 13 };
 
 struct schema_key {
@@ -46,9 +46,9 @@ struct schema_key {
 	 * The minor version of the file format that introduced the key (4 means 3.4), or
 	 * SCHEMA_COMPOSE_SPEC if the key comes from the Compose specification.
 	 */
-	unsigned char since_minor;
+	unsigned char since_minor_version;
 	enum schema_support support;
-	/* The nested keys of a TYPE_OBJECT, TYPE_NAMED_OBJECTS or TYPE_LIST. */
+	/* The nested keys of a TYPE_OBJECT, TYPE_NAMED_OBJECTS or TYPE_OBJECT_LIST. */
 	const struct schema_level *sublevel;
 	/*
 	 * Expands a short form, such as the port "80:80", before the type is checked. Returns NULL
@@ -73,10 +73,10 @@ struct schema_level {
 	const struct schema_key *keys;
 	size_t n_keys;
 	enum {
-		LEVEL_CLOSED,     /* unknown keys are errors */
-		LEVEL_EXTENSIBLE, /* x-… keys are allowed */
-		LEVEL_OPEN,       /* any key is allowed */
-	} unknown_keys;           /* the policy for keys that are not in the table */
+		LEVEL_REJECTS_UNKNOWN_KEYS, /* unknown keys are errors */
+		LEVEL_ALLOWS_X_KEYS,        /* x-… keys are allowed */
+		LEVEL_ALLOWS_ANY_KEY,       /* any key is allowed */
+	} unknown_keys;                     /* the policy for keys that are not in the table */
 };
 
 extern const struct schema_level schema_top_level;

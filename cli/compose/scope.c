@@ -9,7 +9,7 @@
 
 enum { DOTENV_BYTES_MAX = 1 << 20 };
 
-const char *scope_get(const struct scope *s, const char *name)
+const char *scope_get_var(const struct scope *s, const char *name)
 {
 	const struct compose_loader *l = s->loader;
 	const char *value;
@@ -17,7 +17,7 @@ const char *scope_get(const struct scope *s, const char *name)
 	if (l->stack_name && sw_streq(name, "COMPOSE_PROJECT_NAME"))
 		return l->stack_name;
 	if (s->outer)
-		value = scope_get(s->outer, name);
+		value = scope_get_var(s->outer, name);
 	else
 		value = l->options->getenv ? l->options->getenv(l->options->arg, name)
 					   : getenv(name);
@@ -26,7 +26,7 @@ const char *scope_get(const struct scope *s, const char *name)
 
 static const char *getenv_from_scope(void *arg, const char *name)
 {
-	return scope_get(arg, name);
+	return scope_get_var(arg, name);
 }
 
 struct scope *scope_new(struct compose_loader *l, const struct scope *outer, const char *dir)
@@ -85,7 +85,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 
 void scope_read_default_env_file(struct scope *s, const struct yaml_node *referrer)
 {
-	const char *disabled = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
+	const char *disabled = scope_get_var(s, "COMPOSE_DISABLE_ENV_FILE");
 
 	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
 		scope_read_env_file(s, ".env", referrer, false /* required */);
@@ -126,8 +126,9 @@ char *scope_dirname(const char *path)
 
 char *scope_resolve_path(const struct scope *s, const char *path)
 {
-	const char *home =
-		path[0] == '~' && (path[1] == 0 || path[1] == '/') ? scope_get(s, "HOME") : NULL;
+	const char *home = path[0] == '~' && (path[1] == 0 || path[1] == '/')
+				   ? scope_get_var(s, "HOME")
+				   : NULL;
 	bool has_drive_letter = isalpha((unsigned char)path[0]) && path[1] == ':' &&
 				(path[2] == '\\' || path[2] == '/');
 	char *absolute;

@@ -18,7 +18,7 @@ struct scope {
 	 * precedence over `vars`.
 	 */
 	const struct scope *outer;
-	char *dir;                  /* absolute */
+	char *dir;                  /* the base folder, as an absolute path */
 	struct sw_strmap vars;      /* variables from env files: name -> value */
 	struct interpolate_env env; /* lets interpolation look up this scope's variables */
 };
@@ -44,7 +44,7 @@ void scope_read_default_env_file(struct scope *s, const struct yaml_node *referr
 /** Returns the scope of the file that a YAML node comes from. */
 const struct scope *scope_of_yaml_node(const struct compose_loader *l, const struct yaml_node *n);
 /** Returns the value of a variable, or NULL if it is not set. */
-const char *scope_get(const struct scope *s, const char *name);
+const char *scope_get_var(const struct scope *s, const char *name);
 /** Resolves a path against the scope's folder, and expands "~". The caller frees the result. */
 char *scope_resolve_path(const struct scope *s, const char *path);
 /** Returns the folder part of an absolute path. The caller frees the result. */

@@ -1,4 +1,4 @@
-/* Parses the notations for published ports. */
+/* Parses published ports, written as "8080:80" or as "published=8080,target=80". */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/spec.h"
@@ -53,7 +53,7 @@ static bool parse_range(const char *s, struct port_range *ret)
 }
 
 /* Removes any brackets around `s` in place, and returns whether the result is an IP address. */
-static bool unbracket_and_check_ip(char *s)
+static bool strip_brackets_and_check_ip(char *s)
 {
 	unsigned char binary[16];
 	size_t n = strlen(s);
@@ -129,7 +129,7 @@ int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct s
 			       "where each port is a number from 1 to 65535 "
 			       "or a range such as 80-89",
 			       s);
-	if (ip && !unbracket_and_check_ip(ip))
+	if (ip && !strip_brackets_and_check_ip(ip))
 		return sw_fail(err, SW_EINVAL, "\"%s\" in port \"%s\" is not an IP address", ip, s);
 	if (!sw_is_empty(published_text) && !parse_range(published_text, &published))
 		return sw_fail(err, SW_EINVAL,

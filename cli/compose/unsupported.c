@@ -145,8 +145,8 @@ static void check_logging(struct converter *c, const struct yaml_node *service,
 					 "only max-size and max-file are supported", &key_path);
 }
 
-void check_service_support(struct converter *c, const struct yaml_node *service,
-			   const struct compose_path *path)
+void report_unsupported_service_settings(struct converter *c, const struct yaml_node *service,
+					 const struct compose_path *path)
 {
 	check_value_rules(c, service, path);
 	check_security_options(c, service, path);
@@ -167,8 +167,8 @@ static void check_mtu(struct converter *c, const struct yaml_node *network,
 				       mtu);
 }
 
-void check_network_support(struct converter *c, const struct yaml_node *network,
-			   const struct compose_path *path)
+void report_unsupported_network_settings(struct converter *c, const struct yaml_node *network,
+					 const struct compose_path *path)
 {
 	const char *driver = yaml_get_text(network, "driver");
 

@@ -185,9 +185,9 @@ const char *yaml_kind_name(const struct yaml_node *n)
 	return yaml_is_null(n) ? "nothing" : "a single value";
 }
 
-size_t yaml_value_count(const struct yaml_node *n)
+size_t yaml_node_weight(const struct yaml_node *n)
 {
-	return 1 + n->len / 64; /* every 64 bytes of text count as one more value */
+	return 1 + n->len / 64; /* every 64 bytes of text add 1 to the weight */
 }
 
 /* ---- building the tree from libyaml's events ---- */
@@ -219,8 +219,8 @@ static void fail_at(struct yaml_reader *r, const yaml_mark_t *mark, const char *
 	r->failed = true;
 }
 
-static struct yaml_node *new_node_at_event(struct yaml_reader *r, enum yaml_kind kind,
-					   const yaml_event_t *e)
+static struct yaml_node *new_node_from_event(struct yaml_reader *r, enum yaml_kind kind,
+					     const yaml_event_t *e)
 {
 	struct yaml_node *n;
 
@@ -294,7 +294,7 @@ static void attach_node(struct yaml_reader *r, struct yaml_node *n, const yaml_e
 	}
 }
 
-static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_event_t *e)
+static void begin_collection(struct yaml_reader *r, struct yaml_node *n, const yaml_event_t *e)
 {
 	if (r->depth >= YAML_DEPTH_MAX) {
 		fail_at(r, &e->start_mark, "values are nested more than 64 levels deep");
@@ -315,10 +315,10 @@ static int compare_pair_keys(const void *pa, const void *pb)
 }
 
 /*
- * Reports repeated keys, including `<<`. The keys are sorted first, to avoid comparing every key of
- * a long mapping with every other.
+ * Reports repeated keys, including the merge key `<<`. The keys are sorted first, to avoid
+ * comparing every key of a long mapping with every other.
  */
-static void check_duplicates(struct yaml_reader *r, const struct yaml_node *map)
+static void check_duplicate_keys(struct yaml_reader *r, const struct yaml_node *map)
 {
 	sw_autofree const struct yaml_pair **sorted = NULL;
 
@@ -339,7 +339,7 @@ static void check_duplicates(struct yaml_reader *r, const struct yaml_node *map)
 	}
 }
 
-static void close_node(struct yaml_reader *r, const yaml_event_t *e)
+static void end_collection(struct yaml_reader *r, const yaml_event_t *e)
 {
 	struct yaml_node *n = r->stack[--r->depth];
 
@@ -347,7 +347,7 @@ static void close_node(struct yaml_reader *r, const yaml_event_t *e)
 	n->end_line = (uint32_t)e->end_mark.line + 1;
 	n->end_col = (uint32_t)e->end_mark.column + 1;
 	if (n->kind == YAML_MAP)
-		check_duplicates(r, n);
+		check_duplicate_keys(r, n);
 }
 
 static void read_tag(struct yaml_node *n, const yaml_char_t *tag)
@@ -360,14 +360,14 @@ static void read_tag(struct yaml_node *n, const yaml_char_t *tag)
 
 static void handle_scalar(struct yaml_reader *r, const yaml_event_t *e)
 {
-	struct yaml_node *n = new_node_at_event(r, YAML_SCALAR, e);
+	struct yaml_node *n = new_node_from_event(r, YAML_SCALAR, e);
 	const char *text = (const char *)e->data.scalar.value;
 	const char *tag = (const char *)e->data.scalar.tag;
 
 	if (n == NULL)
 		return;
 	if (memchr(text, 0, e->data.scalar.length)) {
-		fail_at(r, &e->start_mark, "a value may not contain a zero byte");
+		fail_at(r, &e->start_mark, "a value must not contain a zero byte");
 		return;
 	}
 	n->len = e->data.scalar.length;
@@ -382,7 +382,7 @@ static void handle_scalar(struct yaml_reader *r, const yaml_event_t *e)
 static void handle_collection(struct yaml_reader *r, const yaml_event_t *e, enum yaml_kind kind)
 {
 	bool is_seq = kind == YAML_SEQ;
-	struct yaml_node *n = new_node_at_event(r, kind, e);
+	struct yaml_node *n = new_node_from_event(r, kind, e);
 
 	if (n == NULL)
 		return;
@@ -390,7 +390,7 @@ static void handle_collection(struct yaml_reader *r, const yaml_event_t *e, enum
 	add_anchor(r, is_seq ? e->data.sequence_start.anchor : e->data.mapping_start.anchor, n);
 	attach_node(r, n, e);
 	if (!r->failed)
-		open_node(r, n, e);
+		begin_collection(r, n, e);
 }
 
 /* Handles one event from libyaml. Returns true at the end of the document. */
@@ -410,7 +410,7 @@ static bool handle_event(struct yaml_reader *r, const yaml_event_t *e)
 		return false;
 	case YAML_SEQUENCE_END_EVENT:
 	case YAML_MAPPING_END_EVENT:
-		close_node(r, e);
+		end_collection(r, e);
 		return false;
 	case YAML_ALIAS_EVENT:
 		n = find_anchor(r, e);
@@ -488,7 +488,7 @@ bool yaml_next_document(struct yaml_reader *r, struct yaml_node **ret)
 	return !r->failed;
 }
 
-void yaml_warn_extra_document(struct yaml_reader *r)
+void yaml_warn_if_more_documents(struct yaml_reader *r)
 {
 	yaml_event_t e;
 

@@ -13,7 +13,7 @@ enum {
 	YAML_FILE_NODES_MAX = 100000, /* nodes in one file, before aliases are expanded */
 	/*
 	 * The maximum number of values in all files combined, including the copies made by aliases,
-	 * `<<` and `extends`. See yaml_value_count.
+	 * `<<` and `extends`. See yaml_node_weight.
 	 */
 	YAML_VALUES_MAX = 1000000,
 	YAML_MAP_KEYS_MAX = 10000, /* keys in one mapping */
@@ -67,7 +67,7 @@ struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file
  */
 bool yaml_next_document(struct yaml_reader *r, struct yaml_node **ret);
 /** Warns that the next document, if there is one, is ignored. */
-void yaml_warn_extra_document(struct yaml_reader *r);
+void yaml_warn_if_more_documents(struct yaml_reader *r);
 void yaml_close(struct yaml_reader *r);
 
 /** These two functions create a node at the position of `origin` (which may be NULL). */
@@ -96,4 +96,4 @@ const char *yaml_kind_name(const struct yaml_node *n);
  * Returns how much the node counts towards YAML_VALUES_MAX, not including its children. Most nodes
  * count as one value, but a long string counts as several.
  */
-size_t yaml_value_count(const struct yaml_node *n);
+size_t yaml_node_weight(const struct yaml_node *n);

@@ -10,7 +10,7 @@ struct dashboard {
 	struct dashboard_config config;
 	char key[2 * KEY_BYTES + 1]; /* the access key, in hex; the page must send it */
 	unsigned n_load_jobs;        /* stack files being loaded, each on its own thread */
-	uint64_t next_warning_ms;    /* no warning about a wrong key until uv_now() reaches this */
+	uint64_t next_warning_ms;    /* earliest uv_now() for the next wrong-key warning */
 };
 
 /** Takes over a request that was upgraded to a WebSocket. */

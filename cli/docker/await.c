@@ -137,7 +137,8 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 	a->method = method;
 	a->reply = msg_new(cli_methods[method].reply_type);
 	if (method == METHOD_List)
-		a->object_type = client_kind_descriptor(((const Pb__ListRequest *)message)->kind);
+		a->object_type =
+			client_descriptor_for_kind(((const Pb__ListRequest *)message)->kind);
 	a->stream =
 		rpc_call(method < MANAGER_METHOD_COUNT ? r->dockerd->manager : r->dockerd->agent,
 			 &cli_methods[method], timeout_ms, &ops, a);

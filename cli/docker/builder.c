@@ -146,7 +146,7 @@ static bool relay_on_data(struct relay *relay, const void *p, size_t n)
 {
 	struct builder *b = container_of(relay, struct builder, relay);
 
-	if (b->request->output_is_full)
+	if (b->request->output_buffer_full)
 		return false;
 	sw_buf_add(&b->partial_line, p, n);
 	for (const char *end;

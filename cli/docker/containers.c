@@ -1,8 +1,8 @@
 /*
  * Finds, lists and inspects containers for the Docker API.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * At first, an await_* call just starts an RPC and returns no result. When the answer arrives, the
+ * handler runs again from the top, and this time the call returns the answer (see request.h).
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -14,8 +14,8 @@
 /* ---- lookups ---- */
 
 /*
- * Asks this node's agent for the container `ref` or, if `ref` is "", for one page of all its
- * containers.
+ * Asks this node's agent for the container `ref` or, if `ref` is "", for one page of its container
+ * list.
  */
 static const Pb__ContainersReply *await_containers(struct request *r, const char *ref,
 						   uint64_t after_task_id)
@@ -208,10 +208,10 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 			filter_allows_either(r, "volume", spec->container->mounts[i]->source,
 					     spec->container->mounts[i]->target);
 	for (size_t i = 0; (ancestor = filters_value(r->filters, "ancestor", i)) != NULL; i++)
-		matches_image |= image_equal_ignoring_digest(ancestor, container_image(c));
+		matches_image |= image_equal_ignoring_digest(ancestor, container_image_name(c));
 	return matches_network && matches_volume && matches_image &&
 	       request_filters_match(r, summary) &&
-	       filters_allow_flag(r->filters, "is-task", spec->standalone == NULL) &&
+	       filters_match_bool(r->filters, "is-task", spec->standalone == NULL) &&
 	       filters_allow(r->filters, "exited", FILTER_EQUAL,
 			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? exit_code : "") &&
 	       (filters_allow(r->filters, "name", FILTER_PATTERN, name) ||

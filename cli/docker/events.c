@@ -17,15 +17,15 @@ enum { PAST_EVENTS_TIMEOUT_MS = 10000, BUFFERED_EVENTS_MAX = 10000 };
 enum { AGENT_STREAM, MANAGER_STREAM }; /* indexes in r->streams */
 
 struct events_state {
-	int64_t since_ms, until_ms; /* Unix times; until_ms is 0 if there is no end time */
-	bool follow_cluster;        /* also follow the cluster's events, from the manager */
+	int64_t since_ms, until_ms;  /* Unix times; until_ms is 0 if there is no end time */
+	bool include_cluster_events; /* also follow the cluster's events, from the manager */
 	/* bit mask of the streams that have not sent all their past events yet */
 	unsigned streams_catching_up;
 	/* events in JSON, held until the response starts; sorted by time, then by arrival */
 	struct omap buffered;
 	bool replaying; /* the manager is sending past events, which may be duplicates */
 	/*
-	 * The ID and time of the latest cluster event, from which a new watch resumes.
+	 * The ID and time of the latest cluster event. A reopened stream resumes from there.
 	 */
 	uint64_t last_event_id;
 	int64_t resume_from_ms;
@@ -82,9 +82,10 @@ static void free_buffered_events(struct request *r)
 }
 
 /*
- * Sends the headers, if not yet sent, and the buffered events. Ends the response if the `until`
- * time has passed. The headers are normally held back until the streams have caught up, because a
- * client that has received them assumes that it will not miss any further events.
+ * Sends the HTTP headers unless they have already been sent, and then sends the buffered events.
+ * Ends the response if the `until` time has passed. The headers are normally held back until the
+ * streams have caught up, because a client takes them as a promise that it will not miss any
+ * further events.
  */
 static void flush_events(struct request *r)
 {
@@ -117,7 +118,7 @@ static void handle_event(struct request *r, const Pb__Event *e)
 		reply_line(r, take_ptr(&event));
 	else
 		omap_set(&state->buffered,
-			 omap_pair((uint64_t)e->created_ms, omap_count(&state->buffered)),
+			 omap_pair_key((uint64_t)e->created_ms, omap_count(&state->buffered)),
 			 take_ptr(&event));
 }
 
@@ -174,7 +175,7 @@ static void events_on_tick(struct request *r)
 {
 	const struct events_state *state = r->state;
 
-	if (state->follow_cluster && r->streams[MANAGER_STREAM] == NULL)
+	if (state->include_cluster_events && r->streams[MANAGER_STREAM] == NULL)
 		watch_cluster(r);
 	if (r->reply_format != REPLY_NOT_STARTED ||
 	    uv_now(r->dockerd->loop) - r->start_ms > PAST_EVENTS_TIMEOUT_MS)
@@ -182,7 +183,7 @@ static void events_on_tick(struct request *r)
 	sw_timer_set(&r->timer, TICK_MS);
 }
 
-void events_follow(struct request *r)
+void events_start_stream(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = events_on_message,
 							   .on_end = events_on_end,
@@ -194,7 +195,7 @@ void events_follow(struct request *r)
 	bool only_containers = filters_value(r->filters, "type", 1) == NULL &&
 			       sw_streq(filters_value(r->filters, "type", 0) ?: "", "container");
 
-	state.follow_cluster = await_is_manager(r) && !only_containers;
+	state.include_cluster_events = await_is_manager(r) && !only_containers;
 	if (!request_can_continue(r))
 		return;
 	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;
@@ -204,7 +205,7 @@ void events_follow(struct request *r)
 	 * epoch.
 	 */
 	state.resume_from_ms = state.since_ms ?: message.include_past;
-	state.streams_catching_up = 1U << AGENT_STREAM | (unsigned)state.follow_cluster
+	state.streams_catching_up = 1U << AGENT_STREAM | (unsigned)state.include_cluster_events
 								 << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);
 	stream_open(r, &callbacks, METHOD_ContainerEvents, &message);

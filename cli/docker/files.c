@@ -40,14 +40,14 @@ static json_t *nth_file_to_json(struct request *r, size_t i, const void *arg)
 		       : NULL;
 }
 
-void files_list(struct request *r)
+void secret_or_config_list(struct request *r)
 {
 	struct object_list all = await_list(r, requested_kind(r)->object_kind, 0);
 
 	reply_list(r, all.n_items, nth_file_to_json, &all, sizeof all);
 }
 
-void files_inspect(struct request *r)
+void secret_or_config_inspect(struct request *r)
 {
 	const ProtobufCMessage *object =
 		await_object(r, requested_kind(r)->object_kind, r->name_from_url);
@@ -56,7 +56,7 @@ void files_inspect(struct request *r)
 		reply_json(r, 200, docker_object_json(object, &r->json_context));
 }
 
-void files_create(struct request *r)
+void secret_or_config_create(struct request *r)
 {
 	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretCreateRequest *req = msg_new(cli_methods[kind->create].request_type);
@@ -72,7 +72,7 @@ void files_create(struct request *r)
  * In Docker, an update can only change the labels. Here it can change the data too, in which case
  * the services that use the data are updated.
  */
-void files_update(struct request *r)
+void secret_or_config_update(struct request *r)
 {
 	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].request_type);
@@ -93,7 +93,7 @@ void files_update(struct request *r)
 	reply_empty(r, 200);
 }
 
-void files_remove(struct request *r)
+void secret_or_config_remove(struct request *r)
 {
 	await_rpc_by_ref(r, requested_kind(r)->remove, r->name_from_url);
 	reply_empty(r, 204);

@@ -54,7 +54,7 @@ const Pb__ImageListReply *list_local_images(struct request *r);
  * Returns "repository:tag" or "repository@digest", using the query parameter `tag`. Without that
  * parameter, returns just the repository. The caller frees the result.
  */
-char *image_with_tag(const struct request *r, const char *repository);
+char *image_name_with_tag(const struct request *r, const char *repository);
 
 /* ---- volumes.c ---- */
 

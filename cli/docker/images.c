@@ -1,14 +1,15 @@
 /*
  * The /images endpoints of the Docker API, which operate on this host's images.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * On the first call, an await_* function starts an RPC and returns NULL. When the answer arrives,
+ * the handler runs again from the top, and this time the function returns the answer (see
+ * request.h).
  */
 #include "cli/docker/find.h"
 #include "cli/human.h"
 #include "proto/image_name.h"
 
-static const void *await_about_image(struct request *r, enum cli_method method, const char *name)
+static const void *await_image_rpc(struct request *r, enum cli_method method, const char *name)
 {
 	Pb__ImageRef req = PB__IMAGE_REF__INIT;
 	const void *reply;
@@ -32,7 +33,7 @@ static const void *await_about_image(struct request *r, enum cli_method method, 
 
 json_t *find_image(struct request *r, const char *name)
 {
-	const Pb__ImageInspectReply *reply = await_about_image(r, METHOD_ImageInspect, name);
+	const Pb__ImageInspectReply *reply = await_image_rpc(r, METHOD_ImageInspect, name);
 
 	return reply != NULL ? docker_image_json(reply->json) : NULL;
 }
@@ -44,7 +45,7 @@ const Pb__ImageListReply *list_local_images(struct request *r)
 	return await_rpc(r, METHOD_ImageList, &req);
 }
 
-char *image_with_tag(const struct request *r, const char *repository)
+char *image_name_with_tag(const struct request *r, const char *repository)
 {
 	const char *tag = request_param(r, "tag");
 
@@ -74,12 +75,12 @@ static size_t keep_matching_names(const struct request *r, json_t *names)
 	return json_array_size(names);
 }
 
-static json_t *make_image_item(struct request *r, size_t i, const void *arg)
+static json_t *make_image_list_entry(struct request *r, size_t i, const void *arg)
 {
 	sw_autojson json_t *summary =
 		docker_image_summary(((const Pb__ImageListReply *)arg)->images[i]);
 
-	if (!filters_allow_flag(r->filters, "dangling", !is_set_at_path(summary, "RepoTags")))
+	if (!filters_match_bool(r->filters, "dangling", !is_set_at_path(summary, "RepoTags")))
 		return NULL;
 	if (filters_value(r->filters, "reference", 0) != NULL &&
 	    keep_matching_names(r, json_at_path(summary, "RepoTags")) +
@@ -97,7 +98,7 @@ void images_list(struct request *r)
 		set_json_at_path(r->filters, "reference",
 				 json_pack("[o]", text_to_json(request_param(r, "filter"))));
 	if (all != NULL)
-		reply_list(r, all->n_images, make_image_item, all, sizeof *all);
+		reply_list(r, all->n_images, make_image_list_entry, all, sizeof *all);
 }
 
 void images_inspect(struct request *r)
@@ -108,7 +109,7 @@ void images_inspect(struct request *r)
 void images_history(struct request *r)
 {
 	const Pb__ImageInspectReply *reply =
-		await_about_image(r, METHOD_ImageHistory, r->name_from_url);
+		await_image_rpc(r, METHOD_ImageHistory, r->name_from_url);
 	json_t *list = reply != NULL ? json_loads(reply->json, 0, NULL) : NULL;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
@@ -128,7 +129,7 @@ void images_history(struct request *r)
 
 void images_tag(struct request *r)
 {
-	sw_autofree char *target = image_with_tag(r, request_param(r, "repo"));
+	sw_autofree char *target = image_name_with_tag(r, request_param(r, "repo"));
 	Pb__ImageTagRequest req = PB__IMAGE_TAG_REQUEST__INIT;
 
 	req.source = r->name_from_url;
@@ -143,7 +144,7 @@ void images_tag(struct request *r)
  */
 static bool remove_image(struct request *r, const char *name, json_t *report)
 {
-	const Pb__ImageRemoveReply *reply = await_about_image(r, METHOD_ImageRemove, name);
+	const Pb__ImageRemoveReply *reply = await_image_rpc(r, METHOD_ImageRemove, name);
 
 	if (reply == NULL)
 		return false;
@@ -173,7 +174,7 @@ static bool is_image_in_use(const Pb__ImageSummary *image, const Pb__Container *
 
 void images_prune(struct request *r)
 {
-	bool include_tagged = !filters_allow_flag(r->filters, "dangling", true);
+	bool include_tagged = !filters_match_bool(r->filters, "dangling", true);
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImageListReply *all = list_local_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
@@ -248,7 +249,7 @@ void images_load(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = load_on_message,
 							   .on_data = load_on_data};
-	sw_autofree char *name = image_with_tag(r, request_param(r, "repo"));
+	sw_autofree char *name = image_name_with_tag(r, request_param(r, "repo"));
 	const char *source = request_param(r, "fromSrc");
 	Pb__ImageLoadRequest req = PB__IMAGE_LOAD_REQUEST__INIT;
 

@@ -130,7 +130,7 @@ bool filters_allow(const json_t *filters, const char *key, enum filter_match mat
 	return i == 0;
 }
 
-bool filters_allow_flag(const json_t *filters, const char *key, bool value)
+bool filters_match_bool(const json_t *filters, const char *key, bool value)
 {
 	const char *text = filters_value(filters, key, 0);
 
@@ -184,7 +184,8 @@ bool query_parse_time(const char *text, int64_t *ret_ms)
 	char *end;
 	double seconds = strtod(text ?: "", &end);
 
-	if (*end != 0 || !(seconds >= 0 && seconds < 9e9)) /* must fit in 64 bits as nanoseconds */
+	/* A time beyond the limit could overflow a 64-bit count of nanoseconds. */
+	if (*end != 0 || !(seconds >= 0 && seconds < 9e9))
 		return false;
 	*ret_ms = (int64_t)(seconds * 1000);
 	return true;

@@ -41,7 +41,7 @@ bool filters_allow(const json_t *filters, const char *key, enum filter_match mat
 /**
  * True if `filters` lacks the key, or if the key's first value, read as a boolean, equals `value`.
  */
-bool filters_allow_flag(const json_t *filters, const char *key, bool value);
+bool filters_match_bool(const json_t *filters, const char *key, bool value);
 /** Whether `labels`, a JSON object, matches all of the key's values (see FILTER_LABEL). */
 bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels);
 /** Whether the object passes all the filters in `known_filters` that have a JSON path. */

@@ -35,7 +35,7 @@ void registry_login(struct request *r)
  */
 void registry_save_credentials_from_request(struct request *r, const char *image)
 {
-	sw_autofree char *auth = request_get_credentials(r), *host = image_registry_host(image);
+	sw_autofree char *auth = request_get_registry_auth(r), *host = image_registry_host(image);
 	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;
 	Pb__RegistrySpec spec = PB__REGISTRY_SPEC__INIT;
 
@@ -60,7 +60,7 @@ void registry_save_credentials_from_request(struct request *r, const char *image
  */
 void registry_resolve(struct request *r)
 {
-	sw_autofree char *auth = request_get_credentials(r);
+	sw_autofree char *auth = request_get_registry_auth(r);
 	Pb__ImageResolveRequest req = PB__IMAGE_RESOLVE_REQUEST__INIT;
 	Pb__ImageToResolve image = PB__IMAGE_TO_RESOLVE__INIT;
 	const Pb__ImageResolveReply *reply;
@@ -101,7 +101,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ImageProgress *p = (const Pb__ImageProgress *)m;
-	sw_autofree char *full_name = image_with_tag(r, request_param(r, "fromImage")),
+	sw_autofree char *full_name = image_name_with_tag(r, request_param(r, "fromImage")),
 			 *name = image_familiar_name(full_name);
 
 	if (r->reply_format == REPLY_NOT_STARTED)
@@ -125,8 +125,8 @@ static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 static void pull_image(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = pull_on_message};
-	sw_autofree char *name = image_with_tag(r, request_param(r, "fromImage")),
-			 *auth = request_get_credentials(r);
+	sw_autofree char *name = image_name_with_tag(r, request_param(r, "fromImage")),
+			 *auth = request_get_registry_auth(r);
 	sw_autojson json_t *previous = find_image(r, name);
 	Pb__ImagePullRequest req = PB__IMAGE_PULL_REQUEST__INIT;
 
@@ -179,8 +179,8 @@ static void push_on_message(struct request *r, const ProtobufCMessage *m)
 void registry_push(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = push_on_message};
-	sw_autofree char *name = image_with_tag(r, r->name_from_url),
-			 *auth = request_get_credentials(r);
+	sw_autofree char *name = image_name_with_tag(r, r->name_from_url),
+			 *auth = request_get_registry_auth(r);
 	sw_autojson json_t *image = find_image(r, name);
 	Pb__ImagePushRequest req = PB__IMAGE_PUSH_REQUEST__INIT;
 

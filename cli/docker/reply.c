@@ -107,7 +107,7 @@ void reply_hijack(struct request *r, bool tty)
 void reply_bytes(struct request *r, const void *p, size_t n)
 {
 	if (!r->finished)
-		r->output_is_full = !http_write(r->http, p, n);
+		r->output_buffer_full = !http_write(r->http, p, n);
 }
 
 /* Each line is sent as one HTTP chunk, because docker-py parses each chunk on its own. */
@@ -187,7 +187,7 @@ static void list_write_batch(struct request *r)
 {
 	struct list_writer *l = r->state;
 
-	for (int i = 0; i < ITEMS_PER_BATCH && l->next_index < l->n_items && !r->output_is_full;
+	for (int i = 0; i < ITEMS_PER_BATCH && l->next_index < l->n_items && !r->output_buffer_full;
 	     i++) {
 		sw_autojson json_t *j = l->make_item(r, l->next_index++, l->arg);
 		sw_autofree char *text = NULL;
@@ -201,13 +201,13 @@ static void list_write_batch(struct request *r)
 		reply_bytes(r, "]\n", 2);
 		reply_end(r, NULL);
 	} else {
-		sw_timer_set(&r->timer, r->output_is_full ? STALL_TIMEOUT_MS : 1);
+		sw_timer_set(&r->timer, r->output_buffer_full ? STALL_TIMEOUT_MS : 1);
 	}
 }
 
 static void list_on_timer(struct request *r)
 {
-	if (r->output_is_full)
+	if (r->output_buffer_full)
 		reply_end(r, &(struct sw_error){.code = SW_ETIMEOUT});
 	else
 		list_write_batch(r);

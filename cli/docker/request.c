@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 
-enum { REQUEST_BODY_BYTES_MAX = 4 << 20 }; /* fits the largest Docker config, in base64 */
+enum { REQUEST_BODY_BYTES_MAX = 4 << 20 }; /* enough for the largest config, in base64 */
 /*
  * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. The
  * stream's queue can hold far more than that, so the next message always fits.
@@ -73,7 +73,7 @@ uint64_t request_get_object_version(struct request *r)
 	return (uint64_t)version;
 }
 
-char *request_get_credentials(struct request *r)
+char *request_get_registry_auth(struct request *r)
 {
 	char *auth = NULL;
 
@@ -97,7 +97,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 
 	if (!r->finished && r->callbacks->on_message != NULL)
 		r->callbacks->on_message(r, m);
-	if (r->output_is_full)
+	if (r->output_buffer_full)
 		rpc_stream_pause(s, true);
 }
 
@@ -179,7 +179,7 @@ void request_run(struct request *r)
 	r->next_answer_index = 0;
 	r->is_waiting = false;
 	r->err.code = 0;
-	r->json_context = (struct docker_view){0};
+	r->json_context = (struct docker_json_context){0};
 	if ((r->route->flags & ROUTE_MANAGER_ONLY) != 0)
 		require_manager(r);
 	if (request_can_continue(r))
@@ -243,7 +243,7 @@ static void request_on_writable(struct http_request *http, void *arg)
 	struct request *r = arg;
 
 	(void)http;
-	r->output_is_full = false;
+	r->output_buffer_full = false;
 	for (int i = 0; i < REQUEST_STREAMS_MAX; i++)
 		if (r->streams[i] != NULL)
 			rpc_stream_pause(r->streams[i], false);

@@ -81,7 +81,7 @@ struct request {
 	bool read_only;      /* arrived on the socket for read-only clients */
 	uint64_t start_ms;   /* when the request arrived, on the event loop's clock */
 	int64_t start_wall_ms;
-	struct docker_view json_context; /* related objects needed to convert to and from JSON */
+	struct docker_json_context json_context; /* related objects, for JSON conversions */
 	struct sw_error err;
 
 	const struct request_callbacks *callbacks;
@@ -89,7 +89,7 @@ struct request {
 	struct rpc_stream *streams[REQUEST_STREAMS_MAX];
 	struct sw_timer timer;
 	enum reply_format reply_format;
-	bool output_is_full; /* the output buffer is full because the client reads slowly */
+	bool output_buffer_full; /* the output buffer is full because the client reads slowly */
 
 	/* Private to request.c, await.c and reply.c. */
 	struct rpc_answer **answers;
@@ -126,7 +126,7 @@ int64_t request_time_param(struct request *r, const char *name);
  */
 uint64_t request_get_object_version(struct request *r);
 /** Returns the credentials in X-Registry-Auth, or "". The caller frees the result. */
-char *request_get_credentials(struct request *r);
+char *request_get_registry_auth(struct request *r);
 /** Whether the object passes the route's filters. */
 bool request_filters_match(const struct request *r, const json_t *object);
 /** Runs the handler. */

@@ -93,13 +93,13 @@ static const struct query_filter volume_prune_filters[] = {
 /*
  * Each row is {method, path, handler, flags, filters}. The first matching row wins. ROUTE_SENSITIVE
  * routes are refused on the read-only socket. ROUTE_PRECONDITION_409 routes report a failed
- * precondition with status 409. The files_* handlers serve secrets and configs.
+ * precondition with status 409.
  */
 static const struct route routes[] = {
 	{"GET", "/_ping", system_ping},
 	{"GET", "/version", system_version},
 	{"GET", "/info", system_info},
-	{"GET", "/events", events_follow, 0, event_filters},
+	{"GET", "/events", events_start_stream, 0, event_filters},
 	{"GET", "/system/df", system_df},
 
 	{"GET", "/swarm", swarm_inspect, ROUTE_MANAGER_ONLY},
@@ -126,17 +126,17 @@ static const struct route routes[] = {
 	{"GET", "/tasks/*/logs", logs_stream_task, ROUTE_MANAGER_ONLY},
 	{"GET", "/tasks/*", tasks_inspect, ROUTE_MANAGER_ONLY},
 
-	{"GET", "/secrets", files_list, ROUTE_MANAGER_ONLY, secret_config_filters},
-	{"GET", "/secrets/*", files_inspect, ROUTE_MANAGER_ONLY},
-	{"POST", "/secrets/create", files_create, MANAGER_ONLY_WITH_BODY},
-	{"POST", "/secrets/*/update", files_update, MANAGER_ONLY_WITH_BODY},
-	{"DELETE", "/secrets/*", files_remove, ROUTE_MANAGER_ONLY},
+	{"GET", "/secrets", secret_or_config_list, ROUTE_MANAGER_ONLY, secret_config_filters},
+	{"GET", "/secrets/*", secret_or_config_inspect, ROUTE_MANAGER_ONLY},
+	{"POST", "/secrets/create", secret_or_config_create, MANAGER_ONLY_WITH_BODY},
+	{"POST", "/secrets/*/update", secret_or_config_update, MANAGER_ONLY_WITH_BODY},
+	{"DELETE", "/secrets/*", secret_or_config_remove, ROUTE_MANAGER_ONLY},
 
-	{"GET", "/configs", files_list, ROUTE_MANAGER_ONLY, secret_config_filters},
-	{"GET", "/configs/*", files_inspect, ROUTE_MANAGER_ONLY},
-	{"POST", "/configs/create", files_create, MANAGER_ONLY_WITH_BODY},
-	{"POST", "/configs/*/update", files_update, MANAGER_ONLY_WITH_BODY},
-	{"DELETE", "/configs/*", files_remove, ROUTE_MANAGER_ONLY},
+	{"GET", "/configs", secret_or_config_list, ROUTE_MANAGER_ONLY, secret_config_filters},
+	{"GET", "/configs/*", secret_or_config_inspect, ROUTE_MANAGER_ONLY},
+	{"POST", "/configs/create", secret_or_config_create, MANAGER_ONLY_WITH_BODY},
+	{"POST", "/configs/*/update", secret_or_config_update, MANAGER_ONLY_WITH_BODY},
+	{"DELETE", "/configs/*", secret_or_config_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/networks", networks_list, 0, network_filters},
 	{"GET", "/networks/", networks_list, 0, network_filters},
@@ -180,7 +180,7 @@ static const struct route routes[] = {
 	{"GET", "/containers/json", containers_list, 0, container_filters},
 	{"GET", "/containers/*/json", containers_inspect},
 	{"GET", "/containers/*/logs", logs_stream_container},
-	{"GET", "/containers/*/stats", stats_send_usage, ROUTE_PRECONDITION_409},
+	{"GET", "/containers/*/stats", stats_send_resource_usage, ROUTE_PRECONDITION_409},
 	{"GET", "/containers/*/top", stats_list_processes, ROUTE_PRECONDITION_409},
 	{"GET", "/containers/*/archive", archive_get, ROUTE_SENSITIVE | ROUTE_PRECONDITION_409},
 	{"PUT", "/containers/*/archive", archive_put, ROUTE_PRECONDITION_409},

@@ -32,17 +32,18 @@ struct route_match {
 int routes_find(const char *method, const char *path, bool read_only, struct route_match *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
-/* The handlers, grouped by file. The files_* handlers serve secrets and configs. */
+/* The handlers, grouped by file. */
 route_handler system_ping, system_version, system_info, system_df, system_plugin_list,
 	system_plugin_inspect;
-route_handler events_follow;
+route_handler events_start_stream;
 route_handler swarm_inspect, swarm_init, swarm_join, swarm_leave, swarm_update;
 route_handler swarm_unlock, swarm_get_unlock_key;
 route_handler nodes_list, nodes_inspect, nodes_update, nodes_remove;
 route_handler services_list, services_inspect, services_create, services_update, services_remove;
 route_handler tasks_list, tasks_inspect;
 route_handler logs_stream_service, logs_stream_task, logs_stream_container;
-route_handler files_list, files_inspect, files_create, files_update, files_remove;
+route_handler secret_or_config_list, secret_or_config_inspect, secret_or_config_create,
+	secret_or_config_update, secret_or_config_remove;
 route_handler networks_list, networks_inspect, networks_create, networks_remove, networks_prune;
 route_handler volumes_list, volumes_inspect, volumes_create, volumes_remove, volumes_prune;
 route_handler images_list, images_inspect, images_history, images_tag, images_remove, images_prune,
@@ -54,4 +55,4 @@ route_handler containers_create, containers_start, containers_stop, containers_r
 	containers_kill, containers_resize, containers_wait, containers_remove, containers_prune;
 route_handler exec_create, exec_start, exec_resize, exec_inspect, exec_attach;
 route_handler archive_get, archive_put;
-route_handler stats_send_usage, stats_list_processes;
+route_handler stats_send_resource_usage, stats_list_processes;

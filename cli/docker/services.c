@@ -238,7 +238,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 								    : "") ||
 	    !filters_allow(r->filters, "desired-state", FILTER_EQUAL,
 			   task_state_info(t->desired)->name) ||
-	    !filters_allow_flag(r->filters, "_up-to-date",
+	    !filters_match_bool(r->filters, "_up-to-date",
 				revision_family_id(r, t->revision_id) ==
 					revision_family_id(r, s->revision_id)))
 		return NULL;

@@ -79,7 +79,7 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
  * Runs once per sample; request_retry_in schedules the next run. r->state holds the previous
  * sample.
  */
-void stats_send_usage(struct request *r)
+void stats_send_resource_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
 	bool is_streaming = query_parse_flag(http_query(r->http, "stream") ?: "true"),
@@ -99,7 +99,7 @@ void stats_send_usage(struct request *r)
 		reply_json(r, 200, take_ptr(&j));
 		return;
 	}
-	if (is_streaming && !r->output_is_full) {
+	if (is_streaming && !r->output_buffer_full) {
 		reply_begin(r, REPLY_JSON);
 		reply_line(r, take_ptr(&j));
 	}

@@ -1,8 +1,9 @@
 /*
  * System requests: ping, version, info, disk usage and plugins.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * At first, an await_* function only starts its RPC and returns an empty result. When the answer
+ * arrives, the handler runs again from the top, and this time the function returns the answer (see
+ * request.h).
  */
 #include "base/clock.h"
 #include "cli/docker/find.h"

@@ -81,7 +81,7 @@ void volumes_list(struct request *r)
 
 	json_object_foreach (all, name, j) {
 		if (request_filters_match(r, j) &&
-		    filters_allow_flag(r->filters, "dangling", !is_in_use(j)))
+		    filters_match_bool(r->filters, "dangling", !is_in_use(j)))
 			json_array_append(list, j);
 	}
 	reply_json(r, 200, json_pack("{sos[]}", "Volumes", list, "Warnings"));

@@ -59,15 +59,15 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
 	sw_automsg Pb__ContainerSpec *label_holder = msg_new(&pb__container_spec__descriptor);
-	json_t *config =
-		map_to_json(&container_config_map, spec->container, &(struct docker_view){0});
+	json_t *config = map_to_json(&container_config_map, spec->container,
+				     &(struct docker_json_context){0});
 
 	set_json_at_path(j, "HostConfig", json_incref(json_at_path(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
 	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
 	set_json_at_path(config, "Labels",
 			 cli_labels_to_json(label_holder->labels, label_holder->n_labels));
-	set_text_at_path(config, "Image", container_image(c));
+	set_text_at_path(config, "Image", container_image_name(c));
 	if (*spec->container->hostname == 0)
 		set_json_at_path(config, "Hostname",
 				 json_sprintf("%.12s", sw_id_format(c->assignment->task->id).text));
@@ -101,7 +101,7 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 
 	json_object_update_new(host_config,
 			       map_to_json(&container_limits_map, spec->limits ?: &unlimited,
-					   &(struct docker_view){0}));
+					   &(struct docker_json_context){0}));
 	set_text_at_path(host_config, "NetworkMode",
 			 *spec->network_mode != 0 ? spec->network_mode
 			 : spec->n_networks > 0   ? spec->networks[0]->name
@@ -191,9 +191,9 @@ static json_t *empty_endpoint_json(const char *network_id)
 }
 
 static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__Task *t,
-			     const struct docker_view *view)
+			     const struct docker_json_context *json_context)
 {
-	const Pb__Network *n = cli_find_by_id(&view->networks, attachment->network_id);
+	const Pb__Network *n = cli_find_by_id(&json_context->networks, attachment->network_id);
 	json_t *j = empty_endpoint_json(sw_id_format(attachment->network_id).text),
 	       *aliases = json_array();
 
@@ -215,15 +215,16 @@ static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__
 	return j;
 }
 
-static json_t *networks_json(const Pb__Container *c, const struct docker_view *view)
+static json_t *networks_json(const Pb__Container *c, const struct docker_json_context *json_context)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
 	const char *mode = *spec->network_mode != 0 ? spec->network_mode : "bridge";
 	json_t *j = json_object();
 
 	for (size_t i = 0; i < spec->n_networks; i++)
-		json_object_set_new(j, spec->networks[i]->name,
-				    endpoint_json(spec->networks[i], c->assignment->task, view));
+		json_object_set_new(
+			j, spec->networks[i]->name,
+			endpoint_json(spec->networks[i], c->assignment->task, json_context));
 	if (spec->n_networks == 0)
 		json_object_set_new(j, mode, empty_endpoint_json(mode));
 	return j;
@@ -231,7 +232,7 @@ static json_t *networks_json(const Pb__Container *c, const struct docker_view *v
 
 /* ---- the complete object ---- */
 
-static json_t *state_json(const Pb__Container *c, const struct docker_view *view)
+static json_t *state_json(const Pb__Container *c, const struct docker_json_context *json_context)
 {
 	bool running = c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING,
 	     restarting = c->state == PB__CONTAINER_STATE__CONTAINER_RESTARTING;
@@ -251,12 +252,12 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 					   docker_enum_name(health_names, c->status->health),
 					   "FailingStreak", (json_int_t)c->failing_streak, "Log"));
 	else
-		mark_absent_at_path(j, "Health", view);
+		mark_absent_at_path(j, "Health", json_context);
 	return j;
 }
 
 json_t *docker_container_json(const Pb__Container *c, const json_t *image,
-			      const struct docker_view *view)
+			      const struct docker_json_context *json_context)
 {
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_object();
@@ -264,7 +265,7 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 	set_text_at_path(j, "Id", container_id(c->assignment->task->id).text);
 	set_json_at_path(j, "Name", json_sprintf("/%s", name));
 	set_json_at_path(j, "Created", time_to_json(c->assignment->task->created_ms));
-	set_json_at_path(j, "State", state_json(c, view));
+	set_json_at_path(j, "State", state_json(c, json_context));
 	set_text_at_path(j, "Image", c->image_id);
 	set_json_at_path(j, "RestartCount", json_integer(c->status->restarts));
 	set_text_at_path(j, "Driver", "overlay2");
@@ -276,7 +277,7 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 	set_json_at_path(j, "Mounts", mounts_json(c->revision->task->container));
 	write_ports(j, c);
 	set_text_at_path(j, "NetworkSettings.IPAddress", "");
-	set_json_at_path(j, "NetworkSettings.Networks", networks_json(c, view));
+	set_json_at_path(j, "NetworkSettings.Networks", networks_json(c, json_context));
 	return j;
 }
 
@@ -345,7 +346,7 @@ static json_t *port_summaries_json(json_t *ports)
 }
 
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
-				 const struct docker_view *view)
+				 const struct docker_json_context *json_context)
 {
 	/* Each row is {destination path in the summary, source path in the complete object}. */
 	static const char *const copied_fields[][2] = {
@@ -358,7 +359,7 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 		{"HostConfig.NetworkMode", "HostConfig.NetworkMode"},
 		{"NetworkSettings.Networks", "NetworkSettings.Networks"},
 	};
-	sw_autojson json_t *complete_json = docker_container_json(c, image, view);
+	sw_autojson json_t *complete_json = docker_container_json(c, image, json_context);
 	json_t *j = json_object();
 
 	for (size_t i = 0; i < SW_COUNT(copied_fields); i++)
@@ -375,9 +376,9 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 }
 
 void docker_network_add_container(json_t *network, const Pb__Container *c,
-				  const struct docker_view *view)
+				  const struct docker_json_context *json_context)
 {
-	sw_autojson json_t *endpoints = networks_json(c, view);
+	sw_autojson json_t *endpoints = networks_json(c, json_context);
 	sw_autofree char *name = container_name(c);
 	const json_t *endpoint = json_object_get(endpoints, text_at_path(network, "Name"));
 	json_t *address;

@@ -25,7 +25,7 @@
  * If `networks`, `revisions` or `cluster` is not provided, the JSON fields that depend on it are
  * omitted.
  */
-struct docker_view {
+struct docker_json_context {
 	struct object_list networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
 	bool include_extensions; /* also write our own fields, which Docker lacks */
@@ -38,13 +38,14 @@ struct docker_view {
 
 /* ---- cluster objects ---- */
 
-json_t *docker_service_json(const Pb__Service *s, const struct docker_view *view);
-json_t *docker_task_json(const Pb__Task *t, const struct docker_view *view);
-json_t *docker_node_json(const Pb__Node *n, const struct docker_view *view);
-json_t *docker_network_json(const Pb__Network *n, const struct docker_view *view);
+json_t *docker_service_json(const Pb__Service *s, const struct docker_json_context *json_context);
+json_t *docker_task_json(const Pb__Task *t, const struct docker_json_context *json_context);
+json_t *docker_node_json(const Pb__Node *n, const struct docker_json_context *json_context);
+json_t *docker_network_json(const Pb__Network *n, const struct docker_json_context *json_context);
 /** Converts a service, task, node, network, secret or config. */
-json_t *docker_object_json(const ProtobufCMessage *o, const struct docker_view *view);
-json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_view *view);
+json_t *docker_object_json(const ProtobufCMessage *o,
+			   const struct docker_json_context *json_context);
+json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_json_context *json_context);
 /** The networks that every Docker host has, keyed by name. */
 json_t *docker_predefined_networks(bool in_cluster);
 /**
@@ -60,7 +61,7 @@ json_t *docker_event_json(const Pb__Event *e);
  * service. Fields that Docker lacks keep their stored values.
  */
 int docker_parse_service(const json_t *j, const Pb__ServiceSpec *stored,
-			 const struct docker_view *view, Pb__ServiceSpec **ret,
+			 const struct docker_json_context *json_context, Pb__ServiceSpec **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 int docker_parse_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
 		      struct sw_error *err) SW_MUST_CHECK;
@@ -77,9 +78,9 @@ const char *docker_node_state(const Pb__InfoReply *host);
  * Builds the response to GET /version. `host` must come from an InfoRequest with `detailed` set.
  */
 json_t *docker_version_json(const Pb__InfoReply *host);
-/** Builds the response to GET /info. `n_nodes` is 0 if the view has no cluster. */
+/** Builds the response to GET /info. `n_nodes` is 0 if json_context->cluster is NULL. */
 json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
-			 const struct docker_view *view);
+			 const struct docker_json_context *json_context);
 
 json_t *docker_image_summary(const Pb__ImageSummary *s);
 /** `inspect_json` is the `json` field of an ImageInspectReply. */
@@ -87,17 +88,17 @@ json_t *docker_image_json(const char *inspect_json);
 
 /** `image` is the result of docker_image_json, or NULL. */
 json_t *docker_container_json(const Pb__Container *c, const json_t *image,
-			      const struct docker_view *view);
+			      const struct docker_json_context *json_context);
 /** The short form, for lists. */
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
-				 const struct docker_view *view);
+				 const struct docker_json_context *json_context);
 
 /**
  * Adds the container to `network` (from docker_network_json) if the container is running and
  * attached to that network.
  */
 void docker_network_add_container(json_t *network, const Pb__Container *c,
-				  const struct docker_view *view);
+				  const struct docker_json_context *json_context);
 
 /** What docker_parse_container needs besides the request body. */
 struct docker_create_context {

@@ -119,9 +119,10 @@ void set_text_at_path(json_t *j, const char *path, const char *text)
 	set_json_at_path(j, path, text_to_json(text));
 }
 
-void mark_absent_at_path(json_t *j, const char *path, const struct docker_view *view)
+void mark_absent_at_path(json_t *j, const char *path,
+			 const struct docker_json_context *json_context)
 {
-	if (view->include_unset)
+	if (json_context->include_unset)
 		set_json_at_path(j, path, json_null());
 }
 
@@ -194,12 +195,12 @@ static json_t *write_bytes(const ProtobufCBinaryData *b)
  * and a point in time if it is an int64.
  */
 static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescriptor *f,
-			   const void *p, const struct docker_view *view)
+			   const void *p, const struct docker_json_context *json_context)
 {
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return FIELD_AT(void *, p, 0) != NULL
-			       ? map_to_json(row->map, FIELD_AT(void *, p, 0), view)
+			       ? map_to_json(row->map, FIELD_AT(void *, p, 0), json_context)
 			       : json_null();
 	case PROTOBUF_C_TYPE_STRING:
 		return text_to_json(FIELD_AT(char *, p, 0));
@@ -232,35 +233,36 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 }
 
 static json_t *write_list(const struct map_row *row, const ProtobufCFieldDescriptor *f,
-			  const void *list, size_t n, const struct docker_view *view)
+			  const void *list, size_t n,
+			  const struct docker_json_context *json_context)
 {
 	json_t *j = is_key_value_list(f) ? cli_labels_to_json(list, n) : json_array();
 
 	for (size_t i = 0; !is_key_value_list(f) && i < n; i++)
 		json_array_append_new(
-			j,
-			write_value(row, f, (const char *)list + i * msg_type_size(f->type), view));
+			j, write_value(row, f, (const char *)list + i * msg_type_size(f->type),
+				       json_context));
 	return j;
 }
 
 static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessage *m,
-		      const struct docker_view *view)
+		      const struct docker_json_context *json_context)
 {
 	const ProtobufCFieldDescriptor *f = row_field(m, row);
-	bool write_if_empty = view->include_unset || (row->flags & MAP_ALWAYS_WRITE) != 0;
+	bool write_if_empty = json_context->include_unset || (row->flags & MAP_ALWAYS_WRITE) != 0;
 	json_t *value;
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 		size_t n = FIELD_AT(size_t, m, f->quantifier_offset);
 
 		if (n > 0 || write_if_empty)
-			set_json_at_path(
-				j, row->json_path,
-				write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
+			set_json_at_path(j, row->json_path,
+					 write_list(row, f, FIELD_AT(void *, m, f->offset), n,
+						    json_context));
 	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
-		mark_absent_at_path(j, row->json_path, view);
+		mark_absent_at_path(j, row->json_path, json_context);
 	} else {
-		value = write_value(row, f, (const char *)m + f->offset, view);
+		value = write_value(row, f, (const char *)m + f->offset, json_context);
 		if (write_if_empty || is_optional(f) || is_set(value) || json_is_object(value))
 			set_json_at_path(j, row->json_path, value);
 		else
@@ -277,7 +279,8 @@ static bool has_row(const struct map *map, const char *field)
 	return false;
 }
 
-json_t *map_to_json(const struct map *map, const void *message, const struct docker_view *view)
+json_t *map_to_json(const struct map *map, const void *message,
+		    const struct docker_json_context *json_context)
 {
 	const ProtobufCMessage *m = message;
 	json_t *j = json_object();
@@ -285,22 +288,24 @@ json_t *map_to_json(const struct map *map, const void *message, const struct doc
 	for (const struct map_row *row = map->rows; row->json_path != NULL || row->field != NULL;
 	     row++)
 		if (row->json_path != NULL && row->field != NULL)
-			write_row(j, row, m, view);
+			write_row(j, row, m, json_context);
 	if (map->write != NULL)
-		map->write(j, m, view);
-	for (unsigned i = 0; view->include_extensions && i < m->descriptor->n_fields; i++)
+		map->write(j, m, json_context);
+	for (unsigned i = 0; json_context->include_extensions && i < m->descriptor->n_fields; i++)
 		if (!has_row(map, m->descriptor->fields[i].name))
-			describe_field(j, m, &m->descriptor->fields[i], view->include_unset);
+			describe_field(j, m, &m->descriptor->fields[i],
+				       json_context->include_unset);
 	return j;
 }
 
 json_t *map_list_to_json(const struct map *map, const void *messages, size_t n,
-			 const struct docker_view *view)
+			 const struct docker_json_context *json_context)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < n; i++)
-		json_array_append_new(list, map_to_json(map, ((void *const *)messages)[i], view));
+		json_array_append_new(list,
+				      map_to_json(map, ((void *const *)messages)[i], json_context));
 	return list;
 }
 
@@ -490,11 +495,12 @@ int map_from_json(const struct map *map, const json_t *j, void *message, struct 
 	return map->read != NULL ? map->read(j, message, err) : 0;
 }
 
-int map_update(const struct map *map, const json_t *j, const void *stored, void *ret,
-	       struct sw_error *err)
+int map_merge_from_json(const struct map *map, const json_t *j, const void *stored, void *ret,
+			struct sw_error *err)
 {
 	const ProtobufCMessageDescriptor *d = ((const ProtobufCMessage *)stored)->descriptor;
-	sw_autojson json_t *stored_json = map_to_json(map, stored, &(struct docker_view){0});
+	sw_autojson json_t *stored_json =
+		map_to_json(map, stored, &(struct docker_json_context){0});
 	sw_automsg ProtobufCMessage *before = msg_new(d), *after = msg_new(d);
 	int rc = map_from_json(map, j, after, err);
 

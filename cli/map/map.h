@@ -22,7 +22,7 @@ enum map_flag {
 };
 
 struct map_row {
-	const char *json_path; /* such as "File.Name"; NULL leaves the field to the hooks, if any */
+	const char *json_path; /* such as "File.Name"; if NULL, only the hooks convert the field */
 	const char *field;     /* the name in our message; NULL if `unsupported_hint` is set */
 	unsigned flags;
 	const struct map *map;         /* for a message field */
@@ -34,7 +34,8 @@ struct map_row {
 struct map {
 	const struct map_row *rows; /* terminated by a zeroed row */
 	/* The hooks run after the rows have been processed. They may be NULL. */
-	void (*write)(json_t *j, const void *message, const struct docker_view *view);
+	void (*write)(json_t *j, const void *message,
+		      const struct docker_json_context *json_context);
 	int (*read)(const json_t *j, void *message, struct sw_error *err);
 };
 
@@ -45,10 +46,11 @@ struct map {
 	{"CreatedAt", "created_ms", MAP_ALWAYS_WRITE}, {"UpdatedAt", "updated_ms", MAP_ALWAYS_WRITE}
 /* clang-format on */
 
-json_t *map_to_json(const struct map *map, const void *message, const struct docker_view *view);
+json_t *map_to_json(const struct map *map, const void *message,
+		    const struct docker_json_context *json_context);
 /** Like map_to_json, for an array of `n` pointers to messages. */
 json_t *map_list_to_json(const struct map *map, const void *messages, size_t n,
-			 const struct docker_view *view);
+			 const struct docker_json_context *json_context);
 /**
  * Sets the fields that are present in `j`, and appends to lists. After an error, the message may be
  * partly filled in, but is safe to free.
@@ -60,8 +62,8 @@ int map_from_json(const struct map *map, const json_t *j, void *message,
  * differences between `j` and the JSON form of `stored`. Fields that have no JSON equivalent keep
  * their stored values (proto/msg_merge.h).
  */
-int map_update(const struct map *map, const json_t *j, const void *stored, void *ret,
-	       struct sw_error *err) SW_MUST_CHECK;
+int map_merge_from_json(const struct map *map, const json_t *j, const void *stored, void *ret,
+			struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- JSON values, addressed by a path such as "Spec.Labels" ---- */
 
@@ -78,9 +80,11 @@ int check_type_at_path(const json_t *j, const char *path, json_type type,
 void set_json_at_path(json_t *j, const char *path, json_t *owned_value);
 void set_text_at_path(json_t *j, const char *path, const char *text);
 /**
- * Marks a value as absent: writes null if view->include_unset is set, and otherwise does nothing.
+ * Marks a value as absent: writes null if json_context->include_unset is set, and otherwise does
+ * nothing.
  */
-void mark_absent_at_path(json_t *j, const char *path, const struct docker_view *view);
+void mark_absent_at_path(json_t *j, const char *path,
+			 const struct docker_json_context *json_context);
 
 /**
  * Makes a JSON string. If the text is not valid UTF-8, its non-ASCII bytes become question marks.

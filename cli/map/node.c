@@ -39,14 +39,15 @@ static const struct map_row node_spec_rows[] = {
 };
 static const struct map node_spec_map = {node_spec_rows};
 
-static void write_description(json_t *j, const void *message, const struct docker_view *view)
+static void write_description(json_t *j, const void *message,
+			      const struct docker_json_context *json_context)
 {
 	const Pb__Platform *p = ((const Pb__NodeDescription *)message)->platform;
 	sw_autojson json_t *plugins_by_type = plugins_json();
 	json_t *list = json_array(), *names;
 	const char *type;
 
-	(void)view;
+	(void)json_context;
 	json_object_foreach (plugins_by_type, type, names) {
 		for (size_t i = 0; i < json_array_size(names); i++)
 			json_array_append_new(list, json_pack("{sssO}", "Type", type, "Name",
@@ -82,23 +83,25 @@ static json_t *manager_status(const Pb__Node *n, const Pb__ClusterReply *cluster
 			 "Addr", n->manager_address);
 }
 
-static void write_node(json_t *j, const void *message, const struct docker_view *view)
+static void write_node(json_t *j, const void *message,
+		       const struct docker_json_context *json_context)
 {
 	const Pb__Node *n = message;
-	const Pb__Cluster *c = view->cluster != NULL ? view->cluster->cluster : NULL;
+	const Pb__Cluster *c =
+		json_context->cluster != NULL ? json_context->cluster->cluster : NULL;
 
 	set_text_at_path(j, "Status.Addr",
 			 n->description != NULL ? n->description->address : "0.0.0.0");
 	/* During a CA rotation, a node's certificate may still come from the former CA. */
-	if (c != NULL && !view->include_extensions)
+	if (c != NULL && !json_context->include_extensions)
 		set_json_at_path(
 			j, "Description.TLSInfo",
 			tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
 	/* A node with a Raft ID is a member of the managers' Raft group. */
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
-		set_json_at_path(j, "ManagerStatus", manager_status(n, view->cluster));
+		set_json_at_path(j, "ManagerStatus", manager_status(n, json_context->cluster));
 	else
-		mark_absent_at_path(j, "ManagerStatus", view);
+		mark_absent_at_path(j, "ManagerStatus", json_context);
 }
 
 static const struct map_row node_rows[] = {
@@ -113,9 +116,9 @@ static const struct map_row node_rows[] = {
 };
 static const struct map node_map = {node_rows, write_node};
 
-json_t *docker_node_json(const Pb__Node *n, const struct docker_view *view)
+json_t *docker_node_json(const Pb__Node *n, const struct docker_json_context *json_context)
 {
-	return map_to_json(&node_map, n, view);
+	return map_to_json(&node_map, n, json_context);
 }
 
 int docker_parse_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
@@ -127,7 +130,7 @@ int docker_parse_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec 
 		return sw_fail(
 			err, SW_EINVAL,
 			"expected the node's complete spec, including Role and Availability");
-	return map_update(&node_spec_map, j, stored, ret, err);
+	return map_merge_from_json(&node_spec_map, j, stored, ret, err);
 }
 
 /* ---- the cluster ---- */
@@ -148,11 +151,13 @@ static const struct map_row cluster_spec_rows[] = {
 };
 static const struct map cluster_spec_map = {cluster_spec_rows};
 
-static void write_cluster(json_t *j, const void *message, const struct docker_view *view)
+static void write_cluster(json_t *j, const void *message,
+			  const struct docker_json_context *json_context)
 {
 	const Pb__Cluster *c = message;
-	json_t *spec = map_to_json(&cluster_spec_map, c,
-				   &(struct docker_view){.include_unset = view->include_unset});
+	json_t *spec = map_to_json(
+		&cluster_spec_map, c,
+		&(struct docker_json_context){.include_unset = json_context->include_unset});
 
 	json_object_update_missing_new(spec, json_pack("{sss{}s{}s{}}", "Name", "default", "Labels",
 						       "Raft", "TaskDefaults"));
@@ -170,9 +175,9 @@ static const struct map_row cluster_rows[] = {
 };
 static const struct map cluster_map = {cluster_rows, write_cluster};
 
-json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_view *view)
+json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_json_context *json_context)
 {
-	return map_to_json(&cluster_map, c, view);
+	return map_to_json(&cluster_map, c, json_context);
 }
 
 int docker_parse_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
@@ -243,7 +248,8 @@ const char *docker_node_state(const Pb__InfoReply *host)
 	return host->in_cluster ? "active" : host->locked ? "locked" : "inactive";
 }
 
-static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struct docker_view *view)
+static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes,
+			  const struct docker_json_context *json_context)
 {
 	json_t *j = json_object();
 
@@ -253,15 +259,17 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
 	set_json_at_path(j, "ControlAvailable",
 			 json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
 	set_text_at_path(j, "Error", "");
-	set_json_at_path(j, "RemoteManagers", remote_managers(host, view->cluster));
+	set_json_at_path(j, "RemoteManagers", remote_managers(host, json_context->cluster));
 	set_json_at_path(j, "Nodes", json_integer((json_int_t)n_nodes));
-	set_json_at_path(
-		j, "Managers",
-		json_integer(view->cluster != NULL ? (json_int_t)view->cluster->n_managers : 0));
-	if (view->cluster != NULL && view->cluster->cluster != NULL)
-		set_json_at_path(j, "Cluster", docker_cluster_json(view->cluster->cluster, view));
+	set_json_at_path(j, "Managers",
+			 json_integer(json_context->cluster != NULL
+					      ? (json_int_t)json_context->cluster->n_managers
+					      : 0));
+	if (json_context->cluster != NULL && json_context->cluster->cluster != NULL)
+		set_json_at_path(j, "Cluster",
+				 docker_cluster_json(json_context->cluster->cluster, json_context));
 	else
-		mark_absent_at_path(j, "Cluster", view);
+		mark_absent_at_path(j, "Cluster", json_context);
 	return j;
 }
 
@@ -283,7 +291,7 @@ static const char *const constant_info_fields[][2] = {
 };
 
 json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
-			 const struct docker_view *view)
+			 const struct docker_json_context *json_context)
 {
 	const Pb__NodeDescription *desc = host_description(host);
 	sw_autofree char *runtime = runtime_name(desc);
@@ -325,6 +333,6 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 	set_json_at_path(j, "Warnings",
 			 *desc->problem != 0 ? json_pack("[s+]", "WARNING: ", desc->problem)
 					     : json_array());
-	set_json_at_path(j, "Swarm", swarm_info(host, n_nodes, view));
+	set_json_at_path(j, "Swarm", swarm_info(host, n_nodes, json_context));
 	return j;
 }

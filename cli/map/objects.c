@@ -60,12 +60,13 @@ static const struct map_row network_spec_rows[] = {
 };
 static const struct map network_spec_map = {network_spec_rows, .read = read_network_spec};
 
-static void write_network(json_t *j, const void *message, const struct docker_view *view)
+static void write_network(json_t *j, const void *message,
+			  const struct docker_json_context *json_context)
 {
 	const Pb__Network *n = message;
 	const char *driver = *n->spec->driver != 0 ? n->spec->driver : "overlay";
 
-	json_object_update_new(j, map_to_json(&network_spec_map, n->spec, view));
+	json_object_update_new(j, map_to_json(&network_spec_map, n->spec, json_context));
 	set_text_at_path(j, "Driver", driver);
 	set_text_at_path(j, "Scope", sw_streq(driver, "overlay") ? "swarm" : "local");
 	set_json_at_path(j, "EnableIPv4", json_true());
@@ -77,7 +78,7 @@ static void write_network(json_t *j, const void *message, const struct docker_vi
 					   address_to_json(n->subnet, n->prefix_len), "Gateway",
 					   address_to_json(n->gateway, 0)));
 	set_json_at_path(j, "Containers", json_object());
-	if (view->include_unset) /* --format templates may use .ID, the field's name in Go */
+	if (json_context->include_unset) /* --format templates may use Go's name, .ID */
 		set_text_at_path(j, "ID", sw_id_format(n->id).text);
 }
 
@@ -92,9 +93,9 @@ static const struct map_row network_rows[] = {
 };
 static const struct map network_map = {network_rows, write_network};
 
-json_t *docker_network_json(const Pb__Network *n, const struct docker_view *view)
+json_t *docker_network_json(const Pb__Network *n, const struct docker_json_context *json_context)
 {
-	return map_to_json(&network_map, n, view);
+	return map_to_json(&network_map, n, json_context);
 }
 
 json_t *docker_predefined_networks(bool in_cluster)
@@ -115,7 +116,7 @@ json_t *docker_predefined_networks(bool in_cluster)
 		spec.ingress = sw_streq(spec.name, "ingress");
 		if (spec.ingress && !in_cluster)
 			continue;
-		j = docker_network_json(&n, &(struct docker_view){0});
+		j = docker_network_json(&n, &(struct docker_json_context){0});
 		set_text_at_path(j, "Id", spec.name);
 		set_json_at_path(by_name, spec.name, j);
 	}
@@ -178,17 +179,18 @@ int docker_parse_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *
 			     j, spec, err);
 }
 
-json_t *docker_object_json(const ProtobufCMessage *o, const struct docker_view *view)
+json_t *docker_object_json(const ProtobufCMessage *o,
+			   const struct docker_json_context *json_context)
 {
 	if (o->descriptor == &pb__service__descriptor)
-		return docker_service_json((const Pb__Service *)o, view);
+		return docker_service_json((const Pb__Service *)o, json_context);
 	if (o->descriptor == &pb__task__descriptor)
-		return docker_task_json((const Pb__Task *)o, view);
+		return docker_task_json((const Pb__Task *)o, json_context);
 	if (o->descriptor == &pb__node__descriptor)
-		return docker_node_json((const Pb__Node *)o, view);
+		return docker_node_json((const Pb__Node *)o, json_context);
 	return map_to_json(o->descriptor == &pb__network__descriptor ? &network_map
 								     : &secret_or_config_map,
-			   o, view);
+			   o, json_context);
 }
 
 /* ---- images ---- */

@@ -69,21 +69,23 @@ static const struct {
 };
 
 /*
- * Writes the service's mode. For --format templates (view->include_unset), a global mode is written
- * as the string "{}", because {{if}} would treat an empty object as false.
+ * Writes the service's mode. For --format templates (json_context->include_unset), a global mode is
+ * written as the string "{}", because {{if}} would treat an empty object as false.
  */
-static void write_spec(json_t *j, const void *message, const struct docker_view *view)
+static void write_spec(json_t *j, const void *message,
+		       const struct docker_json_context *json_context)
 {
 	const Pb__ServiceSpec *s = message;
 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
-			mark_absent_at_path(j, modes[i].json_path, view);
-		else if (view->include_unset && modes[i].map == &global_mode_map)
+			mark_absent_at_path(j, modes[i].json_path, json_context);
+		else if (json_context->include_unset && modes[i].map == &global_mode_map)
 			set_text_at_path(j, modes[i].json_path, "{}");
 		else
-			set_json_at_path(j, modes[i].json_path,
-					 map_to_json(modes[i].map, s, &(struct docker_view){0}));
+			set_json_at_path(
+				j, modes[i].json_path,
+				map_to_json(modes[i].map, s, &(struct docker_json_context){0}));
 	}
 	if (s->mode == PB__SERVICE_MODE__REPLICATED_JOB && s->max_concurrent == 0)
 		set_json_at_path(j, "Mode.ReplicatedJob.MaxConcurrent",
@@ -137,7 +139,7 @@ static const struct map spec_map = {spec_rows, write_spec, read_spec};
  * Rewrites the request's list of networks in the form that our responses use: inside TaskTemplate,
  * and with IDs instead of names. Otherwise an unchanged list would look like a change.
  */
-static void normalize_networks(json_t *j, const struct docker_view *view)
+static void normalize_networks(json_t *j, const struct docker_json_context *json_context)
 {
 	json_t *task = json_at_path(j, "TaskTemplate"), *list;
 
@@ -148,8 +150,8 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		json_t *attachment = json_array_get(list, i);
 
-		for (size_t k = 0; k < view->networks.n_items; k++) {
-			const Pb__Network *n = (const Pb__Network *)view->networks.items[k];
+		for (size_t k = 0; k < json_context->networks.n_items; k++) {
+			const Pb__Network *n = (const Pb__Network *)json_context->networks.items[k];
 
 			if (sw_streq(n->spec->name, text_at_path(attachment, "Target")))
 				set_text_at_path(attachment, "Target", sw_id_format(n->id).text);
@@ -169,17 +171,17 @@ static void restore_default_parallelism(const json_t *j, const char *path, Pb__U
 }
 
 int docker_parse_service(const json_t *body, const Pb__ServiceSpec *stored,
-			 const struct docker_view *view, Pb__ServiceSpec **ret,
+			 const struct docker_json_context *json_context, Pb__ServiceSpec **ret,
 			 struct sw_error *err)
 {
 	sw_autojson json_t *j = json_deep_copy(body);
 
-	normalize_networks(j, view);
+	normalize_networks(j, json_context);
 	if (stored == NULL) {
 		*ret = msg_new(&pb__service_spec__descriptor);
 		return map_from_json(&spec_map, j, *ret, err);
 	}
-	if (map_update(&spec_map, j, stored, ret, err) != 0)
+	if (map_merge_from_json(&spec_map, j, stored, ret, err) != 0)
 		return err->code;
 	restore_default_parallelism(j, "UpdateConfig", (*ret)->update);
 	restore_default_parallelism(j, "RollbackConfig", (*ret)->rollback);
@@ -194,9 +196,9 @@ int docker_parse_service(const json_t *body, const Pb__ServiceSpec *stored,
  * addresses.
  */
 static const Pb__Network *network_if_allocated(const Pb__TaskNetwork *attachment,
-					       const struct docker_view *view)
+					       const struct docker_json_context *json_context)
 {
-	const Pb__Network *n = cli_find_by_id(&view->networks, attachment->network_id);
+	const Pb__Network *n = cli_find_by_id(&json_context->networks, attachment->network_id);
 
 	return n != NULL && n->prefix_len != 0 && attachment->address != 0 ? n : NULL;
 }
@@ -220,13 +222,14 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 			 time_to_json(last_run != NULL ? last_run->started_ms : 0));
 }
 
-static void write_service(json_t *j, const void *message, const struct docker_view *view)
+static void write_service(json_t *j, const void *message,
+			  const struct docker_json_context *json_context)
 {
 	const Pb__Service *s = message;
 	json_t *vips = json_array();
 
 	for (size_t i = 0; i < s->n_vips; i++) {
-		const Pb__Network *n = network_if_allocated(s->vips[i], view);
+		const Pb__Network *n = network_if_allocated(s->vips[i], json_context);
 
 		if (n != NULL)
 			json_array_append_new(
@@ -240,7 +243,7 @@ static void write_service(json_t *j, const void *message, const struct docker_vi
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
 		write_job_status(j, s);
 	else
-		mark_absent_at_path(j, "JobStatus", view);
+		mark_absent_at_path(j, "JobStatus", json_context);
 }
 
 static const struct map_row update_status_rows[] = {
@@ -264,14 +267,15 @@ static const struct map_row service_rows[] = {
 };
 static const struct map service_map = {service_rows, write_service};
 
-json_t *docker_service_json(const Pb__Service *s, const struct docker_view *view)
+json_t *docker_service_json(const Pb__Service *s, const struct docker_json_context *json_context)
 {
-	return map_to_json(&service_map, s, view);
+	return map_to_json(&service_map, s, json_context);
 }
 
 /* ---- tasks ---- */
 
-static void write_status(json_t *j, const Pb__Task *t, const struct docker_view *view)
+static void write_status(json_t *j, const Pb__Task *t,
+			 const struct docker_json_context *json_context)
 {
 	/*
 	 * Reverse proxies send requests to any task that is "running", so a task whose container is
@@ -292,18 +296,18 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 			 *t->message != 0 && !has_error ? t->message
 			 : sw_streq(state, "running")   ? "started"
 							: state);
-	if (view->include_unset || (has_error && *t->message != 0))
+	if (json_context->include_unset || (has_error && *t->message != 0))
 		set_text_at_path(j, "Status.Err", has_error ? t->message : "");
 	if (t->node_id != 0)
 		set_json_at_path(j, "Status.ContainerStatus",
 				 json_pack("{sssIsi}", "ContainerID", container_id(t->id).text,
 					   "PID", (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
-		mark_absent_at_path(j, "Status.ContainerStatus", view);
+		mark_absent_at_path(j, "Status.ContainerStatus", json_context);
 }
 
 static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,
-			       const struct docker_view *view)
+			       const struct docker_json_context *json_context)
 {
 	json_t *list = json_array();
 
@@ -314,17 +318,17 @@ static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,
 
 		port.published = task_host_port(t, &port, i);
 		if (port.mode == PB__PUBLISH_MODE__PUBLISH_HOST)
-			json_array_append_new(list, map_to_json(&port_map, &port, view));
+			json_array_append_new(list, map_to_json(&port_map, &port, json_context));
 	}
 	return list;
 }
 
-static json_t *attachments_json(const Pb__Task *t, const struct docker_view *view)
+static json_t *attachments_json(const Pb__Task *t, const struct docker_json_context *json_context)
 {
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < t->n_networks; i++) {
-		const Pb__Network *n = network_if_allocated(t->networks[i], view);
+		const Pb__Network *n = network_if_allocated(t->networks[i], json_context);
 
 		if (n != NULL)
 			json_array_append_new(
@@ -339,22 +343,23 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 	return list;
 }
 
-static void write_task(json_t *j, const void *message, const struct docker_view *view)
+static void write_task(json_t *j, const void *message,
+		       const struct docker_json_context *json_context)
 {
 	const Pb__Task *t = message;
-	const Pb__Revision *revision = cli_find_by_id(&view->revisions, t->revision_id);
+	const Pb__Revision *revision = cli_find_by_id(&json_context->revisions, t->revision_id);
 
 	set_json_at_path(j, "Labels", json_object());
 	set_json_at_path(j, "Spec",
 			 revision != NULL && revision->task != NULL
-				 ? map_to_json(&task_spec_map, revision->task, view)
+				 ? map_to_json(&task_spec_map, revision->task, json_context)
 				 : json_pack("{s{}}", "ContainerSpec"));
 	if (t->job_run != 0 && t->slot != 0) /* Docker numbers a job's slots from 0 */
 		set_json_at_path(j, "Slot", json_integer(t->slot - 1));
-	write_status(j, t, view);
-	set_json_at_path(j, "Status.PortStatus.Ports", host_ports_json(t, revision, view));
+	write_status(j, t, json_context);
+	set_json_at_path(j, "Status.PortStatus.Ports", host_ports_json(t, revision, json_context));
 	set_text_at_path(j, "DesiredState", task_state_info(t->desired)->name);
-	set_json_at_path(j, "NetworksAttachments", attachments_json(t, view));
+	set_json_at_path(j, "NetworksAttachments", attachments_json(t, json_context));
 }
 
 static const struct map_row task_rows[] = {
@@ -376,7 +381,7 @@ static const struct map_row task_rows[] = {
 };
 static const struct map task_map = {task_rows, write_task};
 
-json_t *docker_task_json(const Pb__Task *t, const struct docker_view *view)
+json_t *docker_task_json(const Pb__Task *t, const struct docker_json_context *json_context)
 {
-	return map_to_json(&task_map, t, view);
+	return map_to_json(&task_map, t, json_context);
 }

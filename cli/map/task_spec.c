@@ -118,7 +118,8 @@ static void write_privilege(json_t *j, const char *security_opt)
  * Writes the extra hosts and the privileges. We store extra hosts as "NAME:ADDRESS", whereas Docker
  * uses the format of /etc/hosts.
  */
-static void write_container(json_t *j, const void *message, const struct docker_view *view)
+static void write_container(json_t *j, const void *message,
+			    const struct docker_json_context *json_context)
 {
 	const Pb__ContainerSpec *c = message;
 
@@ -130,7 +131,7 @@ static void write_container(json_t *j, const void *message, const struct docker_
 				json_at_path(j, "Hosts"), i,
 				json_sprintf("%s %.*s", colon + 1, (int)(colon - host), host));
 	}
-	mark_absent_at_path(j, "Privileges", view);
+	mark_absent_at_path(j, "Privileges", json_context);
 	for (size_t i = 0; i < c->n_security_opt; i++)
 		write_privilege(j, c->security_opt[i]);
 }
@@ -221,9 +222,10 @@ static const struct map container_map = {container_rows, write_container, read_c
  * A generic resource has either a name or an amount. The table below writes both a
  * NamedResourceSpec and a DiscreteResourceSpec, and this hook removes the one that doesn't apply.
  */
-static void write_generic_resource(json_t *j, const void *message, const struct docker_view *view)
+static void write_generic_resource(json_t *j, const void *message,
+				   const struct docker_json_context *json_context)
 {
-	(void)view;
+	(void)json_context;
 	json_object_del(j, *((const Pb__GenericResource *)message)->value != 0
 				   ? "DiscreteResourceSpec"
 				   : "NamedResourceSpec");
@@ -247,11 +249,12 @@ static const struct map_row resources_rows[] = {
 };
 const struct map resources_map = {resources_rows};
 
-static void write_placement(json_t *j, const void *message, const struct docker_view *view)
+static void write_placement(json_t *j, const void *message,
+			    const struct docker_json_context *json_context)
 {
 	const Pb__Placement *p = message;
 
-	if (p->n_spread > 0 || view->include_unset)
+	if (p->n_spread > 0 || json_context->include_unset)
 		set_json_at_path(j, "Preferences", json_array());
 	for (size_t i = 0; i < p->n_spread; i++)
 		json_array_append_new(
@@ -329,7 +332,8 @@ static const struct map_row network_attachment_rows[] = {
 static const struct map network_attachment_map = {network_attachment_rows,
 						  .read = read_network_attachment};
 
-static void write_task_spec(json_t *j, const void *message, const struct docker_view *view)
+static void write_task_spec(json_t *j, const void *message,
+			    const struct docker_json_context *json_context)
 {
 	const Pb__TaskSpec *t = message;
 
@@ -339,7 +343,7 @@ static void write_task_spec(json_t *j, const void *message, const struct docker_
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
 	set_text_at_path(j, "Runtime", "container");
 	/* "OciRuntime" is our extension to Docker's API. */
-	if (view->include_extensions && (view->include_unset || *t->runtime != 0))
+	if (json_context->include_extensions && (json_context->include_unset || *t->runtime != 0))
 		set_text_at_path(j, "OciRuntime", t->runtime);
 }
 

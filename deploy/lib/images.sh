@@ -1,4 +1,4 @@
-# Builds the images for the lab's registry (busybox, nginx and redis) from Debian's packages.
+# Builds the images for the test lab's registry from Debian's packages. The images are busybox, nginx and redis.
 # shellcheck shell=bash
 
 # copy_programs ROOT PROGRAM...: copies each program, and the libraries that it loads, into ROOT.
@@ -72,27 +72,28 @@ CONF
 
 # make_images LAYOUT: builds all images, unless they already exist.
 make_images() {
-	local layout=$1 work
+	local layout=$1 work_dir
 	[ -e "$layout/.done" ] && return
 	rm -rf "$layout"
 	umoci init --layout "$layout"
-	work=$(mktemp -d)
+	work_dir=$(mktemp -d)
 
-	make_base_rootfs "$work/busybox"
-	make_image "$layout" busybox "$work/busybox" --config.cmd sh --config.env PATH=/bin:/usr/bin:/sbin:/usr/sbin
+	make_base_rootfs "$work_dir/busybox"
+	make_image "$layout" busybox "$work_dir/busybox" --config.cmd sh --config.env PATH=/bin:/usr/bin:/sbin:/usr/sbin
 
-	make_nginx_rootfs "$work/nginx"
-	make_image "$layout" nginx "$work/nginx" --config.cmd nginx --config.cmd -g --config.cmd 'daemon off;' \
+	make_nginx_rootfs "$work_dir/nginx"
+	make_image "$layout" nginx "$work_dir/nginx" --config.cmd nginx --config.cmd -g --config.cmd 'daemon off;' \
 		--config.env PATH=/bin:/usr/bin:/sbin:/usr/sbin --config.exposedports 80/tcp --config.stopsignal SIGQUIT
 
-	make_base_rootfs "$work/redis"
-	copy_programs "$work/redis" /usr/bin/redis-server /usr/bin/redis-cli
-	mkdir -p "$work/redis/data"
-	chown 999:999 "$work/redis/data"
-	make_image "$layout" redis "$work/redis" --config.cmd redis-server --config.cmd --bind --config.cmd 0.0.0.0 \
+	make_base_rootfs "$work_dir/redis"
+	copy_programs "$work_dir/redis" /usr/bin/redis-server /usr/bin/redis-cli
+	mkdir -p "$work_dir/redis/data"
+	chown 999:999 "$work_dir/redis/data"
+	make_image "$layout" redis "$work_dir/redis" --config.cmd redis-server \
+		--config.cmd --bind --config.cmd 0.0.0.0 \
 		--config.cmd --protected-mode --config.cmd no --config.workingdir /data --config.volume /data \
 		--config.env PATH=/bin:/usr/bin:/sbin:/usr/sbin --config.exposedports 6379/tcp --config.user 999:999
-	rm -rf "$work"
+	rm -rf "$work_dir"
 	touch "$layout/.done"
 }
 

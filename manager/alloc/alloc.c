@@ -75,9 +75,9 @@ static void allocator_task_changed(struct allocator *a, const Pb__Task *old, con
 	if (has_addresses)
 		set_addresses_used(a, new, true);
 	if (old != NULL && needs_allocation(old))
-		omap_remove(&a->waiting_tasks, omap_id(old->id));
+		omap_remove(&a->waiting_tasks, omap_id_key(old->id));
 	if (new != NULL && needs_allocation(new))
-		omap_set(&a->waiting_tasks, omap_id(new->id), a);
+		omap_set(&a->waiting_tasks, omap_id_key(new->id), a);
 }
 
 /*
@@ -93,18 +93,18 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 				      const Pb__Network *new)
 {
 	if (old != NULL && old->vni != 0)
-		omap_remove(&a->vnis, omap_id(old->vni));
+		omap_remove(&a->vnis, omap_id_key(old->vni));
 	if (old != NULL && new == NULL) {
 		address_map_remove(a, old->id);
-		omap_remove(&a->waiting_networks, omap_id(old->id));
+		omap_remove(&a->waiting_networks, omap_id_key(old->id));
 		a->should_retry_tasks = true;
 	}
 	if (new == NULL)
 		return;
 	if (new->vni != 0)
-		omap_set(&a->vnis, omap_id(new->vni), a);
+		omap_set(&a->vnis, omap_id_key(new->vni), a);
 	if (new->prefix_len != 0) {
-		omap_remove(&a->waiting_networks, omap_id(new->id));
+		omap_remove(&a->waiting_networks, omap_id_key(new->id));
 		address_map_get_or_add(a, new->id);
 		/*
 		 * Services may have claimed addresses before the network had a subnet. Those
@@ -115,7 +115,7 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 			allocator_reserve_claims(a, NULL, new->id);
 		a->should_retry_tasks = true;
 	} else if (network_uses_subnet(new->spec)) {
-		omap_set(&a->waiting_networks, omap_id(new->id), a);
+		omap_set(&a->waiting_networks, omap_id_key(new->id), a);
 	}
 }
 
@@ -127,17 +127,17 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 static void allocator_node_changed(struct allocator *a, const Pb__Node *old, const Pb__Node *new)
 {
 	if (old != NULL && old->number != 0)
-		omap_remove(&a->node_numbers, omap_id(old->number));
+		omap_remove(&a->node_numbers, omap_id_key(old->number));
 	if (old != NULL)
-		omap_remove(&a->waiting_nodes, omap_id(old->id));
+		omap_remove(&a->waiting_nodes, omap_id_key(old->id));
 	allocator_track_node_routes(a, old, false);
 	allocator_track_node_routes(a, new, true);
 	if (new == NULL)
 		return;
 	if (new->number != 0)
-		omap_set(&a->node_numbers, omap_id(new->number), a);
+		omap_set(&a->node_numbers, omap_id_key(new->number), a);
 	else
-		omap_set(&a->waiting_nodes, omap_id(new->id), a);
+		omap_set(&a->waiting_nodes, omap_id_key(new->id), a);
 	if (new->number >= a->next_node_number)
 		a->next_node_number = new->number + 1;
 }
@@ -199,7 +199,7 @@ static uint32_t allocate_vni(struct allocator *a)
 		uint32_t vni = a->next_vni;
 
 		a->next_vni = vni == VNI_LAST ? VNI_FIRST : vni + 1;
-		if (omap_set(&a->vnis, omap_id(vni), a) == NULL)
+		if (omap_set(&a->vnis, omap_id_key(vni), a) == NULL)
 			return vni;
 	}
 	return 0;
@@ -249,7 +249,7 @@ static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint6
 	for (uint32_t k = 1; k <= NODE_NUMBER_MAX; k++) {
 		uint32_t number = (a->next_node_number + k - 2) % NODE_NUMBER_MAX + 1;
 
-		if (omap_set(&a->node_numbers, omap_id(number), a) != NULL)
+		if (omap_set(&a->node_numbers, omap_id_key(number), a) != NULL)
 			continue;
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, id))->number = number;
 		a->next_node_number = number + 1;

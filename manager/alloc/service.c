@@ -161,7 +161,8 @@ static void mark_ports(struct allocator *a, uint64_t service_id, Pb__PortConfig 
 		       size_t n, bool in_use)
 {
 	for (size_t i = 0; i < n; i++) {
-		struct omap_key key = omap_id(port_key(ports[i]->protocol, ports[i]->published));
+		struct omap_key key =
+			omap_id_key(port_key(ports[i]->protocol, ports[i]->published));
 
 		if (!is_ingress(ports[i]) || ports[i]->published == 0)
 			continue;
@@ -215,9 +216,9 @@ void allocator_service_changed(struct allocator *a, const Pb__Service *old, cons
 	if (old != NULL && old->n_vips > (new != NULL ? new->n_vips : 0))
 		a->should_retry_tasks = true;
 	if (new != NULL && (ports_need_update(new) || vips_need_update(a->store, NULL, new)))
-		omap_set(&a->waiting_services, omap_id(new->id), a);
+		omap_set(&a->waiting_services, omap_id_key(new->id), a);
 	else
-		omap_remove(&a->waiting_services, omap_id(old != NULL ? old->id : new->id));
+		omap_remove(&a->waiting_services, omap_id_key(old != NULL ? old->id : new->id));
 }
 
 /* ---- allocation ---- */
@@ -226,9 +227,9 @@ static uint32_t allocate_dynamic_port(struct allocator *a, Pb__Protocol protocol
 				      uint64_t service_id)
 {
 	for (uint32_t port = PORT_FIRST; port <= PORT_LAST; port++) {
-		if (omap_has(&a->port_owners, omap_id(port_key(protocol, port))))
+		if (omap_has(&a->port_owners, omap_id_key(port_key(protocol, port))))
 			continue;
-		omap_set(&a->port_owners, omap_id(port_key(protocol, port)),
+		omap_set(&a->port_owners, omap_id_key(port_key(protocol, port)),
 			 (void *)(uintptr_t)service_id);
 		return port;
 	}
@@ -432,7 +433,7 @@ int allocator_check_ports(const struct allocator *a, const struct store_tx *tx, 
 	for (size_t i = 0; i < n; i++) {
 		uint64_t owner_id = (uint64_t)(uintptr_t)omap_get(
 			&a->port_owners,
-			omap_id(port_key(ports[i]->protocol, ports[i]->published)));
+			omap_id_key(port_key(ports[i]->protocol, ports[i]->published)));
 		const Pb__Service *s =
 			owner_id != 0 ? store_tx_get(tx, PB__KIND__KIND_SERVICE, owner_id) : NULL;
 		int rc;
@@ -460,7 +461,7 @@ static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
 {
 	for (size_t i = 0; i < spec->n_ports; i++) {
 		const Pb__PortConfig *p = spec->ports[i];
-		struct omap_key key = omap_id(port_key(p->protocol, p->published));
+		struct omap_key key = omap_id_key(port_key(p->protocol, p->published));
 		const Pb__ServiceSpec *other = omap_get(ingress_ports, key);
 
 		if (p->published == 0)
@@ -490,7 +491,7 @@ find_address_conflict(struct omap *claims, const Pb__ServiceSpec *spec, uint32_t
 
 			*ret_address = allocator_claimed_address(attachment, slot);
 			other = omap_set(claims,
-					 omap_pair(sw_hash_str(attachment->name), *ret_address),
+					 omap_pair_key(sw_hash_str(attachment->name), *ret_address),
 					 (void *)spec);
 			if (other != NULL && other != spec)
 				return other;

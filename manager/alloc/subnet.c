@@ -100,7 +100,7 @@ const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *
 			return store_node(a->store, it.key.second);
 		}
 		/* Many nodes may share this route, so skip ahead to the next distinct route. */
-		it = omap_seek(&a->routes, omap_id(it.key.first + 1));
+		it = omap_seek(&a->routes, omap_id_key(it.key.first + 1));
 	}
 	return NULL;
 }
@@ -250,7 +250,7 @@ int allocator_check_network(const struct allocator *a, const struct store_tx *tx
 
 struct address_map *address_map_get(const struct allocator *a, uint64_t network_id)
 {
-	return omap_get(&a->address_maps, omap_id(network_id));
+	return omap_get(&a->address_maps, omap_id_key(network_id));
 }
 
 void address_map_set_used(struct address_map *map, uint32_t address, bool used)
@@ -285,7 +285,7 @@ struct address_map *address_map_add(struct allocator *a, uint64_t network_id, ui
 	address_map_set_used(map, subnet, true);
 	address_map_set_used(map, subnet + map->size - 1, true);
 	address_map_set_used(map, gateway, true);
-	omap_set(&a->address_maps, omap_id(network_id), map);
+	omap_set(&a->address_maps, omap_id_key(network_id), map);
 	return map;
 }
 
@@ -301,7 +301,7 @@ struct address_map *address_map_get_or_add(struct allocator *a, uint64_t network
 
 void address_map_remove(struct allocator *a, uint64_t network_id)
 {
-	struct address_map *map = omap_remove(&a->address_maps, omap_id(network_id));
+	struct address_map *map = omap_remove(&a->address_maps, omap_id_key(network_id));
 
 	if (map == NULL)
 		return;

@@ -108,13 +108,13 @@ static void io_write(void *arg, uint64_t seq, uint64_t from_index,
 static void io_snapshot_commit(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
 			       uint64_t first_kept_index)
 {
-	consensus_disk_snapshot_commit(((struct consensus *)arg)->disk, seq, m, first_kept_index);
+	consensus_disk_commit_snapshot(((struct consensus *)arg)->disk, seq, m, first_kept_index);
 }
 
 static void io_snapshot_install(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
 				const uint8_t *p, size_t n)
 {
-	consensus_disk_snapshot_install(((struct consensus *)arg)->disk, seq, m, p, n);
+	consensus_disk_install_snapshot(((struct consensus *)arg)->disk, seq, m, p, n);
 }
 
 static size_t read_snapshot_from_fsm(void *arg, uint8_t *buf, size_t cap)
@@ -807,7 +807,7 @@ size_t consensus_count_in_flight(const struct consensus *c)
 	return c->n_unanswered;
 }
 
-uint64_t consensus_members_index(const struct consensus *c)
+uint64_t consensus_configuration_index(const struct consensus *c)
 {
 	return consensus_core_applied_conf_index(c->core);
 }

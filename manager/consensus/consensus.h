@@ -184,7 +184,7 @@ size_t consensus_count_in_flight(const struct consensus *c);
  */
 size_t consensus_members(const struct consensus *c, struct consensus_member *out, size_t cap);
 /** The index of the last applied configuration. */
-uint64_t consensus_members_index(const struct consensus *c);
+uint64_t consensus_configuration_index(const struct consensus *c);
 /**
  * Adds the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
  * member is already a voter, only its address is changed. Only the leader can add or remove

@@ -267,7 +267,7 @@ static void apply_entry(struct consensus_core *c, struct consensus_entry *e)
 	c->io.apply(c->io.arg, index, e);
 	if (e->type == CONSENSUS_CONF_CHANGE)
 		c->io.on_members_changed(c->io.arg);
-	members_on_applied(c, index);
+	members_on_entry_applied(c, index);
 	if (was_in_conf && !conf_has_member(&c->applied_conf, c->options.raft_id))
 		core_halt_after_removal(c);
 }
@@ -508,7 +508,7 @@ static void receive_append(struct consensus_core *c, uint64_t sender_id, const c
 	struct consensus_frame_entry *frame_entries = f->append.entries;
 	uint32_t remaining;
 
-	if (!guard_trim_append(c, f))
+	if (!guard_trim_append_entries(c, f))
 		return;
 	remaining = f->append.n_entries;
 	do {
@@ -538,9 +538,9 @@ static void receive_append(struct consensus_core *c, uint64_t sender_id, const c
 		m.append_entries.entries = entries;
 		m.append_entries.n_entries = n;
 		ev.receive.message = &m;
-		c->current_append = f;
+		c->current_append_frame = f;
 		core_step(c, &ev);
-		c->current_append = NULL;
+		c->current_append_frame = NULL;
 		free(entries);
 		if (n == 0)
 			break;

@@ -1,7 +1,7 @@
 /**
- * The state of the core (core.h), shared by the files that implement the core. Labels such as S4
- * refer to the guards (workarounds for libraft's flaws) in guards.c. All times are in monotonic
- * milliseconds.
+ * Internal state and functions of the consensus core, whose public interface is core.h. Labels such
+ * as S4 identify the guards in guards.c. A guard is a workaround for a flaw in libraft. All times
+ * are in milliseconds on the monotonic clock.
  */
 #pragma once
 
@@ -75,7 +75,7 @@ struct consensus_core {
 
 	struct memlog log;
 	uint64_t term, vote;   /* as on disk */
-	uint64_t commit_index; /* the highest commit index so far; libraft's may decrease */
+	uint64_t commit_index; /* the highest so far; libraft's own value may decrease */
 	uint64_t applied_index;
 	/* the configurations up to this index have been reported to libraft as applied */
 	uint64_t reported_conf_index;
@@ -90,9 +90,9 @@ struct consensus_core {
 	uint64_t queued_seq, durable_seq; /* the last queued and the last durable operation */
 
 	/*
-	 * Set if the term or vote could not be written. All work is then suspended, and the output
-	 * of libraft's last step is held back, together with its entries and the addresses of its
-	 * messages' recipients.
+	 * Set if the term or vote could not be written. All work is then suspended. The `held_`
+	 * fields keep the output of libraft's last step: the update, its log entries, and the
+	 * destination address of each message.
 	 */
 	bool stalled;
 	struct raft_update held_update;
@@ -100,7 +100,7 @@ struct consensus_core {
 	size_t n_held_entries;
 	char **held_addresses;
 
-	/* `failed`: a fatal error has occurred. `restarting`: libraft is waiting to (re)start. */
+	/* `failed`: a fatal error has occurred. `restarting`: libraft is due to be (re)started. */
 	bool failed, restarting;
 	bool installing_snapshot;           /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
@@ -108,7 +108,7 @@ struct consensus_core {
 	size_t bytes_since_snapshot;   /* size of the entries applied since the last snapshot */
 	size_t new_snapshot_log_bytes; /* how many of those bytes `new_snapshot` covers */
 	size_t last_snapshot_size;     /* size of the last snapshot that this process took */
-	uint64_t n_entries_to_keep; /* how many of the entries in `new_snapshot` stay in the log */
+	uint64_t n_entries_to_keep; /* how many entries covered by `new_snapshot` stay in the log */
 	struct consensus_snapshot_meta new_snapshot; /* the snapshot being taken or committed */
 
 	/*
@@ -117,8 +117,8 @@ struct consensus_core {
 	 */
 	uint64_t delayed_write_index;
 	/*
-	 * The write waits until this new voter has the entry. If the deadline passes first, we
-	 * restart libraft.
+	 * The delayed write takes place once the new voter has received the entry. If the deadline
+	 * passes first, we restart libraft.
 	 */
 	uint64_t awaited_voter_id, delayed_write_deadline_ms;
 	/* S12: entries from this index on are not sent until they are on our own disk. */
@@ -128,10 +128,10 @@ struct consensus_core {
 	/* what was last reported to consensus_io.on_leader_changed */
 	bool notified_is_leader;
 	uint64_t notified_leader_id;
-	uint64_t barrier_index; /* index of the barrier entry of our term, or 0 */
+	uint64_t barrier_index; /* index of the barrier (our term's first entry), or 0 */
 	uint64_t n_submitted;   /* number of entries being submitted to libraft, or 0 */
 	struct consensus_entry **submitted;
-	const struct consensus_frame *current_append; /* the AppendEntries frame being processed */
+	const struct consensus_frame *current_append_frame; /* the AppendEntries being handled */
 
 	uint64_t next_heartbeat_ms;
 	uint64_t next_election_ms; /* no election before this time */
@@ -141,7 +141,9 @@ struct consensus_core {
 	 */
 	uint64_t postponed_timer_start_ms;
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
-	/* When to campaign next after losing the connection to the leader, or 0. */
+	/*
+	 * After the connection to the leader is lost: when to try the next election. Otherwise 0.
+	 */
 	uint64_t failover_due_ms;
 	unsigned failover_tries;
 
@@ -203,30 +205,30 @@ int core_step(struct consensus_core *c, struct raft_event *ev);
 /**
  * Retries a step that could not write the term and vote. Returns false if the write fails again.
  */
-bool step_retry_stalled(struct consensus_core *c);
+bool core_retry_stalled_step(struct consensus_core *c);
 /** Queues a write of the entries from `from_index` onward. */
 void core_queue_log_write(struct consensus_core *c, uint64_t from_index);
 
 /* guards.c, where each of these functions is explained */
 bool guard_reject_stale_term(struct consensus_core *c, uint64_t sender_id, const char *address,
 			     const struct consensus_frame *f);
-bool guard_trim_append(struct consensus_core *c, struct consensus_frame *f);
+bool guard_trim_append_entries(struct consensus_core *c, struct consensus_frame *f);
 uint32_t guard_max_batch_length(const struct consensus_core *c,
 				const struct consensus_frame_entry *entries, uint32_t n);
-void guard_truncate_writes(struct consensus_core *c, uint64_t from_index);
+void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index);
 void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
 					       struct consensus_frame *f);
 void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
 				   struct consensus_frame *f);
-void guard_correct_outgoing(struct consensus_core *c, struct raft_message *m);
+void guard_fix_outgoing_message(struct consensus_core *c, struct raft_message *m);
 bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool is_address_change);
 
 /* members.c */
 void members_tick(struct consensus_core *c);
-void members_on_applied(struct consensus_core *c, uint64_t index);
+void members_on_entry_applied(struct consensus_core *c, uint64_t index);
 void members_abort_change(struct consensus_core *c);
 /** The time at which members_tick is next due, or UINT64_MAX. */
-uint64_t members_next_tick(const struct consensus_core *c);
+uint64_t members_next_tick_ms(const struct consensus_core *c);
 
 /* transfer.c */
 void snapshot_transfer_begin(struct consensus_core *c, uint64_t peer_id, const char *address,
@@ -238,8 +240,8 @@ void snapshot_transfer_tick(struct consensus_core *c);
 uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c);
 void snapshot_transfer_stop_all(struct consensus_core *c);
 /**
- * If libraft believes that it is sending a snapshot to this peer, but the snapshot will never
- * arrive, this returns the snapshot's index. Otherwise it returns 0. Each loss is reported once.
+ * Returns the index of the peer's lost snapshot, or 0 if there is none. A snapshot is lost if it
+ * will never arrive, although libraft believes that it is being sent. Each loss is reported once.
  */
 uint64_t snapshot_transfer_take_lost_index(struct consensus_core *c, uint64_t peer_id);
 /** Records that the peer has all entries up to `index`. */

@@ -25,11 +25,11 @@ struct consensus_disk {
 	struct disk_job *head, **tail; /* jobs waiting to be written */
 	struct disk_job *batch;        /* jobs being written */
 	struct disk_job *finished;     /* written jobs, to be freed on the event loop's thread */
-	uint64_t durable_seq;
-	bool stopping, failing; /* `failing` and `failure` describe the last write of a batch */
-	struct sw_error failure;
-	bool term_failing; /* the last write of the term and vote failed */
-	struct sw_error term_failure;
+	uint64_t durable_seq;          /* sequence number of the last job that reached the disk */
+	bool stopping, batch_failing;  /* `batch_failing`: the most recent batch write failed */
+	struct sw_error batch_error;
+	bool term_write_failing; /* the term and vote could not be written */
+	struct sw_error term_write_error;
 	void (*notify)(void *);
 	void *arg;
 };
@@ -57,7 +57,7 @@ static void job_free_all(struct disk_job *j)
  * Detaches up to MAX_BATCH_BYTES of jobs from the front of the queue, so that jobs added later
  * can't join the batch while it is being written. Call it with the lock held.
  */
-static struct disk_job *batch_dequeue(struct consensus_disk *d)
+static struct disk_job *dequeue_batch(struct consensus_disk *d)
 {
 	struct disk_job *first = d->head, *last = NULL;
 	size_t bytes = 0;
@@ -87,7 +87,7 @@ static void wait_before_retry(struct consensus_disk *d)
 }
 
 /* Marks the batch as durable. Call it with the lock held. */
-static void batch_mark_durable(struct consensus_disk *d)
+static void mark_batch_durable(struct consensus_disk *d)
 {
 	while (d->batch != NULL) {
 		struct disk_job *j = d->batch;
@@ -111,7 +111,7 @@ static void *disk_thread(void *arg)
 		while (d->head == NULL && d->batch == NULL && !d->stopping)
 			pthread_cond_wait(&d->wakeup, &d->lock);
 		if (d->batch == NULL)
-			d->batch = batch_dequeue(d);
+			d->batch = dequeue_batch(d);
 		if (d->batch == NULL)
 			break;
 		pthread_mutex_unlock(&d->lock);
@@ -119,10 +119,10 @@ static void *disk_thread(void *arg)
 		rc = disk_db_write_batch(d->db, d->batch, &err);
 		pthread_mutex_unlock(&d->db_lock);
 		pthread_mutex_lock(&d->lock);
-		d->failing = rc != 0;
-		d->failure = err;
+		d->batch_failing = rc != 0;
+		d->batch_error = err;
 		if (rc == 0) {
-			batch_mark_durable(d);
+			mark_batch_durable(d);
 			d->notify(d->arg);
 		} else if (d->stopping) {
 			break;
@@ -158,7 +158,7 @@ void consensus_disk_write(struct consensus_disk *d, uint64_t seq, uint64_t from_
 	push_job(d, j);
 }
 
-void consensus_disk_snapshot_commit(struct consensus_disk *d, uint64_t seq,
+void consensus_disk_commit_snapshot(struct consensus_disk *d, uint64_t seq,
 				    const struct consensus_snapshot_meta *m,
 				    uint64_t first_kept_index)
 {
@@ -171,7 +171,7 @@ void consensus_disk_snapshot_commit(struct consensus_disk *d, uint64_t seq,
 	push_job(d, j);
 }
 
-void consensus_disk_snapshot_install(struct consensus_disk *d, uint64_t seq,
+void consensus_disk_install_snapshot(struct consensus_disk *d, uint64_t seq,
 				     const struct consensus_snapshot_meta *m, const uint8_t *p,
 				     size_t n)
 {
@@ -194,8 +194,8 @@ bool consensus_disk_set_term(struct consensus_disk *d, uint64_t term, uint64_t v
 	rc = disk_db_set_term(d->db, term, vote, &err);
 	pthread_mutex_unlock(&d->db_lock);
 	pthread_mutex_lock(&d->lock);
-	d->term_failing = rc != 0;
-	d->term_failure = err;
+	d->term_write_failing = rc != 0;
+	d->term_write_error = err;
 	pthread_mutex_unlock(&d->lock);
 	return rc == 0;
 }
@@ -219,9 +219,9 @@ bool consensus_disk_get_error(struct consensus_disk *d, struct sw_error *ret)
 	bool failing;
 
 	pthread_mutex_lock(&d->lock);
-	failing = d->failing || d->term_failing;
+	failing = d->batch_failing || d->term_write_failing;
 	if (failing)
-		*ret = d->failing ? d->failure : d->term_failure;
+		*ret = d->batch_failing ? d->batch_error : d->term_write_error;
 	pthread_mutex_unlock(&d->lock);
 	return failing;
 }

@@ -38,14 +38,14 @@ void consensus_disk_write(struct consensus_disk *d, uint64_t seq, uint64_t from_
  * Queues an operation that makes this snapshot current and deletes the entries below
  * `first_kept_index`.
  */
-void consensus_disk_snapshot_commit(struct consensus_disk *d, uint64_t seq,
+void consensus_disk_commit_snapshot(struct consensus_disk *d, uint64_t seq,
 				    const struct consensus_snapshot_meta *m,
 				    uint64_t first_kept_index);
 /**
  * Queues an operation that stores a received snapshot, makes it current, and deletes every entry.
  * `p` must stay valid until consensus_disk_durable_seq reaches `seq`.
  */
-void consensus_disk_snapshot_install(struct consensus_disk *d, uint64_t seq,
+void consensus_disk_install_snapshot(struct consensus_disk *d, uint64_t seq,
 				     const struct consensus_snapshot_meta *m, const uint8_t *p,
 				     size_t n);
 /**

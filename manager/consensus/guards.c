@@ -35,7 +35,7 @@ bool guard_reject_stale_term(struct consensus_core *c, uint64_t sender_id, const
  * AppendEntries that starts below the commit index is trimmed to start there. Returns false if the
  * frame must be dropped.
  */
-bool guard_trim_append(struct consensus_core *c, struct consensus_frame *f)
+bool guard_trim_append_entries(struct consensus_core *c, struct consensus_frame *f)
 {
 	uint64_t n_skipped, commit_index = c->commit_index;
 
@@ -77,7 +77,7 @@ uint32_t guard_max_batch_length(const struct consensus_core *c,
  * them, but only the entries before `from_index` will be reported as written. libraft tracks
  * written entries by index alone, and would otherwise acknowledge entries that are not durable.
  */
-void guard_truncate_writes(struct consensus_core *c, uint64_t from_index)
+void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index)
 {
 	if (!guard_enabled(c, CONSENSUS_S4))
 		return;
@@ -158,7 +158,7 @@ static void guard_add_conflict_hint(const struct consensus_core *c,
 }
 
 /* Corrects a message from libraft before it is sent (S6, S16). */
-void guard_correct_outgoing(struct consensus_core *c, struct raft_message *m)
+void guard_fix_outgoing_message(struct consensus_core *c, struct raft_message *m)
 {
 	struct raft_request_vote_result *vote = &m->request_vote_result;
 

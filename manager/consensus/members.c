@@ -161,7 +161,7 @@ void members_tick(struct consensus_core *c)
 	}
 }
 
-void members_on_applied(struct consensus_core *c, uint64_t index)
+void members_on_entry_applied(struct consensus_core *c, uint64_t index)
 {
 	if (c->change.kind == CHANGE_NONE || c->change.conf_index != index || index == 0)
 		return;
@@ -182,7 +182,7 @@ void members_abort_change(struct consensus_core *c)
 		end_change(c, may_still_commit ? SW_EUNKNOWN : SW_ENOTLEADER, 0);
 }
 
-uint64_t members_next_tick(const struct consensus_core *c)
+uint64_t members_next_tick_ms(const struct consensus_core *c)
 {
 	return c->change.kind != CHANGE_NONE ? c->change.next_poll_ms : UINT64_MAX;
 }

@@ -1,10 +1,11 @@
 /*
  * Creates a new Raft group from one member of a group that has lost its quorum.
  *
- * The new group begins with a snapshot of everything in that member's log, at an index and a term
- * that the old group never reached. The high index lets agents accept the new group at once,
- * because they reject any state that is older than what they have already seen. If a member of the
- * old group comes back, it finds a higher term and a newer configuration, and steps down.
+ * The new group begins with a snapshot of everything in that member's log. The snapshot's index and
+ * term are higher than any that the old group reached. Agents reject state that is older than what
+ * they have already seen, so they need the higher index to accept the new group at once. If a
+ * member of the old group comes back, it finds a higher term and a newer configuration, and steps
+ * down.
  */
 #include "manager/consensus/consensus.h"
 
@@ -72,7 +73,7 @@ static int write_group(struct disk_db *db, uint64_t term,
 	return rc == 0 ? disk_db_write_batch(db, &job, err) : rc;
 }
 
-struct new_group {
+struct new_group_params {
 	uint64_t raft_id;
 	const char *address;
 	uint64_t old_index, old_term; /* the old group's last index and term */
@@ -80,7 +81,7 @@ struct new_group {
 	void (*on_new_group)(void *arg, uint64_t index);
 };
 
-static int create_group(struct disk_db *db, const struct new_group *g, struct sw_error *err)
+static int create_group(struct disk_db *db, const struct new_group_params *g, struct sw_error *err)
 {
 	struct sw_buf snapshot = SW_BUF_INIT(CONSENSUS_MAX_SNAPSHOT_BYTES + CHUNK_BYTES);
 	struct consensus_snapshot_meta meta = {0};
@@ -105,7 +106,7 @@ int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 		      const struct consensus_fsm *fsm,
 		      void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
-	struct new_group g = {
+	struct new_group_params g = {
 		.raft_id = raft_id, .address = address, .fsm = fsm, .on_new_group = on_new_group};
 	struct consensus_disk_state old_state = {0};
 	uint8_t *snapshot = NULL;
@@ -135,7 +136,7 @@ int consensus_create_group(const char *dir, uint64_t raft_id, const char *addres
 			   uint64_t term, const struct consensus_fsm *fsm,
 			   void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
-	struct new_group g = {raft_id, address, index, term, fsm, on_new_group};
+	struct new_group_params g = {raft_id, address, index, term, fsm, on_new_group};
 	struct disk_db *db = NULL;
 	int rc;
 

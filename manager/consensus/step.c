@@ -62,7 +62,7 @@ static void send_message(struct consensus_core *c, struct raft_message *m)
 {
 	struct consensus_frame f = {0};
 
-	guard_correct_outgoing(c, m);
+	guard_fix_outgoing_message(c, m);
 	switch (m->type) {
 	case RAFT_APPEND_ENTRIES:
 		send_append(c, m);
@@ -173,7 +173,7 @@ void core_queue_log_write(struct consensus_core *c, uint64_t from_index)
 
 	for (size_t i = 0; i < n; i++)
 		entries[i] = memlog_get(&c->log, from_index + i);
-	guard_truncate_writes(c, from_index);
+	guard_truncate_pending_writes(c, from_index);
 	c->io.write(c->io.arg, core_queue_disk_op(c, OP_WRITE, last_index), from_index, entries, n);
 	free(entries);
 }
@@ -189,7 +189,7 @@ static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 		memlog_append(&c->log, c->held_entries[i]);
 		delay_if_voter_count_changes(c, from_index + i, c->held_entries[i]);
 		if (c->held_entries[i]->type == CONSENSUS_BARRIER && c->n_submitted == 0 &&
-		    c->current_append == NULL && raft_state(&c->raft) == RAFT_LEADER)
+		    c->current_append_frame == NULL && raft_state(&c->raft) == RAFT_LEADER)
 			c->barrier_index = from_index + i;
 	}
 	c->n_held_entries = 0;
@@ -285,7 +285,7 @@ static void apply_update(struct consensus_core *c)
 		announce_commit(c);
 	}
 	c->n_submitted = 0;
-	c->current_append = NULL;
+	c->current_append_frame = NULL;
 	handle_leadership_change(c);
 }
 
@@ -352,7 +352,7 @@ int core_step(struct consensus_core *c, struct raft_event *ev)
 	return 0;
 }
 
-bool step_retry_stalled(struct consensus_core *c)
+bool core_retry_stalled_step(struct consensus_core *c)
 {
 	sw_autostrv char **addresses = NULL;
 

@@ -141,7 +141,7 @@ void consensus_core_tick(struct consensus_core *c, uint64_t now)
 	if (c->failed)
 		return;
 	if (c->stalled) {
-		if (!step_retry_stalled(c))
+		if (!core_retry_stalled_step(c))
 			return;
 		core_finish_disk_ops(c);
 	}
@@ -196,7 +196,7 @@ uint64_t consensus_core_next_tick(const struct consensus_core *c)
 		next = c->next_removal_check_ms;
 	due = snapshot_transfer_next_tick_ms(c);
 	next = due < next ? due : next;
-	due = members_next_tick(c);
+	due = members_next_tick_ms(c);
 	return due < next ? due : next;
 }
 

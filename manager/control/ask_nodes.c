@@ -14,8 +14,7 @@ struct node_call {
 /* Counts one pending call as finished. After the last one, sends the reply and frees `fanout`. */
 static void finish_node_call(struct ctl_fanout *fanout)
 {
-	struct sw_refcount *refcount =
-		&fanout->control->refcount; /* the control API's reference count */
+	struct sw_refcount *control_refcount = &fanout->control->refcount;
 
 	if (--fanout->n_pending > 0)
 		return;
@@ -25,7 +24,7 @@ static void finish_node_call(struct ctl_fanout *fanout)
 	}
 	msg_free(fanout->reply);
 	free(fanout);
-	sw_refcount_release(refcount);
+	sw_refcount_release(control_refcount);
 }
 
 static void fanout_on_node_reply(const ProtobufCMessage *m, const struct sw_error *status,
@@ -63,7 +62,7 @@ static void ask_node(struct ctl_fanout *fanout, size_t index, const Pb__Node *n)
 	msg_free(request);
 }
 
-static void fanout_on_caller_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void fanout_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
@@ -72,21 +71,21 @@ static void fanout_on_caller_end(struct rpc_stream *s, const struct sw_error *st
 
 void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *fanout)
 {
-	static const struct rpc_stream_ops ops = {.on_end = fanout_on_caller_end};
+	static const struct rpc_stream_ops ops = {.on_end = fanout_on_stream_end};
 	struct store_iter it = {0};
 	sw_auto(omap) struct omap selected_ids = {0};
 	size_t index = 0;
 
 	for (size_t i = 0; i < fanout->n_node_ids; i++)
-		omap_set(&selected_ids, omap_id(fanout->node_ids[i]), fanout);
+		omap_set(&selected_ids, omap_id_key(fanout->node_ids[i]), fanout);
 	fanout->control = c;
 	fanout->stream = s;
-	fanout->n_pending = 1; /* an extra count, held until all requests have been sent */
+	fanout->n_pending = 1; /* holds back the reply until all requests have been sent */
 	sw_refcount_acquire(&c->refcount);
 	rpc_stream_set_ops(s, &ops, fanout);
 	for (const struct store_object *node;
 	     (node = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (fanout->n_node_ids == 0 || omap_has(&selected_ids, omap_id(node->id)))
+		if (fanout->n_node_ids == 0 || omap_has(&selected_ids, omap_id_key(node->id)))
 			ask_node(fanout, index++, (const Pb__Node *)node);
 	finish_node_call(fanout);
 }

@@ -9,9 +9,9 @@
 #include <string.h>
 
 /*
- * A cross-certificate is a copy of the new CA's certificate, cross-signed by the former CA. With
- * it, a node can accept the new CA even if it trusts only the former one. A node that was offline
- * for more than MAX_CROSS_CERTS rotations has to join again.
+ * A cross-certificate is a copy of the new CA's certificate, cross-signed by the former CA. It lets
+ * a node that trusts only the former CA accept the new one. A node that was offline for more than
+ * MAX_CROSS_CERTS rotations has to join again.
  */
 enum { MAX_CROSS_CERTS = 3 };
 
@@ -20,7 +20,7 @@ static char *copy_as_string(const ProtobufCBinaryData *b)
 	return sw_strndup((const char *)b->data, b->len);
 }
 
-/* Erases the contents of `b` and replaces them with `owned_text`, which `b` then owns. */
+/* Wipes the contents of `b` and replaces them with `owned_text`. Takes ownership of that string. */
 static void wipe_and_replace(ProtobufCBinaryData *b, char *owned_text)
 {
 	if (b->data != NULL)
@@ -51,8 +51,8 @@ static char *prepend_cross_cert(const char *cross_cert, const ProtobufCBinaryDat
  * Returns the next ready node whose certificate was signed by a former CA, or NULL. Each CA has a
  * `ca_number`, which increases with every rotation.
  */
-static const Pb__Node *next_unrotated_node(const struct store *s, const Pb__Cluster *c,
-					   struct store_iter *it)
+static const Pb__Node *next_node_with_old_cert(const struct store *s, const Pb__Cluster *c,
+					       struct store_iter *it)
 {
 	for (const struct store_object *node;
 	     (node = store_next(s, PB__KIND__KIND_NODE, it)) != NULL;)
@@ -66,15 +66,16 @@ static int check_rotation_complete(const struct store *s, const Pb__Cluster *c,
 				   struct sw_error *err)
 {
 	struct store_iter it = {0};
-	const Pb__Node *unrotated = c->former_ca.len > 0 ? next_unrotated_node(s, c, &it) : NULL;
+	const Pb__Node *lagging_node =
+		c->former_ca.len > 0 ? next_node_with_old_cert(s, c, &it) : NULL;
 
-	if (unrotated == NULL)
+	if (lagging_node == NULL)
 		return 0;
 	return sw_fail(
 		err, SW_EPRECOND,
 		"the last rotation is not complete: node %s does not have its new "
 		"certificate yet. If the certificate can't be renewed, stop that node's agent",
-		store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)unrotated));
+		store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)lagging_node));
 }
 
 /* Builds the transaction that replaces the CA. */

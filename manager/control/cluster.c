@@ -1,6 +1,7 @@
 /*
  * Implements the ClusterUpdate and UnlockKeyGet methods, which deal with the cluster's settings.
- * One of those settings is the level: the version of the data format that the cluster uses.
+ * One of those settings is the level: the version of the data format that the cluster uses. Each
+ * ctl_tx_for_METHOD function builds the transaction for its method.
  */
 #include "manager/control/internal.h"
 
@@ -38,7 +39,7 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 			       "too many events for one webhook (%zu): the limit is %d",
 			       w->n_events, MAX_WEBHOOK_EVENTS);
 	for (size_t i = 0; rc == 0 && i < w->n_events; i++)
-		rc = events_check_kind_and_action(w->events[i], err);
+		rc = events_validate_name(w->events[i], err);
 	return rc;
 }
 

@@ -1,6 +1,6 @@
 /*
- * Starts and shuts down the control API, which operators use to manage the cluster. Changes in the
- * store are passed on to the API's components.
+ * Starts and shuts down the control API, which operators use to manage the cluster. This file also
+ * notifies the API's components of changes in the store.
  */
 #include "manager/control/internal.h"
 
@@ -47,7 +47,7 @@ static void control_on_closed(struct sw_refcount *refcount)
 	cb(arg);
 }
 
-void control_free(struct control *c, void (*cb)(void *), void *arg)
+void control_close(struct control *c, void (*cb)(void *), void *arg)
 {
 	c->on_closed = cb;
 	c->on_closed_arg = arg;

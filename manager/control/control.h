@@ -33,7 +33,7 @@ struct control_env {
 	/** Linearizable read: cb is called when the state includes every acknowledged write. */
 	void (*read_barrier)(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg);
 	/** Finds a time zone by name, or returns NULL. The caller must not free the result. */
-	const struct sw_zone *(*find_zone)(void *arg, const char *name);
+	const struct sw_zone *(*find_time_zone)(void *arg, const char *name);
 	uint64_t self_node_id; /* this manager's node */
 	uv_loop_t *loop;
 	struct rpc_tls *tls; /* for calls to agents */
@@ -46,7 +46,7 @@ void control_end_log_streams(struct control *c);
 /** Ends the Overview method's streams, which would also delay closing the server. */
 void control_end_overview_streams(struct control *c);
 /** Fails pending writes with SW_ECANCELED, and calls cb once `c` has been freed. */
-void control_free(struct control *c, void (*cb)(void *), void *arg);
+void control_close(struct control *c, void (*cb)(void *), void *arg);
 
 /**
  * Returns the channel to a node's agent; the caller must not close it. If there is none, returns

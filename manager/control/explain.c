@@ -239,7 +239,7 @@ static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 /* The key that a task shares with its successors: its slot or, if it has none, its node. */
 static struct omap_key slot_key(const Pb__Task *t)
 {
-	return t->slot != 0 ? omap_id(t->slot) : omap_pair(0, t->node_id);
+	return t->slot != 0 ? omap_id_key(t->slot) : omap_pair_key(0, t->node_id);
 }
 
 /*
@@ -299,7 +299,7 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 		const Pb__Task *t = store_task(store, reply->tasks[i]->location->task_id);
 
 		if (t->slot != 0 && !task_counts_as_replica(t))
-			omap_set(&replaced_by_slot, omap_pair(t->service_id, t->slot),
+			omap_set(&replaced_by_slot, omap_pair_key(t->service_id, t->slot),
 				 reply->tasks[i]);
 	}
 	for (struct omap_iter it = omap_begin(&replaced_by_slot); omap_next(&it) != NULL;) {
@@ -311,7 +311,7 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 		for (const Pb__Task *t;
 		     (t = store_next_service_task(store, service_id, &task_it)) != NULL;) {
 			Pb__ExplainTask *replaced =
-				omap_get(&replaced_by_slot, omap_pair(service_id, t->slot));
+				omap_get(&replaced_by_slot, omap_pair_key(service_id, t->slot));
 
 			if (replaced != NULL && is_running(t))
 				msg_set_str(&replaced->moved_to,

@@ -1,9 +1,9 @@
 /*
- * Creates, updates and removes secrets and configs, which are collectively called files. The two
- * messages have the same layout, so the code casts both to Pb__Secret. The content of an object
- * never changes. Storing new content under an existing name creates a new object; running tasks
- * still refer to the old one. The old object is retired: it is renamed to NAME~ID, and is removed
- * once nothing uses it (manager/orch/stacks.c).
+ * Creates, updates and removes secrets and configs, which are collectively called files. Pb__Secret
+ * and Pb__Config have the same layout, so the code treats both as Pb__Secret. The content of an
+ * object never changes. Storing new content under an existing name creates a new object; running
+ * tasks still refer to the old one. The old object is retired: it is renamed to NAME~ID, and is
+ * removed once nothing uses it (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 
@@ -91,7 +91,7 @@ static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 	s->spec = msg_clone(spec);
 }
 
-/* Creates the object that the spec names, or updates or replaces it if it already exists. */
+/* Creates the object named in the spec. If it already exists, updates or replaces it instead. */
 enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
 					      const ProtobufCMessage *spec, uint64_t stack_id,
 					      uint64_t *ret_id)

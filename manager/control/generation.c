@@ -67,8 +67,8 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 }
 
 /*
- * Copies the data of a stored secret or config into `blob`. The two messages have the same layout,
- * so the cast works for both.
+ * Copies the data of a stored secret or config into `blob`. Pb__Secret and Pb__Config have the same
+ * layout, so the cast works for both.
  */
 static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
 			 ProtobufCBinaryData *blob)

@@ -38,7 +38,7 @@ void image_names_free(struct image_names *batch)
 static struct assignment *find_assignment(const struct image_names *batch, const char *name)
 {
 	uint64_t hash = sw_hash_str(name);
-	struct omap_iter it = omap_seek(&batch->assignments, omap_id(hash));
+	struct omap_iter it = omap_seek(&batch->assignments, omap_id_key(hash));
 
 	for (struct assignment *assignment;
 	     (assignment = omap_next_with_prefix(&it, hash)) != NULL;)
@@ -54,7 +54,7 @@ void image_names_add(struct image_names *batch, const char *name, uint64_t image
 	if (assignment == NULL) {
 		assignment = sw_new(struct assignment);
 		assignment->name = name;
-		omap_set(&batch->assignments, omap_pair(sw_hash_str(name), ++batch->serial),
+		omap_set(&batch->assignments, omap_pair_key(sw_hash_str(name), ++batch->serial),
 			 assignment);
 	}
 	assignment->image_id = image_id;

@@ -317,9 +317,9 @@ int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret
  * Sets *ret to a checked and resolved copy of the spec, which the caller frees. `service_id` is 0
  * for a new service. A NULL spec is refused.
  */
-int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t service_id,
-			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
-			  struct sw_error *err) SW_MUST_CHECK;
+int ctl_check_and_copy_spec(struct control *c, struct store_tx *tx, uint64_t service_id,
+			    const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
+			    struct sw_error *err) SW_MUST_CHECK;
 /** Creates a service, and returns its ID. */
 uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 			    uint64_t stack_id);

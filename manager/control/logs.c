@@ -20,7 +20,7 @@
 
 enum {
 	RETRY_MS = 1000,
-	/* how long this manager waits for its state to catch up with what the reader has seen */
+	/* the longest wait for this manager's store to catch up with the reader */
 	STATE_WAIT_TIMEOUT_MS = 5000,
 	MAX_CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };
@@ -60,7 +60,7 @@ struct position {
 	int64_t time_ms;     /* the timestamp of the last line */
 	size_t n_lines;      /* how many of the received lines have that timestamp */
 	bool catching_up;    /* the stream was reopened, and has not yet delivered a new line */
-	size_t n_duplicates; /* while catching up: lines with that timestamp that were resent */
+	size_t n_duplicates; /* how many of those lines the reopened stream has repeated */
 };
 
 struct queued_line {
@@ -124,7 +124,7 @@ static void report_missing_lines(struct source *src, const char *reason)
 /* Returns NULL for a task that we don't know, so that a hostile node can't use up our memory. */
 static struct position *find_or_add_position(struct source *src, uint64_t task_id)
 {
-	struct position *p = omap_get(&src->positions, omap_id(task_id));
+	struct position *p = omap_get(&src->positions, omap_id_key(task_id));
 	const Pb__Task *t;
 
 	if (p != NULL)
@@ -133,7 +133,7 @@ static struct position *find_or_add_position(struct source *src, uint64_t task_i
 	if (t == NULL || t->node_id != src->node_id)
 		return NULL;
 	p = sw_new(struct position);
-	omap_set(&src->positions, omap_id(task_id), p);
+	omap_set(&src->positions, omap_id_key(task_id), p);
 	return p;
 }
 
@@ -175,8 +175,8 @@ static void forget_removed_tasks(struct source *src)
 
 		if (store_task(src->log_reader->control->env.store, task_id) != NULL)
 			continue;
-		free(omap_remove(&src->positions, omap_id(task_id)));
-		it = omap_seek(&src->positions, omap_id(task_id));
+		free(omap_remove(&src->positions, omap_id_key(task_id)));
+		it = omap_seek(&src->positions, omap_id_key(task_id));
 	}
 }
 
@@ -221,7 +221,7 @@ static void reader_finish(struct log_reader *r, const struct sw_error *err)
 	reader_free(r);
 }
 
-/* With `until_end`, the reader follows the logs only until the tasks have ended. */
+/* If `until_end` is set, the reader stops following the logs once the tasks have ended. */
 static bool follows_forever(const struct log_reader *r)
 {
 	return r->request->follow && !r->request->until_end;
@@ -273,7 +273,7 @@ static void source_on_end(struct rpc_stream *s, const struct sw_error *status, v
 		sw_timer_set(&r->control->logs_retry_timer, RETRY_MS);
 }
 
-static void open_source(struct source *src)
+static void source_open_stream(struct source *src)
 {
 	static const struct rpc_stream_ops ops = {.on_message = source_on_message,
 						  .on_end = source_on_end};
@@ -328,8 +328,8 @@ static void open_source(struct source *src)
 /* ---- choosing the nodes ---- */
 
 /*
- * If the task has started, increments n_tasks in the source for the task's node. The source is
- * created if necessary.
+ * If the task has started, adds it to the task count of its node's source. Creates that source if
+ * necessary.
  */
 static void track_task(struct log_reader *r, const Pb__Task *t)
 {
@@ -337,14 +337,14 @@ static void track_task(struct log_reader *r, const Pb__Task *t)
 
 	if (t == NULL || t->node_id == 0 || t->state < PB__TASK_STATE__TASK_STARTING)
 		return;
-	src = omap_get(&r->sources, omap_id(t->node_id));
+	src = omap_get(&r->sources, omap_id_key(t->node_id));
 	if (src == NULL && r->initialized && !follows_forever(r))
 		return;
 	if (src == NULL) {
 		src = sw_new(struct source);
 		src->log_reader = r;
 		src->node_id = t->node_id;
-		omap_set(&r->sources, omap_id(src->node_id), src);
+		omap_set(&r->sources, omap_id_key(src->node_id), src);
 	}
 	src->n_tasks++;
 }
@@ -378,10 +378,10 @@ static void track_tasks(struct log_reader *r)
 }
 
 /*
- * Gives up on a node that is down, because its connection may stay open without delivering
+ * Gives up on a node that is down. Otherwise its connection could stay open without ever delivering
  * anything.
  */
-static void abandon_source(struct source *src)
+static void source_abandon_stream(struct source *src)
 {
 	if (src->stream != NULL) {
 		rpc_stream_set_ops(src->stream, NULL, NULL);
@@ -451,9 +451,9 @@ static bool refresh_sources(struct log_reader *r)
 		if (src->finished)
 			continue;
 		if (n == NULL || n->state != PB__NODE_STATE__NODE_READY)
-			abandon_source(src);
+			source_abandon_stream(src);
 		else if (src->stream == NULL && src->n_tasks > 0)
-			open_source(src);
+			source_open_stream(src);
 	}
 	r->initialized = true;
 	return reader_maybe_finish(r);

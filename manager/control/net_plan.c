@@ -276,7 +276,7 @@ static int plan_add_named_services(struct control *c, struct net_check_plan *p,
 
 	for (size_t i = 0; i < r->n_services && rc == 0; i++) {
 		rc = ctl_find_service(c, r->services[i], &s, err);
-		if (rc == 0 && omap_set(&seen, omap_id(s->id), p) == NULL)
+		if (rc == 0 && omap_set(&seen, omap_id_key(s->id), p) == NULL)
 			plan_add_service(p, s);
 	}
 	return rc;

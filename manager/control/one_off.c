@@ -1,9 +1,9 @@
 /*
- * Creates one-off tasks, which are either derived from a service (`swarmctl stack run`) or have
- * their own spec (`swarmctl run`). A one-off task is stored as a job with a single task, which is
- * not retried. The job is marked with Service.one_off, which tells orch/jobs.c to remove the job an
- * hour after it has ended. A standalone container (one from `docker run`) is created here too, but
- * is never removed automatically.
+ * Creates one-off tasks. `swarmctl stack run` derives the task's spec from a service, whereas
+ * `swarmctl run` supplies a spec of its own. Either way, the manager stores a job whose only task
+ * is never retried. The job's Service.one_off flag tells orch/jobs.c to remove the job an hour
+ * after it has ended. Standalone containers (from `docker run`) are created here too, but are never
+ * removed automatically.
  */
 #include "manager/control/internal.h"
 
@@ -13,7 +13,7 @@
 #include "proto/msg.h"
 
 /* Turns the spec into a job with one task that runs once. */
-static void make_one_off(Pb__ServiceSpec *s)
+static void convert_to_one_off(Pb__ServiceSpec *s)
 {
 	s->mode = PB__SERVICE_MODE__REPLICATED_JOB;
 	s->replicas = 1;
@@ -30,8 +30,8 @@ static void make_one_off(Pb__ServiceSpec *s)
 
 /*
  * Derives a one-off task's spec from a service's spec. The task runs alongside the service, with
- * the service's secrets, configs and networks, but without its ports. It gets a new name, made
- * unique by appending the last six characters of `id`.
+ * the service's secrets, configs and networks, but without its ports. Its name ends with the last
+ * six characters of `id`, to make it unique.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)
@@ -99,7 +99,7 @@ static int one_off_from_service(struct control *c, const Pb__ServiceRunRequest *
 		return rc;
 	*ret_stack_id = source->stack_id;
 	*ret = derive_spec(source->spec, r, ctl_new_id(c));
-	make_one_off(*ret);
+	convert_to_one_off(*ret);
 	return ctl_check_service(c, *ret, err);
 }
 
@@ -114,8 +114,8 @@ static int one_off_from_spec(struct control *c, struct store_tx *tx,
 		return sw_fail(err, SW_EINVAL, "the task has no container spec");
 	s = copy_with_default_name(requested, ctl_new_id(c));
 	if (s->task->standalone == NULL)
-		make_one_off(s);
-	rc = ctl_copy_checked_spec(c, tx, /* service_id */ 0, s, ret, err);
+		convert_to_one_off(s);
+	rc = ctl_check_and_copy_spec(c, tx, /* service_id */ 0, s, ret, err);
 	msg_free(&s->base);
 	return rc == 0 ? check_attachable(tx, *ret, err) : rc;
 }

@@ -448,8 +448,9 @@ static int refuse_standalone_container(const Pb__Service *s, struct sw_error *er
 		       s->spec->name);
 }
 
-int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t service_id,
-			  const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret, struct sw_error *err)
+int ctl_check_and_copy_spec(struct control *c, struct store_tx *tx, uint64_t service_id,
+			    const Pb__ServiceSpec *spec, Pb__ServiceSpec **ret,
+			    struct sw_error *err)
 {
 	Pb__ServiceSpec *copy;
 	int rc = spec == NULL ? sw_fail(err, SW_EINVAL, "the request has no spec")
@@ -490,7 +491,7 @@ int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const Prot
 	const Pb__ServiceCreateRequest *r = (const Pb__ServiceCreateRequest *)m;
 	uint64_t stack_id = 0;
 	Pb__ServiceSpec *spec;
-	int rc = ctl_copy_checked_spec(c, tx, /* service_id */ 0, r->spec, &spec, err);
+	int rc = ctl_check_and_copy_spec(c, tx, /* service_id */ 0, r->spec, &spec, err);
 
 	if (rc != 0)
 		return rc;
@@ -556,7 +557,7 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 	id_reply->id = old->id;
 	if (r->rollback)
 		return roll_back(c, tx, old, err);
-	rc = ctl_copy_checked_spec(c, tx, old->id, r->spec, &spec, err);
+	rc = ctl_check_and_copy_spec(c, tx, old->id, r->spec, &spec, err);
 	if (rc != 0)
 		return rc;
 	if (!sw_streq(spec->name, old->spec->name)) {

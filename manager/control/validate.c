@@ -153,8 +153,8 @@ static int check_schedule(const struct control *c, const Pb__ServiceSpec *s, str
 		return sw_wrap(err, "service %s", s->name);
 	if (zone[0] == 0 || sw_streq(zone, "UTC"))
 		return 0;
-	if (!sw_zone_name_is_valid(zone) || c->env.find_zone == NULL ||
-	    c->env.find_zone(c->env.arg, zone) == NULL)
+	if (!sw_zone_name_is_valid(zone) || c->env.find_time_zone == NULL ||
+	    c->env.find_time_zone(c->env.arg, zone) == NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: unknown time zone \"%.64s\": expected a name such as "
 			       "Europe/Berlin (is tzdata installed?)",
@@ -173,11 +173,11 @@ static int check_update_config(const char *service_name, const char *field,
 }
 
 /*
- * Refuses two secrets, or two configs, with the same target path, because the second would hide the
- * first.
+ * Checks that no two secrets (or configs) have the same target path, because the second would hide
+ * the first.
  */
-static int check_file_refs(const char *service_name, const char *kind_name,
-			   Pb__FileRef *const *refs, size_t n, struct sw_error *err)
+static int check_unique_targets(const char *service_name, const char *kind_name,
+				Pb__FileRef *const *refs, size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < i; k++)
@@ -200,7 +200,7 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 			return sw_fail(err, SW_EINVAL,
 				       "service %s: mount target \"%s\" is not an absolute path",
 				       s->name, target);
-		/* A source that begins with a {{placeholder}} may expand to an absolute path. */
+		/* A source that begins with a {{template}} may expand to an absolute path. */
 		if (c->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_BIND && source[0] != '/' &&
 		    source[0] != '{')
 			return sw_fail(err, SW_EINVAL,
@@ -238,7 +238,7 @@ static int check_healthcheck(const char *service_name, const Pb__Healthcheck *h,
 		       service_name, test_type);
 }
 
-static int check_placeholders(const Pb__ServiceSpec *s, struct sw_error *err)
+static int check_templates(const Pb__ServiceSpec *s, struct sw_error *err)
 {
 	int rc = check_container_templates(s->task->container, err);
 
@@ -271,11 +271,11 @@ int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec, stru
 	    (rc = check_placement(spec->name, spec->task->placement, err)) != 0 ||
 	    (rc = check_mounts(spec, err)) != 0 ||
 	    (rc = check_healthcheck(spec->name, spec->task->container->healthcheck, err)) != 0 ||
-	    (rc = check_placeholders(spec, err)) != 0 ||
-	    (rc = check_file_refs(spec->name, "secret", spec->task->container->secrets,
-				  spec->task->container->n_secrets, err)) != 0 ||
-	    (rc = check_file_refs(spec->name, "config", spec->task->container->configs,
-				  spec->task->container->n_configs, err)) != 0)
+	    (rc = check_templates(spec, err)) != 0 ||
+	    (rc = check_unique_targets(spec->name, "secret", spec->task->container->secrets,
+				       spec->task->container->n_secrets, err)) != 0 ||
+	    (rc = check_unique_targets(spec->name, "config", spec->task->container->configs,
+				       spec->task->container->n_configs, err)) != 0)
 		return rc;
 	return check_ports(spec, err);
 }

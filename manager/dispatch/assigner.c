@@ -28,7 +28,7 @@ void session_wake(struct agent_session *s)
 
 static struct agent_session *session_of(const struct assigner *a, uint64_t node_id)
 {
-	return omap_get(&a->sessions, omap_id(node_id));
+	return omap_get(&a->sessions, omap_id_key(node_id));
 }
 
 static void session_free(struct agent_session *s)
@@ -36,7 +36,7 @@ static void session_free(struct agent_session *s)
 	struct omap_iter it = omap_begin(&s->networks);
 
 	for (struct network_use *use; (use = omap_next(&it)) != NULL;) {
-		omap_remove(&s->owner->network_users, omap_pair(it.key.first, s->node_id));
+		omap_remove(&s->owner->network_users, omap_pair_key(it.key.first, s->node_id));
 		network_use_free(use);
 	}
 	omap_fini(&s->networks);
@@ -61,14 +61,14 @@ bool task_uses_networks(const Pb__Task *t)
 
 void session_ref_network(struct agent_session *s, uint64_t network_id)
 {
-	struct network_use *use = omap_get(&s->networks, omap_id(network_id));
+	struct network_use *use = omap_get(&s->networks, omap_id_key(network_id));
 
 	if (use == NULL) {
 		use = sw_new(struct network_use);
 		use->needs_full_view = true;
-		omap_set(&s->networks, omap_id(network_id), use);
-		omap_set(&s->owner->network_users, omap_pair(network_id, s->node_id), s);
-		omap_remove(&s->networks_to_remove, omap_id(network_id));
+		omap_set(&s->networks, omap_id_key(network_id), use);
+		omap_set(&s->owner->network_users, omap_pair_key(network_id, s->node_id), s);
+		omap_remove(&s->networks_to_remove, omap_id_key(network_id));
 		session_wake(s);
 	}
 	use->n_tasks++;
@@ -76,13 +76,13 @@ void session_ref_network(struct agent_session *s, uint64_t network_id)
 
 void session_unref_network(struct agent_session *s, uint64_t network_id)
 {
-	struct network_use *use = omap_get(&s->networks, omap_id(network_id));
+	struct network_use *use = omap_get(&s->networks, omap_id_key(network_id));
 
 	if (use == NULL || --use->n_tasks > 0)
 		return;
-	omap_remove(&s->networks, omap_id(network_id));
-	omap_remove(&s->owner->network_users, omap_pair(network_id, s->node_id));
-	omap_set(&s->networks_to_remove, omap_id(network_id), s);
+	omap_remove(&s->networks, omap_id_key(network_id));
+	omap_remove(&s->owner->network_users, omap_pair_key(network_id, s->node_id));
+	omap_set(&s->networks_to_remove, omap_id_key(network_id), s);
 	network_use_free(use);
 }
 
@@ -109,11 +109,11 @@ void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index)
 	s->node_id = node_id;
 	s->seen_index = seen_index;
 	s->needs_snapshot = true;
-	omap_set(&a->sessions, omap_id(node_id), s);
+	omap_set(&a->sessions, omap_id_key(node_id), s);
 	for (const Pb__Task *t; (t = store_next_node_task(a->store, node_id, &it)) != NULL;) {
 		if (!is_assigned(t))
 			continue;
-		omap_set(&s->dirty_tasks, omap_id(t->id), s);
+		omap_set(&s->dirty_tasks, omap_id_key(t->id), s);
 		if (task_uses_networks(t))
 			ref_networks(s, t);
 	}
@@ -124,7 +124,7 @@ void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index)
 
 void assigner_detach(struct assigner *a, uint64_t node_id)
 {
-	struct agent_session *s = omap_remove(&a->sessions, omap_id(node_id));
+	struct agent_session *s = omap_remove(&a->sessions, omap_id_key(node_id));
 
 	if (s != NULL)
 		session_free(s);
@@ -137,7 +137,7 @@ bool assigner_is_attached(const struct assigner *a, uint64_t node_id)
 
 uint64_t assigner_next_node(const struct assigner *a, uint64_t after)
 {
-	struct omap_iter it = omap_seek(&a->sessions, omap_pair(after, 1));
+	struct omap_iter it = omap_seek(&a->sessions, omap_pair_key(after, 1));
 	const struct agent_session *s = omap_next(&it);
 
 	return s != NULL ? s->node_id : 0;
@@ -186,7 +186,7 @@ static void session_on_task_changed(struct assigner *a, uint64_t node_id, const 
 		unref_networks(s, old);
 	if (agent_needs_update(old, updated) &&
 	    (old != NULL || (updated != NULL && is_assigned(updated)))) {
-		omap_set(&s->dirty_tasks, omap_id(old != NULL ? old->id : updated->id), s);
+		omap_set(&s->dirty_tasks, omap_id_key(old != NULL ? old->id : updated->id), s);
 		session_wake(s);
 	}
 }
@@ -228,7 +228,7 @@ static void assigner_on_registry_changed(struct assigner *a, uint64_t registry_i
 			affected = pulls_from(store_revision(a->store, it.key.first),
 					      updated->spec->name);
 		if (affected) {
-			omap_set(&s->dirty_registries, omap_id(registry_id), s);
+			omap_set(&s->dirty_registries, omap_id_key(registry_id), s);
 			session_wake(s);
 		}
 	}
@@ -332,7 +332,7 @@ static void mark_registries_dirty(struct agent_session *s, const Pb__Revision *r
 	for (const struct store_object *object;
 	     (object = store_next(s->owner->store, PB__KIND__KIND_REGISTRY, &it)) != NULL;)
 		if (pulls_from(r, ((const Pb__Registry *)object)->spec->name))
-			omap_set(&s->dirty_registries, omap_id(object->id), s);
+			omap_set(&s->dirty_registries, omap_id_key(object->id), s);
 }
 
 static void flush_registries(struct agent_session *s, Pb__Assignments *m)
@@ -360,10 +360,10 @@ static void flush_registries(struct agent_session *s, Pb__Assignments *m)
  */
 static void revision_ref(struct agent_session *s, Pb__Assignments *m, uint64_t id)
 {
-	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id(id));
+	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id_key(id));
 	const Pb__Revision *r = store_revision(s->owner->store, id);
 
-	omap_set(&s->revision_refs, omap_id(id), (void *)(refs + 1));
+	omap_set(&s->revision_refs, omap_id_key(id), (void *)(refs + 1));
 	if (refs > 0 || r == NULL)
 		return;
 	msg_add(&m->revisions, &m->n_revisions, msg_clone(&r->base));
@@ -373,12 +373,12 @@ static void revision_ref(struct agent_session *s, Pb__Assignments *m, uint64_t i
 
 static void revision_unref(struct agent_session *s, uint64_t id)
 {
-	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id(id));
+	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id_key(id));
 
 	if (refs > 1)
-		omap_set(&s->revision_refs, omap_id(id), (void *)(refs - 1));
+		omap_set(&s->revision_refs, omap_id_key(id), (void *)(refs - 1));
 	else
-		omap_remove(&s->revision_refs, omap_id(id));
+		omap_remove(&s->revision_refs, omap_id_key(id));
 }
 
 /*
@@ -405,13 +405,13 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	if (node != NULL && node->description != NULL)
 		msg_set_str(&assignment->node_hostname, node->description->hostname);
 	msg_add(&m->tasks, &m->n_tasks, assignment);
-	if (omap_has(&s->sent_tasks, omap_id(t->id)))
+	if (omap_has(&s->sent_tasks, omap_id_key(t->id)))
 		return;
 	if (task_has_ended(t)) {
-		omap_set(&s->sent_tasks, omap_id(t->id), s); /* `s` stands for "no revision" */
+		omap_set(&s->sent_tasks, omap_id_key(t->id), s); /* `s` stands for "no revision" */
 		return;
 	}
-	omap_set(&s->sent_tasks, omap_id(t->id), (void *)(uintptr_t)t->revision_id);
+	omap_set(&s->sent_tasks, omap_id_key(t->id), (void *)(uintptr_t)t->revision_id);
 	revision_ref(s, m, t->revision_id);
 }
 
@@ -423,7 +423,7 @@ void append_id(uint64_t **ids, size_t *n, uint64_t id)
 
 static void add_removed_task(struct agent_session *s, Pb__Assignments *m, uint64_t id)
 {
-	void *revision_id = omap_remove(&s->sent_tasks, omap_id(id));
+	void *revision_id = omap_remove(&s->sent_tasks, omap_id_key(id));
 
 	if (revision_id == NULL)
 		return;
@@ -516,7 +516,8 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 void assigner_ack_view(struct assigner *a, uint64_t node_id, uint64_t network_id, uint64_t version)
 {
 	struct agent_session *s = session_of(a, node_id);
-	struct network_use *use = s != NULL ? omap_get(&s->networks, omap_id(network_id)) : NULL;
+	struct network_use *use =
+		s != NULL ? omap_get(&s->networks, omap_id_key(network_id)) : NULL;
 
 	if (use != NULL && version > use->acked_version)
 		use->acked_version = version;

@@ -307,7 +307,8 @@ static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget
 static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *b)
 {
 	for (size_t i = 0; i < b->n_nodes; i++) {
-		struct session_stream *s = omap_get(&d->sessions, omap_id(b->nodes[i]->node_id));
+		struct session_stream *s =
+			omap_get(&d->sessions, omap_id_key(b->nodes[i]->node_id));
 
 		if (s == NULL)
 			continue;
@@ -315,8 +316,8 @@ static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *b
 		if (b->nodes[i]->description != NULL)
 			s->description_sent = false;
 		for (size_t k = 0; k < b->nodes[i]->n_statuses; k++) {
-			struct status_entry *entry =
-				omap_get(&s->statuses, omap_id(b->nodes[i]->statuses[k]->task_id));
+			struct status_entry *entry = omap_get(
+				&s->statuses, omap_id_key(b->nodes[i]->statuses[k]->task_id));
 
 			if (entry != NULL)
 				entry->sent = false;
@@ -354,7 +355,7 @@ static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index
 /* Nodes take turns, so that a node with a constant backlog does not hold up the others. */
 static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *b, bool with_heartbeats)
 {
-	struct omap_iter it = omap_seek(&d->sessions, omap_id(d->first_node_id));
+	struct omap_iter it = omap_seek(&d->sessions, omap_id_key(d->first_node_id));
 	struct budget budget = {REPORT_MAX_ITEMS, REPORT_MAX_BYTES};
 
 	for (size_t n = omap_count(&d->sessions); n > 0; n--) {
@@ -419,7 +420,7 @@ static void check_lagging_sessions(struct dispatcher *d)
 	uint64_t now_ms = sw_mono_ms();
 
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
-		struct session_stream *s = omap_get(&d->sessions, omap_id(node_id));
+		struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
 
 		if (!assigner_session_is_behind(d->assigner, node_id) || s == NULL)
 			continue;
@@ -445,7 +446,7 @@ static void end_sessions_if_isolated(struct dispatcher *d)
 	if (d->failing_since_ms == 0 || now_ms - d->failing_since_ms < MAX_ISOLATED_MS)
 		return;
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
-		struct session_stream *s = omap_get(&d->sessions, omap_id(node_id));
+		struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
 
 		if (s != NULL && now_ms - s->started_at_ms >= MAX_ISOLATED_MS)
 			end_session(s, SW_EUNAVAIL,
@@ -473,7 +474,7 @@ static void status_entry_free(struct status_entry *entry)
 
 static void record_status(struct session_stream *s, const Pb__TaskStatus *status)
 {
-	struct status_entry *entry = omap_get(&s->statuses, omap_id(status->task_id));
+	struct status_entry *entry = omap_get(&s->statuses, omap_id_key(status->task_id));
 	Pb__TaskStatus *sanitized;
 
 	if (entry == NULL && omap_count(&s->statuses) >= MAX_STATUSES)
@@ -486,7 +487,7 @@ static void record_status(struct session_stream *s, const Pb__TaskStatus *status
 	}
 	if (entry == NULL) {
 		entry = sw_new(struct status_entry);
-		omap_set(&s->statuses, omap_id(status->task_id), entry);
+		omap_set(&s->statuses, omap_id_key(status->task_id), entry);
 	} else {
 		msg_free(&entry->status->base);
 	}
@@ -555,8 +556,8 @@ static void session_free(struct session_stream *s)
 	struct dispatcher *d = s->dispatcher;
 	struct omap_iter it = omap_begin(&s->statuses);
 
-	if (omap_get(&d->sessions, omap_id(s->node_id)) == s) {
-		omap_remove(&d->sessions, omap_id(s->node_id));
+	if (omap_get(&d->sessions, omap_id_key(s->node_id)) == s) {
+		omap_remove(&d->sessions, omap_id_key(s->node_id));
 		assigner_detach(d->assigner, s->node_id);
 	}
 	for (struct status_entry *entry; (entry = omap_next(&it)) != NULL;)
@@ -609,7 +610,7 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 {
 	struct dispatcher *d = arg;
 	uint64_t node_id = rpc_stream_peer(stream)->node_id;
-	struct session_stream *s = omap_get(&d->sessions, omap_id(node_id));
+	struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
 	struct sw_error err;
 
 	(void)m;
@@ -632,7 +633,7 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 	s->stream = stream;
 	s->node_id = node_id;
 	s->started_at_ms = sw_mono_ms();
-	omap_set(&d->sessions, omap_id(node_id), s);
+	omap_set(&d->sessions, omap_id_key(node_id), s);
 	rpc_stream_set_ops(stream, &session_ops, s);
 }
 
@@ -678,7 +679,7 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 					     (const Pb__Cluster *)c->new))
 		broadcast_role(d); /* this message also carries the heartbeat interval */
 	if (c->kind == PB__KIND__KIND_NODE &&
-	    (s = omap_get(&d->sessions, omap_id(c->id))) != NULL) {
+	    (s = omap_get(&d->sessions, omap_id_key(c->id))) != NULL) {
 		const Pb__Node *old = (const Pb__Node *)c->old, *updated = (const Pb__Node *)c->new;
 
 		if (updated == NULL || (old != NULL && access_role(old) != access_role(updated))) {
@@ -687,8 +688,9 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 		}
 	}
 	if (c->kind == PB__KIND__KIND_TASK && c->new == NULL &&
-	    (s = omap_get(&d->sessions, omap_id(((const Pb__Task *)c->old)->node_id))) != NULL &&
-	    (entry = omap_remove(&s->statuses, omap_id(c->id))) != NULL)
+	    (s = omap_get(&d->sessions, omap_id_key(((const Pb__Task *)c->old)->node_id))) !=
+		    NULL &&
+	    (entry = omap_remove(&s->statuses, omap_id_key(c->id))) != NULL)
 		status_entry_free(entry);
 }
 

@@ -45,26 +45,26 @@ enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_di
 /** Marks one item of a network as changed in every session that uses the network. */
 static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&a->network_users, omap_pair(network_id, 0));
+	struct omap_iter it = omap_seek(&a->network_users, omap_pair_key(network_id, 0));
 
 	for (struct agent_session *s; (s = omap_next_with_prefix(&it, network_id)) != NULL;) {
-		struct network_use *use = omap_get(&s->networks, omap_id(network_id));
+		struct network_use *use = omap_get(&s->networks, omap_id_key(network_id));
 		struct omap *const sets[] = {&use->dirty_endpoints, &use->dirty_services,
 					     &use->dirty_peers};
 
 		if (use->needs_full_view)
 			continue;
-		omap_set(sets[kind], omap_id(id), s);
+		omap_set(sets[kind], omap_id_key(id), s);
 		session_wake(s);
 	}
 }
 
 void views_on_network_changed(struct assigner *a, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&a->network_users, omap_pair(id, 0));
+	struct omap_iter it = omap_seek(&a->network_users, omap_pair_key(id, 0));
 
 	for (struct agent_session *s; (s = omap_next_with_prefix(&it, id)) != NULL;) {
-		struct network_use *use = omap_get(&s->networks, omap_id(id));
+		struct network_use *use = omap_get(&s->networks, omap_id_key(id));
 
 		network_use_mark_clean(use);
 		use->needs_full_view = true;
@@ -96,16 +96,16 @@ static void for_each_network(struct assigner *a, const Pb__Task *t,
 {
 	for (size_t i = 0; i < t->n_networks; i++)
 		visit(a, t->networks[i]->network_id, t);
-	if (omap_has(&a->members, omap_pair(INGRESS, t->id)) || publishes_ingress_port(a, t))
+	if (omap_has(&a->members, omap_pair_key(INGRESS, t->id)) || publishes_ingress_port(a, t))
 		visit(a, INGRESS, t);
 }
 
 static void index_member(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
-	struct omap_key key = omap_pair(network_id, t->node_id);
+	struct omap_key key = omap_pair_key(network_id, t->node_id);
 	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
 
-	if (omap_set(&a->members, omap_pair(network_id, t->id), a) != NULL)
+	if (omap_set(&a->members, omap_pair_key(network_id, t->id), a) != NULL)
 		return;
 	omap_set(&a->member_counts, key, (void *)(n + 1));
 	if (n == 0 && network_id != INGRESS)
@@ -114,10 +114,10 @@ static void index_member(struct assigner *a, uint64_t network_id, const Pb__Task
 
 static void unindex_member(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
-	struct omap_key key = omap_pair(network_id, t->node_id);
+	struct omap_key key = omap_pair_key(network_id, t->node_id);
 	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
 
-	if (omap_remove(&a->members, omap_pair(network_id, t->id)) == NULL)
+	if (omap_remove(&a->members, omap_pair_key(network_id, t->id)) == NULL)
 		return;
 	if (n > 1) {
 		omap_set(&a->member_counts, key, (void *)(n - 1));
@@ -189,9 +189,9 @@ static void index_service(struct assigner *a, uint64_t network_id, uint64_t serv
 			  bool present)
 {
 	if (present)
-		omap_set(&a->services, omap_pair(network_id, service_id), a);
+		omap_set(&a->services, omap_pair_key(network_id, service_id), a);
 	else
-		omap_remove(&a->services, omap_pair(network_id, service_id));
+		omap_remove(&a->services, omap_pair_key(network_id, service_id));
 	mark_dirty(a, network_id, SERVICE, service_id);
 }
 
@@ -424,7 +424,7 @@ static void view_update_endpoint(const struct assigner *a, Pb__NetworkView *view
 {
 	const Pb__Task *t = store_task(a->store, task_id);
 
-	if (t != NULL && omap_has(&a->members, omap_pair(view->network_id, task_id)))
+	if (t != NULL && omap_has(&a->members, omap_pair_key(view->network_id, task_id)))
 		add_endpoint(a->store, view, t);
 	else
 		append_id(&view->removed_endpoints, &view->n_removed_endpoints, task_id);
@@ -437,7 +437,7 @@ static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 	const Pb__NetworkAttachment *attachment;
 	Pb__ServiceView *service_view;
 
-	if (s == NULL || !omap_has(&a->services, omap_pair(view->network_id, service_id))) {
+	if (s == NULL || !omap_has(&a->services, omap_pair_key(view->network_id, service_id))) {
 		append_id(&view->removed_services, &view->n_removed_services, service_id);
 		return;
 	}
@@ -462,7 +462,7 @@ static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, ui
 {
 	const Pb__Node *n = store_node(a->store, node_id);
 	bool on_network = view->network_id == INGRESS ||
-			  omap_has(&a->member_counts, omap_pair(view->network_id, node_id));
+			  omap_has(&a->member_counts, omap_pair_key(view->network_id, node_id));
 	Pb__NodePeer *p;
 
 	if (n == NULL || n->description == NULL || !on_network || is_superseded(a->store, n)) {
@@ -484,16 +484,16 @@ static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, ui
 static void add_full_view(const struct assigner *a, Pb__NetworkView *view)
 {
 	uint64_t id = view->network_id;
-	struct omap_iter it = omap_seek(&a->members, omap_pair(id, 0));
+	struct omap_iter it = omap_seek(&a->members, omap_pair_key(id, 0));
 	struct store_iter nodes = {0};
 	const struct store_object *object;
 
 	while (omap_next_with_prefix(&it, id) != NULL)
 		view_update_endpoint(a, view, it.key.second);
-	it = omap_seek(&a->services, omap_pair(id, 0));
+	it = omap_seek(&a->services, omap_pair_key(id, 0));
 	while (omap_next_with_prefix(&it, id) != NULL)
 		view_update_service(a, view, it.key.second);
-	it = omap_seek(&a->member_counts, omap_pair(id, 0));
+	it = omap_seek(&a->member_counts, omap_pair_key(id, 0));
 	while (id != INGRESS && omap_next_with_prefix(&it, id) != NULL)
 		view_update_peer(a, view, it.key.second);
 	while (id == INGRESS &&

@@ -54,19 +54,19 @@ static void find_conflicts(struct addresses *a)
 		const Pb__Node *n = (const Pb__Node *)object;
 
 		if (n->state == PB__NODE_STATE__NODE_READY && *address_of(n) != 0)
-			omap_set(&ready_nodes, omap_pair(sw_hash_str(address_of(n)), n->id),
+			omap_set(&ready_nodes, omap_pair_key(sw_hash_str(address_of(n)), n->id),
 				 (void *)n);
 	}
 	it = (struct store_iter){0};
 	while ((object = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
 		const Pb__Node *n = (const Pb__Node *)object, *other;
 		uint64_t hash = sw_hash_str(address_of(n));
-		struct omap_iter same_hash = omap_seek(&ready_nodes, omap_id(hash));
+		struct omap_iter same_hash = omap_seek(&ready_nodes, omap_id_key(hash));
 
 		while ((other = omap_next_with_prefix(&same_hash, hash)) != NULL)
 			if (other != n && sw_streq(address_of(other), address_of(n)) &&
 			    has_older_claim(other, n))
-				omap_set(&a->conflicts, omap_id(n->id),
+				omap_set(&a->conflicts, omap_id_key(n->id),
 					 (void *)(uintptr_t)other->id);
 	}
 	omap_fini(&ready_nodes);
@@ -77,5 +77,5 @@ uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id)
 	if (a->stale)
 		find_conflicts(a);
 	a->stale = false;
-	return (uint64_t)(uintptr_t)omap_get(&a->conflicts, omap_id(node_id));
+	return (uint64_t)(uintptr_t)omap_get(&a->conflicts, omap_id_key(node_id));
 }

@@ -342,7 +342,8 @@ static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Nod
 	else if (!alive && n->state == PB__NODE_STATE__NODE_READY)
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, "no heartbeat from its agent");
 	else if (alive)
-		update_ready_node_message(tx, n, liveness_is_host_refusing(l->liveness, n->id));
+		update_ready_node_message(tx, n,
+					  liveness_host_refuses_connections(l->liveness, n->id));
 }
 
 /* Returns true if some changes had to be left for the next pass. */
@@ -460,7 +461,7 @@ bool leader_has_held_reports(const struct leader *l)
 	return l->is_leader && l->batch_due_ms != UINT64_MAX;
 }
 
-uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
+uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	uint64_t propagation_remaining_ms = propagation_ms_until_due(l->propagation, mono_ms);
 	uint64_t soonest_ms = liveness_ms_until_next_tick(l->liveness, mono_ms);

@@ -85,7 +85,7 @@ void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass might find something to do if it ran now. */
 bool leader_has_work(const struct leader *l);
 /**
- * Whether reports are being held back for batching. leader_ms_until_due accounts for their
+ * Whether reports are being held back for batching. leader_ms_until_next_pass accounts for their
  * deadline.
  */
 bool leader_has_held_reports(const struct leader *l);
@@ -94,7 +94,7 @@ bool leader_has_held_reports(const struct leader *l);
  * scheduled or if leader_finish_pass must come first. If leader_compute_pass is called late, the
  * leader assumes that its process was paused, and extends the nodes' heartbeat deadlines.
  */
-uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
+uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 
 const struct allocator *leader_get_allocator(const struct leader *l);
 /**

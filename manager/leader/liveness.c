@@ -11,7 +11,7 @@
 struct contact {
 	/* when the node was last heard from, in listening time */
 	uint64_t last_heard_ms;
-	/* when its host last refused a connection, in listening time; 0 after a heartbeat */
+	/* when its host last refused a connection, in listening time; reset to 0 by a heartbeat */
 	uint64_t refused_at_ms;
 	/*
 	 * Whether this leader has heard from the node. If not, last_heard_ms is the time at which
@@ -83,11 +83,11 @@ void liveness_set_time(struct liveness *l, uint64_t mono_ms)
 
 static struct contact *reset_contact(struct liveness *l, uint64_t node_id)
 {
-	struct contact *c = omap_get(&l->contacts, omap_id(node_id));
+	struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
 
 	if (c == NULL) {
 		c = sw_new(struct contact);
-		omap_set(&l->contacts, omap_id(node_id), c);
+		omap_set(&l->contacts, omap_id_key(node_id), c);
 	}
 	c->last_heard_ms = l->listening_ms;
 	c->refused_at_ms = 0;
@@ -139,22 +139,22 @@ void liveness_record_heartbeat(struct liveness *l, uint64_t node_id)
 
 void liveness_record_refusal(struct liveness *l, uint64_t node_id)
 {
-	struct contact *c = omap_get(&l->contacts, omap_id(node_id));
+	struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
 
 	if (c != NULL)
 		c->refused_at_ms = l->listening_ms;
 }
 
-bool liveness_is_host_refusing(const struct liveness *l, uint64_t node_id)
+bool liveness_host_refuses_connections(const struct liveness *l, uint64_t node_id)
 {
-	const struct contact *c = omap_get(&l->contacts, omap_id(node_id));
+	const struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
 
 	return c != NULL && c->refused_at_ms != 0;
 }
 
 void liveness_forget_node(struct liveness *l, uint64_t node_id)
 {
-	free(omap_remove(&l->contacts, omap_id(node_id)));
+	free(omap_remove(&l->contacts, omap_id_key(node_id)));
 }
 
 /* ---- deadlines ---- */
@@ -165,8 +165,8 @@ static uint64_t grace_ms(const struct liveness *l)
 }
 
 /*
- * Returns the listening time until which a host that refuses connections is assumed to be up, or 0
- * if the host has not refused a connection.
+ * A host that refuses connections is still up, so its agent is given time to restart. Returns the
+ * deadline for that, in listening time, or 0 if the host has not refused a connection.
  */
 static uint64_t refusal_deadline(const struct liveness *l, const struct contact *c)
 {
@@ -180,8 +180,8 @@ static uint64_t refusal_deadline(const struct liveness *l, const struct contact 
 
 /*
  * The deadline of the node's next heartbeat, in listening time. If this leader has not heard from
- * the node yet, the deadline is extended while other nodes are still reconnecting, to at most
- * LIVENESS_NEW_LEADER_WAIT_MS after the election.
+ * the node yet, the deadline is extended while other nodes are still reconnecting. This extension
+ * ends at most LIVENESS_NEW_LEADER_WAIT_MS after the election.
  */
 static uint64_t heartbeat_deadline(const struct liveness *l, const struct contact *c)
 {
@@ -201,7 +201,7 @@ static uint64_t heartbeat_deadline(const struct liveness *l, const struct contac
 
 bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id)
 {
-	const struct contact *c = omap_get(&l->contacts, omap_id(node_id));
+	const struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
 
 	return c != NULL && l->listening_ms < heartbeat_deadline(l, c);
 }

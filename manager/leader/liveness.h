@@ -55,7 +55,7 @@ size_t liveness_list_overdue_nodes(const struct liveness *l, uint64_t *ret, size
 /** Records that the node's host refused a connection to its agent. */
 void liveness_record_refusal(struct liveness *l, uint64_t node_id);
 /** Whether a refusal has been recorded since the node's last heartbeat. */
-bool liveness_is_host_refusing(const struct liveness *l, uint64_t node_id);
+bool liveness_host_refuses_connections(const struct liveness *l, uint64_t node_id);
 void liveness_forget_node(struct liveness *l, uint64_t node_id);
 
 /** Whether the node was alive at the last liveness_set_time. */

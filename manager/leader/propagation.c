@@ -90,7 +90,7 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 static void propagation_on_task_changed(struct propagation *prop, const Pb__Task *old,
 					const Pb__Task *new, uint64_t index)
 {
-	struct omap_key key = omap_id(new != NULL ? new->id : old->id);
+	struct omap_key key = omap_id_key(new != NULL ? new->id : old->id);
 	struct task_wait *w = omap_get(&prop->waits, key);
 	enum wait_kind kind = wait_kind_of(new);
 
@@ -115,7 +115,7 @@ void propagation_on_change(struct propagation *prop, const struct store_change *
 		propagation_on_task_changed(prop, (const Pb__Task *)c->old,
 					    (const Pb__Task *)c->new, index);
 	else if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
-		free(omap_remove(&prop->progress, omap_id(c->id)));
+		free(omap_remove(&prop->progress, omap_id_key(c->id)));
 }
 
 void propagation_reset(struct propagation *prop)
@@ -141,11 +141,11 @@ void propagation_on_elected(struct propagation *prop)
 
 bool propagation_set_applied_index(struct propagation *prop, uint64_t node_id, uint64_t index)
 {
-	struct node_progress *p = omap_get(&prop->progress, omap_id(node_id));
+	struct node_progress *p = omap_get(&prop->progress, omap_id_key(node_id));
 
 	if (p == NULL) {
 		p = sw_new(struct node_progress);
-		omap_set(&prop->progress, omap_id(node_id), p);
+		omap_set(&prop->progress, omap_id_key(node_id), p);
 	}
 	/* The index may also decrease, because a restarted agent starts with nothing applied. */
 	if (p->index == index)
@@ -161,7 +161,7 @@ static bool has_applied(const struct propagation *prop, const struct store_tx *t
 			uint64_t index)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node_id);
-	const struct node_progress *p = omap_get(&prop->progress, omap_id(node_id));
+	const struct node_progress *p = omap_get(&prop->progress, omap_id_key(node_id));
 
 	return n == NULL || n->state != PB__NODE_STATE__NODE_READY ||
 	       (p != NULL && p->index >= index);
@@ -176,7 +176,7 @@ static uint64_t lowest_applied_index(const struct propagation *prop, const struc
 	for (const struct store_object *object;
 	     (object = store_next(prop->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, object->id);
-		const struct node_progress *p = omap_get(&prop->progress, omap_id(object->id));
+		const struct node_progress *p = omap_get(&prop->progress, omap_id_key(object->id));
 		uint64_t index = p != NULL ? p->index : 0;
 
 		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY && index < lowest)
@@ -191,7 +191,7 @@ static bool peers_have_applied(const struct propagation *prop, const struct stor
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		uint64_t network_id = t->networks[i]->network_id;
-		struct omap_iter it = omap_seek(&prop->task_counts, omap_id(network_id));
+		struct omap_iter it = omap_seek(&prop->task_counts, omap_id_key(network_id));
 
 		while (omap_next_with_prefix(&it, network_id) != NULL)
 			if (!has_applied(prop, tx, it.key.second, index))

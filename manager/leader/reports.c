@@ -76,7 +76,7 @@ void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatu
 
 	report->node_id = node_id;
 	report->status = msg_clone_of(Pb__TaskStatus, s);
-	add_report(r, omap_pair(s->task_id, REPORT_STATUS), report);
+	add_report(r, omap_pair_key(s->task_id, REPORT_STATUS), report);
 }
 
 void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d)
@@ -85,7 +85,7 @@ void reports_add_description(struct reports *r, uint64_t node_id, const Pb__Node
 
 	report->node_id = node_id;
 	report->description = msg_clone_of(Pb__NodeDescription, d);
-	add_report(r, omap_pair(node_id, REPORT_DESCRIPTION), report);
+	add_report(r, omap_pair_key(node_id, REPORT_DESCRIPTION), report);
 }
 
 /*

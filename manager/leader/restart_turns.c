@@ -17,8 +17,8 @@ static bool is_safe_to_restart(const struct turn_request *r)
 	return r->n_caught_up == r->n_others || r->n_caught_up > (r->n_others + 1) / 2;
 }
 
-const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
-				  uint64_t mono_ms)
+const char *restart_turns_request_turn(struct restart_turns *t, const struct turn_request *r,
+				       uint64_t mono_ms)
 {
 	if (!r->is_leader || t->asked_at_ms == 0)
 		t->asked_at_ms = mono_ms;

@@ -19,11 +19,11 @@ void cluster_metrics_fini(struct cluster_metrics *c)
 static void count_failure(struct cluster_metrics *c, const Pb__Task *t, enum failure_reason reason,
 			  uint64_t n)
 {
-	uint64_t *counts = omap_get(&c->failures, omap_id(t->service_id));
+	uint64_t *counts = omap_get(&c->failures, omap_id_key(t->service_id));
 
 	if (counts == NULL) {
 		counts = sw_new_n(uint64_t, N_FAILURE_REASONS);
-		omap_set(&c->failures, omap_id(t->service_id), counts);
+		omap_set(&c->failures, omap_id_key(t->service_id), counts);
 	}
 	counts[reason] += n;
 }
@@ -33,7 +33,7 @@ void cluster_metrics_on_change(struct cluster_metrics *c, const struct store_cha
 	const Pb__Task *old = (const Pb__Task *)change->old, *t = (const Pb__Task *)change->new;
 
 	if (change->kind == PB__KIND__KIND_SERVICE && change->new == NULL)
-		free(omap_remove(&c->failures, omap_id(change->id)));
+		free(omap_remove(&c->failures, omap_id_key(change->id)));
 	if (change->kind != PB__KIND__KIND_TASK || old == NULL || t == NULL)
 		return;
 	if (t->restarts > old->restarts)
@@ -157,7 +157,7 @@ static void write_failures(const struct cluster_metrics *c, const struct store *
 	struct store_iter it = {0};
 
 	for (const Pb__Service *svc; (svc = next_service(s, &it)) != NULL;) {
-		const uint64_t *counts = omap_get(&c->failures, omap_id(svc->id));
+		const uint64_t *counts = omap_get(&c->failures, omap_id_key(svc->id));
 
 		for (size_t i = 0; i < N_FAILURE_REASONS; i++)
 			sw_metric_add(m, counts != NULL ? (double)counts[i] : 0, "service",
@@ -180,14 +180,14 @@ void cluster_metrics_write(const struct cluster_metrics *c, const struct store *
 	const Pb__Cluster *cluster = store_cluster(s);
 
 	for (size_t i = 0; i < SW_COUNT(totals); i++)
-		sw_metric_gauge(out, totals[i].name, "Objects of this kind in the cluster.",
-				(double)store_count(s, totals[i].kind));
+		sw_metric_write_gauge(out, totals[i].name, "Objects of this kind in the cluster.",
+				      (double)store_count(s, totals[i].kind));
 	write_nodes(s, out);
 	write_tasks(s, out);
 	write_replicas(s, out);
 	write_paused_updates(s, out);
 	write_failures(c, s, out);
-	sw_metric_gauge(out, "swarm_backup_timestamp_seconds",
-			"Time of the last backup; 0 if there is none.",
-			cluster != NULL ? (double)cluster->backup_ms / 1000 : 0);
+	sw_metric_write_gauge(out, "swarm_backup_timestamp_seconds",
+			      "Time of the last backup; 0 if there is none.",
+			      cluster != NULL ? (double)cluster->backup_ms / 1000 : 0);
 }

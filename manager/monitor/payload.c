@@ -5,7 +5,7 @@
 #include "base/json.h"
 #include "base/str.h"
 
-enum { LAST_LINE_BYTES = 32 }; /* room for "and 123 more" */
+enum { TRAILER_MAX_BYTES = 32 }; /* room for a final line such as "and 123 more" */
 
 /* Each entry of hook->events is KIND or KIND.ACTION. An empty list matches all events. */
 static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
@@ -20,8 +20,8 @@ static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
 }
 
 /*
- * Names and messages come from nodes, and might not be valid UTF-8. In that case, every non-ASCII
- * byte becomes '?'.
+ * Names and messages come from nodes, and might not be valid UTF-8. In an invalid string, every
+ * non-ASCII byte becomes '?'.
  */
 static json_t *to_json_string_lossy(const char *s)
 {
@@ -51,7 +51,7 @@ static bool add_line_if_it_fits(struct sw_buf *text, const Pb__Event *e)
 	sw_autofree char *line = sw_asprintf("%s %s %s%s%s\n", e->kind, e->action, e->name,
 					     sw_is_empty(e->message) ? "" : ": ", e->message);
 
-	return text->len + strlen(line) <= PAYLOAD_MAX_TEXT_BYTES - LAST_LINE_BYTES &&
+	return text->len + strlen(line) <= PAYLOAD_MAX_TEXT_BYTES - TRAILER_MAX_BYTES &&
 	       sw_buf_add_str(text, line);
 }
 
@@ -72,7 +72,7 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 	     (object = store_next(s, PB__KIND__KIND_EVENT, &store_it)) != NULL;)
 		if (object->version > hook->delivered_index &&
 		    matches_filter(hook, (const Pb__Event *)object))
-			omap_set(&undelivered, omap_pair(object->version, object->id),
+			omap_set(&undelivered, omap_pair_key(object->version, object->id),
 				 (void *)object);
 	if (omap_count(&undelivered) == 0)
 		return NULL;

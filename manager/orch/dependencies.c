@@ -1,5 +1,5 @@
 /*
- * Makes a service wait for its dependencies before it gets its first task (depends_on). Each
+ * Implements depends_on: a service gets no tasks until its dependencies are ready. Each
  * dependency has a condition (started, healthy or completed), which needs to be met only once: a
  * dependency that fails later does not stop the service.
  */
@@ -12,7 +12,7 @@
 
 static struct omap_key dependents_key(const char *dependency_name, uint64_t service_id)
 {
-	return omap_pair(sw_hash_str(dependency_name), service_id);
+	return omap_pair_key(sw_hash_str(dependency_name), service_id);
 }
 
 static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
@@ -45,7 +45,7 @@ static void count_satisfied_slots(const struct service_view *v, const Pb__Servic
 	     (t = store_next_service_task(v->orch->store, s->id, &it)) != NULL;) {
 		*ret_n_live += task_counts_as_replica(t);
 		if (task_meets_condition(t, c))
-			omap_set(&slots, omap_pair(t->slot, t->slot == 0 ? t->node_id : 0),
+			omap_set(&slots, omap_pair_key(t->slot, t->slot == 0 ? t->node_id : 0),
 				 v->orch);
 	}
 	*ret_n_satisfied = omap_count(&slots);
@@ -100,7 +100,7 @@ static void set_blocked_reason(struct service_view *v, const char *reason)
 }
 
 /* While `watching` is set, the service is reconciled whenever one of its dependencies changes. */
-static void set_watching_dependencies(struct service_view *v, bool watching)
+static void set_dependency_watch(struct service_view *v, bool watching)
 {
 	for (size_t i = 0; i < v->service->spec->n_depends_on; i++) {
 		struct omap_key key =
@@ -113,7 +113,7 @@ static void set_watching_dependencies(struct service_view *v, bool watching)
 	}
 }
 
-bool dependencies_check_satisfied(struct service_view *v)
+bool dependencies_check_if_met(struct service_view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 
@@ -126,11 +126,11 @@ bool dependencies_check_satisfied(struct service_view *v)
 
 		if (reason == NULL)
 			continue;
-		set_watching_dependencies(v, true);
+		set_dependency_watch(v, true);
 		set_blocked_reason(v, reason);
 		return false;
 	}
-	set_watching_dependencies(v, false);
+	set_dependency_watch(v, false);
 	set_blocked_reason(v, "");
 	service_view_edit_service(v)->dependencies_met = true;
 	return true;
@@ -145,7 +145,7 @@ void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
 	if (omap_count(&o->dependents) == 0)
 		return;
 	hash = dependents_key(s->spec->name, 0).first;
-	it = omap_seek(&o->dependents, omap_id(hash));
+	it = omap_seek(&o->dependents, omap_id_key(hash));
 	while (omap_next_with_prefix(&it, hash) != NULL)
 		mark(o, it.key.second);
 }

@@ -52,7 +52,7 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 	}
 	if (eligible && (s == NULL || is_being_removed(s)))
 		service_view_create_task(v, n->id, /* not_before_ms */ 0, /* attempt */ 0,
-					 /* wait_for_old */ false);
+					 /* wait_for_predecessor */ false);
 }
 
 void global_reconcile(struct service_view *v)

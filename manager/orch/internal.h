@@ -1,8 +1,8 @@
 /*
- * Shared by the files of orch/. A pass is one round of the leader's decisions, which produces one
- * transaction. A slot is one replica of a service, filled by successive tasks. A revision is one
- * version of a service's task spec. A family is a group of revisions that differ only in placement
- * or pull policy.
+ * Shared by the files of orch/. A pass is one round of the leader's decision-making, and produces
+ * one transaction. A slot is one replica of a service, filled by successive tasks. A revision is
+ * one version of a service's task spec. A family is a group of revisions that differ only in
+ * placement or pull policy.
  */
 #pragma once
 
@@ -24,8 +24,8 @@ struct orch {
 	struct omap timers;         /* (wall-clock ms, service): scheduled checks */
 	struct omap dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
 	struct omap dependents;     /* (hash of a dependency's name, service waiting for it) */
-	orch_find_zone_fn find_zone;
-	void *zone_arg;
+	orch_find_time_zone_fn find_time_zone;
+	void *time_zone_arg;
 };
 
 /** The tasks of one slot (or, for global services, of one node), oldest first. */
@@ -95,22 +95,22 @@ bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t);
 /** Whether the task has the service's current revision, or another of the same family. */
 bool service_view_task_in_current_family(const struct service_view *v, const Pb__Task *t);
 /**
- * Like service_view_task_in_current_family, but the task must also be allowed to stay on its node.
+ * Whether the task has a revision of the current family, and may stay on its node.
  */
 bool service_view_task_is_current(const struct service_view *v, const Pb__Task *t);
 /**
  * Creates a task in the slot `key`. The task does not start before the wall-clock time
- * `not_before_ms`, which may be 0. `attempt` counts the slot's consecutive restarts. With
- * `wait_for_old`, the task waits for its predecessor: it is prepared, but does not start until
+ * `not_before_ms`, which may be 0. `attempt` counts the slot's consecutive restarts. If
+ * `wait_for_predecessor` is set, the task is prepared, but does not start until
  * slot_start_task_when_due is called.
  */
 Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
-				   uint32_t attempt, bool wait_for_old);
+				   uint32_t attempt, bool wait_for_predecessor);
 /** Returns the ID of the revision's family, which is the ID of the family's first revision. */
 uint64_t revision_family_id(const Pb__Revision *r);
 /**
- * Returns the wall-clock deadline of the node's drain in ms, or INT64_MAX if the node is not being
- * drained.
+ * Returns the deadline for draining the node, in wall-clock ms, or INT64_MAX if the node is not
+ * being drained.
  */
 int64_t node_drain_deadline_ms(const Pb__Node *n);
 /**
@@ -132,7 +132,7 @@ void global_reconcile(struct service_view *v);
  * Returns true once the service's dependencies have been met, so that it may have tasks. Until
  * then, the reason for waiting is recorded in the service's `blocked_reason` field.
  */
-bool dependencies_check_satisfied(struct service_view *v);
+bool dependencies_check_if_met(struct service_view *v);
 /** Calls `mark` for each service that is waiting for this one. */
 void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
 				  void (*mark)(struct orch *o, uint64_t service_id));
@@ -167,8 +167,8 @@ void slot_reconcile(struct service_view *v, const struct slot *s);
 /** Whether the slot has no live task, and the restart policy allows no new one. */
 bool slot_has_stopped_permanently(const struct service_view *v, const struct slot *s);
 /**
- * Whether a task of the current revision has died in this slot. The restart policy then decides on
- * its successor, so an update must not create one.
+ * Whether a task of the current revision has died in this slot. If so, it is up to the restart
+ * policy to replace the task, and an update must not do so.
  */
 bool slot_is_restarting(const struct service_view *v, const struct slot *s);
 /**
@@ -198,7 +198,7 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s, const
  * Returns the rollback settings during a rollback, and the update settings otherwise. Never returns
  * NULL.
  */
-const Pb__UpdateConfig *update_config(const Pb__Service *s);
+const Pb__UpdateConfig *effective_update_config(const Pb__Service *s);
 bool update_uses_start_first(const struct service_view *v);
 void rolling_update_reconcile(struct service_view *v);
 

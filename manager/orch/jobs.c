@@ -189,8 +189,8 @@ static const struct sw_zone *schedule_zone(struct service_view *v, bool *ret_kno
 	const struct sw_zone *zone = NULL;
 
 	*ret_known = name[0] == 0 || sw_streq(name, "UTC");
-	if (!*ret_known && v->orch->find_zone != NULL) {
-		zone = v->orch->find_zone(v->orch->zone_arg, name);
+	if (!*ret_known && v->orch->find_time_zone != NULL) {
+		zone = v->orch->find_time_zone(v->orch->time_zone_arg, name);
 		*ret_known = zone != NULL;
 	}
 	return zone;

@@ -32,20 +32,20 @@ void orch_free(struct orch *o)
 	free(o);
 }
 
-void orch_set_time_zone_source(struct orch *o, orch_find_zone_fn find_zone, void *arg)
+void orch_set_time_zone_source(struct orch *o, orch_find_time_zone_fn find_time_zone, void *arg)
 {
-	o->find_zone = find_zone;
-	o->zone_arg = arg;
+	o->find_time_zone = find_time_zone;
+	o->time_zone_arg = arg;
 }
 
 static void mark_service_dirty(struct orch *o, uint64_t service_id)
 {
-	omap_set(&o->dirty_services, omap_id(service_id), o);
+	omap_set(&o->dirty_services, omap_id_key(service_id), o);
 }
 
 static void mark_stack_dirty(struct orch *o, uint64_t stack_id)
 {
-	omap_set(&o->dirty_stacks, omap_id(stack_id), o);
+	omap_set(&o->dirty_stacks, omap_id_key(stack_id), o);
 }
 
 static void mark_all_stacks_dirty(struct orch *o)
@@ -187,7 +187,7 @@ static void standalone_reconcile(struct service_view *v)
 
 	if (t == NULL) {
 		service_view_create_task(v, /* slot */ 1, /* not_before_ms */ 0, /* attempt */ 0,
-					 /* wait_for_old */ false);
+					 /* wait_for_predecessor */ false);
 		return;
 	}
 	bool exited = task_has_ended(t) && t->state != PB__TASK_STATE__TASK_REJECTED;
@@ -210,7 +210,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		remove_service(&v);
 	} else if (s->spec->task != NULL && s->spec->task->standalone != NULL) {
 		standalone_reconcile(&v);
-	} else if (dependencies_check_satisfied(&v) && service_is_job(s)) {
+	} else if (dependencies_check_if_met(&v) && service_is_job(s)) {
 		job_reconcile(&v);
 		reaper_reconcile(&v);
 	} else if (v.service->blocked_reason[0] == 0) {
@@ -223,7 +223,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		reaper_reconcile(&v);
 	}
 	if (v.due_ms != INT64_MAX)
-		omap_set(&o->timers, omap_pair((uint64_t)v.due_ms, id), o);
+		omap_set(&o->timers, omap_pair_key((uint64_t)v.due_ms, id), o);
 	service_view_fini(&v);
 }
 

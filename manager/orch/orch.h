@@ -49,8 +49,8 @@ void orch_free(struct orch *o);
  * Looks up a time zone, and returns NULL for an unknown name. The zones that it returns must stay
  * valid. Until orch_set_time_zone_source is called, only UTC is known.
  */
-typedef const struct sw_zone *(*orch_find_zone_fn)(void *arg, const char *name);
-void orch_set_time_zone_source(struct orch *o, orch_find_zone_fn find_zone, void *arg);
+typedef const struct sw_zone *(*orch_find_time_zone_fn)(void *arg, const char *name);
+void orch_set_time_zone_source(struct orch *o, orch_find_time_zone_fn find_time_zone, void *arg);
 
 /** Marks the services and stacks affected by a committed change, so that orch_run checks them. */
 void orch_on_change(struct orch *o, const struct store_change *c);

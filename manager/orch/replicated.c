@@ -52,11 +52,11 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		uint64_t node_id =
 			candidates[i].live_task != NULL ? candidates[i].live_task->node_id : 0;
-		uintptr_t k = (uintptr_t)omap_get(&counts, omap_id(node_id)) + 1;
+		uintptr_t k = (uintptr_t)omap_get(&counts, omap_id_key(node_id)) + 1;
 
 		if (node_id == 0)
 			continue;
-		omap_set(&counts, omap_id(node_id), (void *)k);
+		omap_set(&counts, omap_id_key(node_id), (void *)k);
 		candidates[i].rank_on_node = k;
 	}
 }
@@ -102,7 +102,7 @@ static void add_slots(struct service_view *v, uint64_t n_missing)
 		if (i == v->n_slots || v->slots[i].key != number ||
 		    is_being_removed(&v->slots[i])) {
 			service_view_create_task(v, number, /* not_before_ms */ 0, /* attempt */ 0,
-						 /* wait_for_old */ false);
+						 /* wait_for_predecessor */ false);
 			n_missing--;
 		}
 		number++;

@@ -114,7 +114,7 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 			service_view_wake_at(v, not_before_ms);
 		else if (!service_view_is_tx_full(v))
 			service_view_create_task(v, s->key, not_before_ms, attempt,
-						 /* wait_for_old */ false);
+						 /* wait_for_predecessor */ false);
 	} else {
 		tally->abandoned++;
 	}
@@ -155,7 +155,7 @@ static void add_slots(struct service_view *v, const struct run_view *rv, const P
 	while (n_started < run->total && tally->live < max_concurrent &&
 	       may_create_task(v, tally)) {
 		service_view_create_task(v, ++number, /* not_before_ms */ 0, /* attempt */ 0,
-					 /* wait_for_old */ false);
+					 /* wait_for_predecessor */ false);
 		n_started++;
 		tally->live++;
 	}
@@ -199,7 +199,7 @@ static void add_node_slots(struct service_view *v, const struct run_view *rv,
 		if (!may_create_task(v, tally))
 			return;
 		service_view_create_task(v, object->id, /* not_before_ms */ 0, /* attempt */ 0,
-					 /* wait_for_old */ false);
+					 /* wait_for_predecessor */ false);
 		tally->live++;
 	}
 }

@@ -88,7 +88,7 @@ void service_view_fini(struct service_view *v)
 	free(v->slots);
 }
 
-/* The copy replaces the task in the view, so that later decisions see the edit. */
+/* The editable copy replaces the task in the view, so that later decisions see the edit. */
 Pb__Task *service_view_edit_task(struct service_view *v, const Pb__Task *t)
 {
 	Pb__Task *edited = store_tx_edit(v->tx, PB__KIND__KIND_TASK, t->id);
@@ -209,7 +209,7 @@ bool service_view_task_is_current(const struct service_view *v, const Pb__Task *
 }
 
 Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
-				   uint32_t attempt, bool wait_for_old)
+				   uint32_t attempt, bool wait_for_predecessor)
 {
 	Pb__Task *t = sw_new(Pb__Task);
 
@@ -225,8 +225,9 @@ Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t
 	t->attempt = attempt;
 	t->not_before_ms = not_before_ms;
 	t->state_ms = v->now_ms;
-	t->desired = not_before_ms > v->now_ms || wait_for_old ? PB__TASK_STATE__TASK_READY
-							       : PB__TASK_STATE__TASK_RUNNING;
+	t->desired = not_before_ms > v->now_ms || wait_for_predecessor
+			     ? PB__TASK_STATE__TASK_READY
+			     : PB__TASK_STATE__TASK_RUNNING;
 	if (not_before_ms > v->now_ms)
 		service_view_wake_at(v, not_before_ms);
 	return store_tx_create(v->tx, PB__KIND__KIND_TASK, t);

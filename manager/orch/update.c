@@ -1,16 +1,16 @@
 /*
  * Rolls out a new revision (version of a service's task spec), and moves tasks off nodes where they
- * may not stay. In both cases old tasks are replaced with current ones, as many at a time as the
- * update settings allow. Progress is derived from the tasks alone. Each slot (replica) is in one of
- * these states:
+ * are no longer allowed. In both cases old tasks are replaced with current ones, as many at a time
+ * as the update settings allow. Progress is derived from the tasks alone. Each slot (replica) is in
+ * one of these states:
  *
  *	old     its live task is outdated, and has no replacement yet
  *	busy    a current task is not running yet, or has run for less than the update delay
  *	new     a current task is running
  *	failed  its current task failed within the monitor period, or did not start in time
  *
- * A "current" task has the new revision and may stay on its node. Any other task is "outdated", or
- * "old" for short. Revisions that differ only in placement or pull policy form a family, and are
+ * A "current" task has the new revision and is allowed on its node. Any other task is "outdated",
+ * or "old" for short. Revisions that differ only in placement or pull policy form a family, and are
  * treated as one revision here.
  *
  * Parallelism limits how many slots are updated at once. With start-first, the old task is
@@ -30,7 +30,7 @@
 
 enum { DEFAULT_MONITOR_MS = 5000, DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
 
-struct update_counts {
+struct slot_tally {
 	size_t old, busy, total, failed; /* numbers of slots; "new" ones count only in `total` */
 	int64_t last_start_ms;           /* start time of the newest running task */
 	const Pb__Task *failed_task;     /* NULL unless a task actually failed or restarted */
@@ -43,7 +43,7 @@ static bool is_rolling_back(const Pb__Service *s)
 }
 
 /* Without an update_config, one task is updated at a time, as in Docker. */
-const Pb__UpdateConfig *update_config(const Pb__Service *s)
+const Pb__UpdateConfig *effective_update_config(const Pb__Service *s)
 {
 	static const Pb__UpdateConfig one_at_a_time = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__update_config__descriptor),
@@ -56,7 +56,7 @@ const Pb__UpdateConfig *update_config(const Pb__Service *s)
 
 bool update_uses_start_first(const struct service_view *v)
 {
-	return update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST;
+	return effective_update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST;
 }
 
 static size_t parallelism_of(const Pb__UpdateConfig *c, size_t total)
@@ -86,7 +86,7 @@ static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
  */
 static const Pb__Task *find_failed_task(const struct service_view *v, const struct slot *s)
 {
-	int64_t monitor_ms = monitor_period_ms(update_config(v->service));
+	int64_t monitor_ms = monitor_period_ms(effective_update_config(v->service));
 
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
@@ -109,7 +109,7 @@ static const Pb__Task *find_failed_task(const struct service_view *v, const stru
  */
 static bool is_stuck(struct service_view *v, const struct slot *s)
 {
-	int64_t timeout_ms = progress_timeout_ms(update_config(v->service));
+	int64_t timeout_ms = progress_timeout_ms(effective_update_config(v->service));
 
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
@@ -149,11 +149,10 @@ static int64_t running_since_ms(const Pb__Task *t)
 	return t->running_ms != 0 ? t->running_ms : t->state_ms;
 }
 
-static void tally_running(struct service_view *v, struct update_counts *tally,
-			  const Pb__Task *current)
+static void tally_running(struct service_view *v, struct slot_tally *tally, const Pb__Task *current)
 {
 	int64_t delay_end_ms =
-		running_since_ms(current) + (int64_t)update_config(v->service)->delay_ms;
+		running_since_ms(current) + (int64_t)effective_update_config(v->service)->delay_ms;
 
 	if (running_since_ms(current) > tally->last_start_ms)
 		tally->last_start_ms = running_since_ms(current);
@@ -164,7 +163,7 @@ static void tally_running(struct service_view *v, struct update_counts *tally,
 	}
 }
 
-static void tally_slot(struct service_view *v, struct update_counts *tally, const struct slot *s)
+static void tally_slot(struct service_view *v, struct slot_tally *tally, const struct slot *s)
 {
 	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT),
 		       *old = slot_live_task(v, s, WANT_OUTDATED);
@@ -191,7 +190,7 @@ static void tally_slot(struct service_view *v, struct update_counts *tally, cons
 	}
 }
 
-static void tally_slots(struct service_view *v, struct update_counts *tally)
+static void tally_slots(struct service_view *v, struct slot_tally *tally)
 {
 	for (size_t i = 0; i < v->n_slots; i++)
 		tally_slot(v, tally, &v->slots[i]);
@@ -203,7 +202,7 @@ static bool is_unschedulable(const Pb__Task *t)
 	return t->state <= PB__TASK_STATE__TASK_PENDING && t->message[0] != 0;
 }
 
-static bool is_on_drained_node(const struct service_view *v, const Pb__Task *t)
+static bool is_on_draining_node(const struct service_view *v, const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id);
 
@@ -224,7 +223,7 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 	if (is_task_running(current) || current->home_node_id == old->node_id)
 		return true; /* the new task is running, or needs the old task's local data */
 	if (is_unschedulable(current))
-		return !is_on_drained_node(v, old) &&
+		return !is_on_draining_node(v, old) &&
 		       (!start_first || service_view_is_node_drained_or_excluded(v, old));
 	return !start_first && current->not_before_ms <= v->now_ms &&
 	       current->state >= PB__TASK_STATE__TASK_READY;
@@ -255,7 +254,7 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
 		    (!updating && !service_view_task_must_move(v, old)))
 			continue;
-		bool wait_for_old = !slot_uses_start_first(v, s) && old->node_id != 0;
+		bool wait_for_predecessor = !slot_uses_start_first(v, s) && old->node_id != 0;
 		/* An old task that never ran is stopped at once. */
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			service_view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
@@ -263,16 +262,17 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 			/* The move continues even if the node becomes eligible again. */
 			service_view_edit_task(v, old)->moving = true;
 		service_view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0,
-					 wait_for_old);
+					 wait_for_predecessor);
 		max_slots--;
 	}
 }
 
 /*
- * Schedules a check at the deadline of each node that is being drained. Until then, the node's
- * tasks wait for their turn to move; afterwards they count as lost (service_view_is_node_lost).
+ * Schedules a check at the deadline of each node that is being drained. Until the deadline, the
+ * node's tasks wait for their turn to move. After the deadline, they count as lost
+ * (service_view_is_node_lost).
  */
-static void wake_for_drains(struct service_view *v)
+static void wake_at_drain_deadlines(struct service_view *v)
 {
 	for (size_t i = 0; i < v->n_tasks; i++) {
 		const Pb__Node *n;
@@ -339,13 +339,14 @@ static const char *describe_failure(const Pb__Task *t)
 							: task_state_info(t->state)->name;
 }
 
-static void fail_update(struct service_view *v, const struct update_counts *tally)
+static void fail_update(struct service_view *v, const struct slot_tally *tally)
 {
 	bool rollback = is_rolling_back(v->service);
 	sw_autofree char *reason = sw_asprintf("%zu of %zu new tasks failed: %.300s", tally->failed,
 					       tally->total, describe_failure(tally->failed_task));
 
-	if (update_config(v->service)->failure_action == PB__FAILURE_ACTION__FAILURE_ROLLBACK &&
+	if (effective_update_config(v->service)->failure_action ==
+		    PB__FAILURE_ACTION__FAILURE_ROLLBACK &&
 	    !rollback && v->service->prev_spec != NULL && v->service->prev_revision_id != 0) {
 		roll_back(v, reason);
 		return;
@@ -371,7 +372,7 @@ static void mark_leftovers_moving(struct service_view *v)
 	}
 }
 
-static void complete_update(struct service_view *v, const struct update_counts *tally)
+static void complete_update(struct service_view *v, const struct slot_tally *tally)
 {
 	bool rollback = is_rolling_back(v->service);
 	Pb__UpdateStatus *u = edit_update_status(v);
@@ -391,12 +392,12 @@ static void complete_update(struct service_view *v, const struct update_counts *
 
 void rolling_update_reconcile(struct service_view *v)
 {
-	const Pb__UpdateConfig *c = update_config(v->service);
-	struct update_counts tally = {0};
+	const Pb__UpdateConfig *c = effective_update_config(v->service);
+	struct slot_tally tally = {0};
 	size_t parallelism;
 
 	stop_replaced_tasks(v);
-	wake_for_drains(v);
+	wake_at_drain_deadlines(v);
 	tally_slots(v, &tally);
 	if (tally.failed > 0 && c->failure_action != PB__FAILURE_ACTION__FAILURE_CONTINUE &&
 	    (double)tally.failed > c->max_failure_ratio * (double)tally.total) {

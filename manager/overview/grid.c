@@ -111,7 +111,7 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 {
 	const Pb__Resources *reserved =
 		revision->task != NULL ? revision->task->reservations : NULL;
-	struct omap_iter it = omap_seek(&b->overview->tally.cells, omap_id(revision->id));
+	struct omap_iter it = omap_seek(&b->overview->tally.cells, omap_id_key(revision->id));
 
 	for (const struct tally_cell *counts;
 	     (counts = omap_next_with_prefix(&it, revision->id)) != NULL;) {

@@ -1,6 +1,7 @@
 /*
- * Keeps the dashboard's task counts (the tally; see tally.h) and its two axes (axis.h) up to date,
- * and decides which nodes and services get their own columns and rows.
+ * The dashboard shows a grid with two axes: nodes and services (axis.h). This file keeps the axes
+ * and the tally of tasks (tally.h) up to date. It also decides which nodes get their own columns,
+ * and which services get their own rows.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -139,18 +140,18 @@ static void sort_services(struct overview *o)
 }
 
 static enum axis_priority priority_of(const struct overview *o, const struct axis_item *item,
-				      bool has_problem, bool busy)
+				      bool has_problem, bool noteworthy)
 {
 	if (o->request->search[0] != 0 && strcasestr(item->name, o->request->search) != NULL)
 		return AXIS_SEARCH_MATCH;
-	return has_problem ? AXIS_PROBLEM : busy ? AXIS_BUSY : AXIS_HEALTHY;
+	return has_problem ? AXIS_PROBLEM : noteworthy ? AXIS_NOTEWORTHY : AXIS_HEALTHY;
 }
 
 /*
  * Computes each service's state (its verdict) and arranges the services in the allowed number of
- * rows. Also adds the nodes with failing tasks to the set `failing_nodes`.
+ * rows. Also fills in the set `nodes_with_failing_tasks`.
  */
-static void arrange_services(struct reply_builder *b, struct omap *failing_nodes)
+static void arrange_services(struct reply_builder *b, struct omap *nodes_with_failing_tasks)
 {
 	struct overview *o = b->overview;
 
@@ -163,13 +164,14 @@ static void arrange_services(struct reply_builder *b, struct omap *failing_nodes
 		item->priority = priority_of(o, item, verdict_has_problem(v),
 					     service_is_updating(v->service));
 		for (size_t k = 0; k < v->n_failing_tasks; k++)
-			omap_set(failing_nodes, omap_id(v->failing_tasks[k]->node_id),
-				 failing_nodes);
+			omap_set(nodes_with_failing_tasks,
+				 omap_id_key(v->failing_tasks[k]->node_id),
+				 nodes_with_failing_tasks);
 	}
 	axis_arrange(&o->services, o->request->services, o->request->max_rows);
 }
 
-static void arrange_nodes(struct overview *o, const struct omap *failing_nodes)
+static void arrange_nodes(struct overview *o, const struct omap *nodes_with_failing_tasks)
 {
 	for (size_t i = 0; i < o->nodes.n_items; i++) {
 		struct axis_item *item = &o->nodes.items[i];
@@ -177,14 +179,14 @@ static void arrange_nodes(struct overview *o, const struct omap *failing_nodes)
 
 		item->priority =
 			priority_of(o, item, node_is_down(n) || node_has_problem(n),
-				    omap_has(failing_nodes, omap_id(n->id)) ||
+				    omap_has(nodes_with_failing_tasks, omap_id_key(n->id)) ||
 					    n->spec->availability == PB__AVAILABILITY__DRAIN);
 	}
 	axis_arrange(&o->nodes, o->request->nodes, o->request->max_columns);
 }
 
 /*
- * Tells the tally which column each node is in. The tasks of a node that changes column are
+ * Tells the tally which column each node is in. If a node moves to another column, its tasks are
  * recounted. Stops early and returns false once more than `max_tasks` tasks have been recounted.
  */
 static bool assign_columns(struct overview *o, size_t max_tasks)
@@ -206,11 +208,11 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 					size_t max_tasks)
 {
 	struct reply_builder b = {.overview = o, .context = context};
-	sw_auto(omap) struct omap failing_nodes = {0};
+	sw_auto(omap) struct omap nodes_with_failing_tasks = {0};
 
 	if (!o->nodes_sorted) {
 		sort_nodes(o);
-		arrange_nodes(o, &failing_nodes);
+		arrange_nodes(o, &nodes_with_failing_tasks);
 	}
 	if (!o->services_sorted)
 		sort_services(o);
@@ -220,8 +222,8 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 	 */
 	if (!assign_columns(o, max_tasks))
 		return NULL;
-	arrange_services(&b, &failing_nodes);
-	arrange_nodes(o, &failing_nodes);
+	arrange_services(&b, &nodes_with_failing_tasks);
+	arrange_nodes(o, &nodes_with_failing_tasks);
 	if (assign_columns(o, max_tasks)) {
 		b.reply = msg_new(&pb__overview_reply__descriptor);
 		b.reply->time_ms = context->now_ms;

@@ -36,9 +36,9 @@ static uint64_t slot_hash(const Pb__Task *task)
 static void add_or_remove_task(struct omap *set, uint64_t key, uint64_t task_id, int sign)
 {
 	if (sign > 0)
-		omap_set(set, omap_pair(key, task_id), set);
+		omap_set(set, omap_pair_key(key, task_id), set);
 	else
-		omap_remove(set, omap_pair(key, task_id));
+		omap_remove(set, omap_pair_key(key, task_id));
 }
 
 /* Adds the task to the counts (`sign` is 1) or subtracts it (-1). `task` may be NULL. */
@@ -46,12 +46,12 @@ static void tally_count_task(struct tally *t, const Pb__Task *task, int sign)
 {
 	static const struct tally_cell empty;
 	const uint64_t *column =
-		task != NULL ? omap_get(&t->columns, omap_id(task->node_id)) : NULL;
+		task != NULL ? omap_get(&t->columns, omap_id_key(task->node_id)) : NULL;
 
 	if (column == NULL)
 		return;
 	enum tally_class class = tally_class_of(task);
-	struct omap_key key = omap_pair(task->revision_id, *column);
+	struct omap_key key = omap_pair_key(task->revision_id, *column);
 	struct tally_cell *cell = omap_get(&t->cells, key);
 
 	if (cell == NULL)
@@ -89,14 +89,14 @@ static size_t tally_count_node(struct tally *t, uint64_t node_id, int sign)
 
 size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column)
 {
-	uint64_t *assigned = omap_get(&t->columns, omap_id(node_id));
+	uint64_t *assigned = omap_get(&t->columns, omap_id_key(node_id));
 
 	if (assigned != NULL && *assigned == column)
 		return 0;
 	if (assigned != NULL)
 		tally_count_node(t, node_id, -1);
 	else
-		omap_set(&t->columns, omap_id(node_id), assigned = sw_new(uint64_t));
+		omap_set(&t->columns, omap_id_key(node_id), assigned = sw_new(uint64_t));
 	*assigned = column;
 	return tally_count_node(t, node_id, 1);
 }
@@ -104,7 +104,8 @@ size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column)
 void tally_drop_removed_nodes(struct tally *t)
 {
 	/* Start at 1 to skip node 0, which stands for the unplaced tasks. */
-	for (struct omap_iter it = omap_seek(&t->columns, omap_id(1)); omap_next(&it) != NULL;) {
+	for (struct omap_iter it = omap_seek(&t->columns, omap_id_key(1));
+	     omap_next(&it) != NULL;) {
 		if (store_node(t->store, it.key.first) != NULL)
 			continue;
 		tally_count_node(t, it.key.first, -1);
@@ -115,14 +116,14 @@ void tally_drop_removed_nodes(struct tally *t)
 
 uint64_t tally_column_of(const struct tally *t, uint64_t node_id)
 {
-	return *(const uint64_t *)omap_get(&t->columns, omap_id(node_id));
+	return *(const uint64_t *)omap_get(&t->columns, omap_id_key(node_id));
 }
 
 bool tally_is_superseded(const struct tally *t, const Pb__Task *task)
 {
 	uint64_t slot = slot_hash(task);
 
-	for (struct omap_iter it = omap_seek(&t->tasks_by_slot, omap_id(slot));
+	for (struct omap_iter it = omap_seek(&t->tasks_by_slot, omap_id_key(slot));
 	     omap_next_with_prefix(&it, slot) != NULL;) {
 		const Pb__Task *other = store_task(t->store, it.key.second);
 

@@ -1,11 +1,12 @@
 /**
- * Keeps up-to-date counts of tasks, by revision (version of a service's task spec) and by column of
- * the dashboard's grid. This module does no I/O.
+ * Keeps task counts up to date for the dashboard's grid. There are separate counts for each
+ * revision (a version of a service's task spec) and each column of the grid. This module does no
+ * I/O.
  *
  * Tasks are counted by class (enum tally_class). A task's class depends only on the task itself, so
  * a change to a service or a node never reclassifies tasks. The caller assigns each node to a
- * column. Tasks are not counted until their node has a column, which lets the initial count proceed
- * in several steps.
+ * column. Tasks are not counted until their node has a column, so the caller can spread the initial
+ * count over several steps.
  */
 #pragma once
 
@@ -39,15 +40,15 @@ struct tally {
 	struct omap troubled_tasks;
 	struct omap waiting_tasks; /* (revision, task): tasks in TALLY_WAITING */
 	struct omap tasks_by_slot; /* (hash of service and slot, task): all counted tasks */
-	struct omap columns;       /* (node, 0) -> the key of its column */
+	struct omap columns;       /* (node, 0) -> the node's column */
 };
 
 /** Empties the maps; `store` stays set. */
 void tally_clear(struct tally *t);
 void tally_on_change(struct tally *t, const struct store_change *c);
 /**
- * Counts the node's tasks in `column` from now on. Node 0 represents the unplaced tasks. Returns
- * how many tasks were recounted.
+ * Assigns the node to `column`, where its tasks are counted from now on. Node 0 represents the
+ * unplaced tasks. Returns how many tasks were recounted.
  */
 size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column);
 /** Stops counting the tasks of nodes that were removed. */

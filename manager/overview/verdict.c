@@ -75,7 +75,7 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 static void verdict_add_revision(struct service_verdict *v, const struct tally *tally,
 				 uint64_t revision_id, int64_t now_ms)
 {
-	struct omap_iter it = omap_seek(&tally->cells, omap_id(revision_id));
+	struct omap_iter it = omap_seek(&tally->cells, omap_id_key(revision_id));
 
 	for (const struct tally_cell *cell;
 	     (cell = omap_next_with_prefix(&it, revision_id)) != NULL;) {
@@ -86,11 +86,11 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 	/* One-off tasks are skipped, because `swarmctl run` already shows their failures. */
 	if (v->service->one_off || v->service->removing)
 		return;
-	for (it = omap_seek(&tally->troubled_tasks, omap_id(revision_id));
+	for (it = omap_seek(&tally->troubled_tasks, omap_id_key(revision_id));
 	     omap_next_with_prefix(&it, revision_id) != NULL;)
 		verdict_add_troubled_task(v, tally, store_task(tally->store, it.key.second),
 					  now_ms);
-	it = omap_seek(&tally->waiting_tasks, omap_id(revision_id));
+	it = omap_seek(&tally->waiting_tasks, omap_id_key(revision_id));
 	if (omap_next_with_prefix(&it, revision_id) != NULL)
 		v->waiting_task = store_task(tally->store, it.key.second);
 }

@@ -15,7 +15,7 @@ struct held_resources {
 	size_t n, cap;
 };
 
-static void add_held(struct held_resources *held, const Pb__Task *t)
+static void add_task_resources(struct held_resources *held, const Pb__Task *t)
 {
 	for (size_t i = 0; i < t->n_generic_resources; i++) {
 		sw_grow(held->items, held->cap, held->n + 1);
@@ -37,10 +37,10 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 		return;
 	for (const Pb__Task *other; (other = store_next_node_task(s->store, n->id, &it)) != NULL;)
 		if (task_holds_resources(other))
-			add_held(&held, other);
+			add_task_resources(&held, other);
 	for (size_t i = 0; i < n_placed; i++)
 		if (placed[i]->node_id == n->id)
-			add_held(&held, placed[i]);
+			add_task_resources(&held, placed[i]);
 	generic_resources_pick(d->resources, requested, held.items, held.n, &t->generic_resources,
 			       &t->n_generic_resources);
 	free(held.items);

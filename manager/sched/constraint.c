@@ -187,7 +187,7 @@ static const char *canonical_arch(const char *arch)
 	return strcasecmp(arch, "aarch64") == 0 ? "arm64" : arch;
 }
 
-const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[64])
+const char *constraint_get_node_attribute(const char *key, const Pb__Node *n, char buf[64])
 {
 	const Pb__NodeDescription *d = n->description;
 	struct sw_id_text id = sw_id_format(n->id);
@@ -292,7 +292,7 @@ bool constraint_matches_node(const struct constraint *c, const Pb__Node *n)
 
 	if (kind < 0)
 		return false;
-	actual = constraint_node_value(c->key, n, buf);
+	actual = constraint_get_node_attribute(c->key, n, buf);
 	if (c->op == CONSTRAINT_HAS || c->op == CONSTRAINT_HAS_NOT)
 		return constraint_matches_value(c, actual);
 	if (kind == KEY_IP)

@@ -40,4 +40,4 @@ int constraint_check_key(const struct constraint *c, struct sw_error *err) SW_MU
 bool constraint_matches_value(const struct constraint *c, const char *actual);
 bool constraint_matches_node(const struct constraint *c, const Pb__Node *n);
 /** Returns the node's value for `key`, or NULL. The result may point into `buf`. */
-const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[64]);
+const char *constraint_get_node_attribute(const char *key, const Pb__Node *n, char buf[64]);

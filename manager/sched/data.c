@@ -288,9 +288,9 @@ static void consider_stack(struct home_search *search, const char *volume)
 }
 
 /* `g` supplies the task's service and the revision of the spec that the task runs. */
-bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct task_group *g,
-		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed,
-		     struct home_node *ret)
+bool sched_find_home_node(const struct sched *s, const struct store_tx *tx,
+			  const struct task_group *g, const Pb__Task *t, Pb__Task *const *placed,
+			  size_t n_placed, struct home_node *ret)
 {
 	struct home_search search = {.sched = s,
 				     .tx = tx,
@@ -347,7 +347,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 	group_init(&g, s, tx, &t);
 	for (t.slot = 1; warning == NULL && t.slot <= service->spec->replicas; t.slot++) {
 		struct home_node home;
-		const struct node_info *n = sched_find_home(s, tx, &g, &t, NULL, 0, &home)
+		const struct node_info *n = sched_find_home_node(s, tx, &g, &t, NULL, 0, &home)
 						    ? node_info_get(s, home.node_id)
 						    : NULL;
 
@@ -381,8 +381,8 @@ static char *describe_node_problem(const struct node_info *n, int filter_index)
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }
 
-char *sched_explain_wait_for_home(const struct sched *s, const struct home_node *h,
-				  int filter_index)
+char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_node *h,
+				       int filter_index)
 {
 	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, filter_index);

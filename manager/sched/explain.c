@@ -73,7 +73,7 @@ void explain_constraints(const struct task_group *g, const struct node_info *n, 
 			constraint_fini(&c);
 			continue;
 		}
-		actual = constraint_node_value(c.key, n->node, scratch);
+		actual = constraint_get_node_attribute(c.key, n->node, scratch);
 		sw_buf_addf(b, "%s%s", b->len > 0 ? "; " : "", p->constraints[i]);
 		if (actual != NULL && *actual != 0)
 			sw_buf_addf(b, ", but the node's value is %.80s", actual);
@@ -168,7 +168,7 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 	struct task_group g;
 
 	group_init(&g, s, NULL, t);
-	sched_find_home(s, NULL, &g, t, NULL, 0, &home);
+	sched_find_home_node(s, NULL, &g, t, NULL, 0, &home);
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		const Pb__Resources *capacity =
 			n->node->description != NULL ? n->node->description->resources : NULL;

@@ -83,7 +83,7 @@ static bool resources_ok(const struct sched *s, const struct task_group *g,
 	for (size_t i = 0; i < requested->n_generic; i++) {
 		const char *kind = requested->generic[i]->kind;
 		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic_resources,
-							      omap_id(sw_hash_str(kind)));
+							      omap_id_key(sw_hash_str(kind)));
 
 		if (used + requested->generic[i]->amount >
 		    (capacity != NULL

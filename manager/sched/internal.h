@@ -125,8 +125,8 @@ bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t 
  */
 uint64_t sched_dominant_share(const struct node_info *n);
 /** Reserves a task's resources on its node (`sign` is 1), or releases them (-1). */
-void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
-			const Pb__Revision *r, int sign);
+void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task *t,
+			    const Pb__Revision *r, int sign);
 
 /** A task's home: the node that has the data of its local volumes (data.c). */
 struct home_node {
@@ -137,9 +137,9 @@ struct home_node {
  * Finds the node with the task's data; returns false if any node will do. `placed` lists the tasks
  * placed so far in this pass. `tx` may be NULL.
  */
-bool sched_find_home(const struct sched *s, const struct store_tx *tx, const struct task_group *g,
-		     const Pb__Task *t, Pb__Task *const *placed, size_t n_placed,
-		     struct home_node *ret);
+bool sched_find_home_node(const struct sched *s, const struct store_tx *tx,
+			  const struct task_group *g, const Pb__Task *t, Pb__Task *const *placed,
+			  size_t n_placed, struct home_node *ret);
 /**
  * Whether all of the service's tasks must be placed on one node, because they share a volume with
  * another service of the stack.
@@ -150,8 +150,8 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx,
  * Explains why the task is waiting for its home node, which sched_filters[filter_index] has
  * refused. The caller frees the result.
  */
-char *sched_explain_wait_for_home(const struct sched *s, const struct home_node *h,
-				  int filter_index);
+char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_node *h,
+				       int filter_index);
 /** Picks the node's generic resources (such as GPUs) that the task will use (claims.c). */
 void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
@@ -162,9 +162,9 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**
- * Like sched_account_task, for a task placed in this pass. Also counts the task in
+ * Like sched_account_for_task, for a task placed in this pass. Also counts the task in
  * `family_task_counts`. At the end of the pass, sched_run undoes both changes by passing a `sign`
  * of -1, because the task is counted again when the transaction is applied.
  */
-void sched_account_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
-				  int sign);
+void sched_account_for_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
+				      int sign);

@@ -59,13 +59,13 @@ void sched_free(struct sched *s)
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id)
 {
-	return omap_get(&s->nodes, omap_id(id));
+	return omap_get(&s->nodes, omap_id_key(id));
 }
 
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id)
 {
 	return (uint64_t)(uintptr_t)omap_get(&s->service_task_counts,
-					     omap_pair(service_id, node_id));
+					     omap_pair_key(service_id, node_id));
 }
 
 /*
@@ -74,7 +74,7 @@ uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, ui
  */
 static struct omap_key family_key(const Pb__Revision *r, uint64_t node_id)
 {
-	return omap_pair(r->family_id != 0 ? r->family_id : r->id, node_id);
+	return omap_pair_key(r->family_id != 0 ? r->family_id : r->id, node_id);
 }
 
 uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id)
@@ -108,7 +108,8 @@ static void update_family_count(struct sched *s, const Pb__Task *before, const P
 bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id,
 			  int64_t now_ms)
 {
-	const struct recent_failures *f = omap_get(&s->failures, omap_pair(revision_id, node_id));
+	const struct recent_failures *f =
+		omap_get(&s->failures, omap_pair_key(revision_id, node_id));
 	unsigned n_recent = 0;
 
 	for (unsigned i = 0; f != NULL && i < FAULTY_MIN_FAILURES && i < f->n_recorded; i++)
@@ -130,7 +131,7 @@ static void record_failure(struct sched *s, const Pb__Task *t)
 
 static struct omap_key port_key(const Pb__PortConfig *p, uint32_t number)
 {
-	return omap_id((uint64_t)p->protocol << 16 | number);
+	return omap_id_key((uint64_t)p->protocol << 16 | number);
 }
 
 /* Accounts for a host-mode port. Port 0 means that none has been chosen yet. */
@@ -140,13 +141,13 @@ static void account_port(struct node_info *n, const Pb__PortConfig *p, uint32_t 
 		adjust_count(&n->ports, port_key(p, number), sign);
 }
 
-void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
-			const Pb__Revision *r, int sign)
+void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task *t,
+			    const Pb__Revision *r, int sign)
 {
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;
 
-	adjust_count(&s->service_task_counts, omap_pair(t->service_id, t->node_id), sign);
+	adjust_count(&s->service_task_counts, omap_pair_key(t->service_id, t->node_id), sign);
 	if (n == NULL)
 		return;
 	n->n_tasks += (uint64_t)sign;
@@ -155,7 +156,7 @@ void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 		n->reserved_memory += requested->memory * (uint64_t)sign;
 		for (size_t i = 0; i < requested->n_generic; i++)
 			adjust_count(&n->reserved_generic_resources,
-				     omap_id(sw_hash_str(requested->generic[i]->kind)),
+				     omap_id_key(sw_hash_str(requested->generic[i]->kind)),
 				     (int64_t)requested->generic[i]->amount * sign);
 	}
 	for (size_t i = 0; r != NULL && i < r->n_ports; i++)
@@ -181,10 +182,10 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
 	}
 }
 
-void sched_account_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
-				  int sign)
+void sched_account_for_tentative_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r,
+				      int sign)
 {
-	sched_account_task(s, node_info_get(s, t->node_id), t, r, sign);
+	sched_account_for_task(s, node_info_get(s, t->node_id), t, r, sign);
 	if (r != NULL)
 		adjust_count(&s->family_task_counts, family_key(r, t->node_id), sign);
 }
@@ -206,22 +207,22 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 
 	update_family_count(s, before, after);
 	if (held_resources && (!holds_resources || before->node_id != after->node_id)) {
-		sched_account_task(s, node_info_get(s, before->node_id), before,
-				   store_revision(s->store, before->revision_id), -1);
+		sched_account_for_task(s, node_info_get(s, before->node_id), before,
+				       store_revision(s->store, before->revision_id), -1);
 		s->must_retry_waiting_tasks = true;
 		held_resources = false;
 	}
 	if (holds_resources && !held_resources)
-		sched_account_task(s, node_info_get(s, after->node_id), after,
-				   store_revision(s->store, after->revision_id), 1);
+		sched_account_for_task(s, node_info_get(s, after->node_id), after,
+				       store_revision(s->store, after->revision_id), 1);
 	if (after != NULL && task_state_info(after->state)->failed && after->node_id != 0 &&
 	    (before == NULL || !task_state_info(before->state)->failed))
 		record_failure(s, after);
 
 	if (before != NULL && is_waiting(before))
-		omap_remove(&s->waiting, omap_pair(before->service_id, before->id));
+		omap_remove(&s->waiting, omap_pair_key(before->service_id, before->id));
 	if (after != NULL && is_waiting(after)) {
-		omap_set(&s->waiting, omap_pair(after->service_id, after->id), (void *)after);
+		omap_set(&s->waiting, omap_pair_key(after->service_id, after->id), (void *)after);
 		s->must_retry_waiting_tasks |= before == NULL || !is_waiting(before);
 	}
 }
@@ -236,7 +237,7 @@ static void add_node(struct sched *s, const Pb__Node *node)
 
 	n->id = node->id;
 	n->node = node;
-	omap_set(&s->nodes, omap_id(node->id), n);
+	omap_set(&s->nodes, omap_id_key(node->id), n);
 }
 
 static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const Pb__Node *after)
@@ -247,7 +248,7 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 	if (after == NULL) {
 		if (n == NULL)
 			return;
-		omap_remove(&s->nodes, omap_id(n->id));
+		omap_remove(&s->nodes, omap_id_key(n->id));
 		omap_fini(&n->ports);
 		omap_fini(&n->reserved_generic_resources);
 		free(n);
@@ -260,12 +261,12 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 
 static void forget_failures(struct sched *s, uint64_t revision_id)
 {
-	struct omap_iter it = omap_seek(&s->failures, omap_id(revision_id));
+	struct omap_iter it = omap_seek(&s->failures, omap_id_key(revision_id));
 
 	for (struct recent_failures *f; (f = omap_next_with_prefix(&it, revision_id)) != NULL;) {
 		omap_remove(&s->failures, it.key);
 		free(f);
-		it = omap_seek(&s->failures, omap_id(revision_id));
+		it = omap_seek(&s->failures, omap_id_key(revision_id));
 	}
 }
 

@@ -1,10 +1,11 @@
 /*
  * Assigns waiting tasks to nodes. The tasks are placed one group at a time. A group's tasks have
- * the same service and the same revision (version of the service's task spec). The nodes that pass
- * all filters are arranged in a tree with one level for each spread preference; the tree's leaves
- * are heaps of nodes, ordered by rank. Each task gets the best node of the emptiest branch.
- * Resources are reserved as tasks are placed. These reservations are released at the end of the
- * pass (one call to sched_run), because applying the committed transaction reserves them again.
+ * the same service and the same revision (version of the service's task spec). The cluster nodes
+ * that pass all filters are arranged in a tree, which has one level for each spread preference.
+ * Each leaf is a heap of cluster nodes, ordered by rank. Each task goes to the best node in the
+ * emptiest branch. Resources are reserved as tasks are placed. These reservations are released at
+ * the end of the pass (one call to sched_run), because applying the committed transaction reserves
+ * them again.
  */
 #include "manager/sched/internal.h"
 
@@ -23,10 +24,13 @@
 struct rank {
 	uint64_t is_faulty;  /* 1 if the revision's tasks keep failing on the node */
 	uint64_t free_share; /* when bin packing, lower for a fuller node; otherwise 0 */
-	/* tasks of the revision's family: revisions that differ only in placement or pull policy */
+	/*
+	 * The number of tasks in the revision's family. A family consists of revisions that differ
+	 * only in placement or pull policy.
+	 */
 	uint64_t n_family_tasks;
 	uint64_t n_service_tasks, n_all_tasks;
-	uint64_t reserved_share; /* the largest reserved share among the node's resources */
+	uint64_t reserved_share; /* the reserved fraction of the node's fullest resource */
 	struct node_info *info;
 };
 
@@ -128,7 +132,7 @@ static void tree_add(struct branch *root, const struct task_group *g, const stru
 	b->n_available++;
 	for (size_t i = 0; p != NULL && i < p->n_spread; i++) {
 		const char *value =
-			constraint_node_value(spread_key(p->spread[i]), r->info->node, buf);
+			constraint_get_node_attribute(spread_key(p->spread[i]), r->info->node, buf);
 
 		b = get_or_add_child(b, value != NULL ? value : "");
 		b->n_family_tasks += r->n_family_tasks;
@@ -155,7 +159,7 @@ struct pass {
 	struct store_tx *tx;
 	Pb__Task **placed; /* the tasks are owned by the transaction */
 	size_t n_placed, cap_placed;
-	size_t n_new_reasons; /* tasks that were given a new reason for waiting */
+	size_t n_new_wait_reasons; /* tasks that were given a new reason for waiting */
 };
 
 /*
@@ -183,7 +187,7 @@ static struct node_info *tree_place_task(struct pass *p, const struct task_group
 	}
 	n = b->heap[0].info;
 	t->node_id = n->id;
-	sched_account_tentative_task(p->sched, t, g->revision, 1);
+	sched_account_for_tentative_task(p->sched, t, g->revision, 1);
 	b->n_family_tasks++;
 	b->heap[0].n_family_tasks++;
 	b->heap[0].n_service_tasks++;
@@ -251,7 +255,7 @@ static void set_wait_reason(struct pass *p, uint64_t task_id, const char *reason
 		return;
 	msg_set_str(&((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id))->message,
 		    reason);
-	p->n_new_reasons++;
+	p->n_new_wait_reasons++;
 }
 
 static void place_on_node(struct pass *p, const struct task_group *g, uint64_t task_id,
@@ -261,16 +265,17 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 
 	t->node_id = node_id;
 	t->home_node_id = 0;
-	sched_account_tentative_task(p->sched, t, g->revision, 1);
+	sched_account_for_tentative_task(p->sched, t, g->revision, 1);
 	assign_task(p, g, t);
 }
 
 /*
  * Leaves the task waiting because a filter has refused its home node (the one with its data). If
- * that node is not accepting any tasks, pass its ID as `unavailable_node_id`. Otherwise pass 0.
+ * that node is not accepting any tasks, `unavailable_node_id` is its ID, which is stored as the
+ * task's `home_node_id`. Otherwise it is 0.
  */
-static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
-			  const char *reason)
+static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
+			       const char *reason)
 {
 	if (t->home_node_id != unavailable_node_id)
 		((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, t->id))->home_node_id =
@@ -300,10 +305,10 @@ static void place_preassigned(struct pass *p, const struct task_group *g, const 
  * false if the task may be placed anywhere. If a constraint excludes the home node, the constraint
  * wins, because an operator set it deliberately.
  */
-static bool place_at_home(struct pass *p, const struct task_group *g, const Pb__Task *t)
+static bool place_on_home_node(struct pass *p, const struct task_group *g, const Pb__Task *t)
 {
 	struct home_node home;
-	bool has_home = sched_find_home(p->sched, p->tx, g, t, p->placed, p->n_placed, &home);
+	bool has_home = sched_find_home_node(p->sched, p->tx, g, t, p->placed, p->n_placed, &home);
 	struct node_info *n = has_home ? node_info_get(p->sched, home.node_id) : NULL;
 	int refusing_filter = n != NULL ? first_failing_filter(p->sched, g, n) : -1;
 
@@ -313,13 +318,13 @@ static bool place_at_home(struct pass *p, const struct task_group *g, const Pb__
 		place_on_node(p, g, t->id, home.node_id);
 	} else if (n != NULL) {
 		sw_autofree char *reason =
-			sched_explain_wait_for_home(p->sched, &home, refusing_filter);
+			sched_explain_wait_for_home_node(p->sched, &home, refusing_filter);
 
-		wait_for_home(p, t,
-			      sched_filters[refusing_filter].accepts == availability_ok
-				      ? home.node_id
-				      : 0,
-			      reason);
+		wait_for_home_node(p, t,
+				   sched_filters[refusing_filter].accepts == availability_ok
+					   ? home.node_id
+					   : 0,
+				   reason);
 	}
 	free(home.volume);
 	return n != NULL;
@@ -341,7 +346,7 @@ static size_t place_pinned_tasks(struct pass *p, const struct task_group *g, uin
 
 		if (t->node_id != 0)
 			place_preassigned(p, g, t);
-		else if (!uses_local_data || !place_at_home(p, g, t))
+		else if (!uses_local_data || !place_on_home_node(p, g, t))
 			ids[n_unpinned++] = ids[i];
 	}
 	return n_unpinned;
@@ -361,7 +366,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 	colocate = n > 1 && sched_must_colocate(p->sched, p->tx, &g, first);
 	for (size_t i = 0; i < n; i++) {
 		if (i > 0 && colocate &&
-		    place_at_home(p, &g, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]))) {
+		    place_on_home_node(p, &g, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]))) {
 			if (root != NULL)
 				branch_free(root); /* the tree has not counted this task */
 			root = NULL;
@@ -459,10 +464,10 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 	sw_autofree struct waiting_task *waiting = collect_waiting_tasks(s, tx, &n);
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, n);
 
-	while (next < n && p.n_placed + p.n_new_reasons < max_tasks) {
+	while (next < n && p.n_placed + p.n_new_wait_reasons < max_tasks) {
 		size_t group_size = 0;
 
-		while (next < n && group_size < max_tasks - p.n_placed - p.n_new_reasons &&
+		while (next < n && group_size < max_tasks - p.n_placed - p.n_new_wait_reasons &&
 		       (group_size == 0 ||
 			(waiting[next].service_id == waiting[next - 1].service_id &&
 			 waiting[next].revision_id == waiting[next - 1].revision_id)))
@@ -471,7 +476,7 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 	}
 	s->must_retry_waiting_tasks = next < n; /* some tasks were not reached */
 	for (size_t i = 0; i < p.n_placed; i++)
-		sched_account_tentative_task(
+		sched_account_for_tentative_task(
 			s, p.placed[i],
 			store_tx_get(tx, PB__KIND__KIND_REVISION, p.placed[i]->revision_id), -1);
 	free(p.placed);

@@ -33,7 +33,7 @@ uint64_t sched_dominant_share(const struct node_info *n)
 	for (size_t i = 0; i < capacity->n_generic; i++) {
 		const char *kind = capacity->generic[i]->kind;
 		uint64_t reserved = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic_resources,
-								  omap_id(sw_hash_str(kind)));
+								  omap_id_key(sw_hash_str(kind)));
 
 		share = max_u64(share, share_of(reserved, generic_resources_count(
 								  capacity->generic,

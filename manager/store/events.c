@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 enum {
-	TRIM_SLACK = 200, /* trimming begins above EVENTS_KEPT + TRIM_SLACK events */
+	TRIM_SLACK = 200, /* trimming begins above EVENTS_TO_KEEP + TRIM_SLACK events */
 	MESSAGE_MAX_BYTES = 300,
 	/* An event's ID is the time in ms, followed by this many random bits. */
 	ID_RANDOM_BITS = 20,
@@ -266,15 +266,15 @@ void events_trim(struct store_tx *tx)
 	struct store_iter it = {0};
 	const struct store_object *object;
 
-	if (n <= EVENTS_KEPT + TRIM_SLACK)
+	if (n <= EVENTS_TO_KEEP + TRIM_SLACK)
 		return;
-	for (size_t i = 0; i < 2 * TRIM_SLACK && n - i > EVENTS_KEPT &&
+	for (size_t i = 0; i < 2 * TRIM_SLACK && n - i > EVENTS_TO_KEEP &&
 			   (object = store_next(store, PB__KIND__KIND_EVENT, &it)) != NULL;
 	     i++)
 		store_tx_remove(tx, PB__KIND__KIND_EVENT, object->id);
 }
 
-int events_check_kind_and_action(const char *name, struct sw_error *err)
+int events_validate_name(const char *name, struct sw_error *err)
 {
 	static const struct {
 		const char *kind, *actions;

@@ -8,7 +8,7 @@
 #include "base/rand.h"
 #include "manager/store/tx.h"
 
-enum { EVENTS_KEPT = 2000, EVENTS_PER_TX_MAX = 100 };
+enum { EVENTS_TO_KEEP = 2000, EVENTS_PER_TX_MAX = 100 };
 
 struct event {
 	const char *kind, *action;
@@ -20,23 +20,23 @@ struct event {
 	 */
 	const struct store_object *old, *new;
 };
-/** Adds one event. Call this for events that events_record_changes cannot derive from a change. */
+/** Adds one event. Use this for events that events_record_changes does not add by itself. */
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event);
 /**
  * Adds an event for each change in the transaction that is of interest to operators, for example
  * when an object is created or removed, a service is updated, a node goes up or down, or a task
- * fails. If there are more than EVENTS_PER_TX_MAX, a final event records how many were omitted.
- * Event IDs increase with time.
+ * fails. If there are more than EVENTS_PER_TX_MAX such changes, a final event records how many were
+ * omitted. Event IDs increase with time.
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /**
- * Records the actor (the operator who made the request) in each event and each stack generation
- * (deployed version) that the transaction creates. Also records the actor in the services and
- * stacks that the transaction marks for removal.
+ * The actor is the operator who made the request. This function records the actor in every event
+ * and stack generation (deployed version) that the transaction creates, and in every service and
+ * stack that it marks for removal.
  */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
- * Removes the oldest events, in batches, so that about EVENTS_KEPT remain. Only the leader's
+ * Removes the oldest events, in batches, so that about EVENTS_TO_KEEP remain. Only the leader's
  * reconciliation pass (leader_compute_pass) may call this, because two writers would conflict if
  * they removed the same event.
  */
@@ -45,4 +45,4 @@ void events_trim(struct store_tx *tx);
  * Checks that `name` is a valid event name: a kind ("node"), or a kind and an action
  * ("node.down").
  */
-int events_check_kind_and_action(const char *name, struct sw_error *err) SW_MUST_CHECK;
+int events_validate_name(const char *name, struct sw_error *err) SW_MUST_CHECK;

@@ -1,7 +1,8 @@
 /*
  * Serializes and restores the whole state (docs/formats/snapshot.md). A snapshot is a sequence of
- * frames, each a 4-byte little-endian length and a packed message: first Pb__SnapshotHeader, then
- * one Pb__Row per object. A row's `expected_version` field holds the object's version.
+ * frames, each of which consists of a 4-byte little-endian length and a packed message. The first
+ * frame holds a Pb__SnapshotHeader, and each later frame holds one object as a Pb__Row. A row's
+ * `expected_version` field holds the object's version.
  */
 #include "manager/store/internal.h"
 

@@ -105,8 +105,8 @@ static uint64_t object_digest(const struct store_item *item)
 
 static struct omap_key name_key(const struct store_item *item)
 {
-	return omap_pair(sw_hash_str(store_kinds[item->kind].name_of(item->object)),
-			 item->object->id);
+	return omap_pair_key(sw_hash_str(store_kinds[item->kind].name_of(item->object)),
+			     item->object->id);
 }
 
 /*
@@ -138,7 +138,8 @@ static void update_indexes(struct store *s, struct store_item *item, bool add)
 void store_put(struct store *s, struct store_item *owned_item)
 {
 	struct table *t = &s->tables[owned_item->kind];
-	struct store_item *old = omap_set(&t->by_id, omap_id(owned_item->object->id), owned_item);
+	struct store_item *old =
+		omap_set(&t->by_id, omap_id_key(owned_item->object->id), owned_item);
 
 	if (old != NULL) {
 		update_indexes(s, old, false);
@@ -149,7 +150,7 @@ void store_put(struct store *s, struct store_item *owned_item)
 
 static void remove_item(struct store *s, Pb__Kind kind, uint64_t id)
 {
-	struct store_item *old = omap_remove(&s->tables[kind].by_id, omap_id(id));
+	struct store_item *old = omap_remove(&s->tables[kind].by_id, omap_id_key(id));
 
 	if (old != NULL) {
 		update_indexes(s, old, false);
@@ -159,7 +160,7 @@ static void remove_item(struct store *s, Pb__Kind kind, uint64_t id)
 
 static struct store_item *get_item(const struct store *s, Pb__Kind kind, uint64_t id)
 {
-	return omap_get(&s->tables[kind].by_id, omap_id(id));
+	return omap_get(&s->tables[kind].by_id, omap_id_key(id));
 }
 
 /* ---- apply ---- */
@@ -402,7 +403,7 @@ const struct store_object *store_find_by_name(const struct store *s, Pb__Kind ki
 					      const char *name)
 {
 	uint64_t hash = sw_hash_str(name);
-	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id(hash));
+	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id_key(hash));
 
 	for (const struct store_item *item; (item = omap_next_with_prefix(&it, hash)) != NULL;)
 		if (sw_streq(store_kinds[kind].name_of(item->object), name))
@@ -454,7 +455,7 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
 	}
 	if (!sw_id_parse_prefix(ref, &min_id, &max_id))
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
-	it = omap_seek(&s->tables[kind].by_id, omap_id(min_id));
+	it = omap_seek(&s->tables[kind].by_id, omap_id_key(min_id));
 	first = omap_next(&it);
 	second = omap_next(&it);
 	if (first == NULL || first->object->id > max_id)
@@ -481,7 +482,7 @@ const struct store_object *store_next(const struct store *s, Pb__Kind kind, stru
 
 const struct store_object *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&s->tables[kind].by_id, omap_pair(id, UINT64_MAX));
+	struct omap_iter it = omap_seek(&s->tables[kind].by_id, omap_pair_key(id, UINT64_MAX));
 	const struct store_item *item = omap_next(&it);
 
 	return item != NULL ? item->object : NULL;
@@ -494,7 +495,7 @@ static const struct store_object *next_by_key(const struct store *s, Pb__Kind ki
 	const struct store_item *item;
 
 	if (it->n_calls++ == 0)
-		it->map_iter = omap_seek(&s->tables[kind].by_key[index_number], omap_id(key));
+		it->map_iter = omap_seek(&s->tables[kind].by_key[index_number], omap_id_key(key));
 	item = omap_next_with_prefix(&it->map_iter, key);
 	return item != NULL ? item->object : NULL;
 }

@@ -50,7 +50,7 @@ void store_tx_free(struct store_tx *tx)
 
 static struct omap_key edit_key(Pb__Kind kind, uint64_t id)
 {
-	return omap_pair(kind, id);
+	return omap_pair_key(kind, id);
 }
 
 void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object)
@@ -80,7 +80,7 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	e = sw_new(struct edit);
 	e->expected_version = old->version;
 	/* Keep unknown fields, because the newer release that wrote them may still need them. */
-	e->object = msg_clone_with_unknown(&old->base);
+	e->object = msg_clone_with_unknown_fields(&old->base);
 	e->object->updated_ms = tx->now_ms;
 	omap_set(&tx->edits, edit_key(kind, id), e);
 	return e->object;

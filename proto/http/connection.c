@@ -106,9 +106,9 @@ static void request_parse_head(struct http_request *r)
 	struct sw_error err;
 	enum http_parse_result result = http_parser_feed(r->parser, &c->in, &r->body, &err);
 
-	if (result == HTTP_PARSED_ERROR)
+	if (result == HTTP_PARSE_ERROR)
 		request_refuse(r, err.code == SW_ETOOBIG ? 431 : 400, err.msg);
-	if (result != HTTP_PARSED_HEAD)
+	if (result != HTTP_PARSE_HEAD_COMPLETE)
 		return;
 	sw_timer_stop(&c->timeout_timer);
 	r->input = HTTP_INPUT_AWAITING_HANDLER;
@@ -137,12 +137,12 @@ static void request_deliver_data(struct http_request *r, struct sw_buf *bytes, b
 static void request_parse_body(struct http_request *r)
 {
 	struct sw_error err;
-	enum http_parse_result result = HTTP_PARSED_END;
+	enum http_parse_result result = HTTP_PARSE_REQUEST_COMPLETE;
 
 	if (!r->body_complete)
 		result = http_parser_feed(r->parser, &r->connection->in, &r->body, &err);
-	r->body_complete = result == HTTP_PARSED_END;
-	if (result == HTTP_PARSED_ERROR) {
+	r->body_complete = result == HTTP_PARSE_REQUEST_COMPLETE;
+	if (result == HTTP_PARSE_ERROR) {
 		request_refuse(r, 400, err.msg);
 	} else if (r->input == HTTP_INPUT_STREAM) {
 		request_deliver_data(r, &r->body, r->body_complete);

@@ -153,20 +153,20 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 	if (rc != HPE_OK && rc != HPE_PAUSED) {
 		sw_fail(err, SW_EINVAL, "malformed HTTP request: %s",
 			llhttp_get_error_reason(&p->llhttp));
-		return HTTP_PARSED_ERROR;
+		return HTTP_PARSE_ERROR;
 	}
 	if (!p->head_complete && p->head_bytes == p->max_head_bytes) {
 		sw_fail(err, SW_ETOOBIG, "the request headers are larger than %zu bytes",
 			p->max_head_bytes);
-		return HTTP_PARSED_ERROR;
+		return HTTP_PARSE_ERROR;
 	}
 	sw_buf_drop(in, rc == HPE_OK ? n : (size_t)(llhttp_get_error_pos(&p->llhttp) - text));
 	if (rc == HPE_OK)
-		return HTTP_PARSED_INCOMPLETE;
+		return HTTP_PARSE_INCOMPLETE;
 	if (p->request_complete)
-		return HTTP_PARSED_END;
+		return HTTP_PARSE_REQUEST_COMPLETE;
 	llhttp_resume(&p->llhttp);
-	return finish_head(p, err) == 0 ? HTTP_PARSED_HEAD : HTTP_PARSED_ERROR;
+	return finish_head(p, err) == 0 ? HTTP_PARSE_HEAD_COMPLETE : HTTP_PARSE_ERROR;
 }
 
 struct http_parser *http_parser_new(size_t max_head_bytes)

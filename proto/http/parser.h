@@ -18,21 +18,21 @@ struct http_head {
 };
 
 enum http_parse_result {
-	HTTP_PARSED_INCOMPLETE, /* all input was consumed, and more is needed */
-	HTTP_PARSED_HEAD,       /* the request line and headers are complete */
-	HTTP_PARSED_END,        /* the whole request is complete */
-	HTTP_PARSED_ERROR,      /* `err` is SW_ETOOBIG for an oversized head, else SW_EINVAL */
+	HTTP_PARSE_INCOMPLETE,       /* all input was consumed, and more is needed */
+	HTTP_PARSE_HEAD_COMPLETE,    /* the request line and headers are complete */
+	HTTP_PARSE_REQUEST_COMPLETE, /* the whole request is complete */
+	HTTP_PARSE_ERROR,            /* `err` is SW_ETOOBIG for an oversized head, else SW_EINVAL */
 };
 
 struct http_parser *http_parser_new(size_t max_head_bytes);
 void http_parser_free(struct http_parser *p);
 /**
  * Consumes bytes from `in`, up to the end of the head or of the request, and appends any body bytes
- * to `body`. Don't call it again after HTTP_PARSED_END or HTTP_PARSED_ERROR.
+ * to `body`. Don't call it again after HTTP_PARSE_REQUEST_COMPLETE or HTTP_PARSE_ERROR.
  */
 enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in,
 					struct sw_buf *body, struct sw_error *err);
-/** The head is empty until http_parser_feed has returned HTTP_PARSED_HEAD. */
+/** The head is empty until http_parser_feed has returned HTTP_PARSE_HEAD_COMPLETE. */
 const struct http_head *http_parser_head(const struct http_parser *p);
 
 /**

@@ -1,4 +1,7 @@
-/* Encrypts chunks of data with AES-256-GCM, using a key derived from a passphrase or a secret. */
+/*
+ * Encrypts chunks of data with AES-256-GCM. The key is derived from a passphrase or a random
+ * secret.
+ */
 #include "proto/pki/passphrase.h"
 
 #include "base/assert.h"
@@ -11,7 +14,7 @@
 
 enum { KEY_SIZE = 32, NONCE_SIZE = 12 };
 /* The cost parameters of scrypt, which needs about 128 * N * R bytes of memory. */
-enum { COST_N = 1 << 17, COST_R = 8, COST_P = 1 };
+enum { SCRYPT_N = 1 << 17, SCRYPT_R = 8, SCRYPT_P = 1 };
 
 struct passphrase_key {
 	uint8_t key[KEY_SIZE];
@@ -21,11 +24,11 @@ struct passphrase_key {
 int passphrase_key_new(const char *passphrase, const void *salt, size_t salt_size,
 		       struct passphrase_key **ret, struct sw_error *err)
 {
-	const uint64_t memory_bytes = (uint64_t)128 * COST_R * (COST_N + COST_P + 2);
+	const uint64_t memory_bytes = (uint64_t)128 * SCRYPT_R * (SCRYPT_N + SCRYPT_P + 2);
 	struct passphrase_key *k = sw_new(struct passphrase_key);
 
-	if (EVP_PBE_scrypt(passphrase, strlen(passphrase), salt, salt_size, COST_N, COST_R, COST_P,
-			   memory_bytes, k->key, KEY_SIZE) != 1) {
+	if (EVP_PBE_scrypt(passphrase, strlen(passphrase), salt, salt_size, SCRYPT_N, SCRYPT_R,
+			   SCRYPT_P, memory_bytes, k->key, KEY_SIZE) != 1) {
 		free(k);
 		return sw_fail(
 			err, SW_EINTERNAL,

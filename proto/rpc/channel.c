@@ -25,8 +25,7 @@ enum {
 
 struct rpc_channel {
 	struct hub hub; /* runs callbacks and flushes output at the end of a loop iteration */
-	struct sw_refcount
-		refcount; /* counts open handles, to tell when the channel can be freed */
+	struct sw_refcount refcount; /* counts open handles; the channel is freed at zero */
 	struct rpc_channel_options options;
 	char *address;
 	struct sw_list conns, waiting; /* `waiting` holds the calls that have no connection yet */
@@ -251,7 +250,7 @@ static void resolve_and_connect(struct conn *conn)
 static void connect_now(struct rpc_channel *c)
 {
 	/*
-	 * A node can advertise any address, but it must not be able to make us connect to a unix
+	 * A node can advertise any address, so we never treat such an address as the path of a Unix
 	 * socket on this host.
 	 */
 	bool address_is_from_node = c->options.allow_any_node || c->options.node_id != 0;
@@ -349,7 +348,7 @@ static void report_state_change(struct rpc_channel *c)
 		c->options.on_state_change(c, up, up ? NULL : &c->last_error, c->options.arg);
 }
 
-static void channel_after_hub_run(struct hub *h)
+static void channel_on_iteration_end(struct hub *h)
 {
 	struct rpc_channel *c = container_of(h, struct rpc_channel, hub);
 
@@ -387,7 +386,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	sw_list_init(&c->conns);
 	sw_list_init(&c->waiting);
 	sw_fail(&c->last_error, SW_EUNAVAIL, "not connected yet");
-	hub_init(&c->hub, loop, &c->refcount, channel_after_hub_run);
+	hub_init(&c->hub, loop, &c->refcount, channel_on_iteration_end);
 	sw_timer_init(&c->retry_timer, loop, &c->refcount, channel_on_retry);
 	return c;
 }
@@ -450,9 +449,9 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 
 /* ---- Calls ---- */
 
-struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *m,
-				uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
-				const struct rpc_stream_ops *ops, void *arg)
+struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_method *m,
+				      uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
+				      const struct rpc_stream_ops *ops, void *arg)
 {
 	struct rpc_stream *s = stream_new(&c->hub, c->options.max_message_bytes);
 	struct sw_error err;
@@ -500,7 +499,7 @@ const char *channel_last_error(const struct rpc_channel *c)
 struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
-	return channel_call(c, m, timeout_ms, NULL, ops, arg);
+	return channel_start_call(c, m, timeout_ms, NULL, ops, arg);
 }
 
 /* ---- Unary calls ---- */

@@ -315,8 +315,8 @@ static void start_upstream_call(struct forward *f, struct rpc_channel *to)
 	if (s->deadline_ms != 0)
 		timeout_ms = s->deadline_ms > now ? s->deadline_ms - now : 1;
 	f->upstream_channel = to;
-	f->upstream_stream = channel_call(to, s->method, timeout_ms, copy_peer(rpc_stream_peer(s)),
-					  &upstream_ops, f);
+	f->upstream_stream = channel_start_call(to, s->method, timeout_ms,
+						copy_peer(rpc_stream_peer(s)), &upstream_ops, f);
 	f->upstream_stream->on_raw_message = upstream_on_raw_message;
 	f->upstream_stream->fail_fast = true;
 	if (f->request != NULL)

@@ -68,7 +68,7 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms)
 	uint64_t now_ms = uv_now(h->loop);
 
 	if (s->deadline_serial != 0)
-		omap_remove(&h->deadlines, omap_pair(s->deadline_ms, s->deadline_serial));
+		omap_remove(&h->deadlines, omap_pair_key(s->deadline_ms, s->deadline_serial));
 	s->deadline_serial = 0;
 	if (deadline_ms == 0) {
 		if (omap_count(&h->deadlines) == 0) {
@@ -79,7 +79,7 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms)
 	}
 	s->deadline_ms = deadline_ms;
 	s->deadline_serial = ++h->deadline_serial;
-	omap_set(&h->deadlines, omap_pair(deadline_ms, s->deadline_serial), s);
+	omap_set(&h->deadlines, omap_pair_key(deadline_ms, s->deadline_serial), s);
 	if (h->timer_due_ms == 0 || deadline_ms < h->timer_due_ms) {
 		h->timer_due_ms = deadline_ms;
 		sw_timer_set(&h->timer, deadline_ms > now_ms ? deadline_ms - now_ms : 0);

@@ -411,9 +411,9 @@ const char *role_name(enum rpc_role r);
  * Starts a call. Takes ownership of `on_behalf_of`, which is the original caller of a forwarded
  * call, or NULL for our own calls. A `timeout_ms` of 0 means no deadline.
  */
-struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *m,
-				uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
-				const struct rpc_stream_ops *ops, void *arg);
+struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_method *m,
+				      uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
+				      const struct rpc_stream_ops *ops, void *arg);
 /**
  * After the handshake: asks the channel's `admit` callback whether to accept the server.
  */

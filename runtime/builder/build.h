@@ -18,7 +18,7 @@ struct build {
 	struct bld_dockerfile dockerfile; /* the parsed Dockerfile */
 	struct bld_program program;       /* its instructions, grouped into stages */
 	char **global_args;               /* the ARGs before the first FROM, as NAME=value */
-	char epoch_rfc3339[32];           /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
+	char source_date_rfc3339[32];     /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
 	char *mounts_dir, *secrets_dir;   /* folders that hold mount points and secret files */
 	struct stage *stages;             /* one for each element of program.stages */
 	pthread_mutex_t lock;

@@ -116,7 +116,7 @@ static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *er
 	size_t n = atomic_fetch_add(&total_entries, 1) + 1;
 	size_t total_bytes = atomic_fetch_add(&total_path_bytes, bytes) + bytes;
 
-	if (n <= BLD_CONTEXT_ENTRIES_MAX && total_bytes <= BLD_CONTEXT_PATH_QUOTA) {
+	if (n <= BLD_CONTEXT_ENTRIES_MAX && total_bytes <= BLD_CONTEXT_PATH_BYTES_QUOTA) {
 		c->path_bytes += bytes;
 		return 0;
 	}
@@ -126,7 +126,7 @@ static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *er
 		       "context: the builds on a node share a limit of %d entries and %d MiB of "
 		       "paths (entries in this context so far: %zu); exclude files with "
 		       ".dockerignore, or wait for other builds to finish",
-		       BLD_CONTEXT_ENTRIES_MAX, BLD_CONTEXT_PATH_QUOTA >> 20, c->n_entries);
+		       BLD_CONTEXT_ENTRIES_MAX, BLD_CONTEXT_PATH_BYTES_QUOTA >> 20, c->n_entries);
 }
 
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,
@@ -287,8 +287,8 @@ static int finish_receiving(struct bld_context *c, const struct entry *e, struct
 	return rc;
 }
 
-int bld_context_store_part(struct bld_context *c, uint32_t index, const void *p, size_t n,
-			   bool is_last, struct sw_error *err)
+int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p, size_t n,
+			    bool is_last, struct sw_error *err)
 {
 	const struct entry *e;
 	int rc = 0;
@@ -374,7 +374,7 @@ static void hash_folder_contents(struct sw_sha256 *hash, const struct bld_contex
 	for (; lo < c->n_entries && strncmp(c->entries[lo].path, prefix, prefix_len) == 0; lo++) {
 		const char *rel_path = c->entries[lo].path + prefix_len;
 
-		if (exclude == NULL || !bld_ignore_excludes(exclude, rel_path))
+		if (exclude == NULL || !bld_ignore_is_excluded(exclude, rel_path))
 			hash_entry(hash, &c->entries[lo], rel_path);
 	}
 }
@@ -620,7 +620,7 @@ static void list_pool(const char *dir, struct pool_file **files, size_t *n, size
 		closedir(d);
 }
 
-int bld_pool_prune(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err)
+int bld_context_prune_pool(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err)
 {
 	struct pool_file *files = NULL;
 	size_t n = 0, cap = 0;

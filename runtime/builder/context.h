@@ -1,13 +1,13 @@
 /**
  * Holds a build's context (the files that the client sends) on the node that runs the build. A
  * context is a list of entries (files, folders and symbolic links), with a digest for each file.
- * The files' contents are in a pool, a folder that is kept between builds, so the client sends only
- * the files that the pool lacks. A tree of files is assembled from the list and the pool only when
- * a Dockerfile instruction needs it. A fully cached build never assembles the tree.
+ * The files' contents are stored in a folder called the pool. The pool is kept between builds, so
+ * the client sends only the missing files. The context's folder tree is created on disk only
+ * when a Dockerfile instruction needs it, so a fully cached build never creates the tree.
  *
  * Paths come from another machine, so they are checked: they must be normalized, relative and free
  * of "..". The contexts in this process share a quota of BLD_CONTEXT_ENTRIES_MAX entries and
- * BLD_CONTEXT_PATH_QUOTA bytes of paths.
+ * BLD_CONTEXT_PATH_BYTES_QUOTA bytes of paths.
  *
  * Several threads may call bld_context_ensure_tree at once. The other functions do no locking.
  */
@@ -18,7 +18,8 @@
 
 #include <sys/types.h>
 
-enum { BLD_CONTEXT_PATH_QUOTA = 256 << 20 }; /* the total size of all contexts' paths, in bytes */
+/** The limit on the total size of the paths in all contexts. */
+enum { BLD_CONTEXT_PATH_BYTES_QUOTA = 256 << 20 };
 
 struct bld_context;
 
@@ -44,11 +45,11 @@ int bld_context_finalize(struct bld_context *c, struct sw_error *err) SW_MUST_CH
  */
 size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
 /**
- * Stores the next part of a missing file. `is_last` marks the last part, after which the file is
+ * Stores the next chunk of a missing file. `is_last` marks the last chunk, after which the file is
  * checked against its digest.
  */
-int bld_context_store_part(struct bld_context *c, uint32_t index, const void *p, size_t n,
-			   bool is_last, struct sw_error *err) SW_MUST_CHECK;
+int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p, size_t n,
+			    bool is_last, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Returns the modification time that the client sent for a file, in seconds, or -1 if there is no
@@ -77,4 +78,5 @@ int bld_context_ensure_tree(struct bld_context *c, struct img_store *store, cons
  * Removes the least recently used files until the pool is no larger than `keep_bytes`. Files used
  * in the last few minutes are kept, because a build may be about to read them.
  */
-int bld_pool_prune(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err) SW_MUST_CHECK;
+int bld_context_prune_pool(const char *pool_dir, uint64_t keep_bytes,
+			   struct sw_error *err) SW_MUST_CHECK;

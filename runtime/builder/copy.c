@@ -302,7 +302,7 @@ static int copy_entry(const struct bld_copy_options *o, int from_dir_fd, const c
 
 static bool is_excluded(const struct bld_ignore *exclude, const char *rel_path)
 {
-	return exclude != NULL && bld_ignore_excludes(exclude, rel_path);
+	return exclude != NULL && bld_ignore_is_excluded(exclude, rel_path);
 }
 
 static int copy_folder_contents(const struct bld_copy_options *o, int from_dir_fd, int to_dir_fd,
@@ -329,13 +329,13 @@ static int copy_folder_contents(const struct bld_copy_options *o, int from_dir_f
 static int open_parent(const struct bld_copy_options *o, const char *path, int *ret_fd,
 		       char **ret_name, struct sw_error *err)
 {
-	sw_autofree char *clean = bld_path_clean(path);
-	char *slash = strrchr(clean, '/');
+	sw_autofree char *clean_path = bld_path_clean(path);
+	char *slash = strrchr(clean_path, '/');
 	int rc;
 
 	*ret_name = sw_strdup(slash[1] != 0 ? slash + 1 : ".");
 	*slash = 0;
-	rc = bld_root_mkdir(o->to, clean, o->set_owner ? o->uid : 0, o->set_owner ? o->gid : 0,
+	rc = bld_root_mkdir(o->to, clean_path, o->set_owner ? o->uid : 0, o->set_owner ? o->gid : 0,
 			    ret_fd, err);
 	if (rc < 0)
 		free(take_ptr(ret_name));
@@ -366,7 +366,7 @@ static int open_dest_parent(const struct bld_copy_options *o, const char *source
 }
 
 /*
- * Copies a source that is a regular file. `path_fd` is an O_PATH descriptor of the source. A
+ * Copies `source`, which is a regular file. `path_fd` is an O_PATH descriptor of the source. A
  * symbolic link at the destination is replaced, not followed.
  */
 static int copy_source_file(const struct bld_copy_options *o, int path_fd, const struct stat *st,
@@ -489,17 +489,17 @@ static int collect_matches(const struct bld_root *from, char **parts, const char
 int bld_copy_find_matches(const struct bld_root *from, const char *pattern, char ***ret,
 			  struct sw_error *err)
 {
-	sw_autofree char *rooted = sw_asprintf("/%s", pattern);
-	sw_autofree char *clean = bld_path_clean(rooted);
+	sw_autofree char *absolute_pattern = sw_asprintf("/%s", pattern);
+	sw_autofree char *clean_path = bld_path_clean(absolute_pattern);
 	sw_autostrv char **found = NULL, **parts = NULL;
 	struct stat st;
 	int rc = 0;
 
-	if (bld_glob_has_wildcard(clean)) {
-		parts = sw_strv_split(clean + 1, '/');
+	if (bld_glob_has_wildcard(clean_path)) {
+		parts = sw_strv_split(clean_path + 1, '/');
 		rc = collect_matches(from, parts, "", &found, err);
-	} else if (bld_root_stat(from, clean, &st)) {
-		found = sw_strv_add(NULL, clean[1] != 0 ? clean + 1 : ".");
+	} else if (bld_root_stat(from, clean_path, &st)) {
+		found = sw_strv_add(NULL, clean_path[1] != 0 ? clean_path + 1 : ".");
 	}
 	if (rc == 0 && found == NULL)
 		rc = sw_fail(err, SW_ENOTFOUND, "\"%s\": not found", pattern);

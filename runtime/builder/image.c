@@ -28,9 +28,10 @@ int bld_image_init(struct bld_image *image, const char *config, size_t config_le
 
 	*image = (struct bld_image){0};
 	if (config == NULL) {
-		image->doc = json_pack("{s:s, s:s, s:{s:[s]}, s:{s:s, s:[]}, s:[]}", "os", "linux",
-				       "architecture", arch, "config", "Env", "PATH=" DEFAULT_PATH,
-				       "rootfs", "type", "layers", "diff_ids", "history");
+		image->oci_config =
+			json_pack("{s:s, s:s, s:{s:[s]}, s:{s:s, s:[]}, s:[]}", "os", "linux",
+				  "architecture", arch, "config", "Env", "PATH=" DEFAULT_PATH,
+				  "rootfs", "type", "layers", "diff_ids", "history");
 		return 0;
 	}
 	doc = json_loadb(config, config_len, 0, NULL);
@@ -45,7 +46,7 @@ int bld_image_init(struct bld_image *image, const char *config, size_t config_le
 	/* Drop the fields that describe the temporary containers of Docker's classic builder. */
 	json_object_del(doc, "container");
 	json_object_del(doc, "container_config");
-	image->doc = doc;
+	image->oci_config = doc;
 	diff_ids = json_object_get(json_object_get(doc, "rootfs"), "diff_ids");
 	json_array_foreach (diff_ids, k, diff_id)
 		image->layers = sw_strv_add(image->layers, json_string_value(diff_id));
@@ -64,13 +65,13 @@ static char **clone_list(char *const *list)
 /* A stage inherits its base stage's image, but not that stage's ARGs. */
 void bld_image_clone(struct bld_image *to, const struct bld_image *from)
 {
-	*to = (struct bld_image){.doc = json_deep_copy(from->doc),
+	*to = (struct bld_image){.oci_config = json_deep_copy(from->oci_config),
 				 .layers = clone_list(from->layers)};
 }
 
 void bld_image_fini(struct bld_image *image)
 {
-	json_decref(image->doc);
+	json_decref(image->oci_config);
 	sw_strv_free(image->layers);
 	sw_strv_free(image->arg_vars);
 	sw_strv_free(image->unset_vars);
@@ -79,7 +80,7 @@ void bld_image_fini(struct bld_image *image)
 
 json_t *bld_image_config(const struct bld_image *image)
 {
-	return json_object_get(image->doc, "config");
+	return json_object_get(image->oci_config, "config");
 }
 
 const char *bld_image_config_string(const struct bld_image *image, const char *key)
@@ -191,12 +192,13 @@ void bld_image_record_step(struct bld_image *image, const char *created_by, cons
 
 	if (diff_id == NULL)
 		json_object_set_new(entry, "empty_layer", json_true());
-	json_array_append_new(json_object_get(image->doc, "history"), entry);
+	json_array_append_new(json_object_get(image->oci_config, "history"), entry);
 	if (diff_id == NULL)
 		return;
 	image->layers = sw_strv_add(image->layers, diff_id);
-	json_array_append_new(json_object_get(json_object_get(image->doc, "rootfs"), "diff_ids"),
-			      json_string(diff_id));
+	json_array_append_new(
+		json_object_get(json_object_get(image->oci_config, "rootfs"), "diff_ids"),
+		json_string(diff_id));
 }
 
 /* The context for the apply_* functions, each of which executes one kind of instruction. */
@@ -334,11 +336,11 @@ static int apply_cmd_or_entrypoint(struct apply_ctx *a)
 		return a->err->code;
 	if (a->instr->kind == BLD_CMD) {
 		json_object_set_new(config, "Cmd", command_json(a, 0));
-		json_object_set_new(a->image->doc, "swarm.cmd", json_true());
+		json_object_set_new(a->image->oci_config, "swarm.cmd", json_true());
 		return 0;
 	}
 	json_object_set_new(config, "Entrypoint", command_json(a, 0));
-	if (json_object_get(a->image->doc, "swarm.cmd") == NULL)
+	if (json_object_get(a->image->oci_config, "swarm.cmd") == NULL)
 		json_object_del(config, "Cmd");
 	return 0;
 }
@@ -446,7 +448,8 @@ static int apply_single_value(struct apply_ctx *a)
 	if (a->instr->kind == BLD_MAINTAINER) {
 		if (check_args_utf8(a) < 0)
 			return a->err->code;
-		json_object_set_new(a->image->doc, "author", json_string(a->instr->node->args[0]));
+		json_object_set_new(a->image->oci_config, "author",
+				    json_string(a->instr->node->args[0]));
 		return 0;
 	}
 	rc = expand_word(a, a->instr->node->args[0], &value);
@@ -487,7 +490,7 @@ static int apply_onbuild(struct apply_ctx *a)
 	return 0;
 }
 
-static int (*const apply_functions[BLD_KIND_COUNT])(struct apply_ctx *) = {
+static int (*const apply_functions[BLD_INSTR_KIND_COUNT])(struct apply_ctx *) = {
 	[BLD_ENV] = apply_env_or_label,
 	[BLD_LABEL] = apply_env_or_label,
 	[BLD_CMD] = apply_cmd_or_entrypoint,
@@ -502,8 +505,8 @@ static int (*const apply_functions[BLD_KIND_COUNT])(struct apply_ctx *) = {
 	[BLD_ONBUILD] = apply_onbuild,
 };
 
-bool bld_image_try_apply(struct bld_image *image, const struct bld_instr *instr, char escape,
-			 const char *created_at, int *ret_rc, struct sw_error *err)
+bool bld_image_try_config_instr(struct bld_image *image, const struct bld_instr *instr, char escape,
+				const char *created_at, int *ret_rc, struct sw_error *err)
 {
 	struct apply_ctx a = {
 		.image = image,
@@ -530,13 +533,13 @@ char **bld_image_take_onbuild_triggers(struct bld_image *image)
 			triggers = sw_strv_add(triggers, json_string_value(trigger));
 	json_object_del(config, "OnBuild");
 	/* A new stage is starting, and it has not set CMD yet. */
-	json_object_del(image->doc, "swarm.cmd");
+	json_object_del(image->oci_config, "swarm.cmd");
 	return triggers;
 }
 
 char *bld_image_to_json(const struct bld_image *image)
 {
-	json_t *doc = json_deep_copy(image->doc);
+	json_t *doc = json_deep_copy(image->oci_config);
 	char *text;
 
 	json_object_del(doc, "swarm.cmd");

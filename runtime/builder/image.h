@@ -9,15 +9,15 @@
 #include <jansson.h>
 
 struct bld_image {
-	json_t *doc;       /* the image's OCI configuration document */
-	char **layers;     /* diff IDs, lowest first; NULL-terminated, or NULL if empty */
-	char **arg_vars;   /* the ARGs in scope, as NAME=value */
-	char **unset_vars; /* names of variables that are used but not set */
+	json_t *oci_config; /* the image's OCI configuration document */
+	char **layers;      /* diff IDs, base layer first; NULL-terminated, or NULL if empty */
+	char **arg_vars;    /* the ARGs in scope, as NAME=value */
+	char **unset_vars;  /* names of variables that are used but not set */
 };
 
 /**
- * Initializes `image` from an image's configuration or, if `config` is NULL, as an empty image for
- * `arch`.
+ * Initializes `image` from the OCI configuration document `config`. If `config` is NULL, creates an
+ * empty image for the architecture `arch`.
  */
 int bld_image_init(struct bld_image *image, const char *config, size_t config_len, const char *arch,
 		   struct sw_error *err) SW_MUST_CHECK;
@@ -48,18 +48,18 @@ char **bld_image_shell(const struct bld_image *image);
 const char *bld_image_workdir(const struct bld_image *image);
 
 /**
- * Adds an instruction to the image's history, and its layer to the image. `diff_id` is NULL if the
- * instruction did not change any files.
+ * Records an instruction in the image's history and appends the instruction's layer. `diff_id` is
+ * NULL if the instruction did not change any files.
  */
 void bld_image_record_step(struct bld_image *image, const char *created_by, const char *created_at,
 			   const char *diff_id);
 /**
- * If the instruction changes only the configuration, executes it, stores 0 or an error code in
- * *ret_rc, and returns true. Otherwise, returns false. `escape` is the Dockerfile's escape
- * character, and `created_at` is the time for the history entry.
+ * Executes an instruction that changes only the configuration, sets `*ret_rc` to 0 or an error
+ * code, and returns true. Returns false for any other instruction. `escape` is the Dockerfile's
+ * escape character, and `created_at` is the timestamp of the history entry.
  */
-bool bld_image_try_apply(struct bld_image *image, const struct bld_instr *instr, char escape,
-			 const char *created_at, int *ret_rc, struct sw_error *err);
+bool bld_image_try_config_instr(struct bld_image *image, const struct bld_instr *instr, char escape,
+				const char *created_at, int *ret_rc, struct sw_error *err);
 /** Removes and returns the image's ONBUILD triggers; the caller frees the result. */
 char **bld_image_take_onbuild_triggers(struct bld_image *image);
 /** Serializes the document deterministically; the caller frees the result. */

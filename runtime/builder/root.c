@@ -1,6 +1,7 @@
 /*
- * A root is the file system that a Dockerfile instruction sees, usually an overlay mount of image
- * layers. This file mounts roots, and resolves paths so that they stay inside the root.
+ * A "root" is the root file system that a Dockerfile instruction sees, usually an overlay mount of
+ * image layers. The functions here mount such a file system and resolve paths inside it, so that no
+ * path can escape.
  */
 #include "runtime/builder/root.h"
 

@@ -169,7 +169,9 @@ static int parse_option(struct step *s, const char *key, const char *value, stru
 	return sw_fail(s->err, SW_EINVAL, "RUN --mount: unexpected key '%.60s'", key);
 }
 
-/* Fills in the defaults if the mount is a secret. Then checks the target and makes it absolute. */
+/*
+ * Fills in the defaults of a secret mount. For any mount, checks the target and makes it absolute.
+ */
 static int normalize_mount(struct step *s, struct run_mount *m)
 {
 	sw_autofree char *path = NULL;
@@ -203,7 +205,7 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 	struct run_mount m = {.type = MOUNT_BIND};
 	char **options;
 	int rc = step_expand_word(s, text, &word);
-	bool ro_or_rw_given = false;
+	bool access_mode_given = false;
 
 	if (rc < 0)
 		return rc;
@@ -214,14 +216,14 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 
 		for (char *c = key; *c != 0; c++) /* keys are case-insensitive */
 			*c = *c >= 'A' && *c <= 'Z' ? (char)(*c | 0x20) : *c;
-		ro_or_rw_given |=
+		access_mode_given |=
 			sw_strv_has((char *[]){"ro", "readonly", "rw", "readwrite", NULL}, key);
 		rc = parse_option(s, key, eq != NULL ? eq + 1 : "", &m);
 	}
 	sw_strv_free(options);
 	if (rc == 0)
 		rc = normalize_mount(s, &m);
-	if (m.type == MOUNT_BIND && !ro_or_rw_given)
+	if (m.type == MOUNT_BIND && !access_mode_given)
 		m.read_only = true;
 	if (rc < 0)
 		mount_fini(&m);
@@ -343,11 +345,11 @@ static void remove_stubs(struct run *r, const struct bld_root *root)
 		const char *path = r->stubs[k].path, *slash = strrchr(path, '/');
 		sw_autofree char *dir = sw_strndup(path, (size_t)(slash - path));
 		sw_autoclose int dir_fd = bld_root_openat(root, dir, O_PATH | O_DIRECTORY);
-		const char *workdir_rest = sw_skip_prefix(workdir, path);
+		const char *workdir_suffix = sw_skip_prefix(workdir, path);
 		struct stat st;
 
 		if (dir_fd < 0 ||
-		    (workdir_rest != NULL && (*workdir_rest == 0 || *workdir_rest == '/')))
+		    (workdir_suffix != NULL && (*workdir_suffix == 0 || *workdir_suffix == '/')))
 			continue;
 		if (r->stubs[k].is_folder)
 			unlinkat(dir_fd, slash + 1, AT_REMOVEDIR);
@@ -373,7 +375,7 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned
 
 /*
  * Adds a type=bind mount. The path m->source is resolved inside the stage, image or build context
- * named by m->from, so that a symbolic link can't make the runtime mount other files from the host.
+ * named by m->from. This prevents a symbolic link from exposing files on the host.
  */
 static int bind_from_source(struct run *r, const struct bld_root *root, const struct run_mount *m)
 {
@@ -408,9 +410,9 @@ static int bind_from_source(struct run *r, const struct bld_root *root, const st
 }
 
 /*
- * Orders cache mounts by ID, so that all steps lock caches in the same order and can't deadlock.
- * For equal IDs, the strictest sharing mode comes first, because a cache is opened only once, with
- * the mode of its first mount.
+ * Orders cache mounts by ID, so that every step acquires its cache locks in the same order, which
+ * prevents deadlock. For equal IDs, the strictest sharing mode comes first, because a cache is
+ * opened only once, with the mode of its first mount.
  */
 static int compare_cache_mounts(const void *a, const void *b)
 {
@@ -421,7 +423,10 @@ static int compare_cache_mounts(const void *a, const void *b)
 	return cmp != 0 ? cmp : (int)y->sharing - (int)x->sharing;
 }
 
-/* Opens the cache. While another step holds the lock, bld_cache_open returns 1 and is retried. */
+/*
+ * Opens the cache. Retries while bld_cache_open returns 1, which means that another step holds the
+ * lock.
+ */
 static int open_cache(struct run *r, const struct run_mount *m, struct run_cache *ret)
 {
 	struct step *s = r->step;

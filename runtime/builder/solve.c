@@ -81,8 +81,9 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 		}
 		json_object_set_new(labels, key, json_string(eq != NULL ? eq + 1 : ""));
 	}
-	if (b->epoch_rfc3339[0] != 0)
-		json_object_set_new(image->doc, "created", json_string(b->epoch_rfc3339));
+	if (b->source_date_rfc3339[0] != 0)
+		json_object_set_new(image->oci_config, "created",
+				    json_string(b->source_date_rfc3339));
 	config = bld_image_to_json(image);
 	if (config == NULL)
 		return sw_fail(err, SW_EINVAL,
@@ -226,8 +227,8 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 
 	pthread_mutex_init(&b.lock, NULL);
 	pthread_cond_init(&b.step_or_stage_ended, NULL);
-	if (options->epoch != IMG_KEEP_TIMESTAMPS)
-		sw_time_rfc3339(options->epoch * 1000, b.epoch_rfc3339);
+	if (options->source_date_epoch != IMG_KEEP_TIMESTAMPS)
+		sw_time_rfc3339(options->source_date_epoch * 1000, b.source_date_rfc3339);
 	rc = create_dirs(&b, err);
 	if (rc == 0)
 		rc = bld_dockerfile_parse(options->dockerfile_text, options->dockerfile_len,

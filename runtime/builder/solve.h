@@ -25,7 +25,7 @@ enum bld_event_kind {
 	BLD_EV_CACHED,     /* a step's result was found in the cache */
 	BLD_EV_DONE,       /* a step has succeeded */
 	BLD_EV_FAILED,     /* a step has failed */
-	BLD_EV_DIAGNOSTIC, /* a warning or error about the Dockerfile; belongs to no step */
+	BLD_EV_DIAGNOSTIC, /* a warning or error about the Dockerfile; not tied to a step */
 };
 
 struct bld_event {
@@ -46,7 +46,7 @@ struct bld_host {
 	const char *cache_dir;      /* for RUN --mount=type=cache */
 	const char *runtime, *shim; /* paths of the OCI runtime and the swarm-shim helper program */
 	const char *cgroup_parent;
-	unsigned max_parallel_steps; /* how many steps may run at once; defaults to 2 if 0 */
+	unsigned max_parallel_steps; /* how many steps may run at once; 0 means the default, 2 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
 	int (*get_image)(void *ctx, const char *name, bool pull, struct img_image **ret,
 			 struct sw_error *err);
@@ -81,10 +81,10 @@ struct bld_options {
 	size_t n_named_contexts;
 	const struct bld_secret *secrets;
 	size_t n_secrets;
-	const char *network;  /* "default" (or ""), "none" or "host" */
-	const char *platform; /* "" means this machine's platform */
-	int64_t epoch;        /* SOURCE_DATE_EPOCH in seconds, or IMG_KEEP_TIMESTAMPS if unset */
-	/* Limits for each RUN, in bytes and in billionths of a CPU; 0 means no limit. */
+	const char *network;       /* "default" (or ""), "none" or "host" */
+	const char *platform;      /* "" means this machine's platform */
+	int64_t source_date_epoch; /* in seconds, or IMG_KEEP_TIMESTAMPS if unset */
+	/* Memory (bytes) and CPU (billionths of a CPU) limits for each RUN; 0 means no limit. */
 	uint64_t memory, nano_cpus;
 };
 
@@ -96,7 +96,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	      struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Removes the processes, mounts and secrets left behind if this program was killed during a build.
- * Call this before the first build.
+ * If this program was killed during a build, it may have left processes, mounts and secrets behind.
+ * This function removes them. Call it before the first build.
  */
 void bld_remove_leftovers(const char *run_dir, const char *runtime);

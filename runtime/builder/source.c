@@ -78,7 +78,7 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 			  const struct bld_ignore *exclude, char hex[65])
 {
 	char **matches = NULL;
-	struct sw_buf listing = SW_BUF_INIT(STEP_KEY_INPUT_MAX_BYTES);
+	struct sw_buf listing = SW_BUF_INIT(STEP_CACHE_KEY_INPUT_MAX_BYTES);
 	int rc = bld_copy_find_matches(root, pattern, &matches, s->err);
 
 	for (char **path = matches; rc == 0 && path != NULL && *path != NULL; path++) {

@@ -1,6 +1,7 @@
 /*
  * Runs each stage of a Dockerfile (a FROM line and the instructions after it) on a separate thread.
- * The thread loads the stage's base image and then executes each instruction as one step.
+ * The thread loads the stage's base image and then executes each instruction as one step. The
+ * parsed stages are in build.program, and build.host provides access to the node's images.
  */
 #include "runtime/builder/stage.h"
 
@@ -18,7 +19,7 @@ struct scope { /* the variables that FROM lines and global ARGs can use */
 	char **vars;
 };
 
-static const char *scope_get(void *ctx, const char *name)
+static const char *scope_get_var(void *ctx, const char *name)
 {
 	return bld_env_get(((struct scope *)ctx)->vars, name);
 }
@@ -67,7 +68,7 @@ int stage_resolve_global_args(struct build *b, struct sw_error *err)
 		for (char **arg = node->args; rc == 0 && *arg != NULL; arg++) {
 			struct scope scope = {b->global_args};
 			struct bld_shell_options shell = {.escape = b->dockerfile.escape,
-							  .get_var = scope_get,
+							  .get_var = scope_get_var,
 							  .ctx = &scope};
 			sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "=")),
 					 *value = NULL;
@@ -92,7 +93,7 @@ static int expand_with_global_args(struct build *b, const char *text, char **ret
 {
 	struct scope scope = {b->global_args};
 	struct bld_shell_options shell = {
-		.escape = b->dockerfile.escape, .get_var = scope_get, .ctx = &scope};
+		.escape = b->dockerfile.escape, .get_var = scope_get_var, .ctx = &scope};
 
 	return bld_shell_expand(&shell, text, ret, err);
 }
@@ -244,7 +245,7 @@ static int execute_arg_instr(struct step *s)
 		if (value != NULL)
 			bld_env_set(&s->image->arg_vars, name, value);
 	}
-	bld_image_record_step(s->image, s->instr->node->original, step_created_at(s), NULL);
+	bld_image_record_step(s->image, s->instr->node->original, step_history_timestamp(s), NULL);
 	return 0;
 }
 
@@ -259,14 +260,14 @@ static int execute_instr(struct step *s)
 		return execute_arg_instr(s);
 	case BLD_ADD:
 	case BLD_COPY:
-		return step_copy(s);
+		return step_execute_copy(s);
 	case BLD_RUN:
-		return step_run(s);
+		return step_execute_run(s);
 	case BLD_WORKDIR:
-		return step_workdir(s);
+		return step_execute_workdir(s);
 	default:
-		if (!bld_image_try_apply(s->image, s->instr, s->escape, step_created_at(s), &rc,
-					 s->err))
+		if (!bld_image_try_config_instr(s->image, s->instr, s->escape,
+						step_history_timestamp(s), &rc, s->err))
 			rc = sw_fail(s->err, SW_EINTERNAL, "this instruction is not supported");
 		return rc;
 	}
@@ -276,7 +277,7 @@ static int execute_instr(struct step *s)
  * Warns about any unset variables that the instruction used. Forms such as ${x:-y} allow for an
  * unset variable, so they cause no warning.
  */
-static void warn_unset_variables(struct step *s)
+static void warn_about_unset_variables(struct step *s)
 {
 	for (char **name = s->image->unset_vars; name != NULL && *name != NULL; name++) {
 		sw_autofree char *with_colon = sw_asprintf("${%s:", *name),
@@ -311,7 +312,7 @@ static int execute_as_step(struct stage *stage, struct bld_image *image,
 			 .image = image,
 			 .instr = instr,
 			 .escape = escape,
-			 .key_input = SW_BUF_INIT(STEP_KEY_INPUT_MAX_BYTES),
+			 .cache_key_input = SW_BUF_INIT(STEP_CACHE_KEY_INPUT_MAX_BYTES),
 			 .err = err};
 	const struct bld_stage *parsed = &stage->build->program.stages[stage->index];
 	sw_autofree char *default_name = sw_asprintf("stage-%zu", stage->index);
@@ -321,8 +322,8 @@ static int execute_as_step(struct stage *stage, struct bld_image *image,
 			     parsed->name != NULL ? parsed->name : default_name, instr_number,
 			     n_instrs, instr->node->original);
 	rc = execute_instr(&s);
-	warn_unset_variables(&s);
-	sw_buf_fini(&s.key_input);
+	warn_about_unset_variables(&s);
+	sw_buf_fini(&s.cache_key_input);
 	free(s.name);
 	return rc;
 }

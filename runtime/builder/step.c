@@ -1,6 +1,6 @@
 /*
  * Builds the cache key and the layer of a step (one Dockerfile instruction), and reports the step's
- * progress. step_add_layer is the main function.
+ * progress. step_add_layer is the main entry point.
  */
 #include "runtime/builder/step.h"
 
@@ -60,8 +60,8 @@ bool step_is_cancelled(const struct step *s)
 
 void step_key_add(struct step *s, const char *name, const char *value)
 {
-	sw_buf_add(&s->key_input, name, strlen(name) + 1);
-	sw_buf_add(&s->key_input, value, strlen(value) + 1);
+	sw_buf_add(&s->cache_key_input, name, strlen(name) + 1);
+	sw_buf_add(&s->cache_key_input, value, strlen(value) + 1);
 }
 
 void step_key_add_list(struct step *s, const char *name, char *const *list)
@@ -91,13 +91,14 @@ void step_begin(struct step *s, enum bld_event_kind kind)
  * Returns SOURCE_DATE_EPOCH as a timestamp if it is set, or else the creation time of the last
  * layer. The current time is not used, so that a fully cached build produces the same image again.
  */
-const char *step_created_at(const struct step *s)
+const char *step_history_timestamp(const struct step *s)
 {
-	const char *last_layer_time = json_string_value(json_object_get(s->image->doc, "created"));
+	const char *last_layer_time =
+		json_string_value(json_object_get(s->image->oci_config, "created"));
 
-	return s->build->epoch_rfc3339[0] != 0 ? s->build->epoch_rfc3339
-	       : last_layer_time != NULL       ? last_layer_time
-					       : "1970-01-01T00:00:00Z";
+	return s->build->source_date_rfc3339[0] != 0 ? s->build->source_date_rfc3339
+	       : last_layer_time != NULL             ? last_layer_time
+						     : "1970-01-01T00:00:00Z";
 }
 
 /*
@@ -141,8 +142,8 @@ static int store_layer(struct step *s, char *upper_dir, char **ret_diff_id)
 	 */
 	sw_autofree char *split_path = sw_asprintf("%s.split", upper_dir);
 	struct img_pack_result packed;
-	int rc = img_pack(upper_dir, s->build->options->epoch, split_path, NULL, NULL, &packed,
-			  s->err);
+	int rc = img_pack(upper_dir, s->build->options->source_date_epoch, split_path, NULL, NULL,
+			  &packed, s->err);
 
 	if (rc < 0 || packed.n_entries == 0) {
 		img_store_remove_tmp_dir(upper_dir);
@@ -186,10 +187,10 @@ static void set_created_time(struct step *s, const char *diff_id)
 	struct stat st;
 	char text[32];
 
-	if (s->build->epoch_rfc3339[0] == 0 && diff_id != NULL &&
+	if (s->build->source_date_rfc3339[0] == 0 && diff_id != NULL &&
 	    img_store_get_layer_info(s->build->host->store, diff_id, &dir, NULL, &ignored) == 0 &&
 	    stat(dir, &st) == 0)
-		json_object_set_new(s->image->doc, "created",
+		json_object_set_new(s->image->oci_config, "created",
 				    json_string(sw_time_rfc3339(st.st_mtime * 1000, text)));
 }
 
@@ -205,16 +206,16 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 
 	if (!from_scratch)
 		step_key_add_list(s, "layers", s->image->layers);
-	if (s->key_input.overflow)
+	if (s->cache_key_input.overflow)
 		return sw_fail(s->err, SW_ETOOBIG, "the instruction is too large");
-	sw_sha256_hex(s->key_input.data, s->key_input.len, key);
+	sw_sha256_hex(s->cache_key_input.data, s->cache_key_input.len, key);
 	if (!s->build->options->no_cache &&
-	    img_store_find_step(store, key, &diff_id, &ignored) == 0) {
+	    img_store_find_cached_step(store, key, &diff_id, &ignored) == 0) {
 		step_begin(s, BLD_EV_CACHED);
-		if (diff_id != NULL) /* img_store_find_step has put a hold on the layer */
+		if (diff_id != NULL) /* img_store_find_cached_step has put a hold on the layer */
 			record_held_layer(s->build, diff_id);
 		set_created_time(s, diff_id);
-		bld_image_record_step(s->image, created_by, step_created_at(s), diff_id);
+		bld_image_record_step(s->image, created_by, step_history_timestamp(s), diff_id);
 		return 0;
 	}
 	acquire_step_slot(s->build);
@@ -223,7 +224,7 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 				  : build_layer(s, from_scratch, make_changes, arg, &diff_id);
 	release_step_slot(s->build);
 	if (rc == 0)
-		rc = img_store_add_step(store, key, diff_id, s->err);
+		rc = img_store_cache_step(store, key, diff_id, s->err);
 	if (rc < 0) {
 		build_emit_event(s->build, BLD_EV_FAILED, s->number, NULL, s->err->msg,
 				 sw_mono_ms() - start_ms);
@@ -231,6 +232,6 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	}
 	build_emit_event(s->build, BLD_EV_DONE, s->number, NULL, NULL, sw_mono_ms() - start_ms);
 	set_created_time(s, diff_id);
-	bld_image_record_step(s->image, created_by, step_created_at(s), diff_id);
+	bld_image_record_step(s->image, created_by, step_history_timestamp(s), diff_id);
 	return 0;
 }

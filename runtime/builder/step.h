@@ -13,17 +13,17 @@
 struct build;
 struct stage;
 
-enum { STEP_KEY_INPUT_MAX_BYTES = 64 << 20 };
+enum { STEP_CACHE_KEY_INPUT_MAX_BYTES = 64 << 20 };
 
 struct step {
 	struct build *build;
 	struct stage *stage;
 	struct bld_image *image; /* the stage's image so far, which the step updates */
 	const struct bld_instr *instr;
-	char escape;             /* the Dockerfile's escape character */
-	unsigned number;         /* identifies the step in progress events */
-	char *name;              /* for the progress display, such as "[build 2/5] RUN make" */
-	struct sw_buf key_input; /* the text that is hashed to form the cache key */
+	char escape;     /* the Dockerfile's escape character */
+	unsigned number; /* identifies the step in progress events */
+	char *name;      /* for the progress display, such as "[build 2/5] RUN make" */
+	struct sw_buf cache_key_input; /* the text that is hashed to form the cache key */
 	struct sw_error *err;
 };
 
@@ -46,19 +46,19 @@ void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 /** Whether the build was cancelled, or another step has failed. */
 bool step_is_cancelled(const struct step *s);
 /** The timestamp for the step's entry in the image's history. */
-const char *step_created_at(const struct step *s);
+const char *step_history_timestamp(const struct step *s);
 
 /**
- * Hashes s->key_input and looks up the resulting key in the cache. On a miss, runs `make_changes`
- * in a writable file system on top of the stage's layers (or in an empty one, if `from_scratch` is
- * set), packs the changes into a layer, and caches the layer. In either case, adds the layer to the
- * image, with `created_by` as the text of its history entry.
+ * Hashes s->cache_key_input and looks up the resulting key in the cache. On a miss, runs
+ * `make_changes` in a writable file system on top of the stage's layers (or in an empty one, if
+ * `from_scratch` is set), packs the changes into a layer, and caches the layer. In either case,
+ * adds the layer to the image, with `created_by` as the text of its history entry.
  */
 int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 		   int (*make_changes)(struct step *s, struct bld_root *root, void *arg),
 		   void *arg) SW_MUST_CHECK;
 
 /* These functions execute the instructions that may change files. */
-int step_copy(struct step *s) SW_MUST_CHECK;    /* ADD and COPY; in step_copy.c */
-int step_run(struct step *s) SW_MUST_CHECK;     /* RUN; in step_run.c */
-int step_workdir(struct step *s) SW_MUST_CHECK; /* WORKDIR; in step_copy.c */
+int step_execute_copy(struct step *s) SW_MUST_CHECK;    /* ADD and COPY; in step_copy.c */
+int step_execute_run(struct step *s) SW_MUST_CHECK;     /* RUN; in step_run.c */
+int step_execute_workdir(struct step *s) SW_MUST_CHECK; /* WORKDIR; in step_copy.c */

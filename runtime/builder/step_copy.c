@@ -406,7 +406,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 					   .to = root,
 					   .set_owner = c->owner != NULL,
 					   .mode = c->mode,
-					   .max_mtime = s->build->options->epoch,
+					   .max_mtime = s->build->options->source_date_epoch,
 					   .mtime_source = c->from_tree.context,
 					   .exclude = c->exclude,
 					   .cancel = s->build->host->cancel};
@@ -452,13 +452,13 @@ static int fill_cache_key(struct step *s, struct copy_instr *c)
 	return rc;
 }
 
-int step_copy(struct step *s)
+int step_execute_copy(struct step *s)
 {
 	struct copy_instr c = {0};
 	char epoch[24];
 	int rc = parse_instruction(s, &c);
 
-	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
+	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
 	step_key_add(s, "epoch", epoch);
 	if (rc == 0)
 		rc = fetch_urls(s, &c);
@@ -496,7 +496,7 @@ static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 	return rc;
 }
 
-int step_workdir(struct step *s)
+int step_execute_workdir(struct step *s)
 {
 	sw_autofree char *word = NULL, *path = NULL;
 	char epoch[24];
@@ -510,7 +510,7 @@ int step_workdir(struct step *s)
 	if (rc < 0)
 		return rc;
 	path = bld_path_join(bld_image_workdir(s->image), word);
-	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
+	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
 	step_key_add(s, "kind", "WORKDIR");
 	step_key_add(s, "path", path);
 	step_key_add(s, "user", bld_image_config_string(s->image, "User"));

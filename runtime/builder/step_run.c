@@ -29,8 +29,8 @@ enum {
 /* ---- the command and its cache key ---- */
 
 /*
- * Sets r->argv. If the instruction is just "RUN <<EOF", the heredoc is the script to run. If it has
- * a command, as in "RUN cat <<EOF", the shell passes the heredoc to that command.
+ * Sets r->argv. If the instruction is just "RUN <<EOF", the heredoc is the script to run. If the
+ * instruction has a command, as in "RUN cat <<EOF", the shell passes the heredoc to that command.
  */
 static void prepare_command(struct run *r)
 {
@@ -115,7 +115,7 @@ static int select_network_and_check_security(struct run *r)
 	return 0;
 }
 
-static int fill_cache_key(struct run *r)
+static int compute_cache_key(struct run *r)
 {
 	struct step *s = r->step;
 	char epoch[64];
@@ -127,7 +127,7 @@ static int fill_cache_key(struct run *r)
 	step_key_add(s, "folder", bld_image_workdir(s->image));
 	step_key_add(s, "user", bld_image_config_string(s->image, "User"));
 	step_key_add(s, "network", r->network);
-	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
+	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
 	step_key_add(s, "epoch", epoch);
 	return run_mounts_add_to_key(r);
 }
@@ -181,7 +181,7 @@ static int spawn_runtime(struct run *r, int output_fd, pid_t *ret)
 	return sw_spawn(argv, fds, 3, ret, r->step->err);
 }
 
-/* The runtime's "run" command normally deletes the container, but not if the runtime was killed. */
+/* Normally the runtime deletes the container itself, but it can't if it has been killed. */
 static void delete_container(const char *runtime, const char *run_dir, const char *id)
 {
 	sw_autofree char *state_dir = sw_asprintf("%s/oci", run_dir);
@@ -198,8 +198,8 @@ static void delete_container(const char *runtime, const char *run_dir, const cha
 }
 
 /*
- * Forwards output until the runtime has exited, and returns its exit code. A process that the
- * command left running may keep the pipe open, so this can't just wait for end of file.
+ * Forwards output until the runtime has exited, and returns its exit code. Waiting for end of file
+ * is not enough, because the command may have left a background process that keeps the pipe open.
  */
 static int forward_output(struct run *r, int fd, pid_t pid, struct output *output)
 {
@@ -238,8 +238,8 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 }
 
 /*
- * The error message includes the last line of the output. If the build has secrets, that line is
- * left out, because it might reveal one.
+ * The error message includes the last line of the output. That line is omitted if the build uses
+ * secrets, because the line might contain a secret.
  */
 static int fail_with_exit_code(struct run *r, const struct output *output, int exit_code)
 {
@@ -254,7 +254,7 @@ static int fail_with_exit_code(struct run *r, const struct output *output, int e
 	text = sw_buf_str(&command);
 	shown_len = (int)strnlen(text, SHOWN_COMMAND_MAX_BYTES);
 	while (shown_len > 0 &&
-	       ((unsigned char)text[shown_len] & 0xc0) == 0x80) /* don't split a character */
+	       ((unsigned char)text[shown_len] & 0xc0) == 0x80) /* don't split a UTF-8 sequence */
 		shown_len--;
 	rc = sw_fail(r->step->err, SW_EPRECOND,
 		     "process \"%.*s%s\" did not complete successfully: exit code: %d%s%s",
@@ -290,7 +290,7 @@ static int run_process(struct run *r)
 	return rc;
 }
 
-static int run_in_root(struct step *s, struct bld_root *root, void *arg)
+static int run_in_rootfs(struct step *s, struct bld_root *root, void *arg)
 {
 	struct run *r = arg;
 	struct sw_error ignored;
@@ -320,7 +320,7 @@ static void run_fini(struct run *r)
 	free(r->id);
 }
 
-int step_run(struct step *s)
+int step_execute_run(struct step *s)
 {
 	struct run r = {.step = s};
 	char **proxies = proxy_env(s), *created_by;
@@ -333,23 +333,24 @@ int step_run(struct step *s)
 	}
 	prepare_command(&r);
 	r.env = bld_image_env(s->image);
-	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
+	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
 	rc = select_network_and_check_security(&r);
 	if (rc == 0)
 		rc = run_mounts_parse(&r);
 	if (rc == 0)
-		rc = fill_cache_key(&r);
+		rc = compute_cache_key(&r);
 	for (char **proxy = proxies; rc == 0 && proxy != NULL && *proxy != NULL; proxy++) {
 		sw_autofree char *name = sw_strndup(*proxy, strcspn(*proxy, "="));
 
 		bld_env_set(&r.env, name, *proxy + strlen(name) + 1);
 	}
-	if (s->build->options->epoch > 0 && s->build->options->epoch != IMG_KEEP_TIMESTAMPS &&
+	if (s->build->options->source_date_epoch > 0 &&
+	    s->build->options->source_date_epoch != IMG_KEEP_TIMESTAMPS &&
 	    bld_env_get(r.env, "SOURCE_DATE_EPOCH") == NULL)
 		bld_env_set(&r.env, "SOURCE_DATE_EPOCH", epoch);
 	created_by = sw_asprintf("RUN %s", r.argv[sw_strv_len(r.argv) - 1]);
 	if (rc == 0)
-		rc = step_add_layer(s, false, created_by, run_in_root, &r);
+		rc = step_add_layer(s, false, created_by, run_in_rootfs, &r);
 	free(created_by);
 	sw_strv_free(proxies);
 	run_fini(&r);

@@ -1,6 +1,6 @@
 /**
- * Accesses a running container's network namespace and file system, including its volumes. Symbolic
- * links can't escape from the container's root.
+ * Provides access to a running container's network namespace and to its file system, including its
+ * volumes. Symbolic links can't escape from the container's root.
  */
 #pragma once
 

@@ -330,7 +330,7 @@ enum rt_state rt_state_of(const struct rt_container *c)
 	return c->state;
 }
 
-const struct rt_exit *rt_exit_of(const struct rt_container *c)
+const struct rt_exit *rt_exit_info(const struct rt_container *c)
 {
 	return &c->exit;
 }
@@ -491,7 +491,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt_op_queues_init(rt);
 	sw_list_init(&rt->processes);
 	sw_deferred_init(&rt->exit_reporter, loop, NULL, report_pending_exits);
-	rc = rt_kill_old_exec_processes(rt, err);
+	rc = rt_kill_leftover_exec_processes(rt, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(containers_dir, 0700, err);
 	if (rc == 0)
@@ -504,10 +504,10 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 		rc = rt_record_list(containers_dir, &ids, err);
 	if (rc < 0)
 		return rc; /* no cleanup: the agent exits on this error */
-	rt->sealed_runtime = rt_sealed_copy_new(rt->runtime, rt->run_dir);
-	if (rt->sealed_runtime != NULL) {
+	rt->runtime_copy = rt_sealed_copy_new(rt->runtime, rt->run_dir);
+	if (rt->runtime_copy != NULL) {
 		free(rt->runtime);
-		rt->runtime = sw_strdup(rt_sealed_copy_path(rt->sealed_runtime));
+		rt->runtime = sw_strdup(rt_sealed_copy_path(rt->runtime_copy));
 	}
 	for (char **id = ids; id != NULL && *id != NULL; id++)
 		take_over_container(rt, *id);

@@ -156,7 +156,7 @@ struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after
 const char *rt_container_id(const struct rt_container *c);
 enum rt_state rt_state_of(const struct rt_container *c);
 /** How the container exited. Valid only in the state EXITED. */
-const struct rt_exit *rt_exit_of(const struct rt_container *c);
+const struct rt_exit *rt_exit_info(const struct rt_container *c);
 /**
  * Describes the current operation for display, such as "mounting its volumes". Returns NULL if
  * there is none.

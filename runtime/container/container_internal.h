@@ -37,12 +37,12 @@ struct rt {
 	 * A sealed (unmodifiable) in-memory copy of the OCI runtime, or NULL if the installed
 	 * program is used. If there is a copy, `runtime` is its path.
 	 */
-	struct rt_sealed_copy *sealed_runtime;
+	struct rt_sealed_copy *runtime_copy;
 	struct sw_strmap containers; /* ID -> struct rt_container */
 	struct rt_op_queue queues[RT_QUEUE_COUNT];
-	struct sw_list processes;         /* the exec'd commands (struct rt_process) */
+	struct sw_list processes;         /* commands started by `exec` (struct rt_process) */
 	unsigned n_processes;             /* length of that list */
-	struct sw_deferred exit_reporter; /* calls on_exit for the exits that rt_open found */
+	struct sw_deferred exit_reporter; /* calls on_exit for exits discovered by rt_open */
 };
 
 struct rt_container {
@@ -53,16 +53,16 @@ struct rt_container {
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
-	pid_t pid;            /* the PID of its first process */
+	pid_t pid;            /* the PID of its main process */
 	int pid_fd;           /* a pidfd for that process, or -1 */
 	int lock_fd;          /* a lock that is taken during creation and inherited by the shim */
-	struct sw_child shim; /* the parent of its first process */
+	struct sw_child shim; /* the parent of its main process */
 	struct sw_timer stop_timer;  /* sends SIGKILL, or polls for leftover processes */
 	struct sw_refcount refcount; /* frees the container once the handles above are closed */
 	bool is_killing_leftovers;   /* the shim has exited, but processes are still alive */
 	uint64_t poll_delay_ms;      /* delay until the next check for those processes */
-	const char *activity;        /* see rt_activity */
-	bool is_mounting;            /* see rt_is_mounting */
+	const char *activity;        /* the current operation, for display; may be NULL */
+	bool is_mounting;            /* its volumes are being mounted */
 	void *ctx;
 };
 
@@ -120,7 +120,7 @@ void rt_op_free(struct rt_op *op);
 /* ---- process.c ---- */
 
 /**
- * Part of rt_open: kills any exec'd commands left over from the agent's previous run, and removes
+ * Part of rt_open: kills any `exec` commands left over from the agent's previous run, and removes
  * their folders.
  */
-int rt_kill_old_exec_processes(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;
+int rt_kill_leftover_exec_processes(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;

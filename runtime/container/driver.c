@@ -65,7 +65,7 @@ int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out
 	SW_WARN_IF_ON_LOOP_THREAD();
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "pipe");
-	rc = sw_spawn_in_new_group(argv, (const int[]){-1, fds[1], fds[1]}, 3, &pid, err);
+	rc = sw_spawn_in_new_process_group(argv, (const int[]){-1, fds[1], fds[1]}, 3, &pid, err);
 	close(fds[1]);
 	if (rc < 0) {
 		close(fds[0]);

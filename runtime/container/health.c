@@ -1,4 +1,7 @@
-/* Merges a task's health check with its image's, and converts the result to and from JSON. */
+/*
+ * Merges a task's health check with the one from its image, and converts the result to and from
+ * JSON.
+ */
 #include "runtime/container/health.h"
 
 #include "base/json.h"
@@ -17,8 +20,8 @@ enum {
 #define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000)
 
 /*
- * Returns the first nonzero argument, capped at DURATION_MAX_MS. This also serves for the retry
- * count, which is always below the cap.
+ * Returns the first nonzero argument, capped at DURATION_MAX_MS. This function is also used for the
+ * retry count, which is always below the cap.
  */
 static uint64_t choose_setting(uint64_t from_task, uint64_t from_image, uint64_t fallback)
 {

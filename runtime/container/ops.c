@@ -65,7 +65,7 @@ static int run_runtime(const struct rt_container *c, const char *subcommand, con
 	return rc;
 }
 
-/* Starts the shim, the helper that creates the container and stays on as its parent process. */
+/* Starts the shim, a helper that creates the container and remains its parent process. */
 static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_error *err)
 {
 	struct rt_container *c = op->container;
@@ -128,11 +128,11 @@ static int create_container(struct rt_op *op)
 					     .seccomp_cache = rt->seccomp_cache};
 	int rc = img_store_get_and_pin(rt->images, op->spec.image, &op->image, &op->err);
 
-	if (rt->sealed_runtime != NULL)
-		rt_sealed_copy_refresh(rt->sealed_runtime);
+	if (rt->runtime_copy != NULL)
+		rt_sealed_copy_refresh(rt->runtime_copy);
 	if (rc == 0) {
 		bundle_args.image = op->image;
-		rt_record_apply_image(&c->record, &op->spec, op->image);
+		rt_record_fill_from_image(&c->record, &op->spec, op->image);
 		rc = sw_mkdir_p(c->dir, 0700, &op->err);
 	}
 	if (rc == 0)
@@ -198,7 +198,7 @@ static int clean_up_last_run(struct rt_op *op)
 		(void)poll(NULL, 0, RT_POLL_MIN_MS);
 	}
 	umount2(root_mount_point, MNT_DETACH);
-	/* Temporary mounts of volume subpaths remain if the agent was killed during creation. */
+	/* An agent that is killed while creating a container can leave volume subpaths mounted. */
 	rt_unmount_subpaths(c->dir);
 	return 0;
 }

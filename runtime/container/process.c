@@ -5,8 +5,9 @@
  * "console", in the runtime's terms), the runtime sends us the terminal's descriptor through
  * console.sock.
  *
- * The runtime writes the PID file once the process has started. A request to stop the process
- * before then is retried until the file appears. When the exec command exits, we call on_end.
+ * The runtime writes the PID file once the process has started. If we are asked to stop the process
+ * before that, we keep retrying until the file appears. When the exec command exits, we call
+ * on_end.
  */
 #include "runtime/container/process.h"
 
@@ -55,7 +56,7 @@ struct rt_process {
 	uint64_t grace_ms;     /* the delay between SIGHUP and SIGKILL */
 };
 
-static char *process_file_path(const struct rt_process *p, const char *name)
+static char *path_in_process_dir(const struct rt_process *p, const char *name)
 {
 	return sw_asprintf("%s/%s", p->dir, name);
 }
@@ -160,7 +161,7 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 			      const struct rt_process_spec *spec, struct sw_error *err)
 {
 	sw_autofree char *config_path = sw_asprintf("%s/config.json", c->dir);
-	sw_autofree char *path = process_file_path(p, "process.json"), *config_text = NULL,
+	sw_autofree char *path = path_in_process_dir(p, "process.json"), *config_text = NULL,
 			 *process_text = NULL;
 	sw_autoclose int root_fd = -1;
 	json_t *config = NULL, *process;
@@ -226,8 +227,8 @@ static void process_close(struct rt_process *p)
 static void read_exit_result(const struct rt_process *p, int status,
 			     struct rt_process_result *result)
 {
-	sw_autofree char *log_path = process_file_path(p, "log"),
-			 *pid_path = process_file_path(p, "pid"), *text = NULL;
+	sw_autofree char *log_path = path_in_process_dir(p, "log"),
+			 *pid_path = path_in_process_dir(p, "pid"), *text = NULL;
 	struct sw_error ignored;
 	bool not_found;
 
@@ -317,7 +318,7 @@ static void process_on_connection(uv_poll_t *h, int status, int events)
 
 static int listen_on_console_socket(struct rt_process *p, struct sw_error *err)
 {
-	sw_autofree char *path = process_file_path(p, "console.sock");
+	sw_autofree char *path = path_in_process_dir(p, "console.sock");
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 
 	if (strlen(path) >= sizeof address.sun_path)
@@ -357,8 +358,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 		return false;
 	/*
 	 * Signal the whole process group, unless the runtime's exec command is the group's leader.
-	 * `pgid` may differ from `pid`, because under crun the group's leader is an intermediate
-	 * process.
+	 * `pgid` may differ from `pid`, because crun makes an intermediate process the group's
+	 * leader.
 	 */
 	if (pgid > 1 && pgid != p->exec_command.pid)
 		(void)kill((pid_t)-pgid, sig);
@@ -368,8 +369,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 }
 
 /*
- * Sends SIGHUP once, and then sends SIGKILL repeatedly until the process is gone. Finally, kills
- * the runtime's exec command if it has outlived the process.
+ * Sends SIGHUP once, and then sends SIGKILL repeatedly until the process is gone. If the runtime's
+ * exec command is still running after that, it is killed too.
  */
 static void process_on_stop_timer(struct sw_timer *t)
 {
@@ -411,7 +412,7 @@ static bool is_in_container(const struct rt *rt, pid_t pid)
 	       strstr(text, rt->cgroup_parent) != NULL;
 }
 
-int rt_kill_old_exec_processes(struct rt *rt, struct sw_error *err)
+int rt_kill_leftover_exec_processes(struct rt *rt, struct sw_error *err)
 {
 	sw_autofree char *exec_dir = sw_asprintf("%s/exec", rt->run_dir);
 	DIR *d = opendir(exec_dir);
@@ -433,10 +434,10 @@ int rt_kill_old_exec_processes(struct rt *rt, struct sw_error *err)
 static int spawn_exec(const struct rt_process *p, const struct rt_container *c,
 		      const struct rt_process_spec *spec, pid_t *ret_pid, struct sw_error *err)
 {
-	sw_autofree char *process_path = process_file_path(p, "process.json"),
-			 *pid_path = process_file_path(p, "pid");
-	sw_autofree char *log_path = process_file_path(p, "log"),
-			 *console_path = process_file_path(p, "console.sock");
+	sw_autofree char *process_path = path_in_process_dir(p, "process.json"),
+			 *pid_path = path_in_process_dir(p, "pid");
+	sw_autofree char *log_path = path_in_process_dir(p, "log"),
+			 *console_path = path_in_process_dir(p, "console.sock");
 	char *argv[16] = {p->rt->runtime,
 			  (char *)"--root",
 			  p->rt->runtime_root,
@@ -475,7 +476,7 @@ static struct rt_process *process_new(struct rt *rt, const struct rt_process_ops
 	return p;
 }
 
-static void process_free_unstarted(struct rt_process *p)
+static void free_unstarted_process(struct rt_process *p)
 {
 	remove_dir(p);
 	sw_close_fd(&p->listen_fd);
@@ -508,7 +509,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 	if (rc == 0)
 		rc = spawn_exec(p, c, spec, &pid, err);
 	if (rc < 0) {
-		process_free_unstarted(p);
+		free_unstarted_process(p);
 		return rc;
 	}
 	SW_ASSERT(

@@ -18,7 +18,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-enum { RECORD_MAX_BYTES = 1 << 20, GRACE_DEFAULT_MS = 10000 };
+enum { RECORD_MAX_BYTES = 1 << 20, DEFAULT_STOP_GRACE_MS = 10000 };
 
 void rt_record_fini(struct rt_record *r)
 {
@@ -80,7 +80,7 @@ int rt_record_from_spec(struct rt_record *r, const struct rt_spec *spec,
 	r->boot_id = read_boot_id();
 	r->grace_ms = c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS
 			      ? (int64_t)c->stop_grace_ms
-			      : GRACE_DEFAULT_MS;
+			      : DEFAULT_STOP_GRACE_MS;
 	if (*c->stop_signal != 0) {
 		r->stop_signal = rt_signal_number(c->stop_signal);
 		if (r->stop_signal == 0)
@@ -103,8 +103,8 @@ int rt_record_from_spec(struct rt_record *r, const struct rt_spec *spec,
 	return parse_log_options(r, log_driver, err);
 }
 
-void rt_record_apply_image(struct rt_record *r, const struct rt_spec *spec,
-			   const struct img_image *image)
+void rt_record_fill_from_image(struct rt_record *r, const struct rt_spec *spec,
+			       const struct img_image *image)
 {
 	r->image_id = sw_strdup(image->id);
 	r->health = rt_health_merge(spec->task->container->healthcheck, &image->config);
@@ -147,8 +147,8 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 }
 
 /*
- * The cgroup's path is stored in a file of its own, to avoid rewriting container.json: file systems
- * such as ext4 flush a new file to disk when it is renamed over an existing one.
+ * The cgroup's path is stored in a file of its own, because rewriting container.json would be slow:
+ * file systems such as ext4 flush a new file to disk when it is renamed over an existing one.
  */
 int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err)
 {

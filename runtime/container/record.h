@@ -35,8 +35,8 @@ int rt_record_from_spec(struct rt_record *r, const struct rt_spec *spec,
 			int64_t default_log_max_size, int default_log_max_files,
 			struct sw_error *err) SW_MUST_CHECK;
 /** Fills in the image's ID. Settings that the spec omits are taken from the image. */
-void rt_record_apply_image(struct rt_record *r, const struct rt_spec *spec,
-			   const struct img_image *image);
+void rt_record_fill_from_image(struct rt_record *r, const struct rt_spec *spec,
+			       const struct img_image *image);
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Stores the path of the memory cgroup. rt_record_save omits this path, which is not known until

@@ -106,11 +106,11 @@ static void discard_part(struct img_partial *p)
 {
 	p->discarded = true;
 	unlink(p->path);
-	(void)!ftruncate(
-		p->fd, 0); /* the disk may be full, and the layer being unpacked needs the space */
+	/* Free the space now: the disk may be full, and the download is still being unpacked. */
+	(void)!ftruncate(p->fd, 0);
 }
 
-void img_partial_add(struct img_partial *p, const void *data, size_t n)
+void img_partial_append(struct img_partial *p, const void *data, size_t n)
 {
 	const char *cursor = data;
 
@@ -138,7 +138,7 @@ int64_t img_partial_size(const struct img_partial *p)
 	return p != NULL ? p->saved_bytes : 0;
 }
 
-void img_partials_prune(const char *store_dir, int64_t before_ms)
+void img_partial_remove_old(const char *store_dir, int64_t before_ms)
 {
 	sw_autofree char *dir = sw_asprintf("%s/part", store_dir);
 	DIR *d = opendir(dir);

@@ -32,7 +32,7 @@ void img_partial_close(struct img_partial *p, bool keep);
 int img_partial_replay(struct img_partial *p, img_sink sink, void *ctx,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Appends bytes. If they can't be written, the whole part is discarded. */
-void img_partial_add(struct img_partial *p, const void *data, size_t n);
+void img_partial_append(struct img_partial *p, const void *data, size_t n);
 
 /** Returns the number of saved bytes. */
 int64_t img_partial_size(const struct img_partial *p);
@@ -40,4 +40,4 @@ int64_t img_partial_size(const struct img_partial *p);
 /**
  * Removes the parts that are not open and were last written before the wall-clock time `before_ms`.
  */
-void img_partials_prune(const char *store_dir, int64_t before_ms);
+void img_partial_remove_old(const char *store_dir, int64_t before_ms);

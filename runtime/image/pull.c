@@ -257,8 +257,9 @@ static int fetch_peer_documents(struct img_pull *pull, const char *peer, struct 
 	const struct img_peer_ops *ops = pull->puller->options.peer_ops;
 	sw_autofree char *config_text = NULL, *manifest = NULL;
 	size_t config_len = 0, manifest_len = 0;
-	int rc = ops->get_documents(ops->ctx, peer, pull->location.id, &pull->stop, &config_text,
-				    &config_len, &manifest, &manifest_len, err);
+	int rc = ops->get_config_and_manifest(ops->ctx, peer, pull->location.id, &pull->stop,
+					      &config_text, &config_len, &manifest, &manifest_len,
+					      err);
 
 	if (rc < 0)
 		return sw_wrap(err, "from %s", peer);

@@ -28,12 +28,13 @@ struct img_peer_ops {
 	int (*find)(void *ctx, const char *name, const atomic_bool *cancel,
 		    struct img_location *ret, struct sw_error *err);
 	/**
-	 * Gets the image's config and manifest (its "documents"), which the caller frees.
+	 * Gets the image's config and manifest, which the caller frees.
 	 * *ret_manifest is NULL if the image has no manifest.
 	 */
-	int (*get_documents)(void *ctx, const char *peer, const char *image_id,
-			     const atomic_bool *cancel, char **ret_config, size_t *ret_config_len,
-			     char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err);
+	int (*get_config_and_manifest)(void *ctx, const char *peer, const char *image_id,
+				       const atomic_bool *cancel, char **ret_config,
+				       size_t *ret_config_len, char **ret_manifest,
+				       size_t *ret_manifest_len, struct sw_error *err);
 	/**
 	 * Gets a layer as an uncompressed archive, starting at `offset`. Returns SW_EUNAVAIL if the
 	 * node is unreachable or busy; the puller then keeps the bytes received so far, and resumes

@@ -106,15 +106,15 @@ static int replay_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 	if (atomic_load(&attempt->pull->stop))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
-	return img_unpack_add(attempt->unpack, p, n, err);
+	return img_unpack_feed(attempt->unpack, p, n, err);
 }
 
 static int download_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct attempt *attempt = ctx;
 
-	img_partial_add(attempt->part, p, n);
-	return img_unpack_add(attempt->unpack, p, n, err);
+	img_partial_append(attempt->part, p, n);
+	return img_unpack_feed(attempt->unpack, p, n, err);
 }
 
 /*

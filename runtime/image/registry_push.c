@@ -1,8 +1,8 @@
 /*
  * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
  * ("mount") it from another repository. Only the registry itself (the "origin") is contacted, never
- * a mirror. A call (an HTTP request) that fails temporarily is retried a limited number of times
- * (see retry.h). The limits apply separately to each call and to each chunk of a blob.
+ * a mirror. Each HTTP request, or "call", is retried after a temporary failure, within the limits
+ * in retry.h. Those limits are reset for each call and for each chunk of a blob.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -52,8 +52,8 @@ static int call_once(struct registry_call *c, const char *path, struct sw_error 
 }
 
 /*
- * Handles the error `rc` of the call `c`. If the call should be retried, sleeps until the retry is
- * due and returns 0; otherwise returns an error.
+ * Handles a call that failed with the error `rc`. If the call should be retried, sleeps until the
+ * retry is due and returns 0; otherwise returns an error.
  */
 static int wait_for_retry(const struct registry_call *c, struct img_retry *retry, int rc,
 			  struct sw_error *err)
@@ -179,7 +179,9 @@ static int query_upload_offset(struct upload *u, struct sw_error *err)
 	return rc;
 }
 
-/* Sends one chunk. After a temporary failure, waits, and then asks the registry where to resume. */
+/*
+ * Sends one chunk. After a temporary failure, it waits and then asks the registry where to resume.
+ */
 static int send_chunk(struct upload *u, struct sw_error *err)
 {
 	size_t n = u->size - u->offset < CHUNK_BYTES ? (size_t)(u->size - u->offset) : CHUNK_BYTES;

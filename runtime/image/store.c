@@ -155,7 +155,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = remove_orphaned_split_files(dir, err);
 	if (rc == 0)
-		rc = img_store_prune_unfinished(s, sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, err);
+		rc = img_store_prune_leftovers(s, sw_wall_ms() - IMG_LEFTOVER_RETENTION_MS, err);
 	img_reserve_space(dir);
 	if (rc < 0) {
 		img_store_close(s);
@@ -460,7 +460,7 @@ static int prune_unfinished_locked(struct img_store *s, int64_t before_ms, char 
 {
 	const struct sw_strmap none = {0};
 
-	img_partials_prune(s->dir, before_ms);
+	img_partial_remove_old(s->dir, before_ms);
 	return trash_unused_layers(s, before_ms, &none, trash, err);
 }
 
@@ -485,7 +485,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 	}
 	if (rc == 0)
 		rc = prune_unfinished_locked(
-			s, all ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, &trash, err);
+			s, all ? INT64_MAX : sw_wall_ms() - IMG_LEFTOVER_RETENTION_MS, &trash, err);
 	freed_bytes -= img_db_total_layer_bytes(s->db);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
@@ -500,7 +500,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 	return rc;
 }
 
-int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw_error *err)
+int img_store_prune_leftovers(struct img_store *s, int64_t before_ms, struct sw_error *err)
 {
 	char **trash = NULL;
 	int rc, trash_rc;
@@ -722,16 +722,16 @@ int img_store_get_config_and_manifest(struct img_store *s, const char *id, char 
 	int rc;
 
 	lock_store(s);
-	rc = img_db_get_documents(s->db, id, ret_config, ret_config_len, ret_manifest,
-				  ret_manifest_len, err);
+	rc = img_db_get_config_and_manifest(s->db, id, ret_config, ret_config_len, ret_manifest,
+					    ret_manifest_len, err);
 	unlock_store(s);
 	return rc;
 }
 
 /* ---- build steps ---- */
 
-int img_store_find_step(struct img_store *s, const char *key, char **ret_diff_id,
-			struct sw_error *err)
+int img_store_find_cached_step(struct img_store *s, const char *key, char **ret_diff_id,
+			       struct sw_error *err)
 {
 	int rc;
 
@@ -743,8 +743,8 @@ int img_store_find_step(struct img_store *s, const char *key, char **ret_diff_id
 	return rc;
 }
 
-int img_store_add_step(struct img_store *s, const char *key, const char *diff_id,
-		       struct sw_error *err)
+int img_store_cache_step(struct img_store *s, const char *key, const char *diff_id,
+			 struct sw_error *err)
 {
 	int rc;
 

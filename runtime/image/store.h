@@ -1,8 +1,8 @@
 /**
  * Stores this node's images. Layers are unpacked into folders with short names; image names and
- * documents (configurations and manifests) are kept in SQLite. A pin protects an image from
- * removal, and a hold protects a single layer. A layer is identified by its diff ID, which is the
- * digest of its uncompressed archive.
+ * documents (configurations and manifests) are kept in SQLite. A layer is identified by its diff
+ * ID, which is the digest of its uncompressed archive. To prevent removal, a caller can pin an
+ * image or put a hold on a single layer.
  *
  * Every function may be called from any thread. All of them may block on disk I/O, except
  * img_store_change_count and the functions for pins and holds. After a crash, an image is either
@@ -26,10 +26,10 @@ struct img_image {
 	char *id;          /* digest of the configuration */
 	char *digest;      /* digest of the manifest, or "" if the image was loaded without one */
 	char **names;      /* full references, with a tag or a digest; NULL if there are none */
-	char **layer_dirs; /* lowest layer first; NULL if there are none */
+	char **layer_dirs; /* base layer first; NULL if there are none */
 	uint64_t size;     /* bytes in the layers, uncompressed */
-	bool local;        /* built or loaded on a node, rather than pulled from a registry */
-	int64_t added_ms;  /* wall-clock time when it entered the store */
+	bool built_or_loaded; /* false if it was pulled from a registry */
+	int64_t added_ms;     /* wall-clock time when it entered the store */
 	struct img_config config;
 };
 
@@ -64,23 +64,22 @@ int img_store_tag(struct img_store *s, const char *id, const char *name,
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the unused images that have no name. With `all`, removes every unused image. Returns the
- * number of removed images in *ret_n, and the size of the removed layers in *ret_bytes. Also
- * removes the leftovers of unfinished pulls and builds: those older than a day or, with `all`,
- * those of any age.
+ * Removes the unused images that have no name. Also removes the leftovers of unfinished pulls and
+ * builds once they are a day old. With `all`, removes every unused image and all leftovers. Returns
+ * the number of removed images in *ret_n, and the size of the removed layers in *ret_bytes.
  */
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
 
 /** How long the leftovers of an unfinished pull or build are kept. */
-enum { IMG_UNFINISHED_KEEP_MS = 24 * 3600 * 1000 };
+enum { IMG_LEFTOVER_RETENTION_MS = 24 * 3600 * 1000 };
 
 /**
  * Removes leftovers of unfinished pulls and builds that date from before the wall-clock time
  * `before_ms`.
  */
-int img_store_prune_unfinished(struct img_store *s, int64_t before_ms,
-			       struct sw_error *err) SW_MUST_CHECK;
+int img_store_prune_leftovers(struct img_store *s, int64_t before_ms,
+			      struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * These two functions add and remove a pin, and never block. A pinned image can't be removed. Pins
@@ -89,7 +88,7 @@ int img_store_prune_unfinished(struct img_store *s, int64_t before_ms,
 void img_store_pin(struct img_store *s, const char *id);
 void img_store_unpin(struct img_store *s, const char *id);
 
-/** Sets the image's `local` flag, which means that it did not come from a registry. */
+/** Sets the image's `built_or_loaded` flag, which means that it did not come from a registry. */
 int img_store_mark_built_or_loaded(struct img_store *s, const char *id,
 				   struct sw_error *err) SW_MUST_CHECK;
 /** Returns a counter that increases whenever images or names change. */
@@ -104,8 +103,8 @@ uint64_t img_store_change_count(const struct img_store *s);
 int img_store_create_tmp_dir(struct img_store *s, char **ret_dir,
 			     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes a temporary folder, and its "split file" (the record of the archive's layout; see
- * split.h).
+ * Removes a temporary folder and its split file. A split file records the layout of a layer's
+ * archive (see split.h).
  */
 void img_store_remove_tmp_dir(const char *dir);
 
@@ -125,8 +124,8 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 			uint64_t size, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Returns the layer's folder, ready for an overlay mount, and the size of its archive. Either
- * output may be NULL. Call img_store_hold_layer first. The caller frees *ret_dir.
+ * Returns the layer's folder, ready for an overlay mount, and the size of its archive. Pass NULL
+ * for a result that is not needed. Call img_store_hold_layer first. The caller frees *ret_dir.
  */
 int img_store_get_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
 			     uint64_t *ret_size, struct sw_error *err) SW_MUST_CHECK;
@@ -160,11 +159,11 @@ int img_store_get_config_and_manifest(struct img_store *s, const char *id, char 
  * is NULL if the step has no layer. This function puts a hold on the layer; call
  * img_store_release_layer when done.
  */
-int img_store_find_step(struct img_store *s, const char *key, char **ret_diff_id,
-			struct sw_error *err) SW_MUST_CHECK;
+int img_store_find_cached_step(struct img_store *s, const char *key, char **ret_diff_id,
+			       struct sw_error *err) SW_MUST_CHECK;
 /** Caches the result of a step. `diff_id` is NULL if the step changed no files. */
-int img_store_add_step(struct img_store *s, const char *key, const char *diff_id,
-		       struct sw_error *err) SW_MUST_CHECK;
+int img_store_cache_step(struct img_store *s, const char *key, const char *diff_id,
+			 struct sw_error *err) SW_MUST_CHECK;
 /**
  * Evicts the steps that have not been used since `before_ms`. Then evicts the least recently used
  * steps until the remaining steps' layers take up at most `keep_bytes`. *ret_n is the number of

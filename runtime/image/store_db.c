@@ -237,9 +237,9 @@ static int64_t query_number(sqlite3_stmt *stmt)
 }
 
 /*
- * If the host has rebooted, drops unused layers and unsynced build steps, because their files may
- * be incomplete. The table `life` holds the last boot ID, and the number of the last layer that was
- * synced.
+ * If the host has rebooted, deletes the build steps whose layers were not synced to disk, and then
+ * all unused layers. The files of those layers may be incomplete. The table `life` holds the last
+ * boot ID, and the number of the last layer that was synced.
  */
 static int drop_incomplete_after_reboot(struct img_db *db, const char *boot_id,
 					struct sw_error *err)
@@ -361,7 +361,7 @@ int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 	if (rc == SQLITE_ROW) {
 		image->digest = sw_strdup(column_text(stmt, 0));
 		image->added_ms = sqlite3_column_int64(stmt, 1);
-		image->local = sqlite3_column_int(stmt, 3) != 0;
+		image->built_or_loaded = sqlite3_column_int(stmt, 3) != 0;
 		rc = img_config_parse(sqlite3_column_blob(stmt, 2),
 				      (size_t)sqlite3_column_bytes(stmt, 2), &image->config, err);
 	} else {
@@ -450,6 +450,10 @@ bool img_db_has_layer(struct img_db *db, const char *diff_id)
 	return found;
 }
 
+/*
+ * Records a layer and moves `tmp_dir` into the store. The layer's split file, which holds the tar
+ * metadata needed to rebuild its archive (split.h), is moved too.
+ */
 int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id,
 		     const char *tmp_dir, uint64_t size, struct sw_error *err)
 {
@@ -464,13 +468,14 @@ int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_
 					      "si", diff_id, (int64_t)size),
 				   err);
 	if (rc == 0) {
-		sw_autofree char *tmp_split = sw_asprintf("%s.split", tmp_dir), *split_path = NULL;
+		sw_autofree char *tmp_split_path = sw_asprintf("%s.split", tmp_dir),
+				 *split_path = NULL;
 
 		name = layer_dir_name(sqlite3_last_insert_rowid(db->conn));
 		path = sw_asprintf("%s/l/%s", store_dir, name);
 		split_path = sw_asprintf("%s/s/%s", store_dir, name);
-		if (rename(tmp_split, split_path) < 0)
-			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp_split, split_path);
+		if (rename(tmp_split_path, split_path) < 0)
+			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp_split_path, split_path);
 	}
 	if (rc == 0) {
 		if (rename(tmp_dir, path) < 0)
@@ -558,9 +563,9 @@ static char *copy_blob_column(sqlite3_stmt *stmt, int col, size_t *ret_n)
 	return copy;
 }
 
-int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
-			 size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
-			 struct sw_error *err)
+int img_db_get_config_and_manifest(struct img_db *db, const char *id, char **ret_config,
+				   size_t *ret_config_len, char **ret_manifest,
+				   size_t *ret_manifest_len, struct sw_error *err)
 {
 	sqlite3_stmt *stmt =
 		db_prepare(db, "SELECT config, manifest FROM images WHERE id = ?", "s", id);

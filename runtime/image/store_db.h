@@ -1,7 +1,7 @@
 /**
  * The image store's database. These functions do no locking: only the store calls them, and it
- * serializes the calls. Each layer has a row with a sequential number, and a folder whose name is
- * that number in base 36.
+ * serializes the calls. Each layer has a sequentially numbered row in the database. The name of the
+ * layer's folder is that number in base 36.
  */
 #pragma once
 
@@ -14,7 +14,7 @@ void img_db_close(struct img_db *db);
 /**
  * Removes folders in `layers_dir` that have no row. If the host has rebooted (`boot_id` differs
  * from the stored value), recent layers may be incomplete. In that case, this function first drops
- * the build steps whose layers were never synced to disk, and then all unused layers.
+ * the cached build steps whose layers were never synced to disk. Then it drops all unused layers.
  */
 int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const char *boot_id,
 			    struct sw_error *err) SW_MUST_CHECK;
@@ -28,7 +28,7 @@ uint64_t img_db_total_layer_bytes(struct img_db *db);
 
 int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
 			struct sw_error *err);
-/** Returns SW_EINVAL if several images have the prefix. */
+/** Returns SW_EINVAL if several image IDs start with `hex`. */
 int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 			     struct sw_error *err);
 int img_db_list_image_ids(struct img_db *db, char ***ret, struct sw_error *err);
@@ -46,8 +46,8 @@ int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***
 bool img_db_has_layer(struct img_db *db, const char *diff_id);
 /**
  * Moves the unpacked layer from `tmp_dir` to `store_dir`/l/NAME, where NAME is the layer's number
- * in base 36. Also moves the layer's split file (see split.h) to `store_dir`/s/NAME, and commits
- * the layer's row.
+ * in base 36. Also moves the layer's tar metadata (the "split file" in split.h) to
+ * `store_dir`/s/NAME, and commits the layer's row.
  */
 int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id,
 		     const char *tmp_dir, uint64_t size, struct sw_error *err);
@@ -58,10 +58,10 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 		     size_t config_len, const void *manifest, size_t manifest_len,
 		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
 		     struct sw_error *err);
-/** Returns the image's two JSON documents: its config and its manifest. */
-int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
-			 size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
-			 struct sw_error *err);
+/** Returns the image's config and manifest, both in JSON. */
+int img_db_get_config_and_manifest(struct img_db *db, const char *id, char **ret_config,
+				   size_t *ret_config_len, char **ret_manifest,
+				   size_t *ret_manifest_len, struct sw_error *err);
 /* The next three functions manage the build cache, which maps a Dockerfile step to its layer. */
 int img_db_find_step(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err);
 int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);

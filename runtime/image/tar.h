@@ -1,7 +1,7 @@
 /**
- * A tar writer whose output depends only on its input. It writes the ustar format, with pax headers
- * for values that don't fit. Owners are numeric, and the only timestamp is the modification time,
- * in whole seconds.
+ * A deterministic tar writer. It writes the ustar format, and adds pax headers for values that
+ * don't fit in a ustar header. Owners are stored as numeric IDs. The only timestamp is the
+ * modification time, in whole seconds.
  *
  * We have our own writer because the digest of its output identifies a layer: two nodes must agree
  * on every byte, whatever library versions they have.
@@ -38,7 +38,7 @@ struct img_tar_entry {
 struct img_tar_writer {
 	img_sink sink;
 	void *ctx;
-	uint64_t remaining; /* bytes of the current entry's content not yet written */
+	uint64_t remaining; /* bytes of content still to be written for this entry */
 	unsigned padding;   /* number of zero bytes to write after the content */
 };
 

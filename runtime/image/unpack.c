@@ -199,7 +199,7 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 	return 0;
 }
 
-int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
+int img_unpack_feed(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
 	/* If the archive is not compressed, both hashes are equal, so only one is computed. */
 	if (!img_inflate_is_uncompressed(u->decompressor))
@@ -284,7 +284,7 @@ int img_unpack_fd(int fd, const char *dir, enum tar_mode mode, const struct tar_
 		if (n_read < 0)
 			rc = sw_fail_sys(err, errno, "read the archive");
 		else
-			rc = img_unpack_add(u, chunk, (size_t)n_read, err);
+			rc = img_unpack_feed(u, chunk, (size_t)n_read, err);
 		if (rc < 0)
 			img_unpack_abort(u);
 	}

@@ -26,13 +26,13 @@ struct img_unpack;
 /**
  * Starts unpacking into `dir`, which must exist and be empty. `limits` may be NULL. If `mode` is
  * TAR_LAYER, the information needed to rebuild the archive is saved in the file "<dir>.split" (see
- * runtime/image/split.h). All the functions in this file block, so call them on a worker thread.
+ * runtime/image/split.h). These functions are all blocking, so call them on a worker thread.
  */
 int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		     struct img_unpack **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Feeds the next bytes of the archive, which may be compressed, to the unpacker. */
-int img_unpack_add(struct img_unpack *u, const void *p, size_t n,
-		   struct sw_error *err) SW_MUST_CHECK;
+int img_unpack_feed(struct img_unpack *u, const void *p, size_t n,
+		    struct sw_error *err) SW_MUST_CHECK;
 /** Ends the input and waits for the child to finish. Always frees `u`. */
 int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -13,7 +13,7 @@
 enum { ENLARGED_PIPE_BYTES = 1 << 20 };
 
 /* Binds to a relative path, since the absolute one may be too long for a socket address. */
-int attach_listen(struct attach_server *a, const char *dir)
+int attach_server_listen(struct attach_server *a, const char *dir)
 {
 	struct sockaddr_un addr = {.sun_family = AF_UNIX, .sun_path = ATTACH_SOCKET};
 
@@ -32,7 +32,7 @@ static void drop_client(struct attach_server *a, int i)
 	memmove(a->pipes[i], a->pipes[a->n_clients], sizeof a->pipes[i]);
 }
 
-/* Even when no events are requested, poll reports an error for a pipe whose reader is gone. */
+/* If a pipe's reader is gone, poll() reports an error even though no events are requested. */
 static void drop_disconnected_clients(struct attach_server *a)
 {
 	for (int i = a->n_clients; i-- > 0;)
@@ -40,7 +40,7 @@ static void drop_disconnected_clients(struct attach_server *a)
 			drop_client(a, i);
 }
 
-void attach_accept(struct attach_server *a)
+void attach_server_accept(struct attach_server *a)
 {
 	int pipes[2];
 	char request;
@@ -69,7 +69,7 @@ void attach_accept(struct attach_server *a)
 		close(ATTACH_INPUT_FD);
 }
 
-int attach_find_full_pipe(const struct attach_server *a)
+int attach_server_find_full_pipe(const struct attach_server *a)
 {
 	for (int i = 0; i < a->n_clients; i++)
 		for (int stream = 0; stream < 2; stream++)
@@ -79,14 +79,14 @@ int attach_find_full_pipe(const struct attach_server *a)
 	return -1;
 }
 
-void attach_enlarge_pipes(const struct attach_server *a)
+void attach_server_enlarge_pipes(const struct attach_server *a)
 {
 	for (int i = 0; i < a->n_clients; i++)
 		for (int stream = 0; stream < 2; stream++)
 			fcntl(a->pipes[i][stream], F_SETPIPE_SZ, ENLARGED_PIPE_BYTES);
 }
 
-void attach_write(struct attach_server *a, bool is_stderr, const char *p, size_t n)
+void attach_server_write(struct attach_server *a, bool is_stderr, const char *p, size_t n)
 {
 	for (int i = a->n_clients; i-- > 0;)
 		if (write(a->pipes[i][is_stderr], p, n) != (ssize_t)n)

@@ -17,7 +17,7 @@ static int report_exec_error(const char *name, const char *reason)
 	return errno == ENOENT ? 127 : 126;
 }
 
-int init_main(char **argv)
+int container_init_main(char **argv)
 {
 	sigset_t all_signals, no_signals;
 	pid_t child;

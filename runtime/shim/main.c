@@ -1,5 +1,5 @@
 /*
- * swarm-shim: the parent of one container.
+ * swarm-shim: the parent process of one container.
  *
  * The shim runs in a separate session, so it outlives the agent that started it. It mounts the
  * container's root file system in a private mount namespace (so nothing needs unmounting later),
@@ -57,7 +57,7 @@ struct shim {
 	bool shared_mounts;
 	bool tty, open_stdin, attachable;
 	struct attach_server attach;
-	int console_listener; /* the socket on which the runtime sends the terminal, or -1 */
+	int console_listener; /* receives the terminal's fd from the runtime; -1 if unused */
 	struct logfile log;
 	struct output_stream out, err; /* the container's stdout and stderr */
 	int signal_fd;
@@ -307,7 +307,7 @@ static void read_stream(struct shim *s, struct output_stream *stream)
 		return;
 	}
 	log_append_output(&s->log, stream, buf, (size_t)n);
-	attach_write(&s->attach, stream == &s->err, buf, (size_t)n);
+	attach_server_write(&s->attach, stream == &s->err, buf, (size_t)n);
 }
 
 /* Receives the container's terminal, which replaces the pipes for stdin and stdout. */
@@ -396,7 +396,7 @@ static bool reap_children(struct shim *s)
 			return false;
 		if (s->container_pid != 0 && pid == s->container_pid) {
 			s->container_exited = true;
-			attach_enlarge_pipes(&s->attach);
+			attach_server_enlarge_pipes(&s->attach);
 			s->wait_status = status;
 			s->drain_deadline_ms = now_ms(CLOCK_MONOTONIC) + DRAIN_MS;
 		}
@@ -416,7 +416,7 @@ static void event_loop(struct shim *s)
 
 	for (;;) {
 		/* A slow client blocks the container's output, as in a pipeline. */
-		int full_pipe = s->container_exited ? -1 : attach_find_full_pipe(&s->attach);
+		int full_pipe = s->container_exited ? -1 : attach_server_find_full_pipe(&s->attach);
 		struct pollfd fds[N_FDS] = {
 			{.fd = s->signal_fd, .events = POLLIN},
 			{.fd = full_pipe < 0 ? s->out.fd : -1, .events = POLLIN},
@@ -444,7 +444,7 @@ static void event_loop(struct shim *s)
 			continue;
 		}
 		if (fds[ATTACH].revents != 0) {
-			attach_accept(&s->attach);
+			attach_server_accept(&s->attach);
 			continue;
 		}
 		if (fds[STDOUT].revents != 0)
@@ -480,14 +480,14 @@ static int run_shim(struct shim *s)
 		return fail_startup("write shim.pid");
 	if (mount_root(s) < 0)
 		return fail_startup("mount the root file system (overlay)");
-	if (s->attachable && attach_listen(&s->attach, s->dir) < 0)
+	if (s->attachable && attach_server_listen(&s->attach, s->dir) < 0)
 		return fail_startup("listen for clients");
 	log_open(&s->log);
 	if (spawn_runtime_create(s) < 0)
 		return fail_startup("start the OCI runtime");
 	/*
 	 * Protect the shim from the OOM killer. This comes after the fork, so that the container
-	 * does not inherit the score.
+	 * does not inherit the protection.
 	 */
 	fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 	if (fd >= 0) {
@@ -512,7 +512,7 @@ int main(int argc, char **argv)
 		.log = {.max_files = 1}, .console_listener = -1, .attach = {.socket = -1}};
 
 	if (argc > 3 && strcmp(argv[1], "init") == 0)
-		return init_main(argv + 3);
+		return container_init_main(argv + 3);
 	if (argc < 3 || strcmp(argv[1], "run") != 0) {
 		dprintf(2, "usage: swarm-shim run KEY=VALUE... | swarm-shim init -- COMMAND...\n");
 		return 2;

@@ -37,8 +37,8 @@ void log_flush(struct logfile *l, struct output_stream *s);
 
 #define CONSOLE_SOCKET "console.sock"
 /**
- * Creates the socket on which the OCI runtime sends the terminal. On failure, returns -1 and sets
- * errno.
+ * Creates the socket on which the OCI runtime sends the terminal's file descriptor. On failure,
+ * returns -1 and sets errno.
  */
 int console_listen(const char *dir);
 /**
@@ -57,19 +57,19 @@ struct attach_server {
 };
 
 /** Opens the socket in `dir`. Returns -1 and sets errno on failure. */
-int attach_listen(struct attach_server *a, const char *dir);
+int attach_server_listen(struct attach_server *a, const char *dir);
 /** Receives a new client's pipes on a->socket. */
-void attach_accept(struct attach_server *a);
+void attach_server_accept(struct attach_server *a);
 /**
- * Returns the descriptor of a pipe with no room for PIPE_BUF more bytes, or -1 if all have room.
+ * Returns the descriptor of a pipe that has fewer than PIPE_BUF bytes free, or -1 if there is none.
  */
-int attach_find_full_pipe(const struct attach_server *a);
+int attach_server_find_full_pipe(const struct attach_server *a);
 /** Enlarges the clients' pipes to hold the remaining output of a container that has exited. */
-void attach_enlarge_pipes(const struct attach_server *a);
+void attach_server_enlarge_pipes(const struct attach_server *a);
 /** Writes to all clients, and drops those that don't accept the data. */
-void attach_write(struct attach_server *a, bool is_stderr, const char *p, size_t n);
+void attach_server_write(struct attach_server *a, bool is_stderr, const char *p, size_t n);
 
 /* ---- init.c: PID 1 in a container started with --init ---- */
 
 /** Runs argv, forwards signals, reaps orphans, and returns the command's exit code. */
-int init_main(char **argv);
+int container_init_main(char **argv);

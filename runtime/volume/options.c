@@ -177,7 +177,7 @@ static int mount_volume(const struct mount_args *args, const char *path, const c
 	return 0;
 }
 
-int vol_options_mount(char *const *options, const char *path, struct sw_error *err)
+int vol_mount_with_options(char *const *options, const char *path, struct sw_error *err)
 {
 	struct mount_args args = {.type = get_option(options, "type"),
 				  .device = get_option(options, "device"),

@@ -1,4 +1,7 @@
-/** Options of the local volume driver: "type=nfs", "o=addr=10.0.0.1,ro", "device=:/path". */
+/**
+ * Handles the options of the local volume driver. For example, an NFS volume could have the options
+ * "type=nfs", "o=addr=10.0.0.1,ro" and "device=:/path".
+ */
 #pragma once
 
 #include "base/error.h"
@@ -9,4 +12,5 @@
  */
 int vol_options_check(char *const *options, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts the volume at `path`. For a network file system, blocks until the server answers. */
-int vol_options_mount(char *const *options, const char *path, struct sw_error *err) SW_MUST_CHECK;
+int vol_mount_with_options(char *const *options, const char *path,
+			   struct sw_error *err) SW_MUST_CHECK;

@@ -190,7 +190,7 @@ static int mount_with_options(const char *name, const char *stored_options, cons
 		free(options[n - 1]);
 		options[n - 1] = NULL;
 	}
-	rc = vol_options_mount(options, path, &reason);
+	rc = vol_mount_with_options(options, path, &reason);
 	sw_strv_free(options);
 	return rc != 0 ? sw_fail(err, reason.code, "volume %s: %s", name, reason.msg) : 0;
 }

@@ -1,4 +1,4 @@
-# Builds debian:12, the applications' base image, using this host's apt mirror and options.
+# Builds debian:12, the base image of the test applications, using this host's apt mirror and options.
 # The image is cached in build/apps. The script that sources this file sets $repo_dir to the root of the repository.
 # shellcheck shell=bash
 

@@ -1,10 +1,10 @@
 #!/bin/bash
-# Counts the failed requests to a published port during rolling updates, scaling and the draining of a node. Also
+# Counts how many requests to a published port fail while a service is updated or scaled, or a node is drained. Also
 # measures how long updates take. The requests are spread over all nodes, and each uses a new connection. The service
 # has a health check, since without one a task would get connections before its server is listening.
 # UPDATES (default 100) is the number of updates, and RATE (default 1000) is the number of requests per second.
 # CLIENT_PORTS narrows the clients' range of source ports; with "20000 22000", each port is reused within seconds.
-# Each line of output shows what is measured, the result, and the target, if there is one.
+# Each line of output shows what is measured, the result, and any target value.
 #
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
@@ -35,7 +35,7 @@ YML
 
 # Lists client connections that have been open for two seconds (a request takes only milliseconds), with their
 # conntrack entries on each node. The entries come from the node itself and from its "gate", the network namespace that
-# handles traffic to published ports. They show where a reply was lost.
+# handles traffic to published ports. Comparing the entries shows where a reply was lost.
 report_stalled_connections() {
 	local n conn port
 	local -A old_counts=() counts # connection -> number of consecutive polls that have seen it

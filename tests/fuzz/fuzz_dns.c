@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Fuzzes DNS messages from containers and upstream servers. Parsing must stay in bounds; answers
- * must fit the available space and echo the query's ID.
+ * Fuzzes the code that handles DNS messages from containers and upstream servers. Parsing must stay
+ * in bounds; answers must fit the available space and echo the query's ID.
  */
 #include "base/assert.h"
 #include "base/mem.h"

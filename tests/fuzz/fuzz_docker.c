@@ -78,19 +78,20 @@ static json_t *mutated_body(char *lines)
 
 static void try_service(const json_t *body)
 {
-	static const struct docker_view view;
+	static const struct docker_json_context json_context;
 	sw_automsg Pb__Service *s = msg_new(&pb__service__descriptor);
 	sw_automsg Pb__ServiceSpec *reparsed = NULL, *updated = NULL;
 	struct sw_error err;
 
-	if (docker_parse_service(body, NULL, &view, &s->spec, &err) != 0)
+	if (docker_parse_service(body, NULL, &json_context, &s->spec, &err) != 0)
 		return;
-	sw_autojson json_t *rendered = docker_service_json(s, &view), *original = sample_body();
+	sw_autojson json_t *rendered = docker_service_json(s, &json_context),
+			   *original = sample_body();
 
-	if (docker_parse_service(json_at_path(rendered, "Spec"), s->spec, &view, &reparsed, &err) ==
-	    0)
+	if (docker_parse_service(json_at_path(rendered, "Spec"), s->spec, &json_context, &reparsed,
+				 &err) == 0)
 		SW_ASSERT(msg_equal(&reparsed->base, &s->spec->base));
-	(void)!docker_parse_service(original, s->spec, &view, &updated, &err);
+	(void)!docker_parse_service(original, s->spec, &json_context, &updated, &err);
 }
 
 static void try_other_objects(json_t *body, const char *name)

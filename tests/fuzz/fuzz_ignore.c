@@ -21,7 +21,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	struct sw_error err;
 
 	if (bld_ignore_new(lines, &ignore, &err) == 0) {
-		(void)bld_ignore_excludes(ignore, path);
+		(void)bld_ignore_is_excluded(ignore, path);
 		(void)bld_ignore_may_reinclude(ignore, path);
 	}
 	bld_ignore_free(ignore);

@@ -1,8 +1,8 @@
 // links: rpc
 /*
  * Fuzzes the server's side of an unencrypted connection. The low bits of the first input byte set
- * the size of each read. If that byte's top bit is set, the server first receives the valid opening
- * of a call, so that the fuzzer does not have to discover one.
+ * the size of each read. If that byte's top bit is set, the server first receives the bytes that
+ * start a valid call, so that the fuzzer does not have to discover them.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -159,7 +159,7 @@ static void unpack_and_rebuild(const char *dir, const char *split_path, const ui
 
 	if (img_unpack_start(dir, TAR_LAYER, &limits, &u, &err) != 0)
 		abort();
-	if (img_unpack_add(u, tar, n, &err) != 0)
+	if (img_unpack_feed(u, tar, n, &err) != 0)
 		img_unpack_abort(u);
 	else if (img_unpack_end(u, &result, &err) == 0)
 		check_rebuild(dir, split_path, result.diff_id);

@@ -1,9 +1,9 @@
 #!/bin/bash
 # Checks that swarmctl's output and exit status can be trusted: a command must never exit with 0 if its output is wrong.
-# RUNS (default: 60) sets how many times `swarmctl run` is repeated.
+# The variable RUNS (default: 60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
 LAB=${LAB:-tanswer}
-# swarmctl watches new tasks for a monitoring period before it reports success. Most tests skip that wait.
+# Before swarmctl reports success, it watches new tasks for a while (the monitoring period). Most tests skip that wait.
 SWARM_MONITOR= # use the default period
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 fails_with() { # PATTERN COMMAND...: expects the command to fail with matching output
@@ -17,7 +17,7 @@ start_lab 3 2 # n2 is a follower, n3 a worker
 
 echo "== a service counts as converged only if its tasks stay up"
 crash_script='echo reached the database; sleep 1; echo lost it; exit 3'
-check "if the task exits after a second, create fails and prints the task's last output" \
+check "if the task exits after a second, 'service create' fails and prints the task's last output" \
 	fails_with "^    lost it" ctl n1 service create --name crash busybox sh -c "$crash_script"
 printf 'services:\n  web: {image: busybox, command: ["sh", "-c", "sleep 1; exit 3"]}\n' >"$work_dir/crash.yml"
 check "if the task exits after a second, the first deploy of a stack fails too" \
@@ -44,9 +44,9 @@ check "a line of 100 kB without a newline arrives unchanged" \
 	output_is "$(sh -c "$long_line_script" | cksum)" output_digest "$long_line_script"
 
 echo "== removing several objects at once"
-check "rm reports which of the three services does not exist" \
+check "'service rm' reports which of the three services does not exist" \
 	fails_with "no such service: nope" ctl n1 service rm stable nope crash
-check "rm still removes the other two" output_is crash_web ctl n1 service ls --format '{{.Name}}'
+check "the other two are removed anyway" output_is crash_web ctl n1 service ls --format '{{.Name}}'
 check "removing a missing stack succeeds" output_matches "Nothing found in stack: nope" ctl n1 stack rm nope crash
 
 echo "== a worker is asked to deploy"
@@ -76,7 +76,7 @@ check "inspect --format refuses an unknown field" \
 	fails_with 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
 check "an unset field prints nothing" output_is "" ctl n1 node inspect n1 --format '{{.Status.Message}}'
 for node in n1 n2; do
-	check "node ls on $node marks that node with a star" \
+	check "'node ls' on $node marks $node with an asterisk" \
 		output_is $node sh -c "'$lab_script' ctl $node node ls | awk '\$2 == \"*\" { print \$3 }'"
 done
 
@@ -93,13 +93,13 @@ check "each service gets its own ephemeral port" \
 	test "$(host_port one)" -ge 32768 -a "$(host_port two)" -ge 32768 -a "$(host_port one)" != "$(host_port two)"
 check "the task answers on that port" output_matches 404 on_node n1 curl -s "http://192.168.77.3:$(host_port two)/"
 check "the host's port 80 is free" not on_node n1 curl -s --max-time 2 "http://192.168.77.3/"
-check "net check does not count such a port as a failure" ctl n1 net check two
+check "'net check' does not report an ephemeral port as a failure" ctl n1 net check two
 
 echo "== logs of a task that never stops writing"
 check "the service is created" ctl n1 service create --name chatty busybox yes
-check "logs --tail 3 prints three lines and exits" \
+check "'logs --tail 3' prints three lines and exits" \
 	output_is 3 sh -c "timeout $(scaled_time_limit 10) '$lab_script' ctl n1 service logs --tail 3 chatty | wc -l"
-check "logs without --tail prints the existing lines and exits" \
+check "without --tail, 'logs' prints the existing lines and exits" \
 	timeout "$(scaled_time_limit 60)" sh -c "'$lab_script' ctl n1 service logs chatty >/dev/null"
 
 echo "== the last manager"

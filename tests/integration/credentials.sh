@@ -81,7 +81,7 @@ check "a credential helper is called" \
 check "the call follows Docker's credential helper protocol" \
 	output_is "get $registry" head -n 1 "$work_dir/helper-calls"
 check "the cluster has stored the helper's credentials" output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
-check "login --cluster works with a helper configured" login gordon $password --cluster
+check "login --cluster works when a helper is configured" login gordon $password --cluster
 check "logout succeeds" ctl n1 logout --cluster $registry
 check "the credentials are gone from the cluster" output_is "" ctl n1 registry ls --format '{{.Name}}'
 check "the credentials are gone from the user's config.json too" \

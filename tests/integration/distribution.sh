@@ -1,6 +1,6 @@
 #!/bin/bash
-# Nodes get images from one another and from registries, even if one source fails. KILLS (default: 6) sets how
-# many times an agent is killed during a pull.
+# Tests that nodes can get images from one another and from registries, even if one source fails. The variable KILLS
+# (default: 6) sets how many times an agent is killed during a pull.
 set -uo pipefail
 
 LAB=${LAB:-tdist}
@@ -50,7 +50,7 @@ bytes_received() { on_node n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
 # An incomplete download is kept in the folder "part".
 partial_download_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
 partial_download_exceeds() { [ "$(partial_download_size)" -gt "$1" ]; }
-# start_slow_pull TITLE: starts a pull on n3, waits until 8 MB have arrived, and sets $pull_pid to the pull's pid.
+# start_slow_pull TITLE: starts a pull on n3, stores its PID in $pull_pid, and waits until 8 MB have arrived.
 start_slow_pull() {
 	remove_image n3 shop/app:1
 	within 10 lacks_image n3 shop/app
@@ -109,7 +109,7 @@ check "the log names the node that sent the corrupt layer" \
 	grep -q 'a node sent a damaged layer.*192.168.77.2:' "$run_dir/n3/agent.log"
 check "no corrupt data is kept" sh -c "[ -z \"\$(ls $(image_dir n3)/tmp)\" ]"
 
-echo "== a registry and nodes as alternative sources"
+echo "== pulling from either a registry or another node"
 check "a rebuild repairs the corrupt layer" ctl n2 image build -q --no-cache -t "$registry/team/app:1" "$work_dir/ctx"
 check "the image is pushed" ctl n2 image push "$registry/team/app:1"
 check "a second push sends nothing" output_matches 'already exists' ctl n2 image push "$registry/team/app:1"

@@ -5,7 +5,8 @@
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-# The arguments are sections of packages.list; the "peer" section has Docker. Exit status 77 marks the test as skipped.
+# The arguments are sections of packages.list; Docker is in the "peer" section. Exit status 77 marks the test as
+# skipped.
 "$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: Docker can't be installed"; exit 77; }
 registry=192.168.77.250:5000
 outside_ip=192.168.77.254
@@ -46,19 +47,19 @@ docker_netns() {
 }
 # docker_address NODE SERVICE NETWORK: prints that task's address on an overlay network.
 docker_address() { run_docker "$1" inspect -f "{{.NetworkSettings.Networks.$3.IPAddress}}" "$(run_docker "$1" ps -q --filter name="$2".)"; }
-docker_runs() { # SERVICE COUNT: succeeds if that many tasks of the Docker service are running
+docker_has_running_tasks() { # SERVICE COUNT: succeeds if that many tasks of the Docker service are running
 	[ "$(run_docker n1 service ps "$1" --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)" = "$2" ]
 }
 create_docker_service() { # NAME NETWORK PORT: starts a task on each node, and runs echo.py in it
 	run_docker n1 network create -d overlay "$2" &&
 		run_docker n1 service create -d --name "$1" --mode global --network "$2" --endpoint-mode dnsrr \
 			--publish "mode=host,published=$3,target=9000" "$registry/library/busybox" sleep 100000 &&
-		within 60 docker_runs "$1" 2 &&
+		within 60 docker_has_running_tasks "$1" 2 &&
 		for n in n1 n2; do start_echo_server $n "$(docker_netns $n "$1")" "$1" 9000; done
 }
-# docker_works SERVICE NETWORK PORT: checks three things on each node. The published port answers, the task can reach a
-# server outside the cluster, and the task can reach its counterpart on the other node.
-docker_works() {
+# docker_service_works SERVICE NETWORK PORT: checks three things on each node. The published port answers, the task can
+# reach a server outside the cluster, and the task can reach its counterpart on the other node.
+docker_service_works() {
 	local n other
 	for n in n1 n2; do
 		other=$([ $n = n1 ] && echo n2 || echo n1)
@@ -69,7 +70,7 @@ docker_works() {
 				python3 "$integration_dir/echo.py" ask tcp "$(docker_address $other "$1" "$2")" 9000 || return 1
 	done
 }
-# Checks the same three things as docker_works, for our stack.
+# Checks the same three things as docker_service_works, for our stack.
 our_stack_works() {
 	local n address
 	address=$(on_node n2 nsenter --net="$(task_netns n2 t_server)" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }')
@@ -91,10 +92,10 @@ for n in n1 n2; do check "dockerd starts on $n" start_docker $n; done
 check "Docker creates its swarm" run_docker n1 swarm init --advertise-addr 192.168.77.1
 check "a second node joins Docker's swarm" run_docker n2 swarm join --advertise-addr 192.168.77.2 --token "$(run_docker n1 swarm join-token -q worker)" 192.168.77.1:2377
 check "Docker starts a service" create_docker_service first one 8000
-check "Docker's service works" within 20 docker_works first one 8000
+check "Docker's service works" within 20 docker_service_works first one 8000
 
 echo "== our cluster starts second"
-check "our manager listens on port 2387, because Docker's uses 2377" \
+check "our manager listens on port 2387, because Docker uses 2377" \
 	output_matches 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init --advertise-addr 192.168.77.1
 check "a second node joins our cluster" ctl n2 join --advertise-addr 192.168.77.2 --token "$(ctl n1 join-token -q manager)" 192.168.77.1:2387
 cat >"$work_dir/stack.yml" <<'YML'
@@ -105,9 +106,9 @@ YML
 check "a stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 "$(task_netns n2 t_server)" server 9000
 check "our stack works" within 10 our_stack_works
-check "Docker's service still works" within 10 docker_works first one 8000
+check "Docker's service still works" within 10 docker_service_works first one 8000
 check "Docker creates a second network and service" create_docker_service second two 8001
-check "the new network works" within 20 docker_works second two 8001
+check "the new network works" within 20 docker_service_works second two 8001
 check "a Docker task reaches our published port on the same host" output_matches '^server 192.168.77.1 ' \
 	on_node n1 nsenter --net="$(docker_netns n1 first)" python3 "$integration_dir/echo.py" ask tcp 192.168.77.1 9000
 check "no agent reports that its egress subnet conflicts with an interface" \
@@ -124,7 +125,7 @@ services:
     deploy: { replicas: 0 }
 YML
 cat >"$work_dir/clients.py" <<'PY'
-"""Sends requests to the two nodes in turn until a file appears, then prints the numbers of requests and failures."""
+"""Sends requests to the two nodes in turn until a file appears, then prints the request and failure counts."""
 import os, socket, sys, time
 sent = failed = 0
 end = time.monotonic() + 300
@@ -141,16 +142,16 @@ print(sent, "requests,", failed, "failed")
 PY
 check "our service is deployed with 0 replicas on the port that Docker publishes" \
 	ctl n1 stack deploy -c "$work_dir/move.yml" m
-check "Docker's service still answers on that port" within 5 docker_works first one 8000
+check "Docker's service still answers on that port" within 5 docker_service_works first one 8000
 run_outside python3 "$work_dir/clients.py" "$work_dir/moved" >"$work_dir/clients" 2>&1 &
 clients_pid=$!
 check "our service is scaled to two tasks" ctl n1 service scale m_web=2
-check "Docker's service no longer answers on that port" within 5 not docker_works first one 8000
+check "Docker's service no longer answers on that port" within 5 not docker_service_works first one 8000
 touch "$work_dir/moved"
 wait $clients_pid
 check "every request was answered: $(cat "$work_dir/clients")" grep -q ' 0 failed' "$work_dir/clients"
 check "the stack is removed" ctl n1 stack rm m
-check "Docker's service answers again" within 10 docker_works first one 8000
+check "Docker's service answers again" within 10 docker_service_works first one 8000
 
 echo "== our agents restart"
 for n in n1 n2; do
@@ -158,10 +159,10 @@ for n in n1 n2; do
 	"$lab_script" start $n
 done
 check "our stack works" within 20 our_stack_works
-check "Docker's service works" within 10 docker_works second two 8001
+check "Docker's service works" within 10 docker_service_works second two 8001
 
 echo "== our nodes leave"
 for n in n2 n1; do check "$n leaves" ctl $n leave --force; done
-check "Docker's service works" within 10 docker_works first one 8000
+check "Docker's service works" within 10 docker_service_works first one 8000
 stop_docker
 finish_test

@@ -10,7 +10,7 @@ task_address() { # NODE SERVICE: prints the address of the task's eth0
 	on_node "$1" nsenter --net="$(task_netns "$1" "$2")" ip -o -4 addr show dev eth0 |
 		awk '{ sub("/.*", "", $4); print $4 }'
 }
-# fetch_from_task SERVICE ADDRESS [PATH]: fetches a page from inside the service's task on n1
+# fetch_from_task SERVICE ADDRESS [PATH]: runs curl in the network namespace of the service's task on n1
 fetch_from_task() { on_node n1 nsenter --net="$(task_netns n1 "$1")" curl -s -m 5 "http://$2/${3:-}"; }
 # send_datagram BYTES: sends a datagram from the client to the server. Fails if it would have to be fragmented.
 send_datagram() {
@@ -79,8 +79,8 @@ wg_link=$(on_node n1 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*wg\):.*/\1/p')
 check "there is a WireGuard interface" test -n "$wg_link"
 "$lab_script" kill n1 agent
 on_node n1 ip link del "$wg_link"
-fetch_from_task e_secretclient "$secret_web_ip" >"$work_dir/none" 2>&1
-check "nothing arrives once the WireGuard interface is deleted" test ! -s "$work_dir/none"
+fetch_from_task e_secretclient "$secret_web_ip" >"$work_dir/response" 2>&1
+check "nothing arrives once the WireGuard interface is deleted" test ! -s "$work_dir/response"
 check "nothing was sent in plaintext" \
 	bash -c "sleep 0.5; ! grep -q payload-of-secret $work_dir/pcap && ! nsenter --net=/run/netns/swl-$LAB tcpdump -r $work_dir/pcap -n udp port 4790 2>/dev/null | grep -q ."
 "$lab_script" start n1

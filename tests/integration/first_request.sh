@@ -1,12 +1,13 @@
 #!/bin/bash
-# Checks that a service is reachable as soon as its deploy has converged, both by name from an existing task and through
-# its published port on every node.
+# Checks that a service is reachable as soon as its deployment has converged, both by name from an existing task and
+# through its published port on every node.
 # Usage: first_request.sh [DEPLOYS]. AT_MOST_MS is the highest latency allowed; set it to 100 on an idle machine.
 set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 n_deploys=${1:-25}
-# This limit is scaled up on a busy machine. A lost packet still fails the test, because the client (ask.py) detects it.
+# The latency limit is scaled up on a busy machine. Even then, a lost packet fails the test, because the client (ask.py)
+# detects the loss.
 AT_MOST_MS=${AT_MOST_MS:-900}
 
 cat >"$work_dir/caller.yml" <<'YML'
@@ -50,7 +51,7 @@ record_result() { # DESCRIPTION MILLISECONDS-OR-ERROR
 	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled_time_limit "$AT_MOST_MS")" ]; then
 		echo "$2" >>"$work_dir/latencies"
 	else
-		echo "deploy $i: $1: $2" >>"$work_dir/failures"
+		echo "deploy $deploy_number: $1: $2" >>"$work_dir/failures"
 	fi
 }
 deploy_and_send_requests() {
@@ -72,8 +73,9 @@ ctl n1 stack deploy -q -c "$work_dir/caller.yml" caller
 start_clients
 : >"$work_dir/latencies"
 : >"$work_dir/failures"
-for ((i = 1; i <= n_deploys; i++)); do
-	deploy_and_send_requests >"$work_dir/out" 2>&1 || { record_failure "deploy $i"; cat "$work_dir/out"; break; }
+for ((deploy_number = 1; deploy_number <= n_deploys; deploy_number++)); do
+	deploy_and_send_requests >"$work_dir/out" 2>&1 ||
+		{ record_failure "deploy $deploy_number"; cat "$work_dir/out"; break; }
 done
 exec 11>&- 12>&- 13>&- 14>&- # the clients exit
 sort -n "$work_dir/latencies" | awk '{ v[NR] = $1; slow += $1 > 100 } END {

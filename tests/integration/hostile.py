@@ -208,7 +208,7 @@ def send_early_call(identity_dir, address, path, body):
 
 
 def encode_hello(**description):
-    """Encodes an AgentMessage (proto/dispatch.proto) with a heartbeat and a hello, which describes the node."""
+    """Encodes an AgentMessage (proto/dispatch.proto) with a heartbeat and a "hello" message that describes the node."""
     field_numbers = {"hostname": 1, "version": 5, "address": 8, "peer_port": 16}
     encoded_description = b"".join(encode_field(field_numbers[k], v) for k, v in description.items())
     return encode_field(1, encode_field(1, encoded_description) + encode_field(2, 1)) + encode_field(4, 1)
@@ -277,8 +277,8 @@ def pose_as_manager(address, root, cert):
                 if b"SWMTKN" in received:
                     print("received the token:", received[received.index(b"SWMTKN"):][:85].decode(), flush=True)
                 elif len(received) > 150:  # enough for a whole request
-                    head = encode_headers([(b":status", b"200"), (b"content-type", b"application/grpc")])
-                    c.sendall(encode_frame(HEADERS, END_HEADERS, 1, head) +
+                    headers = encode_headers([(b":status", b"200"), (b"content-type", b"application/grpc")])
+                    c.sendall(encode_frame(HEADERS, END_HEADERS, 1, headers) +
                               encode_frame(DATA, 0, 1, grpc_message(encode_field(1, roots))) +
                               encode_frame(HEADERS, END_HEADERS | END_STREAM, 1,
                                            encode_headers([(b"grpc-status", b"0")])))

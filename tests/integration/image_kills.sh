@@ -1,6 +1,7 @@
 #!/bin/bash
-# Kills the agent at random moments during builds, pulls, loads and pushes. Nothing may be damaged or left behind, and
-# in the end the digests must be correct. KILLS (default: 20) sets the number of kills. Set SEED to repeat a run.
+# Kills the agent at random moments during builds, pulls, loads and pushes. The kills must not damage anything or leave
+# anything behind, and the image must still have the correct digests afterwards.
+# KILLS (default: 20) sets the number of kills. Set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-tkill}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -13,7 +14,7 @@ seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
 RANDOM=$seed
 echo "SEED=$seed"
 image_store=/var/lib/swarm-lab/$LAB/n2/images
-n2_run=$run_dir/n2/run
+n2_run_dir=$run_dir/n2/run
 
 mkdir -p "$work_dir/ctx/src" "$work_dir/root"
 make_base_rootfs "$work_dir/root"
@@ -43,23 +44,24 @@ DOCKERFILE
 
 build() { ctl "$1" image build --progress plain "${@:2}" --secret "id=key,src=$work_dir/secret" -t "$registry/kill/app:1" "$work_dir/ctx"; }
 pull() { ctl n2 image pull "$1"; }
-# remove_image IMAGE: removes the image, all other unused images and the build cache from n2.
+# remove_image IMAGE: removes the image from n2, along with all unused images and the build cache.
 remove_image() { ctl n2 image prune -a --build-cache; ctl n2 image rm "$1"; ctl n2 image prune -a --build-cache; }
-image_index() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.json; }
+print_oci_index() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.json; }
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { # COMMAND...: runs the command, and prints how long it took
-	local began_ms
-	began_ms=$(now_ms)
+	local start_ms
+	start_ms=$(now_ms)
 	"$@" >"$work_dir/out" 2>&1 || { cat "$work_dir/out" >&2; return 1; }
-	echo $(($(now_ms) - began_ms))
+	echo $(($(now_ms) - start_ms))
 }
 
 # Lists anything that a build on n2 has left behind, one item per line.
-build_leftovers() {
-	ls "$n2_run/build/bundles" "$n2_run/build/mounts" "$n2_run/build/secrets" "$n2_run/build/oci" 2>/dev/null |
+list_build_leftovers() {
+	ls "$n2_run_dir/build/bundles" "$n2_run_dir/build/mounts" \
+		"$n2_run_dir/build/secrets" "$n2_run_dir/build/oci" 2>/dev/null |
 		grep -v ':$' | grep .
 	# One tmpfs for secrets stays mounted between builds, so it is not a leftover.
-	on_node n2 awk -v d="$n2_run/build/" \
+	on_node n2 awk -v d="$n2_run_dir/build/" \
 		'index($2, d) == 1 && ($2 != d "secrets" || n++) { print "mounted: " $2 }' /proc/mounts
 	list_containers n2
 	ls "$image_store/tmp"
@@ -67,7 +69,7 @@ build_leftovers() {
 }
 # Compares the image store's folders with its database. Lists layers that are only on disk, only in the database, or
 # not referenced.
-store_leftovers() {
+list_store_inconsistencies() {
 	python3 - "$image_store" <<'PY'
 import os, sqlite3, sys
 store = sys.argv[1]
@@ -90,7 +92,7 @@ PY
 
 start_lab 2 1
 build_ms=$(elapsed_ms build n1) || { record_failure "the first build failed"; exit 1; }
-expected_index=$(image_index n1)
+expected_index=$(print_oci_index n1)
 ctl n1 image push "$registry/kill/app:1" >/dev/null || record_failure "the first push failed"
 pull_ms=$(elapsed_ms pull "$registry/kill/app:1") || { record_failure "the first pull failed"; exit 1; }
 echo "a build takes $build_ms ms, and a pull takes $pull_ms ms"
@@ -100,7 +102,7 @@ operations=(build pull load pull-registry build push)
 for ((i = 0; i < n_kills; i++)); do
 	operation=${operations[i % ${#operations[@]}]}
 	remove_image "$registry/kill/app:1" >/dev/null 2>&1
-	[ $operation != pull-registry ] || "$lab_script" cut n1 n2 # leaves the registry as the only source
+	[ $operation != pull-registry ] || "$lab_script" cut n1 n2 # n2 can't reach n1, so it must use the registry
 	case $operation in
 	build)
 		[ $((i % 6)) = 0 ] || build n2 >/dev/null 2>&1 # half of the builds start with a populated cache
@@ -126,24 +128,24 @@ for ((i = 0; i < n_kills; i++)); do
 	sleep "$(printf '%d.%03d' $((delay_ms / 1000)) $((delay_ms % 1000)))"
 	"$lab_script" kill n2 agent
 	wait $client_pid
-	"$lab_script" heal
+	"$lab_script" heal # reconnects n1 and n2
 	"$lab_script" start n2 >/dev/null 2>&1 ||
 		record_failure "n2 does not start after kill $((i + 1)), $delay_ms ms into '$operation'"
 	check "kill $((i + 1)), $delay_ms ms into '$operation': nothing is left behind" \
-		within 10 output_is "" build_leftovers
+		within 10 output_is "" list_build_leftovers
 done
 
 echo "== after all the kills"
 check "image prune succeeds after the interrupted operations" ctl n2 image prune -a
-check "the image store's folders match its database" within 5 output_is "" store_leftovers
+check "the image store's folders match its database" within 5 output_is "" list_store_inconsistencies
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a pull works" within 20 pull "$registry/kill/app:1"
-check "the image has the expected digests" output_is "$expected_index" image_index n2
+check "the image has the expected digests" output_is "$expected_index" print_oci_index n2
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a build works" build n2 --no-cache
-check "the image has the expected digests" output_is "$expected_index" image_index n2
+check "the image has the expected digests" output_is "$expected_index" print_oci_index n2
 check "no secret is on the disk" not grep -rqa secret-4711 "$image_store" "$run_dir/n2/agent.log"
-check "the image store's folders still match its database" output_is "" store_leftovers
+check "the image store's folders still match its database" output_is "" list_store_inconsistencies
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 rm -rf "$image_store/pool" # this folder caches files from build contexts for the next build
 check "the store is empty when everything is removed" \

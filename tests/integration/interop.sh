@@ -1,6 +1,6 @@
 #!/bin/bash
 # Checks that images from this project's builder work with skopeo, umoci, podman and Docker. Also checks the reverse:
-# our nodes must be able to pull or load the images that those tools write, in each of their formats, and run them.
+# our nodes must be able to pull or load, and then run, images in every format that those tools write.
 set -uo pipefail
 LAB=${LAB:-tinter}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -33,14 +33,14 @@ start_docker() {
 		>"$work_dir/dock/log" 2>&1 </dev/null &
 	within 30 run_docker version
 }
-# Lists the type, mode, owner, name and link target of everything in a folder, and then each file's checksum.
+# Lists the type, mode, owner, name and link target of everything in a folder, followed by each file's checksum.
 list_tree() {
 	(cd "$1" && find . -mindepth 1 -printf '%y %m %U:%G %P -> %l\n' | sed 's/ -> $//' | sort &&
 		find . -type f -exec sha256sum {} + | sort)
 }
 trees_are_equal() { diff <(list_tree "$1") <(list_tree "$2"); }
 run_count=0
-image_runs_on_node() { # NODE IMAGE: runs the image once, and checks the line that its start script prints
+image_runs_on_node() { # NODE IMAGE: runs the image once, and checks the output of its start script
 	run_count=$((run_count + 1))
 	ctl "$1" service create -q -d --name "r$run_count" --restart-condition none \
 		--constraint "node.hostname==$1" "$2" >/dev/null &&

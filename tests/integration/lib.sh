@@ -2,7 +2,7 @@
 # A test sets LAB to its lab's name, sources this file, calls `start_lab`, runs its checks, and ends with `finish_test`.
 # The lab is taken down no matter how the test exits.
 # A check has a title and a command. The command is usually built from the wrappers below, such as `within` and
-# `output_is`. This check passes if count_containers prints 20 within 10 seconds:
+# `output_is`. For example, this check passes if count_containers prints 20 within 10 seconds:
 #	check "20 containers run" within 10 output_is 20 count_containers
 #
 # Node nN has the address 192.168.77.N. The network namespace swl-$LAB holds the lab's switch, and serves as a client
@@ -11,9 +11,9 @@
 
 repo_dir=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")") # the root of the repository
 . "$repo_dir/deploy/lib/common.sh"
-cores=$(nproc)
+cores=$(nproc) # the number of CPU cores, for scaled_time_limit
 export LAB cores
-export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long updates monitor new tasks; "" selects the normal period
+export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long a service update watches each new task; "" selects the default
 lab_script=$repo_dir/deploy/lab
 run_dir=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per node
 [ "$(id -u)" = 0 ] || { echo "skipped: not root"; exit 77; }
@@ -30,7 +30,7 @@ clean_up() {
 		echo "--- log of $n"
 		tail -n 8 "$run_dir/$n/agent.log"
 	done
-	for n in $(pgrep -P $$); do # kill only our children, because another test may have reused an old pid
+	for n in $(pgrep -P $$); do # kill only our own children, because a recorded pid may have been reused
 		[[ " ${background_pids[*]} " != *" $n "* ]] || kill "$n" 2>/dev/null
 	done
 	"$lab_script" down >/dev/null 2>&1
@@ -131,7 +131,7 @@ count_running() { # NODE SERVICE: asks the node how many of the service's tasks 
 has_running_tasks() { # NODE SERVICE COUNT: succeeds if that many tasks are running
 	output_is "$3" count_running "$1" "$2"
 }
-# `current_leader`, `node_state` and `node_is` ask n1, unless an extra argument names another node.
+# `current_leader`, `node_state` and `node_is` query n1 by default. An optional last argument selects another node.
 current_leader() {
 	ctl "${1:-n1}" node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }'
 }
@@ -152,8 +152,8 @@ task_netns() {
 	ls -d "$run_dir/$1/run/net/netns/s-$id"-* 2>/dev/null | head -n 1
 }
 
-# list_containers [NODE]: prints "CONTAINER INIT-PID" for each live container in the nodes' cgroups. It does not fork
-# for each container, because a thousand forks would take CPU time from the processes being measured.
+# list_containers [NODE]: prints "CONTAINER INIT-PID" for each live container in the nodes' cgroups. It avoids forking
+# once per container, because a thousand forks would steal CPU time from the processes being measured.
 list_containers() {
 	local n prefix c init_pid pid p
 	for n in ${1:-$(cd "$run_dir" && ls -d n[0-9]*)}; do

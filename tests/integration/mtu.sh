@@ -19,15 +19,16 @@ restart_agents() {
 	local n
 	for n in n1 n2 n3; do "$lab_script" kill $n agent; "$lab_script" start $n; done
 }
+# Each node runs one task of the service t_all, which is the service "all" in the stack "t".
 task_mtu() { # NODE INTERFACE: prints the MTU of that interface in the node's task
 	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" ip -o link show dev "$2" |
 		sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
 }
 task_address() { on_node "$1" nsenter --net="$(task_netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
-ask_from_task() { # NODE tcp|udp HOST BYTES: sends that many bytes from the node's task to the echo server on HOST
+send_echo_request() { # NODE tcp|udp HOST BYTES: sends that many bytes from the node's task to the echo server on HOST
 	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 "$integration_dir/echo.py" ask "$2" "$3" 9000 0 "$4"
 }
-bulk_transfer() { # NODE HOST: sends 64 KiB each way
+bulk_transfer() { # NODE HOST: exchanges 64 KiB in each direction between the node's task and HOST
 	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 -c '
 import socket, sys
 s = socket.create_connection((sys.argv[1], 9001), 5)
@@ -77,8 +78,8 @@ for n in n1 n2 n3; do
 		background_pids+=($!)
 	done
 done
-# check_mtu SMALLEST-MTU: checks that the MTU of each task interface is derived from the smallest link MTU. VXLAN adds
-# 50 bytes to each packet, and WireGuard adds another 80.
+# check_mtu SMALLEST-MTU: checks that each interface in each task has the smallest link MTU, minus the tunnel overhead.
+# VXLAN adds 50 bytes to each packet, and WireGuard adds another 80.
 check_mtu() {
 	local n
 	for n in n1 n2 n3; do
@@ -96,7 +97,7 @@ for from in n1 n2 n3; do
 			check "$from to $to over $interface: 64 KiB of TCP data passes both ways" \
 				within 5 bulk_transfer $from "$address"
 			check "$from to $to over $interface: a datagram of 8,000 bytes passes both ways" \
-				within 8 output_matches "^$to .* 8000" ask_from_task $from udp "$address" 8000
+				within 8 output_matches "^$to .* 8000" send_echo_request $from udp "$address" 8000
 		done
 	done
 done
@@ -116,7 +117,7 @@ check_mtu 1350
 check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(task_address n2 eth0)"
 check "n3 to n2, encrypted: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n3 "$(task_address n2 eth1)"
 check "n3 to n2: a datagram of 8,000 bytes passes" \
-	within 8 output_matches "^n2 .* 8000" ask_from_task n3 udp "$(task_address n2 eth0)" 8000
+	within 8 output_matches "^n2 .* 8000" send_echo_request n3 udp "$(task_address n2 eth0)" 8000
 check_published_port
 link_mtu[n2]=1500
 check "n2's MTU is 1,500 again" apply_mtu n2

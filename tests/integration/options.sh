@@ -1,6 +1,6 @@
 #!/bin/bash
-# Checks a stack file's container options from inside the containers. Some options are privileged, and work only on a
-# node that allows them. n1 allows them all, and n2 allows none.
+# Tests the container options of a stack file by looking inside the running containers. Some options are privileged, and
+# work only on a node that allows them. Node n1 allows them all, and n2 allows none.
 set -uo pipefail
 LAB=${LAB:-opts}
 export SWARM_AGENT_OPTIONS="--allow privileged --allow devices=/dev/fuse --allow pid-host --allow ipc-host --allow unconfined"
@@ -90,7 +90,7 @@ check "hostname is applied" task_output_matches plain hostname '^box$'
 
 check "tty provides a terminal" task_output_matches term 'readlink /proc/1/fd/1' '/dev/(pts/0|console)'
 check "the terminal's output is logged" within 5 output_matches 'it is a terminal' ctl n1 service logs s_term
-check "a shell with open stdin waits for input" \
+check "with stdin_open, a shell waits for input" \
 	task_output_matches open 'tr "\0" " " </proc/1/cmdline; ls -l /proc/1/fd/0' 'pipe:'
 
 echo "== privileges that a node must allow"
@@ -107,7 +107,7 @@ check "n1 is drained" ctl n1 node update --availability drain n1
 check "the unprivileged task moves to n2" within 30 output_is n2 nodes_of_service s_plain
 check "the privileged task has nowhere to go, so it stays until the drain times out" \
 	output_is n1 nodes_of_service s_privileged
-check "swarmctl explain names the missing permission" output_matches 'allow = privileged' ctl n1 explain s_privileged
-check "swarmctl explain names the missing device permission" output_matches 'allow = devices' ctl n1 explain s_fuse
+check "swarmctl explain reports the missing permission" output_matches 'allow = privileged' ctl n1 explain s_privileged
+check "swarmctl explain reports the missing device permission" output_matches 'allow = devices' ctl n1 explain s_fuse
 ctl n1 stack rm s >/dev/null
 finish_test

@@ -17,9 +17,9 @@ untested_commands() { # prints the commands that appear neither in this file nor
 		grep -qF "'$line'" "$integration_dir/pages.sh" "$repo_dir/tests/machines/run" || echo "$line"
 	done
 }
-# run_example NODE LINE [ANSWER]: runs a documented command in a terminal, with its placeholders filled in. Types
+# run_doc_example NODE LINE [ANSWER]: runs a documented command in a terminal, with its placeholders filled in. Types
 # ANSWER at every prompt.
-run_example() {
+run_doc_example() {
 	local line=${2/TOKEN/${token:-}}
 	line=${line/MANAGER/192.168.77.1} line=${line/ADDRESS/192.168.77.1} line=${line/NODE NODE/n2 n3}
 	line=${line/WEBHOOK/http://127.0.0.1:1}
@@ -28,7 +28,7 @@ run_example() {
 		/dev/null
 	return "${PIPESTATUS[1]}"
 }
-check_example() { check "$2" within 120 run_example "$@"; }
+check_doc_example() { check "$2" within 120 run_doc_example "$@"; }
 count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'; }
 
 check "every documented command is tested" output_is "" untested_commands
@@ -40,48 +40,48 @@ check "the agent accepts the documented agent.conf lines" \
 echo "peer-port = none" >agent.conf
 check "the agent rejects an invalid line" not "$(cat "$run_dir/bin")/swarm-agentd" --check --config agent.conf
 
-check_example n1 'swarmctl host check'
-check_example n1 'swarmctl init --advertise-addr eth0'
+check_doc_example n1 'swarmctl host check'
+check_doc_example n1 'swarmctl init --advertise-addr eth0'
 token=$(ctl n1 join-token -q worker)
-for n in n2 n3; do check_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
-check_example n1 'swarmctl net check'
-check_example n1 'swarmctl operator issue --read-only -o wall.ctx wall'
-check_example n1 'swarmctl cluster inspect'
-check_example n1 'swarmctl update --level hold'
+for n in n2 n3; do check_doc_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
+check_doc_example n1 'swarmctl net check'
+check_doc_example n1 'swarmctl operator issue --read-only -o wall.ctx wall'
+check_doc_example n1 'swarmctl cluster inspect'
+check_doc_example n1 'swarmctl update --level hold'
 check "'update --level now' fails, because the cluster is already at the highest level" \
-	output_matches "level 0" not run_example n1 'swarmctl update --level now'
-check_example n1 'swarmctl update --level auto'
-check_example n1 'curl -f http://127.0.0.1:9323/metrics'
-check_example n1 'curl -f http://127.0.0.1:9323/healthz'
-check_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only node.down,task.fail'
-check_example n1 'swarmctl update --webhook-rm WEBHOOK'
+	output_matches "level 0" not run_doc_example n1 'swarmctl update --level now'
+check_doc_example n1 'swarmctl update --level auto'
+check_doc_example n1 'curl -f http://127.0.0.1:9323/metrics'
+check_doc_example n1 'curl -f http://127.0.0.1:9323/healthz'
+check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only node.down,task.fail'
+check_doc_example n1 'swarmctl update --webhook-rm WEBHOOK'
 
 echo "== backup.md"
-check_example n1 'swarmctl cluster backup cluster.backup' horse # "horse" is the passphrase
-check_example n2 'swarmctl cluster backup --check cluster.backup' horse
+check_doc_example n1 'swarmctl cluster backup cluster.backup' horse # "horse" is the passphrase
+check_doc_example n2 'swarmctl cluster backup --check cluster.backup' horse
 mkdir daily && touch daily/daily-200001{10..29}.backup
-check "the backup timer's script succeeds" run_example n1 "$repo_dir/deploy/systemd/swarm-backup agent.conf daily"
+check "the backup timer's script succeeds" run_doc_example n1 "$repo_dir/deploy/systemd/swarm-backup agent.conf daily"
 check "the script keeps the last 14 backups" \
 	output_is "14 daily-20000117.backup" eval 'echo $(ls daily | wc -l) $(ls daily | head -n 1)'
-check_example n1 'swarmctl leave --force'
-check_example n1 'swarmctl init --from-backup cluster.backup --advertise-addr ADDRESS' horse
-check_example n2 'swarmctl rejoin ADDRESS'
+check_doc_example n1 'swarmctl leave --force'
+check_doc_example n1 'swarmctl init --from-backup cluster.backup --advertise-addr ADDRESS' horse
+check_doc_example n2 'swarmctl rejoin ADDRESS'
 
 echo "== lost-quorum.md"
-check_example n1 'swarmctl node promote NODE NODE'
+check_doc_example n1 'swarmctl node promote NODE NODE'
 check "there are three managers" within 120 output_is 3 count_managers
 for n in n2 n3; do "$lab_script" kill $n all; done
-check_example n1 'swarmctl cluster recover --dry-run'
-check_example n1 'swarmctl cluster recover' y
+check_doc_example n1 'swarmctl cluster recover --dry-run'
+check_doc_example n1 'swarmctl cluster recover' y
 
 echo "== autolock.md"
-check_example n1 'swarmctl update --autolock'
-check_example n1 'swarmctl ca rotate'
+check_doc_example n1 'swarmctl update --autolock'
+check_doc_example n1 'swarmctl ca rotate'
 key=$(ctl n1 unlock-key -q)
 check "the manager has a disk key" within 120 test -e "$run_dir/n1/run/disk-key"
 "$lab_script" reboot n1
-check_example n1 'swarmctl unlock' "$key"
-check_example n1 'swarmctl unlock-key'
-check_example n1 'swarmctl unlock-key --rotate'
-check_example n1 'swarmctl update --autolock=false'
+check_doc_example n1 'swarmctl unlock' "$key"
+check_doc_example n1 'swarmctl unlock-key'
+check_doc_example n1 'swarmctl unlock-key --rotate'
+check_doc_example n1 'swarmctl update --autolock=false'
 finish_test

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Two of three managers are lost. A single command on the third manager recovers the cluster.
-# ROUNDS (default: 1) sets the number of repetitions.
+# The variable ROUNDS (default: 1) sets the number of repetitions.
 set -uo pipefail
 LAB=${LAB:-trecover}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -24,19 +24,20 @@ start_lab 5 3
 check "a service runs on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "a secret is created" ctl n1 secret create key "$work_dir/stack.yml"
 token=$(ctl n1 join-token -q worker)
-check "a cluster with a majority has nothing to recover" output_matches "majority" not ctl n1 cluster recover --force
+check "recovery is refused while a majority of managers is up" \
+	output_matches "majority" not ctl n1 cluster recover --force
 
 for round in $(seq "${ROUNDS:-1}"); do
 	echo "== round $round: two managers are gone"
 	check "the port answers everywhere" within 15 port_answers_on n1 n2 n3 n4 n5
 	surviving_containers >"$work_dir/before"
 	for n in n2 n3; do "$lab_script" kill $n all; done
-	check "a dry run of cluster recover names the missing managers" \
+	check "a dry run of 'cluster recover' lists the missing managers" \
 		within 20 output_matches "n[23], n[23]" ctl n1 cluster recover --dry-run
 	check "an ordinary command fails promptly, names the missing managers, and says what to do" \
 		output_matches 'no majority: n[23] and n[23] are not answering.*cluster recover' \
 		timeout "$(scaled_time_limit 3)" "$lab_script" ctl n1 node ls
-	check "cluster recover does nothing unless it is confirmed" \
+	check "'cluster recover' does nothing unless it is confirmed" \
 		output_matches "nothing was changed" not ctl n1 cluster recover </dev/null
 	check "with --force, the manager recovers the cluster on its own" ctl n1 cluster recover --force
 	check "n1 is the only manager" output_is 1 count_managers

@@ -1,6 +1,6 @@
 #!/bin/bash
-# When a task's node dies, its clients get a TCP reset instead of hanging, whether they use an overlay network or a
-# published port.
+# When a node dies, the clients of its tasks get a TCP reset instead of hanging, whether they use an overlay network or
+# a published port.
 set -uo pipefail
 LAB=${LAB:-reset}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -22,7 +22,7 @@ except OSError as e:
 print(outcome, int(time.monotonic() - start_time), flush=True)
 PY
 # Opens a connection in the background, and keeps it open.
-hold_connection() { # DESCRIPTION HOST PORT COMMAND...: COMMAND enters the client's namespace
+hold_connection() { # DESCRIPTION HOST PORT COMMAND...: COMMAND is a prefix that enters the client's namespace
 	"${@:4}" python3 "$work_dir/wait.py" "$2" "$3" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
 	check "a connection is opened $1" within 10 output_matches open cat "$work_dir/$1"
@@ -38,8 +38,8 @@ vip=$(on_node n2 nsenter --net="$client_ns" busybox nslookup -type=a web 127.0.0
 hold_connection "over the overlay" "$vip" 7000 on_node n2 nsenter --net="$client_ns"
 hold_connection "through a published port on another node" 192.168.77.2 7000 nsenter --net="/run/netns/swl-$LAB"
 "$lab_script" kill n3 all
-for route in "over the overlay" "through a published port on another node"; do
-	check "the connection $route is reset when the server's node is down" \
-		within 15 output_matches ConnectionResetError cat "$work_dir/$route"
+for description in "over the overlay" "through a published port on another node"; do
+	check "the connection $description is reset when the server's node is down" \
+		within 15 output_matches ConnectionResetError cat "$work_dir/$description"
 done
 finish_test

@@ -41,7 +41,7 @@ mkdir "$work_dir/small-disk"
 on_node n1 mount -t tmpfs -o size=4k none "$work_dir/small-disk"
 on_node n1 cp "$work_dir/truncated" "$work_dir/small-disk/backup"
 check "a full disk is reported" output_matches "no space left" not run_backup n1 "$work_dir/small-disk/backup"
-check "the file that the backup would have replaced is intact" \
+check "the failed backup leaves the existing file intact" \
 	on_node n1 cmp "$work_dir/truncated" "$work_dir/small-disk/backup"
 on_node n1 umount "$work_dir/small-disk"
 check "a secret is created after the backup" ctl n1 secret create late "$work_dir/passphrase"
@@ -64,7 +64,7 @@ check "the new machine restores the cluster" \
 	ctl n1 init --from-backup "$work_dir/backup" --passphrase-file "$work_dir/passphrase" \
 	--advertise-addr 192.168.77.1
 check "the join token is restored" output_is "$token" ctl n1 join-token -q worker
-check "only the secret from before the backup is restored" output_is key ctl n1 secret ls --format '{{.Name}}'
+check "the restored cluster has only the first secret" output_is key ctl n1 secret ls --format '{{.Name}}'
 check "the first worker finds the new manager" within 30 node_is n3 ready
 check "the second worker finds the new manager too" within 30 node_is n4 ready
 check "the workers' tasks run" within 10 has_running_tasks n1 shop_web 2

@@ -1,11 +1,11 @@
 #!/bin/bash
-# Tests updates, automatic rollbacks, stack generations (the deployed versions of a stack), secrets, drains,
-# dependencies, jobs, schedules and one-off tasks, on three managers that also run tasks.
+# Tests service updates, automatic rollbacks, stack generations (the deployed versions of a stack), secrets, node
+# drains, dependencies, jobs, schedules and one-off tasks. The lab has three managers, which also run tasks.
 set -uo pipefail
 LAB=${LAB:-iupd}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-write_stack() { # IMAGE SECRET GREETING: each task of web prints the greeting and the secret
+write_stack() { # IMAGE SECRET GREETING: the tasks of the service "web" print the greeting and the secret
 	printf '%s' "$2" >"$work_dir/key"
 	cat >"$work_dir/stack.yml" <<YML
 version: "3.9"
@@ -50,11 +50,11 @@ web_tasks=$(task_ids shop_web) db_tasks=$(task_ids shop_db)
 check "the plan for the same file shows no changes" \
 	output_matches "no changes" ctl n1 stack plan -c "$work_dir/stack.yml" shop
 write_stack busybox one goodbye
-check "a plan names the changed field" \
+check "the plan shows which field changed" \
 	output_matches "task.container.command" ctl n1 stack plan -c "$work_dir/stack.yml" shop
-check "a plan counts the tasks to replace" \
+check "the plan shows how many tasks would be replaced" \
 	output_matches "update service shop_web \(replaces 4 tasks\)" ctl n1 stack plan -c "$work_dir/stack.yml" shop
-check "planning replaces no task" output_is "$web_tasks" task_ids shop_web
+check "stack plan does not replace any tasks" output_is "$web_tasks" task_ids shop_web
 
 echo "== updates"
 check "the update converges" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
@@ -63,13 +63,13 @@ check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "the new tasks print the new greeting" within 10 output_matches goodbye ctl n1 service logs shop_web
 check "service update succeeds" ctl n1 service update --env-add A=1 --label-add team=a --update-order stop-first shop_web
 check "four tasks run" within 10 has_running_tasks n1 shop_web 4
-check "the service has the variable" output_matches '"A=1"' ctl n1 service inspect shop_web
+check "the service has the new environment variable" output_matches '"A=1"' ctl n1 service inspect shop_web
 check "a rollback can't be combined with other changes" \
 	output_matches "rollback can't be combined with --env-add" ctl n1 service update --rollback --env-add B=1 shop_web
 check "service rollback succeeds" ctl n1 service rollback shop_web
 check "the variable is gone" not output_matches '"A=1"' ctl n1 service inspect shop_web
 check "there is no earlier version to roll back to" output_matches "no earlier version" ctl n1 service rollback shop_web
-check "removing an absent value is a no-op" \
+check "removing a variable that is not set only gives a warning" \
 	output_matches 'warning.*nothing matches "B"' ctl n1 service update --env-rm B shop_web
 check "no task is replaced" \
 	output_is "" \
@@ -126,7 +126,7 @@ check "a secret that is too large is refused" \
 	sh -c "head -c 512000 /dev/zero | '$lab_script' ctl n1 secret create big -"
 
 echo "== drain"
-check "web is stable" within 20 has_running_tasks n1 shop_web 4
+check "four tasks run before the drain" within 20 has_running_tasks n1 shop_web 4
 (while [ ! -e "$work_dir/drained" ]; do count_running n1 shop_web; sleep 0.1; done) >"$work_dir/counts" &
 watcher_pid=$!
 check "a drain with --wait completes" ctl n1 node update --availability drain --wait n3
@@ -183,7 +183,7 @@ old_leader=$(current_leader)
 "$lab_script" kill "$old_leader" manager
 other_node=n1
 [ "$old_leader" = n1 ] && other_node=n2
-check "it keeps its schedule under a new leader" \
+check "the job stays on schedule under a new leader" \
 	within 20 has_run_at_least "$other_node" $((run_count + 4))
 check "it never runs twice for the same scheduled time" \
 	test "$run_count" -le $((EPOCHSECONDS / 2 - (job_created_at - 1) / 2))

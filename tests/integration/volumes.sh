@@ -113,54 +113,62 @@ check "the stack is deployed again" ctl n1 stack deploy -c "$work_dir/stack.yml"
 check "the new task sees the old data" output_is kept read_file s_web /etc/saved
 check "the tmpfs starts empty" not read_file s_web /mem/f
 
-echo "== a volume made with volume create"
+echo "== a volume made with 'volume create'"
 check "a volume is created with options" output_is precreated ctl n1 volume create --driver local \
 	-o type=none -o o=bind --opt "device=$work_dir/srv" --label keep=yes precreated
-check "a service mounts it by name alone" ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
+check "a service mounts the volume using only its name" \
+	ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
 	--mount type=volume,source=precreated,target=/d busybox sleep 100000
-check "the service sees its files" output_is deep read_file consumer /d/sub/file
-check "another driver is refused" output_matches 'has the driver "rexray": only the local driver' \
+check "the service sees the files in the volume" output_is deep read_file consumer /d/sub/file
+check "a driver other than 'local' is refused" output_matches 'has the driver "rexray": only the local driver' \
 	ctl n1 volume create -d rexray other
 check "the service is removed" ctl n1 service rm consumer
 check "the volume can now be removed" within 20 output_is precreated ctl n1 volume rm precreated
 
 echo "== invalid mounts"
-create_with_mount() { ctl n1 service create -d --name "$1" --restart-condition none --constraint node.hostname==n2 --mount "$2" busybox sleep 100000; }
+create_service_with_mount() { # NAME MOUNT
+	ctl n1 service create -d --name "$1" --restart-condition none --constraint node.hostname==n2 \
+		--mount "$2" busybox sleep 100000
+}
 check "a service is created with a missing bind source" \
-	create_with_mount no_source type=bind,source=/no/such/place,target=/x
+	create_service_with_mount no_source type=bind,source=/no/such/place,target=/x
 check "the error names the path" \
 	within 20 task_is_rejected no_source 'bind mount source /no/such/place does not exist'
 check "a service is created with a missing device" \
-	create_with_mount no_device 'type=volume,source=d1,target=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/no/dev'
+	create_service_with_mount no_device \
+	'type=volume,source=d1,target=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/no/dev'
 check "the error names the device" \
 	within 20 task_is_rejected no_device 'volume d1: device /no/dev does not exist'
 check "a service is created with an invalid option" \
-	create_with_mount bad_option 'type=volume,source=d2,target=/x,volume-opt=colour=red'
+	create_service_with_mount bad_option 'type=volume,source=d2,target=/x,volume-opt=colour=red'
 check "the error names the option" \
 	within 20 task_is_rejected bad_option 'driver option "colour=red": the local driver accepts'
 check "a service is created with an unknown file system" \
-	create_with_mount bad_fs 'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'
+	create_service_with_mount bad_fs \
+	'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'
 check "the error shows the attempted mount" \
 	within 20 task_is_rejected bad_fs 'volume d3: mount /dev/x as type nosuchfs'
 check "a service is created with an NFS server given by name" \
-	create_with_mount nfs 'type=volume,source=d5,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,"volume-opt=o=addr=localhost,nfsvers=4"'
+	create_service_with_mount nfs \
+	'type=volume,source=d5,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,"volume-opt=o=addr=localhost,nfsvers=4"'
 check "the mount fails if no server answers, and the error describes the mount" \
 	within 60 task_is_rejected nfs 'volume d5: mount :/data as type nfs'
 check "a service is created with a password in its mount options" \
-	create_with_mount cifs 'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
+	create_service_with_mount cifs \
+	'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
 check "the CIFS mount fails too" within 60 task_is_rejected cifs 'volume d6: mount //localhost/share as type cifs'
 check "the error does not reveal the password" \
 	not output_matches hunter2 ctl n1 service ps cifs --no-trunc --format '{{.CurrentState}} {{.Error}}'
 check "a service is created with different options for an existing volume" \
-	create_with_mount conflicting 'type=volume,source=s_hostdir,target=/x,volume-opt=type=tmpfs'
+	create_service_with_mount conflicting 'type=volume,source=s_hostdir,target=/x,volume-opt=type=tmpfs'
 check "the conflicting options are reported" \
 	within 20 task_is_rejected conflicting 'volume s_hostdir was created with other driver options'
 check "a service is created with a missing subpath" \
-	create_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
+	create_service_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
 check "the error names the subpath" \
 	within 20 task_is_rejected no_subpath 'volume s_plain has no folder nope'
 check "an unknown driver is refused" output_matches 'volume d4 has the driver "rexray": only the local driver' \
-	create_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
+	create_service_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
 cat >"$work_dir/bad.yml" <<'YML'
 services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }
 YML

@@ -159,7 +159,7 @@ static json_t *hosts_json(char *const *hosts, size_t n)
 	return list;
 }
 
-static json_t *add_container_lists(const Pb__ContainerSpec *c, json_t *object)
+static json_t *add_mounts_files_and_ulimits(const Pb__ContainerSpec *c, json_t *object)
 {
 	json_t *mounts = json_array(), *secrets = json_array(), *configs = json_array();
 	json_t *ulimits = json_array();
@@ -198,7 +198,7 @@ static json_t *container_json(const Pb__ContainerSpec *c)
 	put_json(object, "TTY", json_boolean(c->tty));
 	put_json(object, "OpenStdin", json_boolean(c->stdin_open));
 	put_json(object, "ReadOnly", json_boolean(c->read_only));
-	/* Written as text, because docker_api_trim would drop an explicit false. */
+	/* Init is written as a string, because docker_api_trim would drop an explicit false. */
 	if (c->_init_case == PB__CONTAINER_SPEC___INIT_INIT)
 		put_text(object, "Init", c->init ? "true" : "false");
 	if (c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS)
@@ -212,7 +212,7 @@ static json_t *container_json(const Pb__ContainerSpec *c)
 	put_json(object, "CapabilityAdd", strings_json(c->cap_add, c->n_cap_add));
 	put_json(object, "CapabilityDrop", strings_json(c->cap_drop, c->n_cap_drop));
 	put_json(object, "OomScoreAdj", json_integer(c->oom_score_adj));
-	return add_container_lists(c, object);
+	return add_mounts_files_and_ulimits(c, object);
 }
 
 /* ---- the task ---- */
@@ -335,7 +335,7 @@ static json_t *mode_json(const Pb__ServiceSpec *s)
 				 (json_int_t)s->max_concurrent, "TotalCompletions",
 				 (json_int_t)s->replicas);
 	default:
-		/* Written as text, because docker_api_trim would drop the number 0. */
+		/* Replicas is written as a string, because docker_api_trim would drop a 0. */
 		return json_pack("{s{so}}", "Replicated", "Replicas",
 				 json_sprintf("%llu", (unsigned long long)s->replicas));
 	}

@@ -85,7 +85,7 @@ static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t after_id)
 
 	for (char *text;
 	     (text = canned_next_line(&cursor, "object", e->name + strlen("KIND_"))) != NULL;) {
-		ProtobufCMessage *object = msg_text_read(client_kind_descriptor(kind), text);
+		ProtobufCMessage *object = msg_text_read(client_descriptor_for_kind(kind), text);
 		bool is_lowest_so_far =
 			get_id_field(object, "id") > after_id &&
 			(lowest == NULL || get_id_field(object, "id") < get_id_field(lowest, "id"));
@@ -207,7 +207,7 @@ static void send_later_changes(struct rpc_stream *s)
 				     &pb__kind__descriptor, strsep(&text, " "))
 				     ->value;
 		sw_automsg ProtobufCMessage *object =
-			msg_text_read(client_kind_descriptor(event.kind), text);
+			msg_text_read(client_descriptor_for_kind(event.kind), text);
 
 		event.id = get_id_field(object, "id");
 		event.index++;

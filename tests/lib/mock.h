@@ -62,11 +62,11 @@ void mock_raft_apply(const uint8_t *entry, size_t n);
 /** Fails all pending proposals, barriers and membership changes. */
 void mock_raft_fail_pending_requests(void);
 void mock_raft_set_members(char *args);
-void mock_raft_announce_role(char *args);
+void mock_raft_announce_leader(char *args);
 void mock_raft_hold_requests(char *args);
 void mock_raft_commit(char *args);
 void mock_raft_take_snapshot(char *args);
 void mock_raft_install_snapshot(char *args);
 void mock_raft_send_frame(char *args);
 void mock_raft_break_disk(char *args);
-void mock_raft_report_fatal(char *args);
+void mock_raft_report_fatal_error(char *args);

@@ -74,8 +74,9 @@ static void reply_to_list(struct rpc_stream *s, const Pb__ListRequest *request)
 	for (size_t i = 0; i < n_objects; i++) {
 		ProtobufCBinaryData *packed = &reply->objects[reply->n_objects];
 
-		if (objects[i]->descriptor != client_kind_descriptor(request->kind) ||
-		    (*request->ref != 0 && msg_text_id(request->ref) != object_id(objects[i])))
+		if (objects[i]->descriptor != client_descriptor_for_kind(request->kind) ||
+		    (*request->ref != 0 &&
+		     msg_text_parse_id(request->ref) != object_id(objects[i])))
 			continue;
 		packed->len = msg_pack(objects[i], &packed->data);
 		reply->n_objects++;
@@ -202,7 +203,7 @@ void mock_calls_put_object(char *args)
 {
 	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_next_word(&args));
 	int kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name)->value;
-	ProtobufCMessage *object = msg_text_read(client_kind_descriptor((Pb__Kind)kind), args);
+	ProtobufCMessage *object = msg_text_read(client_descriptor_for_kind((Pb__Kind)kind), args);
 	size_t i = 0;
 
 	while (i < n_objects && object_id(objects[i]) != object_id(object))

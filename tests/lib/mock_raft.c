@@ -129,7 +129,7 @@ int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err)
 	return 0;
 }
 
-void mock_raft_report_fatal(char *args)
+void mock_raft_report_fatal_error(char *args)
 {
 	struct sw_error reason = mock_parse_error(args);
 
@@ -268,7 +268,7 @@ void mock_raft_set_members(char *args)
 	raft.options.fsm.on_members_changed(raft.options.fsm.arg);
 }
 
-void mock_raft_announce_role(char *args)
+void mock_raft_announce_leader(char *args)
 {
 	raft.options.fsm.on_leader_changed(raft.options.fsm.arg, consensus_is_leader(&raft),
 					   raft.leader_id);
@@ -292,7 +292,7 @@ size_t consensus_members(const struct consensus *c, struct consensus_member *out
 }
 
 /* Returns the log index of the latest membership change. */
-uint64_t consensus_members_index(const struct consensus *c)
+uint64_t consensus_configuration_index(const struct consensus *c)
 {
 	return c->members_index;
 }

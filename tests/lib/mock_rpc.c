@@ -346,7 +346,7 @@ void mock_rpc_set_caller(char *args)
 	for (size_t i = 0; i < SW_COUNT(role_names); i++)
 		if (sw_streq(role, role_names[i]))
 			server.caller.role = 1 << i;
-	server.caller.node_id = *node != 0 ? msg_text_id(node) : 0;
+	server.caller.node_id = *node != 0 ? msg_text_parse_id(node) : 0;
 	server.caller_name = sw_id_format(server.caller.node_id);
 	server.caller.name = server.caller_name.text;
 	server.is_forwarded = sw_streq(args, "forwarded");

@@ -136,7 +136,7 @@ void msg_text_append(const ProtobufCMessage *m, struct sw_buf *out)
 		put_field(m, &m->descriptor->fields[i], out);
 }
 
-void msg_text_append_edit(const ProtobufCMessage *before, const ProtobufCMessage *after,
+void msg_text_append_diff(const ProtobufCMessage *before, const ProtobufCMessage *after,
 			  struct sw_buf *out)
 {
 	for (unsigned i = 0; i < before->descriptor->n_fields; i++) {
@@ -153,7 +153,7 @@ void msg_text_append_edit(const ProtobufCMessage *before, const ProtobufCMessage
 		} else if (before_text.len > 0 && f->type == PROTOBUF_C_TYPE_MESSAGE &&
 			   f->label != PROTOBUF_C_LABEL_REPEATED) {
 			sw_buf_addf(out, " %s {", f->name);
-			msg_text_append_edit(*(void *const *)((const char *)before + f->offset),
+			msg_text_append_diff(*(void *const *)((const char *)before + f->offset),
 					     *(void *const *)((const char *)after + f->offset),
 					     out);
 			sw_buf_add_str(out, " }");
@@ -204,7 +204,7 @@ static char *read_word(const char **cursor)
 	return sw_buf_take(&b);
 }
 
-uint64_t msg_text_id(const char *word)
+uint64_t msg_text_parse_id(const char *word)
 {
 	char *end;
 	uint64_t id = strtoull(word, &end, 36);
@@ -258,7 +258,7 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 		*(double *)p = strtod(word, NULL);
 		break;
 	case PROTOBUF_C_TYPE_FIXED64:
-		*(uint64_t *)p = msg_text_id(word);
+		*(uint64_t *)p = msg_text_parse_id(word);
 		break;
 	default:
 		if (type_size(f->type) == 8)

@@ -18,10 +18,10 @@ void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);
  */
 void msg_text_edit(void *m, const char *text);
 /** Appends the text that msg_text_edit would need to turn `before` into `after`. */
-void msg_text_append_edit(const ProtobufCMessage *before, const ProtobufCMessage *after,
+void msg_text_append_diff(const ProtobufCMessage *before, const ProtobufCMessage *after,
 			  struct sw_buf *out);
 /**
  * Parses an ID in base 36. Leading zeros may be left out, so a short word such as "n1" is a valid
  * ID.
  */
-uint64_t msg_text_id(const char *word);
+uint64_t msg_text_parse_id(const char *word);

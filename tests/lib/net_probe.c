@@ -54,7 +54,8 @@ static void enter_namespace(const char *name)
 	if (sw_streq(name, "host"))
 		return;
 	pattern = sw_asprintf("/run/netns/*%s*",
-			      sw_streq(name, "gate") ? name : sw_id_format(msg_text_id(name)).text);
+			      sw_streq(name, "gate") ? name
+						     : sw_id_format(msg_text_parse_id(name)).text);
 	assert_int_equal(glob(pattern, 0, NULL, &found), 0);
 	assert_int_equal(ns_open(found.gl_pathv[0], &fd, NULL), 0);
 	assert_int_equal(ns_enter(fd, NULL), 0);
@@ -297,7 +298,7 @@ void probe_send_dns_query(char *args)
 	 * "recursion desired" flag. Byte 5 is the number of questions, and byte 11 the number of
 	 * additional records (1 with EDNS).
 	 */
-	uint8_t query[DNS_UDP_SIZE] = {
+	uint8_t query[DNS_DEFAULT_UDP_SIZE] = {
 		7, 9,
 		sw_streq(args, "status") ? 2 << 3 : 1, [5] = 1, [11] = sw_streq(args, "edns")};
 	size_t n = DNS_HEADER_SIZE;
@@ -308,7 +309,7 @@ void probe_send_dns_query(char *args)
 	}
 	/* The name's terminating zero is followed by a 16-bit type and a 16-bit class. */
 	query[n + 2] = sw_streq(args, "ptr") ? DNS_PTR : sw_streq(args, "aaaa") ? DNS_AAAA : DNS_A;
-	query[n + 4] = sw_streq(args, "chaos") ? 3 : DNS_IN;
+	query[n + 4] = sw_streq(args, "chaos") ? 3 : DNS_CLASS_IN;
 	memcpy(query + n + 5, edns_record, sizeof edns_record);
 	assert_true(send(fd, query, n + 5 + query[11] * sizeof edns_record, 0) > 0);
 }
@@ -316,7 +317,7 @@ void probe_send_dns_query(char *args)
 static void answer_query(int fd, uint32_t address)
 {
 	const struct dns_answer a = {.addresses = &address, .n_addresses = 1, .ttl = 60};
-	uint8_t in[DNS_UDP_SIZE], out[DNS_UDP_SIZE];
+	uint8_t in[DNS_DEFAULT_UDP_SIZE], out[DNS_DEFAULT_UDP_SIZE];
 	struct sockaddr_in6 from;
 	socklen_t size = sizeof from;
 	ssize_t n = recvfrom(fd, in, sizeof in, MSG_DONTWAIT, (struct sockaddr *)&from, &size);

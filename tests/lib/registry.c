@@ -97,10 +97,10 @@ static void request_fini(struct request *r)
 	free(r->path);
 }
 
-static void put_response_head(struct sw_buf *out, const char *status, const char *more_headers,
-			      size_t length)
+static void append_response_head(struct sw_buf *out, const char *status, const char *extra_headers,
+				 size_t length)
 {
-	sw_buf_addf(out, "HTTP/1.1 %s\r\n%sContent-Length: %zu\r\n\r\n", status, more_headers,
+	sw_buf_addf(out, "HTTP/1.1 %s\r\n%sContent-Length: %zu\r\n\r\n", status, extra_headers,
 		    length);
 }
 
@@ -131,15 +131,15 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 	size_t offset = 0, n;
 
 	if (sw_streq(r->path, "/v2/")) { /* clients check their credentials here */
-		put_response_head(out, "200 OK", "", 0);
+		append_response_head(out, "200 OK", "", 0);
 		return;
 	}
 	if (sw_skip_prefix(r->path, "/v2/busy/") != NULL) {
-		put_response_head(out, "429 Too Many Requests", "Retry-After: 60\r\n", 0);
+		append_response_head(out, "429 Too Many Requests", "Retry-After: 60\r\n", 0);
 		return;
 	}
 	if (item == NULL) {
-		put_response_head(out, "404 Not Found", "", 0);
+		append_response_head(out, "404 Not Found", "", 0);
 		return;
 	}
 	if (range != NULL)
@@ -149,7 +149,7 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 			      "Content-Range: bytes %zu-%zu/%zu\r\n",
 			      item->type, sw_sha256_hex(item->content.data, item->content.len, hex),
 			      offset, item->content.len - 1, item->content.len);
-	put_response_head(out, offset > 0 ? "206 Partial Content" : "200 OK", headers, n);
+	append_response_head(out, offset > 0 ? "206 Partial Content" : "200 OK", headers, n);
 	if (sw_streq(r->method, "GET"))
 		sw_buf_add(out, item->content.data + offset, n);
 }
@@ -186,7 +186,8 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 		if (item != NULL)
 			store_item(false, to_path, item->type, item->content.data,
 				   item->content.len);
-		put_response_head(out, item != NULL ? "201 Created" : "202 Accepted", headers, 0);
+		append_response_head(out, item != NULL ? "201 Created" : "202 Accepted", headers,
+				     0);
 	} else if (digest_param != NULL) {
 		sw_autofree char *path = sw_asprintf("%s/blobs/%s", repository, digest_param + 7);
 		char hex[SW_SHA256_HEX_SIZE];
@@ -198,13 +199,14 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 		if (digest_matches)
 			store_item(false, path, "application/octet-stream", item->content.data,
 				   item->content.len);
-		put_response_head(out, digest_matches ? "201 Created" : "400 Bad Request", "", 0);
+		append_response_head(out, digest_matches ? "201 Created" : "400 Bad Request", "",
+				     0);
 	} else {
 		if (sw_streq(r->method, "POST"))
 			discard_previous_upload(repository);
 		else if (sw_streq(r->method, "PATCH"))
 			store_item(true, upload_path, "", r->body, r->body_len);
-		put_response_head(out, "202 Accepted", headers, 0);
+		append_response_head(out, "202 Accepted", headers, 0);
 	}
 }
 
@@ -215,13 +217,13 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 	char hex[SW_SHA256_HEX_SIZE];
 
 	if (sw_skip_prefix(r->path, "/files/") != NULL) {
-		put_response_head(out, "200 OK", "", strlen(r->path));
+		append_response_head(out, "200 OK", "", strlen(r->path));
 		sw_buf_add_str(out, r->path);
 		return;
 	}
 	if (auth == NULL || !sw_streq(auth, "Basic " REGISTRY_AUTH)) {
-		put_response_head(out, "401 Unauthorized",
-				  "WWW-Authenticate: Basic realm=\"images\"\r\n", 0);
+		append_response_head(out, "401 Unauthorized",
+				     "WWW-Authenticate: Basic realm=\"images\"\r\n", 0);
 		return;
 	}
 	sw_buf_addf(&registry.log, "%s %s\n", r->method, r->path);
@@ -232,7 +234,7 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 					  r->path, sw_sha256_hex(r->body, r->body_len, hex));
 		store_item(false, r->path, type, r->body, r->body_len);
 		store_item(false, digest_path, type, r->body, r->body_len);
-		put_response_head(out, "201 Created", "", 0);
+		append_response_head(out, "201 Created", "", 0);
 	} else {
 		handle_get(r, out);
 	}

@@ -1,12 +1,12 @@
 /**
  * Drives parts of the agent with transcripts (test scripts; see transcript.h). script.c replaces
  * proto/rpc and the clocks: the transcript acts as the other end of every call, and only the "wait"
- * command advances the clock. After each command, the loop runs until it is idle and all
+ * command advances the clock. After each command, the event loop runs until it is idle and all
  * background jobs have ended.
  *
- * In the results, ">" marks the messages that the agent sends. Results from threads other than the
- * main one are listed first, marked with "*". The commands that all tests share are listed at the
- * end of script.c.
+ * Each command is followed in the transcript by its results. There, ">" marks the messages that the
+ * agent sends. Results from threads other than the main one are listed first, marked with "*". The
+ * commands that all tests share are listed at the end of script.c.
  */
 #pragma once
 
@@ -35,7 +35,7 @@ struct script {
 	void *arg;                                 /* passed to the methods' handlers */
 };
 
-/** Creates the loop, and enters a new temporary folder. */
+/** Creates the event loop, and changes to a new temporary folder. */
 void script_init(void);
 /** Replays the transcripts, removes the temporary folder, and returns the program's exit status. */
 int script_replay(const struct script *s);

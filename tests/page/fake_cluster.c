@@ -1,10 +1,12 @@
 /*
  * A manager for the dashboard's tests. Its store, orchestration logic and operator API are real,
- * but its nodes are simulated. There is no Raft, so proposals are applied directly. There are no
- * agents either: a task starts running at once, unless its first environment variable is BROKEN=1,
- * in which case it fails. SIGUSR1 stops the heartbeats of one node.
+ * but its nodes are simulated. There is no Raft, so proposals are applied directly. No containers
+ * are started: a task fails if its first environment variable is BROKEN=1, and otherwise is
+ * reported as running at once. SIGUSR1 stops the heartbeats of one node.
  *
  *	fake_cluster SOCKET NODES ZONES
+ *
+ * NODES is the number of nodes, and ZONES is the number of availability zones.
  */
 #include "base/assert.h"
 #include "base/clock.h"
@@ -90,7 +92,7 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 {
 	(void)arg, (void)index;
 	if (c->kind == PB__KIND__KIND_TASK)
-		omap_set(&cluster.changed_tasks, omap_id(c->id), &cluster);
+		omap_set(&cluster.changed_tasks, omap_id_key(c->id), &cluster);
 }
 
 /* Acts as the task's agent: reports that the task has reached its desired state, or has failed. */
@@ -197,7 +199,7 @@ static size_t list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 
 int main(int argc, char **argv)
 {
-	static const struct rpc_method agent_methods[] = {
+	static const struct rpc_method fake_agent_methods[] = {
 		{CONTROL_PATH "Usage", &pb__usage_request__descriptor, &pb__usage_reply__descriptor,
 		 RPC_UNARY, RPC_ROLE_LOCAL, RPC_NOT_ROUTED, handle_usage},
 		{0},
@@ -206,7 +208,7 @@ int main(int argc, char **argv)
 				  .list_managers = list_managers,
 				  .self_node_id = 1,
 				  .loop = uv_default_loop()};
-	struct rpc_method_table tables[] = {{control_methods}, {agent_methods}, {0}};
+	struct rpc_method_table tables[] = {{control_methods}, {fake_agent_methods}, {0}};
 	struct store_watcher watcher = {.on_change = store_on_change};
 	struct rpc_server *server;
 	struct sw_timer tick;

@@ -4,7 +4,8 @@ const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const http = require('node:http');
-const { problems, screenshotAndAudit, main, newPage, step, swarmctl, repoRoot, waitUntil, work } = require('./lib.js');
+const { problems, screenshotAndAudit, main, newPage, step, swarmctl, repoRoot, waitUntil, workDir } =
+	require('./lib.js');
 
 const MARKUP = '<img src=x onerror=document.title=1>';
 const STACK = `services:
@@ -26,8 +27,8 @@ const { ctl, deploy, runStatusCommand, startDashboard } = swarmctl('--context', 
 const memoryMiB = child => Number(/VmRSS:\s*(\d+)/.exec(fs.readFileSync(`/proc/${child.pid}/status`))[1]) / 1024;
 
 function issueContext(name, ...options) {
-	lab('ctl', 'n1', 'operator', 'issue', ...options, '-o', `${work}/${name}.ctx`, name);
-	swarmctl().ctl('context', 'import', `${work}/${name}.ctx`);
+	lab('ctl', 'n1', 'operator', 'issue', ...options, '-o', `${workDir}/${name}.ctx`, name);
+	swarmctl().ctl('context', 'import', `${workDir}/${name}.ctx`);
 }
 
 async function dropStackFile(page, paymentUrl) {

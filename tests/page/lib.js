@@ -9,9 +9,9 @@ const { chromium } = require('playwright-core');
 const TIMEOUT_MS = 60e3;
 const VIEWPORTS = { narrow: { width: 390, height: 844 }, wide: { width: 1440, height: 900 } };
 
-// `work` is a temporary folder, which the programs also use as their HOME.
 const repoRoot = path.join(__dirname, '../..'), screenshotDir = `${repoRoot}/build/page/shots`;
-const work = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: work, XDG_CONFIG_HOME: work };
+// The programs under test also use this temporary folder as their HOME.
+const workDir = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: workDir, XDG_CONFIG_HOME: workDir };
 const programPath = name => `${process.env.SWARM_BIN}/${name}`;
 const children = [];
 const problems = []; // errors seen in the page during the current step
@@ -19,7 +19,7 @@ let browser, stepsPassed = 0;
 
 process.on('exit', () => {
 	children.forEach(child => child.kill('SIGKILL'));
-	fs.rmSync(work, { recursive: true });
+	fs.rmSync(workDir, { recursive: true });
 });
 
 /**
@@ -52,7 +52,7 @@ function swarmctl(...globalOptions) {
 
 /** Starts a manager with simulated nodes (fake_cluster.c). Returns its process and the swarmctl functions. */
 async function startSimulatedCluster(nodeCount, zoneCount) {
-	const folder = fs.mkdtempSync(`${work}/`);
+	const folder = fs.mkdtempSync(`${workDir}/`);
 
 	return {
 		manager: await startProgram('fake_cluster', `${folder}/manager.sock`, nodeCount, zoneCount),
@@ -161,5 +161,5 @@ async function main(body) {
 
 module.exports = {
 	main, newPage, problems, screenshotAndAudit, stackOfIdenticalServices, startSimulatedCluster, step, swarmctl,
-	repoRoot, waitUntil, work,
+	repoRoot, waitUntil, workDir,
 };

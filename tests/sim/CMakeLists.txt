@@ -1,5 +1,5 @@
-# Simulations of clusters and of a single node, in virtual time. A seed always gives the same run. The "fresh" tests
-# pick a new seed each time and print it.
+# Simulations of clusters and of a single node, in virtual time. A seed always gives the same run. Tests whose names
+# end in ".fresh" pick a new seed each time and print it.
 add_executable(raft_sim raft_sim.c sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c)
 target_link_libraries(raft_sim PRIVATE sw_flags sw_consensus)
 set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_views.c cluster_client.c cluster_files.c
@@ -8,8 +8,8 @@ set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_view
 add_executable(cluster_sim ${cluster_sources} sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c sim_work.c
 	sim_host.c sim_loop.c)
 target_link_libraries(cluster_sim PRIVATE sw_flags sw_consensus sw_leader sw_dispatch sw_control sw_agent_task)
-# Both sim_loop.c and base/loop.c, which the manager libraries pull in, define the event loop's functions.
-# The linker keeps the first definitions, which are those in sim_loop.c.
+# The manager libraries pull in base/loop.c, which defines the same functions as sim_loop.c. The linker keeps the first
+# definitions, which are those in sim_loop.c.
 target_link_options(cluster_sim PRIVATE -Wl,--allow-multiple-definition)
 add_executable(agent_sim agent_sim.c sim_seeds.c sim_host.c sim_loop.c sim_time.c)
 target_link_libraries(agent_sim PRIVATE sw_flags sw_agent_task)
@@ -18,7 +18,7 @@ foreach(mode hostile inorder members members-inorder)
 	add_test(NAME sim.raft.${mode} COMMAND raft_sim --mode ${mode} --seeds 100 --from 1)
 	set_tests_properties(sim.raft.${mode} PROPERTIES TIMEOUT 1800 LABELS sim)
 endforeach()
-# Under sanitizers, each seed takes several seconds, so the tests use fewer seeds.
+# Under sanitizers, each run takes several seconds, so the tests use fewer seeds.
 set(n_seeds 100)
 if(SW_SANITIZE)
 	set(n_seeds 12)

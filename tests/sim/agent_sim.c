@@ -72,7 +72,7 @@ static void record_failure(void *arg, const char *message, uint64_t task_id)
 static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	struct world *w = arg;
-	struct managed_task *t = omap_get(&w->tasks, omap_id(s->task_id));
+	struct managed_task *t = omap_get(&w->tasks, omap_id_key(s->task_id));
 
 	if (t == NULL)
 		return;
@@ -93,7 +93,7 @@ static bool was_told_to_stop(const struct managed_task *t)
 static void host_on_start(void *arg, uint64_t task_id)
 {
 	struct world *w = arg;
-	const struct managed_task *t = omap_get(&w->tasks, omap_id(task_id));
+	const struct managed_task *t = omap_get(&w->tasks, omap_id_key(task_id));
 	struct omap_iter it = omap_begin(&w->tasks);
 
 	if (t == NULL || !task_state_info(t->highest_state)->live)
@@ -160,14 +160,14 @@ static void replace_task(struct world *w, uint32_t slot, struct managed_task *ol
 	t->desired =
 		sim_chance(&w->sim, 50) ? PB__TASK_STATE__TASK_READY : PB__TASK_STATE__TASK_RUNNING;
 	t->highest_state = PB__TASK_STATE__TASK_ASSIGNED;
-	omap_set(&w->tasks, omap_id(t->id), t);
+	omap_set(&w->tasks, omap_id_key(t->id), t);
 	w->current_task_ids[slot] = t->id;
 	w->n_tasks_created++;
 }
 
 static void reconcile_slot(struct world *w, uint32_t slot)
 {
-	struct managed_task *t = omap_get(&w->tasks, omap_id(w->current_task_ids[slot]));
+	struct managed_task *t = omap_get(&w->tasks, omap_id_key(w->current_task_ids[slot]));
 	bool must_replace_image = w->host.faults_disabled && t != NULL &&
 				  !sw_streq(t->image, GOOD_IMAGE) &&
 				  !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
@@ -232,7 +232,7 @@ static void send_assignments(struct world *w, bool is_snapshot)
 		m->n_removed_tasks = 0; /* a snapshot lists no removals */
 	it = omap_begin(&removed);
 	for (struct managed_task *t; (t = omap_next(&it)) != NULL;)
-		free(omap_remove(&w->tasks, omap_id(t->id)));
+		free(omap_remove(&w->tasks, omap_id_key(t->id)));
 	omap_fini(&removed);
 	if (is_snapshot || m->n_tasks + m->n_removed_tasks > 0)
 		tasks_apply_assignments(w->host.tasks, m);

@@ -90,7 +90,7 @@ struct agent {
 	uint64_t restart_at_ms; /* when it restarts after a kill */
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct omap endpoints;
-	struct sw_list pending_views; /* network changes that the kernel has not yet applied */
+	struct sw_list pending_view_changes; /* changes that the kernel has not yet applied */
 	uint64_t seen_version;        /* version of its latest assignments; 0 after a restart */
 	uint64_t highest_version;     /* like `seen_version`, but kept when the agent restarts */
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
@@ -203,7 +203,7 @@ void views_forget_network(void *arg, uint64_t network_id);
  * Applies the network changes that are due, and acknowledges them. Returns false if there were
  * none.
  */
-bool views_apply_due(struct agent *a);
+bool views_apply_due_changes(struct agent *a);
 /** Drops the pending network changes. If `including_applied` is set, drops the applied ones too. */
 void views_drop(struct agent *a, bool including_applied);
 /**
@@ -254,7 +254,7 @@ bool is_file_used_by_service(const struct manager *m, const struct expected_file
 void check_secrets_and_configs_at_end(struct manager *m);
 
 /* cluster_data.c */
-uint64_t data_create_service(struct store_tx *tx, struct control *c);
+uint64_t create_stateful_service(struct store_tx *tx, struct control *c);
 void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 				    const Pb__Task *after);
 void check_local_volumes_at_end(struct manager *m);

@@ -138,7 +138,7 @@ void agent_tick(struct agent *a)
 		apply_assignments(a, assignments);
 		msg_free(&assignments->base);
 	}
-	if (views_apply_due(a) || now >= a->next_report_ms) {
+	if (views_apply_due_changes(a) || now >= a->next_report_ms) {
 		a->next_report_ms = now + REPORT_INTERVAL_MS;
 		send_report(a);
 	}
@@ -174,7 +174,7 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 	};
 
 	*a = (struct agent){.world = w, .node_id = node_id, .manager_index = -1};
-	sw_list_init(&a->pending_views);
+	sw_list_init(&a->pending_view_changes);
 	host_init(&a->host, &w->sim, &ops, a);
 }
 

@@ -34,8 +34,8 @@ static bool is_ready(const Pb__Node *n)
 static void note_stopping(struct world *w, uint64_t task_id, const Pb__Task *t)
 {
 	if ((t == NULL || t->desired > PB__TASK_STATE__TASK_RUNNING) &&
-	    !omap_has(&w->stopping_since, omap_id(task_id)))
-		omap_set(&w->stopping_since, omap_id(task_id),
+	    !omap_has(&w->stopping_since, omap_id_key(task_id)))
+		omap_set(&w->stopping_since, omap_id_key(task_id),
 			 (void *)(uintptr_t)(w->sim.now_ms + 1));
 }
 
@@ -136,7 +136,7 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 	const struct store *s = newest_store(w);
 	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
 	uint64_t stopping_since =
-		(uint64_t)(uintptr_t)omap_get(&w->stopping_since, omap_id(task_id));
+		(uint64_t)(uintptr_t)omap_get(&w->stopping_since, omap_id_key(task_id));
 
 	if (stopping_since == 0)
 		world_fail(w, "a task that should be running was stopped", task_id, a->node_id);
@@ -158,9 +158,10 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 static void note_running(struct world *w, const Pb__Task *t)
 {
 	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting)
-		omap_remove(&w->running_since, omap_id(t->id));
-	else if (!omap_has(&w->running_since, omap_id(t->id)))
-		omap_set(&w->running_since, omap_id(t->id), (void *)(uintptr_t)(w->sim.now_ms + 1));
+		omap_remove(&w->running_since, omap_id_key(t->id));
+	else if (!omap_has(&w->running_since, omap_id_key(t->id)))
+		omap_set(&w->running_since, omap_id_key(t->id),
+			 (void *)(uintptr_t)(w->sim.now_ms + 1));
 }
 
 /*
@@ -172,7 +173,7 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *befo
 {
 	struct world *w = m->world;
 	uint64_t running_since =
-		(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id(after->id));
+		(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id_key(after->id));
 
 	if (after->n_networks == 0 || !after->reachable || (before != NULL && before->reachable) ||
 	    after->desired > PB__TASK_STATE__TASK_RUNNING ||
@@ -236,7 +237,7 @@ bool is_updating(const Pb__Service *s)
 static void check_ports(struct manager *m, const Pb__Service *s, struct omap *ports)
 {
 	for (size_t i = 0; i < s->n_ports; i++)
-		if (omap_set(ports, omap_id(s->ports[i]->published), m) != NULL)
+		if (omap_set(ports, omap_id_key(s->ports[i]->published), m) != NULL)
 			world_fail(m->world, "a port is published twice", s->id,
 				   s->ports[i]->published);
 }
@@ -269,13 +270,15 @@ void check_store(struct manager *m)
 
 		for (size_t i = 0; i < t->n_networks && !task_has_ended(t); i++)
 			if (omap_set(&addresses,
-				     omap_pair(t->networks[i]->network_id, t->networks[i]->address),
+				     omap_pair_key(t->networks[i]->network_id,
+						   t->networks[i]->address),
 				     m) != NULL)
 				world_fail(m->world, "a task's address is not unique", t->id,
 					   t->networks[i]->address);
 		if (task_counts_as_replica(t) && !t->moving &&
 		    !is_updating(store_service(m->store, t->service_id)) && t->job_run == 0 &&
-		    omap_set(&slots, omap_pair(t->service_id, t->slot != 0 ? t->slot : t->node_id),
+		    omap_set(&slots,
+			     omap_pair_key(t->service_id, t->slot != 0 ? t->slot : t->node_id),
 			     m) != NULL)
 			world_fail(m->world, "a slot has two live tasks", t->service_id, t->slot);
 	}
@@ -283,14 +286,15 @@ void check_store(struct manager *m)
 	for (const struct store_object *object;
 	     (object = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *s = (const Pb__Service *)object;
-		const char *violation = s->job != NULL ? sim_job_check_tasks(m->store, s) : NULL;
+		const char *violation =
+			s->job != NULL ? sim_job_check_concurrency(m->store, s) : NULL;
 
 		if (violation != NULL)
 			world_fail(m->world, violation, s->id, 0);
 		check_ports(m, s, &ports);
 		for (size_t i = 0; i < s->n_vips; i++)
 			if (omap_set(&addresses,
-				     omap_pair(s->vips[i]->network_id, s->vips[i]->address),
+				     omap_pair_key(s->vips[i]->network_id, s->vips[i]->address),
 				     m) != NULL)
 				world_fail(m->world, "a virtual IP is not unique", s->id,
 					   s->vips[i]->address);
@@ -300,7 +304,7 @@ void check_store(struct manager *m)
 	     (object = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)object;
 
-		if (n->number != 0 && omap_set(&node_numbers, omap_id(n->number), m) != NULL)
+		if (n->number != 0 && omap_set(&node_numbers, omap_id_key(n->number), m) != NULL)
 			world_fail(m->world, "a node number is not unique", n->id, n->number);
 		check_capacity(m, n);
 		check_device_assignments(m, n);
@@ -310,7 +314,7 @@ void check_store(struct manager *m)
 	     (object = store_next(m->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
 		const Pb__Network *n = (const Pb__Network *)object;
 
-		if (n->vni != 0 && omap_set(&vnis, omap_id(n->vni), m) != NULL)
+		if (n->vni != 0 && omap_set(&vnis, omap_id_key(n->vni), m) != NULL)
 			world_fail(m->world, "a VNI is not unique", n->id, n->vni);
 	}
 	stacks_check_store(m);
@@ -394,7 +398,7 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 	     (object = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const Pb__Task *t = (const Pb__Task *)object;
 		uint64_t running_since =
-			(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id(t->id));
+			(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id_key(t->id));
 
 		if (running_since == 0 || !task_counts_as_replica(t) ||
 		    w->sim.now_ms < running_since + PROPAGATION_MS)

@@ -1,6 +1,7 @@
 /*
- * A service in which each slot (replica) keeps its data in a local volume. As long as the store
- * records which node has a slot's data, the slot's tasks must not be placed on any other node.
+ * Creates and checks a service whose slots (replicas) each keep their data in a local volume. As
+ * long as the store records which node has a slot's data, the slot's tasks must not be placed on
+ * any other node.
  */
 #include "base/mem.h"
 #include "proto/msg.h"
@@ -11,7 +12,7 @@
 
 enum { REPLICAS = 4 };
 
-uint64_t data_create_service(struct store_tx *tx, struct control *c)
+uint64_t create_stateful_service(struct store_tx *tx, struct control *c)
 {
 	Pb__ServiceSpec *spec = sw_new(Pb__ServiceSpec);
 	Pb__Mount *per_slot_mount = sw_new(Pb__Mount), *shared_mount = sw_new(Pb__Mount);
@@ -37,11 +38,11 @@ uint64_t data_create_service(struct store_tx *tx, struct control *c)
 }
 
 /*
- * Returns the node that holds the data of `t`'s slot. This is the node of the newest task that was
- * ever started in the slot. Returns 0 if there is no such task, or if its node was removed. Tasks
- * are compared by creation time, because reports may arrive out of order.
+ * Returns the node that holds the data of `t`'s slot. That is the node of the slot's newest task,
+ * ignoring tasks that never started. Returns 0 if there is no such task, or if its node was
+ * removed. Tasks are compared by creation time, because reports may arrive out of order.
  */
-static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
+static uint64_t find_node_with_slot_data(const struct store *s, const Pb__Task *t)
 {
 	const Pb__Task *newest = NULL;
 	struct store_iter it = {0};
@@ -63,7 +64,7 @@ void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 	if (after->service_id != m->world->data_service_id || after->node_id == 0 ||
 	    (before != NULL && before->node_id == after->node_id))
 		return;
-	data_node_id = data_node_of(m->store, after);
+	data_node_id = find_node_with_slot_data(m->store, after);
 	if (data_node_id != 0 && data_node_id != after->node_id)
 		world_fail(m->world, "a task was placed on a node that lacks its data",
 			   data_node_id, after->node_id);

@@ -180,7 +180,7 @@ static void run_pass(struct manager *m)
 {
 	uint64_t now = m->world->sim.now_ms;
 	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), now);
-	uint64_t delay_ms = leader_ms_until_due(m->leader, sw_wall_ms(), now);
+	uint64_t delay_ms = leader_ms_until_next_pass(m->leader, sw_wall_ms(), now);
 
 	m->next_pass_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;
 	if (leader_last_violation(m->leader) != NULL)
@@ -219,7 +219,7 @@ void manager_tick(struct manager *m)
 	}
 	m->was_leader = m->is_leader;
 	if (m->is_leader && (leader_has_work(m->leader) || now >= m->next_pass_ms ||
-			     leader_ms_until_due(m->leader, sw_wall_ms(), now) == 0))
+			     leader_ms_until_next_pass(m->leader, sw_wall_ms(), now) == 0))
 		run_pass(m);
 }
 

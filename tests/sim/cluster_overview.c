@@ -12,7 +12,7 @@ const Pb__OverviewRequest sim_overview_request = {
 	PROTOBUF_C_MESSAGE_INIT(&pb__overview_request__descriptor),
 	.group_by = (char *)"",
 	.search = (char *)"",
-	/* One column per node. If there are ever more nodes than this, columns get merged. */
+	/* The overview has one column per node. Beyond this limit, it merges columns. */
 	.max_columns = N_AGENTS,
 	.max_rows = 8,
 };
@@ -64,8 +64,8 @@ void check_overview(struct manager *m)
 	struct overview *recount = overview_new(m->store, &sim_overview_request);
 	sw_automsg Pb__OverviewReply *expected = overview_build_reply(recount, &context, SIZE_MAX);
 	/*
-	 * Count at most 100 tasks per call, so that Raft entries get applied while the initial
-	 * count is still in progress.
+	 * A new overview must first count the existing tasks. Limit each call to 100 tasks, so that
+	 * Raft entries are applied while that count is still in progress.
 	 */
 	sw_automsg Pb__OverviewReply *incremental =
 		overview_build_reply(m->overview, &context, 100);

@@ -86,7 +86,7 @@ static uint64_t current_fingerprint(const struct store *store, uint64_t stack_id
 
 static struct omap_key generation_key(const Pb__StackGeneration *g)
 {
-	return omap_pair(g->stack_id, g->generation);
+	return omap_pair_key(g->stack_id, g->generation);
 }
 
 static void check_secrets_exist(struct manager *m, const Pb__StackGeneration *g)
@@ -376,7 +376,7 @@ void stacks_check_final_state(struct manager *m)
 		return;
 	}
 	expected = (uintptr_t)omap_get(&m->world->generation_fingerprints,
-				       omap_pair(s->id, s->generation));
+				       omap_pair_key(s->id, s->generation));
 	if (expected == 0 || expected != current_fingerprint(m->store, s->id))
 		world_fail(m->world, "a stack does not match its generation", expected,
 			   current_fingerprint(m->store, s->id));

@@ -1,16 +1,16 @@
 /*
- * Models each node's view of the networks: for each task, whether the node sends it new
- * connections. A node applies each change after a delay, and then acknowledges it. While a node's
- * network is stuck, its changes stay pending.
+ * Models each node's view of the networks: the tasks to which the node sends new connections. A
+ * node applies each change after a delay, and then acknowledges it. While a node's network is
+ * stuck, its changes stay pending.
  */
 #include "base/mem.h"
 #include "tests/sim/cluster.h"
 
 struct endpoint_state { /* a task on one of its networks */
-	bool ready;     /* the node sends the task new connections */
+	bool ready;     /* the node sends new connections to the task */
 };
 
-struct pending_view { /* a change to the view that the node has yet to apply */
+struct pending_change { /* a change to the view that the node has yet to apply */
 	struct sw_list link;
 	uint64_t due_ms, network_id, version;
 	/* the changed endpoints: (task ID, network ID) -> struct endpoint_state */
@@ -35,7 +35,7 @@ static void put_endpoint(struct omap *m, struct omap_key k, bool ready)
 	free(omap_set(m, k, e));
 }
 
-static void drop_pending_view(struct pending_view *p)
+static void drop_pending_change(struct pending_change *p)
 {
 	sw_list_remove(&p->link);
 	free_values(&p->endpoints);
@@ -59,40 +59,40 @@ static void drop_network_endpoints(struct agent *a, uint64_t network_id)
 void views_receive(void *arg, const Pb__NetworkView *v)
 {
 	struct agent *a = arg;
-	struct pending_view *p = sw_new(struct pending_view);
+	struct pending_change *p = sw_new(struct pending_change);
 
 	p->due_ms = a->world->sim.now_ms + sw_rand_below(&a->world->sim.rand, 200);
 	p->network_id = v->network_id;
 	p->version = v->version;
 	p->is_snapshot = v->snapshot;
 	for (size_t i = 0; i < v->n_endpoints; i++)
-		put_endpoint(&p->endpoints, omap_pair(v->endpoints[i]->task_id, v->network_id),
+		put_endpoint(&p->endpoints, omap_pair_key(v->endpoints[i]->task_id, v->network_id),
 			     v->endpoints[i]->ready && !v->endpoints[i]->draining);
 	for (size_t i = 0; i < v->n_removed_endpoints; i++)
-		put_endpoint(&p->endpoints, omap_pair(v->removed_endpoints[i], v->network_id),
+		put_endpoint(&p->endpoints, omap_pair_key(v->removed_endpoints[i], v->network_id),
 			     false);
-	sw_list_append(&a->pending_views, &p->link);
+	sw_list_append(&a->pending_view_changes, &p->link);
 }
 
 void views_forget_network(void *arg, uint64_t network_id)
 {
 	struct agent *a = arg;
 
-	sw_list_each_safe (l, &a->pending_views) {
-		struct pending_view *p = sw_list_entry(l, struct pending_view, link);
+	sw_list_each_safe (l, &a->pending_view_changes) {
+		struct pending_change *p = sw_list_entry(l, struct pending_change, link);
 
 		if (p->network_id == network_id)
-			drop_pending_view(p);
+			drop_pending_change(p);
 	}
 	drop_network_endpoints(a, network_id);
 }
 
-bool views_apply_due(struct agent *a)
+bool views_apply_due_changes(struct agent *a)
 {
 	bool applied_any = false;
 
-	sw_list_each_safe (l, &a->pending_views) {
-		struct pending_view *p = sw_list_entry(l, struct pending_view, link);
+	sw_list_each_safe (l, &a->pending_view_changes) {
+		struct pending_change *p = sw_list_entry(l, struct pending_change, link);
 		struct omap_iter it = omap_begin(&p->endpoints);
 
 		if (p->due_ms > a->world->sim.now_ms || a->is_network_stuck)
@@ -104,7 +104,7 @@ bool views_apply_due(struct agent *a)
 		if (a->manager_index >= 0)
 			assigner_ack_view(a->world->managers[a->manager_index].assigner, a->node_id,
 					  p->network_id, p->version);
-		drop_pending_view(p);
+		drop_pending_change(p);
 		applied_any = true;
 	}
 	return applied_any;
@@ -112,8 +112,8 @@ bool views_apply_due(struct agent *a)
 
 void views_drop(struct agent *a, bool including_applied)
 {
-	sw_list_each_safe (l, &a->pending_views)
-		drop_pending_view(sw_list_entry(l, struct pending_view, link));
+	sw_list_each_safe (l, &a->pending_view_changes)
+		drop_pending_change(sw_list_entry(l, struct pending_change, link));
 	if (including_applied)
 		free_values(&a->endpoints);
 }
@@ -136,7 +136,7 @@ static bool runs_potential_client(const struct agent *a, const struct store *s, 
 
 static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id, bool ready)
 {
-	struct omap_iter it = omap_seek(&a->endpoints, omap_id(task_id));
+	struct omap_iter it = omap_seek(&a->endpoints, omap_id_key(task_id));
 
 	for (const struct endpoint_state *e; (e = omap_next_with_prefix(&it, task_id)) != NULL;)
 		if (e->ready == ready)
@@ -152,7 +152,7 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
 bool node_sees_task_as(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready)
 {
 	const struct endpoint_state *e =
-		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
+		omap_get(&a->endpoints, omap_pair_key(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
 
 	return !a->is_down &&
 	       ((e != NULL && e->ready == ready) ||

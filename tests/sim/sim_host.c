@@ -79,7 +79,7 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err)
 {
 	*ret = NULL;
-	return omap_get(&((struct host *)s)->images, omap_id(sw_hash_str(name))) != NULL
+	return omap_get(&((struct host *)s)->images, omap_id_key(sw_hash_str(name))) != NULL
 		       ? 0
 		       : sw_fail(err, SW_ENOTFOUND, "no such image");
 }
@@ -124,7 +124,7 @@ static void pull_on_due(void *arg, bool is_due)
 		p->pull_done(NULL, NULL, &err, p->ctx);
 		return;
 	}
-	omap_set(&p->host->images, omap_id(p->id), p->host);
+	omap_set(&p->host->images, omap_id_key(p->id), p->host);
 	p->pull_done(NULL, "", NULL, p->ctx);
 }
 
@@ -157,7 +157,7 @@ static void sandbox_on_due(void *arg, bool is_due)
 		p->sandbox_done(p->ctx, NULL, &err);
 		return;
 	}
-	omap_set(&p->host->sandboxes, omap_id(p->id), p->process);
+	omap_set(&p->host->sandboxes, omap_id_key(p->id), p->process);
 	p->sandbox_done(p->ctx, "/ns", NULL);
 }
 
@@ -178,7 +178,7 @@ static void drop_sandbox(struct host *h, uint64_t task_id)
 	if (host_runs_task(h, task_id))
 		h->ops->on_violation(h->arg, "the sandbox of a running program was removed",
 				     task_id);
-	omap_remove(&h->sandboxes, omap_id(task_id));
+	omap_remove(&h->sandboxes, omap_id_key(task_id));
 }
 
 bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
@@ -197,9 +197,9 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
 {
 	struct host *h = (struct host *)n;
 
-	if (omap_get(&h->sandboxes, omap_id(s->task_id)) == NULL)
+	if (omap_get(&h->sandboxes, omap_id_key(s->task_id)) == NULL)
 		return NULL;
-	omap_set(&h->sandboxes, omap_id(s->task_id), h->agent_process);
+	omap_set(&h->sandboxes, omap_id_key(s->task_id), h->agent_process);
 	return "/ns";
 }
 
@@ -223,14 +223,14 @@ void net_forget_network(struct net *n, uint64_t network_id)
 
 bool host_runs_task(const struct host *h, uint64_t task_id)
 {
-	const struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
+	const struct rt_container *c = omap_get(&h->containers, omap_id_key(task_id));
 
 	return c != NULL && c->state == RT_RUNNING;
 }
 
 bool host_task_is_healthy(const struct host *h, uint64_t task_id)
 {
-	const struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
+	const struct rt_container *c = omap_get(&h->containers, omap_id_key(task_id));
 
 	return c != NULL && c->state == RT_RUNNING && h->sim->now_ms >= c->healthy_at_ms;
 }
@@ -247,12 +247,12 @@ static void end_program(struct rt_container *c, int code)
 void host_crash_task(struct host *h, uint64_t task_id)
 {
 	if (host_runs_task(h, task_id))
-		end_program(omap_get(&h->containers, omap_id(task_id)), 1);
+		end_program(omap_get(&h->containers, omap_id_key(task_id)), 1);
 }
 
 bool host_make_task_unhealthy(struct host *h, uint64_t task_id)
 {
-	struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
+	struct rt_container *c = omap_get(&h->containers, omap_id_key(task_id));
 
 	if (c == NULL || c->state != RT_RUNNING || rt_health_config_of(c) == NULL)
 		return false;
@@ -293,7 +293,7 @@ static void start_program(struct rt_container *c)
 			   : sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK)
 				   ? h->sim->now_ms + random_delay(h, MAX_WARM_UP_MS)
 				   : 0;
-	if (omap_get(&h->sandboxes, omap_id(c->task_id)) == NULL)
+	if (omap_get(&h->sandboxes, omap_id_key(c->task_id)) == NULL)
 		h->ops->on_violation(h->arg, "a program was started without a sandbox", c->task_id);
 	if (sw_streq(c->image, IMAGE_CRASHING))
 		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS / 4), 1);
@@ -307,7 +307,7 @@ static void start_program(struct rt_container *c)
 
 static void forget_container(struct rt_container *c)
 {
-	omap_remove(&c->host->containers, omap_id(c->task_id));
+	omap_remove(&c->host->containers, omap_id_key(c->task_id));
 }
 
 static void finish_op(struct rt_container *c, enum rt_state state, const struct sw_error *err)
@@ -399,7 +399,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	uint64_t task_id = 0;
 
 	(void)sw_id_parse(spec->id, &task_id);
-	if (omap_get(&h->containers, omap_id(task_id)) != NULL)
+	if (omap_get(&h->containers, omap_id_key(task_id)) != NULL)
 		return sw_fail(err, SW_EEXIST, "container %s already exists", spec->id);
 	if (h->ops->on_create != NULL)
 		h->ops->on_create(h->arg, task_id, spec);
@@ -410,7 +410,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	snprintf(c->image, sizeof c->image, "%s", spec->image);
 	c->next = h->all_containers;
 	h->all_containers = *ret = c;
-	omap_set(&h->containers, omap_id(task_id), c);
+	omap_set(&h->containers, omap_id_key(task_id), c);
 	return begin_op(c, CREATE, RT_CREATING, done, ctx);
 }
 
@@ -460,14 +460,14 @@ struct rt_container *rt_find(struct rt *rt, const char *id)
 	uint64_t task_id = 0;
 
 	return sw_id_parse(id, &task_id)
-		       ? omap_get(&((struct host *)rt)->containers, omap_id(task_id))
+		       ? omap_get(&((struct host *)rt)->containers, omap_id_key(task_id))
 		       : NULL;
 }
 
 struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after)
 {
 	struct omap_iter it = omap_seek(&((struct host *)rt)->containers,
-					omap_id(after != NULL ? after->task_id + 1 : 0));
+					omap_id_key(after != NULL ? after->task_id + 1 : 0));
 
 	return omap_next(&it);
 }
@@ -482,7 +482,7 @@ enum rt_state rt_state_of(const struct rt_container *c)
 	return c->state;
 }
 
-const struct rt_exit *rt_exit_of(const struct rt_container *c)
+const struct rt_exit *rt_exit_info(const struct rt_container *c)
 {
 	return &c->exit;
 }
@@ -588,14 +588,14 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 		 struct sw_error *err)
 {
 	(void)last_digest, (void)err;
-	msg_free(omap_set(&host_from_dir(dir)->records, omap_id(r->assignment->task->id),
+	msg_free(omap_set(&host_from_dir(dir)->records, omap_id_key(r->assignment->task->id),
 			  msg_clone(&r->base)));
 	return 0;
 }
 
 void records_remove(const char *dir, uint64_t task_id)
 {
-	msg_free(omap_remove(&host_from_dir(dir)->records, omap_id(task_id)));
+	msg_free(omap_remove(&host_from_dir(dir)->records, omap_id_key(task_id)));
 }
 
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_record), void *arg,
@@ -638,7 +638,7 @@ static void reconcile_after_agent_start(struct host *h)
 		drop_sandbox(h, it.key.first);
 	omap_fini(&stale_sandboxes);
 	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next)
-		if (omap_get(&h->containers, omap_id(c->task_id)) == c && c->state == RT_EXITED)
+		if (omap_get(&h->containers, omap_id_key(c->task_id)) == c && c->state == RT_EXITED)
 			tasks_on_container_exit(h->tasks, c, &c->exit);
 }
 

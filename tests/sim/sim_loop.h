@@ -17,7 +17,7 @@ struct sim_process {
 	bool dead;
 };
 
-/** Switches the clocks to this simulation's time. */
+/** Makes the functions of base/clock.h return this simulation's time. */
 void sim_set_clocks(const struct sim *sim);
 void sim_process_init(struct sim_process *p, struct sim *sim);
 /** Returns the process that owns this loop. */

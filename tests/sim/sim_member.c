@@ -157,9 +157,9 @@ static void disk_on_written(void *arg, uint64_t seq)
 }
 
 /*
- * Encodes a configuration of voters as libraft does. The encoding starts with a version byte and a
- * 64-bit count. Each member then has a 64-bit ID, an address ("m0", "m1", ...) and a role. The
- * result is padded to a multiple of 8 bytes.
+ * Encodes, in libraft's format, a configuration in which every member is a voter. The encoding
+ * starts with a version byte and a 64-bit count. Each member then has a 64-bit ID, an address
+ * ("m0", "m1", ...) and a role. The result is padded to a multiple of 8 bytes.
  */
 static size_t encode_configuration(int n_members, uint8_t out[128])
 {
@@ -247,8 +247,9 @@ void sim_member_tick(struct sim_member *m)
 	if (m->is_writing_snapshot && sim_chance(m->net->sim, 10)) {
 		m->is_writing_snapshot = false;
 		/*
-		 * One snapshot in ten fails. The core waits longer after a large snapshot, so the
-		 * size is reported as 0 to keep snapshots frequent.
+		 * One snapshot in ten fails. The snapshot's size is reported as 0 to keep snapshots
+		 * frequent: the larger a snapshot is, the longer the core waits before taking the
+		 * next.
 		 */
 		consensus_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}
@@ -257,11 +258,11 @@ void sim_member_tick(struct sim_member *m)
 	after_step(m);
 }
 
-void sim_member_receive(struct sim_member *m, int from_net_index, const uint8_t *p, size_t n)
+void sim_member_receive(struct sim_member *m, int from_host_number, const uint8_t *p, size_t n)
 {
 	if (m->core == NULL)
 		return;
-	consensus_core_receive(m->core, m->net->sim->now_ms, (uint64_t)from_net_index + 1, "m", p,
+	consensus_core_receive(m->core, m->net->sim->now_ms, (uint64_t)from_host_number + 1, "m", p,
 			       n);
 	after_step(m);
 }

@@ -48,4 +48,4 @@ void sim_member_fini(struct sim_member *m);
 bool sim_member_boot(struct sim_member *m, struct consensus_core_options options);
 void sim_member_crash(struct sim_member *m);
 void sim_member_tick(struct sim_member *m);
-void sim_member_receive(struct sim_member *m, int from_net_index, const uint8_t *p, size_t n);
+void sim_member_receive(struct sim_member *m, int from_host_number, const uint8_t *p, size_t n);

@@ -11,6 +11,7 @@ struct packet {
 	uint8_t data[];
 };
 
+/* `is_due` is false if the simulation ended before the packet could arrive. */
 static void deliver_packet(void *arg, bool is_due)
 {
 	struct packet *packet = arg;

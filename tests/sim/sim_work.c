@@ -123,7 +123,7 @@ const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new)
 	return violation != NULL ? violation : check_history(new->job);
 }
 
-const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc)
+const char *sim_job_check_concurrency(const struct store *s, const Pb__Service *svc)
 {
 	struct omap live_per_run = {0};
 	struct store_iter it = {0};
@@ -147,7 +147,7 @@ const char *sim_job_check_final_state(const struct store *s, const Pb__Service *
 	const Pb__JobRun *last_run = svc->job != NULL && svc->job->n_history > 0
 					     ? svc->job->history[svc->job->n_history - 1]
 					     : NULL;
-	const char *violation = sim_job_check_tasks(s, svc);
+	const char *violation = sim_job_check_concurrency(s, svc);
 	struct store_iter it = {0};
 	size_t n_tasks = 0;
 
@@ -159,7 +159,7 @@ const char *sim_job_check_final_state(const struct store *s, const Pb__Service *
 	    (last_run->state != PB__JOB_STATE__JOB_SUCCEEDED ||
 	     last_run->completed != SIM_JOB_TOTAL_TASKS || last_run->number != 1))
 		return "a job did not complete";
-	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_MAX_DELAY_MS < now_ms)
+	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_MAX_TICK_DELAY_MS < now_ms)
 		return "a tick is late";
 	while (store_next_service_task(s, svc->id, &it) != NULL)
 		n_tasks++;

@@ -11,7 +11,7 @@ enum {
 	SIM_JOB_TOTAL_TASKS = 20,
 	SIM_JOB_MAX_CONCURRENT = 5,
 	SIM_JOB_PERIOD_MS = 3000,
-	SIM_JOB_MAX_DELAY_MS = 1000 /* how late a tick may be */
+	SIM_JOB_MAX_TICK_DELAY_MS = 1000 /* how late a scheduled run may start */
 };
 
 /**
@@ -29,4 +29,4 @@ const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new)
 const char *sim_job_check_final_state(const struct store *s, const Pb__Service *svc,
 				      int64_t now_ms);
 /** Checks that no run has more concurrent tasks than allowed. Returns the violation, or NULL. */
-const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc);
+const char *sim_job_check_concurrency(const struct store *s, const Pb__Service *svc);

@@ -28,7 +28,7 @@ static inline void commit_to_store(struct store *s, uint64_t *index, struct stor
 	assert_int_equal(store_apply(s, ++*index, entry, n, NULL), 0);
 }
 
-/* Adds the service, its revision, and a task that is assigned to the node. */
+/* Adds the service, a revision of its task spec, and a task that is assigned to the node. */
 static inline void add_service_and_task(struct store_tx *tx, uint64_t node_id)
 {
 	Pb__Service *s = sw_new(Pb__Service);

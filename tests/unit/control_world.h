@@ -177,7 +177,7 @@ static inline Pb__StackApplyReply *new_stack_apply_reply(void)
 	return r;
 }
 
-/* Deploys the stack, which must succeed, and frees the spec. The caller frees the reply. */
+/* Deploys the stack, asserts success, and frees the spec. The caller frees the reply. */
 static inline Pb__StackApplyReply *deploy_and_get_reply(struct world *w, Pb__StackSpec *spec)
 {
 	Pb__StackApplyReply *r = new_stack_apply_reply();
@@ -188,7 +188,7 @@ static inline Pb__StackApplyReply *deploy_and_get_reply(struct world *w, Pb__Sta
 	return r;
 }
 
-static inline void deploy_ok(struct world *w, Pb__StackSpec *spec)
+static inline void deploy_successfully(struct world *w, Pb__StackSpec *spec)
 {
 	msg_free(&deploy_and_get_reply(w, spec)->base);
 }
@@ -203,7 +203,7 @@ static inline const Pb__Secret *find_secret(struct world *w, const char *name)
 	return (const Pb__Secret *)store_find_by_name(w->store, PB__KIND__KIND_SECRET, name);
 }
 
-static inline bool has_content(const Pb__Secret *s, const char *data)
+static inline bool secret_data_equals(const Pb__Secret *s, const char *data)
 {
 	return s->spec->data.len == strlen(data) &&
 	       memcmp(s->spec->data.data, data, strlen(data)) == 0;

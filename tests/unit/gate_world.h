@@ -128,8 +128,8 @@ static inline void gate_world_fini(struct gate_world *g)
  * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
  * applied. `round_robin_offset` is the starting offset for round-robin balancing.
  */
-static inline void gate_world_flush_commands(struct gate_world *g, uint64_t round_robin_offset,
-					     struct sw_buf *text)
+static inline void gate_world_append_commands(struct gate_world *g, uint64_t round_robin_offset,
+					      struct sw_buf *text)
 {
 	gate_refresh(g->gate, g->ingress.view, SELF, round_robin_offset);
 	gate_append_commands(g->gate, g->applied_generation, text);
@@ -145,14 +145,14 @@ static inline void gate_world_setup_with_web(struct gate_world *g, struct sw_buf
 	put_tcp_port_owner(&g->ingress, WEB);
 	put_task(&g->ingress, WEB, 1, 0, false);
 	put_task(&g->ingress, WEB, 2, 0, false);
-	gate_world_flush_commands(g, 0, text);
+	gate_world_append_commands(g, 0, text);
 }
 
-/** Like gate_world_flush_commands, but replaces the contents of `text`. */
-static inline void gate_world_apply(struct gate_world *g, struct sw_buf *text)
+/** Like gate_world_append_commands, but replaces the contents of `text`. */
+static inline void gate_world_generate_commands(struct gate_world *g, struct sw_buf *text)
 {
 	sw_buf_reset(text);
-	gate_world_flush_commands(g, 0, text);
+	gate_world_append_commands(g, 0, text);
 }
 
 static inline void gate_world_teardown(struct gate_world *g, struct sw_buf *text)

@@ -169,7 +169,8 @@ static inline void assert_addresses_unique(struct world *w)
 		for (size_t i = 0; i < t->n_networks && !task_has_ended(t); i++)
 			assert_null(omap_set(
 				&addresses,
-				omap_pair(t->networks[i]->network_id, t->networks[i]->address), w));
+				omap_pair_key(t->networks[i]->network_id, t->networks[i]->address),
+				w));
 	}
 	omap_fini(&addresses);
 }

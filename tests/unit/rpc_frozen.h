@@ -33,7 +33,7 @@ static inline void advance_clock(struct world *w, int64_t ms)
  * Waits until `n_calls` of the client's calls have ended. The last one must have ended with `code`
  * and a message that contains `text`.
  */
-static inline void expect_end(struct world *w, unsigned n_calls, int code, const char *text)
+static inline void expect_calls_ended(struct world *w, unsigned n_calls, int code, const char *text)
 {
 	UNTIL(w->client_calls_ended >= n_calls);
 	if (w->client_calls_ended != n_calls || w->client_status.code != code ||
@@ -42,11 +42,11 @@ static inline void expect_end(struct world *w, unsigned n_calls, int code, const
 			 sw_code_name(w->client_status.code), w->client_status.msg);
 }
 
-/** Calls methods[method], and checks how the call ends, as expect_end does. */
+/** Calls methods[method], and checks the result with expect_calls_ended. */
 static inline void expect_call(struct world *w, int method, int code, const char *text)
 {
 	start_unary_call(w, &methods[method], "hello", 0);
-	expect_end(w, w->client_calls_ended + 1, code, text);
+	expect_calls_ended(w, w->client_calls_ended + 1, code, text);
 }
 
 static inline struct conn *newest_conn(const struct rpc_server *s)

@@ -63,7 +63,7 @@ static void a_bind_address_selects_its_address_families(void **state)
 	assert_true(addr_binding_parse(NULL, NULL, &b) && b.any_address);
 }
 
-static bool binds_conflict(const char *x, const char *y)
+static bool bindings_conflict(const char *x, const char *y)
 {
 	struct addr_binding a, b;
 
@@ -75,14 +75,14 @@ static bool binds_conflict(const char *x, const char *y)
 static void bind_addresses_conflict_only_if_they_overlap(void **state)
 {
 	(void)state;
-	assert_true(binds_conflict("", "192.0.2.7"));
-	assert_true(binds_conflict("", "::1"));
-	assert_true(binds_conflict("0.0.0.0", "192.0.2.7"));
-	assert_true(binds_conflict("::", "2001:db8::7"));
-	assert_true(binds_conflict("::1", "::1"));
-	assert_false(binds_conflict("0.0.0.0", "::"));
-	assert_false(binds_conflict("192.0.2.7", "192.0.2.8"));
-	assert_false(binds_conflict("::", "192.0.2.7"));
+	assert_true(bindings_conflict("", "192.0.2.7"));
+	assert_true(bindings_conflict("", "::1"));
+	assert_true(bindings_conflict("0.0.0.0", "192.0.2.7"));
+	assert_true(bindings_conflict("::", "2001:db8::7"));
+	assert_true(bindings_conflict("::1", "::1"));
+	assert_false(bindings_conflict("0.0.0.0", "::"));
+	assert_false(bindings_conflict("192.0.2.7", "192.0.2.8"));
+	assert_false(bindings_conflict("::", "192.0.2.7"));
 }
 
 static void interface_names_are_validated_and_compared(void **state)
@@ -136,24 +136,24 @@ static void a_sandbox_has_ipv6_only_for_outbound_traffic(void **state)
 	struct plan plan = {0};
 
 	(void)state;
-	plan_interface_diff(&sandbox, 0, &empty, &empty, &plan);
+	plan_interface_changes(&sandbox, 0, &empty, &empty, &plan);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV4), 1);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 0);
-	plan_interface_diff(&sandbox, 1, &empty, &empty, &plan);
-	plan_sandbox_diff(&sandbox, &empty, &plan);
+	plan_interface_changes(&sandbox, 1, &empty, &empty, &plan);
+	plan_sandbox_changes(&sandbox, &empty, &plan);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV4), 2);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 1);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_GATEWAY, ADDR_IPV4), 1);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_GATEWAY, ADDR_IPV6), 1);
-	assert_int_equal(plan.steps[plan.n_steps - 1].index, PLAN_ETH_INDEX + 1);
+	assert_int_equal(plan.steps[plan.n_steps - 1].index, PLAN_ETH0_INDEX + 1);
 	plan_fini(&plan);
 }
 
 static void existing_addresses_are_not_added_again(void **state)
 {
 	struct kernel_link lo = {.name = "lo", .up = true};
-	struct kernel_addr addrs[] = {{PLAN_ETH_INDEX + 1, ADDR_IPV4, TASK_ADDRESS, 16},
-				      {PLAN_ETH_INDEX + 1, ADDR_IPV6, TASK_ADDRESS, 16}};
+	struct kernel_addr addrs[] = {{PLAN_ETH0_INDEX + 1, ADDR_IPV4, TASK_ADDRESS, 16},
+				      {PLAN_ETH0_INDEX + 1, ADDR_IPV6, TASK_ADDRESS, 16}};
 	struct netns_state actual = {.links = &lo,
 				     .n_links = 1,
 				     .addrs = addrs,
@@ -164,13 +164,15 @@ static void existing_addresses_are_not_added_again(void **state)
 	struct plan plan = {0};
 
 	(void)state;
-	plan_sandbox_diff(&sandbox, &actual, &plan);
-	plan_ensure_addr(&plan, PLAN_INNER, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
+	plan_sandbox_changes(&sandbox, &actual, &plan);
+	plan_ensure_addr(&plan, PLAN_INNER_NETNS, &actual, PLAN_ETH0_INDEX + 1, TASK_ADDRESS, 16,
+			 true);
 	assert_int_equal(plan.n_steps, 0);
 	actual.gateways[ADDR_IPV6] = 0;
 	actual.n_addrs = 1;
-	plan_sandbox_diff(&sandbox, &actual, &plan);
-	plan_ensure_addr(&plan, PLAN_INNER, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
+	plan_sandbox_changes(&sandbox, &actual, &plan);
+	plan_ensure_addr(&plan, PLAN_INNER_NETNS, &actual, PLAN_ETH0_INDEX + 1, TASK_ADDRESS, 16,
+			 true);
 	assert_int_equal(plan.n_steps, 2);
 	assert_int_equal(plan.steps[0].family, ADDR_IPV6);
 	assert_int_equal(plan.steps[1].family, ADDR_IPV6);
@@ -199,12 +201,12 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 	struct plan plan = {0};
 
 	(void)state;
-	plan_gate_diff(&host, &empty, &plan);
-	plan_host_link_diff(&host, &empty, &empty, &plan);
+	plan_gate_changes(&host, &empty, &plan);
+	plan_host_link_changes(&host, &empty, &empty, &plan);
 	assert_int_equal(count_ipv6_steps(&plan), 0);
 	plan_fini(&plan);
 	host.has_ipv6 = true;
-	plan_gate_diff(&host, &empty, &plan);
+	plan_gate_changes(&host, &empty, &plan);
 	/*
 	 * Two steps add addresses to the gate's bridge and VXLAN device. Three more add a next hop,
 	 * a route and a rule for traffic between gates. The sixth adds the filter for traffic

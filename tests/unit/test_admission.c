@@ -110,7 +110,8 @@ static void connections_per_certificate_are_limited(void **state)
 static void a_refused_peer_cannot_make_calls(void **state)
 {
 	/*
-	 * Raw HTTP/2: the preface, SETTINGS, and the HEADERS and DATA of a call to methods[PUBLIC].
+	 * Raw HTTP/2: the preface, a SETTINGS frame, and the HEADERS and DATA frames of a call to
+	 * methods[PUBLIC].
 	 */
 	static const char raw_call[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 				       "\0\0\0\4\0\0\0\0\0"
@@ -134,7 +135,7 @@ static void a_refused_peer_cannot_make_calls(void **state)
 	}
 }
 
-static void a_peer_that_is_revoked_later_is_disconnected(void **state)
+static void a_peer_is_disconnected_when_it_is_revoked(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -149,7 +150,7 @@ static void a_peer_that_is_revoked_later_is_disconnected(void **state)
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
 
-/* The connection remains open; only calls that need the old role end. */
+/* The connection remains open. A call is ended only if it needs the old role. */
 static void a_demoted_manager_can_still_make_worker_calls(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
@@ -193,7 +194,7 @@ static void expect_call_on_new_channel(struct world *w, uint64_t node_id, int co
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 }
 
-/* Another node of the same cluster may have taken over the intended node's address. */
+/* Suppose that another node in the cluster has taken over the intended node's address. */
 static void a_call_is_not_delivered_to_the_wrong_node(void **state)
 {
 	struct world *w = *state;
@@ -259,7 +260,7 @@ int main(void)
 		TEST(a_server_can_require_a_certificate),
 		TEST(connections_per_certificate_are_limited),
 		TEST(a_refused_peer_cannot_make_calls),
-		TEST(a_peer_that_is_revoked_later_is_disconnected),
+		TEST(a_peer_is_disconnected_when_it_is_revoked),
 		TEST(a_demoted_manager_can_still_make_worker_calls),
 		TEST(a_call_is_not_delivered_to_the_wrong_node),
 		TEST(a_channel_refuses_a_former_manager),

@@ -99,7 +99,7 @@ FAKE_RECORDING(managerd_reload, struct managerd *m)
 FAKE_RECORDING(managerd_restart, struct managerd *m)
 FAKE_RECORDING(managerd_start, struct managerd *m)
 FAKE_RECORDING(net_remove_leftovers, struct net *n)
-FAKE_RECORDING(peers_report_soon, struct peers *p)
+FAKE_RECORDING(peers_schedule_report, struct peers *p)
 FAKE_RECORDING(peers_schedule_full_report, struct peers *p)
 FAKE_RECORDING(renewer_on_cert_rejected, struct renewer *r)
 FAKE_RECORDING(renewer_set_role, struct renewer *r, Pb__NodeRole role)
@@ -119,12 +119,14 @@ FAKE_RECORDING(tasks_on_container_exit, struct tasks *t, struct rt_container *c,
 	       const struct rt_exit *e)
 FAKE_RECORDING(tasks_report_all, struct tasks *t)
 FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
-FAKE_RETURNING(is_disk_full ? "disk full" : NULL, const char *disk_problem(const struct disk *d))
+FAKE_RETURNING(is_disk_full ? "disk full" : NULL,
+	       const char *disk_full_message(const struct disk *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
 FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
 FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci_finder *options))
 FAKE_RETURNING("crun 1", const char *oci_version(const struct oci_finder *options))
-FAKE_RETURNING((const void *)p, const struct img_peer_ops *peers_puller_ops(const struct peers *p))
+FAKE_RETURNING((const void *)p,
+	       const struct img_peer_ops *peers_get_puller_ops(const struct peers *p))
 FAKE_RETURNING(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
 FAKE_RETURNING(SW_EDENIED,
 	       int server_verify_manager(const struct server *s, const struct rpc_peer *p,
@@ -243,8 +245,8 @@ void net_destroy(struct net *n, void (*cb)(void *), void *arg)
 }
 
 /* `arg` is the agent that is being created, so this is where the test gets hold of it. */
-struct oci_finder *oci_new(uv_loop_t *loop, const char *program, void (*on_change)(void *arg),
-			   void *arg)
+struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program,
+				  void (*on_change)(void *arg), void *arg)
 {
 	on_runtime_changed = on_change;
 	*++agent = arg;
@@ -450,7 +452,7 @@ static void do_print_state(char *args)
 
 	script_print("in_cluster=%d locked=%d stopped=%d listen=%s", identity_in_cluster(id),
 		     id->locked, id->stopped, or_none(id->listen));
-	print_list("fallback", id->fallbacks);
+	print_list("fallback", id->fallback_managers);
 	(void)!identity_load("state/identity", &saved, &(struct sw_error){0});
 	script_print("saved address %s, records_dir_exists=%d record_exists=%d",
 		     or_none(saved.address), sw_path_exists("state/tasks"),

@@ -2,9 +2,9 @@
 // with: lib/transcript.c
 /*
  * Tests how swarm-agentd handles options and signals. Each input line of the transcripts in
- * data/agent_main is a command line. The agent is a fake that prints its options and then raises
- * SIGTERM. Two host names are special: with "interrupted", the fake raises SIGINT instead, and with
- * "broken", the fake fails to start.
+ * data/agent_main is a command line. The agent module is replaced by a fake that prints its options
+ * and then raises SIGTERM. Two host names are special: with "interrupted", the fake raises SIGINT
+ * instead, and with "broken", the fake fails to start.
  */
 #include "tests/unit/daemon_world.h"
 
@@ -95,7 +95,7 @@ int main(void)
 	struct sockaddr_un addr = {.sun_family = AF_UNIX};
 	struct rlimit file_limit;
 
-	/* The kernel chooses an abstract name for the socket. */
+	/* The kernel gives the socket a name in the abstract namespace. */
 	notify_socket = socket(AF_UNIX, SOCK_DGRAM, 0);
 	SW_ASSERT(bind(notify_socket, (struct sockaddr *)&addr, sizeof addr.sun_family) == 0);
 	SW_ASSERT(getsockname(notify_socket, (struct sockaddr *)&addr, &(socklen_t){sizeof addr}) ==

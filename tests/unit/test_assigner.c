@@ -2,7 +2,7 @@
 /*
  * Tests the assignments that a manager sends to an agent during its session: tasks, registry
  * credentials and views. A view is what a node needs to know about a network. An agent must never
- * be sent older state than it already has, or credentials that it does not need.
+ * be sent outdated state (older than what it already has) or credentials that it does not need.
  *
  * assigner_attach starts a session. Its last argument is the Raft index of the newest state that
  * the agent has seen.
@@ -462,8 +462,8 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 }
 
 /*
- * THIRD_NODE claims PULLING_NODE's address in unusual spellings. The leader compares addresses as
- * text, so it would not notice the duplicate.
+ * THIRD_NODE claims to have PULLING_NODE's address, but writes it in unusual ways. The leader
+ * compares addresses as text, so it would not notice the duplicate.
  */
 static void a_noncanonical_address_is_not_announced(void **state)
 {

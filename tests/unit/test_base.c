@@ -74,7 +74,7 @@ static void omap_agrees_with_a_plain_array(void **state)
 
 		while (next < N_KEYS && !is_present[next])
 			next++;
-		it = omap_seek(&m, omap_pair(k / 10, k % 10));
+		it = omap_seek(&m, omap_pair_key(k / 10, k % 10));
 		assert_ptr_equal(omap_next(&it), next < N_KEYS ? &is_present[next] : NULL);
 	}
 	omap_fini(&m);
@@ -83,7 +83,7 @@ static void omap_agrees_with_a_plain_array(void **state)
 /*
  * The map stores its keys in fixed-size chunks, and this test adds enough keys to fill many chunks.
  * Each round removes a range of keys and inserts them again in reverse order. A key is a pair of
- * integers; omap_id(k) builds the key (k, 0).
+ * integers; omap_id_key(k) builds the key (k, 0).
  */
 static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
 {
@@ -93,14 +93,14 @@ static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
 
 	(void)state;
 	for (size_t k = 0; k < N_KEYS; k++)
-		omap_set(&m, omap_id(k), &values[k]);
+		omap_set(&m, omap_id_key(k), &values[k]);
 	for (size_t from = 0; from + RANGE_LEN <= N_KEYS; from += 300) {
 		for (size_t k = from; k < from + RANGE_LEN; k++)
-			assert_ptr_equal(omap_remove(&m, omap_id(k)), &values[k]);
+			assert_ptr_equal(omap_remove(&m, omap_id_key(k)), &values[k]);
 		for (size_t k = from + RANGE_LEN; k-- > from;)
-			assert_null(omap_set(&m, omap_id(k), &values[k]));
+			assert_null(omap_set(&m, omap_id_key(k), &values[k]));
 		for (size_t k = 0; k < N_KEYS; k++)
-			assert_ptr_equal(omap_get(&m, omap_id(k)), &values[k]);
+			assert_ptr_equal(omap_get(&m, omap_id_key(k)), &values[k]);
 	}
 	omap_fini(&m);
 }
@@ -118,7 +118,7 @@ static void omap_iteration_resumes_after_any_change(void **state)
 	sw_rand_init(&r, 1);
 	for (int step = 0; step < 50000; step++) {
 		uint64_t k = sw_rand_below(&r, N_KEYS);
-		struct omap_iter fresh_it = omap_seek(&m, omap_id(it.key.first + 1));
+		struct omap_iter fresh_it = omap_seek(&m, omap_id_key(it.key.first + 1));
 
 		if (value != NULL) {
 			omap_resume(&it);
@@ -129,9 +129,9 @@ static void omap_iteration_resumes_after_any_change(void **state)
 			value = omap_next(&it);
 		}
 		if (sw_rand_below(&r, 3) > 0)
-			omap_set(&m, omap_id(k), &values[k]);
+			omap_set(&m, omap_id_key(k), &values[k]);
 		else
-			omap_remove(&m, k % 2 == 0 ? it.key : omap_id(k));
+			omap_remove(&m, k % 2 == 0 ? it.key : omap_id_key(k));
 	}
 	omap_fini(&m);
 }
@@ -143,10 +143,10 @@ static void omap_iterates_over_key_pairs_with_the_same_first_element(void **stat
 	char values[3];
 
 	(void)state;
-	omap_set(&m, omap_pair(1, 5), &values[0]);
-	omap_set(&m, omap_pair(2, 1), &values[1]);
-	omap_set(&m, omap_pair(2, 9), &values[2]);
-	it = omap_seek(&m, omap_id(2));
+	omap_set(&m, omap_pair_key(1, 5), &values[0]);
+	omap_set(&m, omap_pair_key(2, 1), &values[1]);
+	omap_set(&m, omap_pair_key(2, 9), &values[2]);
+	it = omap_seek(&m, omap_id_key(2));
 	assert_ptr_equal(omap_next_with_prefix(&it, 2), &values[1]);
 	assert_ptr_equal(omap_next_with_prefix(&it, 2), &values[2]);
 	assert_null(omap_next_with_prefix(&it, 2));
@@ -492,7 +492,7 @@ static void metrics_are_escaped_and_histograms_are_cumulative(void **state)
 	struct sw_histogram h = {0};
 
 	(void)state;
-	sw_metric_gauge(&b, "g", "Size", 123456789012);
+	sw_metric_write_gauge(&b, "g", "Size", 123456789012);
 	sw_metric_add((struct sw_metric){&b, "g"}, 0.5, "a", "\"\\\n", "b", "", NULL);
 	assert_string_equal(b.data, "# HELP g Size\n# TYPE g gauge\ng 123456789012\n"
 				    "g{a=\"\\\"\\\\\\n\",b=\"\"} 0.5\n");
@@ -511,7 +511,7 @@ static CURLcode record_option(CURL *handle, CURLoption option, ...)
 	va_list ap;
 
 	va_start(ap, option);
-	omap_set(handle, omap_id(option),
+	omap_set(handle, omap_id_key(option),
 		 option < CURLOPTTYPE_OBJECTPOINT ? (void *)va_arg(ap, long) : va_arg(ap, void *));
 	va_end(ap);
 	return CURLE_OK;
@@ -541,13 +541,14 @@ static void http_requests_have_limits_and_can_be_cancelled(void **state)
 	sw_curl_prepare(&lib, &options, "http://a", error_buffer, &cancel);
 	assert_int_equal(omap_count(&options), 14);
 	for (size_t i = 0; i < SW_COUNT(numeric_options); i++)
-		assert_int_equal((uintptr_t)omap_get(&options, omap_id(numeric_options[i][0])),
+		assert_int_equal((uintptr_t)omap_get(&options, omap_id_key(numeric_options[i][0])),
 				 numeric_options[i][1]);
-	assert_string_equal(omap_get(&options, omap_id(CURLOPT_PROTOCOLS_STR)), "http,https");
-	assert_string_equal(omap_get(&options, omap_id(CURLOPT_REDIR_PROTOCOLS_STR)), "http,https");
+	assert_string_equal(omap_get(&options, omap_id_key(CURLOPT_PROTOCOLS_STR)), "http,https");
+	assert_string_equal(omap_get(&options, omap_id_key(CURLOPT_REDIR_PROTOCOLS_STR)),
+			    "http,https");
 	on_progress = (curl_xferinfo_callback)(uintptr_t)omap_get(
-		&options, omap_id(CURLOPT_XFERINFOFUNCTION));
-	assert_true(on_progress(omap_get(&options, omap_id(CURLOPT_XFERINFODATA)), 0, 0, 0, 0));
+		&options, omap_id_key(CURLOPT_XFERINFOFUNCTION));
+	assert_true(on_progress(omap_get(&options, omap_id_key(CURLOPT_XFERINFODATA)), 0, 0, 0, 0));
 	assert_false(on_progress(NULL, 0, 0, 0, 0));
 }
 

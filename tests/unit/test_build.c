@@ -121,7 +121,7 @@ static void finish_context(struct fixture *f, const char *const *texts)
 	assert_int_equal(bld_context_finalize(f->context, &f->err), 0);
 	n = bld_context_find_missing(f->context, &missing_indexes, &missing_bytes);
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(bld_context_store_part(
+		assert_int_equal(bld_context_store_chunk(
 					 f->context, missing_indexes[i], texts[missing_indexes[i]],
 					 strlen(texts[missing_indexes[i]]), true, &f->err),
 				 0);
@@ -278,7 +278,8 @@ static void archives_are_unpacked_by_add_but_not_by_copy(void **state)
 	assert_int_equal(bld_context_find_missing(f->context, &missing_indexes, &missing_bytes), 2);
 	for (uint32_t i = 0; i < 2; i++)
 		assert_int_equal(
-			bld_context_store_part(f->context, i, data[i], sizes[i], true, &f->err), 0);
+			bld_context_store_chunk(f->context, i, data[i], sizes[i], true, &f->err),
+			0);
 	assert_int_equal(build(f, "FROM scratch\nADD tar /a/\nADD tgz /b/\nCOPY tar /c/\nADD "
 				  "--unpack=false tar /d/\n"),
 			 0);

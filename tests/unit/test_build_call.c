@@ -83,8 +83,10 @@ static void print_options(const struct bld_host *host, const struct bld_options 
 	script_print("%s %s %s %s %s", host->run_dir, host->cache_dir, host->runtime, host->shim,
 		     host->cgroup_parent);
 	script_print("epoch=%d keep_times=%d memory=%d nano_cpus=%d, %zu args, %zu labels",
-		     options->epoch == IMG_KEEP_TIMESTAMPS ? 0 : (int)options->epoch,
-		     options->epoch == IMG_KEEP_TIMESTAMPS, (int)options->memory,
+		     options->source_date_epoch == IMG_KEEP_TIMESTAMPS
+			     ? 0
+			     : (int)options->source_date_epoch,
+		     options->source_date_epoch == IMG_KEEP_TIMESTAMPS, (int)options->memory,
 		     (int)options->nano_cpus, sw_strv_len(options->build_args),
 		     sw_strv_len(options->labels));
 	for (size_t i = 0; i < options->n_secrets; i++)

@@ -26,7 +26,7 @@ static void the_history_marks_steps_without_a_layer(void **state)
 	bld_image_record_step(&image, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
 	bld_image_record_step(&image, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
 	bld_image_record_step(&image, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
-	json_array_foreach (json_object_get(image.doc, "history"), i, step)
+	json_array_foreach (json_object_get(image.oci_config, "history"), i, step)
 		n_layers += !json_is_true(json_object_get(step, "empty_layer"));
 	assert_int_equal(i, 3);
 	assert_int_equal(n_layers, 2);
@@ -110,7 +110,7 @@ static void a_step_with_invalid_utf8_is_still_added_to_the_history(void **state)
 	(void)state;
 	assert_int_equal(bld_image_init(&image, NULL, 0, "amd64", NULL), 0);
 	bld_image_record_step(&image, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
-	step = json_array_get(json_object_get(image.doc, "history"), 0);
+	step = json_array_get(json_object_get(image.oci_config, "history"), 0);
 	assert_non_null(step);
 	assert_string_equal(json_string_value(json_object_get(step, "created_by")), "COPY caf? /");
 	bld_image_fini(&image);

@@ -252,7 +252,7 @@ static struct bld_context *context_from_folder(char *folder)
 
 		SW_ASSERT(sw_read_file(paths[missing_indexes[i]], MAX_FILE_BYTES, &data, &n,
 				       NULL) == 0);
-		SW_ASSERT(bld_context_store_part(c, missing_indexes[i], data, n, true, NULL) == 0);
+		SW_ASSERT(bld_context_store_chunk(c, missing_indexes[i], data, n, true, NULL) == 0);
 	}
 	return c;
 }
@@ -275,7 +275,7 @@ static void record_image(const char *id)
 	struct img_image *image;
 	size_t config_len, manifest_len;
 
-	SW_ASSERT(img_store_get(fixture.store, id, &image, NULL) == 0 && image->local);
+	SW_ASSERT(img_store_get(fixture.store, id, &image, NULL) == 0 && image->built_or_loaded);
 	if (image->layer_dirs != NULL)
 		SW_ASSERT(symlink(image->layer_dirs[sw_strv_len(image->layer_dirs) - 1], "top") ==
 			  0);
@@ -326,7 +326,8 @@ static void run_build(const char *text, size_t text_len)
 		.n_secrets = has_option("secrets") ? SW_COUNT(secrets) : 0,
 		.network = option_value("network"),
 		.platform = option_value("platform"),
-		.epoch = has_option("no-epoch") ? IMG_KEEP_TIMESTAMPS : DEFAULT_SOURCE_DATE_EPOCH,
+		.source_date_epoch =
+			has_option("no-epoch") ? IMG_KEEP_TIMESTAMPS : DEFAULT_SOURCE_DATE_EPOCH,
 		.nano_cpus = (uint64_t)atoi(option_value("cpus")) * 1000000000};
 	sw_autofree char *id = NULL;
 	struct sw_error err = {0};
@@ -425,7 +426,7 @@ static void lock_cache(char *id)
 
 static void prune_pool(char *bytes)
 {
-	SW_ASSERT(bld_pool_prune(fixture.pool_dir, (uint64_t)atoi(bytes), NULL) == 0);
+	SW_ASSERT(bld_context_prune_pool(fixture.pool_dir, (uint64_t)atoi(bytes), NULL) == 0);
 }
 
 static void remove_leftovers(char *args)

@@ -171,7 +171,8 @@ static int run_command(const char *line)
 
 static int run_streaming_call(enum cli_method m, struct client_stream_ops ops, void *arg)
 {
-	return client_stream(client, m, ops.next != NULL ? NULL : &empty.base, &ops, arg, &error);
+	return client_call_streaming(client, m, ops.next != NULL ? NULL : &empty.base, &ops, arg,
+				     &error);
 }
 
 /* Replaces the client. `context` names a saved connection to a remote cluster, or is NULL. */
@@ -351,8 +352,8 @@ static void an_upload_half_closes_once_and_pauses_on_a_full_queue(void **state)
 static void stop_twice_on_tick(void *arg)
 {
 	++*(unsigned *)arg;
-	client_stop(client);
-	client_stop(client);
+	client_cancel_call(client);
+	client_cancel_call(client);
 }
 
 static void count_on_message(const ProtobufCMessage *m, void *arg)
@@ -405,7 +406,7 @@ static void missing_and_undecodable_replies_are_errors(void **state)
 			 SW_ENOTFOUND);
 	peer.reply = "objects: garbage";
 	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", &reply, &error), SW_ECORRUPT);
-	assert_null(client_kind_descriptor((Pb__Kind)1000));
+	assert_null(client_descriptor_for_kind((Pb__Kind)1000));
 	assert_false(
 		client_may_retry(MANAGER_METHOD_COUNT, &(struct sw_error){.code = SW_ENOTLEADER}));
 }

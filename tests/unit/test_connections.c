@@ -1,7 +1,7 @@
 // links: container
 /*
- * Tests the counting of queued and accepted connections, which reads the kernel's socket tables and
- * TCP counters.
+ * Tests the functions that count incoming TCP connections: those waiting for accept(), and the
+ * total so far. The counts come from the kernel's socket tables and TCP counters.
  */
 #include "base/mem.h"
 #include "runtime/container/connections.h"
@@ -35,7 +35,7 @@ static unsigned count_queued(const char *text)
 	return n;
 }
 
-static void accept_queues_are_added_up(void **state)
+static void the_lengths_of_all_accept_queues_are_summed(void **state)
 {
 	(void)state;
 	assert_int_equal(count_queued(HEADER SOCKET_LINE("0A", "00000000:00000000")), 0);
@@ -61,7 +61,7 @@ static void unexpected_text_counts_as_zero(void **state)
 	assert_int_equal(count_queued(HEADER "   0: 0B00007F:A1B2 00000000:0000 0A\n"), 0);
 }
 
-static uint64_t count_accepted(const char *text)
+static uint64_t count_total(const char *text)
 {
 	FILE *f = fmemopen((char *)text, strlen(text), "r");
 	uint64_t n = rt_parse_total_connection_count(f);
@@ -70,16 +70,16 @@ static uint64_t count_accepted(const char *text)
 	return n;
 }
 
-static void accepted_connections_are_counted(void **state)
+static void the_total_is_read_from_the_tcp_counters(void **state)
 {
 	(void)state;
 	assert_int_equal(
-		count_accepted("Ip: Forwarding DefaultTTL\nIp: 1 64\n"
-			       "Tcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens\n"
-			       "Tcp: 1 200 120000 -1 7 4711 0 0 1\nUdp: InDatagrams\nUdp: 3\n"),
+		count_total("Ip: Forwarding DefaultTTL\nIp: 1 64\n"
+			    "Tcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens\n"
+			    "Tcp: 1 200 120000 -1 7 4711 0 0 1\nUdp: InDatagrams\nUdp: 3\n"),
 		4711);
-	assert_int_equal(count_accepted("Tcp: 1 200 120000 -1 7\n"), 0);
-	assert_int_equal(count_accepted("\n"), 0);
+	assert_int_equal(count_total("Tcp: 1 200 120000 -1 7\n"), 0);
+	assert_int_equal(count_total("\n"), 0);
 }
 
 static void connections_to_ipv4_and_ipv6_listeners_are_counted(void **state)
@@ -113,10 +113,10 @@ static void connections_to_ipv4_and_ipv6_listeners_are_counted(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(accept_queues_are_added_up),
+		cmocka_unit_test(the_lengths_of_all_accept_queues_are_summed),
 		cmocka_unit_test(bytes_waiting_in_open_connections_do_not_count),
 		cmocka_unit_test(unexpected_text_counts_as_zero),
-		cmocka_unit_test(accepted_connections_are_counted),
+		cmocka_unit_test(the_total_is_read_from_the_tcp_counters),
 		cmocka_unit_test(connections_to_ipv4_and_ipv6_listeners_are_counted),
 	};
 

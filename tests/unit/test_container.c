@@ -211,8 +211,8 @@ static void operations_wait_while_their_queue_is_at_its_limit(void **state)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_null(rt_activity(second));
 	assert_null(rt_label(second, "task"));
-	assert_int_equal(rt_exit_of(second)->code, 128);
-	assert_string_equal(rt_exit_of(second)->reason, "no image missing on this node");
+	assert_int_equal(rt_exit_info(second)->code, 128);
+	assert_string_equal(rt_exit_info(second)->reason, "no image missing on this node");
 	assert_int_equal(rt_kill(second, 0, NULL), SW_EPRECOND);
 }
 

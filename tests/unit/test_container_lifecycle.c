@@ -64,7 +64,7 @@ static void run_until(bool *flag)
 
 static void container_on_exit(struct rt_container *c, const struct rt_exit *e, void *ctx)
 {
-	SW_ASSERT(ctx == agent && rt_ctx(c) == NULL && e->code == rt_exit_of(c)->code);
+	SW_ASSERT(ctx == agent && rt_ctx(c) == NULL && e->code == rt_exit_info(c)->code);
 	rt_set_ctx(c, c); /* A non-NULL context tells do_wait that the exit has been reported. */
 }
 
@@ -236,7 +236,7 @@ static void do_kill(char *args)
  */
 static void do_wait(char *args)
 {
-	const struct rt_exit *e = rt_exit_of(container);
+	const struct rt_exit *e = rt_exit_info(container);
 	const char *initial_activity = rt_activity(container);
 
 	(void)args;

@@ -107,13 +107,14 @@ static void identical_files_are_requested_only_once(void **state)
 	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_find_missing(c, &missing, &missing_bytes), 1);
 	assert_int_equal(missing_bytes, 4);
-	assert_int_equal(bld_context_store_part(c, missing[0], "sam", 3, true, &err), SW_ECONFLICT);
-	assert_int_equal(bld_context_store_part(c, missing[0], "sane", 4, true, &err),
+	assert_int_equal(bld_context_store_chunk(c, missing[0], "sam", 3, true, &err),
 			 SW_ECONFLICT);
-	assert_int_equal(bld_context_store_part(c, missing[0], "same!", 5, false, &err),
+	assert_int_equal(bld_context_store_chunk(c, missing[0], "sane", 4, true, &err),
 			 SW_ECONFLICT);
-	assert_int_equal(bld_context_store_part(c, missing[0], "sa", 2, false, &err), 0);
-	assert_int_equal(bld_context_store_part(c, missing[0], "me", 2, true, &err), 0);
+	assert_int_equal(bld_context_store_chunk(c, missing[0], "same!", 5, false, &err),
+			 SW_ECONFLICT);
+	assert_int_equal(bld_context_store_chunk(c, missing[0], "sa", 2, false, &err), 0);
+	assert_int_equal(bld_context_store_chunk(c, missing[0], "me", 2, true, &err), 0);
 	assert_int_equal(bld_context_find_missing(c, &still_missing, &missing_bytes), 0);
 	assert_int_equal(missing_bytes, 0);
 	bld_context_free(c);
@@ -178,18 +179,18 @@ static void content_is_identified_by_digest_mode_and_size(void **state)
 	assert_int_equal(add_file(c, "d", "one", &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(count_missing(c), 3);
-	assert_int_equal(bld_context_store_part(c, 0, "one", 3, true, &err), 0);
+	assert_int_equal(bld_context_store_chunk(c, 0, "one", 3, true, &err), 0);
 	assert_int_equal(count_missing(c), 2);
 	assert_int_equal(truncate(path, 2), 0);
 	assert_int_equal(count_missing(c), 3);
-	assert_int_equal(bld_context_store_part(c, 4, "one", 3, true, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_chunk(c, 4, "one", 3, true, &err), SW_EINVAL);
 	assert_int_equal(unlink(path) ?: mkdir(path, 0700), 0);
-	assert_true(bld_context_store_part(c, 0, "one", 3, true, &err) < 0);
+	assert_true(bld_context_store_chunk(c, 0, "one", 3, true, &err) < 0);
 	assert_non_null(strstr(err.msg, "store a file from the build context"));
 	bld_context_free(c);
 }
 
-/* Content used in the last ten minutes is never pruned, so the newest file is always kept. */
+/* Pruning spares anything that was used in the last ten minutes, so file "e" is always kept. */
 static void pruning_removes_the_least_recently_used_content(void **state)
 {
 	static const struct {
@@ -206,18 +207,18 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
+	assert_int_equal(bld_context_prune_pool(dir, 0, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(files); i++)
 		assert_int_equal(add_file(c, files[i].text, files[i].text, &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
 	for (uint32_t i = 0; i < SW_COUNT(files); i++) {
 		sw_autofree char *path = content_path(dir, files[i].text);
 
-		assert_int_equal(bld_context_store_part(c, i, files[i].text, 1, true, &err), 0);
+		assert_int_equal(bld_context_store_chunk(c, i, files[i].text, 1, true, &err), 0);
 		set_age(path, files[i].age_s);
 	}
 	for (size_t k = 0; k < SW_COUNT(rows); k++) {
-		assert_int_equal(bld_pool_prune(dir, rows[k].keep_bytes, &err), 0);
+		assert_int_equal(bld_context_prune_pool(dir, rows[k].keep_bytes, &err), 0);
 		for (size_t i = 0; i < SW_COUNT(files); i++) {
 			sw_autofree char *path = content_path(dir, files[i].text);
 
@@ -228,7 +229,7 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	/* Content that a build finds in the pool counts as used. */
 	set_age(newest_path, 1000);
 	assert_int_equal(count_missing(c), 4);
-	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
+	assert_int_equal(bld_context_prune_pool(dir, 0, &err), 0);
 	assert_true(sw_path_exists(newest_path));
 	bld_context_free(c);
 }
@@ -257,7 +258,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_string_equal(err.msg, "the context has no file a/b");
 	assert_true(bld_context_ensure_tree(c, store, &tree, &err) < 0);
 	assert_non_null(strstr(err.msg, "create a hard link for a/b/c/file"));
-	assert_int_equal(bld_context_store_part(c, 0, "x", 1, true, &err), 0);
+	assert_int_equal(bld_context_store_chunk(c, 0, "x", 1, true, &err), 0);
 	set_age(pooled_file, 1000);
 	assert_int_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
 	assert_int_equal(bld_context_ensure_tree(c, store, &tree_again, &err), 0);
@@ -265,7 +266,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	folder = sw_asprintf("%s/a/b", tree);
 	assert_int_equal(stat(folder, &st), 0);
 	assert_int_equal(st.st_mode, S_IFDIR | 01770);
-	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
+	assert_int_equal(bld_context_prune_pool(dir, 0, &err), 0);
 	assert_true(sw_path_exists(pooled_file));
 	bld_context_free(c);
 	assert_false(sw_path_exists(folder));
@@ -321,13 +322,13 @@ static void the_total_length_of_paths_is_bounded(void **state)
 	(void)state;
 	memset(path, 'a', sizeof path - 1);
 	path[sizeof path - 1] = 0;
-	while (n <= BLD_CONTEXT_PATH_QUOTA / BLD_CONTEXT_PATH_MAX &&
+	while (n <= BLD_CONTEXT_PATH_BYTES_QUOTA / BLD_CONTEXT_PATH_MAX &&
 	       bld_context_add(c, path, S_IFDIR | 0755, 0, 0, "", "", &err) == 0)
 		n++;
-	assert_int_equal(n, BLD_CONTEXT_PATH_QUOTA / BLD_CONTEXT_PATH_MAX);
+	assert_int_equal(n, BLD_CONTEXT_PATH_BYTES_QUOTA / BLD_CONTEXT_PATH_MAX);
 	assert_int_equal(err.code, SW_ETOOBIG);
 	/* A link's target counts too, and a total exactly at the limit is allowed. */
-	path[BLD_CONTEXT_PATH_QUOTA % BLD_CONTEXT_PATH_MAX] = 0;
+	path[BLD_CONTEXT_PATH_BYTES_QUOTA % BLD_CONTEXT_PATH_MAX] = 0;
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path, &err), SW_ETOOBIG);
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path + 1, &err), 0);
 	bld_context_free(c);
@@ -396,12 +397,12 @@ static void malformed_entries_and_uploads_are_refused(void **state)
 	assert_int_equal(add_file(c, "a", "aa", &err), 0);
 	assert_int_equal(add_file(c, "b", "bb", &err), 0);
 	add_folders(c, 0, 1);
-	assert_int_equal(bld_context_store_part(c, 0, "a", 1, false, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_chunk(c, 0, "a", 1, false, &err), SW_EINVAL);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
-	assert_int_equal(bld_context_store_part(c, 2, "a", 1, false, &err), SW_EINVAL);
-	assert_int_equal(bld_context_store_part(c, 3, "a", 1, false, &err), SW_EINVAL);
-	assert_int_equal(bld_context_store_part(c, 0, "a", 1, false, &err), 0);
-	assert_int_equal(bld_context_store_part(c, 1, "b", 1, false, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_chunk(c, 2, "a", 1, false, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_chunk(c, 3, "a", 1, false, &err), SW_EINVAL);
+	assert_int_equal(bld_context_store_chunk(c, 0, "a", 1, false, &err), 0);
+	assert_int_equal(bld_context_store_chunk(c, 1, "b", 1, false, &err), SW_EINVAL);
 	bld_context_free(c);
 }
 
@@ -414,7 +415,7 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 	(void)state;
 	assert_int_equal(add_file(c, "a", "unfinished file", &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
-	assert_int_equal(bld_context_store_part(c, 0, "unfinished", 10, false, &err), 0);
+	assert_int_equal(bld_context_store_chunk(c, 0, "unfinished", 10, false, &err), 0);
 	bld_context_free(c);
 	assert_int_equal(system(check_command), 0);
 }
@@ -450,7 +451,7 @@ static void compute_digest(const struct digest_input *in, const char *pattern, c
 	bld_context_free(c);
 }
 
-static void a_digest_covers_names_modes_contents_and_link_targets(void **state)
+static void a_digest_depends_on_names_modes_contents_and_link_targets(void **state)
 {
 	static const struct digest_input original = {"d", "f", 0644, "x", "t", "1"};
 	static const struct {
@@ -479,7 +480,7 @@ static void a_digest_covers_names_modes_contents_and_link_targets(void **state)
 }
 
 /* The digest of a symlink would not reflect changes to the file that it points to. */
-static void a_path_that_names_or_crosses_a_symlink_has_no_digest(void **state)
+static void a_path_to_or_through_a_symlink_has_no_digest(void **state)
 {
 	static const struct {
 		const char *pattern;
@@ -520,8 +521,8 @@ int main(void)
 		cmocka_unit_test(the_number_of_entries_is_bounded_across_all_contexts),
 		cmocka_unit_test(the_total_length_of_paths_is_bounded),
 		cmocka_unit_test(the_digest_of_a_folder_depends_on_its_own_files_only),
-		cmocka_unit_test(a_digest_covers_names_modes_contents_and_link_targets),
-		cmocka_unit_test(a_path_that_names_or_crosses_a_symlink_has_no_digest),
+		cmocka_unit_test(a_digest_depends_on_names_modes_contents_and_link_targets),
+		cmocka_unit_test(a_path_to_or_through_a_symlink_has_no_digest),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -17,7 +17,7 @@ static void redeploying_the_same_stack_changes_nothing(void **state)
 	uint64_t log_index_before;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	log_index_before = w->log_index;
 	reply = deploy_and_get_reply(w, new_stack("web:1", "k1"));
 	assert_false(reply->changed);
@@ -33,15 +33,15 @@ static void a_changed_secret_updates_only_services_that_use_it(void **state)
 	uint64_t web_revision_id, db_revision_id, secret_id;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	web_revision_id = find_service(w, "shop_web")->revision_id;
 	db_revision_id = find_service(w, "shop_db")->revision_id;
 	secret_id = find_secret(w, "shop_key")->id;
-	deploy_ok(w, new_stack("web:1", "k2"));
+	deploy_successfully(w, new_stack("web:1", "k2"));
 	assert_true(find_service(w, "shop_web")->revision_id != web_revision_id);
 	assert_true(find_service(w, "shop_db")->revision_id == db_revision_id);
 	assert_true(find_secret(w, "shop_key")->id != secret_id);
-	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
+	assert_true(secret_data_equals(find_secret(w, "shop_key"), "k2"));
 	/*
 	 * The deploy creates no intermediate revision, so a rollback would restore the original
 	 * one.
@@ -60,20 +60,20 @@ static void a_rollback_restores_images_and_secrets(void **state)
 	Pb__StackApplyReply *reply = new_stack_apply_reply();
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	run_until_idle(w);
-	deploy_ok(w, new_stack("web:2", "k2"));
+	deploy_successfully(w, new_stack("web:2", "k2"));
 	run_until_idle(w);
 	request.ref = (char *)"shop";
 	assert_int_equal(handle_request(w, ctl_tx_for_stack_rollback, &request, reply), 0);
 	assert_int_equal(reply->generation, 3);
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
-	assert_true(has_content(find_secret(w, "shop_key"), "k1"));
+	assert_true(secret_data_equals(find_secret(w, "shop_key"), "k1"));
 	msg_free(&reply->base);
 	reply = new_stack_apply_reply();
 	request.generation = 2;
 	assert_int_equal(handle_request(w, ctl_tx_for_stack_rollback, &request, reply), 0);
-	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
+	assert_true(secret_data_equals(find_secret(w, "shop_key"), "k2"));
 	assert_int_equal(reply->generation, 4);
 	msg_free(&reply->base);
 	reply = new_stack_apply_reply();
@@ -94,9 +94,9 @@ static void a_rollback_skips_generations_that_failed(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k"));
-	deploy_ok(w, new_stack("web:2", "k"));
-	deploy_ok(w, new_stack("web:3", "k"));
+	deploy_successfully(w, new_stack("web:1", "k"));
+	deploy_successfully(w, new_stack("web:2", "k"));
+	deploy_successfully(w, new_stack("web:3", "k"));
 	tx = store_tx_new(w->store, w->now_ms);
 	for (const struct store_object *object;
 	     (object = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
@@ -122,7 +122,7 @@ static void old_generations_are_removed(void **state)
 		char secret_data[16];
 
 		snprintf(secret_data, sizeof secret_data, "key%d", i);
-		deploy_ok(w, new_stack("web:1", secret_data));
+		deploy_successfully(w, new_stack("web:1", secret_data));
 		run_until_idle(w);
 	}
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_STACK_GENERATION), 10);
@@ -160,7 +160,7 @@ static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 	uint64_t log_index_before;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	run_until_idle(w);
 	log_index_before = w->log_index;
 	spec = new_stack("web:2", "k2");
@@ -257,14 +257,14 @@ static void a_placement_change_keeps_the_revision_family(void **state)
 	uint64_t first_revision_id;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	first_revision_id = find_service(w, "shop_db")->revision_id;
 	spec = new_stack("web:1", "k1");
 	spec->services[1]->task->placement = sw_new(Pb__Placement);
 	pb__placement__init(spec->services[1]->task->placement);
 	msg_add_str(&spec->services[1]->task->placement->constraints,
 		    &spec->services[1]->task->placement->n_constraints, "node.role==worker");
-	deploy_ok(w, spec);
+	deploy_successfully(w, spec);
 	assert_true(find_service(w, "shop_db")->revision_id != first_revision_id);
 	assert_true(store_revision(w->store, find_service(w, "shop_db")->revision_id)->family_id ==
 		    first_revision_id);
@@ -279,19 +279,19 @@ static void changing_a_secret_updates_services_but_relabelling_it_does_not(void 
 	uint64_t web_revision_id, secret_id;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	web_revision_id = find_service(w, "shop_web")->revision_id;
 	secret_id = find_secret(w, "shop_key")->id;
 	request.ref = (char *)"shop_key";
 	request.spec = new_secret("", "");
 	msg_kv_set(&request.spec->labels, &request.spec->n_labels, "a", "b");
 	assert_int_equal(handle_request(w, ctl_tx_for_secret_update, &request, &reply), 0);
-	assert_true(reply.id == secret_id && has_content(find_secret(w, "shop_key"), "k1"));
+	assert_true(reply.id == secret_id && secret_data_equals(find_secret(w, "shop_key"), "k1"));
 	assert_true(find_service(w, "shop_web")->revision_id == web_revision_id);
 	msg_free(&request.spec->base);
 	request.spec = new_secret("", "k9");
 	assert_int_equal(handle_request(w, ctl_tx_for_secret_update, &request, &reply), 0);
-	assert_true(reply.id != secret_id && has_content(find_secret(w, "shop_key"), "k9"));
+	assert_true(reply.id != secret_id && secret_data_equals(find_secret(w, "shop_key"), "k9"));
 	assert_true(find_service(w, "shop_web")->revision_id != web_revision_id);
 	assert_true(find_service(w, "shop_web")->spec->task->container->secrets[0]->object_id ==
 		    reply.id);
@@ -315,7 +315,7 @@ static void unused_old_versions_of_a_secret_are_removed(void **state)
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_SECRET), 2);
 	run_until_idle(w);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_SECRET), 1);
-	assert_true(has_content(find_secret(w, "key"), "new"));
+	assert_true(secret_data_equals(find_secret(w, "key"), "new"));
 	world_free(w);
 }
 
@@ -327,9 +327,9 @@ static void scaling_during_an_update_keeps_the_rollback_target(void **state)
 	uint64_t first_revision_id;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	first_revision_id = find_service(w, "shop_web")->revision_id;
-	deploy_ok(w, new_stack("web:2", "k1"));
+	deploy_successfully(w, new_stack("web:2", "k1"));
 	request.ref = (char *)"shop_web";
 	request.replicas = 5;
 	assert_int_equal(handle_request(w, ctl_tx_for_service_scale, &request, &reply), 0);
@@ -347,8 +347,8 @@ static void a_rollback_cannot_be_rolled_back(void **state)
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
-	deploy_ok(w, new_stack("web:2", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:2", "k1"));
 	request.id = find_service(w, "shop_web")->id;
 	request.rollback = true;
 	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &request, &reply), 0);
@@ -373,9 +373,9 @@ static void a_rollback_keeps_the_tasks_that_were_not_updated(void **state)
 	uint64_t first_revision_id;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	first_revision_id = find_service(w, "shop_web")->revision_id;
-	deploy_ok(w, new_stack("web:2", "k1"));
+	deploy_successfully(w, new_stack("web:2", "k1"));
 	request.id = find_service(w, "shop_web")->id;
 	request.rollback = true;
 	assert_int_equal(handle_request(w, ctl_tx_for_service_update, &request, &reply), 0);
@@ -395,7 +395,7 @@ static void a_rollback_cannot_claim_a_port_that_is_in_use(void **state)
 		Pb__StackSpec *spec = new_stack("web:1", "k1");
 
 		publish_port(spec->services[i], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-		deploy_ok(w, spec);
+		deploy_successfully(w, spec);
 		run_until_idle(w);
 	}
 	request.id = find_service(w, "shop_web")->id;
@@ -418,7 +418,7 @@ static void a_plan_shows_reordered_arguments(void **state)
 		msg_add_str(&c->command, &c->n_command, i == 0 ? "a" : "b");
 		msg_add_str(&c->command, &c->n_command, i == 0 ? "b" : "a");
 	}
-	deploy_ok(w, specs[0]);
+	deploy_successfully(w, specs[0]);
 	assert_int_equal(try_deploy(w, specs[1], /* prune */ false, /* dry_run */ true, reply), 0);
 	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.command: reordered"));

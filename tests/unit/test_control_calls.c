@@ -331,7 +331,7 @@ static void start_manager(const char *transcript_name)
 				  .get_last_entry = fake_last_entry,
 				  .recover = fake_recover,
 				  .read_barrier = fake_read_barrier,
-				  .find_zone = fake_find_zone,
+				  .find_time_zone = fake_find_zone,
 				  .loop = &fixture.loop,
 				  .proposer = {fake_propose, fake_wall_ms, &fixture.rand, NULL}};
 	struct rpc_tls *tls = new_tls_credentials("1node10000000", PKI_OU_MANAGER);
@@ -381,7 +381,7 @@ static void stop_manager(void)
 	fixture.n_handles_closed = 0;
 	rpc_server_close(fixture.manager_server, 0, handle_on_closed, NULL);
 	run_until_handles_closed(1);
-	control_free(fixture.control, handle_on_closed, NULL);
+	control_close(fixture.control, handle_on_closed, NULL);
 	run_until_handles_closed(2);
 	leader_free(leader);
 	store_free(fixture.store);
@@ -626,9 +626,9 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	if (e->action == PB__WATCH_EVENT__ACTION__SYNC)
 		rpc_stream_cancel(s);
 	else if (e->action == PB__WATCH_EVENT__ACTION__PUT)
-		assert_null(omap_set(&mirror->ids, omap_id(e->id), mirror));
+		assert_null(omap_set(&mirror->ids, omap_id_key(e->id), mirror));
 	else
-		assert_non_null(omap_remove(&mirror->ids, omap_id(e->id)));
+		assert_non_null(omap_remove(&mirror->ids, omap_id_key(e->id)));
 	/*
 	 * Watch begins by sending a snapshot of the existing events. While it does so, add and
 	 * remove events at both ends of the ID range. The low IDs have already been sent, and the
@@ -664,7 +664,7 @@ static void a_watch_snapshot_larger_than_the_send_queue_arrives_intact(void **st
 	stop_manager();
 	assert_int_equal(omap_count(&mirror.ids), N_EVENTS - 1);
 	for (uint64_t id = 1; id <= N_EVENTS + 1; id++)
-		assert_int_equal(omap_has(&mirror.ids, omap_id(id)), id != 2 && id != N_EVENTS);
+		assert_int_equal(omap_has(&mirror.ids, omap_id_key(id)), id != 2 && id != N_EVENTS);
 	omap_fini(&mirror.ids);
 }
 

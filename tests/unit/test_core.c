@@ -186,7 +186,8 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 }
 
 /*
- * S5: the follower must not take over in the current term, which may already have had a leader.
+ * S5: the follower must not become the leader of the current term, because that term may already
+ * have had one.
  */
 static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **state)
 {
@@ -254,8 +255,8 @@ static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state
 }
 
 /*
- * S5: the newest configuration, whether it is in the log or in the snapshot, determines whether we
- * are the sole voter.
+ * S5: the newest configuration determines whether we are the sole voter. It may be in the log or in
+ * the snapshot.
  */
 static void a_sole_voter_starts_in_a_new_term(void **state)
 {
@@ -390,7 +391,7 @@ static void advance_with_two_followers(uint64_t ms)
 /*
  * S7: if removing one dead voter required an answer from the other, neither could ever be removed.
  */
-static void two_dead_voters_do_not_block_each_others_removal(void **state)
+static void two_dead_voters_can_be_removed_one_after_the_other(void **state)
 {
 	uint64_t last_index;
 
@@ -451,7 +452,7 @@ static void the_number_of_members_is_bounded(void **state)
 }
 
 /* S7: a leader never removes itself from the cluster; it hands over leadership first. */
-static void a_leader_hands_over_before_it_leaves(void **state)
+static void a_leader_transfers_leadership_before_it_leaves(void **state)
 {
 	uint64_t last_index;
 
@@ -602,7 +603,7 @@ static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 	assert_true(entry_was_sent(last_index + 1));
 }
 
-/* S13: a delayed or duplicated rejection may date from before the follower caught up. */
+/* S13: a delayed or duplicated rejection may arrive after the follower has caught up. */
 static void a_late_rejection_does_not_stop_replication(void **state)
 {
 	struct consensus_frame f;
@@ -613,7 +614,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	become_leader(2);
 	last_index = consensus_core_last_index(w.core);
 	receive_ack(3, last_index);
-	/* Member 3 stops answering, so we send it new entries only along with heartbeats. */
+	/* Member 3 stops answering, so it gets new entries only when a heartbeat is due. */
 	advance_with_acks(2, 1000);
 	receive_rejection(3, last_index, 1);
 	propose();
@@ -674,12 +675,12 @@ int main(void)
 		cmocka_unit_test_teardown(terms_never_decrease_in_a_log, teardown),
 		cmocka_unit_test_teardown(membership_changes_wait_until_all_voters_are_up_to_date,
 					  teardown),
-		cmocka_unit_test_teardown(two_dead_voters_do_not_block_each_others_removal,
+		cmocka_unit_test_teardown(two_dead_voters_can_be_removed_one_after_the_other,
 					  teardown),
 		cmocka_unit_test_teardown(
 			a_configuration_inside_a_batch_does_not_block_the_next_change, teardown),
 		cmocka_unit_test_teardown(the_number_of_members_is_bounded, teardown),
-		cmocka_unit_test_teardown(a_leader_hands_over_before_it_leaves, teardown),
+		cmocka_unit_test_teardown(a_leader_transfers_leadership_before_it_leaves, teardown),
 		cmocka_unit_test_teardown(only_one_snapshot_is_sent_at_a_time, teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_was_lost_is_sent_again, teardown),
 		cmocka_unit_test_teardown(an_entry_is_sent_at_once_after_an_idle_period, teardown),

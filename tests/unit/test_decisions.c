@@ -60,7 +60,7 @@ static uint64_t parse_id(char **args)
 {
 	const char *word = transcript_next_word(args);
 
-	return *word == '@' ? fixture.generated_ids[atoi(word + 1) - 1] : msg_text_id(word);
+	return *word == '@' ? fixture.generated_ids[atoi(word + 1) - 1] : msg_text_parse_id(word);
 }
 
 static int parse_enum(const ProtobufCEnumDescriptor *d, const char *prefix, const char *word)
@@ -108,7 +108,8 @@ static void show(const char *s)
 		uint64_t value;
 
 		if (n == SW_ID_LEN && strspn(word, "0") > 4)
-			sw_buf_add_str(&b, word + strspn(word, "0") - (msg_text_id(word) == 0));
+			sw_buf_add_str(&b,
+				       word + strspn(word, "0") - (msg_text_parse_id(word) == 0));
 		else if (sw_id_parse(word, &value))
 			sw_buf_addf(&b, "@%u", generated_id_number(value));
 		else if (sw_parse_u64(word, UINT32_MAX, &value) && value >> 24 == 10)
@@ -194,7 +195,7 @@ static void format_change(Pb__Kind kind, const struct store_object *old,
 			    enum_short_name(&pb__task_state__descriptor, t->desired));
 		msg_text_edit(after, "-service_id -revision_id -slot -node_id -state -desired");
 	}
-	msg_text_append_edit(before, after, out);
+	msg_text_append_diff(before, after, out);
 	sw_buf_add_char(out, '\n');
 }
 
@@ -266,7 +267,7 @@ static void write_service(char *args, bool is_update)
 {
 	const char *name = transcript_next_word(&args);
 	struct store_tx *tx = begin_tx();
-	Pb__Service *s = edit_or_create(tx, PB__KIND__KIND_SERVICE, msg_text_id(name));
+	Pb__Service *s = edit_or_create(tx, PB__KIND__KIND_SERVICE, msg_text_parse_id(name));
 
 	if (s->spec == NULL) {
 		msg_text_edit(s, "spec { replicas: 1 task { container { } } }");
@@ -333,11 +334,11 @@ static void run_until_idle(void)
 
 	for (struct store_iter it = {0};
 	     (node = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (!omap_has(&fixture.silent_nodes, omap_id(node->id)))
+		if (!omap_has(&fixture.silent_nodes, omap_id_key(node->id)))
 			leader_record_heartbeat(fixture.leader, node->id, fixture.now_ms);
-	for (int i = 0;
-	     leader_has_work(fixture.leader) ||
-	     leader_ms_until_due(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms) == 0;
+	for (int i = 0; leader_has_work(fixture.leader) ||
+			leader_ms_until_next_pass(fixture.leader, (int64_t)fixture.now_ms,
+						  fixture.now_ms) == 0;
 	     i++) {
 		struct store_tx *tx = leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
 							  fixture.now_ms);
@@ -369,8 +370,8 @@ static void do_run(char *args)
 		}
 		if (fixture.now_ms == end_ms)
 			break;
-		wait_ms = leader_ms_until_due(fixture.leader, (int64_t)fixture.now_ms,
-					      fixture.now_ms);
+		wait_ms = leader_ms_until_next_pass(fixture.leader, (int64_t)fixture.now_ms,
+						    fixture.now_ms);
 		fixture.now_ms = wait_ms > 0 && wait_ms < end_ms - fixture.now_ms
 					 ? fixture.now_ms + wait_ms
 					 : end_ms;
@@ -454,8 +455,8 @@ static void do_limit_rows(char *args)
 		leader_finish_pass(fixture.leader, SW_ETOOBIG);
 		assert_null(leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
 						fixture.now_ms));
-		fixture.now_ms += leader_ms_until_due(fixture.leader, (int64_t)fixture.now_ms,
-						      fixture.now_ms);
+		fixture.now_ms += leader_ms_until_next_pass(fixture.leader, (int64_t)fixture.now_ms,
+							    fixture.now_ms);
 	}
 	fixture.now_ms = START_MS + 10000; /* a fixed time, because the back-off is random */
 }
@@ -471,7 +472,7 @@ static void do_pass(char *args)
 }
 
 /* The only time zone is "East", which is an hour ahead of UTC. */
-static const struct sw_zone *find_zone(void *arg, const char *name)
+static const struct sw_zone *find_time_zone(void *arg, const char *name)
 {
 	/* A zone file (TZif) has two blocks. This block defines a single UTC offset. */
 	static const uint8_t block[51] = {
@@ -560,8 +561,9 @@ static void do_check_service(char *args)
 	struct sw_error err;
 
 	msg_set_str(&s->name, name);
-	if (allocator_check_ports(a, tx, msg_text_id(name), s->ports, s->n_ports, &err) != 0 ||
-	    allocator_check_fixed_addresses(a, tx, msg_text_id(name), s, &err) != 0)
+	if (allocator_check_ports(a, tx, msg_text_parse_id(name), s->ports, s->n_ports, &err) !=
+		    0 ||
+	    allocator_check_fixed_addresses(a, tx, msg_text_parse_id(name), s, &err) != 0)
 		show_and_free(
 			sw_asprintf("%s%s", err.code == SW_EUNAVAIL ? "for now: " : "", err.msg));
 	store_tx_free(tx);
@@ -605,7 +607,7 @@ static void do_check_event_names(char *args)
 	struct sw_error err;
 
 	while (*args != 0)
-		if (events_check_kind_and_action(transcript_next_word(&args), &err) != 0)
+		if (events_validate_name(transcript_next_word(&args), &err) != 0)
 			show(err.msg);
 }
 
@@ -645,12 +647,12 @@ static void do_describe(char *args)
 
 static void do_silence(char *args)
 {
-	omap_set(&fixture.silent_nodes, omap_id(parse_id(&args)), &fixture);
+	omap_set(&fixture.silent_nodes, omap_id_key(parse_id(&args)), &fixture);
 }
 
 static void do_revive(char *args)
 {
-	omap_remove(&fixture.silent_nodes, omap_id(parse_id(&args)));
+	omap_remove(&fixture.silent_nodes, omap_id_key(parse_id(&args)));
 }
 
 static void do_refuse_connection(char *args)
@@ -676,7 +678,7 @@ static void do_mark_applied(char *args)
 
 static void session_on_wake(void *arg, uint64_t node_id)
 {
-	omap_set(arg, omap_id(node_id), arg);
+	omap_set(arg, omap_id_key(node_id), arg);
 }
 
 static void do_attach(char *args)
@@ -736,7 +738,7 @@ static void do_send(char *args)
 	for (uint64_t node_id = 0;
 	     (node_id = assigner_next_node(fixture.assigner, node_id)) != 0;) {
 		bool has_messages =
-			omap_remove(&fixture.nodes_with_messages, omap_id(node_id)) != NULL;
+			omap_remove(&fixture.nodes_with_messages, omap_id_key(node_id)) != NULL;
 
 		for (Pb__Assignments *m;
 		     has_messages &&
@@ -776,7 +778,7 @@ static void do_begin_case(char *args)
 	fixture.now_ms = START_MS;
 	fixture.store = store_new();
 	fixture.leader = leader_new(fixture.store, 1);
-	leader_set_time_zone_source(fixture.leader, find_zone, &fixture.zone);
+	leader_set_time_zone_source(fixture.leader, find_time_zone, &fixture.zone);
 	fixture.assigner = assigner_new(fixture.store);
 	assigner_set_wake_callback(fixture.assigner, session_on_wake, &fixture.nodes_with_messages);
 	sw_rand_init(&fixture.rand, 2);
@@ -791,7 +793,8 @@ static void do_begin_case(char *args)
 				    "resources { nano_cpus: 100 memory: 100 } }",
 				    i, i, i);
 
-		msg_text_edit(edit_or_create(tx, PB__KIND__KIND_NODE, msg_text_id("n0") + i), text);
+		msg_text_edit(edit_or_create(tx, PB__KIND__KIND_NODE, msg_text_parse_id("n0") + i),
+			      text);
 	}
 	commit(tx);
 	leader_begin_term(fixture.leader, fixture.now_ms);

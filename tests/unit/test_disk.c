@@ -119,11 +119,11 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	while (fake_disk.n_changes == 0) /* the callback runs after a disk usage scan */
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(fake_disk.reported_full);
-	assert_string_equal(disk_problem(disk), "the disk of node n1 is full");
+	assert_string_equal(disk_full_message(disk), "the disk of node n1 is full");
 	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB - 1), 1);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB), 2);
 	assert_false(fake_disk.reported_full);
-	assert_null(disk_problem(disk));
+	assert_null(disk_full_message(disk));
 	vol_store_close(env.volumes);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
@@ -173,7 +173,7 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 		fake_disk.n_changes = 0;
 		while (set_free_space_and_count_changes(&loop, 9 * MB) == 0)
 			continue;
-		assert_non_null(strstr(disk_problem(disk), rows[i][1]));
+		assert_non_null(strstr(disk_full_message(disk), rows[i][1]));
 		assert_int_equal(set_free_space_and_count_changes(&loop, 19 * MB), 1);
 		assert_int_equal(set_free_space_and_count_changes(&loop, 20 * MB), 2);
 		unlink(file);

@@ -2,8 +2,9 @@
 // with: lib/msg_text.c
 /*
  * Tests the dispatcher's session with one agent, over a real connection. The dispatcher is the part
- * of a manager that sends agents their tasks (assignments). It also reports the agents' heartbeats
- * and task statuses to the leader. The tests also cover size limits and the end of the session.
+ * of a manager that sends assignments (tasks and the data they need) to agents. It also reports the
+ * agents' heartbeats and task statuses to the leader. The tests also cover size limits and the end
+ * of the session.
  *
  * To trigger new assignments, a test changes the registry credentials that the agent's task needs.
  * The credentials consist of one repeated letter. Each change uses a different letter, so that the
@@ -34,9 +35,9 @@ static const char node_id_text[] = "0000000000abc";
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_refcount refcount; /* waits for `timeout` and `answer_later` to close */
+	struct sw_refcount refcount; /* held by `timeout` and `deferred_answer` until closed */
 	struct sw_timer timeout;
-	struct sw_deferred answer_later; /* delivers the fake leader's answer to a report */
+	struct sw_deferred deferred_answer; /* delivers the fake leader's answer to a report */
 	struct store *store;
 	struct dispatcher *dispatcher;
 	struct rpc_server *server;
@@ -72,9 +73,9 @@ static void test_on_timeout(struct sw_timer *t)
 	abort();
 }
 
-static void leader_on_answer_due(struct sw_deferred *l)
+static void leader_on_answer_due(struct sw_deferred *d)
 {
-	struct fixture *f = container_of(l, struct fixture, answer_later);
+	struct fixture *f = container_of(d, struct fixture, deferred_answer);
 
 	f->n_reports++;
 	f->report_cb(f->report_arg,
@@ -83,8 +84,8 @@ static void leader_on_answer_due(struct sw_deferred *l)
 	f->current_report_fails = false;
 }
 
-static void fake_report(void *arg, const Pb__StatusBatch *batch,
-			void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg)
+static void fake_send_reports(void *arg, const Pb__StatusBatch *batch,
+			      void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg)
 {
 	struct fixture *f = arg;
 	size_t n = protobuf_c_message_get_packed_size(&batch->base);
@@ -99,7 +100,7 @@ static void fake_report(void *arg, const Pb__StatusBatch *batch,
 	msg_text_append(&batch->base, &f->leader_log);
 	f->report_cb = cb;
 	f->report_arg = cb_arg;
-	sw_deferred_schedule(&f->answer_later);
+	sw_deferred_schedule(&f->deferred_answer);
 }
 
 static char **stub_manager_addresses(void *arg)
@@ -129,7 +130,7 @@ static void add_cluster_and_node(struct fixture *f, struct store_tx *tx)
 }
 
 /*
- * Stores registry credentials that consist of `n` copies of `letter`.
+ * Stores `n` copies of `letter` as the registry credentials.
  */
 static void store_credentials(struct fixture *f, char letter, size_t n)
 {
@@ -210,7 +211,7 @@ static void start_dispatcher(struct fixture *f)
 {
 	const struct dispatcher_env env = {.store = f->store,
 					   .loop = &f->loop,
-					   .send_reports = fake_report,
+					   .send_reports = fake_send_reports,
 					   .get_manager_addresses = stub_manager_addresses,
 					   .arg = f};
 	struct rpc_method_table tables[2] = {{dispatcher_methods, NULL}, {0}};
@@ -266,7 +267,7 @@ static int setup(void **state)
 	assert_int_equal(uv_loop_init(&f->loop), 0);
 	sw_timer_init(&f->timeout, &f->loop, &f->refcount, test_on_timeout);
 	sw_timer_set(&f->timeout, TIMEOUT_MS);
-	sw_deferred_init(&f->answer_later, &f->loop, &f->refcount, leader_on_answer_due);
+	sw_deferred_init(&f->deferred_answer, &f->loop, &f->refcount, leader_on_answer_due);
 	assert_int_equal(pki_new_root("cluster1", &f->ca_cert, &f->ca_key, &err), 0);
 	f->store = store_new();
 	tx = store_tx_new(f->store, 1);
@@ -300,7 +301,7 @@ static int teardown(void **state)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	rpc_channel_close(f->channel, NULL, NULL);
 	rpc_server_close(f->server, 0, NULL, NULL);
-	sw_deferred_close(&f->answer_later);
+	sw_deferred_close(&f->deferred_answer);
 	sw_timer_close(&f->timeout);
 	sw_refcount_call_when_zero(&f->refcount, refcount_on_zero);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
@@ -348,7 +349,7 @@ static void changes_wait_until_a_queued_message_has_been_sent(void **state)
 	assert_int_equal(f->n_credentials_received, n_before + 2);
 }
 
-/* The new list of managers is queued first, and the assignments must still follow it. */
+/* The assignments must arrive even though the new list of managers is queued ahead of them. */
 static void a_change_of_managers_does_not_hold_up_assignments(void **state)
 {
 	struct fixture *f = *state;
@@ -618,7 +619,7 @@ static void a_manager_that_cannot_reach_the_leader_disconnects_its_agents(void *
 	expect_end(f, SW_EUNAVAIL);
 }
 
-static void open_new_session(struct fixture *f, const char *hello)
+static void reopen_session(struct fixture *f, const char *hello)
 {
 	f->session_ended = false;
 	f->stream = rpc_call(f->channel, &dispatcher_methods[0], 0, &agent_ops, f);
@@ -633,14 +634,14 @@ static void a_session_ends_when_it_is_replaced_or_cannot_be_served(void **state)
 	 * The new session replaces the old one. The manager cannot serve the new session, because
 	 * the agent has already seen a newer version of the store than the manager has.
 	 */
-	open_new_session(f, "hello { last_version: 1000 }");
+	reopen_session(f, "hello { last_version: 1000 }");
 	expect_end(f, SW_ECANCELED);
 	f->session_ended = false;
 	mono_shift_ms += 3000;
 	expect_end(f, SW_EUNAVAIL);
 	assert_int_equal(f->n_credentials_received, 1);
 	put_object(f, PB__KIND__KIND_NODE, f->node_id, NULL);
-	open_new_session(f, "hello { }");
+	reopen_session(f, "hello { }");
 	expect_end(f, SW_ENOTFOUND);
 }
 

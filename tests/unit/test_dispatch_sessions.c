@@ -6,9 +6,9 @@
  *
  * The dispatcher sends each agent a snapshot (everything that is assigned to the agent's node),
  * followed by changes. The dispatcher also sends a roster, which lists the managers and the revoked
- * certificates. In the other direction, it collects heartbeats, task statuses and node descriptions
- * into reports to the leader. In an agent's hello message, `last_version` is the latest store index
- * that the agent has received.
+ * certificates. In the other direction, it collects heartbeats, task statuses and node
+ * descriptions, and reports them to the leader. In an agent's hello message, `last_version` is the
+ * latest store index that the agent has received.
  */
 #include "base/loop.h"
 #include "base/mem.h"
@@ -36,8 +36,8 @@ struct rpc_stream {
 	const struct rpc_stream_ops *ops;
 	void *arg;
 	struct sw_buf received;
-	bool is_full;        /* makes rpc_stream_send fail */
-	bool wants_writable; /* the dispatcher is waiting for on_writable */
+	bool is_full;             /* makes rpc_stream_send fail */
+	bool is_waiting_for_room; /* the dispatcher is waiting for on_writable */
 	size_t queued_bytes;
 	int end_code; /* STILL_OPEN, or the code that the stream ended with */
 };
@@ -81,7 +81,7 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (s->is_full)
-		s->wants_writable = true;
+		s->is_waiting_for_room = true;
 	else
 		msg_text_append(m, &s->received);
 	return !s->is_full;
@@ -94,7 +94,7 @@ size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 
 void rpc_stream_notify_when_empty(struct rpc_stream *s)
 {
-	s->wants_writable = true;
+	s->is_waiting_for_room = true;
 }
 
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
@@ -102,8 +102,8 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 	s->end_code = err != NULL ? err->code : 0;
 }
 
-static void fake_report(void *arg, const Pb__StatusBatch *batch, void (*cb)(void *, int, uint64_t),
-			void *cb_arg)
+static void fake_send_reports(void *arg, const Pb__StatusBatch *batch,
+			      void (*cb)(void *, int, uint64_t), void *cb_arg)
 {
 	(void)arg;
 	assert_null(fixture.report);
@@ -125,9 +125,9 @@ static void run_loop_once(void)
 {
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	for (struct rpc_stream *s = agent1; s <= agent3; s++)
-		while (s->wants_writable && !s->is_full && s->queued_bytes == 0 &&
+		while (s->is_waiting_for_room && !s->is_full && s->queued_bytes == 0 &&
 		       s->end_code == STILL_OPEN) {
-			s->wants_writable = false;
+			s->is_waiting_for_room = false;
 			s->ops->on_writable(s, s->arg);
 		}
 }
@@ -213,7 +213,7 @@ static int setup(void **state)
 	fixture.store = store_new();
 	put_object(PB__KIND__KIND_CLUSTER, 1, "");
 	fixture.dispatcher = dispatcher_new(&(struct dispatcher_env){
-		fixture.store, &fixture.loop, fake_report, fake_manager_addresses, NULL});
+		fixture.store, &fixture.loop, fake_send_reports, fake_manager_addresses, NULL});
 	for (uint64_t i = 0; i < SW_COUNT(fixture.agents); i++) {
 		fixture.agents[i] =
 			(struct rpc_stream){.peer.node_id = i + 1, .received.max = MAX_TEXT_BYTES};
@@ -250,7 +250,7 @@ static int teardown(void **state)
 
 /* ---- messages to agents ---- */
 
-static void a_new_agent_gets_its_snapshot_after_it_has_been_reported_to_the_leader(void **state)
+static void a_new_agent_gets_no_snapshot_until_the_leader_knows_of_it(void **state)
 {
 	(void)state;
 	fake_now_ms += 5000; /* an idle manager sends an empty report every five seconds */
@@ -311,7 +311,7 @@ static void a_removed_worker_is_notified_at_once(void **state)
 	assert_int_equal(agent1->received.len, 0);
 }
 
-/* Checks that agent1 receives `text`, but not while its stream is full. */
+/* Checks that agent1 receives `text` only after its stream has room again. */
 static void expect_sent_when_writable(const char *text)
 {
 	agent1->is_full = true;
@@ -320,7 +320,7 @@ static void expect_sent_when_writable(const char *text)
 	assert_true(has_received(agent1, text));
 }
 
-static void messages_that_a_full_stream_refused_are_sent_later(void **state)
+static void messages_wait_while_the_stream_is_full(void **state)
 {
 	(void)state;
 	dispatcher_managers_changed(fixture.dispatcher);
@@ -342,7 +342,7 @@ static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **sta
 	assert_non_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
-	agent1->end_code = STILL_OPEN; /* reset, because the old session ended on this stream */
+	agent1->end_code = STILL_OPEN; /* ending the old session overwrote this field */
 	send_as_agent(agent1, "hello { last_version: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
@@ -388,7 +388,10 @@ static void every_large_message_is_split_into_parts_in_the_same_way(void **state
 	}
 }
 
-/* Calls put_object, then checks that agent1 receives `expected`, or nothing if that is NULL. */
+/*
+ * Calls put_object, then checks that agent1 receives `expected`. NULL means that nothing may be
+ * sent.
+ */
 static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *expected)
 {
 	run_loop_once();
@@ -598,7 +601,7 @@ static void a_description_is_resent_after_a_failure(void **state)
  * and task 1 is restarting. The agent's old session on this manager must not overwrite either
  * change.
  */
-static void a_stale_session_resends_only_task_states_newer_than_the_stored_ones(void **state)
+static void a_stale_session_does_not_overwrite_newer_data(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_RUNNING restarting: true");
@@ -691,7 +694,7 @@ static void existing_statuses_can_still_be_updated_when_a_node_is_at_its_limit(v
 	assert_int_equal(fixture.report->nodes[0]->statuses[0]->pid, 7);
 }
 
-static void a_retried_report_omits_removed_tasks_and_data_already_delivered(void **state)
+static void a_retry_omits_removed_tasks_and_anything_already_delivered(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1");
@@ -859,8 +862,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			a_new_agent_gets_its_snapshot_after_it_has_been_reported_to_the_leader,
-			setup, teardown),
+			a_new_agent_gets_no_snapshot_until_the_leader_knows_of_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up, setup,
 			teardown),
@@ -868,8 +870,8 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_removed_worker_is_notified_at_once, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(messages_that_a_full_stream_refused_are_sent_later,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(messages_wait_while_the_stream_is_full, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			changes_are_sent_in_batches_but_a_snapshot_is_one_message, setup, teardown),
 		cmocka_unit_test_setup_teardown(changes_are_merged_while_a_message_is_queued, setup,
@@ -902,9 +904,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(a_description_is_resent_after_a_failure, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(
-			a_stale_session_resends_only_task_states_newer_than_the_stored_ones, setup,
-			teardown),
+		cmocka_unit_test_setup_teardown(a_stale_session_does_not_overwrite_newer_data,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_live_session_corrects_a_stale_description_in_the_store, setup, teardown),
 		cmocka_unit_test_setup_teardown(
@@ -919,7 +920,7 @@ int main(void)
 			existing_statuses_can_still_be_updated_when_a_node_is_at_its_limit, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_retried_report_omits_removed_tasks_and_data_already_delivered, setup,
+			a_retry_omits_removed_tasks_and_anything_already_delivered, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(an_idle_manager_reports_every_five_seconds, setup,
 						teardown),

@@ -181,7 +181,7 @@ static bool is_readable(int fd)
 
 static void expect_answer(int client, uint8_t rcode)
 {
-	uint8_t answer[DNS_UDP_SIZE];
+	uint8_t answer[DNS_DEFAULT_UDP_SIZE];
 
 	LOOP_UNTIL(&loop, recv(client, answer, sizeof answer, 0) >= 0);
 	assert_memory_equal(answer, query, 2);

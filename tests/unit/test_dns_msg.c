@@ -40,7 +40,7 @@ static void the_name_in_a_query_is_converted_to_lower_case(void **state)
 	(void)state;
 	assert_string_equal(q.name, "web.x");
 	assert_true(q.id == 0x0102 && q.recursion_desired && q.has_edns && q.type == DNS_A &&
-		    q.class == DNS_IN);
+		    q.class == DNS_CLASS_IN);
 	assert_int_equal(q.udp_size, 1024);
 }
 
@@ -118,7 +118,7 @@ static void an_answer_repeats_the_question(void **state)
 				     .n_addresses = 1,
 				     .ptr_name = "x.y"};
 	struct dns_query q = parse_query();
-	uint8_t out[DNS_UDP_SIZE];
+	uint8_t out[DNS_DEFAULT_UDP_SIZE];
 
 	(void)state;
 	assert_int_equal(dns_write_answer(query, &q, &a, out, sizeof out), sizeof expected - 1);
@@ -132,7 +132,7 @@ static void a_query_without_recursion_or_edns_gets_an_answer_without_them(void *
 	static const uint8_t packet[] =
 		"\1\2\0\0\0\1\0\0\0\1\0\1" QUESTION "\0\0\20\0\1\0\0\0\0\0\0"
 		"\0\0\20\0\1\0\0\0\0\0\0";
-	uint8_t out[DNS_UDP_SIZE];
+	uint8_t out[DNS_DEFAULT_UDP_SIZE];
 	struct dns_query q;
 
 	(void)state;
@@ -186,7 +186,7 @@ static void an_answer_that_does_not_fit_is_marked_as_truncated(void **state)
 {
 	static const uint32_t addresses[30];
 	struct dns_query q = parse_query();
-	uint8_t out[DNS_UDP_SIZE];
+	uint8_t out[DNS_DEFAULT_UDP_SIZE];
 
 	(void)state;
 	for (size_t n = 29; n <= 30; n++) {
@@ -246,7 +246,7 @@ static void oversized_names_and_labels_in_the_question_are_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		uint8_t packet[DNS_UDP_SIZE] = {[5] = 1}; /* one question */
+		uint8_t packet[DNS_DEFAULT_UDP_SIZE] = {[5] = 1}; /* one question */
 		uint8_t *cursor = packet + DNS_HEADER_SIZE;
 		struct dns_query q;
 
@@ -268,7 +268,7 @@ static void unrelated_records_are_skipped_but_a_second_opt_record_is_refused(voi
 
 	(void)state;
 	assert_true(dns_read_query(with_txt_record, sizeof with_txt_record - 1, &q) && q.has_edns);
-	assert_int_equal(q.udp_size, DNS_UDP_SIZE); /* a size below 512 is raised to 512 */
+	assert_int_equal(q.udp_size, DNS_DEFAULT_UDP_SIZE); /* a size below 512 is raised to 512 */
 	assert_false(dns_read_query(with_two_opt_records, sizeof with_two_opt_records - 1, &q));
 }
 

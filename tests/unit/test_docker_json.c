@@ -75,20 +75,21 @@ static void edit_object(char *args)
 
 /* ---- converting to JSON ---- */
 
-/* `view` supplies the related objects and the output options. */
-static json_t *current_object_to_json(const struct docker_view *view)
+/* `json_context` supplies the related objects and the output options. */
+static json_t *current_object_to_json(const struct docker_json_context *json_context)
 {
 	const void *object = objects[current_type];
 
 	switch (current_type) {
 	case CLUSTER:
-		return docker_cluster_json(view->cluster->cluster, view);
+		return docker_cluster_json(json_context->cluster->cluster, json_context);
 	case HOST_INFO:
-		return json_pack("{soso}", "info",
-				 docker_info_json(object, FAKE_IMAGE_COUNT, FAKE_NODE_COUNT, view),
-				 "version", docker_version_json(object));
+		return json_pack(
+			"{soso}", "info",
+			docker_info_json(object, FAKE_IMAGE_COUNT, FAKE_NODE_COUNT, json_context),
+			"version", docker_version_json(object));
 	case CONTAINER:
-		return docker_container_json(object, image, view);
+		return docker_container_json(object, image, json_context);
 	case IMAGE:
 		return docker_image_summary(object);
 	case EVENT:
@@ -96,12 +97,12 @@ static json_t *current_object_to_json(const struct docker_view *view)
 	case VOLUME:
 		return docker_volume_json(object, NULL);
 	default:
-		return docker_object_json(object, view);
+		return docker_object_json(object, json_context);
 	}
 }
 
 /*
- * Prints a value on one line. If an object does not fit, each of its members is printed separately.
+ * Prints a value on one line. An object that is too long is printed one member at a time.
  */
 static void print_value(const char *path, json_t *json)
 {
@@ -137,38 +138,42 @@ static void print_paths(json_t *owned_json, char *paths)
 	json_decref(owned_json);
 }
 
-/* Returns a view of the objects that the transcript has created, with the given output options. */
-static const struct docker_view *make_view(bool include_extensions, bool include_unset)
+/*
+ * Returns a context with the objects that the transcript has created, and the given output options.
+ */
+static const struct docker_json_context *make_json_context(bool include_extensions,
+							   bool include_unset)
 {
-	static struct docker_view view;
+	static struct docker_json_context json_context;
 
-	view = (struct docker_view){.networks = {&objects[NETWORK], objects[NETWORK] != NULL},
-				    .revisions = {&objects[REVISION], objects[REVISION] != NULL},
-				    .cluster = (Pb__ClusterReply *)objects[CLUSTER],
-				    .include_extensions = include_extensions,
-				    .include_unset = include_unset};
-	return &view;
+	json_context = (struct docker_json_context){
+		.networks = {&objects[NETWORK], objects[NETWORK] != NULL},
+		.revisions = {&objects[REVISION], objects[REVISION] != NULL},
+		.cluster = (Pb__ClusterReply *)objects[CLUSTER],
+		.include_extensions = include_extensions,
+		.include_unset = include_unset};
+	return &json_context;
 }
 
-static void show_for_api(char *args)
+static void print_api_json(char *args)
 {
-	print_paths(current_object_to_json(make_view(false, false)), args);
+	print_paths(current_object_to_json(make_json_context(false, false)), args);
 }
 
-static void show_for_inspect(char *args)
+static void print_inspect_json(char *args)
 {
-	print_paths(current_object_to_json(make_view(true, false)), args);
+	print_paths(current_object_to_json(make_json_context(true, false)), args);
 }
 
-static void show_for_template(char *args)
+static void print_template_json(char *args)
 {
-	print_paths(current_object_to_json(make_view(true, true)), args);
+	print_paths(current_object_to_json(make_json_context(true, true)), args);
 }
 
-static void show_summary(char *args)
+static void print_container_summary(char *args)
 {
 	print_paths(docker_container_summary((Pb__Container *)objects[CONTAINER], image, NOW_MS,
-					     make_view(false, false)),
+					     make_json_context(false, false)),
 		    args);
 }
 
@@ -197,7 +202,7 @@ static ProtobufCMessage *convert_request(const char *type, const json_t *json, j
 	} else if (sw_streq(type, "service") || sw_streq(type, "update")) {
 		rc = docker_parse_service(json,
 					  sw_streq(type, "update") ? stored_service->spec : NULL,
-					  make_view(false, false), &spec, err);
+					  make_json_context(false, false), &spec, err);
 	} else if (sw_streq(type, "cluster")) {
 		m = msg_clone(&((Pb__ClusterReply *)objects[CLUSTER])->cluster->base);
 		rc = docker_parse_cluster(json, m, err);
@@ -231,10 +236,14 @@ static void read_request(char *args)
 static void run_line(struct transcript *t, const char *line)
 {
 	static const struct transcript_command commands[] = {
-		{"object", set_object},        {"edit", edit_object},
-		{"image", set_image},          {"show", show_for_api},
-		{"inspect", show_for_inspect}, {"template", show_for_template},
-		{"summary", show_summary},     {"read", read_request},
+		{"object", set_object},
+		{"edit", edit_object},
+		{"image", set_image},
+		{"show", print_api_json},
+		{"inspect", print_inspect_json},
+		{"template", print_template_json},
+		{"summary", print_container_summary},
+		{"read", read_request},
 	};
 
 	current_transcript = t;

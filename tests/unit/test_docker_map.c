@@ -14,8 +14,8 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/cases.h"
 
-/* A view holds the related objects and output options for a conversion. This one has neither. */
-static const struct docker_view empty_view;
+/* A context holds the related objects and output options for a conversion. This one has neither. */
+static const struct docker_json_context empty_context;
 static struct sw_error err;
 
 static char *with_double_quotes(const char *text)
@@ -70,7 +70,7 @@ static json_t *spec_to_json(const Pb__ServiceSpec *spec)
 	Pb__Service s = PB__SERVICE__INIT;
 
 	s.spec = (Pb__ServiceSpec *)spec;
-	sw_autojson json_t *json = docker_service_json(&s, &empty_view);
+	sw_autojson json_t *json = docker_service_json(&s, &empty_context);
 
 	return json_incref(json_at_path(json, "Spec"));
 }
@@ -116,7 +116,7 @@ static void every_docker_field_survives_a_round_trip(void **state)
 	assert_json(json, "TaskTemplate.ContainerSpec.Hosts", "['::1 six']");
 	assert_json(json, "UpdateConfig.Delay", "3000000");
 	assert_json(json, "Mode", "{'ReplicatedJob':{'MaxConcurrent':2,'TotalCompletions':5}}");
-	assert_int_equal(docker_parse_service(json, NULL, &empty_view, &round_tripped, &err), 0);
+	assert_int_equal(docker_parse_service(json, NULL, &empty_context, &round_tripped, &err), 0);
 	assert_message(round_tripped, text);
 }
 
@@ -173,11 +173,11 @@ static void an_update_preserves_the_fields_that_docker_does_not_have(void **stat
 		sw_autojson json_t *json = spec_to_json(stored);
 
 		set_json_at_path(json, cases[i].path, parse_json(cases[i].value));
-		assert_int_equal(
-			docker_parse_service(json, stored,
-					     &(struct docker_view){.networks = {&network, 1}},
-					     &merged, &err),
-			0);
+		assert_int_equal(docker_parse_service(
+					 json, stored,
+					 &(struct docker_json_context){.networks = {&network, 1}},
+					 &merged, &err),
+				 0);
 		assert_message(merged, cases[i].expected ?: cases[i].stored);
 	}
 }
@@ -201,7 +201,7 @@ static void errors_name_the_field(void **state)
 		sw_autojson json_t *json = parse_json(cases[i][0]);
 		sw_automsg Pb__ServiceSpec *spec = NULL;
 
-		assert_int_equal(docker_parse_service(json, NULL, &empty_view, &spec, &err),
+		assert_int_equal(docker_parse_service(json, NULL, &empty_context, &spec, &err),
 				 SW_EINVAL);
 		assert_string_equal(err.msg, cases[i][1]);
 	}
@@ -222,7 +222,7 @@ static void tasks_are_converted_to_the_json_that_docker_clients_expect(void **st
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_automsg Pb__Task *t = parse_message(&pb__task__descriptor, cases[i][0]);
-		sw_autojson json_t *json = docker_task_json(t, &empty_view);
+		sw_autojson json_t *json = docker_task_json(t, &empty_context);
 
 		assert_json(json, cases[i][1], cases[i][2]);
 	}

@@ -14,10 +14,10 @@
  * selected FIELDs. $ID stands for the ID of the last exec instance, and a BODY of "tar" stands for
  * a build context.
  *
- * Lines that begin with "answer" or "refuse" set the fake manager's answers, and "header" adds an
- * HTTP header. These lines apply only to the next request. A "keep" line turns the preceding
- * answers into defaults for the rest of the file. An "object" line declares a cluster object, which
- * also lasts for the rest of the file.
+ * A line that begins with "answer" or "refuse" tells the fake manager how to reply, and a "header"
+ * line adds an HTTP header. These lines apply only to the next request. A "keep" line turns the
+ * preceding answers into defaults for the rest of the file. An "object" line declares a cluster
+ * object, which also lasts for the rest of the file.
  *
  * A request that succeeds is then repeated, with each of its RPC calls failing in turn. If the
  * server hides such a failure from the client, or goes on to make more calls, the result says so on
@@ -106,12 +106,12 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 }
 
 /*
- * Copies lines of `text` to the transcript, each preceded by `marker`. If `keep_matches` is true,
- * only the lines that begin with one of `prefixes` are copied. If it is false, those lines are left
- * out.
+ * Copies lines from `text` to the transcript, and puts `marker` in front of each. If `keep_matches`
+ * is true, only the lines that begin with one of `prefixes` are copied. If it is false, those lines
+ * are left out.
  */
-static void put_lines(struct transcript *t, const char *marker, char *text,
-		      const char *const *prefixes, bool keep_matches)
+static void record_lines(struct transcript *t, const char *marker, char *text,
+			 const char *const *prefixes, bool keep_matches)
 {
 	for (char *line; (line = strsep(&text, "\n")) != NULL;) {
 		bool matches = false;
@@ -123,13 +123,16 @@ static void put_lines(struct transcript *t, const char *marker, char *text,
 	}
 }
 
-/* Adds the selected fields to the transcript as one line. An array gets one line per element. */
-static void put_fields(struct transcript *t, const json_t *json, char **fields)
+/*
+ * Adds the selected fields to the transcript as one line. If `json` is an array, adds one line per
+ * element.
+ */
+static void record_fields(struct transcript *t, const json_t *json, char **fields)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 	for (size_t i = 0; i < json_array_size(json); i++)
-		put_fields(t, json_array_get(json, i), fields);
+		record_fields(t, json_array_get(json, i), fields);
 	for (; !json_is_array(json) && *fields != NULL; fields++) {
 		sw_autofree char *text =
 			json_dumps(json_at_path(json, *fields), JSON_COMPACT | JSON_ENCODE_ANY);
@@ -139,7 +142,7 @@ static void put_fields(struct transcript *t, const json_t *json, char **fields)
 	transcript_add_result(t, "", sw_buf_str(&b));
 }
 
-static void put_response(struct transcript *t, char *response, const char *field_list)
+static void record_response(struct transcript *t, char *response, const char *field_list)
 {
 	static const char *const shown_headers[] = {"Swarm:", "X-Docker-",
 						    "Content-Type: application/vnd",
@@ -150,9 +153,9 @@ static void put_response(struct transcript *t, char *response, const char *field
 	sw_autostrv char **fields = split_shell_words(field_list);
 
 	transcript_add_result(t, "= ", status);
-	put_lines(t, "", response, shown_headers, true);
+	record_lines(t, "", response, shown_headers, true);
 	if (*field_list != 0 && *status == '2')
-		put_fields(t, json, fields);
+		record_fields(t, json, fields);
 	else
 		transcript_add_result(t, "", body);
 }
@@ -207,7 +210,7 @@ static void run_request(struct transcript *t, const char *line)
 			 *request = NULL, *response = NULL;
 	char *fields = split_at(line_copy, " | "), *path = split_at(line_copy, " "),
 	     *body_text = split_at(path, " ");
-	const char *method = line_copy; /* only the first word is left */
+	const char *method = line_copy; /* the splits have left only the first word */
 	sw_auto(sw_buf) struct sw_buf body = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 	if (sw_streq(body_text, "tar"))
@@ -221,8 +224,8 @@ static void run_request(struct transcript *t, const char *line)
 	assert_non_null(sw_skip_prefix(response, "HTTP/1.1 "));
 	if (sw_ends_with(path, "/exec"))
 		(void)sscanf(response, "%*[^{]{\"Id\":\"%64[0-9a-f]", exec_id);
-	put_lines(t, "> ", fake_manager->canned.requests, lookups, false);
-	put_response(t, response, fields);
+	record_lines(t, "> ", fake_manager->canned.requests, lookups, false);
+	record_response(t, response, fields);
 	/*
 	 * Some requests are not repeated with failing calls. For example, an exec instance can be
 	 * started only once, a response to HEAD can't carry an error message, and a request with
@@ -349,7 +352,7 @@ static void builds_leave_no_files_behind(void **state)
 	assert_int_equal(access(builds_dir, F_OK), -1);
 }
 
-static void the_read_write_socket_accepts_256_connections_and_the_read_only_one_128(void **state)
+static void each_socket_has_its_own_connection_limit(void **state)
 {
 	static const char request[] = "GET /plugins HTTP/1.0\r\n\r\n";
 	static const size_t limits[] = {256, 128};
@@ -461,7 +464,7 @@ static void cpu_time_is_divided_evenly_among_the_processors(void **state)
  * Waits until the server exits or makes `n` more calls to the fake manager. Returns the server's
  * exit status, or -1 if the server is still running.
  */
-static int await_exit_or_calls(unsigned n)
+static int wait_for_exit_or_n_calls(unsigned n)
 {
 	unsigned target_calls = fake_manager->n_calls + n;
 	int status = -1;
@@ -483,11 +486,11 @@ static void an_idle_server_exits_if_no_container_mounts_its_socket(void **state)
 	set_answers("once Containers more: true containers { assignment { task { id: t } } "
 		    "revision { task { container { mounts { source: \"/a\" } } } } }\n");
 	start_dockerd("1ms");
-	assert_int_equal(await_exit_or_calls(3), 0);
+	assert_int_equal(wait_for_exit_or_n_calls(3), 0);
 	assert_string_equal(fake_manager->canned.requests,
 			    "Containers\nContainers after_id: 000000000000t\n");
 	start_dockerd("0s");
-	assert_int_equal(await_exit_or_calls(1), 2);
+	assert_int_equal(wait_for_exit_or_n_calls(1), 2);
 }
 
 static void an_idle_server_exits_if_the_agent_cannot_list_the_containers(void **state)
@@ -495,7 +498,7 @@ static void an_idle_server_exits_if_the_agent_cannot_list_the_containers(void **
 	(void)state;
 	set_answers("refuse Containers SW_EIO broken\n");
 	start_dockerd("1ms");
-	assert_int_equal(await_exit_or_calls(2), 0);
+	assert_int_equal(wait_for_exit_or_n_calls(2), 0);
 }
 
 static void the_server_needs_its_sockets_and_a_valid_idle_timeout(void **state)
@@ -507,13 +510,13 @@ static void the_server_needs_its_sockets_and_a_valid_idle_timeout(void **state)
 
 	(void)state;
 	start_dockerd("soon");
-	assert_int_equal(await_exit_or_calls(1), 2);
+	assert_int_equal(wait_for_exit_or_n_calls(1), 2);
 	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, 2, -1, -1}, 5, &dockerd_pid, &err),
 			 0);
-	assert_int_equal(await_exit_or_calls(1), 2);
+	assert_int_equal(wait_for_exit_or_n_calls(1), 2);
 }
 
-static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
+static void the_server_runs_while_its_socket_is_mounted_or_has_a_client(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(socket_addrs); i++) {
@@ -523,15 +526,15 @@ static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
 			    "containers { revision { task { container { mounts { } "
 			    "mounts { source: \"/run/docker.sock\" } } } } }\n");
 		start_dockerd("1ms");
-		assert_int_equal(await_exit_or_calls(5), -1);
+		assert_int_equal(wait_for_exit_or_n_calls(5), -1);
 		assert_int_equal(
 			connect(fd, (struct sockaddr *)&socket_addrs[i], sizeof *socket_addrs), 0);
-		assert_int_equal(await_exit_or_calls(5), -1);
+		assert_int_equal(wait_for_exit_or_n_calls(5), -1);
 		/* Turn the "answer" line into a comment, so that no containers are listed. */
 		fake_manager->canned.lines[0] = '#';
-		assert_int_equal(await_exit_or_calls(5), -1);
+		assert_int_equal(wait_for_exit_or_n_calls(5), -1);
 		close(fd);
-		assert_int_equal(await_exit_or_calls(1000), 0);
+		assert_int_equal(wait_for_exit_or_n_calls(1000), 0);
 	}
 }
 
@@ -564,8 +567,7 @@ int main(void)
 		cmocka_unit_test(requests_are_answered_as_in_their_transcripts),
 		cmocka_unit_test(an_invalid_build_context_is_refused_with_a_reason),
 		cmocka_unit_test(builds_leave_no_files_behind),
-		cmocka_unit_test(
-			the_read_write_socket_accepts_256_connections_and_the_read_only_one_128),
+		cmocka_unit_test(each_socket_has_its_own_connection_limit),
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_oom_killer_picks_the_server_before_any_container),
 		cmocka_unit_test(docker_top_lists_the_processes_in_the_cgroup_of_the_container),
@@ -574,7 +576,7 @@ int main(void)
 		cmocka_unit_test(an_idle_server_exits_if_no_container_mounts_its_socket),
 		cmocka_unit_test(an_idle_server_exits_if_the_agent_cannot_list_the_containers),
 		cmocka_unit_test(the_server_needs_its_sockets_and_a_valid_idle_timeout),
-		cmocka_unit_test(a_mounted_socket_or_a_client_keeps_the_server_running),
+		cmocka_unit_test(the_server_runs_while_its_socket_is_mounted_or_has_a_client),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

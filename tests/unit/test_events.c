@@ -161,7 +161,7 @@ static void the_event_for_an_unhealthy_or_failed_task_gives_the_reason(void **st
 	assert_string_equal(last_event(f)->name, "?.3"); /* the task has no service */
 }
 
-static void events_beyond_the_limit_per_transaction_are_summarized(void **state)
+static void excess_events_in_a_transaction_are_summarized(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -179,12 +179,12 @@ static void events_beyond_the_limit_per_transaction_are_summarized(void **state)
 	assert_true(has_summary);
 }
 
-/* The log is trimmed to EVENTS_KEPT events, but only once it exceeds that size by more than 200. */
+/* The log is trimmed to EVENTS_TO_KEEP events only when it has more than 200 extra events. */
 static void events_are_trimmed_in_batches(void **state)
 {
 	struct fixture *f = *state;
 
-	for (uint64_t id = 1; id <= EVENTS_KEPT + 201; id++) {
+	for (uint64_t id = 1; id <= EVENTS_TO_KEEP + 201; id++) {
 		struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 
 		add_secret(tx, id);
@@ -192,7 +192,7 @@ static void events_are_trimmed_in_batches(void **state)
 		assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), id);
 	}
 	commit(f, store_tx_new(f->store, f->now_ms));
-	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), EVENTS_KEPT);
+	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), EVENTS_TO_KEEP);
 }
 
 static void the_oldest_events_are_removed(void **state)
@@ -201,16 +201,16 @@ static void the_oldest_events_are_removed(void **state)
 	const Pb__Event *first;
 	struct store_iter it = {0};
 
-	for (uint64_t id = 1; id <= EVENTS_KEPT + 1000; id++) {
+	for (uint64_t id = 1; id <= EVENTS_TO_KEEP + 1000; id++) {
 		struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 
 		add_secret(tx, id);
 		commit(f, tx);
-		assert_true(store_count(f->store, PB__KIND__KIND_EVENT) <= EVENTS_KEPT + 300);
+		assert_true(store_count(f->store, PB__KIND__KIND_EVENT) <= EVENTS_TO_KEEP + 300);
 	}
 	first = (const Pb__Event *)store_next(f->store, PB__KIND__KIND_EVENT, &it);
 	assert_true(first->object_id > 500);
-	assert_int_equal(last_event(f)->object_id, EVENTS_KEPT + 1000);
+	assert_int_equal(last_event(f)->object_id, EVENTS_TO_KEEP + 1000);
 }
 
 /*
@@ -246,8 +246,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_event_for_an_unhealthy_or_failed_task_gives_the_reason, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(
-			events_beyond_the_limit_per_transaction_are_summarized, setup, teardown),
+		cmocka_unit_test_setup_teardown(excess_events_in_a_transaction_are_summarized,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_oldest_events_are_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(editing_a_stack_generation_keeps_its_original_actor,

@@ -3,11 +3,11 @@
  * Tests resources that can have only one owner: names, published ports, subnets and addresses.
  *
  * A write is "exclusive" if no other write may be in progress at the same time. Two kinds of write
- * are exclusive: those that could compete for such a resource, and those that remove or replace an
- * object that a service could use.
+ * are exclusive: those that could compete for one of these resources, and those that remove or
+ * replace something a service might use, such as a secret.
  *
- * A `struct world` is a simulated manager with its store. new_stack returns a stack named "shop",
- * with the services shop_web and shop_db.
+ * A `struct world` is a simulated manager with its store. The helper new_stack(image, secret_data)
+ * returns a stack named "shop", with the services shop_web and shop_db.
  */
 #include "tests/unit/control_world.h"
 
@@ -115,7 +115,7 @@ static void deploy_with_ports(struct world *w, uint32_t web_port, uint32_t db_po
 		publish_port(spec->services[0], web_port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	if (db_port != 0)
 		publish_port(spec->services[1], db_port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	deploy_ok(w, spec);
+	deploy_successfully(w, spec);
 }
 
 /* Checks who owns the port, by trying to publish it from a new service. */
@@ -237,9 +237,9 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	create_network.spec = &net_spec;
 	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	/*
-	 * The network is edited three times. The second edit retires it, which means that it will
-	 * be removed once it is unused. Only that edit is exclusive, because it releases the
-	 * network's name. The other two neither claim nor release anything.
+	 * The network is edited three times. The second edit retires the network: it marks the
+	 * network for removal once nothing uses it. Only that edit is exclusive, because it
+	 * releases the network's name. The other two neither claim nor release anything.
 	 */
 	for (int step = 0; step < 3; step++) {
 		Pb__Network *network;
@@ -266,8 +266,8 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 }
 
 /*
- * A stack is created implicitly when an object's com.docker.stack.namespace label names a stack
- * that does not exist yet.
+ * If an object's com.docker.stack.namespace label refers to a stack that does not exist yet, the
+ * stack is created implicitly.
  */
 static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(void **state)
 {
@@ -289,7 +289,7 @@ static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(
 	assert_true(is_exclusive(w, ctl_tx_for_secret_create, &create, &reply));
 	assert_int_equal(handle_request(w, ctl_tx_for_secret_create, &create, &reply), 0);
 	stack_id = find_secret(w, "key")->stack_id;
-	deploy_ok(w, new_stack("web:1", "one"));
+	deploy_successfully(w, new_stack("web:1", "one"));
 	tx = store_tx_new(w->store, ++w->now_ms);
 	assert_non_null(store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id));
 	assert_false(ctl_is_exclusive(tx));

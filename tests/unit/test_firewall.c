@@ -18,7 +18,10 @@
 
 enum { TEXT_MAX = 1 << 16 };
 
-/* The gate interface, "abcup", is where our traffic enters and leaves the host's network stack. */
+/*
+ * The gate is the namespace that routes our containers' traffic. The interface "abcup" connects the
+ * host to the gate.
+ */
 static const struct firewall_config our_config = {.interface_to_gate = "abcup",
 						  .chain_name = "swarm-abc"};
 
@@ -88,8 +91,11 @@ static void only_chains_that_drop_packets_by_default_get_a_jump(void **state)
 	expect_no_change("-P FORWARD ACCEPT\n-N a\n-A FORWARD -j a\n-A a -j a\n"); /* a cycle */
 }
 
-/* The administrator's rules come first, so that ours never accept traffic that theirs block. */
-static void blocking_rules_come_before_ours(void **state)
+/*
+ * The administrator's rules come first, so that we never accept traffic that those rules would
+ * block.
+ */
+static void rules_that_drop_packets_come_before_ours(void **state)
 {
 	(void)state;
 	expect_change("-P FORWARD DROP\n-N DOCKER-USER\n-A FORWARD -j DOCKER-USER\n"
@@ -210,7 +216,7 @@ static void only_rules_that_differ_are_changed(void **state)
 
 		assert_string_equal(text, rows[i][1]);
 	}
-	/* Our jump comes after the rule that drops everything, where it has no effect. */
+	/* Our jump has no effect, because it comes after a rule that drops everything. */
 	expect_change("-P FORWARD ACCEPT\n-A FORWARD -j DROP\n" OUR_JUMP OUR_RULES,
 		      "-D FORWARD 2\n-I FORWARD 1 ");
 	/*
@@ -462,7 +468,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_chains_that_drop_packets_by_default_get_a_jump),
-		cmocka_unit_test(blocking_rules_come_before_ours),
+		cmocka_unit_test(rules_that_drop_packets_come_before_ours),
 		cmocka_unit_test(our_rules_are_rewritten_only_when_necessary),
 		cmocka_unit_test(docker_containers_are_reachable_only_through_published_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),

@@ -144,8 +144,8 @@ static void add_direct_flow(uint8_t protocol, const char *from, const char *to, 
 static void publishing_a_udp_port_ends_existing_flows_to_that_port_on_the_host(void **state)
 {
 	const struct host_net_config host = {.gateway = 0xac120001, .prefix_len = 16};
-	const struct gate_port ports[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
-					  {.protocol = PB__PROTOCOL__UDP, .published = 10}};
+	const struct ingress_port ports[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
+					     {.protocol = PB__PROTOCOL__UDP, .published = 10}};
 	const struct nat_mappings mappings = {
 		.host = &host, .ingress_ports = ports, .n_ingress_ports = 2};
 	struct sw_error err;

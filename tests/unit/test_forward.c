@@ -5,8 +5,8 @@
  *
  * The fixture (struct world) is in rpc_world.h and rpc_frozen.h. The SLOW methods leave a call
  * unanswered, and store it in w->held_stream. UNTIL runs the loop until a condition holds.
- * expect_end(w, n, code, text) waits for the client's nth call to end, and checks its status.
- * expect_call makes a call and checks it in the same way.
+ * expect_calls_ended(w, n, code, text) waits for the client's nth call to end, and checks its
+ * status. expect_call makes a call and checks it in the same way.
  *
  * The follower answers the UNARY method itself. Once a UNARY call has ended, a test knows that all
  * earlier calls have reached the follower.
@@ -343,7 +343,7 @@ static void a_missing_leader_is_reported_before_a_short_deadline_expires(void **
 	advance_clock(w, 800);
 	assert_int_equal(w->second_server->n_forwarded_calls, 1);
 	advance_clock(w, 150);
-	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
+	expect_calls_ended(w, 2, SW_EUNAVAIL, "no leader now");
 }
 
 static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller(void **state)
@@ -374,11 +374,11 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	advance_clock(w, 4950);
 	assert_int_equal(w->second_server->n_forwarded_calls, 1);
 	advance_clock(w, 50);
-	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
+	expect_calls_ended(w, 2, SW_EUNAVAIL, "no leader now");
 	start_unary_call(w, &methods[LEADER_CALL], "x", 90);
 	UNTIL(w->client_calls_ended == 3 || sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
-	expect_end(w, 3, SW_EUNAVAIL, "no leader now");
+	expect_calls_ended(w, 3, SW_EUNAVAIL, "no leader now");
 }
 
 static void a_follower_that_becomes_the_leader_validates_the_queued_requests(void **state)
@@ -396,8 +396,8 @@ static void a_follower_that_becomes_the_leader_validates_the_queued_requests(voi
 		w->no_leader = false;
 		w->follower_became_leader = true;
 		advance_clock(w, 50);
-		expect_end(w, 2 * n_messages + 2, SW_EINVAL,
-			   n_messages == 0 ? "but got none" : "can't be decoded");
+		expect_calls_ended(w, 2 * n_messages + 2, SW_EINVAL,
+				   n_messages == 0 ? "but got none" : "can't be decoded");
 		UNTIL(w->second_server->n_forwarded_calls == 0);
 	}
 }
@@ -442,11 +442,11 @@ static void a_call_forwarded_to_a_specific_server_is_never_retried(void **state)
 	UNTIL(w->held_stream != NULL);
 	rpc_stream_finish(w->held_stream,
 			  &(struct sw_error){.code = SW_ECANCELED, .msg = "by the handler"});
-	expect_end(w, 1, SW_ECANCELED, "by the handler");
+	expect_calls_ended(w, 1, SW_ECANCELED, "by the handler");
 	start_call(w, &methods[SLOW]);
 	UNTIL(w->calls_dispatched == 2);
 	rpc_stream_cancel(w->held_stream);
-	expect_end(w, 2, SW_EUNAVAIL, "the connection was closed");
+	expect_calls_ended(w, 2, SW_EUNAVAIL, "the connection was closed");
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
 	UNTIL(!rpc_channel_is_up(w->leader_channel));
 	expect_call(w, SLOW, SW_EUNAVAIL, "no connection to");
@@ -470,7 +470,7 @@ static void a_call_that_cannot_be_retried_in_time_ends_with_the_last_error(void 
 			  &(struct sw_error){.code = SW_ENOTLEADER, .msg = "deposed"});
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 5000);
-	expect_end(w, 1, SW_ENOTLEADER, "deposed");
+	expect_calls_ended(w, 1, SW_ENOTLEADER, "deposed");
 }
 
 /*
@@ -491,7 +491,7 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
 	w->role_override = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
-	expect_end(w, 3, SW_EDENIED, "no longer a manager");
+	expect_calls_ended(w, 3, SW_EDENIED, "no longer a manager");
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
@@ -522,7 +522,7 @@ static void a_write_is_retried_only_if_the_leader_has_not_started_to_process_it(
 	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	advance_clock(w, 1);
-	expect_end(w, 1, SW_EUNKNOWN, "the leader has changed");
+	expect_calls_ended(w, 1, SW_EUNKNOWN, "the leader has changed");
 	assert_int_equal(w->calls_dispatched, 3);
 }
 
@@ -540,7 +540,7 @@ static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->calls_dispatched, 2);
 	reply_with_text(w->held_stream, "done");
-	expect_end(w, 2, 0, "");
+	expect_calls_ended(w, 2, 0, "");
 }
 
 static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void **state)
@@ -553,7 +553,7 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 	w->held_stream->conn->peer.role = RPC_ROLE_WORKER; /* restored by the next recheck */
 	admission_recheck_now(w->server);
 	reply_with_text(w->held_stream, "done");
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 }
 
 static void a_follower_that_has_become_the_leader_handles_a_forwarded_call(void **state)
@@ -564,10 +564,10 @@ static void a_follower_that_has_become_the_leader_handles_a_forwarded_call(void 
 
 	w->follower_became_leader = true;
 	*caller = (struct rpc_peer){.role = RPC_ROLE_OPERATOR, .name = "bob"};
-	s = channel_call(w->channel, &methods[LEADER_CALL], 0, caller, &client_ops, w);
+	s = channel_start_call(w->channel, &methods[LEADER_CALL], 0, caller, &client_ops, w);
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 	assert_string_equal(w->caller_name, "bob");
 }
 
@@ -579,7 +579,7 @@ static void a_closing_follower_lets_forwarded_calls_finish(void **state)
 	UNTIL(w->held_stream != NULL);
 	rpc_server_close(take_ptr(&w->second_server), 1000, NULL, NULL);
 	reply_with_text(w->held_stream, "done");
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 }
 
 static void a_partly_answered_call_is_not_retried(void **state)
@@ -591,7 +591,7 @@ static void a_partly_answered_call_is_not_retried(void **state)
 	assert_true(send_reply(w->held_stream, 1));
 	UNTIL(w->client_messages == 1);
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
-	expect_end(w, 1, SW_EUNAVAIL, "lost");
+	expect_calls_ended(w, 1, SW_EUNAVAIL, "lost");
 }
 
 static void a_follower_refuses_an_extra_or_oversized_request_message(void **state)
@@ -600,7 +600,7 @@ static void a_follower_refuses_an_extra_or_oversized_request_message(void **stat
 	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1) && send_request(s, 2));
-	expect_end(w, 1, SW_EINVAL, "a second one");
+	expect_calls_ended(w, 1, SW_EINVAL, "a second one");
 	follower_methods[LEADER_CALL].max_request_bytes = 7;
 	expect_call(w, LEADER_CALL, 0, "");
 	follower_methods[LEADER_CALL].max_request_bytes = 6;
@@ -620,7 +620,7 @@ static void anonymous_callers_share_the_quota_of_their_address(void **state)
 		for (int k = 0; k < RPC_MAX_STREAMS_ANONYMOUS; k++)
 			start_call(w, &methods[PUBLIC]);
 	}
-	expect_end(w, 4, SW_EFULL, "16 calls from 127.0.0.1 to");
+	expect_calls_ended(w, 4, SW_EFULL, "16 calls from 127.0.0.1 to");
 	for (size_t i = 0; i < SW_COUNT(old_channels); i++)
 		rpc_channel_close(old_channels[i], NULL, NULL);
 }
@@ -643,7 +643,7 @@ static void a_slow_caller_throttles_the_leader(void **state)
 		advance_clock(w, 0);
 	assert_true(w->flood_messages_sent < FLOOD_COUNT);
 	rpc_stream_pause(s, false);
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);
 }
 
@@ -663,7 +663,7 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 	}
 	rpc_stream_half_close(s);
 	rpc_stream_pause(sole_stream_of(w->server), false);
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->server_messages, n_sent);
 }
 

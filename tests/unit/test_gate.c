@@ -8,9 +8,9 @@
  * l_PROTO_PORT chooses a local task. A "flow" is a connection.
  *
  * The fixture is in gate_world.h. A test changes g.ingress, which is this node's view of the
- * ingress network, and then inspects the commands that gate_world_apply produces. WEB and OTHER are
- * service IDs. Each node has a number, which the rules use to mark connections; SELF is both this
- * node's ID and its number.
+ * ingress network, and then inspects the commands that gate_world_generate_commands produces. WEB
+ * and OTHER are service IDs. Each node has a number, which the rules use to mark connections; SELF
+ * is both this node's ID and its number.
  *
  * After gate_world_setup_with_web, WEB publishes TCP port 8080 and has two local tasks, 1 and 2.
  * The last three arguments of put_task are the task's ID, its address, and whether it is draining
@@ -90,7 +90,7 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 	for (int round = 0; round < 3; round++) {
 		peer.down = round == 1;
 		feed_peer(&g.ingress, &peer);
-		gate_world_apply(&g, &commands);
+		gate_world_generate_commands(&g, &commands);
 		assert_true(contains(&commands, "c_tcp_8080 ct mark"));
 		assert_int_equal(contains(&commands, " : 0x8,"), !peer.down);
 	}
@@ -116,7 +116,7 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		put_task(&g.ingress, WEB, 1, 0, false);
 		put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 		put_remote_task(&g.ingress, 2);
-		gate_world_flush_commands(&g, i, &commands);
+		gate_world_append_commands(&g, i, &commands);
 		assert_true(contains(&commands, expected_maps[i]));
 		gate_world_teardown(&g, &commands);
 	}
@@ -201,7 +201,7 @@ static void a_change_to_a_task_does_not_touch_the_maps_that_all_ports_share(void
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_task(&g.ingress, WEB, 2, 0, true);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&commands, "element"));
 	assert_false(contains(&commands, "delete"));
@@ -227,19 +227,19 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	starting_task.node_id = SELF;
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_accepting(g.gate, 1, false);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.3:80"));
 	assert_false(contains(&commands, "172.18.0.2"));
 
 	gate_set_accepting(g.gate, 2, false);
 	feed_endpoint(&g.ingress, &starting_task);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.4:80"));
 
 	starting_task.task_id = 4;
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_accepting(g.gate, 4, true);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.5:80"));
 	assert_false(contains(&commands, "172.18.0.4"));
 	gate_world_teardown(&g, &commands);
@@ -253,18 +253,18 @@ static void removing_a_port_removes_its_chains(void **state)
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(
 		contains(&commands, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
 	assert_false(contains(&commands, "8080"));
 	feed_service_removal(&g.ingress, WEB + 2);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete element inet gate svc { tcp . 8081 }"));
 	assert_true(contains(&commands, "delete chain inet gate l_tcp_8081"));
 	assert_false(contains(&commands, "8080"));
 	/* Deleting the chains again would make the next change fail. */
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_false(contains(&commands, "delete"));
 	gate_world_teardown(&g, &commands);
 }
@@ -277,7 +277,7 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_tcp_port_owner(&g.ingress, OTHER);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&commands, "delete"));
 	gate_world_teardown(&g, &commands);
@@ -291,11 +291,11 @@ static void nodes_are_added_and_removed_as_map_elements(void **state)
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "add element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&commands, "delete"));
 	feed_node_removal(&g.ingress, SELF + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&commands, "table"));
 	gate_world_teardown(&g, &commands);
@@ -309,7 +309,7 @@ static void a_new_node_number_rebuilds_the_gate(void **state)
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete table inet gate\n"));
 	assert_true(contains(&commands, "identity { 198.18.0.57 }"));
 	gate_world_teardown(&g, &commands);
@@ -336,7 +336,7 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 		old_node.address = NODE_ADDRESS;
 		old_node.down = true;
 		feed_peer(&g.ingress, &old_node);
-		gate_world_apply(&g, &commands);
+		gate_world_generate_commands(&g, &commands);
 		assert_int_equal(gate_node_number(g.gate), SELF);
 		gate_peers(g.gate, &n_peers);
 		assert_int_equal(n_peers, 0);
@@ -366,7 +366,7 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 	assert_false(contains(&takeover, "delete"));
 	gate_world_setup_with_web(&other, &commands);
 	put_node(&other.ingress, SELF + 50, NODE_ADDRESS);
-	gate_world_apply(&other, &commands);
+	gate_world_generate_commands(&other, &commands);
 	assert_false(contains(&commands, add_hash_chain));
 	sw_buf_fini(&takeover);
 	gate_world_teardown(&other, &commands);
@@ -387,7 +387,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	gate_collect_stale_flows(g.gate, g.applied_generation, &filters, &n, &capacity);
@@ -517,7 +517,7 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__SCTP, WEB);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&commands, "delete chain inet gate l_udp_8080"));
 	assert_false(contains(&commands, "delete chain inet gate l_sctp_8080"));
@@ -537,20 +537,20 @@ static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	generation_before = gate_generation(g.gate);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_int_equal(gate_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 3, 0, false);
 	put_service(&g.ingress, OTHER, 0, 0); /* changes nothing */
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_int_equal(gate_generation(g.gate), generation_before + 1);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	assert_false(contains(&commands, "nodes"));
 	feed_node_removal(&g.ingress, SELF + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before + 2);
 	gate_world_teardown(&g, &commands);
 }
@@ -563,19 +563,19 @@ static void a_task_gets_connections_only_once_its_node_is_known(void **state)
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_remote_task(&g.ingress, 3);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_string_equal(sw_buf_str(&commands), "");
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "mod 3 map { 0 : 0x8, "));
 	assert_false(contains(&commands, "172.18.0.4"));
 	/* Draining tasks serve connections that other nodes still send here. */
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.2:80"));
 	assert_false(contains(&commands, "172.18.0.3"));
 	gate_world_teardown(&g, &commands);
@@ -616,7 +616,7 @@ static void a_snapshot_replaces_all_services(void **state)
 	snapshot.snapshot = true;
 	feed_view(&g.ingress, &snapshot);
 	put_node(&g.ingress, SELF, NODE_ADDRESS);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
 	assert_false(g.ingress.view->all_changed);
 	gate_world_teardown(&g, &commands);
@@ -624,14 +624,14 @@ static void a_snapshot_replaces_all_services(void **state)
 
 static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 {
-	struct gate_port *ports;
+	struct ingress_port *ports;
 	struct gate_world g;
 	struct sw_buf commands;
 
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
 	put_node(&g.ingress, 0, NODE_ADDRESS);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	gate_append_takeover_commands(g.gate, &commands);
 	assert_string_equal(sw_buf_str(&commands), "");
 	assert_int_equal(gate_ports(g.gate, true, &ports), 0);
@@ -641,7 +641,7 @@ static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 
 static void ports_are_sorted_by_number_and_protocol(void **state)
 {
-	struct gate_port *ports;
+	struct ingress_port *ports;
 	struct gate_world g;
 	struct sw_buf commands;
 
@@ -650,7 +650,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	put_service(&g.ingress, OTHER, 0, PUBLISHED_PORT);
 	put_service(&g.ingress, OTHER + 1, 0, PUBLISHED_PORT - 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_int_equal(gate_ports(g.gate, true, &ports), 3);
 	assert_int_equal(ports[0].published, PUBLISHED_PORT - 1);
 	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
@@ -694,10 +694,10 @@ static void stale_connections_are_recorded_once(void **state)
 }
 
 /* A port is closed while no task can serve it. */
-static size_t count_ports(const struct gate *gate, bool include_closed)
+static size_t count_ports(const struct gate *gate, bool include_non_accepting)
 {
-	struct gate_port *ports = NULL;
-	size_t n = gate_ports(gate, include_closed, &ports);
+	struct ingress_port *ports = NULL;
+	size_t n = gate_ports(gate, include_non_accepting, &ports);
 
 	free(ports);
 	return n;
@@ -716,18 +716,18 @@ static void a_port_is_claimed_only_while_a_task_can_serve_it(void **state)
 	(void)state;
 	gate_world_init(&g);
 	put_tcp_port_owner(&g.ingress, WEB);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
 	layout_generation = gate_layout_generation(g.gate);
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_accepting(g.gate, WEB));
 	/* Claiming the port changes the layout, which the agent saves for its next run. */
 	assert_true(gate_layout_generation(g.gate) > layout_generation);
 	put_task(&g.ingress, WEB, 1, 0, true);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_false(gate_service_is_accepting(g.gate, WEB));
 	gate_world_teardown(&g, &commands);

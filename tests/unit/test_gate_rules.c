@@ -1,14 +1,14 @@
 // links: overlay
 /*
- * Tests the gate's nftables rules in the real kernel, which requires root. The gate is the network
- * namespace that routes a node's published ports. Updating the rules incrementally must give the
- * same result as creating them from scratch. In a takeover, a restarted agent adopts the existing
- * rules instead of recreating them.
+ * Tests the gate's nftables rules in the real kernel, and so must run as root. The gate is the
+ * network namespace that routes a node's published ports. Updating the rules incrementally must
+ * give the same result as creating them from scratch. In a takeover, a restarted agent adopts the
+ * existing rules instead of recreating them.
  *
  * WEB is a service ID. Each node has a number, which the rules use to mark connections. SELF is
- * this node's ID and its initial number. A gate_world holds the gate and its view of the cluster,
- * and generates nftables commands. A rules_world is the network namespace in which those commands
- * are run. The rules refer to an interface named "vx", so the tests create one.
+ * both this node's ID and its initial number. A gate_world holds the gate and its view of the
+ * cluster, and generates nftables commands. A rules_world is the network namespace in which those
+ * commands are run. The rules refer to an interface named "vx", so the tests create one.
  */
 #include "base/rand.h"
 #include "tests/unit/gate_world.h"
@@ -30,12 +30,12 @@ static void load_old_rules(struct rules_world *w)
 	gate_world_setup_with_web(&g, &commands);
 	rules_load(w, &commands);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	rules_load(w, &commands);
 	gate_world_teardown(&g, &commands);
 }
 
-static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
+static void a_takeover_drops_a_port_that_was_removed_in_the_meantime(void **state)
 {
 	sw_autofree char *after_takeover = NULL, *after_republish = NULL;
 	struct sw_buf commands, takeover = SW_BUF_INIT(TEXT_MAX);
@@ -51,7 +51,7 @@ static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
 	assert_null(strstr(after_takeover, "tcp . 8081"));
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_apply(&g, &commands);
+	gate_world_generate_commands(&g, &commands);
 	rules_load(&w, &commands);
 	after_republish = rules_dump(&w);
 	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
@@ -72,8 +72,8 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	load_old_rules(&w);
 	before = rules_dump(&w);
 	gate_world_setup_with_web(&g, &commands);
-	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
-	gate_world_apply(&g, &commands);
+	put_node(&g.ingress, SELF + 50, NODE_ADDRESS); /* changes this node's number */
+	gate_world_generate_commands(&g, &commands);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
 	after = rules_dump(&w);
@@ -95,8 +95,8 @@ struct fixture {
 	/* The next two arrays have an entry for each TCP port, then one for each UDP port. */
 	unsigned port_owners[2 * N_PORTS]; /* the service's index, or NO_OWNER */
 	uint32_t target_ports[2 * N_PORTS];
-	uint32_t own_number;    /* this node's number */
-	uint32_t loaded_number; /* this node's number in the loaded rules */
+	uint32_t own_node_number;    /* this node's number */
+	uint32_t loaded_node_number; /* this node's number in the loaded rules */
 };
 
 static size_t random_below(struct fixture *f, size_t limit)
@@ -188,19 +188,19 @@ static void remove_random_node(struct fixture *f)
 	feed_node_removal(&f->gate_world.ingress, SELF + 1 + random_below(f, N_NODES));
 }
 
-static void maybe_change_own_number(struct fixture *f)
+static void maybe_change_own_node_number(struct fixture *f)
 {
 	if (random_below(f, 4) == 0)
-		f->own_number = SELF + 100 + (uint32_t)random_below(f, 2);
-	put_node(&f->gate_world.ingress, f->own_number, NODE_ADDRESS);
+		f->own_node_number = SELF + 100 + (uint32_t)random_below(f, 2);
+	put_node(&f->gate_world.ingress, f->own_node_number, NODE_ADDRESS);
 }
 
 static const struct {
 	size_t weight;
 	void (*change)(struct fixture *f);
 } changes[] = {
-	{5, reassign_random_ports}, {1, remove_random_service},   {2, put_random_node},
-	{1, remove_random_node},    {1, maybe_change_own_number}, {1, remove_random_task},
+	{5, reassign_random_ports}, {1, remove_random_service},        {2, put_random_node},
+	{1, remove_random_node},    {1, maybe_change_own_node_number}, {1, remove_random_task},
 	{5, put_random_task},
 };
 
@@ -224,9 +224,9 @@ static void update_kernel_rules(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
-	gate_world_flush_commands(&f->gate_world, 0, &commands);
+	gate_world_append_commands(&f->gate_world, 0, &commands);
 	rules_load(w, &commands);
-	f->loaded_number = gate_node_number(f->gate_world.gate);
+	f->loaded_node_number = gate_node_number(f->gate_world.gate);
 	sw_buf_fini(&commands);
 }
 
@@ -239,7 +239,7 @@ static void take_over(struct fixture *f, struct rules_world *w)
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
 	gate_refresh(f->gate_world.gate, f->gate_world.ingress.view, SELF, 0);
-	if (gate_node_number(f->gate_world.gate) == f->loaded_number) {
+	if (gate_node_number(f->gate_world.gate) == f->loaded_node_number) {
 		gate_append_takeover_commands(f->gate_world.gate, &commands);
 		rules_load(w, &commands);
 		f->gate_world.applied_generation = gate_generation(f->gate_world.gate);
@@ -269,7 +269,7 @@ static void change_and_compare(struct fixture *f, struct rules_world *w)
 /** The resulting rules must not depend on how many changes arrive at once. */
 static void incremental_updates_give_the_same_rules_as_starting_from_scratch(void **state)
 {
-	struct fixture f = {.own_number = SELF};
+	struct fixture f = {.own_node_number = SELF};
 	struct rules_world w;
 
 	(void)state;
@@ -289,7 +289,7 @@ static void incremental_updates_give_the_same_rules_as_starting_from_scratch(voi
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_takeover_drops_a_port_that_was_removed_meanwhile),
+		cmocka_unit_test(a_takeover_drops_a_port_that_was_removed_in_the_meantime),
 		cmocka_unit_test(a_failed_takeover_leaves_the_rules_unchanged),
 		cmocka_unit_test(incremental_updates_give_the_same_rules_as_starting_from_scratch),
 	};

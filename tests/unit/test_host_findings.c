@@ -146,8 +146,8 @@ static void chains_that_drop_packets_are_listed(void **state)
  */
 static void clock_differences_are_judged_by_their_size(void **state)
 {
-	struct host_probed_manager manager = {.address = (char *)"10.0.0.1:2377",
-					      .clock_ahead_ms = 4000};
+	struct host_manager_probe manager = {.address = (char *)"10.0.0.1:2377",
+					     .clock_ahead_ms = 4000};
 	struct host_facts f = good_host();
 
 	(void)state;
@@ -173,7 +173,7 @@ static void clock_differences_are_judged_by_their_size(void **state)
 
 static void one_reachable_manager_is_enough(void **state)
 {
-	struct host_probed_manager managers[] = {
+	struct host_manager_probe managers[] = {
 		{.address = (char *)"a:1", .error = (char *)"does not answer"},
 		{.address = (char *)"b:1"}};
 	struct host_facts f = good_host();
@@ -185,7 +185,7 @@ static void one_reachable_manager_is_enough(void **state)
 	f.n_managers = 1;
 	expect_finding(&f, "managers", REFUSED, "a:1 does not answer");
 	managers[0] =
-		(struct host_probed_manager){.address = (char *)"a:1", .drops_large_packets = true};
+		(struct host_manager_probe){.address = (char *)"a:1", .drops_large_packets = true};
 	expect_finding(&f, "managers", WARNING, "MTU");
 }
 

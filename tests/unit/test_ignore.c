@@ -78,7 +78,7 @@ static void patterns_match_the_expected_paths(void **state)
 
 		if ((rc < 0) != expects_error(test_case))
 			fail_msg("%s: returned %d", json_dumps(test_case, 0), rc);
-		if (rc == 0 && bld_ignore_excludes(ignore, path) !=
+		if (rc == 0 && bld_ignore_is_excluded(ignore, path) !=
 				       json_is_true(json_object_get(test_case, "match")))
 			fail_msg("%s: wrong match result", json_dumps(test_case, 0));
 		bld_ignore_free(ignore);
@@ -97,11 +97,11 @@ static bool is_included_in_build_context(const struct bld_ignore *ignore, const 
 
 	for (char *s = strchr(copy, '/'); s != NULL; s = strchr(s + 1, '/')) {
 		*s = 0;
-		if (bld_ignore_excludes(ignore, copy) && !bld_ignore_may_reinclude(ignore, copy))
+		if (bld_ignore_is_excluded(ignore, copy) && !bld_ignore_may_reinclude(ignore, copy))
 			return false;
 		*s = '/';
 	}
-	return !bld_ignore_excludes(ignore, path) || sw_streq(path, "Dockerfile") ||
+	return !bld_ignore_is_excluded(ignore, path) || sw_streq(path, "Dockerfile") ||
 	       sw_streq(path, ".dockerignore");
 }
 
@@ -224,11 +224,11 @@ static void an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded(vo
 	assert_true(bld_ignore_may_reinclude(ignore, "docs"));
 	assert_false(bld_ignore_may_reinclude(ignore, "out"));
 	assert_false(bld_ignore_may_reinclude(ignore, "sr"));
-	assert_false(bld_ignore_excludes(ignore, "."));
+	assert_false(bld_ignore_is_excluded(ignore, "."));
 	bld_ignore_free(ignore);
 	assert_int_equal(bld_ignore_new((char *[]){"*", "!a", "a/*", NULL}, &ignore, NULL), 0);
-	assert_false(bld_ignore_excludes(ignore, "a/"));
-	assert_false(bld_ignore_excludes(ignore, ""));
+	assert_false(bld_ignore_is_excluded(ignore, "a/"));
+	assert_false(bld_ignore_is_excluded(ignore, ""));
 	bld_ignore_free(ignore);
 }
 
@@ -292,7 +292,7 @@ static void the_number_of_patterns_is_limited(void **state)
 		patterns[i] = (char *)"a";
 	assert_int_equal(bld_ignore_new(patterns, &ignore, NULL), SW_ETOOBIG);
 	assert_int_equal(bld_ignore_new(patterns + 1, &ignore, NULL), 0);
-	assert_true(bld_ignore_excludes(ignore, "a"));
+	assert_true(bld_ignore_is_excluded(ignore, "a"));
 	bld_ignore_free(ignore);
 }
 

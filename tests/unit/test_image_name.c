@@ -48,13 +48,14 @@ static void names_are_shortened_for_display(void **state)
 	(void)state;
 	assert_equal_and_free(image_display_name("app:1@" DIGEST1), "app:1");
 	assert_equal_and_free(image_display_name("reg:5000/app@" DIGEST1), "reg:5000/app@" DIGEST1);
+	/* "Familiar name" is Docker's term for a name without the default host and namespace. */
 	assert_equal_and_free(image_familiar_name("docker.io/library/app"), "app");
 	assert_equal_and_free(image_familiar_name("docker.io/library/a/b"), "library/a/b");
 	assert_equal_and_free(image_familiar_name("docker.io/shop/app"), "shop/app");
 	assert_equal_and_free(image_familiar_name("reg:5000/app"), "reg:5000/app");
 }
 
-static void the_same_tag_may_be_written_differently(void **state)
+static void different_spellings_of_a_name_compare_equal(void **state)
 {
 	(void)state;
 	assert_true(image_equal_ignoring_digest("app", "docker.io/library/app:latest@" DIGEST1));
@@ -62,7 +63,7 @@ static void the_same_tag_may_be_written_differently(void **state)
 	assert_false(image_equal_ignoring_digest("app", "reg:5000/app"));
 }
 
-static void registries_are_recognized(void **state)
+static void the_registry_host_is_taken_from_a_name_or_url(void **state)
 {
 	(void)state;
 	assert_equal_and_free(image_registry_host("app.v2:1"), "docker.io");
@@ -89,8 +90,8 @@ int main(void)
 		cmocka_unit_test(full_names_have_a_host_a_namespace_and_a_tag),
 		cmocka_unit_test(pinning_keeps_the_tag_and_replaces_the_digest),
 		cmocka_unit_test(names_are_shortened_for_display),
-		cmocka_unit_test(the_same_tag_may_be_written_differently),
-		cmocka_unit_test(registries_are_recognized),
+		cmocka_unit_test(different_spellings_of_a_name_compare_equal),
+		cmocka_unit_test(the_registry_host_is_taken_from_a_name_or_url),
 		cmocka_unit_test(a_pattern_may_omit_the_digest_and_the_tag),
 	};
 

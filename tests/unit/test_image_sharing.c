@@ -21,7 +21,7 @@ enum { PERCENT_PER_IMAGE = 3 }; /* disk space freed by removing one image */
 
 static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leave gaps */
 static size_t n_images;
-static size_t n_filler_images; /* in addition to `images`; their IDs are plain numbers */
+static size_t n_filler_images; /* extra images with the IDs "0", "1" and so on */
 static uint64_t change_count;
 static unsigned used_percent;
 static bool has_session;    /* the node is connected to a manager */
@@ -94,7 +94,7 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		*image = (struct img_image){.id = sw_strdup(c->image_id),
 					    .digest = sw_strdup(c->digest),
 					    .size = c->size,
-					    .local = c->local};
+					    .built_or_loaded = c->local};
 		for (size_t n = 0; n < c->n_names; n++)
 			image->names = sw_strv_add(image->names, c->names[n]);
 	}
@@ -136,7 +136,7 @@ static int print_prune_call(const char *label, int64_t before_ms, uint64_t keep_
 	return script_injected_error(label, err);
 }
 
-int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw_error *err)
+int img_store_prune_leftovers(struct img_store *s, int64_t before_ms, struct sw_error *err)
 {
 	(void)s;
 	return print_prune_call("leftovers", before_ms, 0, err);
@@ -149,7 +149,7 @@ int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_
 	return print_prune_call("steps", before_ms, keep_bytes, err);
 }
 
-int bld_pool_prune(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err)
+int bld_context_prune_pool(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err)
 {
 	return print_prune_call(pool_dir, INT64_MAX, keep_bytes, err);
 }
@@ -216,7 +216,7 @@ static int pull_on_data(void *ctx, const void *p, size_t n, struct sw_error *err
 
 static void pull_work(struct sw_job *j)
 {
-	const struct img_peer_ops *source = peers_puller_ops(peers);
+	const struct img_peer_ops *source = peers_get_puller_ops(peers);
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_location location = {0};
 	size_t config_len = 0, manifest_len = 0;
@@ -231,8 +231,9 @@ static void pull_work(struct sw_job *j)
 			     location.built_or_loaded, sw_strv_has(location.peers, "n2"),
 			     sw_strv_has(location.peers, "n3"));
 	} else if (sw_streq(pull.operation, "documents")) {
-		rc = source->get_documents(source->ctx, "n2", "i", &pull.cancelled, &config,
-					   &config_len, &manifest, &manifest_len, &err);
+		rc = source->get_config_and_manifest(source->ctx, "n2", "i", &pull.cancelled,
+						     &config, &config_len, &manifest, &manifest_len,
+						     &err);
 		script_print("%s (%zu), %s (%zu)", config ?: "none", config_len, manifest ?: "none",
 			     manifest_len);
 	} else {
@@ -294,7 +295,7 @@ static void do_set_certificate(char *args)
 static void do_report_soon(char *args)
 {
 	(void)args;
-	peers_report_soon(peers);
+	peers_schedule_report(peers);
 }
 
 static void do_increment_change_count(char *args)
@@ -333,7 +334,7 @@ static void do_collect_garbage(char *args)
 		image_gc_run_now(gc);
 }
 
-static void do_set_watermark(char *args)
+static void do_create_collector(char *args)
 {
 	gc = image_gc_new(&(struct image_gc_env){.loop = &script_loop,
 						 .state_dir = "state",
@@ -352,7 +353,7 @@ static void slow_call_work(struct answer *a)
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_removal_in_thread(&script_loop, arg, s, m, slow_call_work);
+	answer_in_removal_thread(&script_loop, arg, s, m, slow_call_work);
 }
 
 static const struct transcript_command commands[] = {
@@ -360,7 +361,7 @@ static const struct transcript_command commands[] = {
 	{"remove", do_remove_image},         /* ID */
 	{"numbered", do_set_filler_images},  /* N: sets the number of filler images */
 	{"certificate", do_set_certificate}, /* on|off: whether the node has a certificate */
-	{"watermark", do_set_watermark},     /* PERCENT: creates a collector with this watermark */
+	{"watermark", do_create_collector},  /* PERCENT: creates a collector with this watermark */
 	{"changed", do_increment_change_count},
 	{"soon", do_report_soon},        /* schedules a report, as a pull would */
 	{"session", do_set_session},     /* on|off|new: "new" is a session with another cluster */
@@ -368,7 +369,7 @@ static const struct transcript_command commands[] = {
 	{"pull", do_pull},               /* find|documents|layer */
 	{"cancel", do_cancel_pull},      /* cancels the pull */
 	{"hold", do_stall_pull},         /* on|off: stalls the pull's writes to disk */
-	{"collect", do_collect_garbage}, /* PERCENT: sets the disk usage */
+	{"collect", do_collect_garbage}, /* PERCENT: runs the collector at this disk usage */
 	{0},
 };
 

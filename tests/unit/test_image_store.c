@@ -150,7 +150,7 @@ static void print_image(struct img_image *owned_image)
 
 	sandbox_print("%s, manifest %s, %llu bytes%s", image->id,
 		      null_if_empty(image->digest) ?: "none", (unsigned long long)image->size,
-		      image->local ? ", local" : "");
+		      image->built_or_loaded ? ", local" : "");
 	for (size_t k = 0; k < sw_strv_len(image->names); k++)
 		sandbox_print("  %s", image->names[k]);
 	img_image_free(owned_image);
@@ -231,7 +231,7 @@ static void do_prune(char *args)
 static void do_prune_unfinished(char *args)
 {
 	(void)args;
-	succeeded(img_store_prune_unfinished(store, INT64_MAX, &error));
+	succeeded(img_store_prune_leftovers(store, INT64_MAX, &error));
 }
 
 static void do_print_changed(char *args)
@@ -266,14 +266,14 @@ static void do_add_step(char *args)
 {
 	const char *key = transcript_next_word(&args);
 
-	succeeded(img_store_add_step(store, key, null_if_empty(args), &error));
+	succeeded(img_store_cache_step(store, key, null_if_empty(args), &error));
 }
 
 static void do_find_step(char *args)
 {
 	sw_autofree char *layer = NULL;
 
-	if (succeeded(img_store_find_step(store, args, &layer, &error)))
+	if (succeeded(img_store_find_cached_step(store, args, &layer, &error)))
 		sandbox_print("step %s: %s", args, layer ?: "no layer");
 }
 

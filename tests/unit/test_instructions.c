@@ -3,8 +3,8 @@
 /*
  * Tests the result of each Dockerfile instruction, using the transcripts in data/build (see
  * lib/transcript.h). Each line of a transcript is a Dockerfile, in which "\n" stands for a newline.
- * A line "base TEXT" builds nothing, but prepends TEXT to every later Dockerfile in the transcript.
- * The results of each build are listed below its Dockerfile:
+ * A line of the form "base TEXT" builds nothing, but prepends TEXT to every later Dockerfile in the
+ * transcript. The results of each build are listed below its Dockerfile:
  *
  *     | sh -c make               a command and its settings, as printed by run_fake_runtime
  *     + /a 0644 5:6 text         a file in the image's layers
@@ -192,8 +192,8 @@ static void print_common_settings_and_files(const json_t *config)
 /*
  * Implements the runtime's `run` subcommand by printing the container's configuration. The
  * container's command is not run, but two commands are simulated: "write FILE" creates a file, and
- * "exit N" exits with status N. If the command is a script from a here-document,
- * print_common_settings_and_files is called as well.
+ * "exit N" exits with status N. If the command is a script from a here-document, the generated
+ * files and the settings shared by all commands are printed too.
  */
 static int run_fake_runtime(int argc, char **argv)
 {
@@ -350,7 +350,7 @@ static void build(const char *line)
 					    .n_secrets = 1,
 					    .memory = 64 << 20,
 					    .nano_cpus = 1500000000,
-					    .epoch = 1000000000,
+					    .source_date_epoch = 1000000000,
 					    .network = "",
 					    .platform = ""};
 
@@ -579,10 +579,10 @@ static int setup(void **state)
 	size_t n = bld_context_find_missing(fixture.context, &missing_indexes, &bytes);
 
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(bld_context_store_part(fixture.context, missing_indexes[i],
-							contents[missing_indexes[i]],
-							strlen(contents[missing_indexes[i]]), true,
-							&err),
+		assert_int_equal(bld_context_store_chunk(fixture.context, missing_indexes[i],
+							 contents[missing_indexes[i]],
+							 strlen(contents[missing_indexes[i]]), true,
+							 &err),
 				 0);
 	return 0;
 }

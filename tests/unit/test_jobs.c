@@ -1,8 +1,8 @@
 // links: leader
 /*
  * Tests jobs, which are services whose tasks run to completion. Each execution of a job is called a
- * run. The tests cover concurrency, restarts, schedules and the history of runs, as well as
- * services that depend on other services.
+ * run. The tests cover concurrency, restarts, schedules, run history, and dependencies between
+ * services.
  *
  * `struct world` (from leader_world.h) is a cluster with simulated agents and a simulated clock.
  * The helpers in that header act on the service "web".
@@ -24,8 +24,8 @@ static const Pb__JobRun *last_run(struct world *w)
 }
 
 /*
- * Returns a cluster with a job named "web", which needs `completions` tasks to succeed. Each task
- * takes 100 ms. If `max_concurrent` is 0, all the tasks run at once.
+ * Returns a cluster with a job named "web". The job succeeds once `completions` tasks have
+ * completed. Each task takes 100 ms. If `max_concurrent` is 0, all the tasks run at once.
  */
 static struct world *cluster_with_job(Pb__ServiceMode mode, uint64_t completions,
 				      uint64_t max_concurrent)
@@ -91,7 +91,7 @@ static void a_job_fails_when_its_retries_are_used_up(void **state)
 	run_for_ms(w, 3000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_FAILED);
 	assert_int_equal(last_run(w)->completed, 0);
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 6); /* three tries each */
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 6); /* 2 slots, 3 tries each */
 	world_free(w);
 }
 
@@ -115,10 +115,7 @@ static void a_late_completion_counts_and_survives_history_trimming(void **state)
 	assert_non_null(late_task);
 	late_id = late_task->id;
 	tx = store_tx_new(w->store, wall_ms(w));
-	/*
-	 * Give the task's slot (its replica number) more finished tasks than the history limit
-	 * allows.
-	 */
+	/* Add finished tasks to the same replica slot until it exceeds the history limit. */
 	for (uint64_t i = 0; i < 8; i++) {
 		t = msg_clone_of(Pb__Task, late_task);
 		t->id = late_id + 1 + i;
@@ -194,7 +191,7 @@ static struct world *cluster_with_cron_job(const char *cron, Pb__Overlap overlap
 	struct store_tx *tx;
 	Pb__Service *s = edit_service(w, &tx);
 
-	/* The leader has not run yet, so it will never see the job without its schedule. */
+	/* The schedule is added before the leader first sees the job. */
 	s->spec->schedule = sw_new(Pb__Schedule);
 	pb__schedule__init(s->spec->schedule);
 	msg_set_str(&s->spec->schedule->cron, cron);
@@ -430,7 +427,7 @@ static void the_tasks_of_a_large_job_are_created_over_several_passes(void **stat
 	world_free(w);
 }
 
-static void a_large_run_is_stopped_over_several_passes(void **state)
+static void the_tasks_of_a_large_job_are_stopped_over_several_passes(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 300, 0);
 
@@ -450,7 +447,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_tasks_of_a_large_job_are_created_over_several_passes),
 		cmocka_unit_test(a_job_respects_its_concurrency_limit),
-		cmocka_unit_test(a_large_run_is_stopped_over_several_passes),
+		cmocka_unit_test(the_tasks_of_a_large_job_are_stopped_over_several_passes),
 		cmocka_unit_test(a_late_completion_counts_and_survives_history_trimming),
 		cmocka_unit_test(a_job_fails_when_its_retries_are_used_up),
 		cmocka_unit_test(a_global_job_runs_once_on_each_node),

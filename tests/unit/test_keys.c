@@ -42,7 +42,7 @@ static const struct {
 	{"secrets.*.driver_opts", "secret drivers are refused"},
 };
 
-#define JOB "\"deploy\": {\"mode\": \"replicated-job\""
+#define DEPLOY_AS_JOB "\"deploy\": {\"mode\": \"replicated-job\""
 
 /*
  * Some keys are valid only together with other settings. These settings are added to service "a" of
@@ -52,9 +52,10 @@ static const struct {
 static const struct {
 	const char *path, *settings;
 } extra_settings[] = {
-	{"services.*.deploy.schedule", "{" JOB ", \"schedule\": {\"cron\": \"1 1 * * *\"}}}"},
-	{"services.*.x-cron", "{" JOB "}, \"x-cron\": {\"cron\": \"1 1 * * *\"}}"},
-	{"services.*.deploy.max_concurrent", "{" JOB ", \"replicas\": 9}}"},
+	{"services.*.deploy.schedule",
+	 "{" DEPLOY_AS_JOB ", \"schedule\": {\"cron\": \"1 1 * * *\"}}}"},
+	{"services.*.x-cron", "{" DEPLOY_AS_JOB "}, \"x-cron\": {\"cron\": \"1 1 * * *\"}}"},
+	{"services.*.deploy.max_concurrent", "{" DEPLOY_AS_JOB ", \"replicas\": 9}}"},
 	{"services.*.deploy.resources.reservations.generic_resources",
 	 "{\"deploy\": {\"resources\": {\"reservations\": {\"generic_resources\":"
 	 " [{\"discrete_resource_spec\": {\"kind\": \"gpu\", \"value\": 1}}]}}}}"},
@@ -74,8 +75,8 @@ static const struct {
 };
 
 /*
- * The two values to deploy, for keys that can't use the default values from value_by_type. "null"
- * leaves the key out.
+ * These are the two values to deploy for each key that can't use the default values from
+ * value_by_type. "null" leaves the key out.
  */
 static const struct {
 	const char *path, *first, *second;
@@ -293,8 +294,8 @@ static const char *fake_getenv(void *arg, const char *name)
 }
 
 /*
- * stack.yml contains the text in `arg`, and there is no .env. Any other file contains F="NAME",
- * where NAME is the file's name.
+ * The file stack.yml contains the text in `arg`, and the file .env does not exist. Any other file
+ * contains F="NAME", where NAME is the file's name.
  */
 static int fake_read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 			  struct sw_error *err)
@@ -408,7 +409,7 @@ static char *deploy_and_pack(const char *text, bool should_deploy, struct sw_buf
 }
 
 /*
- * Keys that only contain other keys (those with a `sublevel`) have no value of their own to store.
+ * A key with a `sublevel` just contains other keys, so it has no value of its own to store.
  */
 static bool should_be_stored(const char *path, const struct schema_key *k)
 {
@@ -527,7 +528,7 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 	compose_result_fini(&results[1]);
 }
 
-static void every_key_of_a_task_reaches_the_runtime(void **state)
+static void every_container_setting_reaches_the_runtime(void **state)
 {
 	struct tally tally = {0};
 
@@ -553,12 +554,11 @@ static void every_type_has_a_description_for_use_in_error_messages(void **state)
 	assert_string_equal(schema_type_text(TYPE_PAIRS), "a mapping or a list of KEY=VALUE");
 	assert_string_equal(schema_type_text(TYPE_OBJECT), "a mapping");
 	assert_string_equal(schema_type_text(TYPE_NAMED_OBJECTS), "a mapping of names");
-	assert_string_equal(schema_type_text(TYPE_LIST), "a list");
+	assert_string_equal(schema_type_text(TYPE_OBJECT_LIST), "a list");
 }
 
 /*
- * `arg` points to the name of the wanted key. If `k` is that key and is refused, sets `*arg` to
- * NULL.
+ * Sets `*arg`, which is the name of a key, to NULL if `k` is that key and the schema refuses it.
  */
 static void clear_name_if_key_is_refused(void *arg, const char *path, const struct schema_key *k)
 {
@@ -594,7 +594,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_key_is_stored),
-		cmocka_unit_test_setup_teardown(every_key_of_a_task_reaches_the_runtime,
+		cmocka_unit_test_setup_teardown(every_container_setting_reaches_the_runtime,
 						bundle_setup, bundle_teardown),
 		cmocka_unit_test(every_type_has_a_description_for_use_in_error_messages),
 		cmocka_unit_test(keys_that_cannot_be_ignored_safely_are_refused),

@@ -264,7 +264,7 @@ static void a_layer_survives_a_round_trip(void **state)
 	assert_memory_equal(original.data, rebuilt.data, original.len);
 	assert_int_equal(mkdir(copy_dir, 0755), 0);
 	assert_int_equal(img_unpack_start(copy_dir, TAR_LAYER, NULL, &unpack, &err), 0);
-	assert_int_equal(img_unpack_add(unpack, original.data, original.len, &err), 0);
+	assert_int_equal(img_unpack_feed(unpack, original.data, original.len, &err), 0);
 	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
 	assert_string_equal(unpacked.diff_id, packed.diff_id);
 	assert_int_equal(
@@ -374,13 +374,14 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 	img_store_hold_layer(store, packed.diff_id); /* protects the layer from removal */
 	assert_int_equal(
 		img_store_add_layer(store, packed.diff_id, layer_tmp_dir, packed.size, &err), 0);
-	assert_int_equal(img_store_find_step(store, "k", &found_diff_id, &err), SW_ENOTFOUND);
-	assert_int_equal(img_store_add_step(store, "k", packed.diff_id, &err), 0);
+	assert_int_equal(img_store_find_cached_step(store, "k", &found_diff_id, &err),
+			 SW_ENOTFOUND);
+	assert_int_equal(img_store_cache_step(store, "k", packed.diff_id, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
 	img_store_close(store);
 
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	assert_int_equal(img_store_find_step(store, "k", &found_diff_id, &err), 0);
+	assert_int_equal(img_store_find_cached_step(store, "k", &found_diff_id, &err), 0);
 	assert_string_equal(found_diff_id, packed.diff_id);
 	n = 0;
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
@@ -452,7 +453,7 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 	add_image(store, "docker.io/library/moved:1", nameless_image_layer.diff_id);
 	/* The name moves to another image. */
 	add_image(store, "docker.io/library/moved:1", build_layer.diff_id);
-	assert_int_equal(img_store_add_step(store, "k", build_layer.diff_id, &err), 0);
+	assert_int_equal(img_store_cache_step(store, "k", build_layer.diff_id, &err), 0);
 
 	assert_int_equal(img_store_remove(store, "whole:1", &err), 0);
 	assert_false(img_store_has_layer(store, image_layer.diff_id));
@@ -624,7 +625,7 @@ static void special_files_and_metadata_survive_packing_and_unpacking(void **stat
 	assert_int_equal(mknod("special/socket", S_IFSOCK, 0), 0); /* sockets are not packed */
 	assert_int_equal(img_pack("special", 1000, NULL, append_to_buf, &tar, &packed, &err), 0);
 	assert_int_equal(img_unpack_start("copy", TAR_ARCHIVE, NULL, &unpack, &err), 0);
-	assert_int_equal(img_unpack_add(unpack, tar.data, tar.len, &err), 0);
+	assert_int_equal(img_unpack_feed(unpack, tar.data, tar.len, &err), 0);
 	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
 	assert_int_equal(system("cd copy && cmp f ../special/f && stat -c '%n %A %u:%g %t:%T %Y' * "
 				"| diff ../before -"),

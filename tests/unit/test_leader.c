@@ -67,9 +67,9 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	w->now_ms += 60000;
-	assert_true(leader_ms_until_due(w->leader, wall_ms(w), w->now_ms) == UINT64_MAX);
+	assert_true(leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms) == UINT64_MAX);
 	leader_finish_pass(w->leader, commit(w, tx));
-	assert_true(leader_ms_until_due(w->leader, wall_ms(w), w->now_ms) < UINT64_MAX);
+	assert_true(leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms) < UINT64_MAX);
 	world_free(w);
 }
 
@@ -170,7 +170,7 @@ static void progress_reports_of_a_large_service_are_batched_but_failures_are_not
 	t = store_next_service_task(w->store, web_service_id(w), &it);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	assert_false(leader_has_work(w->leader));
-	assert_int_equal(leader_ms_until_due(w->leader, wall_ms(w), w->now_ms), 50);
+	assert_int_equal(leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms), 50);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_FAILED);
 	assert_true(leader_has_work(w->leader));
 	world_free(w);
@@ -178,7 +178,7 @@ static void progress_reports_of_a_large_service_are_batched_but_failures_are_not
 
 static uint64_t ms_until_next_pass(const struct world *w)
 {
-	return leader_ms_until_due(w->leader, wall_ms(w), w->now_ms);
+	return leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms);
 }
 
 /*
@@ -376,7 +376,7 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
 	for (int i = 0; i < 4; i++) {
-		uint64_t wait_ms = leader_ms_until_due(w->leader, wall_ms(w), w->now_ms);
+		uint64_t wait_ms = leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms);
 
 		assert_true(i == 0 || (wait_ms > 0 && wait_ms < 10000));
 		assert_true(i == 0 || !leader_has_work(w->leader));
@@ -782,7 +782,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 			leader_record_status(w->leader, t->node_id, &s);
 		}
 		while (leader_has_work(w->leader) ||
-		       leader_ms_until_due(w->leader, wall_ms(w), w->now_ms) == 0) {
+		       leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms) == 0) {
 			struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 
 			if (tx == NULL)

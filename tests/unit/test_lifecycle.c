@@ -91,7 +91,7 @@ static void print_result(const struct rt_container *c, const char *text)
 		host.last_output_ms = sim.now_ms;
 	}
 	sw_buf_addf(&line_results, "%s%s", line_results.len > 0 ? " " : "", text);
-	if (c != NULL && c != &host.containers[msg_text_id("a")])
+	if (c != NULL && c != &host.containers[msg_text_parse_id("a")])
 		sw_buf_addf(&line_results, "@%c",
 			    sw_id_format((uint64_t)(c - host.containers)).text[SW_ID_LEN - 1]);
 }
@@ -251,7 +251,7 @@ static void print_spec(const struct rt_spec *s)
 int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err)
 {
-	struct rt_container *c = &host.containers[msg_text_id(spec->id)];
+	struct rt_container *c = &host.containers[msg_text_parse_id(spec->id)];
 
 	(void)rt;
 	assert_string_equal(spec->image, spec->task->container->image);
@@ -261,7 +261,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	if (host.verbose)
 		print_spec(spec);
 	c->exists = true;
-	c->id = sw_id_format(msg_text_id(spec->id));
+	c->id = sw_id_format(msg_text_parse_id(spec->id));
 	c->has_health_check = spec->task->container->healthcheck != NULL;
 	c->has_start_period =
 		c->has_health_check && spec->task->container->healthcheck->start_period_ms != 0;
@@ -344,7 +344,9 @@ void rt_exec_cancel(struct rt_exec *e)
 struct rt_container *rt_find(struct rt *rt, const char *id)
 {
 	(void)rt;
-	return host.containers[msg_text_id(id)].exists ? &host.containers[msg_text_id(id)] : NULL;
+	return host.containers[msg_text_parse_id(id)].exists
+		       ? &host.containers[msg_text_parse_id(id)]
+		       : NULL;
 }
 
 struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after)
@@ -398,7 +400,7 @@ enum rt_state rt_state_of(const struct rt_container *c)
 	return c->state;
 }
 
-const struct rt_exit *rt_exit_of(const struct rt_container *c)
+const struct rt_exit *rt_exit_info(const struct rt_container *c)
 {
 	return &c->exit;
 }
@@ -568,7 +570,7 @@ static void do_send(char *args)
 
 static void do_exit(char *args)
 {
-	struct rt_container *c = &host.containers[msg_text_id(transcript_next_word(&args))];
+	struct rt_container *c = &host.containers[msg_text_parse_id(transcript_next_word(&args))];
 
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = atoi(args),
@@ -633,7 +635,7 @@ static void do_set_held_op(char *args)
 static void do_docker_command(char *args)
 {
 	const char *verb = transcript_next_word(&args);
-	uint64_t id = msg_text_id("a");
+	uint64_t id = msg_text_parse_id("a");
 	struct sw_error err = {0};
 	Pb__Container c = PB__CONTAINER__INIT;
 
@@ -694,9 +696,9 @@ static void do_list(char *args)
 static void do_rename_record(char *args)
 {
 	sw_autofree char *from = sw_asprintf("%s/%s", records_dir,
-					     sw_id_format(msg_text_id("a")).text),
+					     sw_id_format(msg_text_parse_id("a")).text),
 			 *to = sw_asprintf("%s/%s", records_dir,
-					   sw_id_format(msg_text_id(args)).text);
+					   sw_id_format(msg_text_parse_id(args)).text);
 
 	assert_int_equal(rename(from, to), 0);
 }
@@ -722,7 +724,7 @@ static void do_set_flag(char *args)
 
 static void do_finish_routing(char *args)
 {
-	const struct rt_container *c = &host.containers[msg_text_id("a")];
+	const struct rt_container *c = &host.containers[msg_text_parse_id("a")];
 
 	(void)args;
 	if (c->on_routing_updated != NULL)

@@ -268,7 +268,7 @@ static void unknown_and_removed_nodes_are_not_alive(void **state)
 	(void)state;
 	assert_false(liveness_is_node_alive(f.liveness, 77));
 	liveness_record_refusal(f.liveness, 77);
-	assert_false(liveness_is_host_refusing(f.liveness, 77));
+	assert_false(liveness_host_refuses_connections(f.liveness, 77));
 	liveness_record_heartbeat(f.liveness, 77);
 	assert_int_equal(liveness_ms_until_next_tick(f.liveness, f.now_ms),
 			 LIVENESS_MAX_TICK_INTERVAL_MS);

@@ -65,8 +65,8 @@ void mock_print(const char *format, ...)
 }
 
 /*
- * Shortens the IDs in `s`. A transcript's own IDs, such as "n1", lose the zeros that pad them to
- * full length. Random IDs and other long words become "…". The caller frees the result.
+ * Shortens the IDs in `s`. IDs that a transcript chooses, such as "n1", lose their leading zeros.
+ * Random IDs and other long words become "…". The caller frees the result.
  */
 static char *abbreviate(const char *s)
 {
@@ -86,7 +86,7 @@ static char *abbreviate(const char *s)
 	return sw_buf_take(&b);
 }
 
-/* Prints a short message on one line, and a long one with one line per field. */
+/* Prints a short message on a single line. A long message gets one line per field. */
 static void print_fields(const char *label, const ProtobufCMessage *m)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -185,7 +185,7 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 		changed->version = c->old->version;
 		changed->updated_ms = c->old->updated_ms;
 		sw_buf_addf(&text, "~ %s %s", kind, sw_id_format(c->id).text);
-		msg_text_append_edit(&c->old->base, &changed->base, &text);
+		msg_text_append_diff(&c->old->base, &changed->base, &text);
 		mock_print("%s", sw_buf_str(&text));
 	}
 }
@@ -329,7 +329,7 @@ static void do_add(char *args)
 {
 	Pb__Kind kind = parse_kind(&args);
 	struct store_object *object = msg_text_read(store_kinds[kind].descriptor, "");
-	uint64_t id = object->id = msg_text_id(transcript_next_word(&args));
+	uint64_t id = object->id = msg_text_parse_id(transcript_next_word(&args));
 	struct store_tx *tx = begin_tx();
 
 	msg_text_edit(object, args);
@@ -342,7 +342,7 @@ static void do_edit(char *args)
 {
 	Pb__Kind kind = parse_kind(&args);
 	struct store_tx *tx = begin_tx();
-	void *object = store_tx_edit(tx, kind, msg_text_id(transcript_next_word(&args)));
+	void *object = store_tx_edit(tx, kind, msg_text_parse_id(transcript_next_word(&args)));
 
 	msg_text_edit(object, args);
 	apply_tx(tx);
@@ -353,7 +353,7 @@ static void do_remove(char *args)
 	Pb__Kind kind = parse_kind(&args);
 	struct store_tx *tx = begin_tx();
 
-	store_tx_remove(tx, kind, msg_text_id(args));
+	store_tx_remove(tx, kind, msg_text_parse_id(args));
 	apply_tx(tx);
 }
 
@@ -650,14 +650,14 @@ static const struct transcript_command commands[] = {
 	{"service", do_add_service}, /* ID FIELDS: adds a service and a revision with that ID */
 	{"task", do_add_task},       /* ID SERVICE NODE FIELDS: adds a running task */
 
-	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets who makes later calls */
+	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets the caller of later calls */
 	{"open", mock_rpc_start_incoming_call}, /* LABEL METHOD FIELDS */
 	{"$", do_call},                         /* METHOD FIELDS: opens a call labeled "<" */
 	{"send", mock_rpc_deliver_message},     /* LABEL FIELDS */
 	{"half-close", mock_rpc_half_close},    /* LABEL */
 	{"end", mock_rpc_end_stream},           /* LABEL [ERROR] */
 	/*
-	 * MESSAGES [LABEL [silently]]: sets how many more messages a stream accepts. With
+	 * COUNT [LABEL [silently]]: sets how many more messages a stream accepts. With
 	 * "silently", the manager is not told that the stream is writable again.
 	 */
 	{"room", mock_rpc_set_send_capacity},
@@ -671,15 +671,15 @@ static const struct transcript_command commands[] = {
 	{"enroll", do_enroll},      /* SECRET FIELDS: calls Issue with a join token */
 	{"report", do_report},      /* FIELDS: sends a batch of agent reports to the leader */
 
-	{"members", mock_raft_set_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
-	{"role", mock_raft_announce_role},  /* tells the manager who the leader is */
-	{"hold", mock_raft_hold_requests},  /* [off]: makes proposals and barriers wait */
-	{"commit", mock_raft_commit},       /* [ERROR]: completes the oldest waiting request */
+	{"members", mock_raft_set_members},  /* N[,leader][,lost][,behind][,standby][,moved]… */
+	{"role", mock_raft_announce_leader}, /* tells the manager who the leader is */
+	{"hold", mock_raft_hold_requests},   /* [off]: makes proposals and barriers wait */
+	{"commit", mock_raft_commit},        /* [ERROR]: completes the oldest waiting request */
 	{"snapshot", mock_raft_take_snapshot},
 	{"install", mock_raft_install_snapshot}, /* restores the latest snapshot */
 	{"frame", mock_raft_send_frame},         /* N [ADDRESS]: sends a Raft message */
 	{"break-disk", mock_raft_break_disk},
-	{"fatal", mock_raft_report_fatal}, /* ERROR */
+	{"fatal", mock_raft_report_fatal_error}, /* ERROR */
 
 	{"write", do_write},      /* PATH TEXT */
 	{"files", do_list_files}, /* lists the state folder, with file modes */
@@ -687,7 +687,7 @@ static const struct transcript_command commands[] = {
 	{"lose-unlink", do_ignore_next_unlink},
 	{"certificate", do_write_certificate}, /* ROLE LIFETIME_MS: replaces n1's certificate */
 	/*
-	 * FIELDS: writes the bootstrap file. If FIELDS include a Raft term, the manager will
+	 * FIELDS: writes the bootstrap file. If the fields set a Raft term, the manager will
 	 * restore the latest snapshot when it starts.
 	 */
 	{"bootstrap", do_write_bootstrap},

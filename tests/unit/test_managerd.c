@@ -388,7 +388,7 @@ static void a_manager_runs_as_its_user_and_is_given_all_known_manager_addresses(
 	f->gid = TEST_GID;
 	f->identity.listen = "0.0.0.0:99";
 	f->identity.managers = known_addresses;
-	f->identity.fallbacks = fallback_addresses;
+	f->identity.fallback_managers = fallback_addresses;
 	f->managerd = make_managerd(f, &f->loop);
 	managerd_start(f->managerd);
 	run_until_started(f, 1);

@@ -272,10 +272,10 @@ static void misspelled_event_names_are_refused(void **state)
 						    "task.down"};
 
 	(void)state;
-	assert_int_equal(events_check_kind_and_action("node", NULL), 0);
-	assert_int_equal(events_check_kind_and_action("task.fail", NULL), 0);
+	assert_int_equal(events_validate_name("node", NULL), 0);
+	assert_int_equal(events_validate_name("task.fail", NULL), 0);
 	for (size_t i = 0; i < SW_COUNT(invalid_names); i++)
-		assert_int_equal(events_check_kind_and_action(invalid_names[i], NULL), SW_EINVAL);
+		assert_int_equal(events_validate_name(invalid_names[i], NULL), SW_EINVAL);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

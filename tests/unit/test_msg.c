@@ -45,7 +45,7 @@ static void unknown_fields_survive_merges_and_full_copies(void **state)
 	msg_add(&c->mounts, &c->n_mounts,
 		msg_unpack(&pb__mount__descriptor, "\xf0\x7f\1\xf8\x7f\2", 6));
 	sw_automsg Pb__ContainerSpec *known_fields_copy = msg_clone(&c->base),
-				     *full_copy = msg_clone_with_unknown(&c->base);
+				     *full_copy = msg_clone_with_unknown_fields(&c->base);
 	sw_automsg ProtobufCMessage *merged = msg_merge(&c->base, &empty.base, &empty.base);
 
 	assert_int_equal(known_fields_copy->mounts[0]->base.n_unknown_fields, 0);

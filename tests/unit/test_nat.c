@@ -55,7 +55,8 @@ static void write_rules(bool has_ipv6, const char *address, const char *interfac
 			struct sw_buf *out)
 {
 	struct host_net_config h = host;
-	struct gate_port ingress_port = {PB__PROTOCOL__TCP, 8080, make_binding(address, interface)};
+	struct ingress_port ingress_port = {PB__PROTOCOL__TCP, 8080,
+					    make_binding(address, interface)};
 	struct nat_host_port host_port = {.protocol = PB__PROTOCOL__UDP,
 					  .published = 53,
 					  .target = 5353,
@@ -124,7 +125,7 @@ static void an_interface_and_an_address_must_both_match(void **state)
 
 static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 {
-	const struct gate_port ingress_ports[] = {
+	const struct ingress_port ingress_ports[] = {
 		{PB__PROTOCOL__TCP, 1, make_binding("", "")},
 		{PB__PROTOCOL__UDP, 2, make_binding("192.0.2.7", "")},
 		{PB__PROTOCOL__SCTP, 3, make_binding("", "eth1")},
@@ -276,7 +277,7 @@ static void a_udp_flow_is_stale_if_the_current_rules_would_send_it_elsewhere(voi
 	};
 	const struct nat_host_port port = {
 		.protocol = PB__PROTOCOL__UDP, .published = 53, .address = TASK_ADDRESS};
-	const struct gate_port ingress_ports[] = {
+	const struct ingress_port ingress_ports[] = {
 		{.protocol = PB__PROTOCOL__UDP, .published = 514},
 		{.protocol = PB__PROTOCOL__TCP, .published = 8080}};
 	const struct in6_addr local_addresses[] = {make_binding("10.0.0.1", "").address,

@@ -1,12 +1,13 @@
 // links: overlay
 /*
- * Tests the batches of network changes that the agent passes to its applier thread, and
- * what the agent does with the results.
+ * Tests the batches of network changes that the agent passes to its applier thread (which applies
+ * them to the kernel), and what the agent does with the results.
  *
- * A "sandbox" is a task's network namespace, and the "gate" is the namespace through which
- * published ports pass. A "view" is what the managers have told this node about a network. "lb"
- * stands for load balancing. A "generation" is a version number of a set of rules. Many tests set
- * `closing` so that the code does not try to wake the event loop, which does not exist here.
+ * A "sandbox" is a task's network namespace, and the "gate" is the namespace that routes the
+ * traffic for published ports. A "view" is what the managers have told this node about a network.
+ * The abbreviation "lb" means load balancing. A "generation" is a version number of a set of rules.
+ * Many tests set `closing` so that the code does not try to wake the event loop, which does not
+ * exist here.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -57,7 +58,7 @@ static void fixture_init(struct fixture *f)
 	f->net.underlay_mtu = f->net.smallest_mtu = 1500;
 	f->network.view = f->view_feed.view;
 	f->network.dirty = true;
-	omap_set(&f->net.networks, omap_id(NETWORK_ID), &f->network);
+	omap_set(&f->net.networks, omap_id_key(NETWORK_ID), &f->network);
 	f->batch = sync_batch_new("/run/x", "x");
 }
 
@@ -87,8 +88,11 @@ static void tasks_of_this_host_are_not_peers(void **state)
 	fixture_fini(&f);
 }
 
-/* The kernel refuses a second interface with the same VNI until the first one is gone. */
-static void a_network_waits_for_the_removal_of_one_with_the_same_vni_or_id(void **state)
+/*
+ * The kernel refuses a second interface with the same VNI (VXLAN network identifier) until the
+ * first one is gone.
+ */
+static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 {
 	static const struct {
 		uint64_t vni_or_id;
@@ -144,13 +148,13 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 				  .closing = true};
 
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
-			omap_set(&net.used_offsets, omap_id(offset), &net);
+			omap_set(&net.used_offsets, omap_id_key(offset), &net);
 		net_sandbox_create(&net, &spec, NULL, NULL);
 		assert_int_equal(sandbox_get(&net, 1)->offset, rows[i].expected);
 		net.dirty = false;
 		net_sandbox_remove(&net, 1);
 		assert_true(net.dirty);
-		assert_false(omap_has(&net.used_offsets, omap_id(rows[i].expected)));
+		assert_false(omap_has(&net.used_offsets, omap_id_key(rows[i].expected)));
 		gate_free(net.gate);
 		omap_fini(&net.sandboxes);
 		omap_fini(&net.used_offsets);
@@ -170,14 +174,14 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 
 	(void)state;
 	fixture_init(&f);
-	omap_set(&f.net.networks, omap_id(NETWORK_ID + 1), &without_view);
-	omap_set(&f.net.sandboxes, omap_id(1), &sandbox);
+	omap_set(&f.net.networks, omap_id_key(NETWORK_ID + 1), &without_view);
+	omap_set(&f.net.sandboxes, omap_id_key(1), &sandbox);
 	assert_int_equal(sandbox_get_views(&f.net, 1, views, 3), 1);
 	assert_ptr_equal(views[0], f.view_feed.view);
 	assert_int_equal(sandbox_get_views(&f.net, 2, views, 3), 0);
 	sandbox.n_networks = 1;
 	assert_false(sandbox_is_ready_to_configure(&f.net, &sandbox));
-	assert_false(network_awaits_removal(&f.net, &without_view));
+	assert_false(network_is_blocked_by_removal(&f.net, &without_view));
 	assert_int_equal(gate_get_local_address(&f.net, 1), 0); /* the task has no egress */
 	batch_add_networks(&f.net, f.batch);
 	assert_int_equal(f.batch->n_networks, 1);
@@ -206,8 +210,8 @@ static void a_batch_includes_the_ports_and_rules_of_existing_sandboxes(void **st
 	(void)state;
 	fixture_init(&f);
 	f.net.name_prefix = "x";
-	f.net.update_all_not_before_ms = 1;
-	omap_set(&f.net.sandboxes, omap_id(5), &sandbox);
+	f.net.next_full_update_ms = 1;
+	omap_set(&f.net.sandboxes, omap_id_key(5), &sandbox);
 	batch_add_sandboxes(&f.net, f.batch);
 	assert_true(f.batch->update_all_sandboxes); /* no new sandbox is waiting */
 	assert_int_equal(f.batch->n_ports, 0);
@@ -231,7 +235,7 @@ static void a_batch_includes_the_ports_and_rules_of_existing_sandboxes(void **st
  * The applier thread has its own file descriptor table, and a batch's descriptors belong to that
  * table. In the event loop's thread, the same numbers refer to other files.
  */
-static void freeing_an_batch_closes_no_descriptors(void **state)
+static void freeing_a_batch_closes_no_descriptors(void **state)
 {
 	struct sync_batch *batch = sw_new(struct sync_batch);
 	int fd = dup(STDERR_FILENO);
@@ -258,7 +262,7 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 						.state = SANDBOX_WAITING,
 						.dirty = true,
 						.path = (char *)"x"};
-		omap_set(&net.sandboxes, omap_id(i + 1), &sandboxes[i]);
+		omap_set(&net.sandboxes, omap_id_key(i + 1), &sandboxes[i]);
 	}
 	batch_add_sandboxes(&net, first);
 	assert_int_equal(first->n_sandboxes, MAX_PER_BATCH);
@@ -347,7 +351,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	(void)state;
 	fixture_init(&f);
 	task_network.network_id = NETWORK_ID;
-	omap_set(&f.net.sandboxes, omap_id(1), &sandbox);
+	omap_set(&f.net.sandboxes, omap_id_key(1), &sandbox);
 	batch_add_networks(&f.net, f.batch);
 	lb->task_id = 1;
 	lb->path = sw_strdup("x");
@@ -445,7 +449,7 @@ static void lb_rules_are_rewritten_after_a_failure_or_an_external_change(void **
 	fixture_init(&f);
 	f.net.closing = true;
 	f.network.lb = lb_new(NETWORK_ID);
-	omap_set(&f.net.sandboxes, omap_id(1), &sandbox);
+	omap_set(&f.net.sandboxes, omap_id_key(1), &sandbox);
 	feed_service(&f.view_feed);
 	feed_task(&f.view_feed, 2, REMOTE_ADDR);
 	lb_refresh(f.network.lb, f.view_feed.view, 0);
@@ -495,7 +499,7 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 	f.network.lb = lb_new(NETWORK_ID);
 	feed_service(&f.view_feed);
 	for (uint64_t i = 0; i < 2; i++) {
-		omap_set(&f.net.sandboxes, omap_id(i + 1), &sandboxes[i]);
+		omap_set(&f.net.sandboxes, omap_id_key(i + 1), &sandboxes[i]);
 		feed_task(&f.view_feed, 2 + i, REMOTE_ADDR);
 		lb_refresh(f.network.lb, f.view_feed.view, 0);
 	}
@@ -521,7 +525,7 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *reported_result)
 {
 	fixture_init(f);
-	omap_set(&f->net.networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS), &f->network);
+	omap_set(&f->net.networks, omap_id_key(PB__NETWORK_ID__NETWORK_INGRESS), &f->network);
 	f->net.gate = gate_new(gate_get_local_address, &f->net);
 	f->net.run_dir = run_dir;
 	f->net.on_applied = net_on_applied;
@@ -593,14 +597,14 @@ static void published_ports_are_saved_for_the_next_agent(void **state)
 	assert_true(saved->snapshot && saved->network_id == NETWORK_ID);
 	assert_true(saved->n_services == 1 && saved->n_peers == 2);
 	pb__network_view__free_unpacked(saved, NULL);
-	gate_remove_saved(&f.net);
+	gate_remove_saved_state(&f.net);
 	batch_add_gate(&f.net, second_batch); /* an unchanged view is not saved again */
 	assert_int_equal(access(path, F_OK), -1);
 
 	assert_int_equal(sw_write_file_nosync(path, "\xff", 1, 0600, NULL), 0);
-	gate_load_saved(&next_agent); /* a damaged file is ignored */
+	gate_load_saved_state(&next_agent); /* a damaged file is ignored */
 	assert_false(next_agent.gate_uses_saved_state);
-	gate_remove_saved(&next_agent);
+	gate_remove_saved_state(&next_agent);
 	assert_int_equal(rmdir(folder), 0);
 	sync_batch_free(second_batch);
 	gate_free(f.net.gate);
@@ -623,7 +627,7 @@ static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(vo
 	feed_task(&f.view_feed, 3, LOCAL_ADDR);
 	*sandbox = (struct sandbox){
 		.task_id = 3, .state = SANDBOX_LEFTOVER, .offset = 2, .path = sw_strdup("/ns")};
-	omap_set(&f.net.sandboxes, omap_id(3), sandbox);
+	omap_set(&f.net.sandboxes, omap_id_key(3), sandbox);
 	f.network.dirty = false;
 	gate_update(&f.net);
 	assert_true(f.network.dirty && f.net.dirty);
@@ -647,7 +651,7 @@ static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(vo
 	fixture_fini(&f);
 }
 
-static void count_call(void *arg)
+static void increment_counter(void *arg)
 {
 	++*(int *)arg;
 }
@@ -666,30 +670,30 @@ static void a_gate_callback_waits_for_the_batch_that_contains_its_change(void **
 	fixture_init_with_gate(&f, NULL, &reported_result);
 	f.net.closing = true;
 	feed_task(&f.view_feed, 3, LOCAL_ADDR);
-	assert_false(
-		net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls)); /* no sandbox */
-	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
-	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
+	assert_false(net_sandbox_set_accepting(&f.net, 3, true, increment_counter,
+					       &n_calls)); /* no sandbox */
+	omap_set(&f.net.sandboxes, omap_id_key(3), &sandbox);
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, increment_counter, &n_calls));
 	run_gate_callbacks(&f.net); /* completes a batch that began before the change */
 	assert_int_equal(n_calls, 0);
 
 	attach_gate_callbacks_to_batch(&f.net);
-	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, increment_counter, &n_calls));
 	run_gate_callbacks(&f.net); /* the second change is not part of this batch */
 	assert_int_equal(n_calls, 0);
 	attach_gate_callbacks_to_batch(&f.net);
 	run_gate_callbacks(&f.net);
 	assert_int_equal(n_calls, 1);
 
-	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, increment_counter, &n_calls));
 	attach_gate_callbacks_to_batch(&f.net);
-	omap_remove(&f.net.sandboxes, omap_id(3));
+	omap_remove(&f.net.sandboxes, omap_id_key(3));
 	run_gate_callbacks(&f.net); /* no callback: the task may have been freed */
 	assert_int_equal(n_calls, 1);
 
-	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
+	omap_set(&f.net.sandboxes, omap_id_key(3), &sandbox);
 	f.net.gate_applied_generation = gate_generation(f.net.gate);
-	assert_false(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
+	assert_false(net_sandbox_set_accepting(&f.net, 3, true, increment_counter, &n_calls));
 	omap_fini(&f.net.sandboxes);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
@@ -771,12 +775,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(tasks_of_this_host_are_not_peers),
-		cmocka_unit_test(a_network_waits_for_the_removal_of_one_with_the_same_vni_or_id),
+		cmocka_unit_test(a_network_waits_until_its_vni_and_id_are_free),
 		cmocka_unit_test(egress_addresses_are_reused_as_late_as_possible),
 		cmocka_unit_test(a_sandbox_uses_only_networks_whose_views_have_arrived),
 		cmocka_unit_test(a_batch_includes_the_ports_and_rules_of_existing_sandboxes),
 		cmocka_unit_test(many_sandboxes_are_created_in_several_batches),
-		cmocka_unit_test(freeing_an_batch_closes_no_descriptors),
+		cmocka_unit_test(freeing_a_batch_closes_no_descriptors),
 		cmocka_unit_test(only_other_hosts_become_wireguard_peers),
 		cmocka_unit_test(encryption_waits_for_node_numbers),
 		cmocka_unit_test(a_network_does_not_count_as_applied_if_a_sandbox_failed),

@@ -435,7 +435,7 @@ static void send_view(const char *network, char *owned_text)
 	sw_automsg Pb__NetworkView *view = msg_text_read(&pb__network_view__descriptor, owned_text);
 
 	view->network_id = sw_streq(network, "ingress") ? PB__NETWORK_ID__NETWORK_INGRESS
-							: msg_text_id(network);
+							: msg_text_parse_id(network);
 	if (view->version == 0)
 		view->version = ++fixture.view_version;
 	net_apply_view(fixture.net, view);
@@ -511,7 +511,7 @@ static void do_send_many_tasks(char *args)
 /* NETWORK: declares that no local task uses the network any more. */
 static void do_forget_network(char *args)
 {
-	net_forget_network(fixture.net, msg_text_id(args));
+	net_forget_network(fixture.net, msg_text_parse_id(args));
 }
 
 /* ---- sandboxes ---- */
@@ -546,7 +546,7 @@ static void declare_sandbox(char *args, bool keep)
 							  networks + 3};
 	struct net_port ports[MAX_ITEMS];
 	char *dns[MAX_ITEMS];
-	struct net_sandbox_spec s = {.task_id = msg_text_id(id),
+	struct net_sandbox_spec s = {.task_id = msg_text_parse_id(id),
 				     .networks = network_ptrs,
 				     .has_egress = true,
 				     .ports = ports,
@@ -564,8 +564,9 @@ static void declare_sandbox(char *args, bool keep)
 		else if (sw_streq(key, "udp"))
 			ports[s.n_ports++] = parse_port(PB__PROTOCOL__UDP, value);
 		else
-			networks[s.n_networks++] = (Pb__TaskNetwork){
-				.network_id = msg_text_id(key), .address = parse_address(value)};
+			networks[s.n_networks++] =
+				(Pb__TaskNetwork){.network_id = msg_text_parse_id(key),
+						  .address = parse_address(value)};
 	}
 	if (!keep) {
 		net_sandbox_create(fixture.net, &s, sandbox_on_created, sw_strdup(id));
@@ -588,7 +589,7 @@ static void do_keep_sandbox(char *args)
 /* ID: removes the sandbox. */
 static void do_remove_sandbox(char *args)
 {
-	net_sandbox_remove(fixture.net, msg_text_id(args));
+	net_sandbox_remove(fixture.net, msg_text_parse_id(args));
 }
 
 /* Runs the commands "query" and "reply" (see lib/net_probe.h). */

@@ -97,7 +97,7 @@ static void do_send_status(char *args)
 
 static void do_send_network_ack(char *args)
 {
-	session_send_network_ack(session, msg_text_id(args), 1, NULL);
+	session_send_network_ack(session, msg_text_parse_id(args), 1, NULL);
 }
 
 /* ---- metrics ---- */
@@ -230,8 +230,7 @@ void host_evaluate_facts(const struct host_facts *f, Pb__HostCheckReply *ret)
 {
 	(void)ret;
 	script_print("firewall: %s", f->firewall_error ?: "fine");
-	for (const struct host_probed_manager *m = f->managers; m < f->managers + f->n_managers;
-	     m++)
+	for (const struct host_manager_probe *m = f->managers; m < f->managers + f->n_managers; m++)
 		script_print("%s %s, ahead_ms=%d drops_large_packets=%d", m->address,
 			     m->error ?: "answers", (int)m->clock_ahead_ms, m->drops_large_packets);
 }
@@ -359,7 +358,7 @@ static void print_runtime(void *arg)
 static void do_search_for_runtime(char *args)
 {
 	(void)args;
-	oci = oci_new(&script_loop, "crun", print_runtime, &oci);
+	oci = oci_finder_new(&script_loop, "crun", print_runtime, &oci);
 	print_runtime(&oci);
 }
 
@@ -389,7 +388,7 @@ int main(void)
 	script_init();
 	sw_rand_init(&rand, 1);
 	identity.managers = sw_strv_add(NULL, "known");
-	identity.fallbacks = sw_strv_add(NULL, "fallback");
+	identity.fallback_managers = sw_strv_add(NULL, "fallback");
 	session = session_new(&(struct session_env){.loop = &script_loop,
 						    .rand = &rand,
 						    .identity = &identity,

@@ -23,7 +23,7 @@
 
 #include <cmocka.h>
 
-enum { NODE_ID = 7, MAX_TEXT = 1 << 16 };
+enum { NODE_ID = 7, REPLY_BYTES_MAX = 1 << 16 };
 
 struct rt_container {
 	const char *id;
@@ -189,7 +189,7 @@ static const char *call_handler(void (*handler)(struct rpc_stream *, const Proto
 	return sw_buf_str(&reply_text);
 }
 
-static void usage_lists_each_running_task(void **state)
+static void the_usage_report_includes_each_running_task(void **state)
 {
 	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
 	const char *text = call_handler(usage_on_call, &request.base);
@@ -285,7 +285,7 @@ static void a_failure_to_list_the_volumes_is_reported(void **state)
 	vol_list_fails = false;
 }
 
-static void a_prune_removes_unused_volumes_and_says_what_uses_the_others(void **state)
+static void pruning_removes_unused_volumes_and_lists_the_users_of_the_others(void **state)
 {
 	char *names[] = {(char *)"old", (char *)"data", (char *)"none"};
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
@@ -305,16 +305,16 @@ static void a_prune_removes_unused_volumes_and_says_what_uses_the_others(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(usage_lists_each_running_task),
+		cmocka_unit_test(the_usage_report_includes_each_running_task),
 		cmocka_unit_test(host_only_usage_omits_the_tasks),
 		cmocka_unit_test(counters_that_cannot_be_read_are_left_out),
 		cmocka_unit_test(usage_can_be_limited_to_one_task),
 		cmocka_unit_test(a_caller_that_has_disconnected_gets_no_reply),
 		cmocka_unit_test(a_volume_is_marked_as_releasing_once_its_tasks_are_told_to_stop),
 		cmocka_unit_test(a_failure_to_list_the_volumes_is_reported),
-		cmocka_unit_test(a_prune_removes_unused_volumes_and_says_what_uses_the_others),
+		cmocka_unit_test(pruning_removes_unused_volumes_and_lists_the_users_of_the_others),
 	};
 
-	reply_text.max = MAX_TEXT;
+	reply_text.max = REPLY_BYTES_MAX;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

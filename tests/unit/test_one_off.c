@@ -15,7 +15,7 @@ static void a_one_off_command_becomes_a_job(void **state)
 	const Pb__Service *s;
 
 	(void)state;
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	request.ref = (char *)"shop_web";
 	request.command = command;
 	request.n_command = 1;

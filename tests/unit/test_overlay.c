@@ -98,7 +98,7 @@ static int teardown(void **state)
 static struct zone_result lookup(struct fixture *f, const char *name, uint16_t type,
 				 enum zone_verdict expected)
 {
-	struct dns_query query = {.class = DNS_IN, .type = type};
+	struct dns_query query = {.class = DNS_CLASS_IN, .type = type};
 	const struct view *v = f->view_feed.view;
 	struct zone_result r;
 

@@ -1,7 +1,7 @@
 // links: image
 /*
  * Tests "parts": incomplete blobs that are kept on disk so that an interrupted download can resume.
- * To "replay" a part is to read back the bytes that it already has.
+ * "Replaying" a part means reading back the bytes that were saved in it.
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -61,13 +61,13 @@ static void a_reopened_part_continues_where_it_left_off(void **state)
 	(void)state;
 	assert_non_null(p);
 	assert_int_equal(img_partial_size(p), 0);
-	img_partial_add(p, blob, 1000);
-	img_partial_add(p, blob + 1000, 700000);
+	img_partial_append(p, blob, 1000);
+	img_partial_append(p, blob + 1000, 700000);
 	img_partial_close(p, /* keep */ true);
 
 	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 	assert_int_equal(img_partial_size(p), 701000);
-	img_partial_add(p, blob + 701000, BLOB_SIZE - 701000);
+	img_partial_append(p, blob + 701000, BLOB_SIZE - 701000);
 	assert_int_equal(img_partial_replay(p, append_to_buf, &replayed, &err), 0);
 	assert_int_equal(replayed.len, BLOB_SIZE);
 	assert_memory_equal(replayed.data, blob, BLOB_SIZE);
@@ -83,7 +83,7 @@ static void a_part_has_only_one_writer(void **state)
 	(void)state;
 	assert_non_null(p);
 	assert_null(img_partial_open(store_dir, DIGEST, BLOB_SIZE));
-	img_partials_prune(store_dir, INT64_MAX); /* the part is in use, so it is kept */
+	img_partial_remove_old(store_dir, INT64_MAX); /* the part is in use, so it is kept */
 	assert_true(sw_path_exists(part_path));
 	img_partial_close(p, /* keep */ false);
 }
@@ -93,16 +93,16 @@ static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_partial_add(p, blob, BLOB_SIZE);
-	img_partial_add(p, blob, 1);
+	img_partial_append(p, blob, BLOB_SIZE);
+	img_partial_append(p, blob, 1);
 	assert_false(sw_path_exists(part_path));
-	img_partial_add(p, blob, 1);
+	img_partial_append(p, blob, 1);
 	assert_int_equal(img_partial_size(p), BLOB_SIZE);
 	img_partial_close(p, /* keep */ true);
 	assert_false(sw_path_exists(part_path));
 
 	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
-	img_partial_add(p, blob, BLOB_SIZE);
+	img_partial_append(p, blob, BLOB_SIZE);
 	img_partial_close(p, /* keep */ true);
 	/* Another manifest declares a smaller size for the same blob. */
 	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE - 1);
@@ -111,8 +111,8 @@ static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 }
 
 /*
- * After a failed write, a new part is opened for the same blob. Writing to or closing the discarded
- * part must not affect the new one.
+ * After a failed write, a new part is opened for the same blob. Later calls on the discarded part
+ * must not affect the new one.
  */
 static void a_part_is_discarded_after_a_failed_write(void **state)
 {
@@ -125,12 +125,12 @@ static void a_part_is_discarded_after_a_failed_write(void **state)
 	signal(SIGXFSZ, SIG_IGN);
 	assert_int_equal(getrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){100, limit.rlim_max}), 0);
-	img_partial_add(p, blob, 200);
+	img_partial_append(p, blob, 200);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_false(sw_path_exists(part_path));
 	new_part = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
-	img_partial_add(p, blob, 1);
-	img_partial_add(p, blob, BLOB_SIZE);
+	img_partial_append(p, blob, 1);
+	img_partial_append(p, blob, BLOB_SIZE);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0); /* the discarded file stays empty */
 	img_partial_close(p, /* keep */ false);
 	assert_true(sw_path_exists(part_path));
@@ -144,7 +144,7 @@ static void a_truncated_part_cannot_be_replayed(void **state)
 	struct sw_error err;
 
 	(void)state;
-	img_partial_add(p, blob, 10);
+	img_partial_append(p, blob, 10);
 	assert_int_equal(truncate(part_path, 5), 0);
 	errno = EINTR; /* a stale errno must not appear in the message */
 	assert_int_equal(img_partial_replay(p, append_to_buf, &replayed, &err), SW_EIO);
@@ -157,7 +157,7 @@ static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_partial_add(p, blob, BLOB_SIZE);
+	img_partial_append(p, blob, BLOB_SIZE);
 	img_partial_close(p, /* keep */ true);
 	p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 	assert_int_equal(img_partial_size(p), BLOB_SIZE);
@@ -180,7 +180,7 @@ static void a_blob_with_an_unsuitable_size_or_digest_gets_no_part(void **state)
 	assert_null(img_partial_open(store_dir, DIGEST, (1 << 20) - 1)); /* 1 MiB is the minimum */
 	assert_null(img_partial_open(store_dir, DIGEST, INT64_MAX));     /* would fill the disk */
 	/* The other functions accept a NULL part. */
-	img_partial_add(no_part, blob, 10);
+	img_partial_append(no_part, blob, 10);
 	assert_int_equal(img_partial_size(no_part), 0);
 	assert_int_equal(img_partial_replay(no_part, append_to_buf, &replayed, &err), 0);
 	img_partial_close(no_part, /* keep */ true);
@@ -192,8 +192,8 @@ static void a_blob_of_unknown_size_gets_a_part(void **state)
 
 	(void)state;
 	assert_non_null(p);
-	img_partial_add(p, blob, BLOB_SIZE);
-	img_partial_add(p, blob, 10);
+	img_partial_append(p, blob, BLOB_SIZE);
+	img_partial_append(p, blob, 10);
 	img_partial_close(p, /* keep */ true);
 	p = img_partial_open(store_dir, DIGEST, -1);
 	assert_int_equal(img_partial_size(p), BLOB_SIZE + 10);
@@ -206,11 +206,11 @@ static void old_parts_are_removed(void **state)
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_partial_add(p, blob, 10);
+	img_partial_append(p, blob, 10);
 	img_partial_close(p, /* keep */ true);
-	img_partials_prune(store_dir, sw_wall_ms() - 60000);
+	img_partial_remove_old(store_dir, sw_wall_ms() - 60000);
 	assert_true(sw_path_exists(part_path));
-	img_partials_prune(store_dir, sw_wall_ms() + 60000);
+	img_partial_remove_old(store_dir, sw_wall_ms() + 60000);
 	assert_false(sw_path_exists(part_path));
 }
 

@@ -218,7 +218,7 @@ static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 	peers = peers_new(&env);
-	pull.ops = peers_puller_ops(peers);
+	pull.ops = peers_get_puller_ops(peers);
 	assert_int_equal(pthread_create(&thread, NULL, run_pull, &pull), 0);
 	/* The thread does not wake the loop when it exits, so the loop must not block. */
 	for (; !atomic_load(&pull.finished); usleep(100))
@@ -381,7 +381,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	assert_non_null(strstr(sw_buf_str(&fixture.report_log), expected));
 
 	target_peers = peers_new(&target_env);
-	options.peer_ops = peers_puller_ops(target_peers);
+	options.peer_ops = peers_get_puller_ops(target_peers);
 	puller = img_puller_new(&w->loop, target_env.store, &options);
 	assert_int_equal(img_pull(puller, "app:1", NULL, pull_on_done, w, &err), 0);
 	run_until(w, &w->client_calls_ended, 1);

@@ -42,7 +42,7 @@ static void expect_steps(const struct remote_endpoint *desired, size_t n_desired
 		plan_mac_from_ipv4(existing[i].address, fdb[i].mac);
 		fdb[i].node_address = existing[i].node_address;
 	}
-	plan_fdb_diff(desired, n_desired, "vxlan0", &actual, true, &p);
+	plan_fdb_changes(desired, n_desired, "vxlan0", &actual, true, &p);
 	for (size_t i = 0; i < p.n_steps; i++) {
 		const struct plan_step *s = &p.steps[i];
 		const char step[] = {s->op == PLAN_PUT_FDB   ? '+'
@@ -133,7 +133,7 @@ static void the_order_of_entries_does_not_matter(void **state)
 	plan_mac_from_ipv4(ADDR_B, neighs[0].mac);
 	plan_mac_from_ipv4(ADDR_A, neighs[1].mac);
 	neighs[0].mac[0] = 6; /* a wrong MAC address */
-	plan_net_diff(&desired, &actual, &p);
+	plan_net_changes(&desired, &actual, &p);
 	assert_int_equal(p.n_steps,
 			 3); /* add two forwarding entries, and correct the neighbour entry */
 	assert_int_equal(p.steps[2].op, PLAN_PUT_NEIGH);
@@ -200,10 +200,10 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 		const struct netns_state actual = {.links = &link, .n_links = 1};
 		struct plan p = {0};
 
-		plan_net_diff(&net, &actual, &p);
-		plan_gate_diff(&host, &actual, &p);
-		plan_branch_diff(&host, "gw1", &actual, &p);
-		plan_host_link_diff(&host, &docker_host, &actual, &p);
+		plan_net_changes(&net, &actual, &p);
+		plan_gate_changes(&host, &actual, &p);
+		plan_branch_changes(&host, "gw1", &actual, &p);
+		plan_host_link_changes(&host, &docker_host, &actual, &p);
 		if (!has_step(&p, rows[i].op, link.name))
 			fail_msg("row %zu: no step for %s", i, link.name);
 		plan_fini(&p);
@@ -219,9 +219,9 @@ static void an_address_on_another_link_does_not_count(void **state)
 	struct plan p = {0};
 
 	(void)state;
-	plan_ensure_addr(&p, PLAN_OUTER, &docker_host, 3, 0xac120001, 16, false);
+	plan_ensure_addr(&p, PLAN_OUTER_NETNS, &docker_host, 3, 0xac120001, 16, false);
 	assert_int_equal(p.n_steps, 0);
-	plan_ensure_addr(&p, PLAN_OUTER, &docker_host, 5, 0xac120001, 16, false);
+	plan_ensure_addr(&p, PLAN_OUTER_NETNS, &docker_host, 5, 0xac120001, 16, false);
 	assert_int_equal(p.n_steps, 1);
 	plan_fini(&p);
 }
@@ -236,7 +236,7 @@ static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 	struct plan p = {0};
 
 	(void)state;
-	plan_host_link_diff(&host, &docker_host, &gate, &p);
+	plan_host_link_changes(&host, &docker_host, &gate, &p);
 	assert_true(has_step(&p, PLAN_DEL_LINK, "up0") && has_step(&p, PLAN_ADD_VETH, "absent"));
 	plan_fini(&p);
 }
@@ -250,10 +250,11 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 	static const struct {
 		int inner_index;
 		bool has_outer_end;
-	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
+	} rows[] = {{PLAN_ETH0_INDEX, false}, {9, true}};
 	struct desired_interface_state interface = {
 		.network_id = 77, .address = ADDR_A, .prefix_len = 24, .outer_name = "va"};
-	struct kernel_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix_len = 24};
+	struct kernel_addr address = {
+		.index = PLAN_ETH0_INDEX, .address = ADDR_A, .prefix_len = 24};
 	const struct desired_sandbox_state sandbox = {.interfaces = &interface, .n_interfaces = 1};
 
 	(void)state;
@@ -267,12 +268,12 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 		struct plan p = {0};
 
 		plan_mac_from_ipv4(ADDR_A, inner.mac);
-		plan_interface_diff(&sandbox, 0, &inner_state, &outer_state, &p);
+		plan_interface_changes(&sandbox, 0, &inner_state, &outer_state, &p);
 		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
 			    has_step(&p, PLAN_ADD_VETH, "va"));
 		assert_true(has_step(&p, PLAN_PUT_ADDR, ""));
 		for (size_t k = 0; k < p.n_steps; k++)
-			if (p.steps[k].side == PLAN_OUTER)
+			if (p.steps[k].side == PLAN_OUTER_NETNS)
 				assert_int_equal(p.steps[k].network_id, 77);
 		plan_fini(&p);
 	}
@@ -295,9 +296,9 @@ static void foreign_routes_are_left_alone(void **state)
 	assert_string_equal(plan_find_conflicting_interface(&with_conflict, &docker_host),
 			    "docker_gwbridge");
 	assert_null(plan_find_conflicting_interface(&without_conflict, &docker_host));
-	plan_host_link_diff(&without_conflict, &docker_host, &gate, &p);
+	plan_host_link_changes(&without_conflict, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n_steps; i++)
-		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_OUTER) {
+		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_OUTER_NETNS) {
 			assert_true(p.steps[i].keep_existing);
 			n_routes++;
 		}

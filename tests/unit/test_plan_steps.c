@@ -174,7 +174,7 @@ static void remove_link_or_pair(struct netns_state *outer, struct netns_state *i
 static void apply_step(const struct plan_step *step, struct netns_state *outer,
 		       struct netns_state *inner)
 {
-	struct netns_state *s = step->side == PLAN_INNER ? inner : outer;
+	struct netns_state *s = step->side == PLAN_INNER_NETNS ? inner : outer;
 	struct kernel_link *l;
 
 	switch (step->op) {
@@ -243,7 +243,8 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 {
 	static const uint8_t zero_mac[6];
 
-	sw_buf_addf(b, "%s%s", step->side == PLAN_INNER ? "inside: " : "", plan_op_name(step->op));
+	sw_buf_addf(b, "%s%s", step->side == PLAN_INNER_NETNS ? "inside: " : "",
+		    plan_op_name(step->op));
 	if (*step->name != 0)
 		sw_buf_addf(b, " %s", step->name);
 	if (*step->inner_name != 0)
@@ -275,16 +276,16 @@ static void plan_object(const char *object, struct plan *p, struct netns_state *
 {
 	*ret_outer = *ret_inner = &fixture.gate;
 	if (sw_streq(object, "gate")) {
-		plan_gate_diff(&fixture.desired_host, &fixture.gate, p);
+		plan_gate_changes(&fixture.desired_host, &fixture.gate, p);
 	} else if (sw_streq(object, "link")) {
 		*ret_outer = &fixture.host;
-		plan_host_link_diff(&fixture.desired_host, &fixture.host, &fixture.gate, p);
+		plan_host_link_changes(&fixture.desired_host, &fixture.host, &fixture.gate, p);
 	} else if (sw_skip_prefix(object, "branch ") != NULL) {
-		plan_branch_diff(&fixture.desired_host, sw_skip_prefix(object, "branch "),
-				 &fixture.gate, p);
+		plan_branch_changes(&fixture.desired_host, sw_skip_prefix(object, "branch "),
+				    &fixture.gate, p);
 	} else if (sw_streq(object, "net")) {
 		*ret_outer = &fixture.net;
-		plan_net_diff(&fixture.desired_net, &fixture.net, p);
+		plan_net_changes(&fixture.desired_net, &fixture.net, p);
 	} else if (sw_streq(object, "sandbox")) {
 		/*
 		 * The sandbox's first interface connects to the gate; a second would connect to a
@@ -292,9 +293,9 @@ static void plan_object(const char *object, struct plan *p, struct netns_state *
 		 */
 		*ret_inner = &fixture.sandbox;
 		for (size_t i = 0; i < fixture.desired_sandbox.n_interfaces; i++)
-			plan_interface_diff(&fixture.desired_sandbox, i, &fixture.sandbox,
-					    &fixture.gate, p);
-		plan_sandbox_diff(&fixture.desired_sandbox, &fixture.sandbox, p);
+			plan_interface_changes(&fixture.desired_sandbox, i, &fixture.sandbox,
+					       &fixture.gate, p);
+		plan_sandbox_changes(&fixture.desired_sandbox, &fixture.sandbox, p);
 	} else {
 		fail_msg("unrecognized line: %s", object);
 	}

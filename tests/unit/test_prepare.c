@@ -160,7 +160,7 @@ static void the_image_supplies_the_default_stop_signal(void **state)
 		task.container = &container;
 		container.stop_signal = (char *)rows[i].spec_signal;
 		assert_int_equal(rt_record_from_spec(&record, &spec, 1, 1, &err), 0);
-		rt_record_apply_image(&record, &spec, image);
+		rt_record_fill_from_image(&record, &spec, image);
 		assert_int_equal(record.stop_signal, rows[i].expected_signal);
 		assert_string_equal(record.image_id, image->id);
 		rt_record_fini(&record);

@@ -28,7 +28,7 @@ static struct fixture {
 	unsigned n_checks_started, n_reports; /* calls to rt_exec and to task_report_health */
 	char health_text[512];                /* from the last report */
 	rt_exec_done_fn on_check_done;        /* the callback of the check that started last */
-	void *check_ctx; /* the argument for on_check_done, which is the task */
+	void *check_ctx;                      /* that check's task, to be passed to on_check_done */
 } fixtures[3], *fixture;
 
 /* ---- stubs for the container runtime and the tasks ---- */
@@ -62,7 +62,7 @@ void rt_exec_cancel(struct rt_exec *e)
 	assert_non_null(e);
 }
 
-struct probes *tasks_probes(const struct tasks *tasks)
+struct probes *tasks_get_probes(const struct tasks *tasks)
 {
 	(void)tasks;
 	return fixture->probes;

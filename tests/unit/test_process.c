@@ -335,7 +335,7 @@ static void watching_a_process_group_leader_leaks_no_descriptors(void **state)
 	pid_t pid;
 
 	(void)state;
-	assert_int_equal(sw_spawn_in_new_group(argv, (const int[]){2}, 1, &pid, NULL), 0);
+	assert_int_equal(sw_spawn_in_new_process_group(argv, (const int[]){2}, 1, &pid, NULL), 0);
 	assert_int_equal(getsid(pid), getsid(0));
 	assert_true(
 		sw_child_watch(&f->watched[0].child, &f->loop, &f->refcount, pid, child_on_exit));

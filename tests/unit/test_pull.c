@@ -3,7 +3,7 @@
 /*
  * Tests how an image is pulled from other nodes (peers) that disconnect, send corrupt data, or
  * both. The nodes are fakes. Each test specifies how they fail, and they count the bytes that they
- * send. A "part" is a partial download that is kept on disk.
+ * send. A "part file" holds a partly downloaded layer on disk.
  */
 #include "base/buf.h"
 #include "base/digest.h"
@@ -35,7 +35,7 @@ static struct {
 	char *config;
 	bool from_registry;          /* the image came from a registry, not from a build */
 	bool all_nodes_forge_config; /* every node sends a forged configuration */
-	char *image_name, *manifest; /* may be NULL; the name then defaults to IMAGE_NAME */
+	char *image_name, *manifest; /* optional; the default name is IMAGE_NAME */
 	const char *forging_node;    /* if set, only this node forges the configuration */
 	struct img_store *store;
 	/* The nodes are named "a", "b" and "c". */
@@ -56,7 +56,7 @@ static struct {
 	struct sw_buf blamed_nodes;
 } fixture;
 
-static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "too large");
 }
@@ -73,8 +73,8 @@ static void make_layer(void)
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(sw_write_file_nosync(path, random_bytes, FILE_SIZE, 0644, &err), 0);
 	fixture.layer = (struct sw_buf)SW_BUF_INIT(MAX_LAYER_SIZE);
-	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &fixture.layer, &fixture.packed, &err),
-			 0);
+	assert_int_equal(
+		img_pack(dir, 0, NULL, append_to_buf, &fixture.layer, &fixture.packed, &err), 0);
 	fixture.config =
 		sw_asprintf("{\"architecture\":\"amd64\",\"os\":\"linux\",\"rootfs\":{\"type\":"
 			    "\"layers\",\"diff_ids\":[\"%s\"]}}",
@@ -117,8 +117,8 @@ static int teardown(void **state)
 
 /* ---- the nodes ---- */
 
-static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
-		     struct img_location *ret, struct sw_error *err)
+static int fake_find_image(void *ctx, const char *name, const atomic_bool *cancel,
+			   struct img_location *ret, struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 
@@ -228,7 +228,7 @@ static void puller_on_closed(void *ctx)
 	(void)ctx;
 }
 
-static void begin_close(struct pull_state *ps)
+static void start_closing_puller(struct pull_state *ps)
 {
 	if (ps->closing)
 		return;
@@ -247,7 +247,7 @@ static void close_puller_if_stalled(uv_timer_t *t)
 	assert_false(img_pull_progress(ps->puller, NULL, &layers_done, &layers_total));
 	assert_true(img_pull_progress(ps->puller, ps, &layers_done, &layers_total) &&
 		    layers_done == 0 && layers_total == 1);
-	begin_close(ps);
+	start_closing_puller(ps);
 }
 
 static void pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
@@ -257,13 +257,13 @@ static void pull_on_done(struct img_pull *p, const char *id, const struct sw_err
 	(void)p, (void)id;
 	if (err != NULL)
 		ps->err = *err;
-	begin_close(ps);
+	start_closing_puller(ps);
 }
 
 /* Runs a pull. If a node stalls, the puller is closed, as when an agent is stopped. */
 static struct sw_error run_pull(void)
 {
-	const struct img_peer_ops peer_ops = {fake_find, fake_get_config_and_manifest,
+	const struct img_peer_ops peer_ops = {fake_find_image, fake_get_config_and_manifest,
 					      fake_get_layer, peers_on_corrupt_layer, NULL};
 	const struct img_puller_options options = {.peer_ops = &peer_ops};
 	struct pull_state ps = {0};
@@ -301,7 +301,7 @@ static void concurrent_pull_on_done(struct img_pull *p, const char *id, const st
 	assert_non_null(err);
 	pulls->finished[pulls->n_finished++] = p;
 	if (pulls->n_finished == SW_COUNT(pulls->finished))
-		begin_close(&pulls->state);
+		start_closing_puller(&pulls->state);
 }
 
 /* A user must not obtain a private image through another user's credentials. */
@@ -342,8 +342,8 @@ static void pull_on_cancelled(struct img_pull *p, const char *id, const struct s
 	++*(unsigned *)ctx;
 }
 
-static int find_until_cancelled(void *ctx, const char *name, const atomic_bool *cancel,
-				struct img_location *ret, struct sw_error *err)
+static int find_image_hangs_until_cancelled(void *ctx, const char *name, const atomic_bool *cancel,
+					    struct img_location *ret, struct sw_error *err)
 {
 	(void)name, (void)ret;
 	atomic_fetch_add((atomic_uint *)ctx, 1);
@@ -352,10 +352,11 @@ static int find_until_cancelled(void *ctx, const char *name, const atomic_bool *
 	return sw_fail(err, SW_ECANCELED, "cancelled");
 }
 
-static void four_pulls_run_concurrently_and_closing_cancels_the_queued_ones(void **state)
+static void only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls(void **state)
 {
 	atomic_uint n_started = 0;
-	const struct img_peer_ops peer_ops = {.find = find_until_cancelled, .ctx = &n_started};
+	const struct img_peer_ops peer_ops = {.find = find_image_hangs_until_cancelled,
+					      .ctx = &n_started};
 	struct img_puller *puller;
 	unsigned n_cancelled = 0;
 	uv_loop_t loop;
@@ -378,7 +379,7 @@ static void four_pulls_run_concurrently_and_closing_cancels_the_queued_ones(void
 	assert_int_equal(atomic_load(&n_started), 4);
 }
 
-/* No thread can start while the default stack size is larger than the address space. */
+/* The test makes thread creation fail by setting an impossibly large default stack size. */
 static void a_pull_fails_if_its_thread_cannot_start(void **state)
 {
 	pthread_attr_t original, too_large;
@@ -407,7 +408,7 @@ static int64_t total_bytes_sent(void)
 	return total;
 }
 
-static bool has_part(void)
+static bool part_file_exists(void)
 {
 	sw_autofree char *part = sw_asprintf("%s/part/%s", img_store_dir(fixture.store),
 					     strchr(fixture.packed.diff_id, ':') + 1);
@@ -415,17 +416,17 @@ static bool has_part(void)
 	return sw_path_exists(part);
 }
 
-/* Expects the layer to be stored intact, and only the nodes in `blamed_nodes` to be blamed. */
-static void expect_stored(const char *blamed_nodes)
+/* Checks that the layer is stored intact, and that exactly the given nodes were blamed. */
+static void expect_layer_stored_and_nodes_blamed(const char *blamed_nodes)
 {
 	struct sw_error err;
 
 	assert_true(img_store_has_layer(fixture.store, fixture.packed.diff_id));
 	assert_string_equal(sw_buf_str(&fixture.blamed_nodes), blamed_nodes);
-	assert_false(has_part());
+	assert_false(part_file_exists());
 	sw_buf_reset(&fixture.layer);
-	assert_int_equal(img_store_export_layer(fixture.store, fixture.packed.diff_id, buf_sink,
-						&fixture.layer, &err),
+	assert_int_equal(img_store_export_layer(fixture.store, fixture.packed.diff_id,
+						append_to_buf, &fixture.layer, &err),
 			 0);
 }
 
@@ -439,7 +440,7 @@ static void another_node_resumes_an_interrupted_download(void **state)
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(total_bytes_sent(), fixture.packed.size);
 	assert_int_equal(fixture.nodes[1].bytes_sent, 2000000);
-	expect_stored("");
+	expect_layer_stored_and_nodes_blamed("");
 }
 
 static void a_node_that_reconnects_resumes_the_download(void **state)
@@ -450,7 +451,7 @@ static void a_node_that_reconnects_resumes_the_download(void **state)
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(total_bytes_sent(), fixture.packed.size);
 	assert_int_equal(fixture.nodes[0].n_calls, 4);
-	expect_stored("");
+	expect_layer_stored_and_nodes_blamed("");
 }
 
 static void a_restarted_agent_resumes_a_download(void **state)
@@ -460,10 +461,10 @@ static void a_restarted_agent_resumes_a_download(void **state)
 	fixture.nodes[0] =
 		(struct node){.n_failing_calls = 1, .fail_after_bytes = 3000000, .stalls = true};
 	assert_int_equal(run_pull().code, SW_ECANCELED);
-	assert_true(has_part());
+	assert_true(part_file_exists());
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(total_bytes_sent(), fixture.packed.size);
-	expect_stored("");
+	expect_layer_stored_and_nodes_blamed("");
 }
 
 static void a_node_that_keeps_disconnecting_is_abandoned(void **state)
@@ -483,10 +484,10 @@ static void a_corrupt_layer_is_fetched_again_from_another_node(void **state)
 	fixture.nodes[0] = (struct node){.corrupt_offset = 2000000};
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(fixture.nodes[0].n_calls, 1);
-	expect_stored("a");
+	expect_layer_stored_and_nodes_blamed("a");
 }
 
-static void a_corrupt_part_is_fetched_again_from_another_node(void **state)
+static void a_corrupt_part_file_is_fetched_again_from_another_node(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 2;
@@ -496,10 +497,10 @@ static void a_corrupt_part_is_fetched_again_from_another_node(void **state)
 	assert_int_equal(fixture.nodes[0].n_calls, 1);
 	assert_int_equal(fixture.nodes[1].n_calls, 2);
 	assert_int_equal(fixture.nodes[1].bytes_sent, 2 * (int64_t)fixture.packed.size - 3000000);
-	expect_stored("a");
+	expect_layer_stored_and_nodes_blamed("a");
 }
 
-static void the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry(void **state)
+static void the_sender_of_a_corrupt_part_file_is_still_blamed_after_a_retry(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 2;
@@ -514,10 +515,10 @@ static void the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry(void **st
 	 */
 	assert_int_equal(fixture.nodes[1].n_calls, 2);
 	assert_int_equal(fixture.nodes[0].n_calls, 2); /* the first node completes the download */
-	expect_stored("a");
+	expect_layer_stored_and_nodes_blamed("a");
 }
 
-static void a_corrupt_part_from_an_earlier_pull_is_fetched_again(void **state)
+static void a_corrupt_part_file_from_an_earlier_pull_is_fetched_again(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 1;
@@ -528,14 +529,14 @@ static void a_corrupt_part_from_an_earlier_pull_is_fetched_again(void **state)
 	assert_int_equal(run_pull().code, SW_ECANCELED);
 	fixture.nodes[0].corrupt_offset = 0;
 	assert_string_equal(run_pull().msg, "");
-	expect_stored("?");
+	expect_layer_stored_and_nodes_blamed("?");
 }
 
 /* ---- manifests, configurations and the choice of source ---- */
 
 /*
- * Creates a manifest for the given configuration, and sets the image name to one that is pinned to
- * that manifest: NAME@sha256:DIGEST.
+ * Creates a manifest for the given configuration. Changes the image name to NAME@sha256:DIGEST,
+ * which pins the image to that manifest.
  */
 static void pin_manifest(const char *config_digest_hex)
 {
@@ -555,8 +556,8 @@ static void pin_manifest(const char *config_digest_hex)
 }
 
 /*
- * A node sends the pinned manifest together with a configuration that the manifest does not refer
- * to. Accepting the pair would run the wrong image.
+ * A node sends the pinned manifest together with the configuration of a different image. If the
+ * puller accepted the pair, the wrong image would run.
  */
 static void a_manifest_must_match_its_configuration(void **state)
 {
@@ -569,7 +570,7 @@ static void a_manifest_must_match_its_configuration(void **state)
 	assert_false(img_store_has_layer(fixture.store, fixture.packed.diff_id));
 	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
 	assert_string_equal(run_pull().msg, "");
-	expect_stored("");
+	expect_layer_stored_and_nodes_blamed("");
 }
 
 static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
@@ -582,7 +583,7 @@ static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
 		sw_asprintf(IMAGE_NAME "@sha256:%s",
 			    sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
 	assert_string_equal(run_pull().msg, "");
-	expect_stored("");
+	expect_layer_stored_and_nodes_blamed("");
 }
 
 static void a_forged_configuration_is_fetched_again_from_another_node(void **state)
@@ -601,7 +602,7 @@ static void a_forged_configuration_is_fetched_again_from_another_node(void **sta
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(img_store_get(fixture.store, IMAGE_NAME, &image, NULL), 0);
 	assert_string_equal(image->digest, strchr(pinned_name, '@') + 1);
-	assert_false(image->local);
+	assert_false(image->built_or_loaded);
 	img_image_free(image);
 }
 
@@ -618,7 +619,7 @@ static void a_layer_that_is_corrupt_on_every_node_is_reported(void **state)
 	assert_int_equal(err.code, SW_ECORRUPT);
 	assert_non_null(strstr(err.msg, fixture.packed.diff_id));
 	assert_false(img_store_has_layer(fixture.store, fixture.packed.diff_id));
-	assert_false(has_part());
+	assert_false(part_file_exists());
 }
 
 static void the_manifest_and_configuration_from_a_node_must_match_their_digests(void **state)
@@ -639,7 +640,7 @@ static void the_manifest_and_configuration_from_a_node_must_match_their_digests(
 	free(take_ptr(&fixture.image_name));
 	assert_int_equal(run_pull().code, 0);
 	assert_int_equal(img_store_get(fixture.store, IMAGE_NAME, &image, NULL), 0);
-	assert_true(image->local);
+	assert_true(image->built_or_loaded);
 	img_image_free(image);
 }
 
@@ -675,16 +676,16 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 		TEST(only_pulls_with_the_same_credentials_are_shared),
-		TEST(four_pulls_run_concurrently_and_closing_cancels_the_queued_ones),
+		TEST(only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls),
 		TEST(a_pull_fails_if_its_thread_cannot_start),
 		TEST(another_node_resumes_an_interrupted_download),
 		TEST(a_node_that_reconnects_resumes_the_download),
 		TEST(a_restarted_agent_resumes_a_download),
 		TEST(a_node_that_keeps_disconnecting_is_abandoned),
 		TEST(a_corrupt_layer_is_fetched_again_from_another_node),
-		TEST(a_corrupt_part_is_fetched_again_from_another_node),
-		TEST(the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry),
-		TEST(a_corrupt_part_from_an_earlier_pull_is_fetched_again),
+		TEST(a_corrupt_part_file_is_fetched_again_from_another_node),
+		TEST(the_sender_of_a_corrupt_part_file_is_still_blamed_after_a_retry),
+		TEST(a_corrupt_part_file_from_an_earlier_pull_is_fetched_again),
 		TEST(a_manifest_must_match_its_configuration),
 		TEST(an_image_without_a_manifest_is_pinned_by_its_id),
 		TEST(a_forged_configuration_is_fetched_again_from_another_node),

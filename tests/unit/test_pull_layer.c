@@ -35,7 +35,7 @@ static struct {
 	int64_t last_offset; /* the offset in the last request to the registry */
 	int registry_rc;     /* if not 0, the registry fails with this code */
 	const char *script;  /* one letter per request to a node: see fake_get_layer */
-	char node_log[32];   /* the names of the nodes asked, with "!" when one is blamed */
+	char node_log[32];   /* the nodes asked; "!" marks one blamed for corrupt data */
 	int paused_ms;       /* the total time spent waiting between retries */
 } fixture;
 
@@ -94,9 +94,9 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 		       "failed");
 }
 
-/* The pulls start with nodes "a" and "b". This lookup reports that node "c" also has the image. */
-static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
-		     struct img_location *ret, struct sw_error *err)
+/* Each pull already knows of nodes "a" and "b". This lookup finds the image on node "c" too. */
+static int fake_find_peers(void *ctx, const char *name, const atomic_bool *cancel,
+			   struct img_location *ret, struct sw_error *err)
 {
 	static char *peers[] = {"c", NULL};
 
@@ -215,8 +215,9 @@ static void only_the_missing_bytes_are_requested(void **state)
  */
 static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
-	static const struct img_peer_ops peer_ops = {
-		.find = fake_find, .get_layer = fake_get_layer, .on_corrupt = peers_on_corrupt};
+	static const struct img_peer_ops peer_ops = {.find = fake_find_peers,
+						     .get_layer = fake_get_layer,
+						     .on_corrupt = peers_on_corrupt};
 	struct img_descriptor layer = {.digest = fixture.packed.diff_id,
 				       .size = (int64_t)fixture.layer.len};
 	struct img_pull pull = {.puller = &fixture.puller,
@@ -271,7 +272,7 @@ static void failed_nodes_are_not_asked_again_after_the_registry_fails(void **sta
 	assert_string_equal(fixture.node_log, "ab");
 }
 
-static void a_complete_part_is_verified_without_a_request(void **state)
+static void a_fully_downloaded_layer_is_verified_without_a_request(void **state)
 {
 	struct img_descriptor layer = {.digest = fixture.packed.diff_id,
 				       .size = (int64_t)fixture.layer.len};
@@ -285,7 +286,7 @@ static void a_complete_part_is_verified_without_a_request(void **state)
 	struct sw_error err;
 
 	(void)state;
-	img_partial_add(part, fixture.layer.data, fixture.layer.len);
+	img_partial_append(part, fixture.layer.data, fixture.layer.len);
 	img_partial_close(part, /* keep */ true);
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), SW_ECANCELED);
 	atomic_store(&pull.stop, false);
@@ -313,8 +314,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			failed_nodes_are_not_asked_again_after_the_registry_fails, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_complete_part_is_verified_without_a_request,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_fully_downloaded_layer_is_verified_without_a_request, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_corrupt_part_is_downloaded_again, setup,
 						teardown),
 	};

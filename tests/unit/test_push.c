@@ -50,7 +50,7 @@ static const struct {
 
 static struct {
 	int listen_fd;
-	atomic_int conn_fd; /* the connection being served; a failing test leaves it open */
+	atomic_int conn_fd; /* the connection being served, which teardown must shut down */
 	char host[32];
 	pthread_t thread;
 	/* how the registry behaves */
@@ -188,10 +188,10 @@ static int teardown(void **state)
 static struct img_registry *make_client(void)
 {
 	struct img_ref ref = {.domain = registry.host, .path = (char *)"r"};
-	const struct img_registry_config no_settings = {0};
-	struct img_registry *r = img_registry_new(&ref, &no_settings, NULL, NULL);
+	const struct img_registry_config default_config = {0};
+	struct img_registry *r = img_registry_new(&ref, &default_config, NULL, NULL);
 
-	img_registry_enable_push(r, "other"); /* the repository from which blobs are mounted */
+	img_registry_enable_push(r, "other"); /* blobs are mounted from the repository "other" */
 	return r;
 }
 
@@ -214,14 +214,14 @@ static void refuse(int kind, unsigned times, const char *response)
 	registry.refusal_response = response;
 }
 
-#define STATUS_BUSY "429 Too Many Requests\r\n"
+#define TOO_MANY_REQUESTS "429 Too Many Requests\r\n"
 
 static void a_blob_mount_is_retried_when_the_registry_is_busy(void **state)
 {
 	struct img_registry *r;
 
 	(void)state;
-	refuse(POST_MOUNT, 1, STATUS_BUSY "Retry-After: 1\r\n");
+	refuse(POST_MOUNT, 1, TOO_MANY_REQUESTS "Retry-After: 1\r\n");
 	r = make_client();
 	assert_true(img_registry_mount_blob(r, DIGEST));
 	assert_int_equal(registry.n_requests[POST_MOUNT], 2);
@@ -245,7 +245,7 @@ static void after_a_failed_chunk_the_upload_resumes_at_the_reported_offset(void 
 	struct sw_error err = {0};
 
 	(void)state;
-	refuse(PATCH_UPLOAD, 1, STATUS_BUSY "Retry-After: 1\r\n");
+	refuse(PATCH_UPLOAD, 1, TOO_MANY_REQUESTS "Retry-After: 1\r\n");
 	assert_int_equal(push(&err), 0);
 	assert_int_equal(registry.n_requests[PATCH_UPLOAD], 2);
 	assert_int_equal(registry.n_requests[GET_UPLOAD], 1);
@@ -257,7 +257,7 @@ static void the_final_put_is_retried_when_the_registry_is_busy(void **state)
 	struct sw_error err = {0};
 
 	(void)state;
-	refuse(PUT_UPLOAD, 1, STATUS_BUSY "Retry-After: 1\r\n");
+	refuse(PUT_UPLOAD, 1, TOO_MANY_REQUESTS "Retry-After: 1\r\n");
 	assert_int_equal(push(&err), 0);
 	assert_int_equal(registry.n_requests[PUT_UPLOAD], 2);
 }
@@ -304,7 +304,7 @@ static void a_push_fails_at_once_if_the_registry_asks_us_to_wait_an_hour(void **
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(refused_kinds); i++) {
 		memset(registry.n_requests, 0, sizeof registry.n_requests);
-		refuse(refused_kinds[i], UINT32_MAX, STATUS_BUSY "Retry-After: 3600\r\n");
+		refuse(refused_kinds[i], UINT32_MAX, TOO_MANY_REQUESTS "Retry-After: 3600\r\n");
 		err = (struct sw_error){0};
 		assert_int_equal(push(&err), SW_EUNAVAIL);
 		assert_non_null(strstr(err.msg, "answered 429"));
@@ -319,7 +319,7 @@ static void the_retry_after_header_can_be_a_date(void **state)
 
 	(void)state;
 	refuse(PATCH_UPLOAD, UINT32_MAX,
-	       STATUS_BUSY "Retry-After: Fri, 31 Dec 2060 23:59:59 GMT\r\n");
+	       TOO_MANY_REQUESTS "Retry-After: Fri, 31 Dec 2060 23:59:59 GMT\r\n");
 	assert_int_equal(push(&err), SW_EUNAVAIL);
 	assert_non_null(strstr(err.msg, "asks for a retry"));
 	assert_int_equal(registry.n_requests[PATCH_UPLOAD], 1);
@@ -336,7 +336,7 @@ static void the_retry_after_header_is_honoured(void **state)
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, now_ms);
-	for (int k = 0; k < 3; k++) { /* these retries do not use up the limited attempts */
+	for (int k = 0; k < 3; k++) { /* these retries do not count towards the attempt limit */
 		assert_int_equal(
 			img_retry_next_delay_ms(&retry, now_ms, /* retry_after_s */ 30, &rand),
 			30000);

@@ -137,9 +137,9 @@ static void queue_snapshot(bool from_leader)
 
 	meta.conf = consensus_core_initial_conf(1, "m1", &meta.conf_len);
 	if (from_leader)
-		consensus_disk_snapshot_install(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
+		consensus_disk_install_snapshot(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
 	else
-		consensus_disk_snapshot_commit(fixture.disk, 10, &meta, 9);
+		consensus_disk_commit_snapshot(fixture.disk, 10, &meta, 9);
 	consensus_snapshot_meta_fini(&meta);
 }
 
@@ -232,7 +232,7 @@ static void a_large_received_snapshot_is_written_completely(void **state)
 	reopen_and_expect_log(1, "");
 	data[MIB] = 'z';
 	meta.conf = consensus_core_initial_conf(1, "m1", &meta.conf_len);
-	consensus_disk_snapshot_install(fixture.disk, /* seq */ 4, &meta, data, MIB + 1);
+	consensus_disk_install_snapshot(fixture.disk, /* seq */ 4, &meta, data, MIB + 1);
 	consensus_snapshot_meta_fini(&meta);
 	while (consensus_disk_durable_seq(fixture.disk) != 4 && sw_mono_ms() < deadline_ms)
 		usleep(1000);

@@ -7,7 +7,7 @@
  * manager is outdated if it still runs the previous release. Outdated managers restart one at a
  * time, so each must ask the leader for its turn.
  *
- * The certificates in these tests are valid for 100 days, and fall due for renewal between day 50
+ * The certificates in these tests are valid for 100 days, and become due for renewal between day 50
  * and day 80.
  */
 #include "agent/cluster/renewer.h"
@@ -351,7 +351,7 @@ static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **st
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
-static void a_node_whose_certificate_is_rejected_renews_it_or_learns_of_its_removal(void **state)
+static void a_rejected_certificate_is_renewed_unless_the_node_was_removed(void **state)
 {
 	(void)state;
 	renewer_on_cert_rejected(fixture.renewer);
@@ -393,8 +393,8 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	fixture.manager_is_outdated = true;
 	restarter_schedule_if_outdated(restarter);
 	/*
-	 * For the first 100 s, the leader replies that it is not this manager's turn. For the next
-	 * 60 s, no leader replies.
+	 * For the first 100 s, the leader tells this manager to wait. For the next 60 s, there is
+	 * no reply.
 	 */
 	for (int second = 0; second < 100 + 60; second++) {
 		assert_int_equal(fixture.n_manager_restarts, 0);
@@ -460,7 +460,7 @@ static void no_request_is_sent_while_the_private_key_is_damaged(void **state)
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
-static void a_change_of_roots_waits_for_the_write_in_progress(void **state)
+static void new_roots_are_saved_only_after_the_current_write_ends(void **state)
 {
 	sw_autofree char *roots = sw_asprintf("%s\n", fixture.ca);
 	struct sw_job *write_job;
@@ -528,7 +528,7 @@ static void a_renewal_waits_for_a_session(void **state)
 static void a_failed_renewal_is_retried_with_another_manager(void **state)
 {
 	(void)state;
-	fixture.identity.fallbacks = sw_strv_add(NULL, "fallback:1");
+	fixture.identity.fallback_managers = sw_strv_add(NULL, "fallback:1");
 	renewer_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
@@ -672,8 +672,8 @@ int main(void)
 			a_certificate_is_replaced_after_the_clock_jumps_either_way, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_node_whose_certificate_is_rejected_renews_it_or_learns_of_its_removal,
-			setup, teardown),
+			a_rejected_certificate_is_renewed_unless_the_node_was_removed, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root, setup,
 			teardown),
@@ -688,8 +688,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(no_request_is_sent_while_the_private_key_is_damaged,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_change_of_roots_waits_for_the_write_in_progress,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			new_roots_are_saved_only_after_the_current_write_ends, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_renewal_starts_exactly_when_it_is_due, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_certificate_from_the_old_root_is_renewed_promptly,

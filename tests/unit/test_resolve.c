@@ -123,7 +123,7 @@ static void the_digest_changes_only_if_the_content_has_changed(void **state)
 	lookup.pinned_name = "app:1@" DIGEST2;
 	lookup.digests[0] = DIGEST2;
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST2);
-	expect_resolved("app:2@" DIGEST1, RESOLVE_CHANGED, "app:1@" DIGEST2);
+	expect_resolved("app:2@" DIGEST1, RESOLVE_IF_CHANGED, "app:1@" DIGEST2);
 	lookup.digests[1] = DIGEST1; /* both digests now refer to the same image */
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 }
@@ -134,7 +134,7 @@ static void after_a_failed_lookup_a_warning_says_which_version_will_run(void **s
 	lookup.error = "down";
 	lookup.pinned_name = "app:1@" DIGEST2;
 	lookup.unverified = true;
-	expect_resolved("app:1", RESOLVE_CHANGED, "app:1@" DIGEST2);
+	expect_resolved("app:1", RESOLVE_IF_CHANGED, "app:1@" DIGEST2);
 	assert_string_equal(last_warning,
 			    "image app:1: down; using the version already on the nodes");
 	lookup.pinned_name = "";
@@ -177,7 +177,7 @@ static void keeping_the_deployed_version_does_not_need_the_registry(void **state
 {
 	(void)state;
 	lookup.n_lookups = 0;
-	expect_resolved("app:1@" DIGEST1, RESOLVE_CHANGED, "app:1@" DIGEST1);
+	expect_resolved("app:1@" DIGEST1, RESOLVE_IF_CHANGED, "app:1@" DIGEST1);
 	expect_resolved("app:1@" DIGEST1, RESOLVE_NEVER, "app:1@" DIGEST1);
 	assert_int_equal(lookup.n_lookups, 0);
 	lookup.pinned_name = "";

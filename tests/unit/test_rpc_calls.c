@@ -5,8 +5,8 @@
  *
  * The helpers come from rpc_connections.h. start_held_call starts a call that the server leaves
  * unanswered. It returns the client's stream, and stores the server's stream in w->held_stream.
- * UNTIL runs the loop until a condition holds. expect_end waits until the given number of calls
- * have ended, and checks the last call's error code and message.
+ * UNTIL runs the loop until a condition holds. expect_calls_ended waits until the given number of
+ * calls have ended, and checks the last call's error code and message.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -23,7 +23,7 @@ static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 	advance_clock(w, 0);
 	assert_int_equal(w->client_messages + w->half_closes + w->client_calls_ended, 0);
 	rpc_stream_pause(s, false);
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, 10);
 }
 
@@ -44,7 +44,7 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 			assert_true(rpc_stream_send_packed(w->held_stream, cases[i].bytes,
 							   strlen(cases[i].bytes)));
 		rpc_stream_finish(w->held_stream, NULL);
-		expect_end(w, i + 1, SW_EINTERNAL, cases[i].error);
+		expect_calls_ended(w, i + 1, SW_EINTERNAL, cases[i].error);
 	}
 }
 
@@ -65,7 +65,7 @@ static void non_grpc_http_replies_are_errors(void **state)
 		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, &status, 1,
 					NULL);
 		conn_schedule_flush(w->held_stream->conn);
-		expect_end(w, i + 1, cases[i].code, "the server");
+		expect_calls_ended(w, i + 1, cases[i].code, "the server");
 	}
 }
 
@@ -108,7 +108,7 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, nv,
 					make_headers(nv, cases[i].headers), NULL);
 		conn_schedule_flush(w->held_stream->conn);
-		expect_end(w, i + 1, cases[i].code, cases[i].text);
+		expect_calls_ended(w, i + 1, cases[i].code, cases[i].text);
 	}
 }
 
@@ -141,14 +141,14 @@ static void only_grpc_post_requests_are_served(void **state)
 	struct conn *c = start_held_call(w)->conn;
 
 	send_headers(w, c, "GET", (const char *[]){GRPC_CONTENT_TYPE, NULL});
-	expect_end(w, 1, SW_EINVAL, "not a gRPC request");
+	expect_calls_ended(w, 1, SW_EINVAL, "not a gRPC request");
 	send_headers(w, c, "POST", (const char *[]){NULL});
-	expect_end(w, 2, SW_EINVAL, "not a gRPC request");
+	expect_calls_ended(w, 2, SW_EINVAL, "not a gRPC request");
 	send_headers(w, c, "POST", (const char *[]){"content-type", "text/plain", NULL});
-	expect_end(w, 3, SW_EINVAL, "not a gRPC request");
+	expect_calls_ended(w, 3, SW_EINVAL, "not a gRPC request");
 	send_headers(w, c, "POST",
 		     (const char *[]){"content-type", "application/grpc+proto", NULL});
-	expect_end(w, 4, 0, "");
+	expect_calls_ended(w, 4, 0, "");
 }
 
 /*
@@ -175,13 +175,13 @@ static void a_forwarded_call_needs_all_three_forwarding_headers(void **state)
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		send_headers(w, c, "POST", cases[i].headers);
-		expect_end(w, i + 1, 0, "");
+		expect_calls_ended(w, i + 1, 0, "");
 		assert_int_equal(w->caller_role, cases[i].role);
 	}
 	send_headers(w, c, "POST",
 		     (const char *[]){GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role",
 				      "no-such-role", "swarm-caller", "x", NULL});
-	expect_end(w, 5, SW_EAUTH, "the caller has the role none");
+	expect_calls_ended(w, 5, SW_EAUTH, "the caller has the role none");
 }
 
 static void metadata_excludes_transport_headers(void **state)
@@ -257,7 +257,7 @@ static void nothing_is_sent_after_a_call_has_finished(void **state)
 	s = start_held_call(w);
 	rpc_stream_cancel(s);
 	stream_abort(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
-	expect_end(w, 2, SW_ECANCELED, "cancelled");
+	expect_calls_ended(w, 2, SW_ECANCELED, "cancelled");
 	assert_int_equal(w->half_closes, 1);
 	UNTIL(w->server_calls_ended == 2);
 	assert_string_equal(w->server_status.msg, "the caller has cancelled the call");
@@ -274,7 +274,7 @@ static void a_handler_learns_how_its_call_ended(void **state)
 	start_held_call(w);
 	assert_true(send_reply(w->held_stream, 1));
 	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
-	expect_end(w, 2, SW_EIO, "");
+	expect_calls_ended(w, 2, SW_EIO, "");
 	assert_int_equal(w->client_messages, 1); /* The queued message was dropped. */
 	start_held_call(w);
 	reply_with_text(w->held_stream, "done");
@@ -288,7 +288,7 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	stream_abort(start_held_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
-	expect_end(w, 1, SW_EIO, "");
+	expect_calls_ended(w, 1, SW_EIO, "");
 	reply_with_text(w->held_stream, "late");
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(w->client_messages, 0);
@@ -306,7 +306,7 @@ static void a_status_without_messages_is_a_complete_grpc_response(void **state)
 	assert_string_equal(s->content_type, "application/grpc");
 	assert_null(s->grpc_message);
 	rpc_stream_pause(s, false);
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 }
 
 static void callbacks_are_optional_and_a_half_close_is_reported_once(void **state)
@@ -353,7 +353,7 @@ static void a_client_streaming_call_gets_only_one_reply(void **state)
 	UNTIL(w->held_stream != NULL);
 	assert_true(send_reply(w->held_stream, 1));
 	reply_with_text(w->held_stream, "again");
-	expect_end(w, 1, SW_EINTERNAL, "a second one");
+	expect_calls_ended(w, 1, SW_EINTERNAL, "a second one");
 }
 
 static void every_error_code_arrives_unchanged(void **state)
@@ -363,7 +363,7 @@ static void every_error_code_arrives_unchanged(void **state)
 	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
 		start_held_call(w);
 		rpc_stream_finish(w->held_stream, &(struct sw_error){.code = code, .msg = "100%"});
-		expect_end(w, w->client_calls_ended + 1, code, "");
+		expect_calls_ended(w, w->client_calls_ended + 1, code, "");
 		assert_string_equal(w->client_status.msg, "100%");
 	}
 }

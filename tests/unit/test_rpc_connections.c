@@ -363,7 +363,7 @@ static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connect
 	REOPEN_CHANNEL(.tls = rpc_tls_new(chain, key, w->ca, NULL));
 	assert_int_equal(rpc_tls_renew(start_held_call(w)->conn->tls, cert, key, ca, NULL), 0);
 	advance_clock(w, 20000);
-	expect_end(w, 2, SW_ECANCELED, "the root CA was rotated");
+	expect_calls_ended(w, 2, SW_ECANCELED, "the root CA was rotated");
 	UNTIL(w->server_calls_ended == 1);
 	assert_int_equal(w->server_status.code, SW_ECANCELED);
 	assert_false(rpc_channel_is_up(w->channel));

@@ -8,8 +8,8 @@
  * - UNTIL runs the event loop until a condition holds.
  * - REOPEN_CHANNEL replaces the client's channel with one that has the given options.
  * - expect_call makes a call and checks its error code and message.
- * - expect_end waits until the given number of calls have ended, and checks the last call's error
- *   code and message.
+ * - expect_calls_ended waits until the given number of calls have ended, and checks the last
+ *   call's error code and message.
  * - start_held_call starts a call that the server leaves unanswered. It stores the server's stream
  *   in w->held_stream.
  */
@@ -146,7 +146,7 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 		n = protobuf_c_message_pack(&request.base, packed);
 		assert_int_equal(n, 100 + over_limit);
 		start_unary_call(w, &methods[UNARY], request.token, 0);
-		expect_end(w, w->client_calls_ended + 1, code, error);
+		expect_calls_ended(w, w->client_calls_ended + 1, code, error);
 		for (int force_send = 0; force_send < 2; force_send++) {
 			struct rpc_stream *s =
 				rpc_call(w->channel, &methods[UNARY], 0, &client_ops, w);
@@ -156,7 +156,7 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 			else
 				assert_true(rpc_stream_send_packed(s, packed, n));
 			rpc_stream_half_close(s);
-			expect_end(w, w->client_calls_ended + 1, code, error);
+			expect_calls_ended(w, w->client_calls_ended + 1, code, error);
 		}
 	}
 }
@@ -205,7 +205,7 @@ static void a_full_socket_delays_messages_without_losing_them(void **state)
 	rpc_stream_finish(w->held_stream, NULL);
 	UNTIL(c->unwritten_bytes > 0);
 	uv_read_start(&s->conn->uv.stream, c->uv.stream.alloc_cb, c->uv.stream.read_cb);
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, 1000000);
 	assert_int_equal(c->unwritten_bytes, 0);
 }
@@ -298,7 +298,7 @@ static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void *
 			 4);
 	assert_true(send_request(s, 65536));
 	rpc_stream_half_close(s);
-	expect_end(w, 2, SW_ETOOBIG, "at most 65536");
+	expect_calls_ended(w, 2, SW_ETOOBIG, "at most 65536");
 }
 
 static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
@@ -310,10 +310,10 @@ static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 	w->server->options.max_message_bytes = 1000;
 	start_held_call(w);
 	reply_with_text(w->held_stream, text);
-	expect_end(w, 1, SW_ETOOBIG, "limit of 1000 bytes");
+	expect_calls_ended(w, 1, SW_ETOOBIG, "limit of 1000 bytes");
 	long_path_method.path = text;
 	start_call(w, &long_path_method);
-	expect_end(w, 2, SW_EINTERNAL, "HTTP/2");
+	expect_calls_ended(w, 2, SW_EINTERNAL, "HTTP/2");
 	expect_call(w, UNARY, 0, "");
 }
 
@@ -330,7 +330,7 @@ static void unhandled_bytes_are_counted_and_limited(void **state)
 	assert_int_equal(c->unhandled_bytes, s->in.len);
 	w->client_calls_ended = 0;
 	rpc_stream_cancel(s);
-	expect_end(w, 1, SW_ECANCELED, "");
+	expect_calls_ended(w, 1, SW_ECANCELED, "");
 	assert_int_equal(c->unhandled_bytes, 0);
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(newest_conn(w->server)->unhandled_bytes, 0);

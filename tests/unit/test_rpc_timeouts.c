@@ -5,10 +5,10 @@
  *
  * The helpers come from rpc_connections.h. UNTIL runs the event loop until a condition holds.
  * REOPEN_CHANNEL replaces the client's channel with one that has the given options. expect_call
- * makes a call, and checks its error code and message. expect_end waits until the given number of
- * calls have ended, and checks the last of them in the same way. start_held_call starts a call that
- * the server leaves unanswered, and stores the server's stream in w->held_stream. Some tests use
- * the invalid address "no port" to keep a channel from connecting.
+ * makes a call, and checks its error code and message. expect_calls_ended waits until the given
+ * number of calls have ended, and checks the last of them in the same way. start_held_call starts a
+ * call that the server leaves unanswered, and stores the server's stream in w->held_stream. Some
+ * tests use the invalid address "no port" to keep a channel from connecting.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -40,7 +40,7 @@ static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 		advance_clock(w, cases[i].ping_timeout_ms - 1);
 		assert_true(rpc_channel_is_up(w->channel));
 		advance_clock(w, 1);
-		expect_end(w, 3 * (i + 1), SW_EUNAVAIL, "no answer to a keepalive");
+		expect_calls_ended(w, 3 * (i + 1), SW_EUNAVAIL, "no answer to a keepalive");
 	}
 }
 
@@ -59,7 +59,7 @@ static void connecting_to_a_silent_server_times_out(void **state)
 		assert_int_equal(w->client_calls_ended, i);
 		assert_null(rpc_channel_peer(w->channel));
 		advance_clock(w, 1);
-		expect_end(w, i + 1, SW_EUNAVAIL, "timed out while connecting");
+		expect_calls_ended(w, i + 1, SW_EUNAVAIL, "timed out while connecting");
 	}
 }
 
@@ -107,13 +107,13 @@ static void each_call_ends_at_its_own_deadline(void **state)
 		advance_clock(w, 999);
 		assert_int_equal(w->client_calls_ended, i - 1);
 		advance_clock(w, 1);
-		expect_end(w, i, SW_ETIMEOUT, "/test.T/Slow");
+		expect_calls_ended(w, i, SW_ETIMEOUT, "/test.T/Slow");
 		UNTIL(w->server_calls_ended == i);
 		assert_int_equal(w->server_status.code, SW_ETIMEOUT);
 	}
 	start_unary_call(w, &methods[SLOW], "", 1000);
 	advance_clock(w, 1000);
-	expect_end(w, 4, SW_ETIMEOUT, "timed out waiting for an answer");
+	expect_calls_ended(w, 4, SW_ETIMEOUT, "timed out waiting for an answer");
 }
 
 static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
@@ -125,7 +125,7 @@ static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
 	start_unary_call(w, &methods[UNARY], "", 1000);
 	start_unary_call(w, &methods[UNARY], "", 2000);
 	rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 1500, &client_ops, w));
-	expect_end(w, 1, SW_ECANCELED, "");
+	expect_calls_ended(w, 1, SW_ECANCELED, "");
 	for (unsigned n_ended = 2; n_ended <= 4; n_ended++) {
 		advance_clock(w, 1000);
 		assert_int_equal(w->client_calls_ended, n_ended);
@@ -155,12 +155,12 @@ static void deadlines_are_capped_and_are_unaffected_by_finished_calls(void **sta
 	assert_int_equal(rpc_stream_deadline(s), uv_now(&w->loop) + 100 * DAY_MS);
 	for (unsigned i = 0; i < 2; i++) {
 		start_unary_call(w, &methods[UNARY], "", 500);
-		expect_end(w, 2 * i + 1, 0, "");
+		expect_calls_ended(w, 2 * i + 1, 0, "");
 		advance_clock(w, 0);
 		start_unary_call(w, &methods[SLOW], "", 1000);
 		UNTIL(w->held_stream != NULL);
 		advance_clock(w, 1000);
-		expect_end(w, 2 * i + 2, SW_ETIMEOUT, "/test.T/Slow");
+		expect_calls_ended(w, 2 * i + 2, SW_ETIMEOUT, "/test.T/Slow");
 		UNTIL(w->held_stream == NULL);
 	}
 }
@@ -170,15 +170,15 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[UNARY], "", 500);
-	expect_end(w, 1, 0, "");
+	expect_calls_ended(w, 1, 0, "");
 	start_held_call(w);
 	stream_set_deadline(w->held_stream, uv_now(&w->loop) + 1000);
 	advance_clock(w, 1000);
-	expect_end(w, 2, SW_ETIMEOUT, "/test.T/Slow took longer than its deadline");
+	expect_calls_ended(w, 2, SW_ETIMEOUT, "/test.T/Slow took longer than its deadline");
 	start_held_call(w);
 	stream_set_deadline(w->held_stream, uv_now(&w->loop) - 1);
 	advance_clock(w, 1);
-	expect_end(w, 3, SW_ETIMEOUT, "took longer");
+	expect_calls_ended(w, 3, SW_ETIMEOUT, "took longer");
 }
 
 static void the_backoff_grows_from_100_ms_to_5_s(void **state)
@@ -297,7 +297,7 @@ static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **
 	UNTIL(w->held_stream != NULL);
 	rpc_server_close(take_ptr(&w->server), 0, server_on_closed, w);
 	advance_clock(w, 1);
-	expect_end(w, 1, SW_EUNAVAIL, "lost");
+	expect_calls_ended(w, 1, SW_EUNAVAIL, "lost");
 	advance_clock(w, 0);
 	assert_false(w->server_closed);
 	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_NONE);
@@ -336,7 +336,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 		hub_run(start_call(w, &methods[UNARY])->hub);
 		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
 		UNTIL(w->channel_closed);
-		expect_end(w, i + 1, SW_ECANCELED, "was closed");
+		expect_calls_ended(w, i + 1, SW_ECANCELED, "was closed");
 	}
 }
 
@@ -351,26 +351,26 @@ static void the_error_says_why_a_connection_was_lost(void **state)
 	start_held_call(w);
 	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
-	expect_end(w, 1, SW_EUNAVAIL, closed_message);
+	expect_calls_ended(w, 1, SW_EUNAVAIL, closed_message);
 	start_held_call(w);
 	SSL_shutdown(w->held_stream->conn->ssl);
 	conn_schedule_flush(w->held_stream->conn);
-	expect_end(w, 2, SW_EUNAVAIL, closed_message);
+	expect_calls_ended(w, 2, SW_EUNAVAIL, closed_message);
 	start_held_call(w);
 	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
 	setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
 		   sizeof(struct linger));
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
-	expect_end(w, 3, SW_EUNAVAIL, "lost: read");
+	expect_calls_ended(w, 3, SW_EUNAVAIL, "lost: read");
 	c = start_held_call(w)->conn;
 	uv_read_stop(&c->uv.stream);
 	uv_fileno(&c->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
 	start_call(w, &methods[UNARY]);
-	expect_end(w, 5, SW_EUNAVAIL, "lost: write");
+	expect_calls_ended(w, 5, SW_EUNAVAIL, "lost: write");
 	SSL_set_shutdown(start_held_call(w)->conn->ssl, SSL_SENT_SHUTDOWN);
 	start_call(w, &methods[UNARY]);
-	expect_end(w, 7, SW_EUNAVAIL, "lost: TLS write");
+	expect_calls_ended(w, 7, SW_EUNAVAIL, "lost: TLS write");
 }
 
 static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
@@ -388,7 +388,7 @@ static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 				      w->held_stream->id, NGHTTP2_ENHANCE_YOUR_CALM,
 				      (const uint8_t *)cases[i][0], strlen(cases[i][0]));
 		conn_schedule_flush(w->held_stream->conn);
-		expect_end(w, i + 1, SW_EUNAVAIL, "lost");
+		expect_calls_ended(w, i + 1, SW_EUNAVAIL, "lost");
 		assert_string_equal(channel_last_error(w->channel), cases[i][1]);
 		assert_non_null(strstr(w->client_status.msg, "lost: refused by the other end"));
 	}
@@ -402,7 +402,7 @@ static void closing_a_channel_cancels_current_and_future_calls(void **state)
 	rpc_channel_close(w->channel, NULL, NULL);
 	start_call(w, &methods[UNARY]);
 	w->channel = NULL;
-	expect_end(w, 2, SW_ECANCELED, "was closed");
+	expect_calls_ended(w, 2, SW_ECANCELED, "was closed");
 	UNTIL(w->server_calls_ended == 1);
 }
 
@@ -415,10 +415,10 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	start_call(w, &methods[UNARY]);
 	UNTIL(w->disconnects == 1);
 	advance_clock(w, MAX_FIRST_BACKOFF_MS);
-	expect_end(w, 2, 0, "");
+	expect_calls_ended(w, 2, 0, "");
 	assert_non_null(w->held_stream);
 	reply_with_text(w->held_stream, "done");
-	expect_end(w, 3, 0, "");
+	expect_calls_ended(w, 3, 0, "");
 	UNTIL(w->server->n_conns == 1);
 	assert_true(rpc_channel_is_up(w->channel));
 	assert_int_equal(w->disconnects, 1);

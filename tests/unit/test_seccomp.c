@@ -24,8 +24,8 @@ static char **syscalls_allowed_with(const char *cap)
 }
 
 /*
- * Writes to the transcript the extra system calls that `cap` allows, eight per line. If `cap` is
- * "none", writes the system calls that are always allowed.
+ * Lists the extra system calls that `cap` allows, eight per line. If `cap` is "none", lists the
+ * system calls that are always allowed.
  */
 static void list_syscalls(struct transcript *t, const char *cap)
 {

@@ -71,7 +71,7 @@ static void files_have_the_requested_path_owner_and_mode(void **state)
 	c.n_secrets = 2;
 	c.configs = configs;
 	c.n_configs = 1;
-	assert_int_equal(task_load_files(&t, &c, NULL, &files, &n, &err), 0);
+	assert_int_equal(task_load_secrets_and_configs(&t, &c, NULL, &files, &n, &err), 0);
 	assert_int_equal(n, 3);
 	expect_file(&files[0], "/run/secrets/key", "1234", 0444);
 	expect_file(&files[1], "/etc/key", "1234", 0400);
@@ -112,7 +112,8 @@ static void errors_say_whether_a_secret_or_a_config_is_at_fault_and_why(void **s
 		c.secrets = c.configs = refs;
 		c.n_secrets = rows[i].is_secret;
 		c.n_configs = !rows[i].is_secret;
-		assert_int_not_equal(task_load_files(&t, &c, NULL, &files, &n, &err), 0);
+		assert_int_not_equal(task_load_secrets_and_configs(&t, &c, NULL, &files, &n, &err),
+				     0);
 		assert_string_equal(err.msg, rows[i].message);
 		assert_int_equal(n, 0);
 		task_files_free(files, n);
@@ -131,7 +132,8 @@ static void a_missing_secret_is_reported_by_name(void **state)
 	(void)state;
 	c.secrets = secrets;
 	c.n_secrets = 1;
-	assert_int_equal(task_load_files(&t, &c, NULL, &files, &n, &err), SW_ENOTFOUND);
+	assert_int_equal(task_load_secrets_and_configs(&t, &c, NULL, &files, &n, &err),
+			 SW_ENOTFOUND);
 	assert_string_equal(err.msg, "secret key has not arrived from the manager");
 	task_files_free(files, n);
 }

@@ -109,7 +109,7 @@ static void naming_rules_are_stricter_for_services_than_for_other_objects(void *
 	world_free(w);
 }
 
-static const Pb__Service *put_service(struct world *w, struct spec_fields fields)
+static const Pb__Service *create_or_update_service(struct world *w, struct spec_fields fields)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	int change_kind;
@@ -142,8 +142,9 @@ static void only_some_changes_create_a_revision_or_start_an_update(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world *w = world_new();
-		uint64_t first_revision_id = put_service(w, rows[i].before)->revision_id;
-		const Pb__Service *s = put_service(w, rows[i].after);
+		uint64_t first_revision_id =
+			create_or_update_service(w, rows[i].before)->revision_id;
+		const Pb__Service *s = create_or_update_service(w, rows[i].after);
 
 		assert_int_equal(s->revision_id != first_revision_id, rows[i].creates_revision);
 		assert_int_equal(s->update != NULL, rows[i].starts_update);
@@ -168,7 +169,7 @@ static void each_constraint_key_selects_the_right_field_of_a_node(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		assert_string_equal(constraint_node_value(rows[i][0], n, buf), rows[i][1]);
+		assert_string_equal(constraint_get_node_attribute(rows[i][0], n, buf), rows[i][1]);
 }
 
 int main(void)

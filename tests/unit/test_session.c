@@ -24,7 +24,7 @@ enum { NODE_ID = 0xabc, TASK_ID = 5 };
 struct manager {
 	struct world *world;
 	struct rpc_stream *stream; /* the manager's end of the session */
-	unsigned n_hellos, n_session_ends, n_statuses, n_heartbeats, n_acks, n_certs_issued;
+	unsigned n_hellos, n_sessions_ended, n_statuses, n_heartbeats, n_acks, n_certs_issued;
 	unsigned refusals_left;    /* how many more certificate requests to refuse */
 	char last_ack[40];         /* "NETWORK_ID: VERSION", followed by the error if any */
 	uint64_t version_in_hello; /* the last assignment version that the node received */
@@ -40,7 +40,7 @@ struct node {
 	struct session *session;
 	char dir[64];
 	/* how many times each callback has run */
-	unsigned n_attaches, n_assignment_updates, n_removals, n_role_changes;
+	unsigned n_times_attached, n_assignment_updates, n_removals, n_role_changes;
 	unsigned n_tasks; /* the number of tasks last assigned */
 	Pb__NodeRole role;
 };
@@ -81,7 +81,7 @@ static void manager_on_session_end(struct rpc_stream *s, const struct sw_error *
 	(void)status;
 	if (manager->stream == s)
 		manager->stream = NULL;
-	manager->n_session_ends++;
+	manager->n_sessions_ended++;
 }
 
 static void manager_on_new_session(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -143,7 +143,7 @@ static Pb__NodeDescription *describe_node(void *arg)
 
 static void node_on_attached(void *arg)
 {
-	((struct node *)arg)->n_attaches++;
+	((struct node *)arg)->n_times_attached++;
 }
 
 static void node_on_assignments(void *arg, const Pb__Assignments *m)
@@ -221,11 +221,11 @@ static int node_stop(struct node *node)
 {
 	struct world *w = node->manager.world;
 	struct sw_error err;
-	unsigned n_ends_before = node->manager.n_session_ends;
+	unsigned n_ended_before = node->manager.n_sessions_ended;
 
 	session_stop(node->session);
 	if (node->manager.stream != NULL)
-		run_until(w, &node->manager.n_session_ends, n_ends_before + 1);
+		run_until(w, &node->manager.n_sessions_ended, n_ended_before + 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	for (int i = 0; i < 100; i++)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
@@ -255,16 +255,16 @@ static void a_node_forgets_its_assignment_version_when_it_leaves_the_cluster(voi
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 
 	session_start(node->session);
-	run_until(*state, &node->n_attaches, 1);
+	run_until(*state, &node->n_times_attached, 1);
 	send_assignments(node, 7);
 	send_assignments(node, 3);
 	rpc_stream_cancel(node->manager.stream);
-	run_until(*state, &node->n_attaches, 2);
+	run_until(*state, &node->n_times_attached, 2);
 	assert_int_equal(node->manager.version_in_hello, 7);
 	session_stop(node->session);
-	run_until(*state, &node->manager.n_session_ends, 2);
+	run_until(*state, &node->manager.n_sessions_ended, 2);
 	session_start(node->session); /* as if the node had joined another cluster */
-	run_until(*state, &node->n_attaches, 3);
+	run_until(*state, &node->n_times_attached, 3);
 	assert_int_equal(node->manager.version_in_hello, 0);
 	assert_int_equal(node_stop(node), 0);
 }
@@ -288,7 +288,7 @@ static void only_the_latest_queued_status_is_sent_on_connecting(void **state)
 	run_until(*state, &node->manager.n_statuses, 1);
 	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_RUNNING);
 	rpc_stream_cancel(node->manager.stream);
-	run_until(*state, &node->n_attaches, 2); /* the session reconnects by itself */
+	run_until(*state, &node->n_times_attached, 2); /* the session reconnects by itself */
 	report_status(node, PB__TASK_STATE__TASK_COMPLETE);
 	run_until(*state, &node->manager.n_statuses, 2);
 	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_COMPLETE);
@@ -313,7 +313,7 @@ static void assignments_can_arrive_in_parts(void **state)
 	a.version = 9;
 	size = msg_pack(&a.base, &packed);
 	session_start(node->session);
-	run_until(*state, &node->n_attaches, 1);
+	run_until(*state, &node->n_times_attached, 1);
 	for (size_t offset = 0; offset < size; offset++) {
 		m.assignments_part = (ProtobufCBinaryData){1, packed + offset};
 		m.last_part = offset + 1 == size;
@@ -322,7 +322,7 @@ static void assignments_can_arrive_in_parts(void **state)
 	run_until(*state, &node->n_assignment_updates, 1);
 	assert_int_equal(node->n_tasks, 2);
 	rpc_stream_cancel(node->manager.stream);
-	run_until(*state, &node->n_attaches, 2);
+	run_until(*state, &node->n_times_attached, 2);
 	assert_int_equal(node->manager.version_in_hello, 9);
 	assert_int_equal(node_stop(node), 0);
 }
@@ -336,7 +336,7 @@ static void manager_addresses_are_saved(void **state)
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	session_start(node->session);
-	run_until(*state, &node->n_attaches, 1);
+	run_until(*state, &node->n_times_attached, 1);
 	m.managers = first_list;
 	m.n_managers = 1;
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
@@ -360,11 +360,11 @@ static void the_session_sends_network_acks_and_the_node_description(void **state
 	assert_null(session_manager_address(node->session));
 	assert_null(session_channel(node->session));
 	session_start(node->session);
-	run_until(*state, &node->n_attaches, 1);
+	run_until(*state, &node->n_times_attached, 1);
 	assert_string_equal(session_manager_address(node->session),
 			    ((struct world *)*state)->address);
 	assert_non_null(session_channel(node->session));
-	/* Of two queued acknowledgements for network 5, only the later one is sent. */
+	/* Two acknowledgements are queued for network 5, but only the second is sent. */
 	session_send_network_ack(node->session, 5, 3, NULL);
 	session_send_network_ack(node->session, 5, 4, NULL);
 	run_until(*state, &node->manager.n_acks, 1);
@@ -385,7 +385,7 @@ static void the_manager_sets_the_heartbeat_interval_and_the_role(void **state)
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	session_start(node->session);
-	run_until(*state, &node->n_attaches, 1);
+	run_until(*state, &node->n_times_attached, 1);
 	m.heartbeat_ms = 20;
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
 	run_until(*state, &node->manager.n_heartbeats, 5);
@@ -408,7 +408,7 @@ static void a_revoked_certificate_means_that_the_node_was_removed(void **state)
 	struct sw_error err;
 
 	session_start(node->session);
-	run_until(*state, &node->n_attaches, 1);
+	run_until(*state, &node->n_times_attached, 1);
 	sw_fail(&err, SW_EREVOKED, "removed");
 	rpc_stream_finish(node->manager.stream, &err);
 	node->manager.stream = NULL;
@@ -440,7 +440,7 @@ static void a_certificate_for_a_new_role_is_requested_until_it_is_issued(void **
 
 	renewer = renewer_new(&env);
 	session_start(node->session);
-	run_until(*state, &node->n_attaches, 1);
+	run_until(*state, &node->n_times_attached, 1);
 	renewer_start(renewer);
 	node->manager.refusals_left = 2;
 	node->manager.role = PB__NODE_ROLE__WORKER;
@@ -460,7 +460,7 @@ static void a_detached_node_counts_as_recently_attached_only_for_a_while(void **
 
 	assert_false(session_was_attached_within(node->session, UINT64_MAX));
 	session_start(node->session);
-	run_until(*state, &node->n_attaches, 1);
+	run_until(*state, &node->n_times_attached, 1);
 	assert_true(session_was_attached_within(node->session, 0));
 	assert_int_equal(node_stop(node), 0);
 	assert_true(session_was_attached_within(node->session, UINT64_MAX));

@@ -1,7 +1,8 @@
 // links: cli compose
 /*
- * Tests how ports, mounts and other values in stack files and flags are parsed, and how ages and
- * sizes are printed. The cases are JSON files taken from Docker's tests (see cases.h).
+ * Tests the parsing of ports, mounts and other values from stack files and command-line flags. Also
+ * tests how ages and sizes are printed. The cases are JSON files taken from Docker's tests (see
+ * cases.h).
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -55,15 +56,15 @@ static int64_t number_field(const json_t *test_case, const char *key)
 	return (int64_t)json_number_value(json_object_get(test_case, key));
 }
 
-static bool expects_ok(const json_t *test_case)
+static bool expects_success(const json_t *test_case)
 {
 	return !sw_streq(string_field(test_case, "expect") ?: "ok", "err");
 }
 
 /*
  * Runs the cases in `file` through `check`, which returns false on a mismatch. If `go_function` is
- * not NULL, only the cases for the Docker function of that name are run. There must be at least
- * `min_cases`.
+ * not NULL, only the cases for the Docker function of that name are run. The test fails if fewer
+ * than `min_cases` cases are run.
  */
 static void run_cases(const char *file, const char *go_function, unsigned min_cases,
 		      bool (*check)(const json_t *test_case))
@@ -109,7 +110,7 @@ static bool check_interpolation(const json_t *test_case)
 	struct sw_error err = {0};
 	int rc = interpolate(string_field(test_case, "input"), &env, &out, &err);
 
-	if (!expects_ok(test_case))
+	if (!expects_success(test_case))
 		return rc != 0 && err.msg[0] != 0;
 	return rc == 0 && sw_streq(out, string_field(test_case, "value"));
 }
@@ -120,7 +121,7 @@ static void variables_are_interpolated(void **state)
 	run_cases("compose/interpolation.json", NULL, 14, check_interpolation);
 }
 
-/* ---- which keys each file version supports ---- */
+/* ---- the keys that each version of the stack file format supports ---- */
 
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
@@ -133,7 +134,7 @@ static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t
 	return 0;
 }
 
-/* The case's value can be pasted into a stack file as it is, because JSON is valid YAML. */
+/* The case's value can be pasted into a stack file unchanged, because JSON is valid YAML. */
 static bool check_schema(const json_t *test_case)
 {
 	const char *key = strrchr(string_field(test_case, "what"), '.') + 1,
@@ -155,7 +156,7 @@ static bool check_schema(const json_t *test_case)
 
 	free(value);
 	compose_result_fini(&r);
-	return (rc == 0) == expects_ok(test_case);
+	return (rc == 0) == expects_success(test_case);
 }
 
 static void files_are_checked_against_the_schema(void **state)
@@ -171,7 +172,7 @@ static bool check_parsed_size(const json_t *test_case, unsigned base)
 	int64_t bytes = -1;
 	bool parsed = unit_parse_bytes(string_field(test_case, "input"), base, &bytes);
 
-	return parsed == expects_ok(test_case) &&
+	return parsed == expects_success(test_case) &&
 	       (!parsed || bytes == number_field(test_case, "bytes"));
 }
 
@@ -186,8 +187,8 @@ static bool check_binary_size(const json_t *test_case)
 }
 
 /*
- * We print only three significant digits, so cases that expect four digits are skipped. So are
- * sizes that need more than 64 bits.
+ * We print only three significant digits, so cases that expect four digits are skipped. Sizes that
+ * need more than 64 bits are skipped too.
  */
 static bool check_printed_size(const json_t *test_case)
 {
@@ -291,7 +292,7 @@ static bool check_port_spec(const json_t *test_case)
 	size_t n = 0;
 	bool parsed = spec_parse_ports(string_field(test_case, "input"), &port_configs, &n, &err) ==
 		      0,
-	     matches = parsed == expects_ok(test_case);
+	     matches = parsed == expects_success(test_case);
 
 	matches = matches && (!parsed || n == json_array_size(mappings));
 	for (size_t i = 0; parsed && matches && i < n; i++)
@@ -309,7 +310,7 @@ static bool port_matches(const Pb__PortConfig *p, const json_t *expected)
 			string_field(expected, "PublishMode"));
 }
 
-static bool check_publish(const json_t *test_case)
+static bool check_publish_flag(const json_t *test_case)
 {
 	const json_t *ports = json_object_get(test_case, "ports");
 	Pb__PortConfig **port_configs = NULL;
@@ -317,10 +318,11 @@ static bool check_publish(const json_t *test_case)
 	size_t n = 0;
 	bool parsed = spec_parse_publish(string_field(test_case, "input"), &port_configs, &n,
 					 &err) == 0,
-	     matches = parsed == expects_ok(test_case);
+	     matches = parsed == expects_success(test_case);
 
 	/* Docker refuses a host IP address ("hostip is not supported"); we accept one. */
-	if (parsed && !expects_ok(test_case) && strstr(string_field(test_case, "error"), "hostip"))
+	if (parsed && !expects_success(test_case) &&
+	    strstr(string_field(test_case, "error"), "hostip"))
 		matches = true;
 	else
 		matches = matches && (!parsed || n == json_array_size(ports));
@@ -352,14 +354,14 @@ static void ports_are_parsed(void **state)
 {
 	(void)state;
 	run_cases("specs/ports-nat.json", "ParsePortSpec", 15, check_port_spec);
-	run_cases("specs/publish.json", NULL, 15, check_publish);
+	run_cases("specs/publish.json", NULL, 15, check_publish_flag);
 }
 
 /* ---- mounts ---- */
 
 static const char *const mount_types[] = {"bind", "volume", "tmpfs"};
 
-static bool pairs_match(Pb__KeyValue *const *kv, size_t n, const json_t *expected)
+static bool key_values_match(Pb__KeyValue *const *kv, size_t n, const json_t *expected)
 {
 	const char *key;
 	json_t *value;
@@ -387,9 +389,10 @@ static bool mount_matches(const Pb__Mount *m, const json_t *expected)
 	       m->read_only == json_is_true(json_object_get(expected, "ReadOnly")) &&
 	       sw_streq(m->propagation, string_field(bind, "Propagation") ?: "") &&
 	       m->no_copy == json_is_true(json_object_get(volume, "NoCopy")) &&
-	       pairs_match(m->labels, m->n_labels, json_object_get(volume, "Labels")) &&
+	       key_values_match(m->labels, m->n_labels, json_object_get(volume, "Labels")) &&
 	       sw_streq(m->driver, string_field(driver, "Name") ?: "") &&
-	       pairs_match(m->driver_opts, m->n_driver_opts, json_object_get(driver, "Options")) &&
+	       key_values_match(m->driver_opts, m->n_driver_opts,
+				json_object_get(driver, "Options")) &&
 	       m->tmpfs_size == (uint64_t)number_field(tmpfs, "SizeBytes") &&
 	       m->tmpfs_mode == (uint32_t)number_field(tmpfs, "Mode");
 }
@@ -408,7 +411,7 @@ static bool check_mount(const json_t *test_case)
 	Pb__Mount *m = NULL;
 	struct sw_error err;
 	bool parsed = spec_parse_mount(string_field(test_case, "input"), &m, &err) == 0,
-	     matches = parsed == expects_ok(test_case);
+	     matches = parsed == expects_success(test_case);
 
 	if (parsed && matches && string_field(test_case, "field"))
 		matches = mount_flag_matches(m, string_field(test_case, "field"),
@@ -429,7 +432,7 @@ static bool check_volume(const json_t *test_case)
 	if (has_source)
 		matches = (parsed && *m->source) == json_is_true(has_source);
 	else
-		matches = parsed == expects_ok(test_case) &&
+		matches = parsed == expects_success(test_case) &&
 			  (!parsed || mount_matches(m, json_object_get(test_case, "volume")));
 	msg_free(m ? &m->base : NULL);
 	return matches;
@@ -502,7 +505,7 @@ static bool check_file_ref(const json_t *test_case)
 	Pb__FileRef *r = NULL;
 	struct sw_error err;
 	bool parsed = spec_parse_file_ref(string_field(test_case, "input"), &r, &err) == 0;
-	bool matches = parsed == expects_ok(test_case) &&
+	bool matches = parsed == expects_success(test_case) &&
 		       (!parsed || (sw_streq(r->name, string_field(test_case, "source")) &&
 				    sw_streq(r->target, string_field(test_case, "target")) &&
 				    sw_streq(r->uid, string_field(test_case, "uid")) &&
@@ -519,7 +522,7 @@ static bool check_network(const json_t *test_case)
 	Pb__NetworkAttachment *attachment = NULL;
 	struct sw_error err;
 	bool parsed = spec_parse_network(string_field(test_case, "input"), &attachment, &err) == 0,
-	     matches = parsed == expects_ok(test_case);
+	     matches = parsed == expects_success(test_case);
 
 	matches = matches &&
 		  (!parsed || sw_streq(attachment->name, string_field(expected, "Target")));
@@ -532,7 +535,7 @@ static bool check_ulimit(const json_t *test_case)
 	Pb__Ulimit *u = NULL;
 	struct sw_error err;
 	bool parsed = spec_parse_ulimit(string_field(test_case, "input"), &u, &err) == 0;
-	bool matches = parsed == expects_ok(test_case) &&
+	bool matches = parsed == expects_success(test_case) &&
 		       (!parsed || (sw_streq(u->name, string_field(test_case, "name")) &&
 				    u->soft == number_field(test_case, "soft") &&
 				    u->hard == number_field(test_case, "hard")));

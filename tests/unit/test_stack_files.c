@@ -52,12 +52,12 @@ static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 	fixture_load_text("services: {a: {image: i}}", &baseline);
 	for (size_t i = 0; i < s->n_services; i++) {
 		sw_buf_add_str(out, "service");
-		msg_text_append_edit(&baseline.spec->services[0]->base, &s->services[i]->base, out);
+		msg_text_append_diff(&baseline.spec->services[0]->base, &s->services[i]->base, out);
 		sw_buf_add_char(out, '\n');
 	}
 	msg_text_edit(s, "-services");
 	msg_text_edit(baseline.spec, "-services");
-	msg_text_append_edit(&baseline.spec->base, &s->base, out);
+	msg_text_append_diff(&baseline.spec->base, &s->base, out);
 	compose_result_fini(&baseline);
 }
 

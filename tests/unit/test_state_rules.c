@@ -119,7 +119,7 @@ static void node_numbers_and_subnets_never_change(void **state)
  * The test creates an impossible network, which has a VNI (VXLAN network identifier) but no subnet.
  * The leader's allocator then assigns it another VNI, which breaks a rule.
  */
-static void the_changes_of_a_pass_that_breaks_a_rule_are_discarded(void **state)
+static void changes_are_discarded_if_the_leader_breaks_a_rule(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -140,7 +140,7 @@ static void the_changes_of_a_pass_that_breaks_a_rule_are_discarded(void **state)
 	assert_non_null(leader_last_violation(w->leader));
 	assert_int_equal(leader_last_violation(w->leader)->id, 77);
 	assert_false(leader_has_work(w->leader)); /* the pass is not retried immediately */
-	assert_in_range(leader_ms_until_due(w->leader, wall_ms(w), w->now_ms), 1, 5000);
+	assert_in_range(leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms), 1, 5000);
 	assert_int_equal(store_network(w->store, 77)->vni, 9999999);
 	world_free(w);
 }
@@ -151,7 +151,7 @@ int main(void)
 		cmocka_unit_test(the_state_of_a_task_only_advances),
 		cmocka_unit_test(the_virtual_ip_of_a_service_never_changes),
 		cmocka_unit_test(node_numbers_and_subnets_never_change),
-		cmocka_unit_test(the_changes_of_a_pass_that_breaks_a_rule_are_discarded),
+		cmocka_unit_test(changes_are_discarded_if_the_leader_breaks_a_rule),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

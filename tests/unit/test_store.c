@@ -4,9 +4,9 @@
  * snapshots.
  *
  * A transaction is packed into a command, which is one entry in the Raft log and has one row per
- * changed object. A level is a version of the data format, and has the number of the release that
- * introduced it. A reference is what a user types to identify an object: an ID, an ID prefix or a
- * name.
+ * changed object. A level is a version of the data format. Each level is numbered after the release
+ * that introduced it. A reference is what a user types to identify an object: an ID, an ID prefix
+ * or a name.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -157,7 +157,7 @@ static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state
 	store_free(s);
 }
 
-static void a_lookup_finds_the_highest_id_with_a_prefix_and_prefers_ids_to_names(void **state)
+static void a_prefix_matches_the_last_id_in_its_range_and_ids_win_over_names(void **state)
 {
 	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
 	struct store *s = store_with_service(HIGHEST_ID, "web");
@@ -559,8 +559,8 @@ static void create_cluster(struct store *s, uint32_t level)
 }
 
 /*
- * A manager that was down while the cluster's level was raised learns the new level from the log or
- * from a snapshot.
+ * The cluster's level may be raised while a manager is down. That manager later learns the new
+ * level from the log or from a snapshot.
  */
 static void a_manager_stops_if_it_does_not_support_the_cluster_level(void **state)
 {
@@ -617,12 +617,12 @@ static void changes_to_revocations_and_operators_affect_access_checks(void **sta
 static void an_edit_conflicts_with_a_removal_in_either_order(void **state)
 {
 	(void)state;
-	for (int removal_tx_index = 0; removal_tx_index < 2; removal_tx_index++) {
+	for (int removal_position = 0; removal_position < 2; removal_position++) {
 		struct store *s = store_with_service(7, "web");
 		struct store_tx *tx[] = {store_tx_new(s, 1), store_tx_new(s, 1)};
 
-		store_tx_remove(tx[removal_tx_index], PB__KIND__KIND_SERVICE, 7);
-		store_tx_edit(tx[!removal_tx_index], PB__KIND__KIND_SERVICE, 7);
+		store_tx_remove(tx[removal_position], PB__KIND__KIND_SERVICE, 7);
+		store_tx_edit(tx[!removal_position], PB__KIND__KIND_SERVICE, 7);
 		assert_int_equal(commit(s, tx[0]), 0);
 		assert_int_equal(commit(s, tx[1]), SW_ECONFLICT);
 		store_free(s);
@@ -681,7 +681,7 @@ static void a_restore_replaces_the_whole_state_and_needs_an_intact_snapshot(void
 	store_free(target);
 }
 
-static void a_restore_frees_a_name_even_if_a_snapshot_still_holds_its_object(void **state)
+static void a_restore_frees_the_name_of_an_object_that_is_still_in_use(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *empty_store = store_new();
 	struct store_snapshot *open_snapshot = store_snapshot_begin(s); /* keeps the object alive */
@@ -705,8 +705,7 @@ int main(void)
 		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
 		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
 		cmocka_unit_test(a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix),
-		cmocka_unit_test(
-			a_lookup_finds_the_highest_id_with_a_prefix_and_prefers_ids_to_names),
+		cmocka_unit_test(a_prefix_matches_the_last_id_in_its_range_and_ids_win_over_names),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
@@ -728,7 +727,7 @@ int main(void)
 		cmocka_unit_test(creating_and_removing_an_object_in_one_transaction_leaves_no_row),
 		cmocka_unit_test(a_name_is_not_freed_by_an_edit_that_keeps_it),
 		cmocka_unit_test(a_restore_replaces_the_whole_state_and_needs_an_intact_snapshot),
-		cmocka_unit_test(a_restore_frees_a_name_even_if_a_snapshot_still_holds_its_object),
+		cmocka_unit_test(a_restore_frees_the_name_of_an_object_that_is_still_in_use),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -353,7 +353,7 @@ static void apply_gate_rules(struct fixture *f, struct gate_world *g, unsigned r
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_world_flush_commands(g, round, &text);
+	gate_world_append_commands(g, round, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }
@@ -472,8 +472,8 @@ static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned
 						    .encrypted_vxlan_port = 4790,
 						    .interface_to_gate = "xup",
 						    .wireguard_interface = "xwg"};
-	struct gate_port ports[] = {{.published = PUBLISHED_PORT},
-				    {.published = PUBLISHED_PORT + 1}};
+	struct ingress_port ports[] = {{.published = PUBLISHED_PORT},
+				       {.published = PUBLISHED_PORT + 1}};
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	for (size_t i = 0; i < 2; i++)

@@ -267,7 +267,7 @@ enum rt_state rt_state_of(const struct rt_container *c)
 	return RT_RUNNING;
 }
 
-const struct rt_exit *rt_exit_of(const struct rt_container *c)
+const struct rt_exit *rt_exit_info(const struct rt_container *c)
 {
 	(void)c;
 	return NULL;

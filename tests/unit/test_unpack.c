@@ -97,7 +97,7 @@ static int unpack(const struct tarball *tarball, const struct tar_limits *limits
 	(void)!sw_remove_tree(dir, err);
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(img_unpack_start(dir, TAR_LAYER, limits, &u, err), 0);
-	rc = img_unpack_add(u, tarball->data, tarball->len, err);
+	rc = img_unpack_feed(u, tarball->data, tarball->len, err);
 	if (rc != 0) {
 		img_unpack_abort(u);
 		return rc;
@@ -150,7 +150,7 @@ static void the_digest_of_an_uncompressed_layer_is_its_diff_id(void **state)
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(img_unpack_start(dir, TAR_LAYER, NULL, &u, &err), 0);
 	for (size_t i = 0; i < sizeof empty_archive; i += 2)
-		assert_int_equal(img_unpack_add(u, empty_archive + i, 2, &err), 0);
+		assert_int_equal(img_unpack_feed(u, empty_archive + i, 2, &err), 0);
 	assert_int_equal(img_unpack_end(u, &result, &err), 0);
 	assert_string_equal(result.digest, digest);
 	assert_string_equal(result.diff_id, digest);
@@ -504,8 +504,8 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 		assert_int_equal(mkdir(dir, 0755), 0);
 		assert_int_equal(img_unpack_start(dir, TAR_FILES, &limits, &u, &err), 0);
 		kill(only_child_pid(), should_stall ? SIGSTOP : SIGKILL);
-		rc = img_unpack_add(u, should_stall ? zeros : tarball.data,
-				    should_stall ? sizeof zeros : tarball.len, &err);
+		rc = img_unpack_feed(u, should_stall ? zeros : tarball.data,
+				     should_stall ? sizeof zeros : tarball.len, &err);
 		if (rc == 0)
 			rc = img_unpack_end(u, &result, &err);
 		else

@@ -97,10 +97,11 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 		report_supported_level(w, id, NEW_LEVEL);
 	due_ms = upgrade_due_at_ms(w->store);
 	/* The leader never sleeps for longer than LIVENESS_MAX_TICK_INTERVAL_MS. */
-	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 60000, w->now_ms),
+	assert_int_equal(leader_ms_until_next_pass(w->leader, due_ms - 60000, w->now_ms),
 			 LIVENESS_MAX_TICK_INTERVAL_MS);
-	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 7, w->now_ms), 7);
-	assert_int_equal(leader_ms_until_due(w->leader, due_ms + 1, w->now_ms), 0);
+	assert_int_equal(leader_ms_until_next_pass(w->leader, due_ms - 7, w->now_ms), 7);
+	assert_int_equal(leader_ms_until_next_pass(w->leader, due_ms + 1, w->now_ms), 0);
+	/* The leader's reconciliation pass has nothing to change until the level is due to rise. */
 	assert_null(leader_compute_pass(w->leader, due_ms - 1, w->now_ms));
 	tx = leader_compute_pass(w->leader, due_ms, w->now_ms);
 	assert_non_null(tx);
@@ -156,7 +157,7 @@ static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 	skip_waiting_period(w, 0);
 	run_for_ms(w, 1000);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
-	/* The next level is still recorded, because `update --level now` needs it. */
+	/* The next level is still recorded, because `swarmctl update --level now` needs it. */
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	world_free(w);
 }

@@ -174,7 +174,7 @@ static void invalid_stack_specs_are_refused(void **state)
 	s = new_stack("web:1", "{{if}}");
 	msg_set_str(&s->secrets[0]->template_driver, "golang");
 	expect_deploy_refused(w, s, "secret shop_key: template:1:5: expected a value");
-	deploy_ok(w, new_stack("web:1", "k1"));
+	deploy_successfully(w, new_stack("web:1", "k1"));
 	s = new_stack("web:1", "k1");
 	s->services[0]->mode = PB__SERVICE_MODE__GLOBAL;
 	s->services[0]->replicas = 0;

@@ -99,7 +99,7 @@ static void options_are_translated_into_mount_flags_and_data(void **state)
 
 		*last_mount = 0;
 		last_flags = 0;
-		assert_int_equal(vol_options_mount(options, "/volume", NULL),
+		assert_int_equal(vol_mount_with_options(options, "/volume", NULL),
 				 rows[i].expected != NULL ? 0 : SW_EINVAL);
 		assert_string_equal(last_mount, rows[i].expected ?: "");
 		assert_int_equal(last_flags, rows[i].flags);
@@ -138,7 +138,7 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 
 		n_unmounts = 0;
 		failing_flags = rows[i].failing_flags;
-		rc = vol_options_mount(rows[i].options, "/volume", &err);
+		rc = vol_mount_with_options(rows[i].options, "/volume", &err);
 		failing_flags = 0;
 		assert_int_not_equal(rc, 0);
 		assert_non_null(sw_skip_prefix(err.msg, rows[i].message));

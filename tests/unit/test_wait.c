@@ -41,8 +41,8 @@ struct step {
 
 static struct {
 	/*
-	 * The remaining steps. If this is NULL, client_stream sends the "default stream" instead,
-	 * which holds one service with one task.
+	 * The remaining steps. If this is NULL, client_call_streaming sends the "default stream"
+	 * instead, which holds one service with one task.
 	 */
 	const struct step *script;
 	Pb__WatchRequest request; /* the most recent request */
@@ -97,7 +97,7 @@ int ioctl(int fd, unsigned long request, ...)
 	return 0;
 }
 
-void client_stop(struct client *c)
+void client_cancel_call(struct client *c)
 {
 	(void)c;
 	fake.stream_stopped = true;
@@ -169,8 +169,8 @@ static int play_script(const struct client_stream_ops *ops, void *arg, struct sw
 	return 0;
 }
 
-int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
-		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
+int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMessage *request,
+			  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
 	Pb__TaskSpec task_spec = PB__TASK_SPEC__INIT;
 	Pb__ServiceSpec service_spec = PB__SERVICE_SPEC__INIT;

@@ -47,7 +47,7 @@ int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	return 0;
 }
 
-void client_stop(struct client *c)
+void client_cancel_call(struct client *c)
 {
 	(void)c;
 	fake.stream_stopped = true;
@@ -113,8 +113,8 @@ static void send_ended_task(const struct client_stream_ops *ops, void *arg,
  * The first stream reports two tasks and then breaks. One or both tasks exit before the second
  * stream opens.
  */
-int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
-		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
+int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMessage *request,
+			  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
 	(void)c;
 	assert_int_equal(m, METHOD_Watch);

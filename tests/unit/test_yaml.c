@@ -28,7 +28,7 @@ static struct yaml_node *read_yaml(const char *text, char **ret_messages)
 		last = document;
 	assert_null(document);
 	if (!ok)
-		yaml_warn_extra_document(r);
+		yaml_warn_if_more_documents(r);
 	assert_int_equal(diag_warning_count(d), 0);
 	assert_true(ok || diag_error_count(d) == 1);
 	*ret_messages = diag_render(d);

@@ -17,13 +17,13 @@ static void valid_zones_are_loaded_once_and_invalid_ones_are_refused(void **stat
 	(void)state;
 	if (!sw_path_exists("/usr/share/zoneinfo/Etc/UTC"))
 		skip();
-	zone = zones_get(&m, "Etc/UTC");
+	zone = zone_cache_get(&m, "Etc/UTC");
 	assert_non_null(zone);
-	assert_ptr_equal(zones_get(&m, "Etc/UTC"), zone);
-	assert_null(zones_get(&m, "../zoneinfo/Etc/UTC"));
-	assert_null(zones_get(&m, "Etc/Nowhere"));
-	assert_null(zones_get(&m, "leapseconds")); /* exists in tzdata, but is not a zone */
-	zones_close(&m);
+	assert_ptr_equal(zone_cache_get(&m, "Etc/UTC"), zone);
+	assert_null(zone_cache_get(&m, "../zoneinfo/Etc/UTC"));
+	assert_null(zone_cache_get(&m, "Etc/Nowhere"));
+	assert_null(zone_cache_get(&m, "leapseconds")); /* exists in tzdata, but is not a zone */
+	zone_cache_close(&m);
 }
 
 int main(void)

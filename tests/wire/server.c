@@ -30,7 +30,7 @@ static void unary_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /*
  * The state of a streaming call. A server stream sends `count` copies of `data`. A client stream
- * uses only `count`, for the number of messages received.
+ * uses only `count`, which holds the number of messages received.
  */
 struct call_state {
 	ProtobufCBinaryData data;

@@ -220,17 +220,17 @@ class RawClient:
 
 
 def quick_cancellations_are_tolerated(fixture, channel):
-    """The server tolerates many cancelled calls. The test uses RawClient to cancel calls immediately. If a stock
-    client does this, it may reset a stream before it has sent the HEADERS frame, and this protocol error ends the
+    """The server tolerates many cancelled calls. The immediate cancellations use RawClient. A stock
+    client might reset the stream before sending the HEADERS frame, which is a protocol error and ends the
     connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:
         assert raw.call_and_cancel(9000) is None
         raw.socket.sendall(raw.encode_call(20001, b"/wire.Echo/Unary", encode_msg(b"ok")))
         assert any(kind == raw.DATA and stream == 20001 and body.endswith(encode_msg(b"ok"))
                    for kind, _, stream, body in raw.receive_frames()), "the server did not answer"
-    call_server_stream = channel.unary_stream("/wire.Echo/Server")
+    start_streaming_call = channel.unary_stream("/wire.Echo/Server")
     for _ in range(300):
-        call = call_server_stream(encode_msg(b"x", 100000))
+        call = start_streaming_call(encode_msg(b"x", 100000))
         next(call)
         call.cancel()
     assert channel.unary_unary("/wire.Echo/Unary")(encode_msg(b"ok"), timeout=10) == encode_msg(b"ok")

@@ -1,9 +1,9 @@
-// The changes that the user can make from the page: rolling back, scaling, and draining or activating a node. Each
-// change is first previewed as a "plan". Applying the plan fails if somebody else has changed the object since the plan
-// was made.
+// The changes that the user can make from the page: rolling back a stack or service, scaling a service, and draining or
+// activating a node. Each change is first previewed as a "plan". Applying the plan fails if somebody else has changed
+// the object since the plan was made.
 import { call, getObject } from './cluster.js';
 import { h } from './dom.js';
-import { changeLine, planItem, proposeChange } from './dialog.js';
+import { proposeChange, renderChange, renderPlanItem } from './dialog.js';
 import { formatCount, shellQuote } from './text.js';
 
 const describeParallelism = parallelism => parallelism ? `${parallelism} at a time` : 'all at once';
@@ -14,7 +14,7 @@ function describeEffect({ action, replaced_tasks: taskCount, parallelism }) {
 	return taskCount > 0 && `${formatCount(taskCount, 'task')} replaced, ${describeParallelism(parallelism)}`;
 }
 
-function stackPlanItem(item, spec) {
+function renderStackPlanItem(item, spec) {
 	const name = item.object.replace(/^service /, '');
 	const newService = item.action === 'create' && spec?.services.find(s => s.name === name);
 	const actionLabel = {
@@ -24,11 +24,11 @@ function stackPlanItem(item, spec) {
 	}[item.action];
 
 	if (newService)
-		return planItem(name,
+		return renderPlanItem(name,
 			h('div.change', actionLabel, ` image ${newService.task.container.image.split('@')[0]}`),
 			newService.mode.startsWith('GLOBAL') ? 'one task per node'
 				: formatCount(newService.replicas, 'new task'));
-	return planItem(name, [h('div.change', actionLabel), item.changes.map(line => changeLine(line))],
+	return renderPlanItem(name, [h('div.change', actionLabel), item.changes.map(line => renderChange(line))],
 		describeEffect(item));
 }
 
@@ -44,8 +44,8 @@ export async function planStack(method, request, signal) {
 		plan,
 		body: [
 			h('p.muted', changed ? 'Nothing has been changed yet.' : 'The stack is already in this state.'),
-			plan.map(item => stackPlanItem(item, request.spec)),
-			warnings.map(warning => planItem(h('span.bad', 'Warning'), warning)),
+			plan.map(item => renderStackPlanItem(item, request.spec)),
+			warnings.map(warning => renderPlanItem(h('span.bad', 'Warning'), warning)),
 		],
 		apply: changed && (dialogSignal => call(method, { ...request, expected_digest: digest }, dialogSignal)),
 	};
@@ -73,7 +73,7 @@ export const rollBackService = (id, name) => proposeChange({
 			body: [
 				h('p.muted', 'Tasks that differ from the earlier version will be replaced, ' +
 					`${describeParallelism(prev_spec.rollback?.parallelism ?? 1)}.`),
-				planItem(name, changes.map(line => changeLine(line))),
+				renderPlanItem(name, changes.map(line => renderChange(line))),
 			],
 			apply: dialogSignal => call('ServiceUpdate', { id, version, rollback: true }, dialogSignal),
 		};
@@ -97,7 +97,7 @@ export function scaleService(id, name) {
 			if (!input.validity.valid || delta === 0)
 				return { body: h('p.muted', `Currently ${formatCount(spec.replicas, 'replica')}.`) };
 			return {
-				body: planItem(name, changeLine(`replicas: ${spec.replicas} -> ${replicas}`),
+				body: renderPlanItem(name, renderChange(`replicas: ${spec.replicas} -> ${replicas}`),
 					delta > 0 ? formatCount(delta, 'new task')
 						: `${formatCount(-delta, 'task')} stopped`),
 				apply: dialogSignal =>
@@ -127,7 +127,7 @@ export function setAvailability(id, name, availability) {
 			const change = `availability: ${spec.availability} -> ${availability}`.toLowerCase();
 
 			return {
-				body: [h('p.muted', effect), planItem(name, changeLine(change))],
+				body: [h('p.muted', effect), renderPlanItem(name, renderChange(change))],
 				apply: dialogSignal => call('NodeUpdate',
 					{ ref: id, version, spec: { ...spec, availability } }, dialogSignal),
 			};

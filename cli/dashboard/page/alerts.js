@@ -3,7 +3,7 @@
 // list is shown in an alert box.
 import { rollBackService } from './actions.js';
 import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
-import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
+import { button, byId, commandBox, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';
 
@@ -60,11 +60,12 @@ function updateAlertBox(box, problem) {
 	setText(box.title, problem.title);
 	setText(box.age, !problem.since_ms ? '' : isNotice ? `${age} ago` : `for ${age}`);
 	if (problem.task_id && dataChanged(box.logLine, [problem.task_id, problem.details[0]]))
-		lastLogLine(problem.task_id).then(line => line && fill(box.logLine, h('p', line)));
+		lastLogLine(problem.task_id).then(line => line && setChildren(box.logLine, h('p', line)));
 	if (dataChanged(box.details, problem.details))
-		fill(box.details, problem.details.map((text, i) => h(i > 0 ? 'p.muted' : 'p', { title: text }, text)));
+		setChildren(box.details,
+			problem.details.map((text, i) => h(i > 0 ? 'p.muted' : 'p', { title: text }, text)));
 	if (dataChanged(box.actions, [problem.command, problem.can_roll_back, !problem.task_id]))
-		fill(box.actions, alertActions(box));
+		setChildren(box.actions, alertActions(box));
 }
 
 function drawAlerts() {
@@ -77,9 +78,10 @@ function drawAlerts() {
 		updateAlertBox(alertBoxes.get(subjectIdOf(problem)), problem);
 	}
 	if (dataChanged(byId('alerts'), [...alertBoxes.keys()]))
-		fill(byId('alerts'), [...alertBoxes.values()].map(box => box.element));
+		setChildren(byId('alerts'), [...alertBoxes.values()].map(box => box.element));
 	if (dataChanged(byId('announcer'), problems.map(subjectIdOf)))
-		fill(byId('announcer'), cluster.overview.headline, problems.map(problem => ` ${problem.title}.`));
+		setChildren(byId('announcer'), cluster.overview.headline,
+			problems.map(problem => ` ${problem.title}.`));
 	moreButton.hidden = problems.length <= ALERTS_SHOWN_BY_DEFAULT;
 	setText(moreButton, showAll ? 'Show fewer'
 		: `Show ${problemCount > problems.length ? 'the first' : 'all'} ${problems.length}`);
@@ -97,7 +99,7 @@ function drawBrowserTab() {
 		disconnected: 'not connected · ', alert: `${formatNumber(problemCount)} · `, healthy: '',
 	}[state] + name;
 	document.body.dataset.state = state;
-	fill(byId('cluster'), name);
+	setChildren(byId('cluster'), name);
 	byId('icon').href = 'data:image/svg+xml,' + encodeURIComponent(
 		'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16">' +
 		`<rect width="16" height="16" rx="3" fill="${colour}"/><path d="${shape}" fill="#fff"/></svg>`);
@@ -120,7 +122,7 @@ subscribe('overview', () => {
 });
 subscribe('connection', () => {
 	if (dataChanged(byId('outage'), cluster.outage))
-		fill(byId('outage'), cluster.outage && outageBanner(cluster.outage));
+		setChildren(byId('outage'), cluster.outage && outageBanner(cluster.outage));
 	if (!cluster.overview)
 		setText(byId('headline'), 'Not connected.');
 	setText(byId('access-mode'), canMakeChanges() ? 'read-write' : 'read-only');

@@ -5,7 +5,7 @@
 // column, its `heading.fold` is set. For a row, `heading.group` is the name of the service's stack.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
-import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
+import { button, byId, commandBox, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
 import { gridCell, preserveFocus } from './grid.js';
 import { computeLayout } from './layout.js';
 import {
@@ -162,7 +162,8 @@ function updateCells(cells, row) {
 
 		if (!dataChanged(cell.element, [counts, asBar && maxTasks]))
 			continue;
-		fill(cell.element, asBar ? taskBar(counts, maxTasks) : taskBlocks(counts, cell.maxBlocks, cell.counts));
+		setChildren(cell.element,
+			asBar ? taskBar(counts, maxTasks) : taskBlocks(counts, cell.maxBlocks, cell.counts));
 		cell.element.ariaLabel = `${cell.name}: ${describeTasks(counts)}`;
 		cell.counts = counts;
 	}
@@ -268,7 +269,7 @@ function rebuild() {
 		style: { '--columns': layout.template, '--block-size': `${layout.taskBlockPx}px` },
 	}, headerRows(), body);
 
-	preserveFocus(() => fill(board, breadcrumbs(), rowViews.length === 0 && gettingStarted(), grid));
+	preserveFocus(() => setChildren(board, breadcrumbs(), rowViews.length === 0 && gettingStarted(), grid));
 	updateHighlights();
 }
 

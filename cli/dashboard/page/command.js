@@ -1,6 +1,6 @@
 // The "command" pane: runs a command line in a task, without a terminal.
 import { call, canMakeChanges, readOnlyReason, stream } from './cluster.js';
-import { button, commandBox, fill, h } from './dom.js';
+import { button, commandBox, h, setChildren } from './dom.js';
 import { renderAnsi } from './logs.js';
 import { base64ToBytes, compareByName, shellQuote } from './text.js';
 
@@ -14,7 +14,7 @@ export async function commandPane(pane, { id }, signal) {
 	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(compareByName);
 
 	if (tasks.length === 0)
-		return fill(pane, h('p', 'This service has no running tasks.'));
+		return setChildren(pane, h('p', 'This service has no running tasks.'));
 	const taskSelect = h('select', { 'aria-label': 'Task', onchange: showCliHint },
 		tasks.map(task => h('option', `${task.name} on ${task.node}`)));
 	const input = h('input.command-line', { 'aria-label': 'Command', placeholder: 'Command', required: true,
@@ -27,14 +27,15 @@ export async function commandPane(pane, { id }, signal) {
 	let execController, outputText = '', pendingFrame;
 
 	function showCliHint() {
-		fill(cliHint, commandBox(`swarmctl exec -it ${shellQuote(tasks[taskSelect.selectedIndex].name)} sh`));
+		setChildren(cliHint,
+			commandBox(`swarmctl exec -it ${shellQuote(tasks[taskSelect.selectedIndex].name)} sh`));
 	}
 
 	function appendOutput(chunk) {
 		outputText = (outputText + chunk).slice(-OUTPUT_CHARS_MAX);
 		pendingFrame ??= requestAnimationFrame(() => {
 			pendingFrame = null;
-			fill(output, renderAnsi(outputText));
+			setChildren(output, renderAnsi(outputText));
 			output.scrollTop = output.scrollHeight;
 		});
 	}
@@ -66,7 +67,7 @@ export async function commandPane(pane, { id }, signal) {
 	}
 
 	signal.addEventListener('abort', () => execController?.abort());
-	fill(pane, h('div.console', output,
+	setChildren(pane, h('div.console', output,
 		h('form.controls', { onsubmit: run }, taskSelect, input, runButton, stopButton, cliHint)));
 	showCliHint();
 }

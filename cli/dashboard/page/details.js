@@ -2,7 +2,7 @@
 // a function that takes (element, selection, signal); aborting the signal cancels the pane's requests and listeners.
 import { cluster, select, subscribe } from './cluster.js';
 import { commandPane } from './command.js';
-import { button, byId, errorElement, fill, h, setClasses } from './dom.js';
+import { button, byId, errorElement, h, setChildren, setClasses } from './dom.js';
 import { focusBoard } from './grid.js';
 import { lastHourPane } from './hour.js';
 import { logsPane } from './logs.js';
@@ -47,7 +47,7 @@ function draw() {
 	paneAbortController.abort();
 	paneAbortController = new AbortController();
 	setClasses(detailArea, { tall: selection });
-	fill(detailArea, h('div.tabs', h('h2', title), tab && tabList(tab), cornerItem), pane);
+	setChildren(detailArea, h('div.tabs', h('h2', title), tab && tabList(tab), cornerItem), pane);
 	if (hadFocus)
 		selection ? (detailArea.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
 	(PANE_BY_TAB[tab] ?? (selection ? nodePane : lastHourPane))(pane, selection, paneAbortController.signal)

@@ -1,6 +1,6 @@
 // The dialog in which every change is confirmed. It shows the change's effect and the equivalent command.
 import { canMakeChanges, readOnlyReason, subscribe } from './cluster.js';
-import { button, byId, commandBox, errorElement, fill, h, setText } from './dom.js';
+import { button, byId, commandBox, errorElement, h, setChildren, setText } from './dom.js';
 
 const dialog = byId('dialog');
 let dialogController = new AbortController();
@@ -15,7 +15,7 @@ export function showDialog(title, body, footer = {}) {
 
 	dialogController.abort();
 	dialogController = new AbortController();
-	fill(dialog, h('h2', { id: 'dialog-title' }, title), body,
+	setChildren(dialog, h('h2', { id: 'dialog-title' }, title), body,
 		h('div.footer', footer.content, closeButton, footer.confirmButton));
 	if (!dialog.open)
 		dialog.showModal();
@@ -27,14 +27,14 @@ dialog.addEventListener('close', () => {
 	if (dialog.open)
 		return;
 	dialogController.abort();
-	fill(dialog);
+	setChildren(dialog);
 });
 
 /**
  * Renders one line of a plan (the preview of a change). The line has the form "path: old -> new", "path: + added" or
  * "path: - removed".
  */
-export function changeLine(line, prefix) {
+export function renderChange(line, prefix) {
 	if (/^labels: . com\.docker\.stack\.image=/.test(line))
 		return null; // this label only repeats the image's name
 	const shortened = line.replace(/^task\.(container\.)?/, '').replace(/(@sha256:\w{8})\w+/g, '$1…');
@@ -47,7 +47,7 @@ export function changeLine(line, prefix) {
 		to.length > 0 ? [h('del', from), ' → ', h('ins', to.join(' -> '))] : value);
 }
 
-export const planItem = (name, changes, effect) =>
+export const renderPlanItem = (name, changes, effect) =>
 	h('div.plan-item', h('b', name), h('div', changes), h('span.muted', effect));
 
 /**
@@ -79,15 +79,15 @@ export function proposeChange({ title, verb, command, form, plan }) {
 	async function makePlan() {
 		discardPlan();
 		planController = new AbortController();
-		fill(commandSlot, commandBox(command()));
+		setChildren(commandSlot, commandBox(command()));
 		const planSignal = planController.signal;
 		const preview = await plan(planSignal).catch(error => ({ body: errorElement(error) }));
 
 		if (planSignal.aborted)
 			return;
-		fill(byId('dialog-title'), preview.title ?? title);
-		fill(body, preview.body);
-		fill(commandSlot, commandBox(command()));
+		setChildren(byId('dialog-title'), preview.title ?? title);
+		setChildren(body, preview.body);
+		setChildren(commandSlot, commandBox(command()));
 		setApplyFunction(preview.apply);
 	}
 
@@ -99,7 +99,7 @@ export function proposeChange({ title, verb, command, form, plan }) {
 			await applyPromise;
 			dialog.close();
 		} catch (error) {
-			fill(errorSlot, errorElement(error.code === 'SW_ECONFLICT'
+			setChildren(errorSlot, errorElement(error.code === 'SW_ECONFLICT'
 				? { message: 'The plan was out of date. Please review the new one.' }
 				: error));
 			makePlan();
@@ -113,6 +113,6 @@ export function proposeChange({ title, verb, command, form, plan }) {
 	});
 	subscribe('overview', () => setApplyFunction(apply), signal);
 	subscribe('connection', () => setApplyFunction(apply), signal);
-	fill(body, h('p.muted', 'Asking the managers what would change…'));
+	setChildren(body, h('p.muted', 'Asking the managers what would change…'));
 	makePlan();
 }

@@ -40,7 +40,7 @@ export function setClasses(element, classes) {
 }
 
 /** Replaces the element's children. */
-export function fill(element, ...children) {
+export function setChildren(element, ...children) {
 	element.replaceChildren(...toNodes(children));
 }
 
@@ -59,7 +59,7 @@ export function dataChanged(element, data) {
 
 export function setText(element, text) {
 	if (dataChanged(element, text))
-		fill(element, text);
+		setChildren(element, text);
 }
 
 export const button = (text, onclick, attributes) => h('button', { type: 'button', onclick, ...attributes }, text);
@@ -70,7 +70,7 @@ export const errorElement = error => h('p.error', { role: 'alert' }, error.messa
 export function commandBox(command) {
 	const code = h('code', command);
 	const copy = button('Copy', () => navigator.clipboard.writeText(code.textContent).then(
-		() => fill(copy, 'Copied'),
+		() => setChildren(copy, 'Copied'),
 		() => getSelection().selectAllChildren(code)));
 
 	return h('div.command', code, copy);

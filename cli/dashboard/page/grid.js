@@ -1,7 +1,7 @@
 // Keyboard and pointer navigation of the board (the grid of services and nodes). Only one cell, the tab stop, can be
 // reached with the Tab key. The arrow keys move the tab stop to other cells. A tooltip shows the label of the cell most
 // recently reached with the keyboard or the mouse.
-import { byId, fill, h } from './dom.js';
+import { byId, h, setChildren } from './dom.js';
 
 const board = byId('board'), tooltip = byId('tooltip');
 // Key -> [rows down, columns to the right]
@@ -45,7 +45,7 @@ function showTooltip(cell) {
 		return;
 	const rect = cell.getBoundingClientRect();
 
-	fill(tooltip, h('b', cell.parentElement.dataset.name), cell.ariaLabel);
+	setChildren(tooltip, h('b', cell.parentElement.dataset.name), cell.ariaLabel);
 	tooltip.style.translate =
 		`${Math.max(0, Math.min(rect.left, innerWidth - tooltip.offsetWidth - 16))}px ${rect.bottom + 6}px`;
 }

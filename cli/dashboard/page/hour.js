@@ -1,7 +1,7 @@
 // The pane shown when nothing is selected: the cluster's events of the last hour, as a list and on a timeline.
 // The timeline has one lane per stack and one for the nodes. Each lane has one or more rows, called tracks.
 import { cluster, serviceRow, sleep, stream, subscribe } from './cluster.js';
-import { fill, h } from './dom.js';
+import { h, setChildren } from './dom.js';
 import { formatTime, shorten, stripPrefix } from './text.js';
 
 const HOUR_MS = 3600e3, REDRAW_INTERVAL_MS = 5000, EVENTS_MAX = 500, LINES_MAX = 60, LANES_MAX = 5, TRACKS_MAX = 3;
@@ -140,11 +140,12 @@ export async function lastHourPane(pane, _, signal) {
 			return;
 		drawnAtMs = now;
 		events = events.filter(event => now - event.created_ms < HOUR_MS);
-		fill(timelineBox, timeline(events, now, timelineBox.clientWidth));
+		setChildren(timelineBox, timeline(events, now, timelineBox.clientWidth));
 		if (listedIdRange === `${events[0]?.id} ${events.at(-1)?.id}`)
 			return;
 		listedIdRange = `${events[0]?.id} ${events.at(-1)?.id}`;
-		fill(list, [...Map.groupBy(events.toReversed(), lineKey).values()].slice(0, LINES_MAX).map(eventLine),
+		setChildren(list,
+			[...Map.groupBy(events.toReversed(), lineKey).values()].slice(0, LINES_MAX).map(eventLine),
 			events.length === 0 && h('li.muted', 'Nothing has happened in the last hour.'));
 	}
 
@@ -158,7 +159,7 @@ export async function lastHourPane(pane, _, signal) {
 		}
 	}
 
-	fill(pane, h('div.hour', timelineBox, list));
+	setChildren(pane, h('div.hour', timelineBox, list));
 	subscribe('overview', draw, signal);
 	// A watch ends if the leader changes or the page falls behind, so keep restarting it.
 	while (!signal.aborted) {

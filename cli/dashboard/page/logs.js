@@ -1,16 +1,15 @@
 // The "logs" pane: the output of a service's tasks, merged in chronological order.
 import { call, serviceRow, stream } from './cluster.js';
-import { commandBox, fill, h } from './dom.js';
+import { commandBox, h, setChildren } from './dom.js';
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;
-// The Explain call, which describes a service's tasks, returns at most this many. For larger services, logs are shown
-// one task at a time.
+// The Explain RPC lists at most this many of a service's tasks. For larger services, logs are shown one task at a time.
 const TASKS_MAX = 100;
 
 /**
- * Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes are ignored: they are replaced with the
- * unused code 99.
+ * Applies an ANSI style (SGR) sequence to `style`. Extended colour codes (256-colour and RGB) are replaced with code
+ * 99, which has no effect.
  */
 function applyStyleCodes(style, parameters) {
 	for (const code of parameters.replace(/(?<=^|;)[34]8;(5;\d+|2(;\d+){3})/g, '99').split(';').map(Number)) {
@@ -44,10 +43,10 @@ export async function lastLogLine(taskId, signal) {
 }
 
 export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
-	// The Explain call needs a leader but reading logs does not, so carry on if it fails.
+	// Carry on if Explain fails: it needs a cluster leader, whereas the logs can be read without one.
 	const { tasks, running } = await call('Explain', { ref: id }, signal).catch(() => ({ tasks: [], running: [] }));
 	const failingTasks = tasks.filter(t => t.failing),
-		failingIds = new Set([failedTaskId, ...failingTasks.map(t => t.location.task_id)]);
+		failingTaskIds = new Set([failedTaskId, ...failingTasks.map(t => t.location.task_id)]);
 	const taskOption = t => h('option', { value: t.location.task_id }, `${t.name} on ${t.node}`,
 		t.failing && ' (failed)');
 	const sourceSelect = h('select', { 'aria-label': 'Tasks', onchange: openStream },
@@ -59,8 +58,8 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 		oninput: applyFilter });
 	const followCheckbox = h('input', { type: 'checkbox', checked: true, onchange: showPendingLines });
 	const lines = h('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off', 'aria-label': 'Log lines' });
-	const notices = h('span.muted'), cliHint = h('div.align-right'), timeByLine = new WeakMap();
-	let streamController, pendingEntries = [], showLinesTimer;
+	const notices = h('span.muted'), cliHint = h('div.align-right'), lineTimestamps = new WeakMap();
+	let streamController, pendingEntries = [], renderTimer;
 
 	const matchesFilter = line => line.textContent.toLowerCase().includes(filterInput.value.toLowerCase());
 
@@ -69,22 +68,22 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 			line.hidden = !matchesFilter(line);
 	}
 
-	// Each task's lines arrive in order, but lines of different tasks may not.
+	// Each task's lines arrive in order, but lines from different tasks may arrive out of order.
 	function insertLine(entry) {
-		const line = h('div', { classes: { failed: failingIds.has(entry.task_id) } },
+		const line = h('div', { classes: { failed: failingTaskIds.has(entry.task_id) } },
 			h('span.muted', formatTime(entry.time_ms)), h('span', entry.task), h('span.muted', entry.node),
 			h('span', renderAnsi(entry.line)));
 		let previous = lines.lastChild;
 
-		while (previous && timeByLine.get(previous) > entry.time_ms)
+		while (previous && lineTimestamps.get(previous) > entry.time_ms)
 			previous = previous.previousSibling;
-		timeByLine.set(line, entry.time_ms);
+		lineTimestamps.set(line, entry.time_ms);
 		line.hidden = !matchesFilter(line);
 		previous ? previous.after(line) : lines.prepend(line);
 	}
 
 	function showPendingLines() {
-		showLinesTimer = null;
+		renderTimer = null;
 		if (!followCheckbox.checked)
 			return;
 		const isScrolledToEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 40;
@@ -107,7 +106,7 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 		pendingEntries.push({ ...entry, line: shorten(base64ToText(entry.line), LINE_CHARS_MAX) });
 		if (pendingEntries.length > LINES_MAX)
 			pendingEntries.shift();
-		showLinesTimer ??= setTimeout(showPendingLines, 100);
+		renderTimer ??= setTimeout(showPendingLines, 100);
 	}
 
 	function openStream() {
@@ -117,16 +116,16 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 		streamController = new AbortController();
 		pendingEntries = [];
 		followCheckbox.checked = true;
-		fill(lines);
-		fill(notices);
-		fill(cliHint, commandBox(`swarmctl service logs -f ${shellQuote(ref || name)}`));
+		setChildren(lines);
+		setChildren(notices);
+		setChildren(cliHint, commandBox(`swarmctl service logs -f ${shellQuote(ref || name)}`));
 		if (ref)
 			stream('ServiceLogs', { ref, tail, follow: true }, handleEntry, streamController.signal)
 				.catch(error => showNotice(error.message));
 	}
 
 	signal.addEventListener('abort', () => streamController.abort());
-	fill(pane, h('div.console',
+	setChildren(pane, h('div.console',
 		h('div.controls', filterInput, sourceSelect, h('label', followCheckbox, ' follow'), notices, cliHint),
 		lines));
 	openStream();

@@ -3,8 +3,8 @@
 // pane shows the last change.
 import { rollBackService, rollBackStack } from './actions.js';
 import { call, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
-import { button, dataChanged, errorElement, fill, h } from './dom.js';
-import { changeLine } from './dialog.js';
+import { button, dataChanged, errorElement, h, setChildren } from './dom.js';
+import { renderChange } from './dialog.js';
 import { formatCount, formatDuration, stripPrefix } from './text.js';
 
 const CHANGES_MAX = 8;
@@ -23,7 +23,7 @@ async function describeGenerationChanges(generation, previous, signal) {
 			lines.push(h('div.change', prefix, to ? 'added' : 'no longer in the file'));
 		else if (JSON.stringify(from) !== JSON.stringify(to))
 			lines.push(...(await call('DiffSpecs', { from, to }, signal)).changes
-				.map(line => changeLine(line, prefix)));
+				.map(line => renderChange(line, prefix)));
 	}
 	for (const kind of ['secret', 'config'])
 		if (String(generation[`${kind}_ids`]) !== String(previous[`${kind}_ids`]))
@@ -57,7 +57,7 @@ async function versionHistory(id, signal) {
 		return [
 			h('h3', 'The last change'),
 			(await call('DiffSpecs', { from: prev_spec, to: spec }, signal)).changes
-				.map(line => changeLine(line)),
+				.map(line => renderChange(line)),
 			h('div.actions', button('Roll back…', () => rollBackService(id, spec.name))),
 		];
 	generations.sort((a, b) => b.generation - a.generation);
@@ -71,7 +71,7 @@ async function versionHistory(id, signal) {
 export async function versionsPane(pane, { id }, signal) {
 	async function refresh() {
 		if (dataChanged(pane, [serviceRow(id)?.generation, serviceRow(id)?.version]))
-			fill(pane, await versionHistory(id, signal).catch(errorElement));
+			setChildren(pane, await versionHistory(id, signal).catch(errorElement));
 	}
 
 	subscribe('overview', refresh, signal);

@@ -2,7 +2,7 @@
 import { rollBackService, scaleService, setAvailability } from './actions.js';
 import { countTasks, describeTasks, taskBlocks } from './blocks.js';
 import { call, cluster, getObject, select, serviceRow, subscribe } from './cluster.js';
-import { button, dataChanged, errorElement, fill, h } from './dom.js';
+import { button, dataChanged, errorElement, h, setChildren } from './dom.js';
 import { lastLogLine } from './logs.js';
 import {
 	compareByName, formatBytes, formatCount, formatCpus, formatEnum, formatNumber, formatTime, shorten,
@@ -28,9 +28,9 @@ function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
 		isFetching = true;
 		try {
 			draw(...await Promise.all([getObject(kind, id, signal), call('Explain', { ref: id }, signal)]));
-			fill(errorBox);
+			setChildren(errorBox);
 		} catch (error) {
-			fill(errorBox, errorElement(error));
+			setChildren(errorBox, errorElement(error));
 		}
 		isFetching = false;
 	}
@@ -97,7 +97,7 @@ function taskExplanation(task, showLastLogLine, signal) {
 	const state = task.refusals.length > 0 ? 'no suitable node' : task.failing ? 'failed' : formatEnum(task.state);
 
 	if (hasLogs && showLastLogLine)
-		lastLogLine(task.location.task_id, signal).then(line => fill(output, line));
+		lastLogLine(task.location.task_id, signal).then(line => setChildren(output, line));
 	return h('div.reason',
 		h('h3', task.name, task.node && ` on ${task.node}`,
 			task.similar_tasks > 0 && ` and ${formatNumber(task.similar_tasks)} more`, `: ${state} `,
@@ -125,20 +125,20 @@ export async function whyPane(pane, { id, name }, signal) {
 	const versionsBox = h('div'), actions = h('div.actions'), reasons = h('div'), factsBox = h('div');
 	const watchedState = () => [serviceRow(id)?.total, serviceRow(id)?.version];
 
-	fill(pane, h('div.why', h('div', versionsBox, actions), h('div', reasons, factsBox)));
+	setChildren(pane, h('div.why', h('div', versionsBox, actions), h('div', reasons, factsBox)));
 	keepPaneUpdated(pane, 'KIND_SERVICE', id, signal, watchedState, (service, { tasks, omitted: omittedCount }) => {
-		fill(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
+		setChildren(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
 		if (dataChanged(actions, !service.prev_spec))
-			fill(actions, service.prev_spec && button('Roll back…', () => rollBackService(id, name)),
+			setChildren(actions, service.prev_spec && button('Roll back…', () => rollBackService(id, name)),
 				service.spec.mode === 'REPLICATED' && button('Scale…', () => scaleService(id, name)));
 		if (dataChanged(reasons, [tasks, omittedCount]))
-			fill(reasons, tasks.toSorted((a, b) => b.failing - a.failing).map((task, i) =>
+			setChildren(reasons, tasks.toSorted((a, b) => b.failing - a.failing).map((task, i) =>
 				taskExplanation(task, i < LOG_PREVIEWS_MAX, signal)),
 				omittedCount > 0 &&
 					h('p.reason', `${formatCount(omittedCount, 'more task')} not shown`),
 				tasks.length === 0 && h('h3', 'No task is waiting or failing'));
 		if (dataChanged(factsBox, serviceFacts(service)))
-			fill(factsBox, factList(serviceFacts(service)));
+			setChildren(factsBox, factList(serviceFacts(service)));
 	});
 }
 
@@ -161,21 +161,21 @@ export async function nodePane(pane, { id, name }, signal) {
 		cluster.overview.rows.map(row => row.cells.find(cell => cell.column === id)),
 	];
 
-	fill(pane, h('div.why', factsBox, list));
+	setChildren(pane, h('div.why', factsBox, list));
 	keepPaneUpdated(pane, 'KIND_NODE', id, signal, watchedState, (node, { tasks, omitted: omittedCount }) => {
 		const isUp = node.state === 'NODE_READY', { availability } = node.spec;
 		const outcome = task => task.moved_to ? `now on ${task.moved_to}`
 			: isUp ? task.message || formatEnum(task.state) : 'not replaced';
 
 		if (dataChanged(factsBox, node))
-			fill(factsBox, h('h3', isUp ? 'Ready' : `Down since ${formatTime(node.state_ms)}`),
+			setChildren(factsBox, h('h3', isUp ? 'Ready' : `Down since ${formatTime(node.state_ms)}`),
 				factList(nodeFacts(node)), h('div.actions',
 					availability !== 'DRAIN' &&
 						button('Drain…', () => setAvailability(id, name, 'DRAIN')),
 					availability !== 'ACTIVE' &&
 						button('Activate…', () => setAvailability(id, name, 'ACTIVE'))));
 		if (dataChanged(list, [isUp, tasks, omittedCount]))
-			fill(list, h('h3', tasks.length === 0 ? 'No tasks'
+			setChildren(list, h('h3', tasks.length === 0 ? 'No tasks'
 				: isUp ? 'Tasks on this node' : 'Tasks that were on this node'),
 				factList(tasks.toSorted(compareByName).map(task => [task.name, outcome(task)])),
 				omittedCount > 0 && h('p', `and ${formatNumber(omittedCount)} more`));

@@ -10,7 +10,7 @@
 
 struct checker {
 	const struct bld_dockerfile *file;
-	const struct bld_program *program;
+	const struct bld_program *program; /* the file's instructions, grouped into stages */
 	struct bld_warnings *warnings;
 };
 
@@ -21,8 +21,8 @@ struct checker {
 	} while (0)
 
 /*
- * Returns the value of `key` in a check directive such as "skip=A,B;error=true", or NULL if the key
- * is absent. The caller frees the result.
+ * Returns the value of `key` in the "# check=" directive, or NULL if the key is absent. An example
+ * is "# check=skip=A,B;error=true". The caller frees the result.
  */
 static char *get_directive_value(const struct bld_dockerfile *f, const char *key)
 {
@@ -208,8 +208,8 @@ static bool looks_like_secret(const char *name)
 	return has_secret_word;
 }
 
-static void check_name_not_secret(const struct checker *c, const struct bld_instr *instr,
-				  const char *arg)
+static void warn_if_secret_name(const struct checker *c, const struct bld_instr *instr,
+				const char *arg)
 {
 	sw_autofree char *name = sw_strndup(arg, strcspn(arg, "="));
 
@@ -256,11 +256,11 @@ static void check_instr(const struct checker *c, const struct bld_instr *instr)
 			     "format",
 			     bld_instr_kind_name(instr->kind), bld_instr_kind_name(instr->kind));
 		for (char **arg = node->args; instr->kind == BLD_ENV && *arg != NULL; arg += 2)
-			check_name_not_secret(c, instr, *arg);
+			warn_if_secret_name(c, instr, *arg);
 		return;
 	case BLD_ARG:
 		for (char **arg = node->args; *arg != NULL; arg++)
-			check_name_not_secret(c, instr, *arg);
+			warn_if_secret_name(c, instr, *arg);
 		return;
 	case BLD_EXPOSE:
 		check_expose(c, instr);

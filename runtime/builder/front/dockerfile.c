@@ -308,7 +308,7 @@ static int read_heredocs(struct parser *p, struct bld_node *node)
 int bld_node_parse(const char *line, char escape, struct bld_node *ret, struct sw_error *err)
 {
 	ret->original = sw_strdup(line);
-	return bld_node_split(line, escape, ret, err);
+	return bld_split_instruction(line, escape, ret, err);
 }
 
 /*

@@ -167,14 +167,14 @@ static int parse_json_list(const char *rest, struct bld_node *node, struct sw_er
 /* ---- splitters: each parses `rest`, the text after the instruction's name and flags ---- */
 
 /* The arguments of an unknown instruction are ignored; program.c reports the error. */
-static int split_unknown(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
+static int ignore_args(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
 {
 	(void)rest, (void)escape, (void)node, (void)err;
 	return 0;
 }
 
-static int split_single_arg(const char *rest, char escape, struct bld_node *node,
-			    struct sw_error *err)
+static int take_as_single_arg(const char *rest, char escape, struct bld_node *node,
+			      struct sw_error *err)
 {
 	(void)escape, (void)err;
 	if (*rest != 0)
@@ -195,7 +195,7 @@ static int split_json_or_command(const char *rest, char escape, struct bld_node 
 {
 	int rc = parse_json_list(rest, node, err);
 
-	return rc == 0 ? split_single_arg(rest, escape, node, err) : rc < 0 ? rc : 0;
+	return rc == 0 ? take_as_single_arg(rest, escape, node, err) : rc < 0 ? rc : 0;
 }
 
 /* Accepts a JSON array, or else words separated by white space. */
@@ -295,17 +295,18 @@ static const struct {
 	{"from", split_words},
 	{"healthcheck", split_healthcheck},
 	{"label", split_pairs},
-	{"maintainer", split_single_arg},
+	{"maintainer", take_as_single_arg},
 	{"onbuild", split_onbuild},
 	{"run", split_json_or_command},
 	{"shell", split_json_or_command},
-	{"stopsignal", split_single_arg},
-	{"user", split_single_arg},
+	{"stopsignal", take_as_single_arg},
+	{"user", take_as_single_arg},
 	{"volume", split_json_or_words},
-	{"workdir", split_single_arg},
+	{"workdir", take_as_single_arg},
 };
 
-int bld_node_split(const char *line, char escape, struct bld_node *node, struct sw_error *err)
+int bld_split_instruction(const char *line, char escape, struct bld_node *node,
+			  struct sw_error *err)
 {
 	sw_autofree char *trimmed = trimmed_copy(line);
 	const char *end = skip_word(trimmed);
@@ -316,5 +317,5 @@ int bld_node_split(const char *line, char escape, struct bld_node *node, struct 
 	for (size_t i = 0; i < SW_COUNT(splitters); i++)
 		if (strcasecmp(splitters[i].name, node->name) == 0)
 			return splitters[i].split(rest, escape, node, err);
-	return split_unknown(rest, escape, node, err);
+	return ignore_args(rest, escape, node, err);
 }

@@ -4,6 +4,7 @@
 #include "runtime/builder/front/dockerfile.h"
 
 /** Fills in *node from `line`. Does not set the node's position, original text or heredocs. */
-int bld_node_split(const char *line, char escape, struct bld_node *node, struct sw_error *err);
+int bld_split_instruction(const char *line, char escape, struct bld_node *node,
+			  struct sw_error *err);
 
 bool bld_is_space(char c);

@@ -140,7 +140,7 @@ static bool apply_patterns(const struct bld_ignore *ignore, const char *path, bo
 	return excluded;
 }
 
-bool bld_ignore_excludes(const struct bld_ignore *ignore, const char *path)
+bool bld_ignore_is_excluded(const struct bld_ignore *ignore, const char *path)
 {
 	sw_autofree bool *matched = sw_new_n(bool, ignore->n_patterns + 1);
 	sw_autofree char *prefix = sw_strdup(path);

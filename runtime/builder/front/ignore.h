@@ -14,8 +14,8 @@ struct bld_ignore;
 enum { BLD_IGNORE_FILE_MAX_BYTES = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
- * Limits on a build context. The client applies them to each context separately. The node that runs
- * the build applies the limit on entries (files, folders and links) to all contexts together.
+ * Limits on a build context. The client applies them to each context separately. On the node that
+ * runs the build, all contexts share a single limit on entries (files, folders and links).
  */
 enum {
 	BLD_CONTEXT_ENTRIES_MAX = 2 << 20,
@@ -35,10 +35,10 @@ int bld_ignore_new(char *const *patterns, struct bld_ignore **ret,
 void bld_ignore_free(struct bld_ignore *ignore);
 
 /**
- * Whether `path`, such as "src/a.c", is excluded. Of the patterns that match the path or a parent
- * folder, the last one wins. The cost is proportional to the depth of the path times the number of
+ * Whether `path`, such as "src/a.c", is excluded. If several patterns match the path or its parent
+ * folders, the last one wins. The cost is proportional to the depth of the path times the number of
  * patterns.
  */
-bool bld_ignore_excludes(const struct bld_ignore *ignore, const char *path);
+bool bld_ignore_is_excluded(const struct bld_ignore *ignore, const char *path);
 /** Whether the excluded folder `dir` may contain paths that a "!" pattern re-includes. */
 bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir);

@@ -1,6 +1,7 @@
 /*
- * Checks the flags and arguments of a parsed Dockerfile's instructions, and groups the instructions
- * into stages. The result is called a program. Many error messages are copied from Docker.
+ * Takes a parsed Dockerfile, checks each instruction's flags and arguments, and groups the
+ * instructions into stages. The result is called a program. Many error messages are copied from
+ * Docker.
  */
 #include "runtime/builder/front/program.h"
 
@@ -26,7 +27,7 @@ static const struct {
 	[BLD_FLAG_CHMOD] = {"chmod", FLAG_TEXT},
 	[BLD_FLAG_LINK] = {"link", FLAG_BOOL},
 	[BLD_FLAG_PARENTS] = {"parents", FLAG_BOOL},
-	[BLD_FLAG_KEEP_GIT] = {"keep-git-dir", FLAG_BOOL},
+	[BLD_FLAG_KEEP_GIT_DIR] = {"keep-git-dir", FLAG_BOOL},
 	[BLD_FLAG_CHECKSUM] = {"checksum", FLAG_TEXT},
 	[BLD_FLAG_UNPACK] = {"unpack", FLAG_BOOL},
 	[BLD_FLAG_EXCLUDE] = {"exclude", FLAG_LIST},
@@ -44,8 +45,8 @@ enum arity { ANY_ARGS, AT_LEAST_ONE, EXACTLY_ONE, AT_LEAST_TWO };
 
 #define BIT(x) (1u << (x))
 
-static int check_from_instr(struct bld_instr *instr, struct sw_error *err);
-static int check_arg_instr(struct bld_instr *instr, struct sw_error *err);
+static int check_stage_declaration(struct bld_instr *instr, struct sw_error *err);
+static int check_build_arg_names(struct bld_instr *instr, struct sw_error *err);
 static int check_name_value_pairs(struct bld_instr *instr, struct sw_error *err);
 static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err);
 static int check_onbuild_instr(struct bld_instr *instr, struct sw_error *err);
@@ -58,13 +59,13 @@ static const struct {
 	unsigned allowed_flags;
 	/* Checks the arguments, and may store parsed values in *instr. NULL if not needed. */
 	int (*check)(struct bld_instr *instr, struct sw_error *err);
-} instr_defs[BLD_KIND_COUNT] = {
-	[BLD_FROM] = {"FROM", ANY_ARGS, BIT(BLD_FLAG_PLATFORM), check_from_instr},
+} instr_defs[BLD_INSTR_KIND_COUNT] = {
+	[BLD_FROM] = {"FROM", ANY_ARGS, BIT(BLD_FLAG_PLATFORM), check_stage_declaration},
 	[BLD_ADD] = {"ADD", AT_LEAST_TWO,
 		     BIT(BLD_FLAG_CHOWN) | BIT(BLD_FLAG_CHMOD) | BIT(BLD_FLAG_LINK) |
-			     BIT(BLD_FLAG_KEEP_GIT) | BIT(BLD_FLAG_CHECKSUM) |
+			     BIT(BLD_FLAG_KEEP_GIT_DIR) | BIT(BLD_FLAG_CHECKSUM) |
 			     BIT(BLD_FLAG_UNPACK) | BIT(BLD_FLAG_EXCLUDE)},
-	[BLD_ARG] = {"ARG", AT_LEAST_ONE, 0, check_arg_instr},
+	[BLD_ARG] = {"ARG", AT_LEAST_ONE, 0, check_build_arg_names},
 	[BLD_CMD] = {"CMD", ANY_ARGS, 0},
 	[BLD_COPY] = {"COPY", AT_LEAST_TWO,
 		      BIT(BLD_FLAG_FROM) | BIT(BLD_FLAG_CHOWN) | BIT(BLD_FLAG_CHMOD) |
@@ -161,7 +162,7 @@ static bool is_valid_stage_name(const char *s)
 	return true;
 }
 
-static int check_from_instr(struct bld_instr *instr, struct sw_error *err)
+static int check_stage_declaration(struct bld_instr *instr, struct sw_error *err)
 {
 	char **args = instr->node->args;
 
@@ -175,7 +176,7 @@ static int check_from_instr(struct bld_instr *instr, struct sw_error *err)
 	return 0;
 }
 
-static int check_arg_instr(struct bld_instr *instr, struct sw_error *err)
+static int check_build_arg_names(struct bld_instr *instr, struct sw_error *err)
 {
 	for (char **arg = instr->node->args; *arg != NULL; arg++)
 		if (**arg == '=' || **arg == 0)
@@ -373,7 +374,7 @@ static int fail_unknown_instruction(const char *name, struct sw_error *err)
 	char suggestion[32] = "";
 	int best_distance = SUGGESTION_DISTANCE_LIMIT;
 
-	for (int k = 0; k < BLD_KIND_COUNT; k++) {
+	for (int k = 0; k < BLD_INSTR_KIND_COUNT; k++) {
 		int d = edit_distance(name, instr_defs[k].name);
 
 		if (d < best_distance) {
@@ -421,10 +422,10 @@ int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret, stru
 	struct bld_instr instr = {.node = node};
 	int rc = 0;
 
-	while (instr.kind < BLD_KIND_COUNT &&
+	while (instr.kind < BLD_INSTR_KIND_COUNT &&
 	       strcasecmp(instr_defs[instr.kind].name, node->name) != 0)
 		instr.kind++;
-	if (instr.kind == BLD_KIND_COUNT)
+	if (instr.kind == BLD_INSTR_KIND_COUNT)
 		return fail_unknown_instruction(node->name, err);
 	/* If both a flag and the number of arguments are wrong, the flag is reported. */
 	for (char **f = node->flags; rc == 0 && f != NULL && *f != NULL; f++)

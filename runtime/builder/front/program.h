@@ -30,7 +30,7 @@ enum bld_instr_kind {
 	BLD_USER,
 	BLD_VOLUME,
 	BLD_WORKDIR,
-	BLD_KIND_COUNT
+	BLD_INSTR_KIND_COUNT
 };
 
 enum bld_flag {
@@ -40,7 +40,7 @@ enum bld_flag {
 	BLD_FLAG_CHMOD,
 	BLD_FLAG_LINK,
 	BLD_FLAG_PARENTS,
-	BLD_FLAG_KEEP_GIT,
+	BLD_FLAG_KEEP_GIT_DIR,
 	BLD_FLAG_CHECKSUM,
 	BLD_FLAG_UNPACK,
 	BLD_FLAG_EXCLUDE, /* may be repeated */

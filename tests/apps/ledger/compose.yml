@@ -1,5 +1,5 @@
 # A ledger stored in a Redis cluster. Each of the three members holds a third of the keys, and finds the others by
-# resolving tasks.store.
+# resolving the DNS name `tasks.store`.
 services:
   web:
     image: ledger/web

@@ -12,7 +12,7 @@ for dir in /dev/shm /run; do mount -t tmpfs tmpfs $dir; done
 mkdir -p /run/netns /run/dpkg
 # The nodes keep their data in /var/lib, which must be a tmpfs for two reasons:
 # - The root file system is an overlay on the host's files, and the containers' overlays can't be stacked on it.
-# - Other tests change the host's /var/lib, so this machine would see stale directory entries there.
+# - Other tests change the host's /var/lib, so the VM would see stale directory entries there.
 # Only dpkg's database is kept from the host's /var/lib.
 mount --bind /var/lib/dpkg /run/dpkg
 mount -t tmpfs tmpfs /var/lib
@@ -23,8 +23,9 @@ ln -s /proc/self/fd /dev/fd
 for i in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${i%:*}" "/dev/${i#*:}"; done
 ip link set lo up
 hostname machine
-# Print a heartbeat every 10 seconds, because vm.sh treats a silent console as a freeze. Each heartbeat first looks up
-# a new file name, which can't be cached, so it also shows that the host's file server (virtiofsd) still answers.
+# Print a heartbeat every 10 seconds, because vm.sh assumes that a silent VM has frozen. Before each heartbeat, look up
+# a new file name. That lookup can't be answered from the cache, so it proves that the host's file server (virtiofsd) is
+# still responding.
 while sleep 10; do [ -e "/usr/absent-$SECONDS" ] || echo heartbeat; done &
 "$(dirname "$(readlink -f "$0")")/checks.sh" 2>&1
 echo "exit $?"

@@ -9,7 +9,7 @@ app = flask.Flask(__name__)
 def connect():
     """Connects to the cluster afresh, because its members get new addresses when they restart.
 
-    While a member is down, requests that need it fail fast, so that they don't tie up the threads.
+    While a member is down, requests that need it fail fast, so that they don't tie up the web server's threads.
     """
     return redis.cluster.RedisCluster(host="store", socket_timeout=2, socket_connect_timeout=1, cluster_error_retry_attempts=1)
 
