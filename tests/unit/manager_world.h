@@ -194,8 +194,8 @@ static inline void commit_node(struct group *g, uint64_t id, Pb__NodeRole role)
 
 static inline size_t count_voters(const struct group *g)
 {
-	struct consensus_member list[MAX_MEMBERS];
-	size_t n = consensus_members(g->members[0].manager->consensus, list, MAX_MEMBERS),
+	struct consensus_member list[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(g->members[0].manager->consensus, list, CLUSTER_MANAGERS_MAX),
 	       voters = 0;
 
 	for (size_t i = 0; i < n; i++)

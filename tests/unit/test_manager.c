@@ -116,8 +116,9 @@ static void a_follower_forwards_agent_reports(void **state)
 static bool is_known_everywhere(const struct group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
-		struct consensus_member list[MAX_MEMBERS];
-		size_t n = consensus_members(g->members[i].manager->consensus, list, MAX_MEMBERS),
+		struct consensus_member list[CLUSTER_MANAGERS_MAX];
+		size_t n = consensus_members(g->members[i].manager->consensus, list,
+					     CLUSTER_MANAGERS_MAX),
 		       k = 0;
 
 		while (k < n && !sw_streq(list[k].address, m->address))

@@ -35,7 +35,7 @@ static void print_result(const struct compose_options *options, const struct com
 	if (result->spec != NULL)
 		sandbox_print("stack %s", result->spec->name);
 	for (size_t i = 0; i < result->n_object_positions; i++)
-		sandbox_print("%s at %s", result->object_positions[i].object,
+		sandbox_print("%s at %s", result->object_positions[i].kind_and_name,
 			      result->object_positions[i].position);
 	for (size_t i = 0; i < sw_strv_len(result->relative_bind_positions); i++)
 		sandbox_print("local folder at %s", result->relative_bind_positions[i]);
