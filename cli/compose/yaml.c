@@ -237,10 +237,15 @@ static struct yaml_node *new_node_from_event(struct yaml_reader *r, enum yaml_ki
 	return n;
 }
 
-static void add_anchor(struct yaml_reader *r, const yaml_char_t *name, struct yaml_node *n)
+static void add_anchor(struct yaml_reader *r, const yaml_char_t *name, struct yaml_node *n,
+		       const yaml_event_t *e)
 {
-	if (name == NULL || r->n_anchors >= ANCHORS_MAX)
+	if (name == NULL)
 		return;
+	if (r->n_anchors >= ANCHORS_MAX) {
+		fail_at(r, &e->start_mark, "a document may have at most 10000 anchors");
+		return;
+	}
 	sw_grow(r->anchors, r->cap_anchors, r->n_anchors + 1);
 	r->anchors[r->n_anchors++] = (struct anchor){sw_strdup((const char *)name), n};
 }
@@ -375,7 +380,7 @@ static void handle_scalar(struct yaml_reader *r, const yaml_event_t *e)
 	n->quoted = e->data.scalar.style != YAML_PLAIN_SCALAR_STYLE ||
 		    (tag != NULL && sw_streq(tag, YAML_STR_TAG));
 	read_tag(n, e->data.scalar.tag);
-	add_anchor(r, e->data.scalar.anchor, n);
+	add_anchor(r, e->data.scalar.anchor, n, e);
 	attach_node(r, n, e);
 }
 
@@ -387,7 +392,7 @@ static void handle_collection(struct yaml_reader *r, const yaml_event_t *e, enum
 	if (n == NULL)
 		return;
 	read_tag(n, is_seq ? e->data.sequence_start.tag : e->data.mapping_start.tag);
-	add_anchor(r, is_seq ? e->data.sequence_start.anchor : e->data.mapping_start.anchor, n);
+	add_anchor(r, is_seq ? e->data.sequence_start.anchor : e->data.mapping_start.anchor, n, e);
 	attach_node(r, n, e);
 	if (!r->failed)
 		begin_collection(r, n, e);

@@ -150,14 +150,14 @@ static void a_file_has_at_most_100000_values(void **state)
 	assert_refused(over_limit, "f:100000:3: the file has more than 100000 values; split it");
 }
 
-static void only_the_first_10000_anchors_are_kept(void **state)
+static void a_document_is_limited_to_10000_anchors(void **state)
 {
 	sw_autofree char *at_limit = repeat("- &a a\n", 9999, "- &b b\n- *b\n"),
 			 *over_limit = repeat("- &a a\n", 10000, "- &b b\n- *b\n");
 
 	(void)state;
 	assert_string_equal(read_valid_yaml(at_limit)->items[10000]->text, "b");
-	assert_refused(over_limit, "f:10002:3: undefined anchor &b");
+	assert_refused(over_limit, "f:10001:3: a document may have at most 10000 anchors");
 }
 
 static void a_file_is_limited_to_4_mb(void **state)
@@ -194,7 +194,7 @@ int main(void)
 		cmocka_unit_test(only_the_reset_and_override_tags_have_an_effect),
 		cmocka_unit_test(each_error_includes_its_position_and_reason),
 		cmocka_unit_test(a_file_has_at_most_100000_values),
-		cmocka_unit_test(only_the_first_10000_anchors_are_kept),
+		cmocka_unit_test(a_document_is_limited_to_10000_anchors),
 		cmocka_unit_test(a_file_is_limited_to_4_mb),
 	};
 
