@@ -44,8 +44,9 @@ struct sw_date sw_date_from_unix(int64_t unix_s)
 {
 	int64_t days = floor_div(unix_s, SECONDS_PER_DAY),
 		second_of_day = unix_s - days * SECONDS_PER_DAY;
-	int64_t shifted_days = days + 719468, era = floor_div(shifted_days, 146097),
-		day_of_era = shifted_days - era * 146097;
+	int64_t days_since_march_of_year_0 = days + 719468,
+		era = floor_div(days_since_march_of_year_0, 146097),
+		day_of_era = days_since_march_of_year_0 - era * 146097;
 	int64_t year_of_era =
 		(day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
 	int64_t day_of_year =

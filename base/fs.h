@@ -32,8 +32,8 @@ int sw_rename(const char *from, const char *to, struct sw_error *err) SW_MUST_CH
 int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Like rm -rf, to any depth. Does not follow symbolic links or cross mount points. A missing path
- * is not an error.
+ * Like rm -rf, with no limit on the tree's depth. Does not follow symbolic links or cross mount
+ * points. A missing path is not an error.
  */
 int sw_remove_tree(const char *path, struct sw_error *err) SW_MUST_CHECK;
 
@@ -56,8 +56,8 @@ struct open_how;
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how);
 
 /**
- * Which symbolic links in a path are followed. With SW_FOLLOW_EXCEPT_LAST, a link is followed
- * unless it is the path's last component.
+ * Selects which symbolic links in a path are followed. With SW_FOLLOW_EXCEPT_LAST, a link is
+ * followed unless it is the path's last component.
  */
 enum sw_follow_links { SW_FOLLOW_ALL, SW_FOLLOW_EXCEPT_LAST, SW_FOLLOW_NONE };
 

@@ -25,7 +25,7 @@ struct cp {
 	struct cli *cli;
 	uv_loop_t *loop;
 	struct rpc_stream *stream;
-	struct sw_error status; /* how the call ended */
+	struct sw_error status; /* the final status of the RPC call */
 	struct relay relay;     /* does the I/O on our end of the pipe, or on standard input */
 	bool relay_is_open;
 	bool is_upload; /* the files go from this host to the task */

@@ -108,7 +108,7 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
 
 	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
 		if (!sandbox->dirty || sandbox->state != state ||
-		    !sandbox_is_ready_to_configure(n, sandbox))
+		    !sandbox_can_be_configured(n, sandbox))
 			continue;
 		if (batch->n_sandboxes == SANDBOXES_PER_BATCH_MAX) {
 			n->dirty = true; /* the others follow in the next batch */

@@ -166,7 +166,7 @@ void batch_add_gate(struct net *n, struct sync_batch *batch)
 	if (batch->gate.generation == n->gate_applied_generation)
 		return;
 	gate_append_commands(n->gate, n->gate_applied_generation, &commands);
-	if (!n->gate_takeover_tried) { /* try to reuse the rules of the agent's previous run */
+	if (!n->gate_reuse_attempted) { /* try to reuse the rules of the agent's previous run */
 		gate_append_takeover_commands(n->gate, &takeover_commands);
 		batch->gate.takeover_commands = sw_buf_take(&takeover_commands);
 	}
@@ -183,7 +183,7 @@ void gate_record_result(struct net *n, const struct sync_batch *batch)
 
 	if (batch->gate.version == 0)
 		return;
-	n->gate_takeover_tried = n->gate_takeover_tried || batch->gate.takeover_commands != NULL;
+	n->gate_reuse_attempted = n->gate_reuse_attempted || batch->gate.takeover_commands != NULL;
 	if (batch->gate.commands != NULL) {
 		n->gate_applied_generation = batch->gate.err.code == 0 ? batch->gate.generation : 0;
 		n->gate_nft_generation = batch->gate.err.code == 0 ? batch->gate.nft_generation : 0;

@@ -1,7 +1,9 @@
 /**
- * The definition of struct net, private to net*.c. A batch (struct sync_batch) is a set of changes
- * for an applier, a thread that configures the kernel. A view is the managers' description of a
- * network. The gate is the namespace that routes outbound traffic (egress) and published ports.
+ * Defines struct net, which is private to net*.c.
+ *
+ * Changes are collected in batches (struct sync_batch). Threads called appliers apply the batches
+ * to the kernel. A view is the managers' description of a network. The gate is the namespace that
+ * routes outbound traffic (egress) and published ports.
  */
 #pragma once
 
@@ -23,7 +25,7 @@ struct network {
 	struct view *view; /* empty for a leftover network, until its view arrives */
 	bool dirty;        /* must be included in the next batch */
 	bool is_leftover;  /* left by an earlier run, and not known to be needed yet */
-	/* a version applied to the network's namespace but not yet to all sandboxes; 0 = none */
+	/* a view version that has reached the namespace but not yet all sandboxes; 0 = none */
 	uint64_t partly_applied_version;
 	bool apply_failed;          /* the last attempt to apply the view failed */
 	bool sandbox_update_failed; /* a sandbox could not be updated */
@@ -47,13 +49,13 @@ struct sandbox {
 	Pb__TaskNetwork *networks; /* shallow copies of the networks in its spec */
 	/* for each network, the generation (version) of this sandbox's load-balancing rules */
 	uint64_t *lb_generations;
-	/* the kernel's count of nftables changes after our last update; 0 = unknown */
+	/* the kernel's nftables change counter, as of our last update; 0 = unknown */
 	uint32_t nft_generation;
 	size_t n_networks;
 	struct net_port *ports;
 	size_t n_ports;
 	char **dns_servers;   /* upstream DNS servers */
-	uint64_t deadline_ms; /* monotonic time by which its networks' views must arrive */
+	uint64_t deadline_ms; /* the views of its networks must arrive by this monotonic time */
 	void (*on_created)(void *arg, const char *netns, const struct sw_error *err);
 	void *created_arg;
 	void (*on_gate_updated)(void *arg); /* see net_sandbox_set_accepting */
@@ -80,26 +82,27 @@ struct net {
 	struct sw_refcount refcount;
 	char *run_dir, *name_prefix;
 	uint64_t node_id;
-	uint32_t underlay_address, underlay_mtu; /* of the host interface that carries VXLAN */
-	/* that interface's name; empty if the MTU was configured or the name is not known yet */
+	/* The underlay is the host interface that carries VXLAN traffic. */
+	uint32_t underlay_address, underlay_mtu;
+	/* the underlay's name; empty if the MTU was configured or the name is not known yet */
 	char underlay_name[IF_NAMESIZE];
 	bool has_configured_mtu;
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
-	uint64_t last_low_mtu_node_id; /* a node whose MTU is ignored as too small, or 0 */
-	struct host_net_config host;   /* without the list of peers */
+	uint64_t low_mtu_warning_node_id; /* a node whose MTU is too small to use, or 0 */
+	struct host_net_config host;      /* its list of peers is left empty */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_takeover_tried;   /* we have already tried to reuse an earlier run's rules */
+	bool gate_reuse_attempted;  /* we have already tried to reuse an earlier run's rules */
 	bool gate_uses_saved_state; /* the ingress view came from gate_load_saved_state */
 	/* The gate's generation increases with each change to its rules. */
-	uint64_t gate_saved_layout_generation; /* generation of the ports and nodes last saved */
+	uint64_t gate_saved_layout_generation; /* generation of the saved port and node lists */
 	uint64_t gate_applied_generation;      /* generation of the rules in the kernel */
 	/* the version of the ingress view last passed to on_applied */
 	uint64_t gate_reported_version;
 	/* An nft generation is the kernel's count of the nftables changes in one namespace. */
-	int nft_generation_fd;         /* socket for reading the host's count */
+	int nft_generation_fd;         /* socket for reading the host's nft generation */
 	uint32_t gate_nft_generation;  /* as of our last update */
 	uint32_t host_nft_generation;  /* as of the last tick */
 	bool has_legacy_iptables;      /* the host also has iptables-legacy rules */
@@ -130,7 +133,7 @@ struct net {
 	unsigned n_ticks;
 	struct sw_rand rand;
 	uint64_t batch_started_ms; /* monotonic time at which the last batch began */
-	/* until this monotonic time, creating sandboxes takes priority over updating all of them */
+	/* until this monotonic time, new sandboxes take priority over updates to existing ones */
 	uint64_t next_full_update_ms;
 	bool verify_host;       /* the next batch must check the gate and the host's rules, too */
 	bool dirty;             /* a new batch is needed */
@@ -157,7 +160,7 @@ void sandbox_discard(struct net *n, struct sandbox *sandbox);
 /**
  * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
  */
-bool sandbox_is_ready_to_configure(const struct net *n, const struct sandbox *sandbox);
+bool sandbox_can_be_configured(const struct net *n, const struct sandbox *sandbox);
 /** The DNS resolver's callback (dns_get_views_fn). Stores a task's network views in `ret`. */
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
@@ -175,9 +178,11 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result);
 /* net_gate.c: the ingress network */
 /** Returns a local task's address on the gate's bridge, or 0. This is gate_new's callback. */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id);
-/** Call this when the view of the ingress network, or a local task in it, has changed. */
+/** Call this after a change to the ingress network's view or to a local task on that network. */
 void gate_update(struct net *n);
-/** Refreshes the task's service in the gate. Returns false if the task has no published port. */
+/**
+ * Updates the gate's rules for the task's service. Returns false if the task has no published port.
+ */
 bool gate_update_task(struct net *n, uint64_t task_id);
 /**
  * Loads the ports and nodes that the previous run saved, so that published ports keep working until
@@ -192,7 +197,7 @@ void gate_record_result(struct net *n, const struct sync_batch *batch);
 /** Loads or creates this host's key, or records why the host can't encrypt. */
 void wireguard_init_key(struct net *n);
 void batch_add_wireguard(const struct net *n, struct sync_batch *batch);
-/** This node's number in the ingress network according to the view, or 0 if it is not known. */
+/** Returns the node number that the view gives for this node, or 0 if it is not known. */
 uint32_t net_own_node_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
@@ -213,7 +218,7 @@ void net_lb_handle_external_change(struct net *n, struct sandbox *sandbox);
 
 /* net_find.c: inspecting the host */
 /**
- * Finds the MTU of the interface that has the address. `name` caches the interface's name. The
+ * Finds the MTU of the interface that has `address`. `name` caches the interface's name. The
  * interface is looked up again if `name` is empty or no interface has that name any more.
  */
 int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret,
@@ -250,7 +255,8 @@ void net_set_smallest_mtu(struct net *n, uint32_t mtu);
 /** Recomputes the smallest MTU from the ingress network's view, which lists all nodes. */
 void net_update_cluster_mtu(struct net *n, const struct view *ingress);
 /**
- * Checks this host's MTU. With `rescan_interfaces`, first looks up the underlay's interface again.
+ * Checks whether the underlay's MTU has changed. If `rescan_interfaces` is set, the interface is
+ * first looked up again by its address.
  */
 void net_check_underlay(struct net *n, bool rescan_interfaces);
 /** The MTU of the network's interfaces. */

@@ -273,7 +273,7 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec
 	return sandbox->path;
 }
 
-bool sandbox_is_ready_to_configure(const struct net *n, const struct sandbox *sandbox)
+bool sandbox_can_be_configured(const struct net *n, const struct sandbox *sandbox)
 {
 	if (net_is_removing(n, sandbox->task_id, REMOVAL_SANDBOX))
 		return false;

@@ -43,7 +43,7 @@ const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {
 		[PLAN_DEL_LINK] = "remove interface",
-		[PLAN_SELECT_LINK] = "select interface for removal",
+		[PLAN_SELECT_LINK_TO_DEL] = "select interface for removal",
 		[PLAN_DEL_SELECTED_LINKS] = "remove interfaces",
 		[PLAN_ADD_BRIDGE] = "create bridge",
 		[PLAN_ADD_VXLAN] = "create VXLAN device",

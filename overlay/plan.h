@@ -192,7 +192,7 @@ uint32_t uplink_gate_address(const struct host_net_config *h);
 /** Unlike an ADD step, a PUT step also succeeds if the object already exists. */
 enum plan_op {
 	PLAN_DEL_LINK,
-	PLAN_SELECT_LINK,        /* selects a link for PLAN_DEL_SELECTED_LINKS */
+	PLAN_SELECT_LINK_TO_DEL, /* selects a link for PLAN_DEL_SELECTED_LINKS */
 	PLAN_DEL_SELECTED_LINKS, /* deletes all selected links in one fast call */
 	PLAN_ADD_BRIDGE,
 	PLAN_ADD_VXLAN,

@@ -1,7 +1,7 @@
 /*
- * Translates the steps of a plan (plan.h) into rtnetlink messages, and parses the kernel's replies.
- * A step may involve two namespaces: an inner one, such as a container's, and an outer one, such as
- * the namespace of the bridge that the container is attached to.
+ * Translates planned network changes (the steps in plan.h) into rtnetlink messages, and parses the
+ * kernel's replies. A step may involve two namespaces: an inner one, such as a container's, and an
+ * outer one, such as the namespace of the bridge that the container is attached to.
  */
 #include "overlay/rtnetlink.h"
 
@@ -37,7 +37,7 @@ enum {
 	REPLY_TIMEOUT_S = 10,
 	DUMP_ATTEMPTS_MAX = 5,
 	MARK_RULE_PRIORITY = 100,
-	BLOCK_RULE_PRIORITY = 200,
+	PROHIBIT_RULE_PRIORITY = 200,
 	DELETION_GROUP = 0xd00d, /* the interface group for links that are about to be deleted */
 };
 
@@ -256,13 +256,13 @@ static struct nl_msg *address_message(const struct plan_step *s)
 			      .ifa_prefixlen = step_prefix_length(s),
 			      .ifa_flags = s->family == ADDR_IPV6 ? IFA_F_NODAD : 0,
 			      .ifa_index = (unsigned)s->index};
-	uint32_t host_bits = s->prefix_len >= 32 ? 0 : UINT32_MAX >> s->prefix_len;
+	uint32_t host_mask = s->prefix_len >= 32 ? 0 : UINT32_MAX >> s->prefix_len;
 
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
 	put_address(m, IFA_LOCAL, s, s->address);
 	put_address(m, IFA_ADDRESS, s, s->address);
 	if (s->family == ADDR_IPV4)
-		put_address(m, IFA_BROADCAST, s, s->address | host_bits);
+		put_address(m, IFA_BROADCAST, s, s->address | host_mask);
 	return m;
 }
 
@@ -309,7 +309,7 @@ static struct nl_msg *mark_rule_message(const struct plan_step *s)
 	return m;
 }
 
-static struct nl_msg *block_rule_message(const struct plan_step *s)
+static struct nl_msg *prohibit_rule_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
 	struct fib_rule_hdr h = {.family = step_address_family(s),
@@ -317,7 +317,7 @@ static struct nl_msg *block_rule_message(const struct plan_step *s)
 				 .action = FR_ACT_PROHIBIT};
 
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
-	nla_put_u32(m, FRA_PRIORITY, BLOCK_RULE_PRIORITY);
+	nla_put_u32(m, FRA_PRIORITY, PROHIBIT_RULE_PRIORITY);
 	nla_put_string(m, FRA_IIFNAME, s->name);
 	put_address(m, FRA_DST, s, s->address);
 	return m;
@@ -361,7 +361,7 @@ static struct nl_msg *step_message(const struct plan_step *s,
 	switch (s->op) {
 	case PLAN_DEL_LINK:
 		return link_message(RTM_DELLINK, 0, 0, s->name, false);
-	case PLAN_SELECT_LINK:
+	case PLAN_SELECT_LINK_TO_DEL:
 		return deletion_group_message(RTM_NEWLINK, s->name);
 	case PLAN_DEL_SELECTED_LINKS:
 		return deletion_group_message(RTM_DELLINK, NULL);
@@ -383,7 +383,7 @@ static struct nl_msg *step_message(const struct plan_step *s,
 	case PLAN_PUT_MARK_RULE:
 		return mark_rule_message(s);
 	case PLAN_PUT_PROHIBIT_RULE:
-		return block_rule_message(s);
+		return prohibit_rule_message(s);
 	case PLAN_FORGET_MAC:
 		return forget_mac_message(s);
 	default:
@@ -421,12 +421,12 @@ int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 }
 
 /**
- * An error is benign in three cases: the object to remove is missing, the rule or route to add
- * already exists, or the step is for IPv6 and IPv6 is disabled.
+ * An error is benign if the step removes an object that is missing, adds a rule or route that
+ * already exists, or configures IPv6 while IPv6 is disabled.
  */
 static bool is_benign_error(enum plan_op op, enum addr_family family, int error)
 {
-	bool is_removal = op == PLAN_DEL_LINK || op == PLAN_SELECT_LINK ||
+	bool is_removal = op == PLAN_DEL_LINK || op == PLAN_SELECT_LINK_TO_DEL ||
 			  op == PLAN_DEL_SELECTED_LINKS || op == PLAN_DEL_FDB ||
 			  op == PLAN_DEL_NEIGH || op == PLAN_FORGET_MAC;
 
@@ -552,8 +552,8 @@ static void read_link(struct netns_state *state, struct nlmsghdr *h)
 }
 
 /**
- * Returns the attribute's IPv4 address, or 0 if there is none. Each of our IPv6 addresses is
- * derived from an IPv4 address; in that case, the original IPv4 address is returned.
+ * Returns the attribute's IPv4 address, or 0 if there is none. Each of our IPv6 addresses embeds an
+ * IPv4 address, so for IPv6 the embedded address is returned.
  */
 static uint32_t parse_ip_attribute(const struct nlattr *a, enum addr_family f)
 {
@@ -605,6 +605,10 @@ static void read_default_route(struct netns_state *state, struct nlmsghdr *h)
 	state->gateways[f] = parse_ip_attribute(attrs[RTA_GATEWAY], f);
 }
 
+/*
+ * Reads entries only for our VXLAN devices. There is one in each network's namespace, and one in
+ * the "gate", the namespace that routes outbound traffic and published ports.
+ */
 static void read_neigh(struct netns_state *state, struct nlmsghdr *h)
 {
 	struct ndmsg *m = nlmsg_data(h);
@@ -628,13 +632,13 @@ static void read_neigh(struct netns_state *state, struct nlmsghdr *h)
 }
 
 /** One kind of netlink dump: what to request, and how to parse each reply. */
-struct dump {
+struct dump_kind {
 	uint16_t type;
 	uint8_t family;
 	void (*parse)(struct netns_state *state, struct nlmsghdr *h);
 };
 
-static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_error *err)
+static int request_dump(struct rtnetlink *rtnl, const struct dump_kind *d, struct sw_error *err)
 {
 	struct nl_msg *m = new_message(d->type, NLM_F_DUMP);
 	/* Each type of dump has its own request header. */
@@ -662,7 +666,7 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_
 }
 
 /** Returns 1 if the kernel's data changed during the dump, which must then be repeated. */
-static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct netns_state *state,
+static int read_dump(struct rtnetlink *rtnl, const struct dump_kind *d, struct netns_state *state,
 		     struct sw_error *err)
 {
 	uint32_t seq = rtnl->seq;
@@ -694,7 +698,7 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct netns_
 
 int rtnetlink_read_state(struct rtnetlink *rtnl, struct netns_state *ret, struct sw_error *err)
 {
-	static const struct dump dumps[] = {
+	static const struct dump_kind dumps[] = {
 		{RTM_GETLINK, AF_UNSPEC, read_link},
 		{RTM_GETADDR, AF_UNSPEC, read_interface_address},
 		{RTM_GETROUTE, AF_UNSPEC, read_default_route},

@@ -471,7 +471,7 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 	    netns_read_state(&netns, NULL) == 0) {
 		for (size_t i = 0; i < netns.state.n_links; i++)
 			if (netns.state.links[i].kind != LINK_KIND_OTHER)
-				plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER_NETNS,
+				plan_add_step(&plan, PLAN_SELECT_LINK_TO_DEL, PLAN_OUTER_NETNS,
 					      netns.state.links[i].name);
 		if (plan.n_steps > 0)
 			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER_NETNS, NULL);
@@ -499,7 +499,7 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_batc
 		if (!batch->removals[i].is_sandbox || batch->removals[i].offset_or_vni == 0)
 			continue;
 		plan_egress_veth_name(
-			plan_add_step(&plan, PLAN_SELECT_LINK, PLAN_OUTER_NETNS, NULL)->name,
+			plan_add_step(&plan, PLAN_SELECT_LINK_TO_DEL, PLAN_OUTER_NETNS, NULL)->name,
 			batch->name_prefix, batch->removals[i].offset_or_vni);
 		if (plan.n_steps % REMOVAL_BATCH_SIZE == 0)
 			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER_NETNS, NULL);

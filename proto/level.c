@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-#ifdef SW_NEXT /* simulates the next release, for tests/integration/upgrade.sh */
+#ifdef SW_NEXT_RELEASE /* simulates the next release, for tests/integration/upgrade.sh */
 const char program_version[] = "0.2.0";
 const uint32_t highest_supported_level = LEVEL(0, 2), lowest_supported_level = LEVEL(0, 1);
 #else
@@ -19,8 +19,8 @@ const uint32_t highest_supported_level = LEVEL(0, 1), lowest_supported_level = L
  * safely ignore. Fields of NodeDescription need no row, because the leader stores each description
  * exactly as the node sent it.
  */
-const struct level_change level_changes[] = {
-#ifdef SW_NEXT
+const struct level_requirement level_requirements[] = {
+#ifdef SW_NEXT_RELEASE
 	{LEVEL(0, 2), &pb__cluster__descriptor, "placement"},
 #endif
 	{0},
@@ -82,19 +82,20 @@ int level_check_cluster_not_too_old(uint32_t lowest_level, const Pb__Cluster *cl
 
 /* ---- searching a message for fields that need a higher level ---- */
 
-struct change_search {
-	const struct level_change *changes, *found;
+struct requirement_search {
+	const struct level_requirement *table, *found;
 	uint32_t level;
 };
 
 static enum msg_visit_result search_on_field(void *arg, const ProtobufCMessage *m,
 					     const char *field)
 {
-	struct change_search *s = arg;
+	struct requirement_search *s = arg;
 
 	if (m->descriptor == &pb__node_description__descriptor)
 		return MSG_SKIP;
-	for (const struct level_change *c = s->changes; c->min_level != 0 && s->found == NULL; c++)
+	for (const struct level_requirement *c = s->table; c->min_level != 0 && s->found == NULL;
+	     c++)
 		if (c->min_level > s->level && c->message == m->descriptor &&
 		    (field == NULL ? c->field == NULL
 				   : c->field != NULL && sw_streq(c->field, field)))
@@ -102,10 +103,10 @@ static enum msg_visit_result search_on_field(void *arg, const ProtobufCMessage *
 	return s->found != NULL ? MSG_FOUND : MSG_CONTINUE;
 }
 
-const struct level_change *level_find_unsupported(const struct level_change *changes,
-						  uint32_t level, const ProtobufCMessage *m)
+const struct level_requirement *level_find_unsupported(const struct level_requirement *table,
+						       uint32_t level, const ProtobufCMessage *m)
 {
-	struct change_search s = {.changes = changes, .level = level};
+	struct requirement_search s = {.table = table, .level = level};
 
 	(void)msg_find(m, search_on_field, &s);
 	return s.found;

@@ -3,7 +3,7 @@
  * Levels are numbered like releases, for example 0.2. Every node must support the cluster's level.
  *
  * During an upgrade, nodes that run different releases must work together. Data that an older
- * manager would not understand is stored only once all nodes support it. Each incompatible change
+ * manager would not understand is not stored until all nodes support it. Each incompatible change
  * therefore has a row in level.c that names the release in which the change was introduced. The
  * cluster's level never decreases, and only the leader raises it (manager/leader/upgrade.h). This
  * module does no I/O.
@@ -22,13 +22,13 @@ extern const char program_version[];
 extern const uint32_t highest_supported_level, lowest_supported_level;
 
 /** A field or message that may only be stored at level `min_level` or higher. */
-struct level_change {
+struct level_requirement {
 	uint32_t min_level;
 	const ProtobufCMessageDescriptor *message;
 	const char *field; /* NULL for the whole message */
 };
-/** All incompatible changes. The table ends with a zeroed row. */
-extern const struct level_change level_changes[];
+/** Has one row for each incompatible change, and ends with a zeroed row. */
+extern const struct level_requirement level_requirements[];
 
 /** A level as text, such as "0.2". */
 struct level_text {
@@ -42,17 +42,18 @@ struct level_text level_text(uint32_t level);
  */
 uint32_t level_of_cluster(const Pb__Cluster *cluster);
 /**
- * Returns the highest level that the node supports. If the node runs a manager as well as an agent,
- * both must support that level. Returns 0 if the node has not reported its level yet.
+ * Returns the highest level that the node supports. If the node runs both an agent and a manager,
+ * the result is the lower of their two levels. Returns 0 if the node has not reported its level
+ * yet.
  */
 uint32_t level_of_node(const Pb__Node *n);
 
 /**
  * Searches `m` and its nested messages for a field or message that needs a level above `level`.
- * Returns the entry of `changes` for the first one found, or NULL if there is none.
+ * Returns the row of `table` for the first one found, or NULL if there is none.
  */
-const struct level_change *level_find_unsupported(const struct level_change *changes,
-						  uint32_t level, const ProtobufCMessage *m);
+const struct level_requirement *level_find_unsupported(const struct level_requirement *table,
+						       uint32_t level, const ProtobufCMessage *m);
 /**
  * Returns SW_EPRECOND if a program is too old for the cluster. `program_level` is the highest level
  * that the program supports.

@@ -184,8 +184,8 @@ static void check_address(const struct host_facts *facts, const struct checklist
 }
 
 /**
- * One reachable manager is enough for joining. If any manager answers, the unreachable ones cause
- * only warnings.
+ * A host needs only one reachable manager to join the cluster. If any manager answers, the
+ * unreachable ones cause only warnings.
  */
 static void check_manager_access(const struct host_facts *facts, const struct checklist_item *item,
 				 Pb__HostCheckReply *reply)
@@ -250,8 +250,8 @@ static void check_pools(const struct host_facts *facts, const struct checklist_i
 	}
 }
 
-static void check_disk_space(const struct host_facts *facts, const struct checklist_item *item,
-			     Pb__HostCheckReply *reply)
+static void check_file_system(const struct host_facts *facts, const struct checklist_item *item,
+			      Pb__HostCheckReply *reply)
 {
 	if (facts->overlayfs_error != NULL)
 		REFUSE("%s is on a file system that overlayfs does not support (%s); mount ext4 or "
@@ -271,7 +271,7 @@ static const struct checklist_item checklist[] = {
 	{"address", check_address},
 	{"managers", check_manager_access},
 	{"pools", check_pools},
-	{"disk", check_disk_space},
+	{"disk", check_file_system},
 };
 
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret)

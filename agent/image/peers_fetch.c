@@ -1,7 +1,7 @@
 /*
- * Asks managers which nodes have an image, and fetches the image from those nodes. Each pull runs
- * on a thread, which queues its requests under a lock and waits. The event loop makes the calls,
- * and hands the data to the waiting thread one piece at a time.
+ * Asks the managers which nodes have an image, and fetches the image from those nodes. Each pull
+ * runs on a thread, which queues its requests and waits. The event loop sends the requests as RPCs,
+ * and hands the received data to the waiting thread one piece at a time.
  */
 #include "agent/image/peers_internal.h"
 #include "base/clock.h"
@@ -254,7 +254,7 @@ static void log_damaged_layer(void *ctx, const char *peer, const char *diff_id,
 		SW_STR("layer", diff_id), SW_ERR(err));
 }
 
-/* ---- on the loop ---- */
+/* ---- on the event loop ---- */
 
 static void finish_request(struct peer_request *req, const struct sw_error *err)
 {
@@ -269,8 +269,8 @@ static void finish_request(struct peer_request *req, const struct sw_error *err)
 	pthread_mutex_unlock(&p->lock);
 }
 
-static void peers_fetch_on_reply(const ProtobufCMessage *reply, const struct sw_error *status,
-				 void *arg)
+static void request_on_reply(const ProtobufCMessage *reply, const struct sw_error *status,
+			     void *arg)
 {
 	struct peer_request *req = arg;
 
@@ -343,13 +343,13 @@ static void begin_request(struct peers *p, struct peer_request *req)
 
 		message.name = (char *)req->name;
 		rpc_call_unary(manager_channel, &find_method, &message.base, FIND_TIMEOUT_MS,
-			       peers_fetch_on_reply, req);
+			       request_on_reply, req);
 	} else if (req->kind == FETCH_METADATA) {
 		Pb__PeerImageRequest message = PB__PEER_IMAGE_REQUEST__INIT;
 
 		message.image_id = (char *)req->name;
 		rpc_call_unary(channel_to(p, req->peer), &metadata_method, &message.base,
-			       PEERS_CALL_TIMEOUT_MS, peers_fetch_on_reply, req);
+			       PEERS_CALL_TIMEOUT_MS, request_on_reply, req);
 	} else {
 		Pb__PeerLayerRequest message = PB__PEER_LAYER_REQUEST__INIT;
 
@@ -383,7 +383,7 @@ static void resume_or_cancel_layers(struct peers *p)
 	pthread_mutex_unlock(&p->lock);
 }
 
-static void peers_fetch_on_wakeup(uv_async_t *h)
+static void peers_on_wakeup(uv_async_t *h)
 {
 	struct peers *p = container_of(h, struct peers, wakeup);
 
@@ -408,6 +408,6 @@ void peers_fetch_init(struct peers *p)
 	sw_list_init(&p->layer_requests);
 	pthread_mutex_init(&p->lock, NULL);
 	pthread_cond_init(&p->request_changed, NULL);
-	if (uv_async_init(p->env.loop, &p->wakeup, peers_fetch_on_wakeup) != 0)
+	if (uv_async_init(p->env.loop, &p->wakeup, peers_on_wakeup) != 0)
 		abort(); /* the host has run out of resources */
 }

@@ -9,9 +9,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-void *clone_initial_message(const void *initial)
+void *new_message_from_defaults(const void *defaults)
 {
-	return msg_clone(initial);
+	return msg_clone(defaults);
 }
 
 int64_t convert_int(const struct yaml_node *map, const char *key, int64_t fallback)

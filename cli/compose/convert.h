@@ -21,13 +21,13 @@ struct converter {
 };
 
 /** Allocates a protobuf message with the initial value `init`. */
-#define NEW_MESSAGE(type, init)                           \
-	({                                                \
-		const type _initial = init;               \
-		(type *)clone_initial_message(&_initial); \
+#define NEW_MESSAGE(type, init)                               \
+	({                                                    \
+		const type _initial = init;                   \
+		(type *)new_message_from_defaults(&_initial); \
 	})
-/** Returns a copy of the message `initial`. Use it through NEW_MESSAGE. */
-void *clone_initial_message(const void *initial);
+/** Returns a copy of `defaults`. Call this function through NEW_MESSAGE. */
+void *new_message_from_defaults(const void *defaults);
 
 /*
  * The next six functions read the value under `key` in `map`. The value's type has already been

@@ -160,8 +160,8 @@ static void normalize_networks(json_t *j, const struct docker_json_context *json
 }
 
 /*
- * If the client removes UpdateConfig or RollbackConfig, that section may remain in the merged spec,
- * because it also holds the progress deadline, a field that Docker lacks. The section's parallelism
+ * UpdateConfig and RollbackConfig also hold the progress deadline, a field that Docker lacks. Such
+ * a section may therefore remain in the merged spec after the client removes it. Its parallelism
  * would then be 0, which means "all at once", so this function restores the default.
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
@@ -209,15 +209,15 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 					     ? s->job->history[s->job->n_history - 1]
 					     : NULL;
 	/*
-	 * A client that waits for a job reads the iteration number once, perhaps before the run has
-	 * begun. The number must therefore include a run that is about to begin.
+	 * While waiting for a job, a client reads the iteration number once, perhaps before the
+	 * run has begun. The number must therefore include a run that is about to begin.
 	 */
-	bool is_run_pending = s->spec->schedule == NULL &&
-			      (last_run == NULL || last_run->revision_id != s->revision_id);
+	bool has_pending_run = s->spec->schedule == NULL &&
+			       (last_run == NULL || last_run->revision_id != s->revision_id);
 
 	set_json_at_path(
 		j, "JobStatus.JobIteration.Index",
-		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + is_run_pending));
+		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + has_pending_run));
 	set_json_at_path(j, "JobStatus.LastExecution",
 			 time_to_json(last_run != NULL ? last_run->started_ms : 0));
 }

@@ -1,9 +1,9 @@
 /*
  * Runs a Raft member on an event loop. The public functions only queue work. Everything happens in
- * `run_turn`, once per turn (iteration) of the loop. That function passes completed disk writes,
- * frames from peers, proposals (in one batch) and timeouts to the Raft logic in core.c, and then
- * runs the callbacks that are due. As a result, no callback ever fires inside the call that queued
- * its work.
+ * `run_turn`, once per turn (iteration) of the loop. That function first gives the Raft logic in
+ * core.c its input: completed disk writes, frames from peers, a batch of proposals, and timeouts.
+ * It then runs the callbacks that are due. As a result, no callback ever fires inside the call that
+ * queued its work.
  */
 #include "manager/consensus/consensus.h"
 
@@ -57,8 +57,8 @@ struct consensus_event {
 	char address[128];
 	done_cb cb;
 	void *arg;
-	size_t n;
-	uint8_t data[]; /* EV_FRAME: the frame's n bytes */
+	size_t data_len;
+	uint8_t data[]; /* for EV_FRAME: the frame */
 };
 
 struct consensus {
@@ -98,7 +98,7 @@ static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 	return consensus_disk_set_term(((struct consensus *)arg)->disk, term, vote);
 }
 
-/* Queues disk operation number `seq`, which replaces the log's entries from `from_index` on. */
+/* Queues disk operation number `seq`, which replaces the log entries starting at `from_index`. */
 static void io_write(void *arg, uint64_t seq, uint64_t from_index,
 		     struct consensus_entry *const *entries, size_t n)
 {
@@ -349,9 +349,10 @@ static void handle_events(struct consensus *c)
 		struct consensus_event *e = sw_list_entry(l, struct consensus_event, link);
 		uint64_t now = sw_mono_ms();
 
-		c->inbound_bytes -= e->n;
+		c->inbound_bytes -= e->data_len;
 		if (e->kind == EV_FRAME)
-			consensus_core_receive(c->core, now, e->raft_id, e->address, e->data, e->n);
+			consensus_core_receive(c->core, now, e->raft_id, e->address, e->data,
+					       e->data_len);
 		else if (e->kind == EV_PEER_LOST)
 			consensus_core_peer_lost(c->core, now, e->raft_id);
 		else if (e->kind == EV_MEMBERSHIP_REVOKED)
@@ -597,8 +598,8 @@ static void teardown(struct consensus *c)
 	c->torn_down = true;
 	if (c->disk != NULL) {
 		/*
-		 * The disk is closed first, because it may be writing a received snapshot that the
-		 * core owns.
+		 * The disk is closed first, because its thread may still be writing a received
+		 * snapshot from memory that the core owns.
 		 */
 		consensus_disk_close(c->disk);
 		consensus_core_free(c->core);
@@ -656,7 +657,7 @@ static struct consensus_event *event_push(struct consensus *c, enum event_kind k
 
 	e->kind = kind;
 	e->raft_id = raft_id;
-	e->n = n;
+	e->data_len = n;
 	if (address != NULL)
 		strncpy(e->address, address, sizeof e->address - 1);
 	if (n > 0)
@@ -802,7 +803,7 @@ void consensus_last_entry(const struct consensus *c, uint64_t *ret_term, uint64_
 	*ret_term = consensus_core_last_term(c->core);
 }
 
-size_t consensus_count_in_flight(const struct consensus *c)
+size_t consensus_count_unanswered(const struct consensus *c)
 {
 	return c->n_unanswered;
 }

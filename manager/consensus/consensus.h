@@ -173,9 +173,10 @@ void consensus_for_each_unapplied(const struct consensus *c,
  */
 void consensus_last_entry(const struct consensus *c, uint64_t *ret_term, uint64_t *ret_index);
 /**
- * The number of proposals in flight. Callers should stop proposing while it exceeds a few hundred.
+ * The number of proposals and barriers that have not been answered yet. Callers should stop
+ * proposing while it exceeds a few hundred.
  */
-size_t consensus_count_in_flight(const struct consensus *c);
+size_t consensus_count_unanswered(const struct consensus *c);
 
 /**
  * Fills `out` with the members of the last applied configuration and returns how many there are.

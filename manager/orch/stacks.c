@@ -1,10 +1,12 @@
 /*
  * Removes a stack's objects once nothing uses them. When a stack is removed, its services go first,
  * then its networks, secrets and configs, and finally the stack itself. Volumes stay until they are
- * removed explicitly. A network stays as long as a service of another stack uses it. Old versions
- * of secrets and configs, and objects that the stack file no longer declares, are kept as long as
- * something refers to them: either a revision (a version of a service's task spec) or a stored
- * generation (a deployed version of the stack).
+ * removed explicitly. A network stays as long as a service of another stack uses it.
+ *
+ * An object is retired if it is an old version of a secret or config, or if the stack file no
+ * longer declares it. A retired object stays as long as a revision or a stored generation refers to
+ * it. A revision is a version of a service's task spec. A generation is a deployed version of the
+ * stack.
  */
 #include "manager/orch/internal.h"
 
@@ -64,8 +66,7 @@ static bool is_used_by_revision(const struct service_view *v, uint64_t object_id
 
 /*
  * Removes the stack's unused objects: all of them if the stack is being removed, and otherwise only
- * the retired ones (old versions, or no longer declared). Returns false if an object had to stay
- * because it is in use.
+ * the retired ones. Returns false if an object had to stay because it is in use.
  */
 static bool remove_unused_objects(struct service_view *v, uint64_t stack_id, bool removing_stack)
 {
@@ -100,7 +101,10 @@ static void remove_generations(struct service_view *v, uint64_t stack_id)
 		store_tx_remove(v->tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 
-/* Stack 0 stands for objects that belong to no stack. */
+/*
+ * A `stack_id` of 0 selects the objects that belong to no stack. No service is involved here: `v`
+ * only supplies the orchestrator and the transaction.
+ */
 void stack_reconcile(struct service_view *v, uint64_t stack_id)
 {
 	const Pb__Stack *s =

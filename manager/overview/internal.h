@@ -22,8 +22,8 @@ struct overview {
 	struct store *store;
 	struct store_watcher watcher;
 	Pb__OverviewRequest *request;
-	struct tally tally;
-	struct axis nodes, services;
+	struct tally tally;          /* the task counts */
+	struct axis nodes, services; /* the grid's columns and rows */
 	bool nodes_sorted, services_sorted;
 	/*
 	 * Finding a near miss means checking every node, so it is done for only a few tasks, and
@@ -70,8 +70,8 @@ void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Se
 void verdict_fini(struct service_verdict *v);
 bool verdict_has_problem(const struct service_verdict *v);
 /**
- * Adds the running, starting and waiting tasks of one revision (version of the task spec) to a cell
- * of the reply.
+ * Adds one revision's counts of running, starting and waiting tasks to a cell of the reply. A
+ * revision is a version of the service's task spec.
  */
 void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revision_id,
 				const struct tally_cell *from, Pb__OverviewCell *to);

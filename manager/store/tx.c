@@ -186,10 +186,10 @@ int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 	if (level >= highest_supported_level)
 		return 0;
 	for (const struct edit *e; (e = omap_next(&it)) != NULL;) {
-		const struct level_change *unsupported =
-			e->object != NULL
-				? level_find_unsupported(level_changes, level, &e->object->base)
-				: NULL;
+		const struct level_requirement *unsupported =
+			e->object != NULL ? level_find_unsupported(level_requirements, level,
+								   &e->object->base)
+					  : NULL;
 
 		if (unsupported != NULL)
 			return sw_fail(

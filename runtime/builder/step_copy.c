@@ -322,7 +322,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 	if (n < 0)
 		return sw_fail_sys(s->err, errno, "resolve the path of %s", dest);
 	path[n] = 0;
-	rc = img_unpack_fd(fd, path, TAR_ARCHIVE, NULL, &result, s->err);
+	rc = img_unpack_fd(fd, path, TAR_MODE_NO_WHITEOUTS, NULL, &result, s->err);
 	/* A compressed file that does not contain a tar archive is copied unchanged. */
 	if (rc == SW_ECORRUPT && strstr(s->err->msg, "not a readable tar") != NULL) {
 		if (!dest_existed)

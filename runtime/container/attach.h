@@ -1,7 +1,7 @@
 /**
  * Gives access to the input, output and terminal of a container's first process. Access goes
- * through that process's parent, a helper called the shim. These functions work only for standalone
- * containers (`docker run`), and never block.
+ * through that process's parent, a helper called the shim. These functions never block. They work
+ * only for standalone containers (`docker run`).
  */
 #pragma once
 

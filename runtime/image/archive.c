@@ -94,7 +94,7 @@ static int load_layer(const struct loader *loader, const char *path, const char 
 		rc = img_store_create_tmp_dir(loader->store, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
+	rc = img_unpack_fd(fd, tmp_dir, TAR_MODE_LAYER, NULL, &unpacked, err);
 	if (rc == 0 && digest != NULL && !sw_streq(unpacked.digest, digest))
 		rc = sw_fail(err, SW_ECORRUPT, "digest mismatch: got %s", unpacked.digest);
 	if (rc == 0 && !sw_streq(unpacked.diff_id, diff_id))
@@ -338,7 +338,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp_dir, TAR_FILES, NULL, &unpacked, err);
+	rc = img_unpack_fd(fd, tmp_dir, TAR_MODE_PLAIN_FILES, NULL, &unpacked, err);
 	if (rc == 0) {
 		loader.dir_fd = open(tmp_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 		if (loader.dir_fd < 0)
@@ -390,7 +390,7 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 	rc = img_store_create_tmp_dir(s, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
+	rc = img_unpack_fd(fd, tmp_dir, TAR_MODE_LAYER, NULL, &unpacked, err);
 	if (rc < 0) {
 		img_store_remove_tmp_dir(tmp_dir);
 		return sw_wrap(err, "image import");

@@ -78,7 +78,7 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_start(tmp_dir, TAR_LAYER, NULL, &u, err);
+	rc = img_unpack_start(tmp_dir, TAR_MODE_LAYER, NULL, &u, err);
 	if (rc == 0) {
 		rc = stream(attempt, u, err);
 		if (rc == 0)

@@ -179,7 +179,7 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 	int rc = 0;
 
 	u->limits = limits_with_defaults(limits);
-	if (mode == TAR_LAYER) {
+	if (mode == TAR_MODE_LAYER) {
 		sw_autofree char *path = sw_asprintf("%s.split", dir);
 
 		unlink(path); /* left by an earlier attempt */

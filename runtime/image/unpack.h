@@ -25,8 +25,8 @@ struct img_unpack;
 
 /**
  * Starts unpacking into `dir`, which must exist and be empty. `limits` may be NULL. If `mode` is
- * TAR_LAYER, the information needed to rebuild the archive is saved in the file "<dir>.split" (see
- * runtime/image/split.h). These functions are all blocking, so call them on a worker thread.
+ * TAR_MODE_LAYER, the information needed to rebuild the archive is saved in the file "<dir>.split"
+ * (see runtime/image/split.h). These functions are all blocking, so call them on a worker thread.
  */
 int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		     struct img_unpack **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -5,7 +5,7 @@
  * Two of the capabilities that the process needs could allow an escape. CAP_SYS_ADMIN is needed to
  * mark a folder as opaque for overlayfs; to prevent its abuse, the filter blocks the system calls
  * for mounting, entering namespaces and tracing. CAP_MKNOD could be used to create a device node
- * for the host's disk, so a layer's folder is mounted with "nodev".
+ * for the host's disk, so image layers are unpacked on a "nodev" mount.
  */
 #include "runtime/tar/tar.h"
 
@@ -170,8 +170,9 @@ static int restrict_capabilities(uint64_t caps_to_keep, struct sw_error *err)
 }
 
 /*
- * Clones the folder as a mount on which devices can't be opened, and returns its descriptor. This
- * does not work for a container's root, which is in another mount namespace.
+ * Creates a bind mount of the folder, and returns the mount's descriptor. Devices can't be opened
+ * on this mount. The function does not work on a container's root, which is in another mount
+ * namespace.
  */
 static int clone_mount_nodev(int root_fd, struct sw_error *err)
 {

@@ -24,9 +24,12 @@
 enum { TAR_ROOT_FD = 3 };
 
 enum tar_mode {
-	TAR_LAYER,   /* converts whiteouts for overlayfs; keeps owners, modes, xattrs and devices */
-	TAR_ARCHIVE, /* like TAR_LAYER, but without whiteouts; also accepts bzip2 and xz */
-	TAR_FILES,   /* accepts only regular files, folders and links; ignores owners */
+	/* Converts whiteouts for overlayfs. Keeps owners, modes, xattrs and devices. */
+	TAR_MODE_LAYER,
+	/* Like TAR_MODE_LAYER, but whiteouts are ordinary files. Also accepts bzip2 and xz. */
+	TAR_MODE_NO_WHITEOUTS,
+	/* Accepts only regular files, folders and links. Ignores owners. */
+	TAR_MODE_PLAIN_FILES,
 	TAR_MODE_COUNT,
 };
 

@@ -4,7 +4,7 @@
  * entry is refused, the whole archive is rejected.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below. It is converted
- * to overlayfs's form of a whiteout, a character device with the number 0:0. ".wh..wh..opq" hides
+ * to an overlayfs whiteout, which is a character device with the number 0:0. ".wh..wh..opq" hides
  * all of its folder's contents in the layers below, so the folder is marked as opaque.
  */
 #include "runtime/tar/tar.h"
@@ -182,7 +182,7 @@ static int write_entry(struct unpacker *u, struct archive_entry *entry)
 	/* If a hard link had data, libarchive would overwrite the link's target with it. */
 	if (is_hard_link)
 		archive_entry_unset_size(entry);
-	if (u->mode == TAR_LAYER && lstat(u->path, &st) == 0 && is_whiteout(&st)) {
+	if (u->mode == TAR_MODE_LAYER && lstat(u->path, &st) == 0 && is_whiteout(&st)) {
 		dir_replaces_whiteout = archive_entry_filetype(entry) == AE_IFDIR && !is_hard_link;
 		unlink(u->path);
 	}
@@ -233,13 +233,14 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 	}
 	base_name = strrchr(u->path, '/');
 	base_name = base_name != NULL ? base_name + 1 : u->path;
-	if (u->mode == TAR_LAYER && sw_skip_prefix(base_name, ".wh.") != NULL)
+	if (u->mode == TAR_MODE_LAYER && sw_skip_prefix(base_name, ".wh.") != NULL)
 		return apply_whiteout(u, base_name);
 	if (type == AE_IFSOCK)
 		return 0;
-	if (u->mode == TAR_FILES && type != AE_IFREG && type != AE_IFDIR && type != AE_IFLNK)
+	if (u->mode == TAR_MODE_PLAIN_FILES && type != AE_IFREG && type != AE_IFDIR &&
+	    type != AE_IFLNK)
 		return fail(u, "%s: not a file, folder or link", u->path);
-	if (u->mode != TAR_FILES && make_parents(u, u->path) < 0)
+	if (u->mode != TAR_MODE_PLAIN_FILES && make_parents(u, u->path) < 0)
 		return -1;
 	archive_entry_copy_pathname(entry, u->path);
 	if (normalize_hard_link_target(u, entry) < 0)
@@ -286,7 +287,7 @@ int tar_unpack(enum tar_mode mode, const struct tar_limits *limits)
 		    ARCHIVE_EXTRACT_SECURE_NODOTDOT | ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS;
 	struct sw_error err;
 
-	if (mode != TAR_FILES)
+	if (mode != TAR_MODE_PLAIN_FILES)
 		flags |= ARCHIVE_EXTRACT_OWNER | ARCHIVE_EXTRACT_XATTR | ARCHIVE_EXTRACT_ACL;
 	else
 		flags |= ARCHIVE_EXTRACT_SECURE_SYMLINKS;
@@ -298,7 +299,7 @@ int tar_unpack(enum tar_mode mode, const struct tar_limits *limits)
 	u.in = archive_read_new();
 	u.out = archive_write_disk_new();
 	archive_read_support_format_tar(u.in);
-	if (mode == TAR_ARCHIVE) {
+	if (mode == TAR_MODE_NO_WHITEOUTS) {
 		archive_read_support_filter_bzip2(u.in);
 		archive_read_support_filter_xz(u.in);
 	} else {

@@ -1,7 +1,8 @@
 #!/bin/bash
-# Measures image pulls, transfers between nodes, builds and memory on six nodes. For comparison, it also times other
-# tools, and the underlying commands on their own ("bare").
-# Each line shows what is measured, the result, and the target. The result is the median of RUNS runs (default 3).
+# Measures image pulls, node-to-node transfers, builds and memory use on six nodes. For comparison, it also times other
+# tools. Results marked "bare" show how long the underlying commands take on their own.
+# Each output line shows what is measured, the result, and the target. The result is the median of $RUNS runs
+# (3 by default).
 #
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
@@ -50,7 +51,7 @@ trap 'stop_docker; clean_up' EXIT
 
 "$repo_dir/deploy/install-deps" build run lab peer ||
 	{ echo "skipped: the required packages can't be installed"; exit 77; }
-# storefront is a sample application with a multi-stage build. Its base images are named node, cc and small.
+# storefront is a sample application with a multi-stage build. Its base images are "node", "cc" and "small".
 make_storefront_bases "$work_dir" || exit 1
 mkdir -p "$work_dir/cc-root" "$work_dir/node-root" "$work_dir/three-layers"
 tar -C "$work_dir/cc-root" -xf "$repo_dir/build/lab-bases/cc.tar"
@@ -69,7 +70,7 @@ in_registry_ns skopeo copy -q --src-tls-verify=false --dest-tls-verify=false \
 	"docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"
 mkdir "$work_dir/bare"
 in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work_dir/blobs"
-bare_pull() { # hashes, decompresses, hashes again and unpacks each layer, all layers in parallel
+bare_pull() { # processes the layers in parallel: each is hashed, decompressed, hashed again and unpacked
 	local blob
 	for blob in $(jq -r '.layers[].digest | sub("sha256:"; "")' "$work_dir/blobs/manifest.json"); do
 		mkdir "$work_dir/bare/$blob"
@@ -78,13 +79,13 @@ bare_pull() { # hashes, decompresses, hashes again and unpacks each layer, all l
 	done
 	wait $(jobs -p | tail -n 3)
 }
-clear_bare() { rm -rf "$work_dir/bare" "$work_dir/copy" "$work_dir/oci"; mkdir "$work_dir/bare"; }
+remove_pulled_files() { rm -rf "$work_dir/bare" "$work_dir/copy" "$work_dir/oci"; mkdir "$work_dir/bare"; }
 prune_n2() { prune_images n2; }
 measure "pull from a registry, cold" "<= 1500 ms" prune_n2 ctl n2 image pull "$registry/elsewhere/three:1"
-measure "  bare: gzip, sha256sum (twice) and tar, layers in parallel" "" clear_bare bare_pull
-measure "  skopeo, without unpacking" "" clear_bare \
+measure "  bare: gzip, sha256sum (twice) and tar, layers in parallel" "" remove_pulled_files bare_pull
+measure "  skopeo, without unpacking" "" remove_pulled_files \
 	in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work_dir/copy"
-clear_bare
+remove_pulled_files
 mkdir -p "$work_dir/docker"
 in_registry_ns setsid dockerd --data-root "$work_dir/docker/data" --exec-root "$work_dir/docker/exec" \
 	--pidfile "$work_dir/docker/pid" -H "unix://$work_dir/docker/sock" \

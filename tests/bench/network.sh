@@ -1,8 +1,8 @@
 #!/bin/bash
-# Measures the throughput and latency of plain and encrypted overlay networks between two nodes, compared with veth and
-# a hand-built VXLAN. Also measures connections per second to a task: directly, through its service's virtual IP, and
-# through its published port on each node. SECONDS_EACH (default 3) sets the length of each measurement.
-# Each line of output shows what is measured, the result, and the target, if there is one.
+# Measures the throughput and latency of plain and encrypted overlay networks between two nodes, and compares them with
+# veth and a hand-built VXLAN. Also measures connections per second to a task: directly, through its service's virtual
+# IP, and through its published port on each node. SECONDS_EACH (default 3) sets the length of each measurement. Each
+# line of output shows what is measured, the result, and the performance goal, if there is one.
 #
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
@@ -18,10 +18,10 @@ print_row() { printf '%-64s %18s   %s\n' "$1" "$2" "${3:-}"; }
 in_netns() { local n=$1 ns=$2; shift 2; on_node "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
 format_gbit_per_s() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
 iperf_is_listening() { "$@" ss -ltn | grep -q :5201; }
-# measure LABEL TARGET ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
-# Measures throughput and round-trip time to ADDRESS. The prefixes, such as "on n2", say where each side runs.
+# measure LABEL GOAL ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
+# Measures throughput and round-trip time to ADDRESS. The prefixes, such as "on_node n2", say where each side runs.
 measure() {
-	local label=$1 target=$2 address=$3 server=() client rate rtt
+	local label=$1 goal=$2 address=$3 server=() client rate rtt
 	shift 3
 	while [ "$1" != -- ]; do server+=("$1"); shift; done
 	shift
@@ -32,7 +32,7 @@ measure() {
 		jq '.end.sum_received.bits_per_second // 0')
 	wait $!
 	rtt=$("${client[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null | sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
-	print_row "$label" "$(format_gbit_per_s "$rate")" "round trip ${rtt:-?} ms   $target"
+	print_row "$label" "$(format_gbit_per_s "$rate")" "round trip ${rtt:-?} ms   $goal"
 }
 connection_rate() { # COMMAND-PREFIX... URL: prints the rate of sequential connections
 	local url=${!#}

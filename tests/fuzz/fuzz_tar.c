@@ -157,7 +157,7 @@ static void unpack_and_rebuild(const char *dir, const char *split_path, const ui
 	struct img_unpack *u = NULL;
 	struct sw_error err;
 
-	if (img_unpack_start(dir, TAR_LAYER, &limits, &u, &err) != 0)
+	if (img_unpack_start(dir, TAR_MODE_LAYER, &limits, &u, &err) != 0)
 		abort();
 	if (img_unpack_feed(u, tar, n, &err) != 0)
 		img_unpack_abort(u);

@@ -3,14 +3,14 @@ add_executable(rt_driver rt_driver.c)
 target_link_libraries(rt_driver PRIVATE sw_flags sw_container sw_image sw_volume)
 add_dependencies(rt_driver swarm-shim)
 
-# upgrade.sh needs programs that pose as a later release. They are built from the normal sources, but with SW_NEXT
-# defined, which raises the version numbers in proto/level.c.
+# upgrade.sh needs programs that pose as a later release. They are built from the normal sources, but with
+# SW_NEXT_RELEASE defined, which raises the version numbers in proto/level.c.
 foreach(program manager:swarm-managerd agent:swarm-agentd cli:swarmctl)
 	string(REPLACE ":" ";" program ${program})
 	list(GET program 0 folder)
 	list(GET program 1 name)
 	add_executable(next-${name} ${PROJECT_SOURCE_DIR}/${folder}/main.c ${PROJECT_SOURCE_DIR}/proto/level.c)
-	target_compile_definitions(next-${name} PRIVATE SW_NEXT)
+	target_compile_definitions(next-${name} PRIVATE SW_NEXT_RELEASE)
 	target_link_libraries(next-${name} PRIVATE sw_flags sw_${folder})
 	set_target_properties(next-${name} PROPERTIES OUTPUT_NAME ${name}
 		RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/next)

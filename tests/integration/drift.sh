@@ -31,7 +31,7 @@ vip=
 fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
 # list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_sandbox`) enters.
 list_rules() { "$@" nft list ruleset | grep -v handle | sort; }
-# Runs a command in n1's gate, the network namespace through which published ports and egress pass.
+# Runs a command in n1's gate, the network namespace that routes published ports and outbound traffic.
 in_gate() { on_node n1 nsenter --net="$run_dir/n1/run/net/netns/gate" "$@"; }
 
 ctl n1 stack deploy -q -c "$work_dir/stack.yml" t >/dev/null || record_failure "the stack could not be deployed"
@@ -54,7 +54,7 @@ in_gate nft flush ruleset
 in_sandbox nft "$firewall_reload"
 on_node n1 sysctl -qw net.ipv4.ip_forward=0
 in_gate sysctl -qw net.ipv4.ip_forward=0
-# Delete the link between the host and the gate. Its name ends in "up".
+# Delete the network link between the host and the gate. The link's name ends in "up" (for "uplink").
 on_node n1 ip link del "$(on_node n1 ip -br link | awk '$1 ~ /up@/ { sub(/@.*/, "", $1); print $1; exit }')"
 check "within half a minute the published port answers again" within 40 succeeds_repeatedly fetch_published_port
 check "the virtual IP answers again" within 40 succeeds_repeatedly fetch_vip

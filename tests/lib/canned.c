@@ -24,7 +24,7 @@ char *canned_next_line(const char **cursor, const char *keyword, const char *nam
 	return NULL;
 }
 
-void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m)
+void canned_record(struct canned_state *c, const char *method, const ProtobufCMessage *m)
 {
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX / 2);
 	size_t used = strlen(c->requests);
@@ -40,7 +40,7 @@ static const char *method_name(const struct rpc_method *m)
 	return strrchr(m->path, '/') + 1;
 }
 
-bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret_err)
+bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_error *ret_err)
 {
 	const char *cursor = c->lines;
 	sw_autofree char *text = canned_next_line(&cursor, "refuse", method);

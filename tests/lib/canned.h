@@ -14,15 +14,15 @@
 
 enum { CANNED_TEXT_MAX = 1 << 20 };
 
-/** The answers and recorded requests that all canned methods of one server share. */
-struct canned {
+/** The answers and the recorded requests, shared by all of a server's canned methods. */
+struct canned_state {
 	char lines[CANNED_TEXT_MAX];    /* the test's "answer" and "refuse" lines */
 	char requests[CANNED_TEXT_MAX]; /* one line per request, such as "NodeUpdate ref: …" */
 };
 
 /** The state of one canned method. */
 struct canned_method {
-	struct canned *canned;
+	struct canned_state *canned;
 	const struct rpc_method *method;
 	/**
 	 * For client streams: returns true to answer right after this message, without waiting for
@@ -37,12 +37,12 @@ void canned_handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 /* ---- helpers for custom handlers ---- */
 
 /** Appends a line for this request to c->requests. */
-void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m);
+void canned_record(struct canned_state *c, const char *method, const ProtobufCMessage *m);
 /**
  * Finds the next line "KEYWORD NAME …" at or after *cursor, and moves the cursor past it. Returns
  * the rest of the line, which the caller frees, or NULL if there is no such line. Before the first
- * call, point the cursor at canned.lines.
+ * call, point the cursor at canned_state.lines.
  */
 char *canned_next_line(const char **cursor, const char *keyword, const char *name);
 /** If there is a "refuse" line for the method, consumes it, fills `ret_err` and returns true. */
-bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret_err);
+bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_error *ret_err);

@@ -26,11 +26,11 @@
 
 /** Memory that the test shares with the server process. */
 struct fake_manager {
-	struct canned canned;   /* the test uses this only while swarmctl is idle */
-	unsigned n_calls;       /* calls so far; the test resets it */
-	unsigned failing_call;  /* which call fails, counting from 1; 0 for none */
-	char failed_method[64]; /* the method of that call */
-	int port;               /* the TLS port for remote operators, on 127.0.0.1 */
+	struct canned_state canned; /* the test uses this only while swarmctl is idle */
+	unsigned n_calls;           /* calls so far; the test resets it */
+	unsigned failing_call;      /* which call fails, counting from 1; 0 for none */
+	char failed_method[64];     /* the method of that call */
+	int port;                   /* the TLS port for remote operators, on 127.0.0.1 */
 	pid_t pid;
 };
 

@@ -239,9 +239,9 @@ bool is_failing_image(const char *image);
 /* cluster_files.c */
 void files_create(struct manager *m, struct store_tx *tx);
 /** Writes new content for one file, and checks that only the services that use it are updated. */
-void rewrite_file(struct manager *m, struct expected_file *f);
+void rewrite_secret_or_config(struct manager *m, struct expected_file *f);
 /** Adds references to a random subset of the files. */
-void files_add_refs(struct world *w, Pb__ContainerSpec *c);
+void add_secret_and_config_refs(struct world *w, Pb__ContainerSpec *c);
 /**
  * Checks that a container gets the file versions that its revision names. A callback for struct
  * host_ops; `arg` is the agent.

@@ -190,7 +190,7 @@ static void restart_agents(struct world *w)
  * Writes new content for a secret or config. Only the services that use it may replace their tasks,
  * and they must stay within their budgets.
  */
-static void rewrite_secret_or_config(struct world *w)
+static void rewrite_and_check_secret_or_config(struct world *w)
 {
 	struct expected_file *f = &w->files[sw_rand_below(&w->sim.rand, N_FILES)];
 	struct manager *leader = find_leader(w);
@@ -204,7 +204,7 @@ static void rewrite_secret_or_config(struct world *w)
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 	}
 	if (leader != NULL)
-		rewrite_file(leader, f);
+		rewrite_secret_or_config(leader, f);
 	run_and_check_budgets(w, 60000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
@@ -329,7 +329,7 @@ static void run_calm_phase(struct world *w)
 	restart_agents(w);
 	fail_one_task_per_service(w, false, 10000);
 	fail_one_task_per_service(w, true, 25000);
-	rewrite_secret_or_config(w);
+	rewrite_and_check_secret_or_config(w);
 	if (w->failure[0] == 0)
 		check_final_state(w);
 	scale_down_while_network_changes_hang(w);

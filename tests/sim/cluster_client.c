@@ -119,7 +119,7 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
 	}
 	if (sim_chance(&w->sim, 40))
 		spec->task->restart = new_windowed_restart_policy();
-	files_add_refs(w, spec->task->container);
+	add_secret_and_config_refs(w, spec->task->container);
 	spec->update = client_new_update_config();
 	spec->rollback = client_new_update_config();
 	return spec;
@@ -133,14 +133,14 @@ static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec 
 {
 	struct control c = control_context_of(m);
 	struct sw_error err;
-	int change;
+	int ignored_change;
 
 	if (ctl_resolve_names(tx, owned_spec, &err) != 0) {
 		world_fail(m->world, err.msg, 0, 0);
 		msg_free(&owned_spec->base);
 		return;
 	}
-	ctl_put_service(&c, tx, owned_spec, 0, &change);
+	ctl_put_service(&c, tx, owned_spec, 0, &ignored_change);
 }
 
 /* Creates a network for the service in the same write, as deploying a stack does. */
@@ -286,7 +286,7 @@ static void randomize_availability(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-/* Creates a network that nothing uses. Its VNI must still be unique. */
+/* Creates a network that nothing uses. Its VXLAN ID (VNI) must still be unique. */
 static void create_network(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
@@ -343,7 +343,7 @@ void client_tick(struct world *w)
 	else if (sim_chance(&w->sim, 20))
 		client_suspend_schedule(w, leader, sim_chance(&w->sim, 50));
 	else if (sim_chance(&w->sim, 60))
-		rewrite_file(leader, &w->files[sw_rand_below(&w->sim.rand, N_FILES)]);
+		rewrite_secret_or_config(leader, &w->files[sw_rand_below(&w->sim.rand, N_FILES)]);
 	else
 		randomize_availability(w, leader);
 }

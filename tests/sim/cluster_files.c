@@ -74,7 +74,7 @@ static void add_ref(Pb__FileRef ***refs, size_t *n, const char *name)
 	msg_add(refs, n, r);
 }
 
-void files_add_refs(struct world *w, Pb__ContainerSpec *c)
+void add_secret_and_config_refs(struct world *w, Pb__ContainerSpec *c)
 {
 	for (int i = 0; i < N_FILES; i++) {
 		if (!sim_chance(&w->sim, 40))
@@ -154,7 +154,7 @@ static void rewrite_on_done(void *arg, int rc)
 	free(r);
 }
 
-void rewrite_file(struct manager *m, struct expected_file *f)
+void rewrite_secret_or_config(struct manager *m, struct expected_file *f)
 {
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
 	struct rewrite *r = sw_new(struct rewrite);

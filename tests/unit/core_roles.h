@@ -3,7 +3,7 @@
  * (frames) with it.
  *
  * The fixture, `w`, is in core_world.h. It records the core's callbacks. For example,
- * w.change_status is the result of the last membership change, or -1 while there is no result.
+ * w.membership_change_status is the result of the last membership change, or -1 if none has ended.
  *
  * ENTRIES lists log entries: {term, NULL} is an ordinary entry, and {term, roles} is a
  * configuration. `roles` has one character per member, starting with ID 1: "V" for a voter, "s" for

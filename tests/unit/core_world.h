@@ -39,11 +39,11 @@ static struct core_world {
 	size_t n_sent;
 	unsigned n_snapshots_opened; /* snapshots opened for sending */
 	uint64_t restored_index;
-	struct sw_error fatal_error; /* the reason passed to on_fatal */
-	int change_status;           /* the status of the last membership change, or -1 */
+	struct sw_error fatal_error;  /* the reason passed to on_fatal */
+	int membership_change_status; /* the result of the last change, or -1 */
 	bool term_write_fails, send_fails, restore_fails, snapshot_open_fails, snapshot_read_fails;
 	/* the arguments of the latest calls to the snapshot callbacks */
-	uint64_t snapshot_taken_index, snapshot_taken_term, discarded_snapshot_index,
+	uint64_t requested_snapshot_index, requested_snapshot_term, discarded_snapshot_index,
 		oldest_kept_snapshot_index, first_kept_entry_index;
 	char restored_state[16]; /* the content of the last restored snapshot */
 	unsigned n_snapshots_closed, n_leader_changed_calls, n_members_changed_calls;
@@ -100,8 +100,8 @@ static void fake_install_snapshot(void *arg, uint64_t seq, const struct consensu
 static void fake_take_snapshot(void *arg, const struct consensus_snapshot_meta *m)
 {
 	(void)arg;
-	w.snapshot_taken_index = m->index;
-	w.snapshot_taken_term = m->term;
+	w.requested_snapshot_index = m->index;
+	w.requested_snapshot_term = m->term;
 }
 
 static void fake_discard_snapshot(void *arg, uint64_t index)
@@ -185,7 +185,7 @@ static void fake_on_change_done(void *arg, int status, uint64_t index)
 {
 	(void)arg;
 	(void)index;
-	w.change_status = status;
+	w.membership_change_status = status;
 }
 
 static void fake_on_fatal(void *arg, const struct sw_error *reason)
@@ -387,7 +387,7 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 	w.now_ms = 1000;
 	w.id = id;
 	w.term = term;
-	w.change_status = -1;
+	w.membership_change_status = -1;
 	if (snapshot_index > 0) {
 		disk.snapshot = (struct consensus_snapshot_meta){
 			.index = snapshot_index, .term = 1, .conf_index = 1};

@@ -45,14 +45,14 @@ struct world {
 	struct rpc_channel *channel;
 	char address[64], socket_path[64];
 	bool server_closed, channel_closed;
-	/* Seen by the handlers. */
+	/* Recorded by the server's handlers. */
 	struct rpc_stream *held_stream; /* a call that its handler has left unanswered */
 	struct sw_error server_status;
 	unsigned server_calls_ended, server_messages, calls_dispatched;
 	size_t flood_messages_sent, refused_sends;
 	enum rpc_role caller_role;
 	char caller_name[65];
-	/* Seen by the client. */
+	/* Recorded by the client's callbacks. */
 	unsigned client_calls_ended, client_messages, writable_events, half_closes;
 	struct sw_error client_status;
 	size_t bytes_received;
@@ -63,7 +63,7 @@ struct world {
 		follower_became_leader, /* second_server, a follower, now leads */
 		refuse_all;             /* admit() refuses every caller */
 	enum rpc_role role_override;    /* the role that admit() assigns, or 0 for no change */
-	bool peers_are_unconfirmed;     /* admit() marks callers as not yet known to be managers */
+	bool managers_are_unconfirmed;  /* admit() sets is_unconfirmed_manager */
 	unsigned leader_lookups;
 };
 
@@ -219,7 +219,7 @@ static inline void counter_on_half_close(struct rpc_stream *s, void *arg)
 	reply_with_text(s, text);
 }
 
-static const struct rpc_stream_ops count_ops = {
+static const struct rpc_stream_ops counter_ops = {
 	.on_message = counter_on_message,
 	.on_half_close = counter_on_half_close,
 	.on_end = handler_on_end,
@@ -249,7 +249,7 @@ static inline void do_error(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rpc_stream_finish(s, &err);
 }
 
-static const struct rpc_stream_ops end_ops = {.on_end = handler_on_end};
+static const struct rpc_stream_ops hold_ops = {.on_end = handler_on_end};
 
 /* Leaves the call unanswered, for the test to finish or cancel. */
 static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -259,7 +259,7 @@ static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void
 	(void)m;
 	w->calls_dispatched++;
 	w->held_stream = s;
-	rpc_stream_set_ops(s, &end_ops, w);
+	rpc_stream_set_ops(s, &hold_ops, w);
 }
 
 /* Leaves the first call unanswered, and answers its retry. */
@@ -290,10 +290,10 @@ static inline void do_echo_stream(struct rpc_stream *s, const ProtobufCMessage *
 	rpc_stream_set_ops(s, &echo_ops, arg);
 }
 
-static inline void do_count(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void do_count_requests(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	assert_null(m);
-	rpc_stream_set_ops(s, &count_ops, arg);
+	rpc_stream_set_ops(s, &counter_ops, arg);
 }
 
 /* A flood consists of FLOOD_COUNT replies of FLOOD_BYTES each. */
@@ -346,11 +346,13 @@ enum {
 	FLOOD_REPLIES,
 	MANAGER_UNARY,
 	MANAGER_BIDI,
-	PUBLIC,      /* needs no certificate */
-	LEADER_CALL, /* in the forwarding tests, the LEADER methods are routed to the leader */
+	PUBLIC, /* needs no certificate */
+	/* In the forwarding tests, the LEADER_* methods are routed to the leader. */
+	LEADER_UNARY,
 	LEADER_SLOW,
 	LEADER_IDEMPOTENT,
-	FORWARDED, /* in those tests, the follower's handler forwards the FORWARDED methods */
+	/* In the forwarding tests, the follower's handler forwards the FORWARDED_* methods. */
+	FORWARDED_BIDI,
 	FORWARDED_UNARY,
 	N_METHODS
 };
@@ -362,16 +364,17 @@ static const struct rpc_method methods[] = {
 	[SLOW_WITHOUT_OPS] =
 		TEST_METHOD("SlowWithoutOps", RPC_UNARY, AUTHENTICATED_ROLES, do_hold_without_ops),
 	[BIDI] = TEST_METHOD("Bidi", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
-	[COUNT_REQUESTS] = TEST_METHOD("Count", RPC_CLIENT_STREAM, AUTHENTICATED_ROLES, do_count),
+	[COUNT_REQUESTS] =
+		TEST_METHOD("Count", RPC_CLIENT_STREAM, AUTHENTICATED_ROLES, do_count_requests),
 	[FLOOD_REPLIES] = TEST_METHOD("Flood", RPC_SERVER_STREAM, AUTHENTICATED_ROLES, do_flood),
 	[MANAGER_UNARY] = TEST_METHOD("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
 	[MANAGER_BIDI] = TEST_METHOD("ManagerBidi", RPC_BIDI, RPC_ROLE_MANAGER, do_echo_stream),
 	[PUBLIC] = TEST_METHOD("Open", RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, do_unary),
-	[LEADER_CALL] = TEST_METHOD("Leader", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
+	[LEADER_UNARY] = TEST_METHOD("Leader", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[LEADER_SLOW] = TEST_METHOD("LeaderSlow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
 	[LEADER_IDEMPOTENT] = TEST_METHOD("LeaderIdempotent", RPC_UNARY, AUTHENTICATED_ROLES,
 					  do_answer_only_retry),
-	[FORWARDED] = TEST_METHOD("Forwarded", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
+	[FORWARDED_BIDI] = TEST_METHOD("Forwarded", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
 	[FORWARDED_UNARY] = TEST_METHOD("ForwardedUnary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[N_METHODS] = {0},
 };
@@ -387,7 +390,7 @@ static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
 
 	if (w->refuse_all)
 		return sw_fail(err, SW_EDENIED, "revoked yesterday");
-	if (w->peers_are_unconfirmed)
+	if (w->managers_are_unconfirmed)
 		peer->is_unconfirmed_manager = true;
 	if (w->role_override != 0)
 		peer->role = w->role_override;
@@ -434,7 +437,7 @@ static inline void start_channel(struct world *w, struct rpc_tls *tls)
 	rpc_tls_unref(tls);
 }
 
-static inline struct world *setup_connected(void **state, const char *ou)
+static inline struct world *start_server_and_channel(void **state, const char *ou)
 {
 	struct world *w = *state;
 

@@ -137,7 +137,7 @@ static void a_refused_peer_cannot_make_calls(void **state)
 
 static void a_peer_is_disconnected_when_it_is_revoked(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->calls_dispatched, 1);
@@ -153,7 +153,7 @@ static void a_peer_is_disconnected_when_it_is_revoked(void **state)
 /* The connection remains open. A call is ended only if it needs the old role. */
 static void a_demoted_manager_can_still_make_worker_calls(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 
 	rpc_call(w->channel, &methods[MANAGER_BIDI], 0, &client_ops, w);
 	start_unary_call(w, &methods[SLOW], "x", 0);
@@ -226,7 +226,7 @@ static void a_channel_refuses_a_former_manager(void **state)
 
 static void a_connection_whose_root_ca_is_retired_is_closed_after_a_delay(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	sw_autofree char *ca = NULL, *ca_key = NULL;
 	struct conn *c;
 	struct credentials creds;

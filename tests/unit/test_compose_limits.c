@@ -15,8 +15,8 @@
 #include <cmocka.h>
 
 /*
- * A fake file reader: the stack file, a.yml, contains the text `arg`, and any other file is an env
- * file with two variables.
+ * Pretends to read a file. For the stack file, a.yml, it returns the string that `arg` points to.
+ * For any other path, it returns an env file with two variables.
  */
 static int fake_read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 			  struct sw_error *err)
@@ -28,8 +28,8 @@ static int fake_read_file(void *arg, const char *path, size_t max, char **ret, s
 }
 
 /*
- * Loads `text`, starting from the counters in `loader`. Expects exactly one error, which contains
- * `message`, or no error if `message` is NULL.
+ * Loads `text`; `loader` supplies the initial values of the counters. Expects exactly one error,
+ * which must contain `message`. If `message` is NULL, expects no error.
  */
 static void expect_load(struct compose_loader loader, const char *text, const char *message)
 {

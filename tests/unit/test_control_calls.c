@@ -66,7 +66,7 @@ static struct {
 	uv_loop_t loop;
 	char *ca_cert, *ca_key, socket_path[64], tls_address[64];
 	struct rpc_server *agent_server;
-	struct canned *fake_agent; /* its canned answers, and the requests that it received */
+	struct canned_state *fake_agent; /* its canned answers, and the requests that it received */
 	/* Per transcript file: */
 	struct store *store;
 	struct control *control;
@@ -815,7 +815,7 @@ static void start_agent(void)
 	sw_autofree char *address = sw_asprintf(AGENT_IP ":%d", AGENT_PORT);
 	struct sw_error err;
 
-	fixture.fake_agent = sw_new(struct canned);
+	fixture.fake_agent = sw_new(struct canned_state);
 	for (size_t i = 0; i < SW_COUNT(methods); i++) {
 		method_lists[i][0] = methods[i];
 		method_lists[i][0].roles = RPC_ROLE_MANAGER | RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL;

@@ -33,7 +33,7 @@ struct entry {
 /*
  * Creates the test's folder and makes it the working folder. Sets *state to the folder's path. The
  * folder has two subfolders: "in" is the destination of every copy, and "outside" holds source
- * files and must never be written to by a copy.
+ * files. No copy may write to "outside".
  */
 static int setup(void **state)
 {
@@ -193,8 +193,8 @@ static void sources_and_destinations_are_interpreted_as_in_cp(void **state)
 	}
 }
 
-/* The "top name" is the name of the archive's top-level entry. Each row is {path, top name}. */
-static void the_top_name_is_the_last_path_component_or_a_dot(void **state)
+/* Each row holds a source path and the expected name of the archive's top-level entry. */
+static void the_top_level_name_is_the_last_path_component_or_a_dot(void **state)
 {
 	static const char *const rows[][2] = {{"/a/b//", "b"}, {"a.", "a."}, {"a/.", "."},
 					      {"/.", "."},     {"//", "."},  {".", "."},
@@ -303,8 +303,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(files_survive_a_round_trip, setup, teardown),
 		cmocka_unit_test_setup_teardown(sources_and_destinations_are_interpreted_as_in_cp,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(the_top_name_is_the_last_path_component_or_a_dot,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_top_level_name_is_the_last_path_component_or_a_dot, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_missing_source_and_a_broken_stream_are_reported,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_empty_stream_is_an_error, setup, teardown),

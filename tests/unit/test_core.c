@@ -428,7 +428,7 @@ static void a_configuration_inside_a_batch_does_not_block_the_next_change(void *
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 4), 0);
 	advance_with_acks(2, 100);
 	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
-	assert_int_equal(w.change_status, 0);
+	assert_int_equal(w.membership_change_status, 0);
 }
 
 static void the_number_of_members_is_bounded(void **state)
@@ -552,7 +552,7 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 	assert_int_equal(w.last_written_index, last_index);
 	receive_ack(2, last_index + 1);
 	assert_int_equal(w.last_written_index, last_index + 1);
-	assert_int_equal(w.change_status, 0);
+	assert_int_equal(w.membership_change_status, 0);
 }
 
 /*

@@ -190,7 +190,7 @@ static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **sta
 	advance_clock(50);
 	assert_int_equal(consensus_core_last_index(w.core), 2);
 	receive_append(3, 7, 2, 6, 2, NULL, 0);
-	assert_int_equal(w.change_status, SW_ENOTLEADER);
+	assert_int_equal(w.membership_change_status, SW_ENOTLEADER);
 	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(w.fatal_error.code, 0);
 }

@@ -8,7 +8,7 @@
  * and "s" is a standby (a member without a vote). See core_roles.h for the helpers and their
  * arguments.
  *
- * w.change_status is the result of the last membership change, or -1 if there is no result yet.
+ * w.membership_change_status is the result of the last membership change, or -1 if none has ended.
  */
 #include "tests/unit/core_roles.h"
 
@@ -55,10 +55,10 @@ static void invalid_and_redundant_membership_changes_add_no_log_entry(void **sta
 			 SW_EPRECOND);
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), SW_EPRECOND);
 	advance_clock(1);
-	assert_int_equal(w.change_status, 0);
+	assert_int_equal(w.membership_change_status, 0);
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 9), 0);
 	advance_clock(1);
-	assert_int_equal(w.change_status, SW_ENOTFOUND);
+	assert_int_equal(w.membership_change_status, SW_ENOTFOUND);
 	assert_int_equal(consensus_core_last_index(w.core), 2);
 }
 
@@ -127,9 +127,9 @@ static void a_blocked_removal_is_retried_and_times_out_after_ten_seconds(void **
 	consensus_core_tick(w.core, w.now_ms);
 	assert_int_equal(ms_until_tick(), 20);
 	advance_with_append_replies(2, 9999);
-	assert_int_equal(w.change_status, -1);
+	assert_int_equal(w.membership_change_status, -1);
 	advance_clock(1);
-	assert_int_equal(w.change_status, SW_ETIMEOUT);
+	assert_int_equal(w.membership_change_status, SW_ETIMEOUT);
 }
 
 static void a_membership_change_whose_write_hangs_has_an_unknown_outcome(void **state)
@@ -143,13 +143,13 @@ static void a_membership_change_whose_write_hangs_has_an_unknown_outcome(void **
 		assert_int_equal(is_addition ? consensus_core_add_member(w.core, w.now_ms, 3, "m3")
 					     : consensus_core_remove_member(w.core, w.now_ms, 3),
 				 0);
-		for (int i = 0; i < 601 && w.change_status == -1; i++) {
+		for (int i = 0; i < 601 && w.membership_change_status == -1; i++) {
 			advance_clock(100);
 			receive_ack(2, 2);
 			clear_sent();
 		}
 		assert_true(w.is_leader);
-		assert_int_equal(w.change_status, SW_EUNKNOWN);
+		assert_int_equal(w.membership_change_status, SW_EUNKNOWN);
 	}
 }
 
@@ -170,7 +170,7 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	advance_clock(20);
 	receive_ack(2, 3);
 	receive_ack(3, 3);
-	assert_int_equal(w.change_status, 0);
+	assert_int_equal(w.membership_change_status, 0);
 	assert_true(get_member(4).voter);
 	/* The next change waits until every voter has received the promotion. */
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
@@ -214,9 +214,9 @@ static void a_membership_change_ends_only_when_its_own_entry_is_applied(void **s
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_clock(1);
 	receive_ack(2, 3);
-	assert_int_equal(w.change_status, -1);
+	assert_int_equal(w.membership_change_status, -1);
 	receive_ack(2, 4);
-	assert_int_equal(w.change_status, 0);
+	assert_int_equal(w.membership_change_status, 0);
 }
 
 static void a_live_voter_that_lags_does_not_block_its_own_removal(void **state)
@@ -275,9 +275,9 @@ static void a_delayed_promotion_is_abandoned_after_two_seconds(void **state)
 	begin_promotion();
 	assert_int_equal(consensus_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
 	advance_clock(1999);
-	assert_int_equal(w.change_status, -1);
+	assert_int_equal(w.membership_change_status, -1);
 	advance_clock(1);
-	assert_int_equal(w.change_status, SW_EUNKNOWN);
+	assert_int_equal(w.membership_change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 7);
 	assert_true(w.is_leader);
 }
@@ -288,7 +288,7 @@ static void a_delayed_promotion_is_abandoned_when_leadership_is_lost(void **stat
 	begin_promotion();
 	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_APPEND_RESULT, 8,
 						  .append_result = {3, 2}});
-	assert_int_equal(w.change_status, SW_EUNKNOWN);
+	assert_int_equal(w.membership_change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 9);
 	assert_true(w.is_leader);
 }
@@ -309,16 +309,16 @@ static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(v
 	start_as_leader("VV");
 	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
 	advance_with_append_replies(2, 59999);
-	assert_int_equal(w.change_status, -1);
+	assert_int_equal(w.membership_change_status, -1);
 	advance_with_append_replies(2, 101);
-	assert_int_equal(w.change_status, SW_ETIMEOUT);
+	assert_int_equal(w.membership_change_status, SW_ETIMEOUT);
 	assert_false(get_member(3).voter);
 	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
 	advance_with_append_replies(2, 100);
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
-	assert_int_equal(w.change_status, SW_ECANCELED);
+	assert_int_equal(w.membership_change_status, SW_ECANCELED);
 	advance_with_append_replies(2, 200);
-	assert_int_equal(w.change_status, 0);
+	assert_int_equal(w.membership_change_status, 0);
 }
 
 static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address(void **state)
@@ -341,7 +341,7 @@ static void a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost(voi
 	start_as_leader("VVV");
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_clock(1500);
-	assert_int_equal(w.change_status, SW_EUNKNOWN);
+	assert_int_equal(w.membership_change_status, SW_EUNKNOWN);
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), SW_ENOTLEADER);
 }
 
@@ -354,7 +354,7 @@ static void a_sole_voter_regains_leadership_if_a_standby_fails_during_promotion(
 	receive_ack(2, consensus_core_last_index(w.core));
 	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance_clock(3000);
-	assert_int_equal(w.change_status, SW_EUNKNOWN);
+	assert_int_equal(w.membership_change_status, SW_EUNKNOWN);
 	assert_true(w.is_leader);
 	assert_false(get_member(2).voter);
 }

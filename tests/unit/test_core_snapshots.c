@@ -18,16 +18,16 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	start_as_leader("VVV");
 	propose();
 	receive_ack(2, 3);
-	assert_int_equal(w.snapshot_taken_index, 0);
+	assert_int_equal(w.requested_snapshot_index, 0);
 	propose();
 	receive_ack(2, 4);
-	assert_int_equal(w.snapshot_taken_index, 4);
-	assert_int_equal(w.snapshot_taken_term, 6);
-	w.snapshot_taken_index = 0;
+	assert_int_equal(w.requested_snapshot_index, 4);
+	assert_int_equal(w.requested_snapshot_term, 6);
+	w.requested_snapshot_index = 0;
 	consensus_core_snapshot_taken(w.core, w.now_ms, /* ok */ false, /* size */ 0);
 	assert_int_equal(w.discarded_snapshot_index, 4);
 	assert_int_equal(w.first_kept_entry_index, 0);
-	assert_int_equal(w.snapshot_taken_index, 4);
+	assert_int_equal(w.requested_snapshot_index, 4);
 	consensus_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 1);
 	assert_int_equal(w.first_kept_entry_index, 3);
 	assert_int_equal(w.oldest_kept_snapshot_index, 0);
@@ -62,13 +62,13 @@ static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(voi
 	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_bytes = 3,
 								     .snapshot_keep_bytes = 2},
 				     4);
-	assert_int_equal(w.snapshot_taken_index, 13);
+	assert_int_equal(w.requested_snapshot_index, 13);
 	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.first_kept_entry_index, 12);
 	commit_entry();
-	assert_int_equal(w.snapshot_taken_index, 13);
+	assert_int_equal(w.requested_snapshot_index, 13);
 	commit_entry();
-	assert_int_equal(w.snapshot_taken_index, 16);
+	assert_int_equal(w.requested_snapshot_index, 16);
 }
 
 static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(void **state)
@@ -80,9 +80,9 @@ static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(
 	assert_int_equal(w.first_kept_entry_index, 11);
 	commit_entry();
 	commit_entry();
-	assert_int_equal(w.snapshot_taken_index, 12);
+	assert_int_equal(w.requested_snapshot_index, 12);
 	commit_entry();
-	assert_int_equal(w.snapshot_taken_index, 15);
+	assert_int_equal(w.requested_snapshot_index, 15);
 }
 
 static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(void **state)
@@ -198,7 +198,7 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	clear_sent();
-	w.snapshot_taken_index = 0;
+	w.requested_snapshot_index = 0;
 	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.discarded_snapshot_index, 12);
 	consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq - 1);
@@ -208,7 +208,7 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 			 50);
 	commit_entry();
 	complete_disk_writes();
-	assert_int_equal(w.snapshot_taken_index, 0);
+	assert_int_equal(w.requested_snapshot_index, 0);
 }
 
 static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
@@ -228,14 +228,14 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_entries = 1},
 				     1);
 	w.slow_disk = true;
-	w.snapshot_taken_index = 0;
+	w.requested_snapshot_index = 0;
 	consensus_core_snapshot_taken(w.core, w.now_ms, true, 0);
-	assert_int_equal(w.snapshot_taken_index, 0);
+	assert_int_equal(w.requested_snapshot_index, 0);
 	receive_frame(2, f);
 	assert_false(find_sent_frame(2, CONSENSUS_FRAME_SNAPSHOT_ACK, NULL));
 }
 
-static void a_snapshot_transfer_restarts_if_its_sender_term_or_size_changes(void **state)
+static void a_snapshot_transfer_restarts_if_the_sender_or_term_or_size_changes(void **state)
 {
 	static const struct {
 		uint64_t from, term, total_bytes;
@@ -411,7 +411,7 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 	begin_snapshot_transfer();
 	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_with_acks(2, 1200);
-	assert_int_equal(w.change_status, 0);
+	assert_int_equal(w.membership_change_status, 0);
 	assert_int_equal(w.n_snapshots_closed, 1);
 }
 
@@ -475,7 +475,8 @@ int main(void)
 		cmocka_unit_test_teardown(
 			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
 		cmocka_unit_test_teardown(
-			a_snapshot_transfer_restarts_if_its_sender_term_or_size_changes, teardown),
+			a_snapshot_transfer_restarts_if_the_sender_or_term_or_size_changes,
+			teardown),
 		cmocka_unit_test_teardown(a_snapshot_is_not_installed_until_the_new_term_is_on_disk,
 					  teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,

@@ -259,9 +259,9 @@ static void dump_node(struct sw_buf *b, const struct bld_node *node)
 		if (has_pairs && i % 2 == 1)
 			sw_buf_add_str(b, node->pair_form == BLD_PAIR_EQUALS ? " \"=\"" : " \"\"");
 	}
-	if (node->trigger != NULL) {
+	if (node->onbuild_trigger != NULL) {
 		sw_buf_add_char(b, ' ');
-		dump_node(b, node->trigger);
+		dump_node(b, node->onbuild_trigger);
 	}
 	sw_buf_add_char(b, ')');
 }
@@ -884,7 +884,7 @@ static void a_heredoc_after_onbuild_belongs_to_the_trigger(void **state)
 	(void)state;
 	assert_int_equal(bld_dockerfile_parse(text, strlen(text), &f, NULL, NULL), 0);
 	assert_string_equal(f.syntax_directive, "b");
-	trigger = f.nodes[1].trigger;
+	trigger = f.nodes[1].onbuild_trigger;
 	assert_int_equal(trigger->pos.line, 3);
 	assert_int_equal(trigger->pos.last_line, 5);
 	assert_int_equal(trigger->n_heredocs, 1);

@@ -27,10 +27,10 @@
  *
  * It copies FILE to DIR/process, writes its PID to PID_FILE, and exits with status 3.
  */
-static const char copying_runtime[] =
+static const char runtime_that_saves_spec[] =
 	"#!/bin/sh\ncp \"$7\" \"$2/process\"\necho $$ > \"$9\"\nexit 3\n";
 /* This script writes an error message to LOG, and exits with status 1. */
-static const char failing_runtime[] =
+static const char runtime_that_fails[] =
 	"#!/bin/sh\necho 'exec: \"nothing\": not found' > \"$4\"\nexit 1\n";
 static const char oci_config[] =
 	"{\"process\":{\"args\":[\"web\"],\"cwd\":\"/srv\",\"env\":[\"PATH=/bin\",\"HOMEPATH=/x\","
@@ -125,7 +125,7 @@ static void the_environments_of_the_command_and_the_container_are_merged(void **
 	struct sw_error err;
 	json_t *process;
 
-	run_process(f, copying_runtime, &spec);
+	run_process(f, runtime_that_saves_spec, &spec);
 	assert_true(f->result.started);
 	assert_int_equal(f->result.code, 3);
 	assert_int_equal(sw_read_file(path, 4096, &text, NULL, &err), 0);
@@ -147,13 +147,13 @@ static void a_missing_command_is_reported(void **state)
 		.argv = argv, .stdin_fd = -1, .stdout_fd = -1, .stderr_fd = -1};
 	struct fixture *f = *state;
 
-	run_process(f, failing_runtime, &spec);
+	run_process(f, runtime_that_fails, &spec);
 	assert_false(f->result.started);
 	assert_int_equal(f->result.code, 127);
 	assert_string_equal(f->result.reason, "exec: \"nothing\": not found");
 }
 
-static void a_command_is_refused_if_256_are_running_or_the_container_is_not_running(void **state)
+static void a_command_is_refused_at_the_process_limit_or_before_the_container_starts(void **state)
 {
 	static char *argv[] = {(char *)"id", NULL};
 	const struct rt_process_spec spec = {
@@ -163,7 +163,7 @@ static void a_command_is_refused_if_256_are_running_or_the_container_is_not_runn
 	struct sw_error err;
 
 	f->rt.n_processes = 255;
-	run_process(f, copying_runtime, &spec);
+	run_process(f, runtime_that_saves_spec, &spec);
 	assert_int_equal(f->rt.n_processes++, 255);
 	assert_int_equal(rt_process_start(&f->container, &spec, NULL, f, &p, &err), SW_EFULL);
 	f->container.state = RT_CREATED;
@@ -178,7 +178,7 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(a_missing_command_is_reported, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_command_is_refused_if_256_are_running_or_the_container_is_not_running,
+			a_command_is_refused_at_the_process_limit_or_before_the_container_starts,
 			setup, teardown),
 	};
 

@@ -15,7 +15,7 @@
 
 /*
  * The follower's copy of the method table. The RPC server forwards the LEADER_* methods to the
- * leader automatically. The FORWARDED* methods are forwarded explicitly by their handler,
+ * leader automatically. The FORWARDED_* methods are forwarded explicitly by their handler,
  * forward_call.
  */
 static struct rpc_method follower_methods[N_METHODS + 1];
@@ -52,10 +52,10 @@ static struct world *setup_follower(void **state, const char *org_unit)
 	for (int i = 0; i < N_METHODS; i++) {
 		follower_methods[i] = methods[i];
 		follower_methods[i].routing =
-			i >= LEADER_CALL && i < FORWARDED ? RPC_TO_LEADER : RPC_NOT_ROUTED;
+			i >= LEADER_UNARY && i < FORWARDED_BIDI ? RPC_TO_LEADER : RPC_NOT_ROUTED;
 	}
 	follower_methods[LEADER_IDEMPOTENT].routing = RPC_TO_LEADER_WITH_RETRY;
-	follower_methods[FORWARDED].handle = forward_call;
+	follower_methods[FORWARDED_BIDI].handle = forward_call;
 	follower_methods[FORWARDED_UNARY].handle = forward_call;
 	start_server(w);
 	tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
@@ -75,14 +75,14 @@ static void a_follower_forwards_calls_to_the_leader(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s;
 
-	call_and_wait(w, &methods[LEADER_CALL]);
+	call_and_wait(w, &methods[LEADER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 5);
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
 	assert_string_equal(w->caller_name, "alice");
 
 	w->bytes_received = 0;
-	s = rpc_call(w->channel, &methods[FORWARDED], 5000, &client_ops, w);
+	s = rpc_call(w->channel, &methods[FORWARDED_BIDI], 5000, &client_ops, w);
 	for (unsigned i = 1; i <= 20; i++) {
 		assert_true(send_request(s, 100000));
 		run_until(w, &w->client_messages, i);
@@ -111,14 +111,14 @@ static void a_follower_reports_that_there_is_no_leader(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->no_leader = true;
-	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_string_equal(w->client_status.msg, "no leader now");
 	w->no_leader = false;
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
@@ -129,7 +129,7 @@ static void a_call_waits_for_a_leader(void **state)
 	struct rpc_stream *s;
 
 	w->no_leader = true;
-	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
@@ -141,7 +141,7 @@ static void a_call_waits_for_a_leader(void **state)
 	/* The follower itself becomes the leader while the call waits. */
 	w->no_leader = true;
 	w->leader_lookups = 0;
-	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
 	w->follower_became_leader = true;
@@ -157,9 +157,9 @@ static void a_call_waits_for_a_leader(void **state)
 	w->second_server->leader_wait_ms = TEST_TIMEOUT_MS / 2;
 	w->no_leader = true;
 	w->leader_lookups = 0;
-	s = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
+	s = rpc_call(w->channel, &methods[LEADER_UNARY], 60000, &client_ops, w);
 	assert_true(send_request(s, 10));
-	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
 	run_until(w, &w->leader_lookups, 5);
 	rpc_stream_cancel(s);
 	rpc_server_close(w->second_server, 10 * TEST_TIMEOUT_MS, NULL, NULL);
@@ -183,7 +183,7 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 	w->second_server->leader_wait_ms = 60000; /* sending takes a while on a busy machine */
 	w->no_leader = true;
 	for (int i = 0; i < N_CALLS; i++) {
-		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
+		streams[i] = rpc_call(w->channel, &methods[LEADER_UNARY], 60000, &client_ops, w);
 		assert_true(send_request(streams[i], 4000000));
 		rpc_stream_half_close(streams[i]);
 		/* Wait until the follower has queued the call, or refused it as over the limit. */
@@ -199,7 +199,7 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 	run_until(w, &w->client_calls_ended, N_CALLS);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_dispatched, MAX_WAITING);
-	call_and_wait(w, &methods[LEADER_CALL]);
+	call_and_wait(w, &methods[LEADER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 }
 
@@ -214,9 +214,9 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	struct rpc_stream *streams[N_CALLS];
 
 	for (int i = 0; i < N_CALLS; i++)
-		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
+		streams[i] = rpc_call(w->channel, &methods[LEADER_UNARY], 60000, &client_ops, w);
 	assert_true(send_request(streams[0], 10));
-	call_and_wait(w, &methods[LEADER_CALL]);
+	call_and_wait(w, &methods[LEADER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->second_server->n_forwarded_calls, N_CALLS);
 	assert_int_equal(w->server->hub.n_streams, 0);
@@ -235,12 +235,12 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 
 	w->no_leader = true;
 	for (int i = 0; i < N_CALLS; i++)
-		start_unary_call(w, &methods[LEADER_CALL], "x", 10000);
+		start_unary_call(w, &methods[LEADER_UNARY], "x", 10000);
 	run_until(w, &w->client_calls_ended, N_CALLS - 128);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	assert_int_equal(w->second_server->n_forwarded_calls, 128);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
-	start_unary_call(w, &methods[LEADER_CALL], "x", 10000);
+	start_unary_call(w, &methods[LEADER_UNARY], "x", 10000);
 	while (w->second_server->n_forwarded_calls < 129)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	w->no_leader = false;
@@ -328,7 +328,7 @@ static void forwarding_does_not_loop(void **state)
 	options.tls = tls;
 	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
-	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTLEADER);
 }
@@ -338,7 +338,7 @@ static void a_missing_leader_is_reported_before_a_short_deadline_expires(void **
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->no_leader = true;
-	start_unary_call(w, &methods[LEADER_CALL], "x", 1000);
+	start_unary_call(w, &methods[LEADER_UNARY], "x", 1000);
 	expect_call(w, UNARY, 0, "");
 	advance_clock(w, 800);
 	assert_int_equal(w->second_server->n_forwarded_calls, 1);
@@ -369,13 +369,13 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->no_leader = true;
-	start_unary_call(w, &methods[LEADER_CALL], "x", 60000);
+	start_unary_call(w, &methods[LEADER_UNARY], "x", 60000);
 	expect_call(w, UNARY, 0, "");
 	advance_clock(w, 4950);
 	assert_int_equal(w->second_server->n_forwarded_calls, 1);
 	advance_clock(w, 50);
 	expect_calls_ended(w, 2, SW_EUNAVAIL, "no leader now");
-	start_unary_call(w, &methods[LEADER_CALL], "x", 90);
+	start_unary_call(w, &methods[LEADER_UNARY], "x", 90);
 	UNTIL(w->client_calls_ended == 3 || sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	expect_calls_ended(w, 3, SW_EUNAVAIL, "no leader now");
@@ -387,7 +387,7 @@ static void a_follower_that_becomes_the_leader_validates_the_queued_requests(voi
 
 	for (unsigned n_messages = 0; n_messages < 2; n_messages++) {
 		struct rpc_stream *s =
-			rpc_call(w->channel, &methods[LEADER_CALL], 0, &client_ops, w);
+			rpc_call(w->channel, &methods[LEADER_UNARY], 0, &client_ops, w);
 
 		w->no_leader = true;
 		assert_true(n_messages == 0 || rpc_stream_send_packed(s, "\xff", 1));
@@ -408,13 +408,13 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 
 	for (unsigned over_limit = 0; over_limit < 2; over_limit++) {
 		w->second_server->n_forwarded_calls = 19999 + over_limit;
-		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
+		expect_call(w, LEADER_UNARY, over_limit ? SW_EFULL : 0,
 			    over_limit ? "forwarding 20000 calls" : "");
 		UNTIL(sw_list_is_empty(&w->second_server->forwarded_calls));
 		w->second_server->n_forwarded_calls = 0;
 		/* The request is 7 bytes long. */
 		w->second_server->buffered_request_bytes = (64 << 20) - 7 + over_limit;
-		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
+		expect_call(w, LEADER_UNARY, over_limit ? SW_EFULL : 0,
 			    over_limit ? "MiB of requests" : "");
 		UNTIL(sw_list_is_empty(&w->second_server->forwarded_calls));
 		w->second_server->buffered_request_bytes = 0;
@@ -427,7 +427,7 @@ static void operators_may_have_more_calls_in_progress_than_workers(void **state)
 
 	w->no_leader = true;
 	for (int i = 0; i < 129; i++)
-		start_call(w, &methods[LEADER_CALL]);
+		start_call(w, &methods[LEADER_UNARY]);
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal((uintptr_t)sw_strmap_get(&w->second_server->call_counts, "operator alice"),
 			 129);
@@ -457,7 +457,7 @@ static void a_follower_whose_certificate_is_revoked_reports_the_reason_at_once(v
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->refuse_all = true;
-	expect_call(w, LEADER_CALL, SW_EREVOKED, "revoked yesterday");
+	expect_call(w, LEADER_UNARY, SW_EREVOKED, "revoked yesterday");
 }
 
 static void a_call_that_cannot_be_retried_in_time_ends_with_the_last_error(void **state)
@@ -484,15 +484,15 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->held_stream != NULL);
 	newest_conn(w->server)->peer.is_unconfirmed_manager = true;
-	expect_call(w, LEADER_CALL, 0, "");
+	expect_call(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_MANAGER);
 	admission_recheck_now(w->server);
-	expect_call(w, LEADER_CALL, 0, "");
+	expect_call(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
 	w->role_override = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
 	expect_calls_ended(w, 3, SW_EDENIED, "no longer a manager");
-	expect_call(w, LEADER_CALL, 0, "");
+	expect_call(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
 
@@ -500,8 +500,8 @@ static void a_forwarded_call_does_not_gain_the_role_of_the_follower(void **state
 {
 	struct world *w = setup_follower(state, PKI_OU_VIEWER);
 
-	follower_methods[LEADER_CALL].roles |= RPC_ROLE_VIEWER;
-	expect_call(w, LEADER_CALL, SW_EDENIED, "is read-only");
+	follower_methods[LEADER_UNARY].roles |= RPC_ROLE_VIEWER;
+	expect_call(w, LEADER_UNARY, SW_EDENIED, "is read-only");
 }
 
 static void a_write_is_retried_only_if_the_leader_has_not_started_to_process_it(void **state)
@@ -537,7 +537,7 @@ static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
 		rpc_server_leader_changed(w->second_server);
 		advance_clock(w, 1);
 	}
-	expect_call(w, LEADER_CALL, 0, "");
+	expect_call(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->calls_dispatched, 2);
 	reply_with_text(w->held_stream, "done");
 	expect_calls_ended(w, 2, 0, "");
@@ -564,7 +564,7 @@ static void a_follower_that_has_become_the_leader_handles_a_forwarded_call(void 
 
 	w->follower_became_leader = true;
 	*caller = (struct rpc_peer){.role = RPC_ROLE_OPERATOR, .name = "bob"};
-	s = channel_start_call(w->channel, &methods[LEADER_CALL], 0, caller, &client_ops, w);
+	s = channel_start_call(w->channel, &methods[LEADER_UNARY], 0, caller, &client_ops, w);
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
 	expect_calls_ended(w, 1, 0, "");
@@ -597,14 +597,14 @@ static void a_partly_answered_call_is_not_retried(void **state)
 static void a_follower_refuses_an_extra_or_oversized_request_message(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &client_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_UNARY], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1) && send_request(s, 2));
 	expect_calls_ended(w, 1, SW_EINVAL, "a second one");
-	follower_methods[LEADER_CALL].max_request_bytes = 7;
-	expect_call(w, LEADER_CALL, 0, "");
-	follower_methods[LEADER_CALL].max_request_bytes = 6;
-	expect_call(w, LEADER_CALL, SW_ETOOBIG, "at most 6");
+	follower_methods[LEADER_UNARY].max_request_bytes = 7;
+	expect_call(w, LEADER_UNARY, 0, "");
+	follower_methods[LEADER_UNARY].max_request_bytes = 6;
+	expect_call(w, LEADER_UNARY, SW_ETOOBIG, "at most 6");
 }
 
 static void anonymous_callers_share_the_quota_of_their_address(void **state)

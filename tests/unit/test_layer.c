@@ -263,7 +263,7 @@ static void a_layer_survives_a_round_trip(void **state)
 	assert_int_equal(original.len, rebuilt.len);
 	assert_memory_equal(original.data, rebuilt.data, original.len);
 	assert_int_equal(mkdir(copy_dir, 0755), 0);
-	assert_int_equal(img_unpack_start(copy_dir, TAR_LAYER, NULL, &unpack, &err), 0);
+	assert_int_equal(img_unpack_start(copy_dir, TAR_MODE_LAYER, NULL, &unpack, &err), 0);
 	assert_int_equal(img_unpack_feed(unpack, original.data, original.len, &err), 0);
 	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
 	assert_string_equal(unpacked.diff_id, packed.diff_id);
@@ -309,8 +309,8 @@ static void archives_from_other_tools_can_be_unpacked_and_rebuilt(void **state)
 		assert_int_equal(sw_read_file(tar_path, 1 << 20, &data, &n, &err), 0);
 		assert_int_equal(mkdir(unpack_dir, 0755), 0);
 		fd = open(tar_path, O_RDONLY);
-		assert_int_equal(img_unpack_fd(fd, unpack_dir, TAR_LAYER, NULL, &unpacked, &err),
-				 0);
+		assert_int_equal(
+			img_unpack_fd(fd, unpack_dir, TAR_MODE_LAYER, NULL, &unpacked, &err), 0);
 		close(fd);
 		assert_int_equal(
 			img_split_rebuild(split_path, unpack_dir, append_to_buf, &rebuilt, &err),
@@ -624,7 +624,7 @@ static void special_files_and_metadata_survive_packing_and_unpacking(void **stat
 		0);
 	assert_int_equal(mknod("special/socket", S_IFSOCK, 0), 0); /* sockets are not packed */
 	assert_int_equal(img_pack("special", 1000, NULL, append_to_buf, &tar, &packed, &err), 0);
-	assert_int_equal(img_unpack_start("copy", TAR_ARCHIVE, NULL, &unpack, &err), 0);
+	assert_int_equal(img_unpack_start("copy", TAR_MODE_NO_WHITEOUTS, NULL, &unpack, &err), 0);
 	assert_int_equal(img_unpack_feed(unpack, tar.data, tar.len, &err), 0);
 	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
 	assert_int_equal(system("cd copy && cmp f ../special/f && stat -c '%n %A %u:%g %t:%T %Y' * "

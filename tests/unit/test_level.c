@@ -1,8 +1,8 @@
 // links: store
 /*
  * Tests levels, which are the version numbers of a cluster's stored state. A cluster runs at the
- * highest level that all of its nodes support. A `struct level_change` gives the lowest level at
- * which a field may be stored. If its `field` is NULL, the level applies to the whole message.
+ * highest level that all of its nodes support. A `struct level_requirement` gives the lowest level
+ * at which a field may be stored. If its `field` is NULL, the level applies to the whole message.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -19,7 +19,7 @@
 
 static void a_field_that_is_too_new_is_found_at_any_depth(void **state)
 {
-	static const struct level_change changes[] = {
+	static const struct level_requirement changes[] = {
 		{LEVEL(0, 1), &pb__service_spec__descriptor, "name"},
 		{LEVEL(0, 3), &pb__port_config__descriptor, "host_ip"},
 		{LEVEL(0, 4), &pb__schedule__descriptor, NULL},
@@ -49,7 +49,7 @@ static void a_field_that_is_too_new_is_found_at_any_depth(void **state)
 /* A field that is explicitly set is checked against the level, even if its value is zero. */
 static void a_field_that_is_too_new_is_found_even_if_it_is_set_to_zero(void **state)
 {
-	static const struct level_change changes[] = {
+	static const struct level_requirement changes[] = {
 		{LEVEL(0, 2), &pb__restart_policy__descriptor, "delay_ms"},
 		{0},
 	};
@@ -67,7 +67,7 @@ static void a_field_that_is_too_new_is_found_even_if_it_is_set_to_zero(void **st
  */
 static void agent_reports_are_exempt_from_the_level_check(void **state)
 {
-	static const struct level_change changes[] = {
+	static const struct level_requirement changes[] = {
 		{LEVEL(0, 2), &pb__resources__descriptor, "pids"},
 		{0},
 	};
@@ -85,7 +85,7 @@ static void agent_reports_are_exempt_from_the_level_check(void **state)
 
 /*
  * KIND_VOLUME_COPY is the last object kind that exists in release 0.1. Each later kind must have a
- * row in `level_changes`, and the current release must support every level in that table.
+ * row in `level_requirements`, and the current release must support every level in that table.
  */
 static void every_new_object_kind_has_a_level(void **state)
 {
@@ -93,13 +93,13 @@ static void every_new_object_kind_has_a_level(void **state)
 	unsigned major, minor;
 
 	(void)state;
-	for (const struct level_change *c = level_changes; c->min_level != 0; c++)
+	for (const struct level_requirement *c = level_requirements; c->min_level != 0; c++)
 		highest = c->min_level > highest ? c->min_level : highest;
 	assert_int_equal(highest, highest_supported_level);
 	assert_int_equal(sscanf(SW_VERSION, "%u.%u", &major, &minor), 2);
 	assert_true(LEVEL(major, minor) >= highest_supported_level);
 	for (int kind = PB__KIND__KIND_VOLUME_COPY + 1; kind < STORE_KIND_COUNT; kind++) {
-		const struct level_change *c = level_changes;
+		const struct level_requirement *c = level_requirements;
 
 		while (c->min_level != 0 &&
 		       (c->message != store_kinds[kind].descriptor || c->field != NULL))
@@ -128,7 +128,7 @@ static void a_node_supports_a_level_only_if_its_agent_and_manager_both_do(void *
 
 static void the_first_unsupported_change_in_the_table_is_returned(void **state)
 {
-	static const struct level_change changes[] = {
+	static const struct level_requirement changes[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"},
 		{LEVEL(0, 3), &pb__mount__descriptor, "cache"},
 		{0},
@@ -162,7 +162,7 @@ static void the_error_for_an_unsupported_level_names_the_required_release(void *
 
 static void a_field_that_is_too_new_is_found_in_any_list_item(void **state)
 {
-	static const struct level_change changes[] = {
+	static const struct level_requirement changes[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"}, {0}};
 	Pb__Mount first = PB__MOUNT__INIT, second = PB__MOUNT__INIT, *mounts[] = {&first, &second};
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;

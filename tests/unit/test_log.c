@@ -18,7 +18,7 @@
 enum { N_LINES = 400000, N_FILES = 3, LINES_PER_SECOND = 1000 };
 
 static char dir[64];
-/* A log that several tests share. It has N_LINES lines, rotated into N_FILES files. */
+/* A log that several tests share. Its N_LINES lines are spread over N_FILES files. */
 static char shared_log_path[80];
 
 /*
@@ -39,7 +39,7 @@ static void write_lines(const char *path, int from, int to)
 	fclose(f);
 }
 
-/* Returns the Unix time, in nanoseconds, at `s` seconds after the log starts. */
+/* Converts `s` seconds after the start of the log to Unix time in nanoseconds. */
 static int64_t log_time_ns(int s)
 {
 	return (1797501600ll + s) * 1000000000; /* 2026-12-17T10:00:00Z */

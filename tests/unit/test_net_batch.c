@@ -180,7 +180,7 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	assert_ptr_equal(views[0], f.view_feed.view);
 	assert_int_equal(sandbox_get_views(&f.net, 2, views, 3), 0);
 	sandbox.n_networks = 1;
-	assert_false(sandbox_is_ready_to_configure(&f.net, &sandbox));
+	assert_false(sandbox_can_be_configured(&f.net, &sandbox));
 	assert_false(network_is_blocked_by_removal(&f.net, &without_view));
 	assert_int_equal(gate_get_local_address(&f.net, 1), 0); /* the task has no egress */
 	batch_add_networks(&f.net, f.batch);
@@ -572,7 +572,7 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 		reported_result = 0;
 		gate_record_result(&f.net, batch);
 		assert_int_equal(reported_result, rounds[i].reported_result);
-		assert_true(f.net.gate_takeover_tried);
+		assert_true(f.net.gate_reuse_attempted);
 		sync_batch_free(batch);
 	}
 	gate_free(f.net.gate);

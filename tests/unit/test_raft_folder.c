@@ -763,7 +763,7 @@ static void a_non_leader_refuses_requests_and_limits_its_request_queue(void **st
 	consensus_propose(fixture.member, NULL, 0, request_on_answer, &answer);
 	expect_answer(&answer, SW_EUNAVAIL);
 	assert_int_equal(barrier_answer, SW_EUNAVAIL);
-	assert_int_equal(consensus_count_in_flight(fixture.member), 0);
+	assert_int_equal(consensus_count_unanswered(fixture.member), 0);
 }
 
 static void every_request_is_answered_when_the_member_closes(void **state)
@@ -876,7 +876,7 @@ static void each_proposal_gets_its_own_index_but_barriers_share_an_index(void **
 	consensus_propose(fixture.member, (const uint8_t *)"b", 1, save_index_on_answer,
 			  &indexes[2]);
 	consensus_barrier(fixture.member, save_index_on_answer, &indexes[3]);
-	while (consensus_count_in_flight(fixture.member) > 0)
+	while (consensus_count_unanswered(fixture.member) > 0)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(indexes[1], last_applied + 1);
 	assert_int_equal(indexes[2], last_applied + 2);

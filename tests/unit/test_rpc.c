@@ -16,7 +16,7 @@ enum { HEALTH_CHECK, HEALTH_WATCH }; /* indexes into health_methods */
 
 static void unary_calls_work_over_tls(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
@@ -33,7 +33,7 @@ static void unary_calls_work_over_tls(void **state)
 
 static void streams_of_all_kinds_work(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 5000, &client_ops, w);
 
 	for (unsigned i = 1; i <= 3; i++) {
@@ -64,7 +64,7 @@ static void streams_of_all_kinds_work(void **state)
  */
 static void a_slow_reader_throttles_the_sender(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[FLOOD_REPLIES], 0, &client_ops, w);
 	size_t sent_before;
 
@@ -89,7 +89,7 @@ static void a_slow_reader_throttles_the_sender(void **state)
 /* A caller that sends one message at a time needs on_writable to know when to send the next. */
 static void a_sender_can_ask_to_be_notified_when_its_queue_is_empty(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
@@ -112,7 +112,7 @@ static void a_sender_can_ask_to_be_notified_when_its_queue_is_empty(void **state
 
 static void errors_keep_their_code_and_text(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 
 	call_and_wait(w, &methods[FAILING]);
 	assert_int_equal(w->client_status.code, SW_ECONFLICT);
@@ -124,7 +124,7 @@ static void errors_keep_their_code_and_text(void **state)
 
 static void a_refusal_says_which_role_is_required(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_OPERATOR);
+	struct world *w = start_server_and_channel(state, PKI_OU_OPERATOR);
 
 	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
@@ -236,7 +236,7 @@ static void a_peer_from_another_cluster_is_refused(void **state)
 
 static void a_refused_peer_receives_the_reason(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	w->refuse_all = true; /* the server gives the reason "revoked yesterday" */
 	start_unary_call(w, &methods[UNARY], "x", 600);
@@ -251,7 +251,7 @@ static void a_refused_peer_receives_the_reason(void **state)
 
 static void a_deadline_ends_a_call_on_both_sides(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 
 	call_and_wait(w, &methods[UNARY]); /* so that the deadline does not include the handshake */
 	start_unary_call(w, &methods[SLOW], "x", 50);
@@ -265,7 +265,7 @@ static void a_deadline_ends_a_call_on_both_sides(void **state)
 
 static void the_earliest_deadline_expires_first(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[SLOW], "", 10 * TEST_TIMEOUT_MS);
 	start_unary_call(w, &methods[SLOW], "", 50);
@@ -275,7 +275,7 @@ static void the_earliest_deadline_expires_first(void **state)
 
 static void a_cancellation_reaches_the_other_side(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
@@ -298,7 +298,7 @@ static void a_cancellation_reaches_the_other_side(void **state)
 /* A handler that has no on_end callback may reply long after the caller has given up. */
 static void a_late_reply_is_dropped(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW_WITHOUT_OPS], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
@@ -314,7 +314,7 @@ static void a_late_reply_is_dropped(void **state)
 
 static void an_oversized_message_is_refused(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	static char large_text[RPC_MAX_MESSAGE_BYTES + 100];
 	struct rpc_channel_options options = {.tls = NULL};
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
@@ -341,7 +341,7 @@ static void an_oversized_message_is_refused(void **state)
 
 static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	uint64_t start_ms;
 
 	rpc_channel_keep_connected(w->channel, true);
@@ -410,7 +410,7 @@ static void reconnection_attempts_back_off(void **state)
 
 static void a_closing_server_lets_calls_finish(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->calls_dispatched, 1);
@@ -446,7 +446,7 @@ static void callers_on_a_unix_socket_have_the_local_role(void **state)
 
 static void many_quick_cancellations_do_not_close_the_connection(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 
 	call_and_wait(w, &methods[UNARY]);
 	for (unsigned i = 0; i < 5000; i++) {
@@ -627,7 +627,7 @@ static void messages_are_framed(void **state)
 
 static void an_undecodable_request_is_refused_as_invalid(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	Pb__IssueReply wrong_message = PB__ISSUE_REPLY__INIT;
 	struct rpc_method m = methods[UNARY];
 
@@ -641,7 +641,7 @@ static void an_undecodable_request_is_refused_as_invalid(void **state)
 
 static void a_unary_call_has_exactly_one_request(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_method m = methods[UNARY];
 
 	m.kind = RPC_BIDI; /* lets the client send any number of requests */

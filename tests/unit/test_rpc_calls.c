@@ -14,7 +14,7 @@
 
 static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 
 	rpc_stream_pause(s, true);
@@ -35,7 +35,7 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 	} cases[] = {{0, "", "without a reply"},
 		     {2, "", "a second one"},
 		     {1, "\xff", "can't be decoded"}};
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		start_unary_call(w, &methods[SLOW], "", 0);
@@ -56,7 +56,7 @@ static void non_grpc_http_replies_are_errors(void **state)
 	} cases[] = {{"200", SW_EINTERNAL}, {"400", SW_EINTERNAL}, {"401", SW_EAUTH},
 		     {"403", SW_EDENIED},   {"404", SW_EUNSUPP},   {"429", SW_EUNAVAIL},
 		     {"503", SW_EUNAVAIL},  {"500", SW_EUNKNOWN}};
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		nghttp2_nv status = {(uint8_t *)":status", (uint8_t *)cases[i].status, 7, 3, 0};
@@ -100,7 +100,7 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 		{{":status", "502"}, SW_EUNAVAIL, "HTTP status 502"},
 		{{":status", "504"}, SW_EUNAVAIL, "HTTP status 504"},
 	};
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	nghttp2_nv nv[3];
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
@@ -137,7 +137,7 @@ static void send_headers(struct world *w, struct conn *c, const char *method,
 
 static void only_grpc_post_requests_are_served(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct conn *c = start_held_call(w)->conn;
 
 	send_headers(w, c, "GET", (const char *[]){GRPC_CONTENT_TYPE, NULL});
@@ -170,7 +170,7 @@ static void a_forwarded_call_needs_all_three_forwarding_headers(void **state)
 		{{GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role", "local"},
 		 RPC_ROLE_MANAGER},
 	};
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	struct conn *c = start_held_call(w)->conn;
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
@@ -190,7 +190,7 @@ static void metadata_excludes_transport_headers(void **state)
 		"te",     "user-agent", "grpc-encoding", "grpc-accept-encoding", "accept-encoding",
 		":scheme"};
 	static const char filler[RPC_MAX_HEADER_BYTES];
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_held_call(w);
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
@@ -238,7 +238,7 @@ static void extreme_header_values_are_converted_correctly(void **state)
 
 static void nothing_is_sent_after_a_call_has_finished(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 
 	assert_true(send_reply(w->held_stream, 7));
@@ -265,7 +265,7 @@ static void nothing_is_sent_after_a_call_has_finished(void **state)
 
 static void a_handler_learns_how_its_call_ended(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_held_call(w);
 	rpc_stream_pause(w->held_stream, true);
@@ -285,7 +285,7 @@ static void a_handler_learns_how_its_call_ended(void **state)
 
 static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	stream_abort(start_held_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
 	expect_calls_ended(w, 1, SW_EIO, "");
@@ -296,7 +296,7 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 
 static void a_status_without_messages_is_a_complete_grpc_response(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 
 	rpc_stream_pause(s, true);
@@ -312,7 +312,7 @@ static void a_status_without_messages_is_a_complete_grpc_response(void **state)
 static void callbacks_are_optional_and_a_half_close_is_reported_once(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_half_close = client_on_half_close};
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, NULL, NULL);
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
@@ -345,7 +345,7 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 
 static void a_client_streaming_call_gets_only_one_reply(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_method upload_method = methods[SLOW];
 
 	upload_method.kind = RPC_CLIENT_STREAM;
@@ -358,7 +358,7 @@ static void a_client_streaming_call_gets_only_one_reply(void **state)
 
 static void every_error_code_arrives_unchanged(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
 		start_held_call(w);
@@ -391,7 +391,7 @@ static int check_health(struct world *w, const char *service)
 
 static void a_health_check_reports_the_state_of_a_known_service(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_VIEWER);
+	struct world *w = start_server_and_channel(state, PKI_OU_VIEWER);
 
 	assert_int_equal(check_health(w, "test.T"),
 			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
@@ -418,7 +418,7 @@ static void a_health_watch_reports_changes_from_either_initial_state(void **stat
 {
 	static const struct rpc_stream_ops ops = {.on_message = health_on_message,
 						  .on_end = health_on_end};
-	struct world *w = setup_connected(state, PKI_OU_VIEWER);
+	struct world *w = start_server_and_channel(state, PKI_OU_VIEWER);
 	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
 
 	for (int initially_serving = 0; initially_serving < 2; initially_serving++) {
@@ -463,7 +463,7 @@ static struct rpc_stream *watch_health(struct world *w, const char *service, int
 static void a_health_watch_reports_only_changes_and_only_for_a_known_service(void **state)
 {
 	static int known_status, unknown_status;
-	struct world *w = setup_connected(state, PKI_OU_VIEWER);
+	struct world *w = start_server_and_channel(state, PKI_OU_VIEWER);
 	struct rpc_stream *s = watch_health(w, "test.T", &known_status);
 
 	watch_health(w, "test.U", &unknown_status);

@@ -176,7 +176,7 @@ static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 	static const int options[][3] = {{IPPROTO_TCP, TCP_NODELAY, 1},
 					 {SOL_SOCKET, SO_KEEPALIVE, 1},
 					 {IPPROTO_TCP, TCP_USER_TIMEOUT, 30000}};
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	int fd, value = 0;
 
 	start_held_call(w);

@@ -86,7 +86,7 @@ static void the_oldest_connection_is_evicted_only_if_none_is_silent(void **state
 
 static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_role(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct conn *c = NULL;
 
 	/*
@@ -112,7 +112,7 @@ static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_ro
 static void cancelled_calls_do_not_count_against_the_limit_on_waiting_calls(void **state)
 {
 	static const struct rpc_stream_ops ops = {0};
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	for (int i = 0; i < RPC_MAX_WAITING_CALLS; i++)
 		rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 0, &ops, NULL));
@@ -195,7 +195,7 @@ static void a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent(vo
 
 static void a_full_socket_delays_messages_without_losing_them(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 	struct conn *c = w->held_stream->conn;
 
@@ -227,7 +227,7 @@ static size_t discard_input(struct conn *c)
 
 static void sending_resumes_when_the_socket_has_room_even_if_the_peer_sends_nothing(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 	struct conn *c = w->held_stream->conn;
 	size_t n_read = 0;
@@ -242,7 +242,7 @@ static void sending_resumes_when_the_socket_has_room_even_if_the_peer_sends_noth
 
 static void both_ends_announce_their_limits(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	nghttp2_session *client = start_held_call(w)->conn->h2, *server = w->held_stream->conn->h2;
 
 	assert_int_equal(nghttp2_session_get_remote_settings(server, NGHTTP2_SETTINGS_ENABLE_PUSH),
@@ -275,7 +275,7 @@ static void a_peer_that_does_not_speak_http2_is_disconnected(void **state)
 
 static void connections_over_the_limit_are_closed(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	sw_autoclose int surplus_fd = -1;
 
 	w->server->options.max_connections = 1;
@@ -303,7 +303,7 @@ static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void *
 
 static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	sw_autofree char *text = sw_asprintf("/%0*d", RPC_MAX_HEADER_BYTES, 0);
 	struct rpc_method long_path_method = methods[UNARY];
 
@@ -319,7 +319,7 @@ static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 
 static void unhandled_bytes_are_counted_and_limited(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 	struct conn *c = s->conn;
 
@@ -346,7 +346,7 @@ static void unhandled_bytes_are_counted_and_limited(void **state)
 
 static void packed_messages_respect_the_queue_limit(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
 
 	assert_true(send_request(s, RPC_QUEUE_BYTES));
@@ -382,11 +382,11 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
  */
 static void a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_MANAGER);
+	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 
 	expect_call(w, UNARY, 0, "");
 	for (int is_confirmed = 0; is_confirmed < 2; is_confirmed++) {
-		w->peers_are_unconfirmed = !is_confirmed;
+		w->managers_are_unconfirmed = !is_confirmed;
 		rpc_server_recheck_admission(w->server);
 		UNTIL(newest_conn(w->server)->peer.is_unconfirmed_manager == !is_confirmed);
 	}

@@ -84,7 +84,7 @@ static void anonymous_connections_expire(void **state)
 
 static void a_refused_peer_that_stays_connected_is_dropped(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	uv_read_stop(&start_held_call(w)->conn->uv.stream);
 	w->refuse_all = true;
@@ -97,7 +97,7 @@ static void a_refused_peer_that_stays_connected_is_dropped(void **state)
 
 static void each_call_ends_at_its_own_deadline(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	for (unsigned i = 3; i > 0; i--)
 		start_unary_call(w, &methods[SLOW], "", i * 1000);
@@ -140,7 +140,7 @@ static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
 
 static void a_deadline_of_several_days_reaches_the_server(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[SLOW], "", 3 * DAY_MS);
 	UNTIL(w->held_stream != NULL);
@@ -149,7 +149,7 @@ static void a_deadline_of_several_days_reaches_the_server(void **state)
 
 static void deadlines_are_capped_and_are_unaffected_by_finished_calls(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], UINT64_MAX, &client_ops, w);
 
 	assert_int_equal(rpc_stream_deadline(s), uv_now(&w->loop) + 100 * DAY_MS);
@@ -167,7 +167,7 @@ static void deadlines_are_capped_and_are_unaffected_by_finished_calls(void **sta
 
 static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[UNARY], "", 500);
 	expect_calls_ended(w, 1, 0, "");
@@ -183,7 +183,7 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 
 static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	uint64_t delay_ms = 0;
 
 	REOPEN_CHANNEL(.address = "no port");
@@ -205,7 +205,7 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 
 static void a_channel_without_calls_does_not_reconnect(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	rpc_channel_keep_connected(w->channel, true);
 	UNTIL(w->connects == 1);
@@ -222,7 +222,7 @@ static void a_channel_without_calls_does_not_reconnect(void **state)
 
 static void a_successful_connection_resets_the_backoff(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	rpc_channel_keep_connected(w->channel, true);
 	for (unsigned i = 1; i <= 4; i++) {
@@ -242,7 +242,7 @@ static void server_on_closed(void *arg)
 
 static void idle_clients_and_health_watches_do_not_delay_closing(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	static const struct rpc_stream_ops ops = {.on_end = client_on_end};
 	struct rpc_stream *watch = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, w);
 	sw_autoclose int silent_fd = connect_from(w, 1);
@@ -256,7 +256,7 @@ static void idle_clients_and_health_watches_do_not_delay_closing(void **state)
 
 static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	expect_call(w, UNARY, 0, "");
 	start_call(w, &methods[SLOW]);
@@ -270,7 +270,7 @@ static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state
 
 static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct conn *client_conn = start_held_call(w)->conn, *server_conn = w->held_stream->conn;
 
 	uv_read_stop(&client_conn->uv.stream);
@@ -291,7 +291,7 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 
 static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_call(w, &methods[SLOW_WITHOUT_OPS]);
 	UNTIL(w->held_stream != NULL);
@@ -312,7 +312,7 @@ static void set_flag(void *arg)
 
 static void closing_a_channel_runs_its_callback_and_reports_no_lost_connection(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	rpc_channel_keep_connected(w->channel, true);
 	start_held_call(w);
@@ -342,7 +342,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 
 static void the_error_says_why_a_connection_was_lost(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	sw_autofree char *closed_message =
 		sw_asprintf("connection to %s lost: closed by the other end", w->address);
 	struct conn *c;
@@ -375,7 +375,7 @@ static void the_error_says_why_a_connection_was_lost(void **state)
 
 static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	sw_autofree char *text = sw_asprintf("%0200dcut off", 0);
 	sw_autofree char *truncated_error = sw_asprintf("refused by the other end: %.200s", text);
 	const char *const cases[][2] = {{"", "refused by the other end: ENHANCE_YOUR_CALM"},
@@ -396,7 +396,7 @@ static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 
 static void closing_a_channel_cancels_current_and_future_calls(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_held_call(w);
 	rpc_channel_close(w->channel, NULL, NULL);
@@ -408,7 +408,7 @@ static void closing_a_channel_cancels_current_and_future_calls(void **state)
 
 static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 {
-	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	nghttp2_session_set_next_stream_id(start_held_call(w)->conn->h2, INT32_MAX);
 	expect_call(w, UNARY, 0, "");

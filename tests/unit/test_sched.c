@@ -219,7 +219,7 @@ static bool node_matches(const Pb__Node *n, const char *text)
 	return matches;
 }
 
-static void a_node_without_a_description_satisfies_no_equality_constraint(void **state)
+static void equality_constraints_do_not_match_a_node_without_a_description(void **state)
 {
 	static const char *const constraints[] = {
 		"node.hostname == a",          "node.ip == 10.0.0.1", "node.platform.os == linux",
@@ -366,8 +366,8 @@ static void add_ports(Pb__Revision *r, const json_t *ports)
 }
 
 /*
- * Stores a revision (the version of a service's spec that its tasks use), but not the service
- * itself. The service and its revision have the same ID.
+ * Stores only the service's revision, not the service itself. A revision is one version of a
+ * service's task spec. Here, the service and its revision have the same ID.
  */
 static void add_service(struct fixture *f, const char *name, const json_t *json)
 {
@@ -792,7 +792,7 @@ int main(void)
 		cmocka_unit_test(constraints_are_parsed_and_matched),
 		cmocka_unit_test(constraints_select_nodes),
 		cmocka_unit_test(our_extended_constraint_operators_work),
-		cmocka_unit_test(a_node_without_a_description_satisfies_no_equality_constraint),
+		cmocka_unit_test(equality_constraints_do_not_match_a_node_without_a_description),
 		cmocka_unit_test(an_invalid_subnet_matches_no_address),
 		cmocka_unit_test(tasks_are_placed_as_in_swarmkit),
 		cmocka_unit_test(a_generic_resource_belongs_to_one_task),

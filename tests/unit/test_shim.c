@@ -3,7 +3,7 @@
 /*
  * Tests swarm-shim, the parent process of a container. The shim logs the container's output and
  * records its exit status. This test program also acts as the shim's OCI runtime. The "container"
- * runs a script, which is stored in its bundle. The script may contain these commands:
+ * runs a script from its OCI bundle. The script may contain these commands:
  *
  *     out TEXT, err TEXT    prints a line
  *     unfinished TEXT       prints to both streams, without a newline
@@ -80,8 +80,8 @@ static _Noreturn void run_script(char *script)
 }
 
 /*
- * Creates a terminal as runtimes do: sends the master side to the shim, and redirects stdout and
- * stderr to the slave side.
+ * Creates a terminal in the same way as a real runtime. Sends the master side to the shim, and
+ * redirects stdout and stderr to the slave side.
  */
 static void open_terminal(const char *socket_path)
 {
@@ -276,7 +276,7 @@ static int count_lines_slowly(const char *fifo)
 	return lines;
 }
 
-static void the_last_output_is_not_lost_if_the_disk_is_slow(void **state)
+static void the_end_of_the_output_is_not_lost_if_the_disk_is_slow(void **state)
 {
 	enum { LINES = 100 };
 	sw_autofree char *fifo = sw_asprintf("%s/log", fixture.dir);
@@ -507,8 +507,8 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(
 			disconnected_clients_do_not_count_towards_the_attach_limit, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(the_last_output_is_not_lost_if_the_disk_is_slow,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_end_of_the_output_is_not_lost_if_the_disk_is_slow, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_container_does_not_inherit_ignored_signals, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(output_is_discarded_if_the_log_cannot_be_opened,

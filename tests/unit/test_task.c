@@ -4,9 +4,9 @@
  * containers are simulated: `fixture->requests` records the requests that a task makes, and the
  * test answers them. Everything else is the agent's real code.
  *
- * A slot is a replica number; a task's successor inherits it. The requests "join" and "leave"
- * concern the task's networks. "reset" cleans up an exited container so that it can be restarted in
- * place, that is, without a new task.
+ * A slot is a replica number. When a task is replaced, its successor gets the same slot. The
+ * requests "join" and "leave" concern the task's networks. The request "reset" cleans up an exited
+ * container so that it can be restarted in place, that is, without a new task.
  */
 #include "agent/task/task.h"
 #include "base/clock.h"
@@ -35,7 +35,7 @@ struct rt_container {
 	rt_done_fn done; /* callback of the last request */
 	void *ctx;
 	struct task *task;
-	bool being_removed; /* set from a removal or reset request until its callback returns */
+	bool being_removed; /* true while a removal or a reset is in progress */
 };
 
 /*
@@ -374,7 +374,7 @@ static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 	tasks_apply_assignments(fixture->tasks, &message);
 }
 
-static void assigner(uint64_t task_id, uint32_t slot, Pb__TaskState desired)
+static void assign_task(uint64_t task_id, uint32_t slot, Pb__TaskState desired)
 {
 	assign_tasks(&(struct desired_task){task_id, slot, desired}, 1);
 }
@@ -484,7 +484,7 @@ static int teardown(void **state)
 static struct rt_container *prepare_task(uint64_t task_id, uint32_t slot)
 {
 	fixture->has_image = true;
-	assigner(task_id, slot, PB__TASK_STATE__TASK_RUNNING);
+	assign_task(task_id, slot, PB__TASK_STATE__TASK_RUNNING);
 	expect_requests("join");
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_requests("create");
@@ -509,7 +509,7 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	struct rt_container *c;
 
 	(void)state;
-	assigner(5, 1, PB__TASK_STATE__TASK_RUNNING);
+	assign_task(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_requests("pull");
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_requests("join");
@@ -546,7 +546,7 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 		setup(state);
 		fixture->pull_policy = rows[i].pull_policy;
 		fixture->has_image = rows[i].has_image;
-		assigner(5, 1, PB__TASK_STATE__TASK_RUNNING);
+		assign_task(5, 1, PB__TASK_STATE__TASK_RUNNING);
 		if (rows[i].requests[0] != 0)
 			expect_requests(rows[i].requests);
 		else
@@ -563,9 +563,9 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void **state)
 {
 	(void)state;
-	assigner(5, 1, PB__TASK_STATE__TASK_RUNNING);
+	assign_task(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_requests("pull");
-	assigner(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
+	assign_task(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_requests();
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_no_requests();
@@ -679,7 +679,7 @@ static void a_container_that_exits_is_restarted_in_place(void **state)
 }
 
 /* Secrets are not stored on disk, so a restarted agent has to get them from a manager. */
-static void a_restart_in_place_waits_for_the_secrets(void **state)
+static void an_in_place_restart_waits_for_the_secrets(void **state)
 {
 	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
 	struct rt_container *c;
@@ -698,7 +698,7 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 	expect_requests("join");
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_no_requests();
-	assigner(5, 1, PB__TASK_STATE__TASK_RUNNING);
+	assign_task(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_requests("create");
 	complete_request(fixture->containers, NULL);
 	expect_requests("start");
@@ -708,13 +708,13 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
  * A program closes its sockets when it stops, and the kernel then resets any connections still in
  * the accept queue.
  */
-static void a_stop_waits_until_the_accept_queue_is_empty(void **state)
+static void a_task_is_not_stopped_until_its_accept_queue_is_empty(void **state)
 {
 	(void)state;
 	(void)run_task(5, 1);
 	fixture->n_accepted = 3;
 	fixture->n_queued = 1;
-	assigner(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
+	assign_task(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_requests();
 	fixture->n_queued = 0;
 	expect_requests("stop");
@@ -724,7 +724,7 @@ static void a_task_that_had_no_connections_stops_at_once(void **state)
 {
 	(void)state;
 	(void)run_task(5, 1);
-	assigner(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
+	assign_task(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	assert_string_equal(fixture->requests, "stop");
 }
 
@@ -768,7 +768,7 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 
 		setup(state);
 		old_container = run_task(5, 1);
-		assigner(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
+		assign_task(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 		expect_requests("stop");
 		new_container = prepare_task(6, rows[i].slot);
 		complete_request(new_container, NULL);
@@ -797,7 +797,7 @@ static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **st
 
 		setup(state);
 		old_container = run_task(5, 1);
-		assigner(new_task_id, 1, PB__TASK_STATE__TASK_READY);
+		assign_task(new_task_id, 1, PB__TASK_STATE__TASK_READY);
 		expect_requests("join");
 		fixture->join_done(fixture->join_arg, "/ns", NULL);
 		expect_requests("create");
@@ -880,8 +880,8 @@ int main(void)
 		TEST(a_task_whose_container_cannot_be_created_is_rejected),
 		cmocka_unit_test(a_task_that_exits_while_unhealthy_counts_as_failed),
 		TEST(a_container_that_exits_is_restarted_in_place),
-		TEST(a_restart_in_place_waits_for_the_secrets),
-		TEST(a_stop_waits_until_the_accept_queue_is_empty),
+		TEST(an_in_place_restart_waits_for_the_secrets),
+		TEST(a_task_is_not_stopped_until_its_accept_queue_is_empty),
 		TEST(a_task_that_had_no_connections_stops_at_once),
 		TEST(a_failed_container_removal_is_retried),
 		cmocka_unit_test(a_task_waits_for_its_predecessor_in_the_slot),

@@ -1,12 +1,12 @@
 // links: store
 // with: lib/msg_text.c
 /*
- * Tests that a transaction may use a new field only once the cluster's level includes that field.
- * The level is the version of the data format that the cluster uses.
+ * A cluster's level is the version of its data format. This file tests that a transaction cannot
+ * use a new field until the cluster has reached the level that introduced the field.
  *
- * Defining SW_NEXT simulates a future release, 0.2, in which the field Cluster.placement is new.
+ * Defining SW_NEXT_RELEASE simulates release 0.2, which introduces the field Cluster.placement.
  */
-#define SW_NEXT
+#define SW_NEXT_RELEASE
 #include "proto/level.c"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/assignment_world.h"

@@ -96,7 +96,7 @@ static int unpack(const struct tarball *tarball, const struct tar_limits *limits
 
 	(void)!sw_remove_tree(dir, err);
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(img_unpack_start(dir, TAR_LAYER, limits, &u, err), 0);
+	assert_int_equal(img_unpack_start(dir, TAR_MODE_LAYER, limits, &u, err), 0);
 	rc = img_unpack_feed(u, tarball->data, tarball->len, err);
 	if (rc != 0) {
 		img_unpack_abort(u);
@@ -148,7 +148,7 @@ static void the_digest_of_an_uncompressed_layer_is_its_diff_id(void **state)
 
 	(void)state;
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(img_unpack_start(dir, TAR_LAYER, NULL, &u, &err), 0);
+	assert_int_equal(img_unpack_start(dir, TAR_MODE_LAYER, NULL, &u, &err), 0);
 	for (size_t i = 0; i < sizeof empty_archive; i += 2)
 		assert_int_equal(img_unpack_feed(u, empty_archive + i, 2, &err), 0);
 	assert_int_equal(img_unpack_end(u, &result, &err), 0);
@@ -274,8 +274,8 @@ static void only_folders_become_opaque(void **state)
 }
 
 /*
- * TAR_LAYER mode unpacks an image layer. TAR_ARCHIVE is similar, but treats whiteouts as ordinary
- * files. TAR_FILES ignores owners, and accepts only files, folders and links.
+ * TAR_MODE_LAYER unpacks an image layer. TAR_MODE_NO_WHITEOUTS is similar, but treats whiteouts as
+ * ordinary files. TAR_MODE_PLAIN_FILES ignores owners, and accepts only files, folders and links.
  *
  * The shell commands of each row run in a new folder that contains the file "f". `pack_command`
  * creates the archive "in", which is unpacked into "out"; `check_command` must then succeed.
@@ -288,26 +288,27 @@ static void each_mode_unpacks_the_expected_files(void **state)
 		int expected_rc;
 		const char *check_command;
 	} rows[] = {
-		{TAR_LAYER, "tar cf in --owner=:5 f", 0,
+		{TAR_MODE_LAYER, "tar cf in --owner=:5 f", 0,
 		 "test $(stat -c %u out/f) = 5 -a -f out.split"},
-		{TAR_FILES, "tar cf in --owner=:5 f", 0,
+		{TAR_MODE_PLAIN_FILES, "tar cf in --owner=:5 f", 0,
 		 "test $(stat -c %u out/f) = 0 -a ! -e out.split"},
-		{TAR_ARCHIVE, ": >.wh.a; tar cf in .wh.a", 0, "test -f out/.wh.a"},
-		{TAR_LAYER, "tar cf in f; truncate -s 515 in", 0, "cmp f out/f"},
-		{TAR_LAYER, "tar cf in f; printf 7 | dd of=in conv=notrunc status=none",
+		{TAR_MODE_NO_WHITEOUTS, ": >.wh.a; tar cf in .wh.a", 0, "test -f out/.wh.a"},
+		{TAR_MODE_LAYER, "tar cf in f; truncate -s 515 in", 0, "cmp f out/f"},
+		{TAR_MODE_LAYER, "tar cf in f; printf 7 | dd of=in conv=notrunc status=none",
 		 SW_ECORRUPT, "rmdir out"},
-		{TAR_LAYER, ": >in", 0, "rmdir out"},
-		{TAR_ARCHIVE, ": >in", SW_ECORRUPT, "rmdir out"},
-		{TAR_LAYER, "ln f h; tar cPf in --transform=s,^,/, f h", 0, "test out/f -ef out/h"},
-		{TAR_LAYER, "tar cf in -H pax --transform=s,f,\303\251, f", 0,
+		{TAR_MODE_LAYER, ": >in", 0, "rmdir out"},
+		{TAR_MODE_NO_WHITEOUTS, ": >in", SW_ECORRUPT, "rmdir out"},
+		{TAR_MODE_LAYER, "ln f h; tar cPf in --transform=s,^,/, f h", 0,
+		 "test out/f -ef out/h"},
+		{TAR_MODE_LAYER, "tar cf in -H pax --transform=s,f,\303\251, f", 0,
 		 "cmp f out/\303\251"},
-		{TAR_FILES, "ln -s f l; tar cf in l", 0, "test -L out/l"},
-		{TAR_LAYER, "tar cf in --transform=s,f,d/f, f", 0,
+		{TAR_MODE_PLAIN_FILES, "ln -s f l; tar cf in l", 0, "test -L out/l"},
+		{TAR_MODE_LAYER, "tar cf in --transform=s,f,d/f, f", 0,
 		 "test $(stat -c %a out/d) = 755"},
-		{TAR_FILES, "mkdir d; ln -s d l; tar cf in --transform=s,f,l/f, d l f", 0,
-		 "test ! -e out/d/f"},
-		{TAR_LAYER, "truncate -s 100000 s; tar cSf in s", 0, "cmp s out/s"},
-		{TAR_LAYER, "truncate -s 100001 s; tar cSf in s", SW_ECORRUPT, "rmdir out"},
+		{TAR_MODE_PLAIN_FILES, "mkdir d; ln -s d l; tar cf in --transform=s,f,l/f, d l f",
+		 0, "test ! -e out/d/f"},
+		{TAR_MODE_LAYER, "truncate -s 100000 s; tar cSf in s", 0, "cmp s out/s"},
+		{TAR_MODE_LAYER, "truncate -s 100001 s; tar cSf in s", SW_ECORRUPT, "rmdir out"},
 	};
 	const struct tar_limits limits = {.max_bytes = 100000};
 	mode_t old_mask = umask(077);
@@ -340,10 +341,10 @@ static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **
 	sw_autofree char *dir = sw_asprintf("%s/unreadable", test_dir);
 
 	(void)state;
-	assert_int_equal(img_unpack_fd(-1, dir, TAR_LAYER, NULL, &result, &err), SW_ENOTFOUND);
+	assert_int_equal(img_unpack_fd(-1, dir, TAR_MODE_LAYER, NULL, &result, &err), SW_ENOTFOUND);
 	assert_false(exists_in_test_dir("unreadable.split"));
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_not_equal(img_unpack_fd(-1, dir, TAR_LAYER, NULL, &result, &err), 0);
+	assert_int_not_equal(img_unpack_fd(-1, dir, TAR_MODE_LAYER, NULL, &result, &err), 0);
 	assert_string_equal(err.msg, "read the archive: Bad file descriptor");
 	assert_false(exists_in_test_dir("unreadable.split"));
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
@@ -502,7 +503,7 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 		int rc;
 
 		assert_int_equal(mkdir(dir, 0755), 0);
-		assert_int_equal(img_unpack_start(dir, TAR_FILES, &limits, &u, &err), 0);
+		assert_int_equal(img_unpack_start(dir, TAR_MODE_PLAIN_FILES, &limits, &u, &err), 0);
 		kill(only_child_pid(), should_stall ? SIGSTOP : SIGKILL);
 		rc = img_unpack_feed(u, should_stall ? zeros : tarball.data,
 				     should_stall ? sizeof zeros : tarball.len, &err);

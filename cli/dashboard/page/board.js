@@ -266,7 +266,7 @@ function rebuild() {
 		role: 'grid',
 		'aria-label': 'Tasks by service and node',
 		classes: { roomy: layout.roomy },
-		style: { '--columns': layout.template, '--block-size': `${layout.taskBlockPx}px` },
+		style: { '--columns': layout.template, '--task-block-size': `${layout.taskBlockPx}px` },
 	}, headerRows(), body);
 
 	preserveFocus(() => setChildren(board, breadcrumbs(), rowViews.length === 0 && gettingStarted(), grid));

@@ -1,6 +1,7 @@
 /*
  * Parses a Dockerfile line by line: parser directives (only at the top), comments, instructions
- * with their continuation lines, and the heredocs that follow an ADD, COPY or RUN.
+ * with their continuation lines, and the heredocs that follow an ADD, COPY or RUN. Each
+ * instruction becomes one node of the syntax tree (struct bld_node).
  */
 #include "runtime/builder/front/dockerfile.h"
 
@@ -27,7 +28,7 @@ struct parser {
 	struct bld_dockerfile *file;
 	struct line_reader reader;
 	bool directives_done;
-	bool escape_seen, syntax_seen, check_seen;
+	bool has_escape_directive, has_syntax_directive, has_check_directive;
 	struct sw_error *err;
 };
 
@@ -64,9 +65,9 @@ void bld_node_fini(struct bld_node *node)
 		free(node->heredocs[i].text);
 	}
 	free(node->heredocs);
-	if (node->trigger != NULL)
-		bld_node_fini(node->trigger);
-	free(node->trigger);
+	if (node->onbuild_trigger != NULL)
+		bld_node_fini(node->onbuild_trigger);
+	free(node->onbuild_trigger);
 	*node = (struct bld_node){0};
 }
 
@@ -157,8 +158,8 @@ static int set_escape(struct parser *p, const char *value)
 }
 
 /*
- * Parses "# name=value". Directives must come first in the file: the first line that is not a known
- * directive ends them.
+ * Parses "# name=value". Directives must come first in the file. After any other kind of line,
+ * including an unknown directive, no more directives are recognized.
  */
 static int parse_directive(struct parser *p, const char *line)
 {
@@ -183,9 +184,9 @@ static int parse_directive(struct parser *p, const char *line)
 		value[--n] = 0;
 	if (n == 0)
 		return 0;
-	seen = strcasecmp(name, "escape") == 0   ? &p->escape_seen
-	       : strcasecmp(name, "syntax") == 0 ? &p->syntax_seen
-	       : strcasecmp(name, "check") == 0  ? &p->check_seen
+	seen = strcasecmp(name, "escape") == 0   ? &p->has_escape_directive
+	       : strcasecmp(name, "syntax") == 0 ? &p->has_syntax_directive
+	       : strcasecmp(name, "check") == 0  ? &p->has_check_directive
 						 : NULL;
 	if (seen == NULL)
 		return 0;
@@ -196,10 +197,10 @@ static int parse_directive(struct parser *p, const char *line)
 		return sw_fail(p->err, SW_EINVAL, "only one %s parser directive can be used", name);
 	}
 	*seen = true;
-	if (seen == &p->escape_seen)
+	if (seen == &p->has_escape_directive)
 		return set_escape(p, value);
-	*(seen == &p->syntax_seen ? &p->file->syntax_directive : &p->file->check_directive) =
-		take_ptr(&value);
+	*(seen == &p->has_syntax_directive ? &p->file->syntax_directive
+					   : &p->file->check_directive) = take_ptr(&value);
 	return 0;
 }
 
@@ -239,8 +240,8 @@ static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 
 static bool may_have_heredoc(const struct bld_node *node)
 {
-	if (node->trigger != NULL)
-		node = node->trigger;
+	if (node->onbuild_trigger != NULL)
+		node = node->onbuild_trigger;
 	return !node->is_json &&
 	       (strcasecmp(node->name, "add") == 0 || strcasecmp(node->name, "copy") == 0 ||
 		strcasecmp(node->name, "run") == 0);
@@ -274,7 +275,8 @@ static int read_heredocs(struct parser *p, struct bld_node *node)
 {
 	struct bld_shell_options tokenizer = {
 		.keep_quotes = true, .keep_escapes = true, .keep_unset_vars = true};
-	struct bld_node *heredoc_owner = node->trigger != NULL ? node->trigger : node;
+	struct bld_node *heredoc_owner =
+		node->onbuild_trigger != NULL ? node->onbuild_trigger : node;
 	struct sw_error ignored;
 	char **words = NULL;
 	int rc = 0;
@@ -356,8 +358,8 @@ static int add_node(struct parser *p, const char *line, int first_line_number, b
 	if (rc == 0)
 		rc = read_heredocs(p, node);
 	node->pos.last_line = p->reader.line_number;
-	if (node->trigger != NULL)
-		node->trigger->pos = node->pos;
+	if (node->onbuild_trigger != NULL)
+		node->onbuild_trigger->pos = node->pos;
 	return rc;
 }
 

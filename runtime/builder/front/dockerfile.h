@@ -45,7 +45,7 @@ struct bld_node {
 	char **args;                  /* in ENV and LABEL, names and values alternate */
 	enum bld_pair_form pair_form; /* for ENV and LABEL */
 	bool is_json;                 /* written as ["a", "b"] */
-	struct bld_node *trigger;     /* for ONBUILD: the instruction that follows it */
+	struct bld_node *onbuild_trigger; /* the instruction after the ONBUILD keyword */
 	struct bld_heredoc *heredocs;
 	size_t n_heredocs;
 };

@@ -264,7 +264,7 @@ static int split_healthcheck(const char *rest, char escape, struct bld_node *nod
 	return split_json_or_command(skip_spaces(end), escape, node, err);
 }
 
-/* Parses the instruction that follows ONBUILD into node->trigger. */
+/* Parses the instruction that follows ONBUILD into node->onbuild_trigger. */
 static int split_onbuild(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
 {
 	sw_autofree char *keyword = sw_strndup(rest, (size_t)(skip_word(rest) - rest));
@@ -277,8 +277,8 @@ static int split_onbuild(const char *rest, char escape, struct bld_node *node, s
 			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
 	if (strlen(rest) > BLD_FILE_MAX_BYTES)
 		return sw_fail(err, SW_ETOOBIG, "the ONBUILD instruction is too long");
-	node->trigger = sw_new(struct bld_node);
-	return bld_node_parse(rest, escape, node->trigger, err);
+	node->onbuild_trigger = sw_new(struct bld_node);
+	return bld_node_parse(rest, escape, node->onbuild_trigger, err);
 }
 
 static const struct {

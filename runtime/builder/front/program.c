@@ -303,7 +303,7 @@ static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err)
 
 static int check_onbuild_instr(struct bld_instr *instr, struct sw_error *err)
 {
-	const struct bld_node *trigger = instr->node->trigger;
+	const struct bld_node *trigger = instr->node->onbuild_trigger;
 
 	if (trigger == NULL || sw_is_empty(trigger->name))
 		return sw_fail(err, SW_EINVAL, "ONBUILD requires at least one argument");
@@ -315,7 +315,7 @@ static int check_onbuild_instr(struct bld_instr *instr, struct sw_error *err)
 
 char *bld_instr_onbuild_trigger(const struct bld_instr *instr)
 {
-	const struct bld_node *trigger = instr->node->trigger;
+	const struct bld_node *trigger = instr->node->onbuild_trigger;
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 
 	sw_buf_add_str(&b, trigger->original);
