@@ -140,6 +140,14 @@ void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 /* ---- remove, prune ---- */
 
+/* Whether `ref` is a prefix of the image ID `id`, with or without "sha256:". */
+static bool is_id_prefix(const char *ref, const char *id)
+{
+	return strlen(ref) >= IMG_ID_PREFIX_MIN_LEN &&
+	       (sw_skip_prefix(id, ref) != NULL ||
+		sw_skip_prefix(id + strlen("sha256:"), ref) != NULL);
+}
+
 static void remove_one_image(struct answer *a)
 {
 	struct img_image *image = NULL, *still_stored = NULL;
@@ -154,8 +162,7 @@ static void remove_one_image(struct answer *a)
 	}
 	r = sw_new(Pb__ImageRemoveReply);
 	pb__image_remove_reply__init(r);
-	/* `ref` is either a prefix of the image's ID or a name. Report a name as untagged. */
-	if (sw_skip_prefix(image->id, ref) == NULL)
+	if (!is_id_prefix(ref, image->id)) /* then `ref` is a name */
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
 	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);

@@ -226,7 +226,8 @@ static int find_image_id(struct img_store *s, const char *name, char **ret_id, c
 	}
 	if (hex == NULL)
 		hex = name;
-	if (strlen(hex) >= 6 && strspn(hex, "0123456789abcdef") == strlen(hex)) {
+	if (strlen(hex) >= IMG_ID_PREFIX_MIN_LEN &&
+	    strspn(hex, "0123456789abcdef") == strlen(hex)) {
 		int rc = img_db_find_by_id_prefix(s->db, hex, ret_id, err);
 
 		if (rc == 0)

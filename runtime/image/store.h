@@ -22,6 +22,8 @@
 
 struct img_store;
 
+enum { IMG_ID_PREFIX_MIN_LEN = 6 }; /* a shorter prefix of an image ID is not accepted */
+
 struct img_image {
 	char *id;          /* digest of the configuration */
 	char *digest;      /* digest of the manifest, or "" if the image was loaded without one */

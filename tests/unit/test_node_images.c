@@ -142,6 +142,8 @@ static char *expand_placeholders(const char *s)
 			sw_buf_add_str(&b, fixture.registry_address);
 		} else if ((rest = sw_skip_prefix(s, "AUTH")) != NULL) {
 			sw_buf_add_str(&b, REGISTRY_AUTH);
+		} else if ((rest = sw_skip_prefix(s, "SHORT_ID")) != NULL) { /* of image #1 */
+			sw_buf_addf(&b, "%.12s", fixture.digests[0]);
 		} else if (*s == '#') {
 			char *end;
 			size_t n = strtoul(s + 1, &end, 10);
