@@ -56,7 +56,7 @@ struct agent {
 	struct rt *rt;          /* creates and runs containers */
 	struct oci_finder *oci; /* finds the OCI runtime program, such as crun */
 	struct tasks *tasks;
-	struct disk *disk; /* detects when the disk is full */
+	struct disk_monitor *disk; /* detects when the disk is full */
 	/* the modules in image/ */
 	struct img_store *images;
 	struct img_puller_options pull_options;
@@ -215,8 +215,7 @@ static void set_fallback_managers(struct agent *a)
 	sw_strv_free(a->identity.fallback_managers);
 	a->identity.fallback_managers = NULL;
 	for (char *const *m = a->options.managers; m != NULL && *m != NULL; m++)
-		a->identity.fallback_managers =
-			identity_add_manager(a->identity.fallback_managers, *m);
+		a->identity.fallback_managers = manager_list_add(a->identity.fallback_managers, *m);
 	if (a->identity.role == PB__NODE_ROLE__MANAGER) {
 		sw_autofree char *local_manager = managerd_address(&a->identity);
 
@@ -296,9 +295,9 @@ static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 	char **merged = NULL;
 
 	for (; managers != NULL && *managers != NULL; managers++)
-		merged = identity_add_manager(merged, *managers);
+		merged = manager_list_add(merged, *managers);
 	for (char *const *m = a->identity.managers; m != NULL && *m != NULL; m++)
-		merged = identity_add_manager(merged, *m);
+		merged = manager_list_add(merged, *m);
 	(void)identity_set_managers(&a->identity, merged, sw_strv_len(merged));
 	sw_strv_free(merged);
 	managerd_restart(a->managerd);
@@ -697,7 +696,7 @@ static void create_task_modules(struct agent *a)
 	a->tasks = tasks_new(&tasks_env);
 	a->event_history = event_history_new(a->tasks);
 
-	const struct disk_env disk_env = {
+	const struct disk_monitor_env disk_monitor_env = {
 		.loop = a->loop,
 		.state_dir = a->options.state_dir,
 		.hostname = a->hostname,
@@ -706,7 +705,7 @@ static void create_task_modules(struct agent *a)
 		.on_change = agent_on_disk_changed,
 		.arg = a,
 	};
-	a->disk = disk_new(&disk_env);
+	a->disk = disk_monitor_new(&disk_monitor_env);
 }
 
 /* ---- the servers ---- */

@@ -134,8 +134,7 @@ static void host_check_on_facts_read(struct sw_job *job)
 	if (*firewall_error != 0)
 		check->facts.firewall_error = sw_strdup(firewall_error);
 	for (size_t i = 0; i < check->request->n_managers; i++)
-		check->managers =
-			identity_add_manager(check->managers, check->request->managers[i]);
+		check->managers = manager_list_add(check->managers, check->request->managers[i]);
 	check->facts.managers = sw_new_n(struct host_manager_probe, check->request->n_managers + 1);
 	check->tls = rpc_tls_new(NULL, NULL, NULL, &err);
 	contact_next_manager(check);

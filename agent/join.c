@@ -569,6 +569,6 @@ void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__Jo
 	}
 	enrollment->token = sw_strdup(r->token);
 	for (size_t i = 0; i < r->n_managers; i++)
-		enrollment->managers = identity_add_manager(enrollment->managers, r->managers[i]);
+		enrollment->managers = manager_list_add(enrollment->managers, r->managers[i]);
 	contact_current_manager(enrollment);
 }

@@ -59,7 +59,7 @@ static void local_on_rejoin(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		return;
 	}
 	for (size_t i = 0; i < r->n_managers; i++)
-		managers = identity_add_manager(managers, r->managers[i]);
+		managers = manager_list_add(managers, r->managers[i]);
 	rc = env->rejoin(env->arg, managers, &err);
 	sw_strv_free(managers);
 	if (rc != 0)

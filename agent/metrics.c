@@ -73,7 +73,7 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 	if (statvfs(env->state_dir, &fs) == 0 && fs.f_blocks > 0)
 		sw_metric_write_gauge(
 			out, "swarm_disk_free_ratio",
-			"Fraction of free space on the disk that holds this node's state.",
+			"Free space on the disk that holds this node's state, from 0 to 1.",
 			(double)fs.f_bavail / (double)fs.f_blocks);
 	sw_metric_write_gauge(
 		out, "swarm_networks_pending",
@@ -121,7 +121,7 @@ static void reply_to_scrape(const struct metrics_env *env, struct http_request *
 	write_node_metrics(env, &text);
 	if (manager_reply != NULL)
 		sw_buf_add_str(&text, manager_reply->text);
-	else if (is_manager(env)) /* the manager is down: report no leader, to trigger an alert */
+	else if (is_manager(env)) /* the manager is down, so trigger the "no leader" alert */
 		sw_metric_write_gauge(&text, "swarm_raft_has_leader",
 				      "Whether this manager knows of a leader.", 0);
 	http_reply(r, 200, "text/plain; version=0.0.4; charset=utf-8", text.data, text.len);
@@ -212,7 +212,7 @@ struct metrics *metrics_new(const struct metrics_env *env)
 
 	m->env = *env;
 	sw_timer_init(&m->listen_retry_timer, env->loop, NULL, metrics_try_listen);
-	/* The port is opened before the agent tells systemd that it is ready. */
+	/* Open the port now, before the agent reports to systemd that it is ready. */
 	if (!sw_is_empty(env->address) && !sw_streq(env->address, "off"))
 		metrics_try_listen(&m->listen_retry_timer);
 	return m;

@@ -20,7 +20,7 @@ enum { MAX_CONNECTIONS = 512 };
 /* The roster is the list of managers and revoked certificates. */
 enum { MAX_ROSTER_BYTES = 4 << 20 };
 
-/* These handlers share images with other nodes. Their argument is the struct peers. */
+/* These handlers share images with other nodes. Their `arg` is a `struct peers`. */
 static const struct rpc_method peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_image_call},
@@ -30,7 +30,7 @@ static const struct rpc_method peer_methods[] = {
 	{0},
 };
 
-/* The handlers' argument is the struct call_env. */
+/* The handlers' `arg` is a `struct call_env`. */
 static const struct rpc_method task_methods[] = {
 	/* Managers make these calls on their own behalf. */
 	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
@@ -52,7 +52,7 @@ static const struct rpc_method task_methods[] = {
 	{0},
 };
 
-/* The handlers' argument is the struct images_env. */
+/* The handlers' `arg` is a `struct images_env`. */
 static const struct rpc_method image_methods[] = {
 	{"/swarm.v1.Peer/Resolve", &pb__resolve_request__descriptor, &pb__resolve_reply__descriptor,
 	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, resolve_on_call},
@@ -192,8 +192,8 @@ void server_start(struct server *s)
 }
 
 /*
- * The port stays open, because when a connection is refused, the managers assume that the agent is
- * merely restarting (manager/leader/liveness.h). If the port were closed, they would keep placing
+ * The port stays open after the node leaves its cluster. If it were closed, the managers would
+ * assume that the agent was merely restarting (manager/leader/liveness.h), and would keep placing
  * tasks on this node for another minute.
  */
 void server_forget_cluster(struct server *s)

@@ -72,7 +72,7 @@ bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...)
 	return space != NULL;
 }
 
-void sw_buf_drop(struct sw_buf *b, size_t n)
+void sw_buf_drop_front(struct sw_buf *b, size_t n)
 {
 	if (n >= b->len) {
 		sw_buf_reset(b);

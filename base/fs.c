@@ -66,7 +66,7 @@ int sw_read_file(const char *path, size_t max, char **ret, size_t *ret_n, struct
 int sw_open_regular_file(int root_fd, const char *path, enum sw_follow_links follow)
 {
 	const struct open_how how = {
-		.flags = O_PATH | O_CLOEXEC | (follow == SW_FOLLOW_EXCEPT_LAST ? O_NOFOLLOW : 0),
+		.flags = O_PATH | O_CLOEXEC | (follow == SW_FOLLOW_ALL_BUT_LAST ? O_NOFOLLOW : 0),
 		.resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS |
 			   (follow == SW_FOLLOW_NONE ? RESOLVE_NO_SYMLINKS : 0)};
 	sw_autoclose int path_fd = sw_openat2(root_fd, path, &how);
@@ -283,7 +283,7 @@ static int remove_tree(const char *path)
 	if (top_fd < 0)
 		return top_fd;
 	r = (struct removal){.top_fd = top_fd};
-	do { /* repeats as long as folders were moved to the top */
+	do { /* another pass is needed if this one moves any folders to the top */
 		int fd = openat(top_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
 		n_moved_before = r.n_moved;

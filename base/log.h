@@ -4,9 +4,9 @@
  *
  *	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *
- * The output is plain text on a terminal and JSON lines otherwise. A function should either log an
- * error or return it, but never both. Modules that do no I/O (see docs/style.md) must not log.
- * Secrets must never be logged.
+ * On a terminal, the lines are plain text. Anywhere else, each line is a JSON object. A function
+ * should either log an error or return it, but never both. Modules that do no I/O (see
+ * docs/style.md) must not log. Secrets must never be logged.
  */
 #pragma once
 

@@ -15,8 +15,8 @@
 
 extern char **environ;
 
-enum { N_STDIO = 3 };         /* standard input, output and error */
-enum { FIRST_SPARE_FD = 10 }; /* higher than any descriptor number that a child receives */
+enum { N_STDIO = 3 };        /* standard input, output and error */
+enum { FIRST_HIGH_FD = 10 }; /* higher than any descriptor number that a child receives */
 
 /* ---- starting ---- */
 
@@ -49,7 +49,7 @@ static int call_posix_spawn(char *const *argv, const int *fds, int n, short flag
 static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short flags, pid_t *ret,
 			  struct sw_error *err)
 {
-	int spare_fds[SW_SPAWN_MAX_FDS] = {-1, -1, -1, -1, -1}, rc = 0;
+	int high_fds[SW_SPAWN_MAX_FDS] = {-1, -1, -1, -1, -1}, rc = 0;
 
 	SW_ASSERT(n <= SW_SPAWN_MAX_FDS);
 	/*
@@ -58,12 +58,12 @@ static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short fla
 	 */
 	for (size_t i = 0; i < n && rc == 0; i++)
 		if (fds[i] >= 0 &&
-		    (spare_fds[i] = fcntl(fds[i], F_DUPFD_CLOEXEC, FIRST_SPARE_FD)) < 0)
+		    (high_fds[i] = fcntl(fds[i], F_DUPFD_CLOEXEC, FIRST_HIGH_FD)) < 0)
 			rc = errno;
 	if (rc == 0)
-		rc = call_posix_spawn(argv, spare_fds, n > N_STDIO ? (int)n : N_STDIO, flags, ret);
+		rc = call_posix_spawn(argv, high_fds, n > N_STDIO ? (int)n : N_STDIO, flags, ret);
 	for (size_t i = 0; i < n; i++)
-		sw_close_fd(&spare_fds[i]);
+		sw_close_fd(&high_fds[i]);
 	return rc != 0 ? sw_fail_sys(err, rc, "run %s", argv[0]) : 0;
 }
 

@@ -1,6 +1,6 @@
 /**
- * A relay reads and writes a file (a pipe, terminal or socket) on an event loop, with bounded
- * buffers and flow control in both directions.
+ * A relay reads from and writes to a pipe, terminal or socket (called its file below). It runs on
+ * an event loop, and has bounded buffers and flow control in both directions.
  *
  * A relay is embedded in its owner, which must not be freed before on_closed is called.
  */
@@ -54,7 +54,7 @@ struct relay {
 int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool reads_input,
 	       const struct relay_ops *ops, struct sw_error *err) SW_MUST_CHECK;
 bool relay_is_open(const struct relay *r);
-/** Whether nothing more will be read: the file has reached EOF, is closed, or is write-only. */
+/** Returns true if the relay has reached EOF, is closed, or only writes. */
 bool relay_reading_has_ended(const struct relay *r);
 /** Whether the write queue is empty. */
 bool relay_is_drained(const struct relay *r);
@@ -66,8 +66,8 @@ void relay_resume(struct relay *r);
  */
 bool relay_write(struct relay *r, const void *p, size_t n);
 /**
- * Shuts down the writing side once everything queued has been written. A file that is not a socket
- * is closed entirely.
+ * Shuts down the writing side once everything queued has been written. If the file is not a socket,
+ * it is closed instead.
  */
 void relay_end_writing(struct relay *r);
 /**

@@ -328,7 +328,7 @@ static int eval_operand(struct eval *e, const json_t *dot, json_t **ret)
 /* Whether `name` is a lookup function: one that the caller supplies in template_options. */
 static bool is_lookup_function(const struct eval *e, const char *name)
 {
-	const char *const *lookup = e->options != NULL ? e->options->lookup_names : NULL;
+	const char *const *lookup = e->options != NULL ? e->options->extra_function_names : NULL;
 
 	while (lookup != NULL && *lookup != NULL && !sw_streq(*lookup, name))
 		lookup++;

@@ -13,8 +13,8 @@
 #include <jansson.h>
 
 /**
- * Renders a template for display. A null prints as "<no value>", and a missing field is an error. A
- * missing key in a map (such as labels) counts as null.
+ * Renders a template for display. A null value is printed as "<no value>". A missing field is an
+ * error, but a missing key in a map (such as labels) counts as null.
  */
 int template_render(const char *text, const json_t *data, struct sw_buf *out,
 		    struct sw_error *err) SW_MUST_CHECK;
@@ -22,19 +22,19 @@ int template_render(const char *text, const json_t *data, struct sw_buf *out,
 /** Options for template_expand. */
 struct template_options {
 	/**
-	 * If set, the template is only checked for errors, which can be done before its values are
-	 * known. Every branch is checked, whether or not it would be taken. A null in the data
-	 * stands for an unknown value, which is assumed to have every field. `lookup` is not
-	 * called.
+	 * If set, the template is only checked for errors, so the data need not be known yet. Every
+	 * branch is checked, whether or not it would be taken. A null in the data stands for an
+	 * unknown value, which is assumed to have every field. `lookup` is not called.
 	 */
 	bool check_only;
 	/**
-	 * A NULL-terminated list of extra function names. Each function maps a string to a string.
+	 * The names of extra functions that the template may call, as a NULL-terminated list. Each
+	 * function takes a string key and returns a string.
 	 */
-	const char *const *lookup_names;
+	const char *const *extra_function_names;
 	/**
-	 * Called when the template uses one of the functions in `lookup_names`. It must apply
-	 * `function` to `key`, and set *ret to a new JSON string.
+	 * Implements the extra functions. `function` is the name of the one that the template
+	 * called, and `key` is its argument. The callback must set *ret to a new JSON string.
 	 */
 	int (*lookup)(void *arg, const char *function, const char *key, json_t **ret,
 		      struct sw_error *err);

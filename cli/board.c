@@ -53,7 +53,7 @@ static void line_put(struct line *l, const char *s)
 	}
 }
 
-void board_add_printable(struct sw_buf *b, const char *text)
+void append_sanitized_text(struct sw_buf *b, const char *text)
 {
 	line_put(&(struct line){.out = b}, text);
 }

@@ -26,7 +26,7 @@ struct board_row {
 };
 
 /** Appends the text, replacing control characters and invalid UTF-8 with "?". */
-void board_add_printable(struct sw_buf *b, const char *text);
+void append_sanitized_text(struct sw_buf *b, const char *text);
 /** Appends all rows in full, without a header. Used when the output is not a terminal. */
 void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n);
 /**

@@ -48,7 +48,7 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
 int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 	      struct sw_error *err) SW_MUST_CHECK;
 
-/** Callbacks that follow the progress of a build. */
+/** Callbacks for monitoring the progress of a build. */
 struct build_observer {
 	/** Called for each event in a build step, such as its start or a line of output. */
 	void (*on_step)(const Pb__BuildStepEvent *s, void *arg);

@@ -1,4 +1,4 @@
-/* ca: shows the root certificate, or rotates the certificate authority without downtime. */
+/* The `ca` command shows the root certificate, or rotates the certificate authority. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -125,21 +125,21 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 }
 
 /*
- * Renews the certificate in the current context, since a rotation invalidates every operator's
- * certificate. We can still ask for a new one, because open connections stay usable for a short
- * time after the rotation.
+ * Renews the certificate in the user's context file, because a rotation invalidates every
+ * operator's certificate. We can still ask for a new one, since open connections stay usable for a
+ * short time after the rotation.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {
 	struct context old_context = {0}, new_context = {0};
-	struct pki_cert_info subject = {0};
+	struct pki_cert_info cert_info = {0};
 	int rc = context_load(cli->client_options.context, &old_context, err);
 
 	if (rc == 0)
-		rc = pki_cert_info_from_pem(old_context.cert, &subject, err);
+		rc = pki_cert_info_from_pem(old_context.cert, &cert_info, err);
 	if (rc == 0)
-		rc = operator_issue_certificate(c, subject.cn, false /* read_only */, &new_context,
-						err);
+		rc = operator_issue_certificate(c, cert_info.cn, false /* read_only */,
+						&new_context, err);
 	if (rc == 0) {
 		char *text = context_serialize(&new_context);
 

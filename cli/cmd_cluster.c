@@ -1,6 +1,6 @@
 /*
- * The commands init, join, rejoin, join-token, leave, info, version, manual, completion and
- * explain.
+ * Implements the commands init, join, rejoin, join-token, leave, info, version, manual, completion
+ * and explain.
  */
 #include "cli/cmd.h"
 

@@ -24,8 +24,8 @@ struct exec {
 	struct relay input;        /* reads standard input */
 	bool input_is_open, use_tty;
 	uv_signal_t resize_signal;
-	struct sw_error status; /* how the call ended */
-	bool exited;            /* the command has ended, and the next two members are set */
+	struct sw_error status; /* the final status of the call */
+	bool exited;            /* if true, exit_code and error_text are valid */
 	int exit_code;
 	char error_text[400]; /* an error message from the node, or "" */
 };
@@ -137,7 +137,7 @@ static bool send_start(struct exec *e, Pb__TaskLocation *location)
 		(char *)(cli_option_value(cli, "workdir") != NULL ? cli_option_value(cli, "workdir")
 								  : "");
 	start.tty = e->use_tty;
-	start.input = cli_flag_is_on(cli, "interactive");
+	start.input = cli_flag_is_on(cli, "interactive"); /* whether we will send input */
 	start.detach = cli_flag_is_on(cli, "detach");
 	if (e->use_tty && terminal_get_size(STDIN_FILENO, &size.rows, &size.columns))
 		start.size = &size;

@@ -18,7 +18,7 @@ static void print_line(const char *prefix, const char *text)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_LINE_BYTES);
 
-	board_add_printable(&b, text);
+	append_sanitized_text(&b, text);
 	printf("%s%s\n", prefix, sw_buf_str(&b));
 }
 

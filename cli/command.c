@@ -15,7 +15,10 @@
 
 enum { MAX_HELP_BYTES = 1 << 20 };
 
-/* A context holds the addresses and credentials for a remote cluster. "" means this host. */
+/*
+ * Returns the name of the selected context, or "" for this host. A context holds the addresses and
+ * credentials for a remote cluster.
+ */
 const char *cli_selected_context(struct cli *cli)
 {
 	const char *name = cli_option_value(cli, "context") ?: getenv("SWARM_CONTEXT");
@@ -151,7 +154,7 @@ static int report_usage_error(const struct sw_error *err, const struct command *
 static int show_help_or_reject_command(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
-	const char *advice = synonyms_command_advice(argc, argv);
+	const char *advice = synonyms_advice_for_unsupported_command(argc, argv);
 	struct sw_error err;
 	int n_words;
 
@@ -210,7 +213,7 @@ int cli_main(int argc, char **argv)
 		return report_usage_error(&err, NULL);
 	}
 	/* Translate Docker's command names, such as "swarm init", to ours. */
-	args = synonyms_apply(argc - n_leading_args, argv + n_leading_args);
+	args = synonyms_translate_command(argc - n_leading_args, argv + n_leading_args);
 	argc = (int)sw_strv_len(args);
 	command = cli_find_command(argc, args, &n_words);
 	if (command == NULL) {

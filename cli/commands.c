@@ -1,4 +1,4 @@
-/* The table of commands: parsing, help and completion all come from here. */
+/* Defines the table of commands, which drives parsing, help and completion. */
 #include "cli/cmd.h"
 #include "cli/service_flags.h"
 
@@ -65,7 +65,7 @@
 	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver (only golang is supported)"})
 
 #define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC)
-/* For objects that have no ID, and so no use for --no-trunc. */
+/* For objects that have no ID. They do not need --no-trunc. */
 #define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY)
 #define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC, NO_RESOLVE)
 
@@ -151,7 +151,7 @@ static const struct cli_option node_add_options[] = {
 	 "Address or interface that other nodes use to reach the new node"},
 	SKIP_CHECK,
 	{"apt-source", 0, "FILE",
-	 "The swarm.sources file to install from (default: the one on this machine)"},
+	 "The apt source file to use (default: this machine's swarm.sources)"},
 	{"ssh", 0, "COMMAND", "Command to use instead of ssh, such as \"ssh -p 2222\""},
 	{0},
 };
@@ -175,9 +175,9 @@ static const struct cli_option node_update_options[] = {
  * such a table into a cli_option. In `service update`, each list option becomes a pair of options:
  * for example, --env becomes --env-add and --env-rm.
  */
-#define VALUE_OPTION(name, placeholder, setter, help)          {name, 0, placeholder, help},
-#define LETTER_OPTION(name, letter, placeholder, setter, help) {name, letter, placeholder, help},
-#define SWITCH_OPTION(name, letter, setter, help)              {name, letter, NULL, help},
+#define VALUE_OPTION(name, placeholder, setter, help)         {name, 0, placeholder, help},
+#define SHORT_OPTION(name, letter, placeholder, setter, help) {name, letter, placeholder, help},
+#define SWITCH_OPTION(name, letter, setter, help)             {name, letter, NULL, help},
 #define LIST_OPTION(name, letter, update_name, placeholder, rm_placeholder, setter, help) \
 	{name, letter, placeholder, "Add " help " (can be repeated)"},
 #define ADD_RM_OPTIONS(name, letter, update_name, placeholder, rm_placeholder, setter, help) \
@@ -188,7 +188,7 @@ static const struct cli_option run_options[] = {
 	{"name", 0, "NAME", "Task name (default: generated)"},
 	// clang-format off
 	TASK_VALUE_OPTIONS(VALUE_OPTION)
-	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
+	SERVICE_SHORT_OPTIONS(SHORT_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
 	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
 	SERVICE_LIST_OPTIONS(LIST_OPTION)
@@ -207,7 +207,7 @@ static const struct cli_option service_create_options[] = {
 	 "Service mode: replicated (default), global, replicated-job or global-job"},
 	// clang-format off
 	SERVICE_VALUE_OPTIONS(VALUE_OPTION)
-	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
+	SERVICE_SHORT_OPTIONS(SHORT_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
 	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
 	SERVICE_LIST_OPTIONS(LIST_OPTION)
@@ -228,7 +228,7 @@ static const struct cli_option service_update_options[] = {
 	{"rollback", 0, NULL, "Roll back to the previous version"},
 	// clang-format off
 	SERVICE_VALUE_OPTIONS(VALUE_OPTION)
-	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
+	SERVICE_SHORT_OPTIONS(SHORT_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
 	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
 	SERVICE_LIST_OPTIONS(ADD_RM_OPTIONS)

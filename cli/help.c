@@ -57,7 +57,7 @@ static size_t max_option_width(const struct cli_option *o, size_t width)
 	return width;
 }
 
-/* Searches the array `o` for the option that follows `name` alphabetically; NULL if none does. */
+/* Returns the option in the array `o` that follows `name` alphabetically, or NULL. */
 static const struct cli_option *option_after(const struct cli_option *o, const char *name)
 {
 	const struct cli_option *next = NULL;

@@ -85,7 +85,8 @@ static bool is_true_or_false(const char *s)
 static int fail_unknown_option(const struct command *c, char *owned_option, struct sw_error *err)
 {
 	sw_autofree char *option = owned_option;
-	const char *advice = synonyms_option_advice(c != NULL ? c->name : "", option);
+	const char *advice =
+		synonyms_advice_for_unsupported_option(c != NULL ? c->name : "", option);
 
 	return advice != NULL ? sw_fail(err, SW_EINVAL, "%s is not supported: %s", option, advice)
 			      : sw_fail(err, SW_EINVAL, "unknown option: %s", option);

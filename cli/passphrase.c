@@ -17,7 +17,7 @@ void passphrase_free(char *passphrase)
 	free(passphrase);
 }
 
-static int prompt_passphrase(bool confirm, char **ret, struct sw_error *err)
+static int prompt_for_passphrase(bool confirm, char **ret, struct sw_error *err)
 {
 	char *confirmation = NULL;
 	int rc = terminal_prompt("Enter passphrase", true /* is_secret */, ret, err);
@@ -51,7 +51,7 @@ int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *
 	if (path == NULL && !isatty(STDIN_FILENO))
 		return sw_fail(err, SW_EINVAL, "no terminal to prompt on: use --passphrase-file");
 	rc = path != NULL ? read_first_line(path, &passphrase, err)
-			  : prompt_passphrase(confirm, &passphrase, err);
+			  : prompt_for_passphrase(confirm, &passphrase, err);
 	if (rc != 0)
 		passphrase_free(passphrase);
 	else

@@ -1,4 +1,4 @@
-/** Obtains the passphrase of a backup from the user. */
+/** Asks the user for a backup's passphrase, or reads it from a file. */
 #pragma once
 
 #include "cli/command.h"

@@ -91,7 +91,7 @@ static const struct {
 	 "pass the name as an argument: swarmctl volume create NAME"},
 };
 
-char **synonyms_apply(int argc, char **argv)
+char **synonyms_translate_command(int argc, char **argv)
 {
 	char **words = NULL;
 	int n_consumed = 0;
@@ -115,7 +115,7 @@ char **synonyms_apply(int argc, char **argv)
 	return words;
 }
 
-const char *synonyms_command_advice(int argc, char **argv)
+const char *synonyms_advice_for_unsupported_command(int argc, char **argv)
 {
 	for (size_t i = 0; i < SW_COUNT(unsupported_commands); i++)
 		if (cli_match_words(unsupported_commands[i].command, argc, argv) > 0)
@@ -123,7 +123,7 @@ const char *synonyms_command_advice(int argc, char **argv)
 	return NULL;
 }
 
-const char *synonyms_option_advice(const char *command, const char *option)
+const char *synonyms_advice_for_unsupported_option(const char *command, const char *option)
 {
 	for (size_t i = 0; i < SW_COUNT(unsupported_options); i++)
 		if (sw_streq(unsupported_options[i].command, command) &&

@@ -1,4 +1,4 @@
-/** Waits for services to converge, nodes to drain and objects to be removed, showing progress. */
+/** Shows progress while waiting for services to converge, nodes to drain or objects to go away. */
 #pragma once
 
 #include "cli/cmd.h"
@@ -7,7 +7,7 @@
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Waits until each service runs according to its spec or, if it is a job, has completed. Pass
+ * Waits until each service is running according to its spec, and each job has completed. Pass
  * either `stack_id` or `service_id`, and 0 for the other. Set `rollback_requested` if the user
  * asked for a rollback, so that a completed rollback counts as success.
  *

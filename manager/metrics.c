@@ -1,5 +1,5 @@
 /*
- * Provides this manager's metrics and health to the agent on its host, which exposes them over HTTP
+ * Reports this manager's metrics and health to the local agent. The agent exposes them over HTTP
  * (agent/metrics.h).
  */
 #include "manager/internal.h"

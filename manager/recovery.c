@@ -228,9 +228,10 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 	if (rc == 0)
 		rc = store_restore(r.store, state, n, err);
 	if (rc == 0)
-		rc = consensus_create_group(raft_dir, m->raft_id, m->options.advertise_address,
-					    store_applied_index(r.store), m->bootstrap->term, &fsm,
-					    recovery_on_new_raft_group, err);
+		rc = consensus_bootstrap_from_state(
+			raft_dir, m->raft_id, m->options.advertise_address,
+			store_applied_index(r.store), m->bootstrap->term, &fsm,
+			recovery_on_new_raft_group, err);
 	if (state != NULL)
 		explicit_bzero(state, n);
 	free(state);

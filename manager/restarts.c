@@ -27,7 +27,7 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 		req.n_others += is_other_manager;
 		req.n_caught_up += is_other_manager && members[i].reachable && members[i].caught_up;
 	}
-	reason_to_wait = restart_turns_request_turn(&m->restart_turns, &req, sw_mono_ms());
+	reason_to_wait = restart_turns_request(&m->restart_turns, &req, sw_mono_ms());
 	reply.granted = reason_to_wait == NULL;
 	if (reason_to_wait != NULL)
 		reply.reason = (char *)reason_to_wait;

@@ -472,7 +472,7 @@ static bool has_new_stale_flows(const struct gate *g)
 void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t round_robin_offset)
 {
 	bool peers_changed = refresh_peers(g, v, self_id),
-	     refresh_all = peers_changed || v->all_changed;
+	     refresh_all = peers_changed || v->all_services_changed;
 	struct omap service_ids = {0};
 	struct omap_iter it = omap_begin(refresh_all ? &v->services : &v->changed_services);
 	enum change_level max_change = peers_changed ? LAYOUT_CHANGED : UNCHANGED;
@@ -491,7 +491,7 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rou
 	}
 	omap_fini(&service_ids);
 	omap_fini(&v->changed_services);
-	v->all_changed = false;
+	v->all_services_changed = false;
 	if (max_change == UNCHANGED && !has_new_stale_flows(g))
 		return;
 	g->generation++;

@@ -191,9 +191,9 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset)
 			 lb_services_it = omap_begin(&lb->services);
 	bool changed = false;
 
-	while (!v->all_changed && omap_next(&it) != NULL)
+	while (!v->all_services_changed && omap_next(&it) != NULL)
 		lb_refresh_service(lb, v, it.key.first, round_robin_offset);
-	if (v->all_changed) {
+	if (v->all_services_changed) {
 		while (omap_next(&lb_services_it) != NULL)
 			lb_refresh_service(lb, v, lb_services_it.key.first, round_robin_offset);
 		it = omap_begin(&v->services);
@@ -201,7 +201,7 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset)
 			lb_refresh_service(lb, v, it.key.first, round_robin_offset);
 	}
 	omap_fini(&v->changed_services);
-	v->all_changed = false;
+	v->all_services_changed = false;
 	lb_services_it = omap_begin(&lb->services);
 	for (const struct service *s; (s = omap_next(&lb_services_it)) != NULL && !changed;)
 		changed = s->last_change_generation > lb->generation;

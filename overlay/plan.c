@@ -1,7 +1,7 @@
 /*
- * Compares the desired and the actual state of networks and sandboxes (containers' namespaces), and
- * plans the steps that remove the differences. The gate (plan_gate.c) is the namespace that routes
- * published ports and outbound traffic (egress).
+ * Compares the desired state of networks and sandboxes with their actual state, and plans the steps
+ * needed to make the two match. A sandbox is a container's network namespace. The gate is the
+ * namespace that routes published ports and outbound traffic (egress); see plan_gate.c.
  *
  * A veth pair connects a sandbox (the inner namespace) to a bridge in the outer namespace. Steps
  * that do not involve a sandbox use PLAN_OUTER_NETNS.
@@ -38,7 +38,7 @@ bool plan_invalidates_state(const struct plan *p)
 	return false;
 }
 
-/* In an error message, the result is followed by the name of the interface. */
+/* Error messages put the interface's name after the returned text. */
 const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {

@@ -289,7 +289,7 @@ static void clear_contents(struct view *v)
 	omap_fini(&v->services_by_name);
 	omap_fini(&v->services_by_vip);
 	omap_fini(&v->endpoints_by_service);
-	v->all_changed = true;
+	v->all_services_changed = true;
 }
 
 void view_free(struct view *v)

@@ -1,7 +1,8 @@
 /**
- * This node's view of one network: its settings and all endpoints, merged from snapshots and
- * deltas, with an index of names. An endpoint is a task's address in the network, and a peer is a
- * node that uses the network. This module does no I/O.
+ * Holds this node's view of one network: the network's settings and all of its endpoints. The view
+ * is built from the snapshots and deltas that the managers send, and is indexed by name. An
+ * endpoint is a task's address in the network, and a peer is a node that uses the network. This
+ * module does no I/O.
  */
 #pragma once
 
@@ -23,21 +24,21 @@ struct view {
 	struct omap services_by_name;     /* (name hash, service ID) → Pb__ServiceView */
 	struct omap services_by_vip;      /* (virtual address, service ID) → Pb__ServiceView */
 	struct omap peers;                /* node ID → Pb__NodePeer, owned */
-	/* address → the version that added it, until that version is applied to the kernel */
+	/* address → the version that added it; removed when the kernel has that version */
 	struct omap pending_addresses;
 	/*
 	 * IDs of the services whose settings or endpoints have changed. The code that updates the
 	 * load-balancing rules clears this set.
 	 */
 	struct omap changed_services;
-	bool all_changed; /* a snapshot arrived, so every service counts as changed */
+	bool all_services_changed; /* set when a snapshot arrives */
 };
 
 struct view *view_new(uint64_t network_id);
 void view_free(struct view *v);
 /**
  * Removes the task's endpoint without waiting for the managers to report its removal. Returns true
- * if it existed.
+ * if the endpoint existed.
  */
 bool view_remove_endpoint(struct view *v, uint64_t task_id);
 /** Merges a snapshot or a delta. Ignores an outdated delta and returns false. */
@@ -45,8 +46,8 @@ bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
 /**
- * An address is reachable once the version that added it to the view has been applied to the
- * kernel.
+ * Each address is added by some version of the view. The address becomes reachable when that
+ * version is applied to the kernel.
  */
 bool view_address_is_reachable(const struct view *v, uint32_t address);
 

@@ -185,7 +185,7 @@ static int fail_not_found(const char *kind, const char *key, struct sw_error *er
  * In Docker, a template refers to a secret or config by its target, which is its path in the
  * container. We also accept its name, but a match on the target takes precedence.
  */
-static int lookup_secret_or_config(const struct expand_sources *sources, bool is_secret,
+static int lookup_secret_or_config(const struct template_sources *sources, bool is_secret,
 				   const char *key, json_t **ret, struct sw_error *err)
 {
 	Pb__FileRef *const *refs =
@@ -214,7 +214,7 @@ static int lookup_secret_or_config(const struct expand_sources *sources, bool is
 static int call_lookup_function(void *arg, const char *function, const char *key, json_t **ret,
 				struct sw_error *err)
 {
-	const struct expand_sources *sources = arg;
+	const struct template_sources *sources = arg;
 	size_t key_len = strlen(key);
 
 	if (!sw_streq(function, "env"))
@@ -246,10 +246,10 @@ static int render_content(const ProtobufCBinaryData *content,
 	return rc;
 }
 
-int expand_content(const ProtobufCBinaryData *content, const struct expand_sources *sources,
+int expand_content(const ProtobufCBinaryData *content, const struct template_sources *sources,
 		   const json_t *data, char **ret, size_t *ret_len, struct sw_error *err)
 {
-	const struct template_options options = {.lookup_names = lookup_function_names,
+	const struct template_options options = {.extra_function_names = lookup_function_names,
 						 .lookup = call_lookup_function,
 						 .arg = (void *)sources};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT_BYTES);
@@ -267,7 +267,7 @@ int expand_content(const ProtobufCBinaryData *content, const struct expand_sourc
 int check_content_templates(const ProtobufCBinaryData *content, struct sw_error *err)
 {
 	const struct template_options options = {.check_only = true,
-						 .lookup_names = lookup_function_names};
+						 .extra_function_names = lookup_function_names};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT_BYTES);
 	json_t *empty_data = template_data_new(NULL);
 	int rc = render_content(content, &options, empty_data, &out, err);

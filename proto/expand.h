@@ -45,8 +45,8 @@ int expand_container_templates(Pb__ContainerSpec *c, const json_t *data,
 int check_container_templates(const Pb__ContainerSpec *c, struct sw_error *err) SW_MUST_CHECK;
 
 /** The data that the template functions "env", "secret" and "config" read. */
-struct expand_sources {
-	const Pb__ContainerSpec *container; /* with its own placeholders filled in */
+struct template_sources {
+	const Pb__ContainerSpec *container; /* its placeholders are already filled in */
 	/**
 	 * Returns the content of one of the container's secrets or configs, or NULL if it has not
 	 * arrived from the manager yet.
@@ -57,8 +57,8 @@ struct expand_sources {
 };
 
 /** Expands the content of a secret or config. The caller wipes and frees *ret. */
-int expand_content(const ProtobufCBinaryData *content, const struct expand_sources *sources,
+int expand_content(const ProtobufCBinaryData *content, const struct template_sources *sources,
 		   const json_t *data, char **ret, size_t *ret_len,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Like check_container_templates, for the content of a secret or config. */
+/** Like check_container_templates, but checks the content of a secret or config. */
 int check_content_templates(const ProtobufCBinaryData *content, struct sw_error *err) SW_MUST_CHECK;

@@ -1,7 +1,7 @@
 /**
- * Generic resources are user-defined resources, such as GPUs, that a node offers and tasks can
- * reserve. For each kind of resource, a node gives either a number (fpga=2) or a list of names
- * (gpu=UUID1,gpu=UUID2). A task that reserves named resources receives their names.
+ * Generic resources are user-defined resources, such as GPUs. Nodes offer them, and tasks can
+ * reserve them. For each kind of resource, a node declares either a count (fpga=2) or a list of
+ * names (gpu=UUID1,gpu=UUID2). A task that reserves named resources receives their names.
  */
 #pragma once
 

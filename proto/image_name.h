@@ -4,13 +4,13 @@
 #include <stdbool.h>
 
 /**
- * Returns the host of the image's registry: the part before the first slash if that looks like a
- * host, or else "docker.io". Registry credentials are keyed by this host. The caller frees the
- * result.
+ * Returns the host of the image's registry. This is the part of the name before the first slash. If
+ * that part does not look like a host, the result is "docker.io". Registry credentials are keyed by
+ * this host. The caller frees the result.
  */
 char *image_registry_host(const char *image);
 /**
- * Expands "app" to "docker.io/library/app:latest", the form in which nodes name their images. A
+ * Expands "app" to "docker.io/library/app:latest", the form in which nodes name their images. Any
  * digest is dropped. The caller frees the result.
  */
 char *image_full_name(const char *image);
@@ -27,8 +27,8 @@ char *image_pin(const char *image, const char *digest);
 /** Whether the name includes a digest. */
 bool image_is_pinned(const char *image);
 /**
- * The name as shown in lists: the digest is dropped if the name also has a tag. The caller frees
- * the result.
+ * Returns the name as it is shown in lists. The digest is dropped if the name also has a tag. The
+ * caller frees the result.
  */
 char *image_display_name(const char *image);
 /** Whether `a` and `b` refer to the same repository and tag, ignoring digests. */

@@ -1,6 +1,6 @@
 /*
- * Three-way merge of messages. A client is shown a version (`shown`) of a stored message
- * (`stored`), and sends back an edited copy (`sent`). The merge applies the edits to `stored`.
+ * Three-way merge of messages. `stored` is the whole message, `shown` is the part that a client
+ * saw, and `sent` is the client's edited copy of `shown`. The merge applies the edits to `stored`.
  */
 #include "proto/msg_merge.h"
 

@@ -7,7 +7,7 @@
 
 enum {
 	MANAGER_PORT = 2377,
-	FALLBACK_MANAGER_PORT = 2387, /* used if another program has MANAGER_PORT */
+	FALLBACK_MANAGER_PORT = 2387, /* used if another program is listening on MANAGER_PORT */
 };
 
 /**

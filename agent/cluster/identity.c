@@ -214,7 +214,7 @@ int identity_write_addresses(const struct identity *identity, const char *dir, s
 	return rc;
 }
 
-char **identity_add_manager(char **managers, const char *address)
+char **manager_list_add(char **managers, const char *address)
 {
 	sw_autofree char *with_port = strchr(address, ':') != NULL
 					      ? sw_strdup(address)

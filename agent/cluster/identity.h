@@ -66,7 +66,7 @@ int identity_write_addresses(const struct identity *identity, const char *dir,
  * Adds `address` ("host[:port]") to a list of managers, and returns the list. An address without a
  * port gets the default port.
  */
-char **identity_add_manager(char **managers, const char *address);
+char **manager_list_add(char **managers, const char *address);
 /** Replaces the list of managers, in memory only. Returns false if nothing changed. */
 bool identity_set_managers(struct identity *identity, char *const *managers, size_t n);
 /** Clears `identity`, and deletes `dir` with everything in it. */

@@ -18,9 +18,9 @@
 #include "proto/msg.h"
 
 /*
- * Assignments are the tasks that the managers give to this node. Large assignments arrive in parts,
- * and this is the limit on their total size. The limit is high because assignments include all of
- * the tasks' secrets and configs.
+ * An Assignments message lists the tasks that the managers give to this node. A large message
+ * arrives in parts; this limit applies to their total size. The limit is high because the message
+ * includes the secrets and configs of all the tasks.
  */
 #define ASSIGNMENTS_MAX_BYTES ((size_t)1 << 30)
 
@@ -52,10 +52,10 @@ struct session {
 	uint64_t detached_at_ms; /* when the node last detached, or 0 if it never has */
 	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
 	/*
-	 * The version of the newest cluster state that managers have sent to this node. It is not
+	 * The version of the newest cluster state that this node has received. This field is not
 	 * restored from disk, because the previous agent process may have seen a newer version than
-	 * the one it saved. Instead, this field starts at 0 (unknown), which makes the manager ask
-	 * the leader for the current version.
+	 * the one it saved. Instead, it starts at 0 (unknown), which makes the manager ask the
+	 * leader for the current version.
 	 */
 	uint64_t seen_version;
 	struct sw_buf assignment_parts; /* the parts received so far */
@@ -104,7 +104,7 @@ static void add_queued_acks(struct session *s, Pb__AgentMessage *m)
 	}
 }
 
-static void dequeue_sent(struct session *s, Pb__AgentMessage *m)
+static void dequeue_sent_updates(struct session *s, Pb__AgentMessage *m)
 {
 	for (size_t i = 0; i < m->n_statuses; i++) {
 		omap_remove(&s->statuses, omap_id_key(m->statuses[i]->task_id));
@@ -124,7 +124,7 @@ static bool send_updates(struct session *s, bool is_heartbeat)
 	m.heartbeat = is_heartbeat;
 	ok = rpc_stream_send(s->stream, &m.base);
 	if (ok)
-		dequeue_sent(s, &m);
+		dequeue_sent_updates(s, &m);
 	free(m.statuses);
 	for (size_t i = 0; i < m.n_acks; i++)
 		msg_free(&m.acks[i]->base);
@@ -191,7 +191,7 @@ void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t v
 
 /* ---- messages from the manager ---- */
 
-static void write_managers_in_thread(struct sw_job *j)
+static void write_manager_addresses(struct sw_job *j)
 {
 	struct session *s = container_of(j, struct session, save_job);
 
@@ -210,7 +210,7 @@ static void save_managers(struct session *s)
 	s->save_err = (struct sw_error){0};
 	for (char **m = s->env.identity->managers; m != NULL && *m != NULL; m++)
 		s->managers_being_saved = sw_strv_add(s->managers_being_saved, *m);
-	sw_job_start(&s->save_job, s->env.loop, NULL, write_managers_in_thread,
+	sw_job_start(&s->save_job, s->env.loop, NULL, write_manager_addresses,
 		     session_on_managers_saved);
 }
 

@@ -30,8 +30,8 @@ static Pb__ContainerState container_state_of(const struct task *t)
 				  : PB__CONTAINER_STATE__CONTAINER_EXITED;
 	if (t->started_wall_ms == 0 && t->status.restarts == 0)
 		return PB__CONTAINER_STATE__CONTAINER_CREATED;
-	return task_is_kept_stopped(t) ? PB__CONTAINER_STATE__CONTAINER_EXITED
-				       : PB__CONTAINER_STATE__CONTAINER_RESTARTING;
+	return task_must_stay_stopped(t) ? PB__CONTAINER_STATE__CONTAINER_EXITED
+					 : PB__CONTAINER_STATE__CONTAINER_RESTARTING;
 }
 
 static void describe_container(struct task *t, Pb__Container *c)
@@ -86,7 +86,7 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 
 	if (t != NULL && (t->step == STEP_CREATED || t->step == STEP_STARTING))
 		return t->container;
-	if (t != NULL && task_is_kept_stopped(t) && t->step == STEP_AWAITING_RESTART) {
+	if (t != NULL && task_must_stay_stopped(t) && t->step == STEP_AWAITING_RESTART) {
 		sw_fail(err, SW_EPRECOND, "container %s is not running: start it first",
 			t->revision->task->standalone->name);
 		return NULL;

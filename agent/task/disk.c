@@ -24,16 +24,16 @@ enum {
 };
 
 /*
- * The disk counts as full from the moment its free space drops below FULL_BYTES until
- * RECOVERED_BYTES are free again. On a small disk, both thresholds are lower: the first is the
- * disk's size divided by SMALL_DISK_DIVISOR, and the second is twice that.
+ * The disk counts as full once its free space drops below FULL_THRESHOLD_BYTES. It stays full until
+ * the free space reaches RECOVERY_THRESHOLD_BYTES. On a small disk, both thresholds are lower: the
+ * first is the disk's size divided by SMALL_DISK_DIVISOR, and the second is twice that.
  */
-#define FULL_BYTES      ((uint64_t)32 << 20)
-#define RECOVERED_BYTES ((uint64_t)64 << 20)
+#define FULL_THRESHOLD_BYTES     ((uint64_t)32 << 20)
+#define RECOVERY_THRESHOLD_BYTES ((uint64_t)64 << 20)
 enum { SMALL_DISK_DIVISOR = 32 };
 
-struct disk {
-	struct disk_env env;
+struct disk_monitor {
+	struct disk_monitor_env env;
 	struct sw_timer timer;
 	bool full, searching;
 	char *problem; /* the error message while the disk is full, or NULL */
@@ -45,11 +45,11 @@ struct disk {
 	uint64_t largest_consumer_bytes;
 };
 
-static bool is_full(const struct disk *d)
+static bool is_full(const struct disk_monitor *d)
 {
 	struct statvfs fs;
 	uint64_t free_bytes, relative_threshold,
-		absolute_threshold = d->full ? RECOVERED_BYTES : FULL_BYTES;
+		absolute_threshold = d->full ? RECOVERY_THRESHOLD_BYTES : FULL_THRESHOLD_BYTES;
 
 	if (statvfs(d->env.state_dir, &fs) != 0 || fs.f_blocks == 0)
 		return false;
@@ -63,10 +63,10 @@ static bool is_full(const struct disk *d)
 /* ---- the search ---- */
 
 /*
- * Returns the bytes used under the folder `fd`. Stops counting at the search's deadline. Takes
- * ownership of `fd`.
+ * Returns the disk usage of the folder `fd`, in bytes. Stops counting at the search's deadline.
+ * Takes ownership of `fd`.
  */
-static uint64_t tree_size(const struct disk *d, int fd, int depth)
+static uint64_t tree_size(const struct disk_monitor *d, int fd, int depth)
 {
 	DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
 	uint64_t sum = 0;
@@ -94,7 +94,7 @@ static uint64_t tree_size(const struct disk *d, int fd, int depth)
  * Measures the folder `path`. If it is the largest so far, stores its size and description in `d`.
  * Takes ownership of the description.
  */
-static void measure_candidate(struct disk *d, const char *path, char *owned_description)
+static void measure_candidate(struct disk_monitor *d, const char *path, char *owned_description)
 {
 	uint64_t bytes = tree_size(d, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), 0);
 
@@ -108,7 +108,7 @@ static void measure_candidate(struct disk *d, const char *path, char *owned_desc
 
 static void search_in_thread(struct sw_job *j)
 {
-	struct disk *d = container_of(j, struct disk, job);
+	struct disk_monitor *d = container_of(j, struct disk_monitor, job);
 	char **volumes = NULL;
 	struct sw_error ignored;
 
@@ -149,7 +149,7 @@ static void search_in_thread(struct sw_job *j)
 
 static void disk_on_search_done(struct sw_job *j)
 {
-	struct disk *d = container_of(j, struct disk, job);
+	struct disk_monitor *d = container_of(j, struct disk_monitor, job);
 
 	d->searching = false;
 	sw_strmap_fini(&d->task_names, free);
@@ -168,12 +168,12 @@ static void disk_on_search_done(struct sw_job *j)
 
 static void record_task_name(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
-	struct disk *d = arg;
+	struct disk_monitor *d = arg;
 
 	free(sw_strmap_set(&d->task_names, rt_container_id(c), task_display_name(a)));
 }
 
-static void start_search(struct disk *d)
+static void start_search(struct disk_monitor *d)
 {
 	d->searching = true;
 	d->largest_consumer_bytes = 0;
@@ -186,7 +186,7 @@ static void start_search(struct disk *d)
 
 static void disk_on_poll(struct sw_timer *t)
 {
-	struct disk *d = container_of(t, struct disk, timer);
+	struct disk_monitor *d = container_of(t, struct disk_monitor, timer);
 	bool full = is_full(d);
 
 	sw_timer_set(t, sw_ms_until_next_period(POLL_INTERVAL_MS));
@@ -202,9 +202,9 @@ static void disk_on_poll(struct sw_timer *t)
 	d->env.on_change(d->env.arg, false);
 }
 
-struct disk *disk_new(const struct disk_env *env)
+struct disk_monitor *disk_monitor_new(const struct disk_monitor_env *env)
 {
-	struct disk *d = sw_new(struct disk);
+	struct disk_monitor *d = sw_new(struct disk_monitor);
 
 	d->env = *env;
 	sw_timer_init(&d->timer, env->loop, NULL, disk_on_poll);
@@ -212,7 +212,7 @@ struct disk *disk_new(const struct disk_env *env)
 	return d;
 }
 
-const char *disk_full_message(const struct disk *d)
+const char *disk_full_message(const struct disk_monitor *d)
 {
 	return d->problem;
 }

@@ -3,17 +3,17 @@
  * volume that filled it.
  *
  * The search runs on its own thread; the callback runs on the event loop. There is only one
- * `struct disk`, which is never freed.
+ * `struct disk_monitor`, which is never freed.
  */
 #pragma once
 
 #include "agent/task/tasks.h"
 #include "runtime/volume/volume.h"
 
-struct disk;
+struct disk_monitor;
 
-/** Everything that these fields point to must outlive the `struct disk`. */
-struct disk_env {
+/** Everything that these fields point to must outlive the `struct disk_monitor`. */
+struct disk_monitor_env {
 	uv_loop_t *loop;
 	const char *state_dir, *hostname;
 	struct vol_store *volumes;
@@ -27,9 +27,9 @@ struct disk_env {
 };
 
 /** Starts watching the disk that holds `env->state_dir`. */
-struct disk *disk_new(const struct disk_env *env);
+struct disk_monitor *disk_monitor_new(const struct disk_monitor_env *env);
 /**
  * Returns a message such as "the disk of node n1 is full: task web.1 takes up 3.2 GB", or NULL
  * if the disk is not full.
  */
-const char *disk_full_message(const struct disk *d);
+const char *disk_full_message(const struct disk_monitor *d);

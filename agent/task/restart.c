@@ -2,9 +2,10 @@
  * Restarts exited containers in place, if their restart policy allows it. "In place" means that the
  * container still belongs to the same task, and keeps its files, log and addresses. The managers
  * see no new task, only changes to the `restarts` count and the `restarting` flag in the task's
- * status. Unless the policy sets a fixed delay, the delay starts at a second and doubles up to five
- * minutes, with jitter; it is reset once the container has run for a minute. If a task is restarted
- * too many times in a row, this node gives up, and the managers replace the task.
+ * status. Unless the policy sets a fixed delay, the delay starts at one second and doubles each
+ * time, to a maximum of five minutes plus jitter. The delay is reset once the container has run for
+ * a minute. If a task is restarted too many times in a row, this node gives up, and the managers
+ * replace the task.
  *
  * Two kinds of task are never restarted in place: a job's task, because each attempt is a new task;
  * and a task whose policy limits the attempts per time window, because the managers count those
@@ -55,17 +56,19 @@ static uint64_t restart_delay_ms(struct task *t, const Pb__RestartPolicy *p)
 		delay_ms *= 2;
 	delay_ms = delay_ms < BACKOFF_MAX_MS ? delay_ms : BACKOFF_MAX_MS;
 	/*
-	 * Up to 10% jitter keeps containers that crashed together from restarting together.
+	 * Add up to 10% jitter, so that containers that crashed together restart at different
+	 * times.
 	 */
 	return delay_ms + sw_rand_below(t->env->rand, delay_ms / 10 + 1);
 }
 
-bool restart_schedule_if_allowed(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms)
+bool task_schedule_restart_if_allowed(struct task *t, const struct rt_exit *e,
+				      uint64_t *ret_delay_ms)
 {
 	const Pb__RestartPolicy *p = policy_of(t);
 	uint64_t now_ms = sw_mono_ms();
 
-	if (task_is_kept_stopped(t))
+	if (task_must_stay_stopped(t))
 		return false;
 	if (task_is_standalone(t) && t->stopped_manually) { /* stopped by `docker restart` */
 		*ret_delay_ms = 0;
@@ -92,7 +95,7 @@ bool restart_schedule_if_allowed(struct task *t, const struct rt_exit *e, uint64
 	return true;
 }
 
-uint64_t restart_due_ms(const struct task *t)
+uint64_t task_restart_due_ms(const struct task *t)
 {
 	return t->step == STEP_AWAITING_RESTART ? t->restart_at_ms : UINT64_MAX;
 }

@@ -51,8 +51,8 @@ static bool is_template(const struct tasks *tasks, const Pb__FileRef *ref, bool 
 
 struct file_context {
 	const struct tasks *tasks;
-	struct expand_sources sources; /* the secrets and configs that a template may include */
-	const json_t *template_values; /* substituted for the placeholders */
+	struct template_sources sources; /* the secrets and configs that a template may include */
+	const json_t *template_values;   /* substituted for the placeholders */
 };
 
 static int load_content(const struct file_context *ctx, struct rt_file *file,

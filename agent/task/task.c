@@ -598,7 +598,7 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 {
 	uint64_t delay_ms;
 
-	if (task_should_stop(t) || !restart_schedule_if_allowed(t, e, &delay_ms))
+	if (task_should_stop(t) || !task_schedule_restart_if_allowed(t, e, &delay_ms))
 		return false;
 	sw_autofree char *message =
 		sw_asprintf("restarting in %.1f s (restart count %u)%s%s", (double)delay_ms / 1000,
@@ -855,7 +855,7 @@ static void advance_startup(struct task *t)
 				     ? "the previous task in its slot is being stopped"
 				     : "");
 		if (t->assignment->task->desired >= PB__TASK_STATE__TASK_RUNNING &&
-		    !t->awaits_slot && !task_is_kept_stopped(t))
+		    !t->awaits_slot && !task_must_stay_stopped(t))
 			begin_container_start(t);
 		else
 			tasks_release_permit(t->tasks, t);

@@ -123,7 +123,7 @@ static inline bool task_is_standalone(const struct task *t)
  * Whether the task is a standalone container that stays stopped until tasks_start_container is
  * called.
  */
-static inline bool task_is_kept_stopped(const struct task *t)
+static inline bool task_must_stay_stopped(const struct task *t)
 {
 	return task_is_standalone(t) && !t->desired_running;
 }
@@ -162,11 +162,12 @@ char *format_wait_reason(enum task_step step, const char *activity, const char *
  * Decides whether to restart the task's exited container in place, that is, without replacing the
  * task. If so, counts the restart, sets restart_at_ms and returns true.
  */
-bool restart_schedule_if_allowed(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
+bool task_schedule_restart_if_allowed(struct task *t, const struct rt_exit *e,
+				      uint64_t *ret_delay_ms);
 /**
  * Returns the monotonic time at which the restart is due, or UINT64_MAX if no restart is pending.
  */
-uint64_t restart_due_ms(const struct task *t);
+uint64_t task_restart_due_ms(const struct task *t);
 
 /* tasks.c: functions for the other files in this folder. */
 /** Whether tasks_remove_all has been called and is still in progress. */

@@ -52,7 +52,7 @@ static uint64_t next_due_ms(const struct task *t)
 {
 	if (t->step == STEP_STOPPING && t->stop_delay.next_poll_ms != 0)
 		return t->stop_delay.next_poll_ms;
-	return restart_due_ms(t);
+	return task_restart_due_ms(t);
 }
 
 void tasks_rearm_timer(struct tasks *tasks)
@@ -617,7 +617,7 @@ bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id)
 	const struct task *t = omap_get(&tasks->tasks, omap_id_key(task_id));
 
 	return t == NULL || t->step >= STEP_ENDED ||
-	       (task_is_kept_stopped(t) && t->step != STEP_RUNNING);
+	       (task_must_stay_stopped(t) && t->step != STEP_RUNNING);
 }
 
 char *task_display_name(const Pb__TaskAssignment *a)

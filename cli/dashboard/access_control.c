@@ -21,7 +21,7 @@ bool is_origin_allowed(const char *origin, const char *host)
 	return rest != NULL && sw_streq(rest, host);
 }
 
-const ProtobufCMessageDescriptor *descriptor_of_allowed_kind(Pb__Kind kind)
+const ProtobufCMessageDescriptor *descriptor_if_kind_is_allowed(Pb__Kind kind)
 {
 	static const ProtobufCMessageDescriptor *const descriptors[] = {
 		[PB__KIND__KIND_NODE] = &pb__node__descriptor,
@@ -35,14 +35,14 @@ const ProtobufCMessageDescriptor *descriptor_of_allowed_kind(Pb__Kind kind)
 
 static bool is_allowed_list_request(const void *request)
 {
-	return descriptor_of_allowed_kind(((const Pb__ListRequest *)request)->kind) != NULL;
+	return descriptor_if_kind_is_allowed(((const Pb__ListRequest *)request)->kind) != NULL;
 }
 
 static bool is_allowed_watch_request(const void *request)
 {
 	const Pb__WatchRequest *r = request;
 
-	return r->n_kinds == 1 && descriptor_of_allowed_kind(r->kinds[0]) != NULL;
+	return r->n_kinds == 1 && descriptor_if_kind_is_allowed(r->kinds[0]) != NULL;
 }
 
 static bool is_dry_run_apply(const void *request)

@@ -24,4 +24,4 @@ enum access_policy access_policy_for_call(const char *method, const ProtobufCMes
 /**
  * Returns the message descriptor for `kind`, or NULL if the page may not list or watch that kind.
  */
-const ProtobufCMessageDescriptor *descriptor_of_allowed_kind(Pb__Kind kind);
+const ProtobufCMessageDescriptor *descriptor_if_kind_is_allowed(Pb__Kind kind);

@@ -1,7 +1,7 @@
 /*
- * Serves the WebSocket of one open dashboard page: checks the access key in the page's first
- * message (the "hello"), and then relays the page's calls to a manager. Replies from the manager
- * are paused whenever the page can't keep up.
+ * Serves the WebSocket of one open dashboard page. The session checks the access key in the page's
+ * first message (the "hello"), and then relays the page's calls to a manager. Replies from the
+ * manager are paused whenever the page can't keep up.
  */
 #include "base/list.h"
 #include "base/loop.h"
@@ -37,7 +37,7 @@ struct browser_session {
 	struct sw_timer hello_timer;
 	struct sw_list calls;
 	size_t n_calls;
-	struct sw_refcount refcount; /* reference count: delays freeing until calls and jobs end */
+	struct sw_refcount refcount; /* keeps the session alive until its calls and jobs end */
 	bool paused;                 /* the page is not reading fast enough */
 };
 
@@ -107,7 +107,7 @@ static void session_end_call(struct browser_session *s, json_int_t id, json_t *o
 
 static json_t *object_to_json(Pb__Kind kind, const ProtobufCBinaryData *packed)
 {
-	const ProtobufCMessageDescriptor *type = descriptor_of_allowed_kind(kind);
+	const ProtobufCMessageDescriptor *type = descriptor_if_kind_is_allowed(kind);
 	sw_automsg ProtobufCMessage *object =
 		type != NULL ? msg_unpack(type, packed->data, packed->len) : NULL;
 
@@ -201,12 +201,12 @@ static void call_cancel(struct browser_session *s, json_int_t id)
 
 /* ---- stack files ---- */
 
-static void load_job_work(struct sw_job *job)
+static void load_job_run(struct sw_job *job)
 {
 	struct load_job *load = container_of(job, struct load_job, job);
 
-	load->reply =
-		specs_load_stack(&load->session->dashboard->config, load->request, &load->status);
+	load->reply = dashboard_load_stack(&load->session->dashboard->config, load->request,
+					   &load->status);
 }
 
 static void load_job_on_done(struct sw_job *job)
@@ -229,7 +229,7 @@ static int load_job_start(struct browser_session *s, json_int_t id, const json_t
 	s->dashboard->n_load_jobs++;
 	load = sw_new(struct load_job);
 	*load = (struct load_job){.session = s, .id = id, .request = json_deep_copy(message)};
-	sw_job_start_dedicated(&load->job, s->dashboard->config.loop, &s->refcount, load_job_work,
+	sw_job_start_dedicated(&load->job, s->dashboard->config.loop, &s->refcount, load_job_run,
 			       load_job_on_done);
 	return 0;
 }
@@ -279,7 +279,7 @@ static void session_on_text(void *arg, const char *text, size_t n)
 	else if (method_name == NULL || id <= 0)
 		websocket_close(s->socket, CLOSE_MALFORMED);
 	else if (sw_streq(method_name, "DiffSpecs"))
-		session_end_call(s, id, specs_diff(message, &err), &err);
+		session_end_call(s, id, dashboard_diff_specs(message, &err), &err);
 	else if (sw_streq(method_name, "LoadStack"))
 		rc = load_job_start(s, id, message, &err);
 	else

@@ -112,8 +112,8 @@ static int check_self_contained(const struct compose_result *loaded, struct sw_e
 	return 0;
 }
 
-json_t *specs_load_stack(const struct dashboard_config *config, const json_t *request,
-			 struct sw_error *err)
+json_t *dashboard_load_stack(const struct dashboard_config *config, const json_t *request,
+			     struct sw_error *err)
 {
 	const json_t *stack_file_names = json_object_get(request, "stack_files");
 	const char *stack_name = json_string_value(json_object_get(request, "name")),
@@ -156,7 +156,7 @@ static void append_change(void *changes, const char *line)
 	json_array_append_new(changes, msg_json_string(line));
 }
 
-json_t *specs_diff(const json_t *request, struct sw_error *err)
+json_t *dashboard_diff_specs(const json_t *request, struct sw_error *err)
 {
 	const ProtobufCMessageDescriptor *type = &pb__service_spec__descriptor;
 	sw_automsg ProtobufCMessage *from =

@@ -11,10 +11,10 @@
  * Loads stack files that the user dragged onto the page. These files can't refer to files or
  * environment variables on this host. This function blocks.
  */
-json_t *specs_load_stack(const struct dashboard_config *config, const json_t *request,
-			 struct sw_error *err);
+json_t *dashboard_load_stack(const struct dashboard_config *config, const json_t *request,
+			     struct sw_error *err);
 /**
  * Returns the differences between two ServiceSpecs, in the format that `swarmctl stack plan`
  * prints.
  */
-json_t *specs_diff(const json_t *request, struct sw_error *err);
+json_t *dashboard_diff_specs(const json_t *request, struct sw_error *err);

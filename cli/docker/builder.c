@@ -154,7 +154,7 @@ static bool relay_on_data(struct relay *relay, const void *p, size_t n)
 		size_t length = (size_t)(end + 1 - b->partial_line.data);
 
 		send_build_line(b->request, sw_strndup(b->partial_line.data, length));
-		sw_buf_drop(&b->partial_line, length);
+		sw_buf_drop_front(&b->partial_line, length);
 	}
 	return true;
 }

@@ -111,7 +111,7 @@ static void listener_on_refused_request(struct http_request *http, int status, c
 	dockerd_reply_error(http, status, message);
 }
 
-static void listener_on_connection_count(unsigned n, void *arg)
+static void listener_on_connection_count_changed(unsigned n, void *arg)
 {
 	struct listener *l = arg;
 
@@ -126,7 +126,7 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	const struct http_server_options options = {
 		.on_request = listener_on_request,
 		.on_refusal = listener_on_refused_request,
-		.on_connection_count = listener_on_connection_count,
+		.on_connection_count_changed = listener_on_connection_count_changed,
 		.arg = &p->listeners[i],
 		.max_connections = i > 0 ? READ_ONLY_CONNECTIONS_MAX : CONNECTIONS_MAX,
 		.headers = "Api-Version: " DOCKER_API_VERSION "\r\n"

@@ -39,7 +39,7 @@ void nodes_update(struct request *r)
 	sw_automsg Pb__NodeUpdateRequest *req = msg_new(&pb__node_update_request__descriptor);
 	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_from_url);
 
-	if (n == NULL || docker_parse_node(r->body, n->spec, &req->spec, &r->err) != 0)
+	if (n == NULL || docker_parse_node_spec(r->body, n->spec, &req->spec, &r->err) != 0)
 		return;
 	/* A drain timeout applies to one drain only, so clear it when the availability changes. */
 	if (req->spec->availability != n->spec->availability)

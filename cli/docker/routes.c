@@ -6,7 +6,7 @@
 
 #include <ctype.h>
 
-/* We support API versions 1.24 (DOCKER_API_OLDEST) to 1.47 (DOCKER_API_VERSION). */
+/* We support API versions 1.24 (DOCKER_API_MIN_VERSION) to 1.47 (DOCKER_API_VERSION). */
 enum { OLDEST_API_MINOR = 24, NEWEST_API_MINOR = 47 };
 
 /*
@@ -240,7 +240,7 @@ static int parse_version_prefix(const char **path, unsigned *ret_minor, struct s
 	if (major < 1 || (major == 1 && minor < OLDEST_API_MINOR))
 		return sw_fail(err, SW_EINVAL,
 			       "client version %lu.%lu is too old. Minimum supported API version "
-			       "is " DOCKER_API_OLDEST
+			       "is " DOCKER_API_MIN_VERSION
 			       ", please upgrade your client to a newer version",
 			       major, minor);
 	if (major == 1 && minor < NEWEST_API_MINOR)

@@ -79,7 +79,7 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 	sw_automsg Pb__ClusterUpdateRequest *req = msg_new(&pb__cluster_update_request__descriptor);
 
 	req->cluster = msg_clone(&stored->base);
-	if (!request_can_continue(r) || docker_parse_cluster(spec, req->cluster, &r->err) != 0)
+	if (!request_can_continue(r) || docker_parse_cluster_spec(spec, req->cluster, &r->err) != 0)
 		return;
 	if (request_bool_param(r, "rotateManagerUnlockKey") && !req->cluster->autolock)
 		sw_fail(&r->err, SW_EPRECOND,
@@ -178,7 +178,7 @@ static int check_settings(const json_t *spec, struct sw_error *err)
 	sw_automsg Pb__Cluster *c = msg_new(&pb__cluster__descriptor);
 
 	cluster_set_defaults(c);
-	return docker_parse_cluster(spec, c, err) != 0 ? err->code : cluster_check(c, err);
+	return docker_parse_cluster_spec(spec, c, err) != 0 ? err->code : cluster_check(c, err);
 }
 
 void swarm_init(struct request *r)
@@ -253,7 +253,7 @@ void swarm_leave(struct request *r)
 	Pb__LeaveRequest req = PB__LEAVE_REQUEST__INIT;
 
 	req.force = request_bool_param(r, "force");
-	if (host != NULL && sw_streq(docker_node_state(host), "inactive"))
+	if (host != NULL && sw_streq(docker_local_node_state(host), "inactive"))
 		sw_fail(&r->err, SW_EUNAVAIL, "This node is not part of a swarm");
 	else if (host != NULL && host->role == PB__NODE_ROLE__MANAGER && !req.force)
 		sw_fail(&r->err, SW_EUNAVAIL,

@@ -18,7 +18,7 @@ void system_ping(struct request *r)
 	http_add_header(r->http, "Builder-Version", "1");
 	http_add_header(r->http, "Cache-Control", "no-cache, no-store, must-revalidate");
 	http_add_header(r->http, "Swarm",
-			!host->in_cluster                      ? docker_node_state(host)
+			!host->in_cluster                      ? docker_local_node_state(host)
 			: host->role == PB__NODE_ROLE__MANAGER ? "active/manager"
 							       : "active/worker");
 	http_reply(r->http, 200, "text/plain; charset=utf-8", "OK", 2);

@@ -12,8 +12,8 @@
 
 #include <jansson.h>
 
-#define DOCKER_API_VERSION "1.47"
-#define DOCKER_API_OLDEST  "1.24"
+#define DOCKER_API_VERSION     "1.47"
+#define DOCKER_API_MIN_VERSION "1.24"
 /*
  * The Docker release that provides this API version. We report it because scripts compare the
  * engine's version with strings such as "17.05", and our own version number would look too old.
@@ -63,17 +63,18 @@ json_t *docker_event_json(const Pb__Event *e);
 int docker_parse_service(const json_t *j, const Pb__ServiceSpec *stored,
 			 const struct docker_json_context *json_context, Pb__ServiceSpec **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
-int docker_parse_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
-		      struct sw_error *err) SW_MUST_CHECK;
+int docker_parse_node_spec(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
+			   struct sw_error *err) SW_MUST_CHECK;
 /** Fills a NetworkSpec, SecretSpec, ConfigSpec or VolumeSpec. */
 int docker_parse_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err) SW_MUST_CHECK;
 /** Applies the settings in Docker's swarm spec. */
-int docker_parse_cluster(const json_t *j, Pb__Cluster *cluster, struct sw_error *err) SW_MUST_CHECK;
+int docker_parse_cluster_spec(const json_t *j, Pb__Cluster *cluster,
+			      struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- this host ---- */
 
 /** Returns the node's state as a value of Docker's LocalNodeState, such as "active". */
-const char *docker_node_state(const Pb__InfoReply *host);
+const char *docker_local_node_state(const Pb__InfoReply *host);
 /**
  * Builds the response to GET /version. `host` must come from an InfoRequest with `detailed` set.
  */

@@ -69,7 +69,7 @@ bool is_set_at_path(const json_t *j, const char *path)
 	return is_set(json_at_path(j, path));
 }
 
-static int fail_wrong_type(const json_t *found, json_type expected, struct sw_error *err)
+static int wrong_type_error(const json_t *found, json_type expected, struct sw_error *err)
 {
 	static const char *const names[] = {
 		[JSON_OBJECT] = "an object",   [JSON_ARRAY] = "a list",  [JSON_STRING] = "a string",
@@ -88,14 +88,14 @@ static int check_parents(const json_t *j, const char *path, struct sw_error *err
 	if (j == NULL || json_is_null(j))
 		return 0;
 	if (!json_is_object(j))
-		return fail_wrong_type(j, JSON_OBJECT, err);
+		return wrong_type_error(j, JSON_OBJECT, err);
 	return path[n] != 0 ? check_parents(get_member(j, path, n), path + n + 1, err) : 0;
 }
 
 int check_type_at_path(const json_t *j, const char *path, json_type type, struct sw_error *err)
 {
 	const json_t *value = json_at_path(j, path);
-	int rc = value != NULL && json_typeof(value) != type ? fail_wrong_type(value, type, err)
+	int rc = value != NULL && json_typeof(value) != type ? wrong_type_error(value, type, err)
 							     : check_parents(j, path, err);
 
 	return rc != 0 ? sw_wrap(err, "%s", path) : 0;
@@ -395,16 +395,16 @@ static int read_value(const struct map_row *row, const ProtobufCFieldDescriptor 
 	case PROTOBUF_C_TYPE_BYTES:
 	case PROTOBUF_C_TYPE_ENUM:
 		return json_is_string(j) ? read_text(row, f, json_string_value(j), p, err)
-					 : fail_wrong_type(j, JSON_STRING, err);
+					 : wrong_type_error(j, JSON_STRING, err);
 	case PROTOBUF_C_TYPE_BOOL:
 		FIELD_AT(protobuf_c_boolean, p, 0) = json_is_true(j);
-		return json_is_boolean(j) ? 0 : fail_wrong_type(j, JSON_TRUE, err);
+		return json_is_boolean(j) ? 0 : wrong_type_error(j, JSON_TRUE, err);
 	case PROTOBUF_C_TYPE_DOUBLE:
 		FIELD_AT(double, p, 0) = json_number_value(j);
-		return json_is_number(j) ? 0 : fail_wrong_type(j, JSON_REAL, err);
+		return json_is_number(j) ? 0 : wrong_type_error(j, JSON_REAL, err);
 	default:
 		return json_is_integer(j) ? read_integer(f, json_integer_value(j), p, err)
-					  : fail_wrong_type(j, JSON_INTEGER, err);
+					  : wrong_type_error(j, JSON_INTEGER, err);
 	}
 }
 
@@ -423,10 +423,10 @@ static int read_key_values(const json_t *j, Pb__KeyValue ***list, size_t *n, str
 	json_t *value;
 
 	if (!json_is_object(j))
-		return fail_wrong_type(j, JSON_OBJECT, err);
+		return wrong_type_error(j, JSON_OBJECT, err);
 	json_object_foreach ((json_t *)j, key, value) {
 		if (!json_is_string(value) && !json_is_null(value))
-			return fail_wrong_type(value, JSON_STRING, err);
+			return wrong_type_error(value, JSON_STRING, err);
 		msg_kv_set(list, n, key, json_string_value(value));
 	}
 	if (*n > 1)
@@ -439,7 +439,7 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 {
 	void ***list = &FIELD_AT(void **, m, f->offset);
 	size_t *n = &FIELD_AT(size_t, m, f->quantifier_offset);
-	/* Docker accepts a single string in place of a list, as in Cmd. */
+	/* Docker accepts a single string in place of a list, for example in the "Cmd" field. */
 	bool is_single_string = json_is_string(j) && f->type == PROTOBUF_C_TYPE_STRING;
 	int rc = 0;
 
@@ -449,7 +449,7 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 	if (is_key_value_list(f))
 		return read_key_values(j, (Pb__KeyValue ***)list, n, err);
 	if (!is_single_string && !json_is_array(j))
-		return fail_wrong_type(j, JSON_ARRAY, err);
+		return wrong_type_error(j, JSON_ARRAY, err);
 	for (size_t i = 0; rc == 0 && i < (is_single_string ? 1 : json_array_size(j)); i++) {
 		void *element = NULL;
 
@@ -486,7 +486,7 @@ static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage
 int map_from_json(const struct map *map, const json_t *j, void *message, struct sw_error *err)
 {
 	if (!json_is_object(j))
-		return fail_wrong_type(j, JSON_OBJECT, err);
+		return wrong_type_error(j, JSON_OBJECT, err);
 	for (const struct map_row *row = map->rows; row->json_path != NULL || row->field != NULL;
 	     row++)
 		if (row->json_path != NULL && (row->flags & MAP_OUTPUT_ONLY) == 0 &&

@@ -1,7 +1,7 @@
 /*
  * Builds Docker's JSON for nodes, for the cluster, and for a host's /version and /info.
  *
- * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
+ * Each `struct map_row` pairs a path in Docker's JSON with a field of our protobuf message.
  * "Write" means converting to JSON, and "read" means converting from JSON. A row whose path is NULL
  * names a field that is either omitted or handled by the table's hook functions. See map.h.
  */
@@ -92,7 +92,10 @@ static void write_node(json_t *j, const void *message,
 
 	set_text_at_path(j, "Status.Addr",
 			 n->description != NULL ? n->description->address : "0.0.0.0");
-	/* During a CA rotation, a node's certificate may still come from the former CA. */
+	/*
+	 * During a CA rotation, a node's certificate may still come from the former CA. `ca_number`
+	 * counts the rotations.
+	 */
 	if (c != NULL && !json_context->include_extensions)
 		set_json_at_path(
 			j, "Description.TLSInfo",
@@ -121,8 +124,8 @@ json_t *docker_node_json(const Pb__Node *n, const struct docker_json_context *js
 	return map_to_json(&node_map, n, json_context);
 }
 
-int docker_parse_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
-		      struct sw_error *err)
+int docker_parse_node_spec(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
+			   struct sw_error *err)
 {
 	*ret = NULL;
 	/* A missing field would get its default value, so omitting Role would demote a manager. */
@@ -180,7 +183,7 @@ json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_json_conte
 	return map_to_json(&cluster_map, c, json_context);
 }
 
-int docker_parse_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
+int docker_parse_cluster_spec(const json_t *j, Pb__Cluster *c, struct sw_error *err)
 {
 	return map_from_json(&cluster_spec_map, j, c, err);
 }
@@ -213,7 +216,7 @@ json_t *docker_version_json(const Pb__InfoReply *host)
 	sw_autofree char *runtime = runtime_name(desc);
 	json_t *details =
 		json_pack("{ssssssssssssss}", "ApiVersion", DOCKER_API_VERSION, "MinAPIVersion",
-			  DOCKER_API_OLDEST, "Os", "linux", "Arch", desc->platform->arch,
+			  DOCKER_API_MIN_VERSION, "Os", "linux", "Arch", desc->platform->arch,
 			  "KernelVersion", desc->kernel, "GitCommit", "", "GoVersion", "");
 	json_t *j = json_copy(details);
 
@@ -243,7 +246,7 @@ static json_t *remote_managers(const Pb__InfoReply *host, const Pb__ClusterReply
 	return list;
 }
 
-const char *docker_node_state(const Pb__InfoReply *host)
+const char *docker_local_node_state(const Pb__InfoReply *host)
 {
 	return host->in_cluster ? "active" : host->locked ? "locked" : "inactive";
 }
@@ -255,7 +258,7 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes,
 
 	set_text_at_path(j, "NodeID", host->in_cluster ? sw_id_format(host->node_id).text : "");
 	set_text_at_path(j, "NodeAddr", host_description(host)->address);
-	set_text_at_path(j, "LocalNodeState", docker_node_state(host));
+	set_text_at_path(j, "LocalNodeState", docker_local_node_state(host));
 	set_json_at_path(j, "ControlAvailable",
 			 json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
 	set_text_at_path(j, "Error", "");

@@ -8,7 +8,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The managers have no leader. Start any that are down, or use swarmctl cluster recover.
+          summary: The managers have no leader. Start any that are down, or run "swarmctl cluster recover".
       # Fires when a manager is unreachable and the quorum would not survive the loss of another.
       - alert: SwarmQuorumAtRisk
         expr: >
@@ -17,19 +17,19 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: A manager is unreachable, and losing another would break the quorum. See swarmctl node ls.
+          summary: A manager is unreachable, and losing another would break the quorum. Run "swarmctl node ls".
       - alert: SwarmNodeDown
         expr: max by (job) (swarm_manager_nodes{state="down"}) > 0
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: A node is down. See swarmctl node ls.
+          summary: A node is down. Run "swarmctl node ls".
       - alert: SwarmNodeLocked
         expr: swarm_node_locked == 1
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The manager {{ $labels.instance }} is locked. Run swarmctl unlock on its host.
+          summary: The manager {{ $labels.instance }} is locked. Run "swarmctl unlock" on its host.
       - alert: SwarmReplicasMissing
         expr: >
           max by (job, service) (swarm_service_replicas{kind="running"})
@@ -37,7 +37,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: A service has too few replicas. See swarmctl explain {{ $labels.service }}.
+          summary: A service has too few replicas. Run "swarmctl explain {{ $labels.service }}".
       - alert: SwarmUpdatePaused
         expr: max by (job, service) (swarm_service_update_paused) == 1
         labels: { severity: warning }
@@ -52,13 +52,13 @@ groups:
         expr: max by (job) (swarm_store_diverged) > 0
         labels: { severity: critical }
         annotations:
-          summary: A manager's state differs from the leader's. See swarmctl events.
+          summary: A manager's state differs from the leader's. Run "swarmctl events".
       - alert: SwarmBackupOld
         expr: time() - max by (job) (swarm_backup_timestamp_seconds) > 2 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The cluster has not been backed up for two days. Run swarmctl cluster backup.
-      # Nodes renew their certificates while at least 20% of the lifetime is left.
+          summary: The cluster has not been backed up for two days. Run "swarmctl cluster backup".
+      # A node renews its certificate before the last 20% of the certificate's lifetime.
       # Lower the 14-day threshold if --cert-expiry is under 70 days.
       - alert: SwarmCertificateExpiring
         expr: swarm_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -70,7 +70,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The disk of {{ $labels.instance }} is over 90% full.
+          summary: The disk on {{ $labels.instance }} is over 90% full.
       - alert: SwarmWebhookFailing
         expr: max by (job) (swarm_webhooks_failing) > 0
         for: 10m

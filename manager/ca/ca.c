@@ -166,15 +166,15 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
  * rotation, an attacker who has the previous CA's key could forge any certificate, but would not
  * have the node's key.
  */
-static bool has_latest_cert_key(const Pb__Node *n, const struct pki_cert_info *subject)
+static bool has_latest_cert_key(const Pb__Node *n, const struct pki_cert_info *cert_info)
 {
-	return n != NULL && n->cert_key_digest.len == sizeof subject->key_digest &&
-	       memcmp(n->cert_key_digest.data, subject->key_digest, sizeof subject->key_digest) ==
-		       0;
+	return n != NULL && n->cert_key_digest.len == sizeof cert_info->key_digest &&
+	       memcmp(n->cert_key_digest.data, cert_info->key_digest,
+		      sizeof cert_info->key_digest) == 0;
 }
 
 /*
- * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated
+ * Checks a certificate that TLS no longer accepts: either it has expired, or the CA was rotated
  * while the node was offline. The node sends such a certificate in the body of the call, and proves
  * ownership with a signing request (CSR) that is signed with the certificate's key. Only the node's
  * latest certificate is accepted, so an old copy is useless. The node must also still exist in the
@@ -189,38 +189,38 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 	sw_autofree char *cert =
 		sw_strndup((char *)req->old_certificate.data, req->old_certificate.len);
 	sw_autofree char *csr = sw_strndup((char *)req->csr.data, req->csr.len);
-	struct pki_cert_info subject;
+	struct pki_cert_info cert_info;
 	const Pb__Node *n;
 	bool key_matches;
 	int rc;
 
-	if ((rc = pki_cert_info_from_pem(cert, &subject, err)) != 0 ||
+	if ((rc = pki_cert_info_from_pem(cert, &cert_info, err)) != 0 ||
 	    (rc = pki_check_csr(csr, cert, err)) != 0)
 		return rc;
-	if (sw_streq(subject.ou, PKI_OU_OPERATOR) || sw_streq(subject.ou, PKI_OU_VIEWER) ||
-	    !sw_id_parse(subject.cn, ret_node_id))
+	if (sw_streq(cert_info.ou, PKI_OU_OPERATOR) || sw_streq(cert_info.ou, PKI_OU_VIEWER) ||
+	    !sw_id_parse(cert_info.cn, ret_node_id))
 		return sw_fail(err, SW_EAUTH,
 			       "the expired certificate of %s is not a node certificate",
-			       subject.cn);
+			       cert_info.cn);
 	n = store_node(c->env.store, *ret_node_id);
-	key_matches = has_latest_cert_key(n, &subject);
-	if (!key_matches && !access_is_revoked(c->env.store, subject.cn) &&
+	key_matches = has_latest_cert_key(n, &cert_info);
+	if (!key_matches && !access_is_revoked(c->env.store, cert_info.cn) &&
 	    (rc = pki_check_cert_ignoring_time(cert, NULL, ca_cert, err)) != 0)
 		return rc;
 	if (n == NULL)
 		return sw_fail(err, SW_EREVOKED, "node %s was removed from the cluster",
-			       subject.cn);
-	if (!key_matches && subject.issued_ms < n->cert_signed_ms)
+			       cert_info.cn);
+	if (!key_matches && cert_info.issued_ms < n->cert_signed_ms)
 		return sw_fail(err, SW_EAUTH,
 			       "the expired certificate of node %s is not its latest one: remove "
 			       "the node and have it rejoin the cluster",
-			       subject.cn);
+			       cert_info.cn);
 	return 0;
 }
 
 /*
  * Identifies the caller: a new node by its token, or a known node by its certificate. For a new
- * node, creates a row in `tx`; for a known node, records any change of role.
+ * node, creates the node's object in `tx`; for a known node, records any change of role.
  */
 static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_peer *peer,
 			 const Pb__IssueRequest *req, uint64_t *ret_node_id, Pb__NodeRole *ret_role,
@@ -265,7 +265,7 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 
 /*
  * Sets *ret_cert to the new certificate, followed by `cross_certs`: cross-signed root certificates,
- * which let a peer verify the new certificate even if it still trusts an earlier root CA.
+ * which a peer needs for verification if it still trusts an earlier root CA.
  */
 static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t node_id,
 			    Pb__NodeRole role, char **ret_cert, struct sw_error *err)
@@ -338,7 +338,7 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 				  const Pb__IssueRequest *req, struct sw_error *err)
 {
 	struct ca *c = issuance->ca;
-	struct pki_cert_info subject;
+	struct pki_cert_info cert_info;
 	char *cert = NULL;
 	int rc;
 
@@ -359,10 +359,10 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 	if (rc != 0)
 		return rc;
 	issuance->reply.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	rc = pki_cert_info_from_pem(cert, &subject, err);
+	rc = pki_cert_info_from_pem(cert, &cert_info, err);
 	if (rc != 0)
 		return rc;
-	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, issuance->reply.node_id), &subject,
+	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, issuance->reply.node_id), &cert_info,
 		       store_cluster(c->env.store)->ca_number);
 	char **managers = c->env.get_manager_addresses(c->env.arg);
 	for (size_t i = 0; managers != NULL && managers[i] != NULL; i++)

@@ -2,11 +2,13 @@
  * The cluster's certificate authority. It runs on the leader and decides which nodes may join, and
  * in which role.
  *
- * A joining node presents a token, and gets a row (a node object in the store) and a certificate
- * for the token's role. A node that renews its certificate gets one for the role recorded in its
- * row; this is how promotions and demotions take effect. To renew, the node presents its latest
- * certificate. That certificate is accepted even if it has expired (for example, because all hosts
- * were off for months), and even if the CA was rotated while the node was offline.
+ * A joining node presents a token. The CA adds a node object to the store, and issues a certificate
+ * for the token's role. A renewed certificate carries the role that is recorded in the node object;
+ * this is how promotions and demotions take effect.
+ *
+ * A node renews its certificate by presenting the latest one. That certificate is accepted even if
+ * it has expired (for example, because all hosts were off for months), and even if the CA was
+ * rotated while the node was offline.
  */
 #pragma once
 
@@ -38,7 +40,7 @@ int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err) SW
 
 extern const struct rpc_method ca_methods[]; /* the handlers take a struct ca as their argument */
 
-/** The settings and first node of a cluster that `swarmctl init` creates. */
+/** Describes the cluster that `swarmctl init` creates: its settings and its first node. */
 struct ca_bootstrap {
 	uint64_t cluster_id, node_id;
 	uint64_t raft_id;
@@ -47,11 +49,11 @@ struct ca_bootstrap {
 	const char *ca_cert, *ca_key; /* PEM */
 	const char *manager_address;  /* host:port of the first manager */
 	char *const *address_pools;   /* NULL-terminated; defaults to 10.0.0.0/8 */
-	/* subnet_size is a prefix length. 0 selects the defaults: /20 and port 4789. */
+	/* subnet_size is a prefix length. In both fields, 0 selects the default (/20 and 4789). */
 	uint32_t subnet_size, vxlan_port;
 	Pb__Availability availability;
 };
-/** Records the node's latest certificate in its row. */
+/** Records the node's latest certificate in `n`. */
 void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t ca_number);
 /** Adds a new cluster's initial objects to `tx`. */
 void ca_add_initial_objects(struct store_tx *tx, struct sw_rand *rng,

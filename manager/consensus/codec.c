@@ -30,7 +30,7 @@ static void put_uint(struct sw_buf *b, uint64_t value, size_t n_bytes)
 	sw_buf_add(b, encoded, n_bytes);
 }
 
-static void put_append_body(const struct consensus_frame *f, struct sw_buf *b)
+static void put_append_entries_body(const struct consensus_frame *f, struct sw_buf *b)
 {
 	put_uint(b, f->append.prev_index, 8);
 	put_uint(b, f->append.prev_term, 8);
@@ -66,7 +66,7 @@ void consensus_frame_encode(const struct consensus_frame *f, struct sw_buf *b)
 	put_uint(b, f->term, 8);
 	switch (f->type) {
 	case CONSENSUS_FRAME_APPEND:
-		put_append_body(f, b);
+		put_append_entries_body(f, b);
 		break;
 	case CONSENSUS_FRAME_APPEND_RESULT:
 		put_uint(b, f->append_result.rejected_index, 8);
@@ -151,9 +151,9 @@ static const uint8_t *get_bytes(struct reader *r, size_t n)
 }
 
 /*
- * libraft encodes a configuration as a format byte and an 8-byte count, followed by each
- * member's 8-byte ID, NUL-terminated address and role byte. The result is padded with zeros to a
- * multiple of 8 bytes.
+ * libraft encodes a configuration as a format byte, an 8-byte member count, and the members. Each
+ * member consists of an 8-byte ID, a NUL-terminated address, and a role byte. The result is padded
+ * with zeros to a multiple of 8 bytes.
  */
 bool consensus_conf_is_valid(const uint8_t *p, size_t n)
 {
@@ -196,7 +196,7 @@ static bool is_valid_entry(const struct consensus_frame_entry *e, uint64_t min_t
 	return e->type != CONSENSUS_CONF_CHANGE || consensus_conf_is_valid(e->data, e->len);
 }
 
-static void get_append_body(struct reader *r, struct consensus_frame *f)
+static void get_append_entries_body(struct reader *r, struct consensus_frame *f)
 {
 	uint64_t prev_term;
 
@@ -253,7 +253,7 @@ static void get_body(struct reader *r, struct consensus_frame *f)
 
 	switch (f->type) {
 	case CONSENSUS_FRAME_APPEND:
-		get_append_body(r, f);
+		get_append_entries_body(r, f);
 		return;
 	case CONSENSUS_FRAME_APPEND_RESULT:
 		f->append_result.rejected_index = get_index_or_term(r);

@@ -5,8 +5,8 @@
  * includes raft.h.
  *
  * This module does not interpret proposals: they are opaque bytes, and the state machine gets them
- * back in the same order on every member. It may be used only on the loop's thread; it writes to
- * disk on a separate thread.
+ * back in the same order on every member. Call this module only from the loop's thread. Disk writes
+ * happen on a separate thread.
  */
 #pragma once
 
@@ -33,8 +33,8 @@ struct consensus_member {
 
 /**
  * The replicated state machine. All of its functions except `snapshot_next` are called on the
- * loop's thread. They are never called from inside a consensus_* function, except for the functions
- * that open, create or recover a member.
+ * loop's thread. A consensus_* function never calls them directly, unless it opens, creates or
+ * recovers a member.
  */
 struct consensus_fsm {
 	/** Applies the committed entry `index`. Must not fail. */
@@ -94,12 +94,12 @@ int consensus_bootstrap(const char *dir, uint64_t raft_id, const char *address,
  * the last entry that the state includes. Fails if the folder already exists. `on_new_group` works
  * as in consensus_recover.
  */
-int consensus_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
-			   uint64_t term, const struct consensus_fsm *fsm,
-			   void (*on_new_group)(void *arg, uint64_t index),
-			   struct sw_error *err) SW_MUST_CHECK;
+int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char *address,
+				   uint64_t index, uint64_t term, const struct consensus_fsm *fsm,
+				   void (*on_new_group)(void *arg, uint64_t index),
+				   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates a new group from one member of a group that has lost its quorum (recovery.c). The
+ * Recovers from a loss of quorum by turning one member into a new group (recovery.c). The
  * member's folder must not be in use by any process. The state machine receives every entry in the
  * member's log, committed or not. Then `on_new_group` is called with the new group's first index,
  * and may modify the state.
@@ -115,14 +115,13 @@ int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 int consensus_open(uv_loop_t *loop, const struct consensus_options *o, struct consensus **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Finishes the queued disk writes, then stops. cb is called on a later turn of the event loop,
+ * Finishes the queued disk writes, then stops. `cb` is called on a later turn of the event loop,
  * after which `c` is freed.
  */
 void consensus_close(struct consensus *c, void (*cb)(void *), void *arg);
 
 /**
- * Encrypts the file that holds the log's encryption key, if autolock (encryption of key files) has
- * been turned on; see proto/pki/keyfile.h. May block.
+ * Encrypts the log's key file if autolock is on (see proto/pki/keyfile.h). May block.
  */
 int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err) SW_MUST_CHECK;
 
@@ -139,16 +138,17 @@ void consensus_membership_revoked(struct consensus *c);
 
 /**
  * Proposes an entry; the data is copied. All proposals made in one turn of the event loop are sent
- * as one batch. cb is called exactly once, on a later turn: with 0 and the index once the entry has
- * been applied here, with SW_ENOTLEADER, SW_EUNAVAIL or SW_ETOOBIG if the entry was definitely not
- * accepted, or with SW_EUNKNOWN if leadership was lost and the entry may or may not be committed.
+ * as one batch. `cb` is called exactly once, on a later turn. Its status is:
+ * - 0 if the entry has been applied on this member, at `index`;
+ * - SW_ENOTLEADER, SW_EUNAVAIL or SW_ETOOBIG if the entry was definitely not accepted;
+ * - SW_EUNKNOWN if leadership was lost, so the entry may or may not be committed.
  */
 void consensus_propose(struct consensus *c, const uint8_t *p, size_t n,
 		       void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
- * Provides linearizable reads on the leader: cb is called when everything acknowledged before this
- * call has been applied here. This costs an empty log entry (a barrier), which concurrent callers
- * share.
+ * Provides linearizable reads on the leader: `cb` is called when everything acknowledged before
+ * this call has been applied here. This costs an empty log entry (a barrier), which concurrent
+ * callers share.
  */
 void consensus_barrier(struct consensus *c, void (*cb)(void *arg, int status, uint64_t index),
 		       void *arg);
@@ -190,7 +190,7 @@ uint64_t consensus_configuration_index(const struct consensus *c);
  * Adds the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
  * member is already a voter, only its address is changed. Only the leader can add or remove
  * members, and only one at a time: the call fails with SW_EPRECOND if another change is in
- * progress. cb is called in the same way as by consensus_propose.
+ * progress. `cb` works as in consensus_propose.
  */
 void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *address,
 			  void (*cb)(void *arg, int status, uint64_t index), void *arg);

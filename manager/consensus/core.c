@@ -79,8 +79,8 @@ bool core_send(struct consensus_core *c, uint64_t id, const char *address,
 
 uint64_t core_queue_disk_op(struct consensus_core *c, enum op_kind kind, uint64_t last_index)
 {
-	sw_grow(c->ops, c->cap_ops, c->n_ops + 1);
-	c->ops[c->n_ops++] =
+	sw_grow(c->disk_ops, c->cap_disk_ops, c->n_disk_ops + 1);
+	c->disk_ops[c->n_disk_ops++] =
 		(struct disk_op){.kind = kind, .seq = ++c->queued_seq, .last_index = last_index};
 	return c->queued_seq;
 }
@@ -199,7 +199,7 @@ void core_schedule_raft_restart(struct consensus_core *c)
 
 static void restart_if_disk_idle(struct consensus_core *c)
 {
-	if (!c->restarting || c->n_ops > 0 || c->stalled || c->committing_snapshot)
+	if (!c->restarting || c->n_disk_ops > 0 || c->stalled || c->committing_snapshot)
 		return;
 	if (c->started) {
 		raft_close(&c->raft, NULL);
@@ -444,16 +444,18 @@ static void finish_snapshot_install(struct consensus_core *c)
 
 void core_finish_disk_ops(struct consensus_core *c)
 {
-	while (c->n_ops > 0 && c->ops[0].seq <= c->durable_seq && !c->stalled && !c->failed) {
-		struct disk_op op = c->ops[0];
+	while (c->n_disk_ops > 0 && c->disk_ops[0].seq <= c->durable_seq && !c->stalled &&
+	       !c->failed) {
+		struct disk_op op = c->disk_ops[0];
 
-		memmove(c->ops, c->ops + 1, --c->n_ops * sizeof *c->ops);
+		memmove(c->disk_ops, c->disk_ops + 1, --c->n_disk_ops * sizeof *c->disk_ops);
 		/*
 		 * Consecutive completed writes are reported as one, unless the log was truncated
 		 * between them.
 		 */
-		if (op.kind == OP_WRITE && c->n_ops > 0 && c->ops[0].kind == OP_WRITE &&
-		    c->ops[0].seq <= c->durable_seq && c->ops[0].last_index >= op.last_index)
+		if (op.kind == OP_WRITE && c->n_disk_ops > 0 && c->disk_ops[0].kind == OP_WRITE &&
+		    c->disk_ops[0].seq <= c->durable_seq &&
+		    c->disk_ops[0].last_index >= op.last_index)
 			continue;
 		if (op.kind == OP_WRITE && !op.superseded)
 			report_entries_written(c, op.last_index);
@@ -863,6 +865,6 @@ void consensus_core_free(struct consensus_core *c)
 	consensus_snapshot_meta_fini(&c->new_snapshot);
 	memlog_fini(&c->log);
 	sw_buf_fini(&c->frame_buf);
-	free(c->ops);
+	free(c->disk_ops);
 	free(c);
 }

@@ -85,8 +85,8 @@ struct consensus_core {
 	/* the last applied configuration; `index` and `term` are unused */
 	struct consensus_snapshot_meta applied_conf;
 
-	struct disk_op *ops; /* in order of seq */
-	size_t n_ops, cap_ops;
+	struct disk_op *disk_ops; /* in order of seq */
+	size_t n_disk_ops, cap_disk_ops;
 	uint64_t queued_seq, durable_seq; /* the last queued and the last durable operation */
 
 	/*
@@ -147,7 +147,7 @@ struct consensus_core {
 	uint64_t failover_due_ms;
 	unsigned failover_tries;
 
-	struct member_change change;
+	struct member_change membership_change;
 	struct transfer *transfers;
 	struct sw_buf frame_buf; /* for encoding outgoing frames */
 

@@ -81,9 +81,9 @@ void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index
 {
 	if (!guard_enabled(c, CONSENSUS_S4))
 		return;
-	for (size_t i = 0; i < c->n_ops; i++)
-		if (c->ops[i].kind == OP_WRITE && c->ops[i].last_index >= from_index)
-			c->ops[i].last_index = from_index - 1;
+	for (size_t i = 0; i < c->n_disk_ops; i++)
+		if (c->disk_ops[i].kind == OP_WRITE && c->disk_ops[i].last_index >= from_index)
+			c->disk_ops[i].last_index = from_index - 1;
 	if (c->durable_index >= from_index)
 		c->durable_index = from_index - 1;
 }
@@ -224,7 +224,7 @@ bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool 
 	if (is_address_change || !guard_enabled(c, CONSENSUS_S7_VOTERS))
 		return true;
 	n_up_to_date = count_up_to_date_voters(c, member_id, &n_behind);
-	if (c->change.kind == CHANGE_REMOVE && !core_can_reach_member(c, member_id))
+	if (c->membership_change.kind == CHANGE_REMOVE && !core_can_reach_member(c, member_id))
 		return n_up_to_date > n_behind;
 	return n_behind == 0;
 }

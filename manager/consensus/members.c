@@ -17,7 +17,7 @@ enum { MAX_MISSING_ENTRIES = 64 }; /* a member that lacks at most this many entr
 
 static void end_change(struct consensus_core *c, int status, uint64_t index)
 {
-	c->change = (struct member_change){0};
+	c->membership_change = (struct member_change){0};
 	c->io.on_membership_change_done(c->io.arg, status, index);
 }
 
@@ -29,15 +29,16 @@ static void end_change(struct consensus_core *c, int status, uint64_t index)
 static const char *address_to_record(const struct consensus_core *c, const struct raft_server *s,
 				     char buf[64])
 {
-	if (c->change.kind != CHANGE_ADD || strcmp(s->address, c->change.address) != 0)
+	if (c->membership_change.kind != CHANGE_ADD ||
+	    strcmp(s->address, c->membership_change.address) != 0)
 		return s->address;
 	snprintf(buf, 64, "moved-%llu.invalid:1", (unsigned long long)s->id);
 	return buf;
 }
 
 /*
- * Submits a configuration that gives `role` to the member `c->change.raft_id`. The role may be
- * ROLE_REMOVED.
+ * Submits a configuration that gives `role` to the member `c->membership_change.raft_id`. The role
+ * may be ROLE_REMOVED.
  */
 static int submit_change(struct consensus_core *c, int role)
 {
@@ -52,21 +53,24 @@ static int submit_change(struct consensus_core *c, int role)
 		const struct raft_server *s = &old_conf->servers[i];
 		char placeholder[64];
 
-		if (s->id != c->change.raft_id)
+		if (s->id != c->membership_change.raft_id)
 			rc = raft_configuration_add(&conf, s->id,
 						    address_to_record(c, s, placeholder), s->role);
 		else if (role >= 0)
-			rc = raft_configuration_add(&conf, s->id, c->change.address, role);
-		is_in_old_conf = is_in_old_conf || s->id == c->change.raft_id;
+			rc = raft_configuration_add(&conf, s->id, c->membership_change.address,
+						    role);
+		is_in_old_conf = is_in_old_conf || s->id == c->membership_change.raft_id;
 	}
 	if (rc == 0 && !is_in_old_conf && role >= 0)
-		rc = raft_configuration_add(&conf, c->change.raft_id, c->change.address, role);
+		rc = raft_configuration_add(&conf, c->membership_change.raft_id,
+					    c->membership_change.address, role);
 	if (rc == 0)
 		rc = raft_configuration_encode(&conf, &buf);
 	raft_configuration_close(&conf);
 	if (rc != 0)
 		return rc == RAFT_DUPLICATEADDRESS ? SW_EEXIST : SW_EINTERNAL;
-	rc = core_submit(c, CONSENSUS_CONF_CHANGE, buf.base, buf.len, &c->change.conf_index);
+	rc = core_submit(c, CONSENSUS_CONF_CHANGE, buf.base, buf.len,
+			 &c->membership_change.conf_index);
 	raft_free(buf.base);
 	return rc;
 }
@@ -77,15 +81,16 @@ static int submit_change(struct consensus_core *c, int role)
  */
 static void try_submit_change(struct consensus_core *c, int role, enum change_step next_step)
 {
-	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
+	const struct raft_server *s =
+		core_find_server(&c->raft.configuration, c->membership_change.raft_id);
 	int rc;
 
-	if (!guard_is_change_allowed(c, c->change.raft_id,
+	if (!guard_is_change_allowed(c, c->membership_change.raft_id,
 				     /* is_address_change */ s != NULL && (int)s->role == role))
 		return;
 	rc = submit_change(c, role);
 	if (rc == 0)
-		c->change.step = next_step;
+		c->membership_change.step = next_step;
 	else if (rc != SW_EPRECOND && rc != SW_ENOTLEADER)
 		end_change(c, rc, 0);
 }
@@ -110,81 +115,88 @@ static bool is_caught_up(const struct consensus_core *c, uint64_t id)
  */
 static void promote_if_caught_up(struct consensus_core *c)
 {
-	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
+	const struct raft_server *s =
+		core_find_server(&c->raft.configuration, c->membership_change.raft_id);
 
 	if (s == NULL || s->role != RAFT_STANDBY) {
 		end_change(c, SW_EUNKNOWN, 0);
 		return;
 	}
-	if (!is_caught_up(c, c->change.raft_id))
+	if (!is_caught_up(c, c->membership_change.raft_id))
 		return;
-	c->change.step = STEP_SUBMIT_PROMOTION;
+	c->membership_change.step = STEP_SUBMIT_PROMOTION;
 	try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 }
 
 static void begin_change(struct consensus_core *c)
 {
-	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
+	const struct raft_server *s =
+		core_find_server(&c->raft.configuration, c->membership_change.raft_id);
 
-	if (c->change.kind == CHANGE_REMOVE && s == NULL)
+	if (c->membership_change.kind == CHANGE_REMOVE && s == NULL)
 		end_change(c, SW_ENOTFOUND, 0);
-	else if (c->change.kind == CHANGE_REMOVE)
+	else if (c->membership_change.kind == CHANGE_REMOVE)
 		try_submit_change(c, ROLE_REMOVED, STEP_AWAIT_APPLY);
 	else if (s == NULL)
 		try_submit_change(c, RAFT_STANDBY, STEP_AWAIT_APPLY);
-	else if (s->role == RAFT_VOTER && strcmp(s->address, c->change.address) == 0)
+	else if (s->role == RAFT_VOTER && strcmp(s->address, c->membership_change.address) == 0)
 		end_change(c, 0, c->applied_conf.conf_index);
 	else if (s->role == RAFT_VOTER)
 		/* Only the address changes. As with a promotion, no catch-up step follows. */
 		try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 	else
-		c->change.step = STEP_CATCH_UP; /* an earlier attempt made it a standby */
+		c->membership_change.step =
+			STEP_CATCH_UP; /* an earlier attempt made it a standby */
 }
 
 void members_tick(struct consensus_core *c)
 {
-	if (c->change.kind == CHANGE_NONE || raft_state(&c->raft) != RAFT_LEADER ||
-	    c->now < c->change.next_poll_ms)
+	if (c->membership_change.kind == CHANGE_NONE || raft_state(&c->raft) != RAFT_LEADER ||
+	    c->now < c->membership_change.next_poll_ms)
 		return;
-	c->change.next_poll_ms = c->now + POLL_MS;
-	if (c->now >= c->change.deadline_ms) {
-		bool may_still_commit = c->change.step == STEP_AWAIT_APPLY ||
-					c->change.step == STEP_AWAIT_PROMOTION;
+	c->membership_change.next_poll_ms = c->now + POLL_MS;
+	if (c->now >= c->membership_change.deadline_ms) {
+		bool may_still_commit = c->membership_change.step == STEP_AWAIT_APPLY ||
+					c->membership_change.step == STEP_AWAIT_PROMOTION;
 
 		end_change(c, may_still_commit ? SW_EUNKNOWN : SW_ETIMEOUT, 0);
-	} else if (c->change.step == STEP_SUBMIT) {
+	} else if (c->membership_change.step == STEP_SUBMIT) {
 		begin_change(c);
-	} else if (c->change.step == STEP_CATCH_UP) {
+	} else if (c->membership_change.step == STEP_CATCH_UP) {
 		promote_if_caught_up(c);
-	} else if (c->change.step == STEP_SUBMIT_PROMOTION) {
+	} else if (c->membership_change.step == STEP_SUBMIT_PROMOTION) {
 		try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 	}
 }
 
 void members_on_entry_applied(struct consensus_core *c, uint64_t index)
 {
-	if (c->change.kind == CHANGE_NONE || c->change.conf_index != index || index == 0)
+	if (c->membership_change.kind == CHANGE_NONE || c->membership_change.conf_index != index ||
+	    index == 0)
 		return;
-	if (c->change.step == STEP_AWAIT_APPLY && c->change.kind == CHANGE_ADD) {
-		c->change.step = STEP_CATCH_UP;
-		c->change.next_poll_ms = c->now;
-	} else if (c->change.step == STEP_AWAIT_APPLY || c->change.step == STEP_AWAIT_PROMOTION) {
+	if (c->membership_change.step == STEP_AWAIT_APPLY &&
+	    c->membership_change.kind == CHANGE_ADD) {
+		c->membership_change.step = STEP_CATCH_UP;
+		c->membership_change.next_poll_ms = c->now;
+	} else if (c->membership_change.step == STEP_AWAIT_APPLY ||
+		   c->membership_change.step == STEP_AWAIT_PROMOTION) {
 		end_change(c, 0, index);
 	}
 }
 
 void members_abort_change(struct consensus_core *c)
 {
-	bool may_still_commit =
-		c->change.step == STEP_AWAIT_APPLY || c->change.step == STEP_AWAIT_PROMOTION;
+	bool may_still_commit = c->membership_change.step == STEP_AWAIT_APPLY ||
+				c->membership_change.step == STEP_AWAIT_PROMOTION;
 
-	if (c->change.kind != CHANGE_NONE)
+	if (c->membership_change.kind != CHANGE_NONE)
 		end_change(c, may_still_commit ? SW_EUNKNOWN : SW_ENOTLEADER, 0);
 }
 
 uint64_t members_next_tick_ms(const struct consensus_core *c)
 {
-	return c->change.kind != CHANGE_NONE ? c->change.next_poll_ms : UINT64_MAX;
+	return c->membership_change.kind != CHANGE_NONE ? c->membership_change.next_poll_ms
+							: UINT64_MAX;
 }
 
 static int request_change(struct consensus_core *c, uint64_t now, enum change_kind kind,
@@ -194,13 +206,15 @@ static int request_change(struct consensus_core *c, uint64_t now, enum change_ki
 	if (c->failed || c->stalled || c->restarting || !c->started ||
 	    raft_state(&c->raft) != RAFT_LEADER)
 		return SW_ENOTLEADER;
-	if (c->change.kind != CHANGE_NONE)
+	if (c->membership_change.kind != CHANGE_NONE)
 		return SW_EPRECOND;
-	c->change = (struct member_change){
+	c->membership_change = (struct member_change){
 		.kind = kind, .step = STEP_SUBMIT, .raft_id = id, .next_poll_ms = now};
-	c->change.deadline_ms = now + (kind == CHANGE_ADD ? ADD_TIMEOUT_MS : REMOVE_TIMEOUT_MS);
+	c->membership_change.deadline_ms =
+		now + (kind == CHANGE_ADD ? ADD_TIMEOUT_MS : REMOVE_TIMEOUT_MS);
 	if (address != NULL)
-		strncpy(c->change.address, address, sizeof c->change.address - 1);
+		strncpy(c->membership_change.address, address,
+			sizeof c->membership_change.address - 1);
 	return 0;
 }
 
@@ -231,8 +245,8 @@ int consensus_core_remove_member(struct consensus_core *c, uint64_t now, uint64_
 	 * Cancel a pending addition of the same member. A standby that never catches up would
 	 * otherwise block its own removal for ADD_TIMEOUT_MS.
 	 */
-	if (c->change.kind == CHANGE_ADD && c->change.raft_id == id &&
-	    c->change.step == STEP_CATCH_UP)
+	if (c->membership_change.kind == CHANGE_ADD && c->membership_change.raft_id == id &&
+	    c->membership_change.step == STEP_CATCH_UP)
 		end_change(c, SW_ECANCELED, 0);
 	return request_change(c, now, CHANGE_REMOVE, id, NULL);
 }

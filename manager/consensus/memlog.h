@@ -24,16 +24,16 @@ struct consensus_entry *memlog_get(const struct memlog *l, uint64_t index);
 /** Returns the term of the entry at `index`, or 0 if it is not known. */
 uint64_t memlog_term(const struct memlog *l, uint64_t index);
 /**
- * Returns how many entries, counting back from `index`, fit within `max_entries` and `max_bytes`.
- * The result is at least 1.
+ * Counts backward from `index`, and returns how many entries fit within `max_entries` and
+ * `max_bytes`. The result is at least 1.
  */
 uint64_t memlog_count_within_limits(const struct memlog *l, uint64_t index, uint64_t max_entries,
 				    size_t max_bytes);
 /** Takes over the caller's reference to `e`. */
 void memlog_append(struct memlog *l, struct consensus_entry *e);
-/** Deletes entries >= index. */
+/** Deletes the entry at `index` and all later ones. */
 void memlog_truncate_from(struct memlog *l, uint64_t index);
-/** Deletes entries < index. */
+/** Deletes all entries before `index`. */
 void memlog_compact_below(struct memlog *l, uint64_t index);
 /** Empties the log, so that it continues from a snapshot with this index and term. */
 void memlog_reset(struct memlog *l, uint64_t index, uint64_t term);

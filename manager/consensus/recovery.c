@@ -132,9 +132,10 @@ int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 	return rc;
 }
 
-int consensus_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
-			   uint64_t term, const struct consensus_fsm *fsm,
-			   void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
+int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char *address,
+				   uint64_t index, uint64_t term, const struct consensus_fsm *fsm,
+				   void (*on_new_group)(void *arg, uint64_t index),
+				   struct sw_error *err)
 {
 	struct new_group_params g = {raft_id, address, index, term, fsm, on_new_group};
 	struct disk_db *db = NULL;

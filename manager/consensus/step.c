@@ -1,8 +1,8 @@
 /*
- * Runs one step: passes an event to libraft, and carries out the resulting update in the order that
- * libraft requires. The term and vote are made durable first. Then the entries, the snapshot, the
- * messages, the commit index and any change of leadership are handled. Labels such as S12 refer to
- * guards (workarounds for libraft's flaws); see guards.c.
+ * Runs one step of Raft. We pass an event to libraft, which returns an update: a list of things for
+ * us to do. As libraft requires, we first make the term and vote durable. We then handle the
+ * entries, the snapshot, the messages, the commit index and any change of leadership. Labels such
+ * as S12 refer to guards (workarounds for libraft's flaws); see guards.c.
  */
 #include "manager/consensus/core.h"
 
@@ -25,7 +25,7 @@ static void send_append(struct consensus_core *c, const struct raft_message *m)
 	struct consensus_frame_entry *frame_entries =
 		a->n_entries > 0 ? sw_new_n(struct consensus_frame_entry, a->n_entries) : NULL;
 
-	/* S12: a change from two voters to one is not sent until it is on our own disk. */
+	/* S12: if an entry reduces two voters to one, it is not sent until it is on our disk. */
 	if (c->delayed_send_index != 0 && last_index >= c->delayed_send_index)
 		last_index = prev_index >= c->delayed_send_index ? prev_index
 								 : c->delayed_send_index - 1;
@@ -109,7 +109,7 @@ static void send_message(struct consensus_core *c, struct raft_message *m)
 /*
  * Saves the update's entries in c->held_entries, and frees the memory that libraft leaves to its
  * caller. This must happen right away, because the entries point into the received frame, which
- * does not outlive the step. The update itself may be applied later (see stall).
+ * does not outlive the step. The update itself may be applied later; see stall().
  */
 static void hold_entries(struct consensus_core *c, struct raft_update *u)
 {
@@ -152,12 +152,12 @@ static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t inde
 	if (!core_decode_conf(e->data, e->len, &conf))
 		return;
 	n_new_voters = core_count_voters(&conf);
-	if (c->change.kind != CHANGE_NONE)
-		n_old_voters = n_new_voters + (c->change.kind == CHANGE_REMOVE) -
-			       (c->change.step == STEP_SUBMIT_PROMOTION);
+	if (c->membership_change.kind != CHANGE_NONE)
+		n_old_voters = n_new_voters + (c->membership_change.kind == CHANGE_REMOVE) -
+			       (c->membership_change.step == STEP_SUBMIT_PROMOTION);
 	if (n_new_voters == 2 && n_old_voters == 1) {
 		c->delayed_write_index = index;
-		c->awaited_voter_id = c->change.raft_id;
+		c->awaited_voter_id = c->membership_change.raft_id;
 		c->delayed_write_deadline_ms = c->now + MAX_WRITE_DELAY_MS;
 	} else if (n_new_voters == 1 && n_old_voters == 2) {
 		c->delayed_send_index = index;
@@ -216,8 +216,8 @@ static void install_snapshot(struct consensus_core *c)
 	SW_ASSERT(incoming != NULL);
 	c->installing_snapshot = true;
 	c->delayed_write_index = c->delayed_send_index = 0;
-	for (size_t i = 0; i < c->n_ops; i++)
-		c->ops[i].superseded = c->ops[i].kind == OP_WRITE;
+	for (size_t i = 0; i < c->n_disk_ops; i++)
+		c->disk_ops[i].superseded = c->disk_ops[i].kind == OP_WRITE;
 	memlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
 	c->io.snapshot_install(c->io.arg,
 			       core_queue_disk_op(c, OP_INSTALL_SNAPSHOT, incoming->meta.index),
@@ -252,9 +252,9 @@ static void handle_leadership_change(struct consensus_core *c)
 }
 
 /*
- * Followers learn of a commit only from the leader's next message, and can't pass the change on to
- * their agents until then. So once every entry is committed, the leader sends its next heartbeat
- * early. It waits a moment first, in case a new entry arrives and makes the heartbeat unnecessary.
+ * Followers learn of a commit only from the leader's next message, and can't update their agents
+ * until then. The leader therefore sends its next heartbeat early once every entry is committed.
+ * It waits a moment first, in case a new entry arrives and makes the heartbeat unnecessary.
  */
 static void announce_commit(struct consensus_core *c)
 {

@@ -22,7 +22,7 @@ struct reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	struct overview *overview;
-	/* The last summary in full. The reader may have been sent only the changes. */
+	/* A complete copy of the last summary, even if only its changes were sent. */
 	Pb__OverviewReply *last_summary;
 	/*
 	 * The leader's list of unreachable managers, or NULL. Followers don't talk to each other,
@@ -115,7 +115,7 @@ static size_t reader_list_managers(const struct reader *r,
 }
 
 /* Sends what has changed since the last summary, and takes ownership of the new summary. */
-static void reader_send(struct reader *r, Pb__OverviewReply *owned_summary)
+static void reader_send_summary(struct reader *r, Pb__OverviewReply *owned_summary)
 {
 	sw_automsg Pb__OverviewReply *changes = msg_clone(&owned_summary->base),
 				     *previous = r->last_summary;
@@ -147,10 +147,10 @@ static void reader_on_timer(struct sw_timer *t)
 	summary = overview_build_reply(r->overview, &context, TASKS_PER_BATCH);
 	sw_timer_set(t, summary != NULL ? SUMMARY_INTERVAL_MS : 0);
 	if (summary != NULL)
-		reader_send(r, summary);
+		reader_send_summary(r, summary);
 }
 
-static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void reader_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s, (void)status;
 	reader_close(arg);
@@ -174,7 +174,7 @@ static int check_can_serve(struct control *c, struct sw_error *err)
 
 void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_end = reader_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = reader_on_stream_end};
 	const Pb__OverviewRequest *request = (const Pb__OverviewRequest *)m;
 	struct control *c = arg;
 	struct sw_error err;

@@ -4,7 +4,7 @@
 
 void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms)
 {
-	*t = (struct restart_turns){.reserved_until_ms = mono_ms + TURN_FIRST_DELAY_MS};
+	*t = (struct restart_turns){.reserved_until_ms = mono_ms + TURN_ELECTION_DELAY_MS};
 }
 
 /*
@@ -17,8 +17,8 @@ static bool is_safe_to_restart(const struct turn_request *r)
 	return r->n_caught_up == r->n_others || r->n_caught_up > (r->n_others + 1) / 2;
 }
 
-const char *restart_turns_request_turn(struct restart_turns *t, const struct turn_request *r,
-				       uint64_t mono_ms)
+const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
+				  uint64_t mono_ms)
 {
 	if (!r->is_leader || t->asked_at_ms == 0)
 		t->asked_at_ms = mono_ms;
@@ -33,7 +33,7 @@ const char *restart_turns_request_turn(struct restart_turns *t, const struct tur
 	return NULL;
 }
 
-void restart_turns_end_turn(struct restart_turns *t, uint64_t node_id)
+void restart_turns_release(struct restart_turns *t, uint64_t node_id)
 {
 	if (t->node_id == node_id)
 		t->node_id = t->reserved_until_ms = 0;

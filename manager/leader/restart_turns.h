@@ -12,8 +12,8 @@
 #include <stdint.h>
 
 enum {
-	TURN_MAX_MS = 60000,        /* the longest that one manager's turn may delay the others */
-	TURN_FIRST_DELAY_MS = 5000, /* how long a new leader waits before granting a turn */
+	TURN_MAX_MS = 60000, /* the longest that one manager's turn may delay the others */
+	TURN_ELECTION_DELAY_MS = 5000, /* how long a new leader waits before granting a turn */
 	/* the leader restarts once no other manager has asked for a turn for this long */
 	TURN_LEADER_WAIT_MS = 3000,
 };
@@ -36,7 +36,7 @@ struct turn_request {
 /** Call this when this manager becomes the leader. */
 void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms);
 /** Returns NULL if the node's manager may restart now, or else the reason why it must wait. */
-const char *restart_turns_request_turn(struct restart_turns *t, const struct turn_request *r,
-				       uint64_t mono_ms);
+const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
+				  uint64_t mono_ms);
 /** Ends the node's turn. Call this when its manager has started. */
-void restart_turns_end_turn(struct restart_turns *t, uint64_t node_id);
+void restart_turns_release(struct restart_turns *t, uint64_t node_id);

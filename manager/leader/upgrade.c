@@ -3,9 +3,9 @@
 #include "proto/level.h"
 
 /*
- * Returns the next node that has reported its level (the newest version of the data format that it
- * supports). A new node that has not reported yet can be skipped, because its level was checked
- * when it joined.
+ * Returns the next node that has reported its level. A node's level is the newest data format
+ * version that the node supports. A new node that has not reported yet can safely be skipped,
+ * because its level was checked when it joined.
  */
 static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct store_iter *it)
 {
@@ -34,7 +34,7 @@ static uint32_t attainable_level(const struct store_tx *tx, const Pb__Cluster *c
 	return lowest > level_of_cluster(c) ? lowest : 0;
 }
 
-void upgrade_advance(struct store_tx *tx)
+void upgrade_raise_level_when_due(struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(store_tx_get_store(tx));
 	uint32_t next_level = c != NULL ? attainable_level(tx, c) : 0;

@@ -42,8 +42,8 @@ static void reconcile_node(struct service_view *v, const Pb__Node *n, const stru
 
 	if (s != NULL && !is_being_removed(s)) {
 		/* A paused node is not eligible, but keeps its live task, even an outdated one. */
-		if (may_stay && (eligible || slot_live_task(v, s, WANT_CURRENT) != NULL ||
-				 slot_live_task(v, s, WANT_OUTDATED) != NULL))
+		if (may_stay && (eligible || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
+				 slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
 			slot_reconcile(v, s);
 		else
 			for (size_t i = 0; i < s->n_tasks; i++)

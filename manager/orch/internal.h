@@ -177,7 +177,7 @@ bool slot_is_restarting(const struct service_view *v, const struct slot *s);
  * service.
  */
 bool slot_uses_start_first(const struct service_view *v, const struct slot *s);
-enum { WANT_OUTDATED = false, WANT_CURRENT = true }; /* values of `want_current` below */
+enum { WANT_OUTDATED_TASK = false, WANT_CURRENT_TASK = true }; /* values of `want_current` below */
 /**
  * Returns the slot's live task with the most advanced state, or NULL. Considers only current tasks
  * (service_view_task_is_current) if `want_current` is set, and only outdated ones otherwise.

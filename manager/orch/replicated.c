@@ -25,7 +25,7 @@ struct candidate { /* a slot that may be removed when the service is scaled down
 	uint64_t rank_on_node;
 };
 
-/* Sorts slots in the order in which they should be removed. */
+/* Sorts slots into removal order. A slot's `key` is its number. */
 static int compare_for_removal(const void *pa, const void *pb)
 {
 	const struct candidate *a = pa, *b = pb;
@@ -68,13 +68,13 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 
 	for (size_t i = 0; i < v->n_slots; i++) {
 		const struct slot *s = &v->slots[i];
-		const Pb__Task *live = slot_live_task(v, s, WANT_CURRENT);
+		const Pb__Task *live = slot_live_task(v, s, WANT_CURRENT_TASK);
 
 		if (is_being_removed(s))
 			continue;
 		candidates[n++] = (struct candidate){
 			.slot = s,
-			.live_task = live != NULL ? live : slot_live_task(v, s, WANT_OUTDATED),
+			.live_task = live != NULL ? live : slot_live_task(v, s, WANT_OUTDATED_TASK),
 		};
 	}
 	rank_by_node(candidates, n);
@@ -89,7 +89,8 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 /*
  * New slots get the lowest free numbers; the number of a slot that is being removed counts as free.
  * If an old task is still stopping in such a slot, the agent waits for that task to end, and then
- * gives the old task's volumes and name to the new one. Relies on v->slots being sorted by number.
+ * gives the old task's volumes and name to the new one. This function assumes that v->slots is
+ * sorted by number.
  */
 static void add_slots(struct service_view *v, uint64_t n_missing)
 {

@@ -114,7 +114,7 @@ void slot_start_task_when_due(struct service_view *v, const Pb__Task *t)
 
 bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 {
-	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED);
+	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
 	return update_uses_start_first(v) ||
 	       (outdated != NULL && outdated->moving &&
@@ -132,7 +132,7 @@ static void start_in_update_order(struct service_view *v, const struct slot *s, 
 	if (t->not_before_ms > v->now_ms)
 		service_view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_uses_start_first(v, s) &&
-	    (slot_live_task(v, s, WANT_OUTDATED) != NULL || has_stopping_task(v, s)))
+	    (slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL || has_stopping_task(v, s)))
 		return;
 	slot_start_task_when_due(v, t);
 }
@@ -161,15 +161,15 @@ bool slot_has_stopped_permanently(const struct service_view *v, const struct slo
 	int64_t not_before_ms;
 	uint32_t attempt;
 
-	return last_dead != NULL && slot_live_task(v, s, WANT_CURRENT) == NULL &&
-	       slot_live_task(v, s, WANT_OUTDATED) == NULL &&
+	return last_dead != NULL && slot_live_task(v, s, WANT_CURRENT_TASK) == NULL &&
+	       slot_live_task(v, s, WANT_OUTDATED_TASK) == NULL &&
 	       !restart_is_needed(v, s, last_dead, &not_before_ms, &attempt);
 }
 
 bool slot_is_restarting(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *last_dead = last_dead_task(v, s),
-		       *outdated = slot_live_task(v, s, WANT_OUTDATED);
+		       *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
 	return last_dead != NULL &&
 	       (outdated == NULL || last_dead->created_ms > outdated->created_ms);
@@ -182,12 +182,12 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	uint32_t attempt = 0;
 
 	slot_retire_dead_tasks(v, s);
-	current = slot_live_task(v, s, WANT_CURRENT);
-	stop_duplicates(v, s, WANT_OUTDATED);
-	outdated = slot_live_task(v, s, WANT_OUTDATED);
+	current = slot_live_task(v, s, WANT_CURRENT_TASK);
+	stop_duplicates(v, s, WANT_OUTDATED_TASK);
+	outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 	if (current != NULL) {
 		start_in_update_order(v, s, current);
-		stop_duplicates(v, s, WANT_CURRENT);
+		stop_duplicates(v, s, WANT_CURRENT_TASK);
 		return;
 	}
 	last_dead = last_dead_task(v, s);

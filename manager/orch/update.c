@@ -165,8 +165,8 @@ static void tally_running(struct service_view *v, struct slot_tally *tally, cons
 
 static void tally_slot(struct service_view *v, struct slot_tally *tally, const struct slot *s)
 {
-	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT),
-		       *old = slot_live_task(v, s, WANT_OUTDATED);
+	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT_TASK),
+		       *old = slot_live_task(v, s, WANT_OUTDATED_TASK);
 	bool is_running = current != NULL && is_task_running(current);
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed = updating ? find_failed_task(v, s) : NULL;
@@ -232,8 +232,8 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 static void stop_replaced_tasks(struct service_view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++) {
-		const Pb__Task *current = slot_live_task(v, &v->slots[i], WANT_CURRENT);
-		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED);
+		const Pb__Task *current = slot_live_task(v, &v->slots[i], WANT_CURRENT_TASK);
+		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED_TASK);
 
 		if (current != NULL && old != NULL &&
 		    should_stop_old(v, &v->slots[i], old, current))
@@ -248,9 +248,9 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 
 	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !service_view_is_tx_full(v); i++) {
 		const struct slot *s = &v->slots[i];
-		const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED);
+		const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
-		if (old == NULL || slot_live_task(v, s, WANT_CURRENT) != NULL ||
+		if (old == NULL || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
 		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
 		    (!updating && !service_view_task_must_move(v, old)))
 			continue;
@@ -365,7 +365,7 @@ static void fail_update(struct service_view *v, const struct slot_tally *tally)
 static void mark_leftovers_moving(struct service_view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++) {
-		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED);
+		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED_TASK);
 
 		if (old != NULL && !old->moving)
 			service_view_edit_task(v, old)->moving = true;

@@ -1,7 +1,8 @@
 /*
  * Builds the dashboard's grid for one OverviewReply: nodes are columns, services are rows, and each
  * cell holds task counts. The rows are filled from the tally (the task counts for each column) and
- * from each service's verdict (a summary of its tasks and problems).
+ * from each service's verdict (a summary of its tasks and problems). When space is short, several
+ * nodes share a column, or several services share a row. Such a column or row is called a fold.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -11,7 +12,7 @@
 #include "proto/service_state.h"
 
 enum {
-	SAMPLE_NODES_MAX = 3, /* nodes per column whose usage the dashboard may query */
+	SAMPLE_NODES_MAX = 3, /* the dashboard samples up to this many nodes per column */
 	NETWORKS_MAX = 16,    /* networks listed per row */
 	/* how long tasks are shown as lost after their node goes down */
 	SHOW_LOST_MS = 10 * 60 * 1000,
@@ -91,8 +92,8 @@ static void row_drop_empty_cells(Pb__OverviewRow *row)
 }
 
 /*
- * Returns the index of a column's cell in a row, or AXIS_HIDDEN if the column is not shown. Key 0
- * stands for unplaced tasks.
+ * Returns the column's index in a row's `cells`, or AXIS_HIDDEN if the column is not shown. A
+ * `column_key` of 0 selects the cell for unplaced tasks.
  */
 static int cell_index(const Pb__OverviewReply *r, uint64_t column_key)
 {
@@ -103,8 +104,8 @@ static int cell_index(const Pb__OverviewReply *r, uint64_t column_key)
 }
 
 /*
- * Adds the tasks of one revision (version of the task spec) to the row's cells, and adds the
- * resources that they reserve to the columns. `row` is NULL if the service is not shown.
+ * Adds the tasks of one revision (a version of the task spec) to the row's cells. Also adds their
+ * resource reservations to each column's totals. `row` is NULL if the service is not shown.
  */
 static void count_revision_tasks(struct reply_builder *b, const struct service_verdict *v,
 				 const Pb__Revision *revision, Pb__OverviewRow *row)
@@ -116,8 +117,8 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 	for (const struct tally_cell *counts;
 	     (counts = omap_next_with_prefix(&it, revision->id)) != NULL;) {
 		/*
-		 * `it.key.second` is the column's key. If the column shows a single node, the key
-		 * is that node's ID; otherwise `n` is NULL.
+		 * `it.key.second` is the column's key. For a column with a single node, the key is
+		 * that node's ID. For any other column, the lookup returns NULL.
 		 */
 		const Pb__Node *n = store_node(b->overview->store, it.key.second);
 		bool down = n != NULL && node_is_down(n);
@@ -134,6 +135,7 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 		if (row == NULL)
 			continue;
 		verdict_add_counts_to_cell(v, revision->id, counts, row->cells[index]);
+		/* `state_ms` is the time at which the node went down. */
 		if (down && b->context->now_ms - n->state_ms < SHOW_LOST_MS)
 			row->cells[index]->lost += counts->tasks[TALLY_STOPPING];
 	}
@@ -201,7 +203,7 @@ static void row_add_verdict(struct reply_builder *b, Pb__OverviewRow *row,
 		row_describe_service(row, v);
 }
 
-void reply_add_grid(struct reply_builder *b)
+void reply_builder_add_grid(struct reply_builder *b)
 {
 	const struct axis *services = &b->overview->services;
 

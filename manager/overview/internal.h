@@ -77,6 +77,6 @@ void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revisi
 				const struct tally_cell *from, Pb__OverviewCell *to);
 
 /* grid.c and problems.c */
-void reply_add_grid(struct reply_builder *b);
+void reply_builder_add_grid(struct reply_builder *b);
 /** Adds the problems that need attention, and the summary. */
-void reply_add_problems(struct reply_builder *b);
+void reply_builder_add_problems(struct reply_builder *b);

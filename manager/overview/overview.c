@@ -229,8 +229,8 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 		b.reply->time_ms = context->now_ms;
 		if (store_cluster(o->store) != NULL)
 			msg_set_str(&b.reply->cluster, store_cluster(o->store)->name);
-		reply_add_grid(&b);
-		reply_add_problems(&b);
+		reply_builder_add_grid(&b);
+		reply_builder_add_problems(&b);
 	}
 	for (size_t i = 0; i < o->services.n_items; i++)
 		verdict_fini(&b.verdicts[i]);

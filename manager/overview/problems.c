@@ -419,7 +419,7 @@ static char *summarize_nodes(const struct store *s)
 			   total == 1 ? "node is" : "nodes are");
 }
 
-void reply_add_problems(struct reply_builder *b)
+void reply_builder_add_problems(struct reply_builder *b)
 {
 	sw_autofree char *tasks = summarize_tasks(b), *nodes = summarize_nodes(b->overview->store);
 	Pb__OverviewReply *r = b->reply;

@@ -1,13 +1,13 @@
 /**
- * Describes a change in machine-readable event attributes. The keys are Docker's, such as
- * "replicas.old" and "replicas.new". This module does no I/O.
+ * Builds an event's machine-readable attributes, which describe how an object changed. The
+ * keys are Docker's, such as "replicas.old" and "replicas.new". This module does no I/O.
  */
 #pragma once
 
 #include "manager/store/store.h"
 
 /**
- * Adds attributes to `e` that describe the change from `old` to `new`. `old` is NULL if the object
+ * Describes the change from `old` to `new` by adding attributes to `e`. `old` is NULL if the object
  * was created, and `new` is NULL if it was removed. Both are NULL if the event has no object.
  */
 void event_add_attributes(Pb__Event *e, const struct store_object *old,

@@ -19,7 +19,7 @@ struct store {
 	/* the most recent digests, stored at position index % N_RECENT_DIGESTS */
 	struct {
 		uint64_t index, digest;
-	} recent[N_RECENT_DIGESTS];
+	} recent_digests[N_RECENT_DIGESTS];
 	uint32_t supported_level; /* the newest data format that we support (proto/level.h) */
 };
 

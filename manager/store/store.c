@@ -1,8 +1,8 @@
 /*
  * The store's tables and indexes, and the code that applies commands and notifies watchers. A
- * command is the content of one Raft entry, and has one row for each object that it changes. A
- * table consists of ordered maps that find items (objects with a reference count) by ID, by name
- * and by secondary keys. All iterations are in key order, and therefore the same on every manager.
+ * command is the content of one Raft entry, and has one row for each object that it changes. An
+ * item is an object plus a reference count. Each table indexes its items by ID, by name and by
+ * secondary keys. Iteration is always in key order, so the order is the same on every manager.
  */
 #include "manager/store/store.h"
 
@@ -93,8 +93,8 @@ void store_unwatch(struct store *s, struct store_watcher *w)
 
 /*
  * Hashes an object's kind, ID and version. The store's digest is the sum of these hashes, so it
- * does not depend on the order of the objects. The digest indirectly covers the objects' contents
- * too, since a version identifies the Raft entry that wrote the object.
+ * does not depend on the order of the objects. The contents need not be hashed, because an object's
+ * version identifies the Raft entry that wrote it.
  */
 static uint64_t object_digest(const struct store_item *item)
 {
@@ -165,21 +165,21 @@ static struct store_item *get_item(const struct store *s, Pb__Kind kind, uint64_
 
 /* ---- apply ---- */
 
-/* A decoded command: the old and the new object for each of its rows. */
-struct apply_plan {
+/* The old and the new object for each row of a command. */
+struct decoded_command {
 	struct store_item **new; /* NULL if the object is removed */
-	struct store_item **old; /* NULL for a new object; the plan holds a reference to each */
+	struct store_item **old; /* NULL for a new object; this struct holds a reference to each */
 	size_t n;
 };
 
-static void plan_fini(struct apply_plan *p)
+static void decoded_command_fini(struct decoded_command *d)
 {
-	for (size_t i = 0; i < p->n; i++) {
-		store_item_unref(p->new[i]);
-		store_item_unref(p->old[i]);
+	for (size_t i = 0; i < d->n; i++) {
+		store_item_unref(d->new[i]);
+		store_item_unref(d->old[i]);
 	}
-	free(p->new);
-	free(p->old);
+	free(d->new);
+	free(d->old);
 }
 
 /* A level is a version of the data format (proto/level.h). */
@@ -235,34 +235,34 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 }
 
 /* Whether the command removes or renames the object `id`, which currently has this name. */
-static bool command_releases_name(const Pb__Command *c, const struct apply_plan *p, Pb__Kind kind,
-				  uint64_t id, const char *name)
+static bool command_releases_name(const Pb__Command *c, const struct decoded_command *d,
+				  Pb__Kind kind, uint64_t id, const char *name)
 {
 	for (size_t i = 0; i < c->n_rows; i++)
 		if (c->rows[i]->kind == kind && c->rows[i]->id == id)
-			return p->new[i] == NULL ||
-			       strcmp(store_kinds[kind].name_of(p->new[i]->object), name) != 0;
+			return d->new[i] == NULL ||
+			       strcmp(store_kinds[kind].name_of(d->new[i]->object), name) != 0;
 	return false;
 }
 
 static int check_name_is_free(const struct store *s, const Pb__Command *c,
-			      const struct apply_plan *p, const struct store_item *item,
+			      const struct decoded_command *d, const struct store_item *item,
 			      struct sw_error *err)
 {
 	const char *name = store_kinds[item->kind].name_of(item->object);
 	const struct store_object *other = store_find_by_name(s, item->kind, name);
 
 	if (other == NULL || other->id == item->object->id ||
-	    command_releases_name(c, p, item->kind, other->id, name))
+	    command_releases_name(c, d, item->kind, other->id, name))
 		return 0;
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[item->kind].name, name);
 }
 
-static int check_row(const struct store *s, const Pb__Command *c, const struct apply_plan *p,
+static int check_row(const struct store *s, const Pb__Command *c, const struct decoded_command *d,
 		     size_t i, struct sw_error *err)
 {
 	const Pb__Row *r = c->rows[i];
-	const struct store_item *old = p->old[i], *new = p->new[i];
+	const struct store_item *old = d->old[i], *new = d->new[i];
 	const char *kind = store_kinds[r->kind].name;
 
 	if (old == NULL && r->expected_version != 0)
@@ -274,28 +274,28 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct a
 			       kind, sw_id_format(r->id).text, r->expected_version,
 			       old->object->version);
 	if (new != NULL && store_kinds[r->kind].name_of != NULL)
-		return check_name_is_free(s, c, p, new, err);
+		return check_name_is_free(s, c, d, new, err);
 	return 0;
 }
 
-static int make_plan(const struct store *s, uint64_t index, const Pb__Command *c,
-		     struct apply_plan *p, struct sw_error *err)
+static int decode_and_check_command(const struct store *s, uint64_t index, const Pb__Command *c,
+				    struct decoded_command *d, struct sw_error *err)
 {
-	p->new = sw_new_n(struct store_item *, c->n_rows);
-	p->old = sw_new_n(struct store_item *, c->n_rows);
-	p->n = c->n_rows;
+	d->new = sw_new_n(struct store_item *, c->n_rows);
+	d->old = sw_new_n(struct store_item *, c->n_rows);
+	d->n = c->n_rows;
 	for (size_t i = 0; i < c->n_rows; i++) {
 		const Pb__Row *r = c->rows[i];
-		int rc = decode_row(s, r, index, &p->new[i], err);
+		int rc = decode_row(s, r, index, &d->new[i], err);
 
 		if (rc != 0)
 			return rc;
-		p->old[i] = get_item(s, r->kind, r->id);
-		if (p->old[i] != NULL)
-			p->old[i]->refs++;
+		d->old[i] = get_item(s, r->kind, r->id);
+		if (d->old[i] != NULL)
+			d->old[i]->refs++;
 	}
 	for (size_t i = 0; i < c->n_rows; i++) {
-		int rc = check_row(s, c, p, i, err);
+		int rc = check_row(s, c, d, i, err);
 
 		if (rc != 0)
 			return rc;
@@ -303,15 +303,15 @@ static int make_plan(const struct store *s, uint64_t index, const Pb__Command *c
 	return 0;
 }
 
-static void notify_watchers(struct store *s, const struct apply_plan *p, const Pb__Command *c,
+static void notify_watchers(struct store *s, const struct decoded_command *d, const Pb__Command *c,
 			    uint64_t index)
 {
-	for (size_t i = 0; i < p->n; i++) {
+	for (size_t i = 0; i < d->n; i++) {
 		struct store_change change = {
 			.kind = c->rows[i]->kind,
 			.id = c->rows[i]->id,
-			.old = p->old[i] != NULL ? p->old[i]->object : NULL,
-			.new = p->new[i] != NULL ? p->new[i]->object : NULL,
+			.old = d->old[i] != NULL ? d->old[i]->object : NULL,
+			.new = d->new[i] != NULL ? d->new[i]->object : NULL,
 		};
 
 		for (struct store_watcher *w = s->watchers; w != NULL; w = w->next)
@@ -323,7 +323,7 @@ static void notify_watchers(struct store *s, const struct apply_plan *p, const P
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err)
 {
 	Pb__Command *c = msg_unpack(&pb__command__descriptor, p, n);
-	struct apply_plan plan = {0};
+	struct decoded_command decoded = {0};
 	int rc;
 
 	SW_ASSERT(index > s->index);
@@ -332,19 +332,19 @@ int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct
 		return sw_fail(err, SW_ECORRUPT, "entry %" PRIu64 " is not a command", index);
 	rc = check_entry_level(s, c->level, index, err);
 	if (rc == 0)
-		rc = make_plan(s, index, c, &plan, err);
+		rc = decode_and_check_command(s, index, c, &decoded, err);
 	if (rc == 0) {
-		for (size_t i = 0; i < plan.n; i++) {
-			if (plan.new[i] == NULL) {
+		for (size_t i = 0; i < decoded.n; i++) {
+			if (decoded.new[i] == NULL) {
 				remove_item(s, c->rows[i]->kind, c->rows[i]->id);
 				continue;
 			}
-			plan.new[i]->refs++;
-			store_put(s, plan.new[i]);
+			decoded.new[i]->refs++;
+			store_put(s, decoded.new[i]);
 		}
-		notify_watchers(s, &plan, c, index);
+		notify_watchers(s, &decoded, c, index);
 	}
-	plan_fini(&plan);
+	decoded_command_fini(&decoded);
 	msg_free(&c->base);
 	store_record_digest(s);
 	return rc;
@@ -377,14 +377,14 @@ uint64_t store_digest(const struct store *s)
 
 void store_record_digest(struct store *s)
 {
-	s->recent[s->index % N_RECENT_DIGESTS].index = s->index;
-	s->recent[s->index % N_RECENT_DIGESTS].digest = s->digest;
+	s->recent_digests[s->index % N_RECENT_DIGESTS].index = s->index;
+	s->recent_digests[s->index % N_RECENT_DIGESTS].digest = s->digest;
 }
 
 bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest)
 {
-	return index != 0 && s->recent[index % N_RECENT_DIGESTS].index == index &&
-	       s->recent[index % N_RECENT_DIGESTS].digest != digest;
+	return index != 0 && s->recent_digests[index % N_RECENT_DIGESTS].index == index &&
+	       s->recent_digests[index % N_RECENT_DIGESTS].digest != digest;
 }
 
 size_t store_count(const struct store *s, Pb__Kind kind)
@@ -500,6 +500,7 @@ static const struct store_object *next_by_key(const struct store *s, Pb__Kind ki
 	return item != NULL ? item->object : NULL;
 }
 
+/* Each node that uses a local volume has its own copy of that volume. */
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,
 					     struct store_iter *it)
 {

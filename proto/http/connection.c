@@ -54,7 +54,7 @@ static void connection_write(struct http_connection *c)
 	sw_timer_stop(&c->timeout_timer);
 	c->out_sent += (size_t)n;
 	if (c->out_sent >= queued_bytes(c)) {
-		sw_buf_drop(&c->out, c->out_sent);
+		sw_buf_drop_front(&c->out, c->out_sent);
 		c->out_sent = 0;
 	}
 	if (c->out.len == 0)

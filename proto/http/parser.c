@@ -160,7 +160,7 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 			p->max_head_bytes);
 		return HTTP_PARSE_ERROR;
 	}
-	sw_buf_drop(in, rc == HPE_OK ? n : (size_t)(llhttp_get_error_pos(&p->llhttp) - text));
+	sw_buf_drop_front(in, rc == HPE_OK ? n : (size_t)(llhttp_get_error_pos(&p->llhttp) - text));
 	if (rc == HPE_OK)
 		return HTTP_PARSE_INCOMPLETE;
 	if (p->request_complete)

@@ -14,8 +14,8 @@ enum {
 
 static void server_report_connection_count(struct http_server *s)
 {
-	if (s->options.on_connection_count != NULL && !s->refcount.closing)
-		s->options.on_connection_count(s->n_connections, s->options.arg);
+	if (s->options.on_connection_count_changed != NULL && !s->refcount.closing)
+		s->options.on_connection_count_changed(s->n_connections, s->options.arg);
 }
 
 void http_server_on_connection_closed(struct http_server *s)

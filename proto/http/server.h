@@ -8,9 +8,9 @@
  *     http_begin_stream, http_write ..., http_finish   a stream of chunks
  *     http_hijack, http_write ..., http_finish         raw bytes in both directions
  *
- * The functions in this header never invoke a callback synchronously. A request with an `on_end`
- * callback is freed after that callback. A request without one stays valid, even if its client
- * disconnects, until the handler calls http_reply, http_finish or http_abort.
+ * The functions in this header never invoke a callback synchronously. If a request has an `on_end`
+ * callback, the request is freed after that callback returns. Otherwise it stays valid until the
+ * handler calls http_reply, http_finish or http_abort, even if the client disconnects.
  */
 #pragma once
 
@@ -34,7 +34,7 @@ struct http_server_options {
 	 */
 	void (*on_refusal)(struct http_request *r, int status, const char *message, void *arg);
 	/** Called when the number of open connections has changed. May be NULL. */
-	void (*on_connection_count)(unsigned n, void *arg);
+	void (*on_connection_count_changed)(unsigned n, void *arg);
 	void *arg;
 	/* "Name: value\r\n" lines added to every response; not copied; may be NULL */
 	const char *headers;
@@ -42,9 +42,9 @@ struct http_server_options {
 	/* size limit for the request line and headers; defaults to 64 KiB */
 	size_t max_head_bytes;
 	/**
-	 * How long a client may take to send a whole head, to send more of a body, or to read more
-	 * of a finished response. Defaults to 60 seconds. There is no time limit for handlers, open
-	 * streams or hijacked connections.
+	 * How long a client may take to send all of its headers, to send more of a body, or to read
+	 * more of a finished response. Defaults to 60 seconds. There is no time limit for handlers,
+	 * open streams or hijacked connections.
 	 */
 	uint64_t timeout_ms;
 };
@@ -84,18 +84,18 @@ const char *http_query_nth(const struct http_request *r, const char *name, size_
 /** Any callback may be NULL. After http_reply, http_finish or http_abort, only on_end is called. */
 struct http_request_ops {
 	/**
-	 * Receives the whole body, NUL-terminated, after http_read_body. The body lives as long as
-	 * the request.
+	 * Receives the whole body if http_read_body was called. The body is NUL-terminated, and
+	 * lives as long as the request.
 	 */
 	void (*on_body)(struct http_request *r, const char *body, size_t n, void *arg);
-	/** Receives the next bytes, after http_stream_body or http_hijack. */
+	/** Receives bytes as they arrive, if http_stream_body or http_hijack was called. */
 	void (*on_data)(struct http_request *r, const void *p, size_t n, void *arg);
 	/**
-	 * The streamed body is complete, or the client of a hijacked connection has closed its
-	 * sending side.
+	 * Called when the streamed body is complete, or when the client of a hijacked connection
+	 * has closed its sending side.
 	 */
 	void (*on_data_end)(struct http_request *r, void *arg);
-	/** The output queue is empty again after http_write returned false. */
+	/** Called when the output queue has drained, if http_write had returned false. */
 	void (*on_writable)(struct http_request *r, void *arg);
 	/**
 	 * The final callback. It is called exactly once: when the request has been answered or

@@ -194,7 +194,7 @@ ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint
 		 * everything has been sent, or when enough has been sent to justify the cost.
 		 */
 		if (s->out_offset == s->out.len || s->out_offset > RPC_QUEUE_BYTES / 2) {
-			sw_buf_drop(&s->out, s->out_offset);
+			sw_buf_drop_front(&s->out, s->out_offset);
 			s->out_offset = 0;
 		}
 		if (should_notify_writable(s))
@@ -526,7 +526,7 @@ static void drop_input(struct rpc_stream *s, size_t n)
 	if (s->conn != NULL)
 		s->conn->unhandled_bytes -=
 			n < s->conn->unhandled_bytes ? n : s->conn->unhandled_bytes;
-	sw_buf_drop(&s->in, n);
+	sw_buf_drop_front(&s->in, n);
 }
 
 static void deliver_messages(struct rpc_stream *s)

@@ -16,7 +16,7 @@ struct rt_record {
 	char **labels;          /* "key=value" */
 	char **volumes;         /* the container's named volumes */
 	char *memory_cgroup;    /* the cgroup's folder; NULL until the container is created */
-	char *boot_id;          /* the kernel's boot ID at creation, to detect a reboot */
+	char *boot_id;          /* the kernel's boot ID, saved to detect a later reboot */
 	int stop_signal;        /* 0 means SIGTERM */
 	int64_t grace_ms;       /* delay between the stop signal and SIGKILL */
 	bool logging_enabled;   /* the container's output is written to a log */

@@ -1,6 +1,6 @@
 /**
- * Turns the upper folder of an overlay mount into an image layer. Packing clamps timestamps,
- * removes overlayfs's own attributes, and writes the layer as a reproducible archive.
+ * Turns the upper folder of an overlay mount into an image layer. This module clamps timestamps,
+ * removes the attributes that overlayfs adds, and writes the layer as a reproducible archive.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 
 struct img_pack_result {
 	char diff_id[72];   /* the archive's digest: "sha256:…" */
-	uint64_t size;      /* of the archive, in bytes */
+	uint64_t size;      /* the archive's size in bytes */
 	uint64_t n_entries; /* 0 if the folder is empty */
 };
 

@@ -33,7 +33,7 @@ static void record_error_and_stop(struct img_pull *pull, int rc, const struct sw
 		pull->err = *err;
 	}
 	pthread_mutex_unlock(&pull->lock);
-	atomic_store(&pull->stop, true);
+	atomic_store(&pull->should_stop, true);
 }
 
 void img_location_fini(struct img_location *l)
@@ -46,7 +46,7 @@ void img_location_fini(struct img_location *l)
 static struct img_registry *open_registry(struct img_pull *pull)
 {
 	return img_registry_new(&pull->ref, &pull->puller->options.registries, pull->auth,
-				&pull->stop);
+				&pull->should_stop);
 }
 
 static size_t n_layers(const struct img_pull *pull)
@@ -65,8 +65,8 @@ static void *layer_thread(void *ctx)
 	atomic_store(&pull->layers_total, (unsigned)n_layers(pull));
 	for (size_t i; (i = atomic_fetch_add(&pull->next_layer, 1)) < n_layers(pull);) {
 		struct sw_error err = {0};
-		int rc = atomic_load(&pull->stop) ? sw_fail(&err, SW_ECANCELED, "cancelled")
-						  : img_pull_layer(pull, registry, i, &err);
+		int rc = atomic_load(&pull->should_stop) ? sw_fail(&err, SW_ECANCELED, "cancelled")
+							 : img_pull_layer(pull, registry, i, &err);
 
 		if (rc < 0) {
 			record_error_and_stop(pull, rc, &err);
@@ -257,7 +257,7 @@ static int fetch_peer_documents(struct img_pull *pull, const char *peer, struct 
 	const struct img_peer_ops *ops = pull->puller->options.peer_ops;
 	sw_autofree char *config_text = NULL, *manifest = NULL;
 	size_t config_len = 0, manifest_len = 0;
-	int rc = ops->get_config_and_manifest(ops->ctx, peer, pull->location.id, &pull->stop,
+	int rc = ops->get_config_and_manifest(ops->ctx, peer, pull->location.id, &pull->should_stop,
 					      &config_text, &config_len, &manifest, &manifest_len,
 					      err);
 
@@ -302,9 +302,9 @@ static void reset_attempt(struct img_pull *pull)
 	atomic_store(&pull->next_layer, 0);
 	atomic_store(&pull->layers_done, 0);
 	if (pull->rc < 0) { /* a layer's thread failed and stopped the others */
-		atomic_store(&pull->stop, false);
+		atomic_store(&pull->should_stop, false);
 		if (atomic_load(&pull->puller->cancelled)) /* the puller was closed meanwhile */
-			atomic_store(&pull->stop, true);
+			atomic_store(&pull->should_stop, true);
 		pull->rc = 0;
 	}
 }
@@ -430,7 +430,7 @@ static void puller_on_wake_closed(uv_handle_t *h)
 {
 	struct img_puller *p = container_of((uv_async_t *)h, struct img_puller, wake);
 	void (*on_closed)(void *) = p->on_closed;
-	void *ctx = p->closed_ctx;
+	void *ctx = p->on_closed_ctx;
 
 	free(p);
 	on_closed(ctx);
@@ -484,9 +484,9 @@ void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx)
 	p->closing = true;
 	atomic_store(&p->cancelled, true);
 	p->on_closed = cb;
-	p->closed_ctx = ctx;
+	p->on_closed_ctx = ctx;
 	sw_list_each (i, &p->pulls)
-		atomic_store(&sw_list_entry(i, struct img_pull, link)->stop, true);
+		atomic_store(&sw_list_entry(i, struct img_pull, link)->should_stop, true);
 	uv_async_send(&p->wake);
 }
 

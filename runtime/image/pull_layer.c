@@ -48,7 +48,7 @@ bool img_pull_find_peers(struct img_pull *pull)
 	bool has_peers;
 
 	if (ops == NULL || ops->find(ops->ctx, image_id != NULL ? image_id : pull->name,
-				     &pull->stop, &found, &ignored) != 0)
+				     &pull->should_stop, &found, &ignored) != 0)
 		return false;
 	pthread_mutex_lock(&pull->lock);
 	has_peers = found.id != NULL && found.peers != NULL;
@@ -104,7 +104,7 @@ static int replay_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct attempt *attempt = ctx;
 
-	if (atomic_load(&attempt->pull->stop))
+	if (atomic_load(&attempt->pull->should_stop))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	return img_unpack_feed(attempt->unpack, p, n, err);
 }
@@ -149,9 +149,10 @@ static int stream_from_peer(struct attempt *attempt, struct img_unpack *u, struc
 
 	if (rc == 0)
 		rc = ops->get_layer(ops->ctx, attempt->peer, attempt->diff_id,
-				    attempt->resume_offset, &attempt->pull->stop, download_sink,
-				    attempt, err);
-	if (rc == SW_ECANCELED && !atomic_load(&attempt->pull->stop)) /* cancelled by the peer */
+				    attempt->resume_offset, &attempt->pull->should_stop,
+				    download_sink, attempt, err);
+	if (rc == SW_ECANCELED &&
+	    !atomic_load(&attempt->pull->should_stop)) /* cancelled by the peer */
 		rc = sw_fail(err, SW_EUNAVAIL, "the other node cancelled the transfer");
 	return rc;
 }
@@ -237,7 +238,7 @@ static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_u
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has layer %.19s", fetch->diff_id);
 
 	*ret_any_unavailable = false;
-	for (size_t k = 0; k < fetch->n_peers && !atomic_load(&fetch->pull->stop); k++) {
+	for (size_t k = 0; k < fetch->n_peers && !atomic_load(&fetch->pull->should_stop); k++) {
 		size_t peer_index = (start + k) % fetch->n_peers;
 
 		if (fetch->excluded[peer_index])
@@ -285,7 +286,7 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
 		delay_ms = img_retry_next_delay_ms(&retry, sw_mono_ms(), 0, &rand);
 		if (delay_ms < 0)
 			return rc;
-		img_sleep((uint64_t)delay_ms, &pull->stop);
+		img_sleep((uint64_t)delay_ms, &pull->should_stop);
 	}
 }
 
@@ -315,10 +316,10 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 static bool wait_and_poll_peers(struct img_pull *pull, size_t layer, int64_t ms,
 				struct sw_error *peer_err)
 {
-	while (ms > 0 && !atomic_load(&pull->stop)) {
+	while (ms > 0 && !atomic_load(&pull->should_stop)) {
 		int64_t step_ms = ms < PEER_POLL_MS ? ms : PEER_POLL_MS;
 
-		img_sleep((uint64_t)step_ms, &pull->stop);
+		img_sleep((uint64_t)step_ms, &pull->should_stop);
 		ms -= step_ms;
 		if (ms > 0 && peer_err->code == 0 && img_pull_find_peers(pull) &&
 		    fetch_from_peers(pull, layer, false, peer_err) == 0)

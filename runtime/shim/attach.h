@@ -1,6 +1,6 @@
 /**
- * The protocol between the agent and the shim (a container's parent process) for attaching a client
- * to the container's input and output.
+ * The agent uses this protocol to attach a client to a container's input and output. It talks to
+ * the shim, which is the container's parent process.
  *
  * To attach to the input, the agent uses pidfd_getfd to copy the shim's descriptor ATTACH_INPUT_FD
  * (a pipe or the terminal). To attach to the output, it sends a one-byte datagram to ATTACH_SOCKET
@@ -11,7 +11,7 @@
 
 #define ATTACH_SOCKET "attach.sock"
 
-enum { ATTACH_INPUT_FD = 63 }; /* higher than any other descriptor of the shim */
+enum { ATTACH_INPUT_FD = 63 }; /* higher than all of the shim's other descriptors */
 
 /* Values of the datagram's single byte. */
 enum {

@@ -1,11 +1,12 @@
 /*
  * Measures the cost of setting up a container's network. Usage: bench_net [COUNT [shared]]
  *
- * Runs in a private namespace, and creates sandboxes (containers' network namespaces) without any
- * containers. Reports the time until the first sandbox is ready, the time until all of them are
+ * A sandbox is a container's network namespace. The benchmark creates sandboxes, but starts no
+ * containers. It reports the time until the first sandbox is ready, the time until all of them are
  * ready, and the processor time for each batch of a hundred. The processor time should not grow
  * from batch to batch. With "shared", the sandboxes belong to tasks of one service on one network,
- * and each task is added to that network's endpoints. Needs root.
+ * and each task is added to that network's endpoints. The benchmark needs root, and runs in private
+ * network and mount namespaces.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -65,7 +66,7 @@ static void request_sandbox(void)
 	net_sandbox_create(net, &s, sandbox_on_created, NULL);
 }
 
-/* Sends the first "view" (what a node knows about a network): the subnet and one service. */
+/* Announces the subnet and one service. A "view" is what a node knows about a network. */
 static void announce_network(void)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;

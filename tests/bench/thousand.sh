@@ -1,7 +1,8 @@
 #!/bin/bash
 # Starts a thousand containers of one service on one node, then adds a hundred stacks, each with a network and a
-# port. Measures the time and memory used, to show whether any cost grows faster than the number of containers.
-# REPLICAS (default 1000) and STACKS (default 100) set the sizes. NETWORK names a network for the service to join.
+# port. Measures time and memory use, to show whether any cost grows faster than the number of containers.
+# The environment variables REPLICAS (default 1000) and STACKS (default 100) set the sizes. If NETWORK is set, the
+# service joins that network.
 # Each line of output shows what is measured, the result, and the target, if there is one.
 #
 # These helpers come from integration/lib.sh:
@@ -19,7 +20,7 @@ sum_running_replicas() { # PATTERN
 	ctl n1 service ls --format '{{.Name}} {{.Replicas}}' 2>/dev/null |
 		awk -v n="$1" '$1 ~ n { split($2, r, "/"); s += r[1] } END { print s + 0 }'
 }
-# wait_until_running PATTERN COUNT: waits until the matching services run COUNT tasks, then prints the current time.
+# wait_until_running PATTERN COUNT: waits until the matching services have COUNT running tasks, then prints the time.
 # Each poll costs as much CPU time as starting a container, so polls are infrequent.
 wait_until_running() {
 	until [ "$(sum_running_replicas "$1")" -ge "$2" ]; do sleep "$([ "$2" = 1 ] && echo 0.02 || echo 0.5)"; done

@@ -40,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 		size_t read_size = unsent.len <= data[1] ? unsent.len : data[1] + 1u;
 
 		sw_buf_add(&in, unsent.data, read_size);
-		sw_buf_drop(&unsent, read_size);
+		sw_buf_drop_front(&unsent, read_size);
 		result = http_parser_feed(parser, &in, &body, NULL);
 		SW_ASSERT(result != HTTP_PARSE_INCOMPLETE || in.len == 0);
 		SW_ASSERT(result != HTTP_PARSE_HEAD_COMPLETE || head->path[0] == '/');

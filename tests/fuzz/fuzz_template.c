@@ -25,7 +25,7 @@ static void try_as_config_content(const uint8_t *p, size_t n)
 	};
 	const struct template_inputs values = {
 		.service_name = "web", .node_hostname = "n1", .os = "linux", .arch = "x86_64"};
-	const struct expand_sources sources = {&container, stub_get_content, NULL};
+	const struct template_sources sources = {&container, stub_get_content, NULL};
 	const ProtobufCBinaryData in = {n, (uint8_t *)p};
 	json_t *data = template_data_new(&values);
 	struct sw_error err;

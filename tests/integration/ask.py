@@ -47,9 +47,9 @@ def request(name, port):
 
 for line in sys.stdin:
     start = time.monotonic()
-    error = ""
+    error_prefix = ""
     try:
         request(*line.split())
     except (OSError, ValueError) as e:
-        error = "%s, after " % e
-    print("%s%d%s" % (error, (time.monotonic() - start) * 1000, " ms" if error else ""), flush=True)
+        error_prefix = "%s, after " % e
+    print("%s%d%s" % (error_prefix, (time.monotonic() - start) * 1000, " ms" if error_prefix else ""), flush=True)

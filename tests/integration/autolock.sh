@@ -11,8 +11,9 @@ has_encrypted_keys() { # NODE
 	is_encrypted "$1/identity/disk-key" && is_encrypted "$1/identity/key.pem" && is_encrypted "$1/manager/raft/key"
 }
 unlock() { ctl "$1" unlock <<<"$2"; } # NODE KEY
-reaches_state() { within 120 output_matches "^State: $2" ctl "$1" info; } # NODE STATE
-lists_secret() { within 120 output_is password ctl "$1" secret ls --format '{{.Name}}'; } # NODE
+# reaches_state NODE STATE: waits until `info` reports the state. "attached" means connected to a manager.
+reaches_state() { within 120 output_matches "^State: $2" ctl "$1" info; }
+lists_password_secret() { within 120 output_is password ctl "$1" secret ls --format '{{.Name}}'; } # NODE
 
 start_lab 2 1
 check "a secret is created" ctl n1 secret create password - <<<hunter2
@@ -28,7 +29,7 @@ check "cluster inspect does not show the unlock key" not output_matches SWMKEY c
 echo "== restarts"
 "$lab_script" kill n1 all
 "$lab_script" start n1
-check "without a reboot, the restarted daemons need no unlock key" lists_secret n1
+check "without a reboot, the restarted daemons need no unlock key" lists_password_secret n1
 "$lab_script" reboot n1 n2
 check "a reboot locks the manager" reaches_state n1 locked
 check "commands explain how to unlock the manager" output_matches 'swarmctl unlock' not ctl n1 node ls
@@ -37,14 +38,14 @@ check "/healthz reports that the manager is locked" \
 	within 60 output_matches locked on_node n1 curl -s http://127.0.0.1:9323/healthz
 check "a wrong key is refused" output_matches "invalid key" not unlock n1 "${key}x"
 check "the right key is accepted" unlock n1 "$key"
-check "the cluster's state is intact" lists_secret n1
+check "the cluster's state is intact" lists_password_secret n1
 check "the worker reconnects without an unlock key" reaches_state n2 attached
 
 echo "== a new unlock key"
-cp "$state_dirs/n1/identity/disk-key" "$work_dir/before"
+cp "$state_dirs/n1/identity/disk-key" "$work_dir/old-disk-key"
 new_key=$(ctl n1 unlock-key --rotate -q)
 check "the disk key is re-encrypted with the new unlock key" \
-	within 120 not cmp "$state_dirs/n1/identity/disk-key" "$work_dir/before"
+	within 120 not cmp "$state_dirs/n1/identity/disk-key" "$work_dir/old-disk-key"
 "$lab_script" reboot n1
 check "the manager is locked" reaches_state n1 locked
 check "the old key is refused" output_matches "invalid key" not unlock n1 "$key"
@@ -61,7 +62,7 @@ echo "== turning autolock off"
 check "autolock is turned off" within 120 ctl n1 update --autolock=false
 check "the disk key is no longer encrypted" within 120 not is_encrypted n1/identity/disk-key
 "$lab_script" reboot n1 n2
-check "the manager starts without an unlock key" lists_secret n1
+check "the manager starts without an unlock key" lists_password_secret n1
 check "the former manager starts without an unlock key" reaches_state n2 attached
 
 echo "== the unlock key is lost"

@@ -2,8 +2,8 @@
 # Follows the steps in the README: runs the demo (a small web shop) twice, then tries what a new user would do next.
 set -uo pipefail
 LAB=demo
-# A deploy normally watches new tasks for a few seconds before it returns, but most tests skip that wait. Keep it here,
-# because it gives the shop's servers time to start listening.
+# A deploy normally watches new tasks for a few seconds before it returns, but most tests skip that wait. This test
+# clears SWARM_MONITOR to restore the wait, which gives the shop's servers time to start listening.
 SWARM_MONITOR=
 integration_dir=$(dirname "$(readlink -f "$0")")
 ! LAB=$LAB "$integration_dir/../../deploy/lab" status >/dev/null 2>&1 ||

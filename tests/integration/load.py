@@ -1,7 +1,9 @@
-"""Sends requests at a steady rate, each on a new connection: load.py RATE SECONDS HOST PORT [FILE]
+"""Sends HTTP requests at a steady rate, each on a new connection.
 
-Stops early when FILE disappears. Prints "N requests, F failed, D distinct responses", and then the most common
-failures. Exits with 1 if any request failed. A truncated response counts as a failure.
+Usage: load.py RATE SECONDS HOST PORT [FILE]
+
+Stops early if FILE is deleted. Prints "N requests, F failed, D distinct responses", and then the most common
+failures. Exits with status 1 if any request failed. A truncated response counts as a failure.
 """
 import collections
 import os
@@ -16,7 +18,7 @@ family = socket.AF_INET6 if ":" in host else socket.AF_INET
 N_THREADS = 16
 failures, request_count, bodies = collections.Counter(), 0, collections.Counter()
 lock = threading.Lock()
-phase = threading.local()  # per thread: the current phase of its request, for error messages
+phase = threading.local()  # the phase that this thread's request is in, for error messages
 
 
 def send_request():

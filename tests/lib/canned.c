@@ -62,19 +62,19 @@ bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_e
 }
 
 /* Sends the method's canned refusal if it has one, and its canned answers otherwise. */
-static void send_answers(struct rpc_stream *s, const struct canned_method *state)
+static void send_answers(struct rpc_stream *s, const struct canned_method *canned_method)
 {
-	const struct rpc_method *m = state->method;
-	const char *cursor = state->canned->lines, *name = method_name(m);
+	const struct rpc_method *m = canned_method->method;
+	const char *cursor = canned_method->canned->lines, *name = method_name(m);
 	char *text = NULL;
 	struct sw_error err;
 	bool sent_any = false;
 
-	if (canned_take_refusal(state->canned, name, &err)) {
+	if (canned_take_refusal(canned_method->canned, name, &err)) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	for (cursor = state->canned->lines; !sent_any || text != NULL; sent_any = true) {
+	for (cursor = canned_method->canned->lines; !sent_any || text != NULL; sent_any = true) {
 		text = canned_next_line(&cursor, "answer", name);
 		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;
@@ -91,11 +91,11 @@ static void send_answers(struct rpc_stream *s, const struct canned_method *state
 
 static void canned_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const struct canned_method *state = arg;
+	const struct canned_method *canned_method = arg;
 
-	canned_record(state->canned, method_name(state->method), m);
-	if (state->should_answer_early != NULL && state->should_answer_early(s, m))
-		send_answers(s, state);
+	canned_record(canned_method->canned, method_name(canned_method->method), m);
+	if (canned_method->should_answer_early != NULL && canned_method->should_answer_early(s, m))
+		send_answers(s, canned_method);
 }
 
 static void canned_on_half_close(struct rpc_stream *s, void *arg)
@@ -113,12 +113,12 @@ void canned_handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	static const struct rpc_stream_ops ops = {.on_message = canned_on_message,
 						  .on_half_close = canned_on_half_close,
 						  .on_end = canned_on_end};
-	const struct canned_method *state = arg;
+	const struct canned_method *canned_method = arg;
 
 	if (m == NULL) {
 		rpc_stream_set_ops(s, &ops, arg);
 		return;
 	}
-	canned_record(state->canned, method_name(state->method), m);
-	send_answers(s, state);
+	canned_record(canned_method->canned, method_name(canned_method->method), m);
+	send_answers(s, canned_method);
 }

@@ -22,8 +22,8 @@
 #include <sys/wait.h>
 
 /*
- * The delay before a Watch call is refused. It gives a swarmctl command with a short timeout the
- * chance to time out first.
+ * The delay before a Watch call is refused. If a swarmctl command has a short timeout, it times out
+ * before the refusal arrives.
  */
 enum { REFUSAL_DELAY_MS = 250 };
 
@@ -219,7 +219,8 @@ static void send_later_changes(struct rpc_stream *s)
 
 /*
  * Sends the existing objects and any "later" changes, then stays silent until the caller hangs up.
- * A canned refusal is sent after REFUSAL_DELAY_MS, or at once if it names "Watch:now".
+ * A "refuse Watch" line makes the call fail after REFUSAL_DELAY_MS. A "refuse Watch:now" line makes
+ * it fail at once.
  */
 static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -265,8 +266,8 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 /* ---- other methods ---- */
 
 /*
- * Asks the client to upload files from its build context. "answer MissingFiles" lines say which
- * files; the default is just the first file.
+ * Asks the client to upload files from its build context. The test selects the files with
+ * "answer MissingFiles" lines. By default, only the first file is requested.
  */
 static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *request)
 {
@@ -367,7 +368,7 @@ static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	msg_free(metadata);
 }
 
-/* Returns a certificate for the cluster with the ID "c", valid for one day. */
+/* Returns a certificate that is valid for one day. Its cluster ID is "c". */
 static char *sign_csr(const char *csr, const char *name, const char *role)
 {
 	struct sw_error err;
@@ -442,18 +443,19 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	};
 	static const struct rpc_stream_ops ignore_ops = {.on_message = ignore_message,
 							 .on_end = ignore_end};
-	const struct canned_method *state = arg;
-	const char *name = strrchr(state->method->path, '/') + 1;
+	const struct canned_method *canned_method = arg;
+	const char *name = strrchr(canned_method->method->path, '/') + 1;
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 
-	if (state == &canned_methods[METHOD_Quorum] && strstr(fake->canned.lines, name) == NULL) {
+	if (canned_method == &canned_methods[METHOD_Quorum] &&
+	    strstr(fake->canned.lines, name) == NULL) {
 		/*
-		 * swarmctl asks about the quorum whenever another call is slow. That depends on
-		 * timing, so the Quorum call is not recorded.
+		 * swarmctl asks about the quorum whenever another call is slow. Whether it asks
+		 * depends on timing, so the Quorum call is not recorded.
 		 */
 		rpc_stream_reply(s, &((Pb__QuorumReply)PB__QUORUM_REPLY__INIT).base);
-	} else if (++fake->n_calls == fake->failing_call) {
+	} else if (++fake->n_calls == fake->failing_call_number) {
 		snprintf(fake->failed_method, sizeof fake->failed_method, "%s", name);
 		sw_fail(&err, SW_EDENIED, INJECTED_FAILURE_MESSAGE);
 		rpc_stream_finish(s, &err);
@@ -463,12 +465,13 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		rpc_stream_set_ops(s, &ignore_ops, NULL);
 		kill(getppid(), SIGINT);
 	} else if ((text = consume_line("once", name)) != NULL) {
-		sw_automsg ProtobufCMessage *r = msg_text_read(state->method->reply_type, text);
+		sw_automsg ProtobufCMessage *r =
+			msg_text_read(canned_method->method->reply_type, text);
 
 		canned_record(&fake->canned, name, m);
 		rpc_stream_reply(s, r);
 	} else {
-		(handlers[state - canned_methods] ?: canned_handle_call)(s, m, arg);
+		(handlers[canned_method - canned_methods] ?: canned_handle_call)(s, m, arg);
 	}
 }
 

@@ -21,16 +21,16 @@
 
 #include <sys/types.h>
 
-/** The error message for a failure that the test injects by setting `failing_call`. */
+/** The error message for a failure that the test injects by setting `failing_call_number`. */
 #define INJECTED_FAILURE_MESSAGE "an injected failure"
 
 /** Memory that the test shares with the server process. */
 struct fake_manager {
-	struct canned_state canned; /* the test uses this only while swarmctl is idle */
-	unsigned n_calls;           /* calls so far; the test resets it */
-	unsigned failing_call;      /* which call fails, counting from 1; 0 for none */
-	char failed_method[64];     /* the method of that call */
-	int port;                   /* the TLS port for remote operators, on 127.0.0.1 */
+	struct canned_state canned;   /* the test uses this only while swarmctl is idle */
+	unsigned n_calls;             /* calls so far; the test resets it */
+	unsigned failing_call_number; /* which call fails, counting from 1; 0 for none */
+	char failed_method[64];       /* the method of that call */
+	int port;                     /* the TLS port for remote operators, on 127.0.0.1 */
 	pid_t pid;
 };
 

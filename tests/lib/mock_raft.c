@@ -82,9 +82,10 @@ int consensus_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 	return sw_mkdir_p(dir, 0700, err);
 }
 
-int consensus_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
-			   uint64_t term, const struct consensus_fsm *fsm,
-			   void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
+int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char *address,
+				   uint64_t index, uint64_t term, const struct consensus_fsm *fsm,
+				   void (*on_new_group)(void *arg, uint64_t index),
+				   struct sw_error *err)
 {
 	mock_print("raft: continue from entry %" PRIu64 " of term %" PRIu64, index, term);
 	on_new_group(fsm->arg, index + 1);

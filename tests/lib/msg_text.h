@@ -1,6 +1,6 @@
 /**
- * Messages in protobuf's text format, on one line: `ref: "n1" spec { role: MANAGER }`. IDs are
- * written in base 36, as users see them.
+ * Reads and writes messages in protobuf's text format. Each message is on one line, for example
+ * `ref: "n1" spec { role: MANAGER }`. IDs are written in base 36, the form that users see.
  */
 #pragma once
 
@@ -8,7 +8,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-/** Appends the fields that are set. Binary data is shown as "<N bytes>". */
+/** Appends to `out` the fields of `m` that are set. Binary data is shown as "<N bytes>". */
 void msg_text_append(const ProtobufCMessage *m, struct sw_buf *out);
 /** Parses a message, which the caller frees. A syntax error aborts the program. */
 void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);

@@ -3,10 +3,9 @@
  * They run in a sandbox made of private mount, PID and cgroup namespaces. Each transcript starts in
  * an empty working folder on a tmpfs.
  *
- * A line that starts with "$ " is a shell command, which can call the functions defined in
- * helpers.sh in the transcript's folder. In commands and results, {NAME} stands for the SHA-256
- * hash of the file blobs/NAME, and {?} for any other hash. Results show paths relative to the
- * working folder.
+ * A line that starts with "$ " is a shell command. It can call functions from the helpers.sh file
+ * next to the transcript. In commands and results, {NAME} stands for the SHA-256 hash of the file
+ * blobs/NAME, and {?} for any other hash. Results show paths relative to the working folder.
  */
 #pragma once
 
@@ -16,19 +15,19 @@ struct sandbox {
 	const char *folder; /* the transcripts' folder, relative to tests/data */
 	const struct transcript_command *commands;
 	size_t n_commands;
-	void (*begin)(void), (*end)(void); /* called for each file */
+	void (*begin)(void), (*end)(void); /* called before and after each transcript */
 };
 
 /**
- * Replays the transcripts, and returns the exit status of the test. Without root, the test is
- * skipped.
+ * Replays the transcripts, and returns the exit status of the test. The test is skipped unless it
+ * runs as root.
  */
 int sandbox_replay(const struct sandbox *s);
 /** Adds a line to the result of the current command. This function is not thread-safe. */
 void sandbox_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Returns true if `rc` is 0, and prints the error otherwise. */
 bool sandbox_check(int rc, const struct sw_error *err);
-/** Runs a shell command, and prints its output, followed by its exit status if that is not 0. */
+/** Runs a shell command and prints its output. Also prints the exit status, unless it is 0. */
 void sandbox_shell(const char *command);
 /**
  * Returns the name of the file in blobs/ whose hash starts with `hex`, or "?" if there is none. The

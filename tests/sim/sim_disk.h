@@ -1,5 +1,5 @@
 /**
- * A simulated disk for a consensus core. Writes are queued and complete in order, after a delay
+ * A simulated disk for one Raft member. Writes are queued, and they finish in order, after a delay
  * that is sometimes very long.
  */
 #pragma once
@@ -13,14 +13,14 @@ struct sim_disk;
 struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t seq), void *arg);
 void sim_disk_free(struct sim_disk *d);
 /**
- * Sets the probabilities of two faults: a write hangs for up to 8 s (`hang_percent`), or writing
- * the term and vote fails (`term_failure_percent`).
+ * Sets the probabilities of two faults. `hang_percent` is the chance that a write hangs for up to 8
+ * seconds. `term_failure_percent` is the chance that sim_disk_set_term fails.
  */
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned term_failure_percent);
 /** Simulates a power cut. The queued writes survive up to a random point, and the rest are lost. */
 void sim_disk_crash(struct sim_disk *d);
 /**
- * Reads the stored state, as a member does when it boots. *ret_snapshot still belongs to the disk.
+ * Reads the stored state, as a member does when it boots. The disk keeps ownership of the snapshot.
  */
 void sim_disk_load(const struct sim_disk *d, struct consensus_disk_state *ret,
 		   const uint8_t **ret_snapshot, size_t *ret_size);

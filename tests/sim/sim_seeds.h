@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /**
- * Runs the seeds selected by these options ("fresh" picks a random first seed):
+ * Runs one simulation per seed. These options select the seeds ("fresh" picks a random first seed):
  *
  *	[--seed S] [--seeds N --from S|fresh]
  *

@@ -62,7 +62,7 @@ static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus 
 	if (before->next_ms == 0 && after->next_ms != 0 && after->next_ms <= now_ms)
 		return "a resumed job's next tick is in the past";
 	if (before->next_ms == 0 || (suspended && after->next_ms == 0))
-		return NULL; /* the schedule has just started or been suspended */
+		return NULL; /* the schedule has just been started or suspended */
 	if (after->next_ms < before->next_ms || after->runs < before->runs ||
 	    after->missed < before->missed)
 		return "a schedule moved backwards";
@@ -125,20 +125,20 @@ const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new)
 
 const char *sim_job_check_concurrency(const struct store *s, const Pb__Service *svc)
 {
-	struct omap live_per_run = {0};
+	struct omap live_tasks_per_run = {0};
 	struct store_iter it = {0};
 	const char *violation = NULL;
 
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		const struct omap_key run = {t->job_run, 0};
-		uintptr_t n = (uintptr_t)omap_get(&live_per_run, run);
+		uintptr_t n = (uintptr_t)omap_get(&live_tasks_per_run, run);
 
 		if (task_counts_as_replica(t))
-			omap_set(&live_per_run, run, (void *)(n + 1));
+			omap_set(&live_tasks_per_run, run, (void *)(n + 1));
 		if (task_counts_as_replica(t) && n + 1 > svc->spec->max_concurrent)
 			violation = "a job exceeds its concurrency limit";
 	}
-	omap_fini(&live_per_run);
+	omap_fini(&live_tasks_per_run);
 	return violation;
 }
 

@@ -2,14 +2,15 @@
  * Helpers for tests that run a consensus core as a leader or a follower, and exchange Raft messages
  * (frames) with it.
  *
- * The fixture, `w`, is in core_world.h. It records the core's callbacks. For example,
- * w.membership_change_status is the result of the last membership change, or -1 if none has ended.
+ * The fixture is in core_world.h. It records the core's callbacks. For example,
+ * fixture.membership_change_status is the result of the last membership change, or -1 if no result
+ * has arrived.
  *
  * ENTRIES lists log entries: {term, NULL} is an ordinary entry, and {term, roles} is a
  * configuration. `roles` has one character per member, starting with ID 1: "V" for a voter, "s" for
  * a standby (a member without a vote), and "-" for an unused ID.
  *
- * The most commonly used helpers from core_world.h, and their arguments, are:
+ * These are the most commonly used helpers from core_world.h, with their arguments:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
@@ -27,7 +28,7 @@ static inline void start_as_follower(void)
 {
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	clear_sent();
+	clear_sent_frames();
 }
 
 /*
@@ -38,8 +39,8 @@ static inline void start_as_leader(const char *roles)
 {
 	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
-	receive_ack(3, consensus_core_last_index(w.core));
-	clear_sent();
+	receive_ack(3, consensus_core_last_index(fixture.core));
+	clear_sent_frames();
 }
 
 static inline struct consensus_frame last_frame_sent(uint64_t to, enum consensus_frame_type type)
@@ -54,7 +55,7 @@ static inline int try_propose(void)
 {
 	struct consensus_entry *e = consensus_entry_new(0, CONSENSUS_COMMAND, "c", 1);
 	uint64_t first_index, term;
-	int rc = consensus_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term);
+	int rc = consensus_core_propose(fixture.core, fixture.now_ms, &e, 1, &first_index, &term);
 
 	consensus_entry_unref(e);
 	return rc;
@@ -62,15 +63,18 @@ static inline int try_propose(void)
 
 static inline void expect_not_leader(int expected_proposal_status)
 {
-	assert_false(consensus_core_is_elected(w.core) || consensus_core_is_ready_leader(w.core));
+	assert_false(consensus_core_is_elected(fixture.core) ||
+		     consensus_core_is_ready_leader(fixture.core));
 	assert_int_equal(try_propose(), expected_proposal_status);
-	assert_int_equal(consensus_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
-	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, "m4"), SW_ENOTLEADER);
+	assert_int_equal(consensus_core_transfer_leadership(fixture.core, fixture.now_ms, 2),
+			 SW_ENOTLEADER);
+	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 4, "m4"),
+			 SW_ENOTLEADER);
 }
 
 static inline uint64_t ms_until_tick(void)
 {
-	return consensus_core_next_tick(w.core) - w.now_ms;
+	return consensus_core_next_tick(fixture.core) - fixture.now_ms;
 }
 
 /*
@@ -83,7 +87,7 @@ static inline bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_
 	struct consensus_frame f = {CONSENSUS_FRAME_VOTE, term,
 				    .vote = {99, last_index, last_term}};
 
-	clear_sent();
+	clear_sent_frames();
 	receive_frame(candidate, f);
 	return find_sent_frame(candidate, CONSENSUS_FRAME_VOTE_RESULT, &f) && f.vote_result.granted;
 }

@@ -1,5 +1,5 @@
 /**
- * A fixture (`w`) with a single consensus core. The test acts as its peers: it sends frames to the
+ * A fixture with a single consensus core. The test acts as its peers: it sends frames to the
  * core and inspects the frames that the core sends. The test also decides when disk writes
  * complete.
  */
@@ -49,7 +49,7 @@ static struct core_world {
 	unsigned n_snapshots_closed, n_leader_changed_calls, n_members_changed_calls;
 	bool is_leader; /* whether the core is the leader, as last reported to on_leader_changed */
 	uint64_t leader_id;
-} w;
+} fixture;
 
 /* The initial options and state of the next core that is started. */
 static struct consensus_core_options initial_options;
@@ -61,10 +61,10 @@ static uint64_t initial_snapshot_overlap; /* how many log entries the snapshot a
 static bool fake_set_term(void *arg, uint64_t term, uint64_t vote)
 {
 	(void)arg;
-	if (w.term_write_fails)
+	if (fixture.term_write_fails)
 		return false;
-	w.term = term;
-	w.vote = vote;
+	fixture.term = term;
+	fixture.vote = vote;
 	return true;
 }
 
@@ -73,9 +73,9 @@ static void fake_write(void *arg, uint64_t seq, uint64_t from, struct consensus_
 {
 	(void)arg;
 	(void)e;
-	w.queued_seq = seq;
-	w.n_written += n;
-	w.last_written_index = from + n - 1;
+	fixture.queued_seq = seq;
+	fixture.n_written += n;
+	fixture.last_written_index = from + n - 1;
 }
 
 static void fake_commit_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
@@ -83,8 +83,8 @@ static void fake_commit_snapshot(void *arg, uint64_t seq, const struct consensus
 {
 	(void)arg;
 	(void)m;
-	w.first_kept_entry_index = first_kept_index;
-	w.queued_seq = seq;
+	fixture.first_kept_entry_index = first_kept_index;
+	fixture.queued_seq = seq;
 }
 
 static void fake_install_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
@@ -94,35 +94,35 @@ static void fake_install_snapshot(void *arg, uint64_t seq, const struct consensu
 	(void)m;
 	(void)p;
 	(void)n;
-	w.queued_seq = seq;
+	fixture.queued_seq = seq;
 }
 
 static void fake_take_snapshot(void *arg, const struct consensus_snapshot_meta *m)
 {
 	(void)arg;
-	w.requested_snapshot_index = m->index;
-	w.requested_snapshot_term = m->term;
+	fixture.requested_snapshot_index = m->index;
+	fixture.requested_snapshot_term = m->term;
 }
 
 static void fake_discard_snapshot(void *arg, uint64_t index)
 {
 	(void)arg;
-	w.discarded_snapshot_index = index;
+	fixture.discarded_snapshot_index = index;
 }
 
 static void fake_delete_older_snapshots(void *arg, uint64_t index)
 {
 	(void)arg;
-	w.oldest_kept_snapshot_index = index;
+	fixture.oldest_kept_snapshot_index = index;
 }
 
 static void *fake_open_snapshot(void *arg, uint64_t index, uint64_t *ret_size)
 {
 	(void)arg;
 	(void)index;
-	w.n_snapshots_opened++;
+	fixture.n_snapshots_opened++;
 	*ret_size = 10;
-	return w.snapshot_open_fails ? NULL : &w;
+	return fixture.snapshot_open_fails ? NULL : &fixture;
 }
 
 static size_t fake_read_snapshot(void *arg, void *snapshot, uint64_t offset, uint8_t *buf,
@@ -131,23 +131,24 @@ static size_t fake_read_snapshot(void *arg, void *snapshot, uint64_t offset, uin
 	(void)arg;
 	(void)snapshot;
 	memcpy(buf, &"0123456789"[offset], cap);
-	return w.snapshot_read_fails ? 0 : cap;
+	return fixture.snapshot_read_fails ? 0 : cap;
 }
 
 static void fake_close_snapshot(void *arg, void *snapshot)
 {
 	(void)arg;
 	(void)snapshot;
-	w.n_snapshots_closed++;
+	fixture.n_snapshots_closed++;
 }
 
 static bool fake_send(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n)
 {
 	(void)arg;
-	assert_true(w.n_sent < MAX_SENT);
-	w.sent[w.n_sent] = (struct sent_frame){id, sw_memdup(p, n), n, ""};
-	snprintf(w.sent[w.n_sent++].address, sizeof w.sent[0].address, "%s", address);
-	return !w.send_fails;
+	assert_true(fixture.n_sent < MAX_SENT);
+	fixture.sent[fixture.n_sent] = (struct sent_frame){id, sw_memdup(p, n), n, ""};
+	snprintf(fixture.sent[fixture.n_sent++].address, sizeof fixture.sent[0].address, "%s",
+		 address);
+	return !fixture.send_fails;
 }
 
 static void fake_apply(void *arg, uint64_t index, const struct consensus_entry *e)
@@ -160,71 +161,72 @@ static void fake_apply(void *arg, uint64_t index, const struct consensus_entry *
 static int fake_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
 {
 	(void)arg;
-	if (w.restore_fails)
+	if (fixture.restore_fails)
 		return sw_fail(err, SW_ECORRUPT, "unreadable");
-	snprintf(w.restored_state, sizeof w.restored_state, "%.*s", (int)n, (const char *)p);
-	w.restored_index = index;
+	snprintf(fixture.restored_state, sizeof fixture.restored_state, "%.*s", (int)n,
+		 (const char *)p);
+	fixture.restored_index = index;
 	return 0;
 }
 
 static void fake_on_leader_changed(void *arg, bool is_leader, uint64_t leader)
 {
 	(void)arg;
-	w.n_leader_changed_calls++;
-	w.is_leader = is_leader;
-	w.leader_id = leader;
+	fixture.n_leader_changed_calls++;
+	fixture.is_leader = is_leader;
+	fixture.leader_id = leader;
 }
 
 static void fake_on_members_changed(void *arg)
 {
 	(void)arg;
-	w.n_members_changed_calls++;
+	fixture.n_members_changed_calls++;
 }
 
 static void fake_on_change_done(void *arg, int status, uint64_t index)
 {
 	(void)arg;
 	(void)index;
-	w.membership_change_status = status;
+	fixture.membership_change_status = status;
 }
 
 static void fake_on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
-	w.fatal_error = *reason;
+	fixture.fatal_error = *reason;
 }
 
 /* ---- disk, clock and frames ---- */
 
-static inline void clear_sent(void)
+static inline void clear_sent_frames(void)
 {
-	for (size_t i = 0; i < w.n_sent; i++)
-		free(w.sent[i].data);
-	w.n_sent = 0;
+	for (size_t i = 0; i < fixture.n_sent; i++)
+		free(fixture.sent[i].data);
+	fixture.n_sent = 0;
 }
 
 static inline void complete_disk_writes(void)
 {
-	while (w.durable_seq < w.queued_seq) {
-		w.durable_seq = w.queued_seq;
-		consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq);
+	while (fixture.durable_seq < fixture.queued_seq) {
+		fixture.durable_seq = fixture.queued_seq;
+		consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_seq);
 	}
 }
 
 /* Completes the queued writes, unless the test has made the disk slow. */
 static inline void complete_writes_unless_slow(void)
 {
-	if (!w.slow_disk)
+	if (!fixture.slow_disk)
 		complete_disk_writes();
 }
 
 /* Advances the clock in steps of a millisecond, and ticks the core when a tick is due. */
 static inline void advance_clock(uint64_t ms)
 {
-	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
-		w.now_ms++;
-		if (consensus_core_next_tick(w.core) <= w.now_ms)
-			consensus_core_tick(w.core, w.now_ms);
+	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
+		fixture.now_ms++;
+		if (consensus_core_next_tick(fixture.core) <= fixture.now_ms)
+			consensus_core_tick(fixture.core, fixture.now_ms);
 		complete_writes_unless_slow();
 	}
 }
@@ -235,22 +237,23 @@ static inline void receive_frame(uint64_t from, struct consensus_frame f)
 	char *address = sw_asprintf("m%d", (int)from);
 
 	consensus_frame_encode(&f, &b);
-	consensus_core_receive(w.core, w.now_ms, from, address, (const uint8_t *)b.data, b.len);
+	consensus_core_receive(fixture.core, fixture.now_ms, from, address, (const uint8_t *)b.data,
+			       b.len);
 	free(address);
 	sw_buf_fini(&b);
 	complete_writes_unless_slow();
 }
 
 /*
- * Finds the last frame of this type that was sent since the last clear_sent(). `to` is the
+ * Finds the last frame of this type that was sent since the last clear_sent_frames(). `to` is the
  * recipient, or 0 for any peer. The frame's log entries have already been freed, so don't read them
  * through `ret`.
  */
 static inline bool find_sent_frame(uint64_t to, enum consensus_frame_type type,
 				   struct consensus_frame *ret)
 {
-	for (size_t i = w.n_sent; i > 0; i--) {
-		const struct sent_frame *s = &w.sent[i - 1];
+	for (size_t i = fixture.n_sent; i > 0; i--) {
+		const struct sent_frame *s = &fixture.sent[i - 1];
 		struct consensus_frame f;
 
 		assert_int_equal(consensus_frame_decode(s->data, s->len, &f, NULL), 0);
@@ -264,16 +267,17 @@ static inline bool find_sent_frame(uint64_t to, enum consensus_frame_type type,
 	return false;
 }
 
-/* Whether the entry at `index` was sent to any peer since the last clear_sent(). */
+/* Whether the entry at `index` was sent to any peer since the last clear_sent_frames(). */
 static inline bool entry_was_sent(uint64_t index)
 {
 	bool found = false;
 
-	for (size_t i = 0; i < w.n_sent; i++) {
+	for (size_t i = 0; i < fixture.n_sent; i++) {
 		struct consensus_frame f;
 
-		assert_int_equal(consensus_frame_decode(w.sent[i].data, w.sent[i].len, &f, NULL),
-				 0);
+		assert_int_equal(
+			consensus_frame_decode(fixture.sent[i].data, fixture.sent[i].len, &f, NULL),
+			0);
 		found = found || (f.type == CONSENSUS_FRAME_APPEND && f.append.prev_index < index &&
 				  index <= f.append.prev_index + f.append.n_entries);
 		consensus_frame_fini(&f);
@@ -383,11 +387,11 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 	options.address = "me";
 	initial_options = (struct consensus_core_options){0};
 	initial_vote = initial_snapshot_overlap = 0;
-	memset(&w, 0, sizeof w);
-	w.now_ms = 1000;
-	w.id = id;
-	w.term = term;
-	w.membership_change_status = -1;
+	memset(&fixture, 0, sizeof fixture);
+	fixture.now_ms = 1000;
+	fixture.id = id;
+	fixture.term = term;
+	fixture.membership_change_status = -1;
 	if (snapshot_index > 0) {
 		disk.snapshot = (struct consensus_snapshot_meta){
 			.index = snapshot_index, .term = 1, .conf_index = 1};
@@ -401,8 +405,9 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 				? consensus_entry_new(entries[i].term, CONSENSUS_CONF_CHANGE, conf,
 						      encode_raft_conf(entries[i].roles, conf))
 				: consensus_entry_new(entries[i].term, CONSENSUS_COMMAND, "c", 1);
-	assert_int_equal(consensus_core_new(&options, &io, &disk, w.now_ms, &w.core, NULL), 0);
-	consensus_core_tick(w.core, w.now_ms);
+	assert_int_equal(
+		consensus_core_new(&options, &io, &disk, fixture.now_ms, &fixture.core, NULL), 0);
+	consensus_core_tick(fixture.core, fixture.now_ms);
 	complete_writes_unless_slow();
 }
 
@@ -415,8 +420,8 @@ static inline void start_core(uint64_t id, uint64_t term, const struct test_entr
 static inline int teardown(void **state)
 {
 	(void)state;
-	consensus_core_free(w.core);
-	clear_sent();
+	consensus_core_free(fixture.core);
+	clear_sent_frames();
 	return 0;
 }
 
@@ -425,7 +430,7 @@ static inline int teardown(void **state)
 static inline void receive_ack(uint64_t from, uint64_t last_index)
 {
 	struct consensus_frame f = {.type = CONSENSUS_FRAME_APPEND_RESULT,
-				    .term = consensus_core_term(w.core)};
+				    .term = consensus_core_term(fixture.core)};
 
 	f.append_result.last_index = last_index;
 	receive_frame(from, f);
@@ -434,7 +439,7 @@ static inline void receive_ack(uint64_t from, uint64_t last_index)
 static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uint64_t last_index)
 {
 	struct consensus_frame f = {.type = CONSENSUS_FRAME_APPEND_RESULT,
-				    .term = consensus_core_term(w.core)};
+				    .term = consensus_core_term(fixture.core)};
 
 	f.append_result.rejected_index = rejected_index;
 	f.append_result.last_index = last_index;
@@ -447,13 +452,13 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uin
  */
 static inline void become_leader_with_votes(uint64_t voter, uint64_t second_voter)
 {
-	for (int i = 0; i < 5000 && !consensus_core_is_elected(w.core); i++) {
+	for (int i = 0; i < 5000 && !consensus_core_is_elected(fixture.core); i++) {
 		struct consensus_frame request, vote = {.type = CONSENSUS_FRAME_VOTE_RESULT};
 
 		advance_clock(1);
 		if (!find_sent_frame(voter, CONSENSUS_FRAME_VOTE, &request))
 			continue;
-		clear_sent();
+		clear_sent_frames();
 		vote.term = request.term;
 		vote.vote_result.granted = true;
 		vote.vote_result.pre_vote = request.vote.pre_vote;
@@ -461,11 +466,11 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 		if (second_voter != 0)
 			receive_frame(second_voter, vote);
 	}
-	assert_true(consensus_core_is_elected(w.core));
-	receive_ack(voter, consensus_core_last_index(w.core));
+	assert_true(consensus_core_is_elected(fixture.core));
+	receive_ack(voter, consensus_core_last_index(fixture.core));
 	if (second_voter != 0)
-		receive_ack(second_voter, consensus_core_last_index(w.core));
-	assert_true(consensus_core_is_ready_leader(w.core));
+		receive_ack(second_voter, consensus_core_last_index(fixture.core));
+	assert_true(consensus_core_is_ready_leader(fixture.core));
 }
 
 /* In a group of two or three members, the vote of one peer is enough. */
@@ -480,23 +485,23 @@ static inline void become_leader(uint64_t voter)
  */
 static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 {
-	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
+	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(20);
-		receive_ack(follower, consensus_core_last_index(w.core));
+		receive_ack(follower, consensus_core_last_index(fixture.core));
 	}
 }
 
 /* Advances the clock. Meanwhile, `follower` only answers the AppendEntries frames sent to it. */
 static inline void advance_with_append_replies(uint64_t follower, uint64_t ms)
 {
-	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
+	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(1);
 		if (find_sent_frame(follower, CONSENSUS_FRAME_APPEND, NULL)) {
-			clear_sent();
-			receive_ack(follower, consensus_core_last_index(w.core));
+			clear_sent_frames();
+			receive_ack(follower, consensus_core_last_index(fixture.core));
 		}
 	}
-	clear_sent();
+	clear_sent_frames();
 }
 
 static inline void propose(void)
@@ -504,7 +509,9 @@ static inline void propose(void)
 	struct consensus_entry *e = consensus_entry_new(0, CONSENSUS_COMMAND, "c", 1);
 	uint64_t first_index, term;
 
-	assert_int_equal(consensus_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
+	assert_int_equal(
+		consensus_core_propose(fixture.core, fixture.now_ms, &e, 1, &first_index, &term),
+		0);
 	consensus_entry_unref(e);
 	complete_writes_unless_slow();
 }

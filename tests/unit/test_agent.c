@@ -120,7 +120,7 @@ FAKE_RECORDING(tasks_on_container_exit, struct tasks *t, struct rt_container *c,
 FAKE_RECORDING(tasks_report_all, struct tasks *t)
 FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
 FAKE_RETURNING(is_disk_full ? "disk full" : NULL,
-	       const char *disk_full_message(const struct disk *d))
+	       const char *disk_full_message(const struct disk_monitor *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
 FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
 FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci_finder *options))

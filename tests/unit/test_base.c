@@ -207,7 +207,7 @@ static void buf_stops_at_its_limit(void **state)
 	assert_string_equal(sw_buf_str(&b), "1234");
 	assert_false(sw_buf_addf(&b, "%d", 56789));
 	assert_true(sw_buf_add_str(&b, "5678"));
-	sw_buf_drop(&b, 6);
+	sw_buf_drop_front(&b, 6);
 	assert_string_equal(sw_buf_str(&b), "78");
 	sw_buf_reset(&b);
 	assert_false(b.overflow);
@@ -221,9 +221,9 @@ static void buf_can_be_reused_after_it_is_emptied(void **state)
 	sw_autofree char *taken = NULL;
 
 	(void)state;
-	sw_buf_drop(&b, 0);
+	sw_buf_drop_front(&b, 0);
 	sw_buf_add_str(&b, "ab");
-	sw_buf_drop(&b, 3);
+	sw_buf_drop_front(&b, 3);
 	assert_int_equal(b.len, 0);
 	sw_buf_add_str(&b, "cd");
 	taken = sw_buf_take(&b);

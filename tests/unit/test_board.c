@@ -139,7 +139,7 @@ static void control_characters_and_invalid_utf8_are_replaced(void **state)
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
 
-		board_add_printable(&b, cases[i][0]);
+		append_sanitized_text(&b, cases[i][0]);
 		assert_string_equal(sw_buf_str(&b), cases[i][1]);
 	}
 }

@@ -1,8 +1,8 @@
 // links: build
 // runs: swarm-tar
 /*
- * Tests builds that have no RUN step: the files in the image, their owners, and which steps come
- * from the cache.
+ * Tests builds that have no RUN step. The tests check the files in the image, the owners of those
+ * files, and which steps come from the cache.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -251,7 +251,7 @@ static void a_stage_can_copy_files_from_another_stage(void **state)
 	assert_int_equal(f->err.code, SW_ENOTFOUND);
 }
 
-static void archives_are_unpacked_by_add_but_not_by_copy(void **state)
+static void the_add_instruction_unpacks_archives_but_copy_does_not(void **state)
 {
 	static const char *const commands[] = {"tar c -C /etc passwd", "tar cz -C /etc passwd"};
 	static char data[2][1 << 20];
@@ -297,8 +297,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_stage_can_copy_files_from_another_stage, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(archives_are_unpacked_by_add_but_not_by_copy, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			the_add_instruction_unpacks_archives_but_copy_does_not, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,8 +1,8 @@
 // links: agent_image
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * Tests the calls that build, pull and load images, with a simulated builder and puller. The
- * transcripts are in data/build_call; lib/script.h describes their format. In these tests, a
+ * Tests the RPCs that build, pull and load images. The builder and the puller are simulated. The
+ * tests are transcripts in data/build_call; lib/script.h describes their format. In these tests, a
  * Dockerfile is just a list of words, one for each step (see run_step).
  */
 #include "agent/image/images.h"

@@ -175,7 +175,7 @@ static int run_streaming_call(enum cli_method m, struct client_stream_ops ops, v
 				     &error);
 }
 
-/* Replaces the client. `context` names a saved connection to a remote cluster, or is NULL. */
+/* Replaces the client. `context` is the name of a saved remote connection, or NULL. */
 static void reconnect(const char *run_dir, const char *context)
 {
 	client_free(client);
@@ -325,7 +325,7 @@ static int next_upload_message(ProtobufCMessage **ret, void *arg, struct sw_erro
 	return (*remaining)-- > 0;
 }
 
-static void an_upload_half_closes_once_and_pauses_on_a_full_queue(void **state)
+static void an_upload_ends_its_stream_once_and_pauses_if_the_queue_is_full(void **state)
 {
 	static const struct {
 		int n_messages, code;
@@ -349,14 +349,14 @@ static void an_upload_half_closes_once_and_pauses_on_a_full_queue(void **state)
 	}
 }
 
-static void stop_twice_on_tick(void *arg)
+static void cancel_twice_on_tick(void *arg)
 {
 	++*(unsigned *)arg;
 	client_cancel_call(client);
 	client_cancel_call(client);
 }
 
-static void count_on_message(const ProtobufCMessage *m, void *arg)
+static void counter_on_message(const ProtobufCMessage *m, void *arg)
 {
 	++*(unsigned *)arg;
 }
@@ -364,7 +364,7 @@ static void count_on_message(const ProtobufCMessage *m, void *arg)
 static void a_call_stopped_by_the_client_is_cancelled_once_and_succeeds(void **state)
 {
 	const struct client_stream_ops ops = {
-		.on_message = count_on_message, .on_tick = stop_twice_on_tick, .tick_ms = 1};
+		.on_message = counter_on_message, .on_tick = cancel_twice_on_tick, .tick_ms = 1};
 	unsigned n_callbacks = 0;
 
 	peer.duration_ms = 20;
@@ -440,7 +440,7 @@ static void the_events_command_exits_at_the_first_tick_after_its_end_time(void *
 	}
 }
 
-static void exec_with_a_terminal_keeps_its_stream_open_to_send_resizes(void **state)
+static void exec_with_a_terminal_keeps_its_stream_open_for_resize_messages(void **state)
 {
 	peer.reply = "ended: true";
 	assert_int_equal(run_command("swarmctl exec -t web top"), 0);
@@ -481,7 +481,7 @@ static bool always_continue(void *arg)
 	return true;
 }
 
-static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(void **state)
+static void a_build_sends_no_files_until_the_list_of_needed_files_is_complete(void **state)
 {
 	static const struct {
 		const char *change_command; /* runs in a shell after the files are listed */
@@ -605,15 +605,15 @@ int main(void)
 		TEST(the_error_for_an_inaccessible_socket_suggests_running_as_root),
 		TEST(the_managers_of_a_context_are_tried_in_turn),
 		TEST(a_slow_call_warns_once_if_the_managers_have_no_majority),
-		TEST(an_upload_half_closes_once_and_pauses_on_a_full_queue),
+		TEST(an_upload_ends_its_stream_once_and_pauses_if_the_queue_is_full),
 		TEST(a_call_stopped_by_the_client_is_cancelled_once_and_succeeds),
 		TEST(a_request_that_is_too_large_fails),
 		TEST(a_retry_discards_the_replies_of_the_failed_call),
 		TEST(missing_and_undecodable_replies_are_errors),
 		TEST(the_events_command_exits_at_the_first_tick_after_its_end_time),
-		TEST(exec_with_a_terminal_keeps_its_stream_open_to_send_resizes),
+		TEST(exec_with_a_terminal_keeps_its_stream_open_for_resize_messages),
 		TEST(an_observer_can_cancel_a_build),
-		TEST(a_build_sends_files_only_once_the_list_of_needed_files_is_complete),
+		TEST(a_build_sends_no_files_until_the_list_of_needed_files_is_complete),
 		TEST(the_dashboard_is_given_its_options_and_the_manager_methods),
 	};
 

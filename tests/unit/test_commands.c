@@ -325,12 +325,13 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 	if (c == NULL || sw_strmap_has(&coverage, key))
 		return;
 	sw_strmap_set(&coverage, key, &coverage);
-	for (manager->failing_call = 1; manager->failing_call <= n_calls; manager->failing_call++) {
+	for (manager->failing_call_number = 1; manager->failing_call_number <= n_calls;
+	     manager->failing_call_number++) {
 		struct result r = run_command(words, setup_lines, input);
 		sw_autofree char *name = sw_asprintf("%s: %s", c->name, manager->failed_method);
 		bool reported = r.status != 0 && strstr(r.err, INJECTED_FAILURE_MESSAGE) != NULL;
 
-		if (manager->n_calls >= manager->failing_call &&
+		if (manager->n_calls >= manager->failing_call_number &&
 		    reported == sw_strv_has((char **)optional_calls, name)) {
 			printf("a failure of \"%s\" was %s (exit status %d)\n%s", name,
 			       reported ? "reported although the call is optional" : "not reported",
@@ -339,7 +340,7 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 		}
 		result_fini(&r);
 	}
-	manager->failing_call = 0;
+	manager->failing_call_number = 0;
 }
 
 /* The state that the lines of the current transcript have set up. */

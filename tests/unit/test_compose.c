@@ -1,11 +1,13 @@
 // links: compose
 // with: lib/docker_api.c
 /*
- * Loads the stack files in the folder SW_CASES (see cases.h), and compares two things with what
- * Docker's CLI produces for the same files: the output of `stack config`, and the objects that a
- * deployment would create. `deviations` lists the cases that differ on purpose, with their reasons;
- * the test fails if one of them stops differing. The check_* functions return NULL on success, or a
- * description of the failure, which the caller frees.
+ * Loads the stack files in the folder SW_CASES (see cases.h), and compares our results with those
+ * of Docker's CLI. The results are the output of `stack config` and the objects that a deployment
+ * would create. The table `deviations` lists the cases that differ on purpose, and says why. The
+ * test fails if one of those cases no longer differs.
+ *
+ * The check_* functions return NULL on success. On failure they return a description, which the
+ * caller frees.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -28,13 +30,12 @@
 
 /* ---- intentional deviations from Docker, and their reasons ---- */
 
-#define VALID_IN_COMPOSE  "the Compose specification allows this file"
-#define LENIENT_TYPES     "like Compose, we accept any value that parses as the type, quoted or not"
-#define DROPPED_BY_DOCKER "we honour a setting that Docker's CLI drops"
-#define REFUSED_EARLY     "Docker refuses the stack in the engine; we refuse it in the CLI"
-#define DOCKER_PRINTER_BUG \
-	"Docker's CLI fails in its own JSON printer; there is nothing wrong with the file"
-#define LENIENT_VERSIONS "Compose accepts version 2 files and unquoted versions"
+#define VALID_IN_COMPOSE       "the Compose specification allows this file"
+#define LENIENT_TYPES          "like Compose, we accept any value of the right type, quoted or not"
+#define DROPPED_BY_DOCKER      "we honour a setting that Docker's CLI drops"
+#define REFUSED_EARLY          "Docker refuses the stack in the engine; we refuse it in the CLI"
+#define DOCKER_JSON_OUTPUT_BUG "the file is valid, but Docker's CLI fails to print it as JSON"
+#define LENIENT_VERSIONS       "Compose accepts version 2 files and unquoted versions"
 #define ROLLBACK_TREATED_AS_PAUSE \
 	"in rollback_config, we treat `failure_action: rollback` as `pause`"
 #define ABSOLUTE_CONTEXT \
@@ -84,9 +85,9 @@ static const struct {
 	{"promstack__cadvisor_docker-stack", ROLLBACK_TREATED_AS_PAUSE},
 	{"promstack__docker-stack", ROLLBACK_TREATED_AS_PAUSE},
 	{"x-ext", DROPPED_BY_DOCKER},
-	{"yaml-bools", DOCKER_PRINTER_BUG},
-	{"TestNonStringKeys#2", DOCKER_PRINTER_BUG},
-	{"TestNonStringKeys#4", DOCKER_PRINTER_BUG},
+	{"yaml-bools", DOCKER_JSON_OUTPUT_BUG},
+	{"TestNonStringKeys#2", DOCKER_JSON_OUTPUT_BUG},
+	{"TestNonStringKeys#4", DOCKER_JSON_OUTPUT_BUG},
 	{"TestIgnoreBuildProperties#1", DROPPED_BY_DOCKER},
 	{"TestUnsupportedVersion#1", LENIENT_VERSIONS},
 	{"TestUnsupportedVersion#2", LENIENT_VERSIONS},
@@ -237,8 +238,7 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
 }
 
 /*
- * Loads `text` in place of the files in `options`. Returns how the resulting stack differs from
- * `expected`, or NULL.
+ * Loads `text` instead of the files in `options`, and checks that the stack equals `expected`.
  */
 static char *check_reloaded_config(const struct compose_options *options, const char *text,
 				   const json_t *expected)
@@ -271,8 +271,8 @@ static char *check_reloaded_config(const struct compose_options *options, const 
 
 /*
  * The output of `stack config` must deploy the same stack as the files themselves. The check is
- * skipped if the output has both a version and dollar signs: like Docker, we don't escape the
- * dollar signs in that case, so they would be read back as variables.
+ * skipped if the output has a `version` key and contains dollar signs. Like Docker, we don't escape
+ * the dollar signs in that case, so they would be read back as variables.
  */
 static char *check_printed_config(const struct compose_options *options, const json_t *expected)
 {
@@ -290,7 +290,7 @@ static char *check_printed_config(const struct compose_options *options, const j
 	return failure;
 }
 
-/* Returns how the output of `stack config` differs from what the case expects, or NULL. */
+/* Checks that the output of `stack config` is what the case expects. */
 static char *check_config(const json_t *test_case, const struct case_input *in,
 			  const char *const *file_names, size_t n_files)
 {
@@ -348,7 +348,7 @@ static void normalize_port(json_t *port)
 /* Rewrites Docker's API objects in the form that docker_api_from_stack produces. */
 static void normalize_docker_objects(json_t *objects)
 {
-	static const char *const file_kinds[] = {"Secrets", "Configs"};
+	static const char *const file_ref_keys[] = {"Secrets", "Configs"};
 	json_t *service, *item;
 	size_t i, k;
 
@@ -389,8 +389,8 @@ static void normalize_docker_objects(json_t *objects)
 				     ?: "",
 			     "vip"))
 			json_object_del(endpoint, "Mode");
-		for (size_t n = 0; n < SW_COUNT(file_kinds); n++)
-			json_array_foreach (json_object_get(container, file_kinds[n]), k, item)
+		for (size_t n = 0; n < SW_COUNT(file_ref_keys); n++)
+			json_array_foreach (json_object_get(container, file_ref_keys[n]), k, item)
 				normalize_file_ref(item);
 		json_array_foreach (json_object_get(endpoint, "Ports"), k, item)
 			normalize_port(item);
@@ -596,7 +596,7 @@ static void drop_extensions(json_t *map)
 		json_object_del(map, key);
 }
 
-static json_t *make_service_started_condition(void)
+static json_t *new_default_dependency(void)
 {
 	return json_pack("{ss}", "condition", "service_started");
 }
@@ -631,7 +631,7 @@ static void normalize_service(json_t *s)
 		return;
 	map = json_object();
 	json_array_foreach (depends_on, i, item)
-		json_object_set_new(map, json_string_value(item), make_service_started_condition());
+		json_object_set_new(map, json_string_value(item), new_default_dependency());
 	json_object_set_new(s, "depends_on", map);
 }
 
@@ -664,8 +664,8 @@ static void normalize_compose(json_t *config)
 }
 
 /*
- * The error message must start with the position in the case's "at" member, and contain every
- * string in its "words" member.
+ * The case's "at" member gives the position that the error message must start with. Its "words"
+ * member lists strings that the message must contain.
  */
 static char *check_error_message(const json_t *test_case, const char *output)
 {
@@ -770,7 +770,7 @@ static bool declares_project_name(const json_t *files)
 	return false;
 }
 
-static void files_written_for_compose_load_as_expected(void **state)
+static void docker_compose_files_are_loaded_as_expected(void **state)
 {
 	json_t *json = load_json("spec.json"), *cases = json_object_get(json, "cases"), *test_case;
 	struct tally t = {0};
@@ -902,7 +902,7 @@ int main(void)
 		cmocka_unit_test(real_world_files_load_as_expected),
 		cmocka_unit_test(the_full_example_loads),
 		cmocka_unit_test(the_atsea_stack_loads),
-		cmocka_unit_test(files_written_for_compose_load_as_expected),
+		cmocka_unit_test(docker_compose_files_are_loaded_as_expected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

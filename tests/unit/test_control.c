@@ -1,8 +1,8 @@
 // links: control
 /*
- * Tests how operators' requests change the store: stack deploys, plans (dry runs), secret versions,
- * updates and rollbacks. Each deployed version of a stack is called a generation, and each version
- * of a service's task spec is called a revision.
+ * Tests how operators' requests change the store: stack deployments, plans (dry runs), secret
+ * versions, updates and rollbacks. Each deployed version of a stack is called a generation, and
+ * each version of a service's task spec is called a revision.
  *
  * The fixture (struct world) and its helpers are in control_world.h. The helper
  * new_stack(image, secret_data) returns a stack named "shop" with two services, "shop_web" and
@@ -43,8 +43,8 @@ static void a_changed_secret_updates_only_services_that_use_it(void **state)
 	assert_true(find_secret(w, "shop_key")->id != secret_id);
 	assert_true(secret_data_equals(find_secret(w, "shop_key"), "k2"));
 	/*
-	 * The deploy creates no intermediate revision, so a rollback would restore the original
-	 * one.
+	 * The deployment created only one new revision, so a rollback would restore the original
+	 * revision.
 	 */
 	assert_true(find_service(w, "shop_web")->prev_revision_id == web_revision_id);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
@@ -249,7 +249,7 @@ static void a_service_can_be_created_again_once_it_is_fully_removed(void **state
 	world_free(w);
 }
 
-/* A family is a set of revisions that differ only in placement. */
+/* Revisions belong to the same family if they differ only in their placement settings. */
 static void a_placement_change_keeps_the_revision_family(void **state)
 {
 	struct world *w = world_new();

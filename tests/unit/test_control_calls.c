@@ -544,7 +544,7 @@ static void run_call_line(const char *caller, const char *text)
 		rpc_tls_unref(tls);
 	if (sw_streq(caller, "setup")) {
 		sw_buf_reset(&fixture.changes);
-		sw_buf_drop(&fixture.replies, strcspn(sw_buf_str(&fixture.replies), "!"));
+		sw_buf_drop_front(&fixture.replies, strcspn(sw_buf_str(&fixture.replies), "!"));
 	}
 	print_masked("> ", fixture.fake_agent->requests);
 	print_masked("", sw_buf_str(&fixture.changes));

@@ -7,7 +7,7 @@
  * manager/consensus/guards.c). These tests cover hostile frames, late frames, and the guards that
  * the cluster simulations never trigger.
  *
- * The fixture, `w`, is in core_world.h. ENTRIES lists log entries: {term, NULL} is an ordinary
+ * The fixture is in core_world.h. ENTRIES lists log entries: {term, NULL} is an ordinary
  * entry, and {term, roles} is a configuration. `roles` has one character per member, starting with
  * ID 1: "V" for a voter, "s" for a standby (a non-voting member), and "-" for an unused ID. The
  * most common calls are:
@@ -41,15 +41,15 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	receive_append(1, 2, 2, 2, 2, NULL, 0);
 	receive_append(1, 2, 2, 2, 2, ENTRIES({2, "VVVs"}));
 	receive_append(2, 3, 2, 2, 2, ENTRIES({3, NULL}));
-	clear_sent();
+	clear_sent_frames();
 	advance_clock(1000);
 	assert_true(find_sent_frame(2, CONSENSUS_FRAME_VOTE, NULL));
 	receive_removal_notice(2, 3, 5);
-	assert_string_equal(w.fatal_error.msg, "");
-	assert_false(consensus_core_has_failed(w.core));
+	assert_string_equal(fixture.fatal_error.msg, "");
+	assert_false(consensus_core_has_failed(fixture.core));
 	/* We can still be added. */
 	receive_append(2, 3, 3, 3, 4, ENTRIES({3, "VVVs"}));
-	assert_int_equal(consensus_core_applied_index(w.core), 4);
+	assert_int_equal(consensus_core_applied_index(fixture.core), 4);
 }
 
 static void a_removed_member_is_notified(void **state)
@@ -58,7 +58,7 @@ static void a_removed_member_is_notified(void **state)
 	/* We act on the notice even if we have just started and don't yet know the commit index. */
 	start_core(3, 2, ENTRIES({1, "VVV"}, {2, NULL}));
 	receive_removal_notice(1, 2, 5);
-	assert_non_null(strstr(w.fatal_error.msg, "was removed from the cluster"));
+	assert_non_null(strstr(fixture.fatal_error.msg, "was removed from the cluster"));
 }
 
 /* ---- frames from peers ---- */
@@ -107,7 +107,7 @@ static void an_append_may_begin_before_our_snapshot(void **state)
 	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 0);
 	assert_int_equal(f.append_result.last_index, 52);
-	assert_int_equal(consensus_core_applied_index(w.core), 52);
+	assert_int_equal(consensus_core_applied_index(fixture.core), 52);
 }
 
 static void the_log_on_disk_may_overlap_the_snapshot(void **state)
@@ -115,11 +115,11 @@ static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 	(void)state;
 	initial_snapshot_overlap = 2;
 	start_core_from_snapshot(1, 5, 50, "VVV", ENTRIES({1, NULL}, {1, NULL}, {5, NULL}));
-	assert_int_equal(consensus_core_last_index(w.core), 51);
-	assert_int_equal(consensus_core_applied_index(w.core), 50);
-	assert_null(consensus_core_entry(w.core, 48));
-	assert_non_null(consensus_core_entry(w.core, 49));
-	assert_null(consensus_core_entry(w.core, 52));
+	assert_int_equal(consensus_core_last_index(fixture.core), 51);
+	assert_int_equal(consensus_core_applied_index(fixture.core), 50);
+	assert_null(consensus_core_entry(fixture.core, 48));
+	assert_non_null(consensus_core_entry(fixture.core, 49));
+	assert_null(consensus_core_entry(fixture.core, 52));
 }
 
 static void a_rejection_sent_to_a_former_leader_echoes_prev_index(void **state)
@@ -131,7 +131,7 @@ static void a_rejection_sent_to_a_former_leader_echoes_prev_index(void **state)
 	receive_append(2, 4, 7, 3, 1, NULL, 0);
 	assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 7);
-	assert_string_equal(w.sent[0].address, "m2");
+	assert_string_equal(fixture.sent[0].address, "m2");
 }
 
 static void a_follower_with_a_short_log_reports_its_last_index(void **state)
@@ -171,13 +171,13 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
-	w.slow_disk = true;
+	fixture.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, NULL}));
-	first_write_seq = w.queued_seq;
+	first_write_seq = fixture.queued_seq;
 	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, NULL}));
-	assert_true(w.queued_seq > first_write_seq);
-	clear_sent();
-	consensus_core_mark_durable(w.core, w.now_ms, first_write_seq);
+	assert_true(fixture.queued_seq > first_write_seq);
+	clear_sent_frames();
+	consensus_core_mark_durable(fixture.core, fixture.now_ms, first_write_seq);
 	assert_false(find_sent_frame(3, CONSENSUS_FRAME_APPEND_RESULT, &f) &&
 		     f.append_result.last_index > 1);
 	complete_disk_writes();
@@ -195,12 +195,12 @@ static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **stat
 	start_core(1, 3, ENTRIES({1, "VV"}, {3, NULL}));
 	receive_append(2, 3, 2, 3, 2, ENTRIES({3, "V"}));
 	receive_append(2, 3, 3, 3, 3, NULL, 0);
-	assert_int_equal(consensus_core_applied_index(w.core), 3);
+	assert_int_equal(consensus_core_applied_index(fixture.core), 3);
 	advance_clock(2000);
-	assert_true(consensus_core_is_ready_leader(w.core));
-	assert_int_equal(consensus_core_term(w.core), 4);
-	assert_int_equal(w.term, 4);
-	assert_int_equal(w.vote, 1);
+	assert_true(consensus_core_is_ready_leader(fixture.core));
+	assert_int_equal(consensus_core_term(fixture.core), 4);
+	assert_int_equal(fixture.term, 4);
+	assert_int_equal(fixture.vote, 1);
 }
 
 /*
@@ -219,7 +219,7 @@ static void a_refused_pre_vote_carries_our_term(void **state)
 	assert_true(find_sent_frame(2, CONSENSUS_FRAME_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 5);
-	assert_string_equal(w.sent[0].address, "m2");
+	assert_string_equal(fixture.sent[0].address, "m2");
 	/* If the request is for a later term, the reply carries that term instead. */
 	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_VOTE, 9, .vote.pre_vote = true});
 	assert_true(find_sent_frame(2, CONSENSUS_FRAME_VOTE_RESULT, &f));
@@ -234,7 +234,7 @@ static void a_log_must_begin_with_a_configuration(void **state)
 	struct consensus_core *core;
 
 	(void)state;
-	memset(&w, 0, sizeof w);
+	memset(&fixture, 0, sizeof fixture);
 	disk.entries = sw_new(struct consensus_entry *);
 	disk.entries[0] = consensus_entry_new(1, CONSENSUS_COMMAND, "c", 1);
 	assert_int_equal(
@@ -249,8 +249,8 @@ static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
-	consensus_core_receive(w.core, w.now_ms, 2, "m2", (const uint8_t *)"junk", 4);
-	assert_int_equal(consensus_core_members(w.core, members, 3), 3);
+	consensus_core_receive(fixture.core, fixture.now_ms, 2, "m2", (const uint8_t *)"junk", 4);
+	assert_int_equal(consensus_core_members(fixture.core, members, 3), 3);
 	assert_false(members[1].reachable);
 }
 
@@ -262,12 +262,12 @@ static void a_sole_voter_starts_in_a_new_term(void **state)
 {
 	(void)state;
 	start_core_from_snapshot(1, 5, 10, "V", ENTRIES({5, NULL}));
-	assert_true(w.is_leader);
-	assert_int_equal(w.term, 6);
-	assert_int_equal(consensus_core_applied_conf_index(w.core), 1);
+	assert_true(fixture.is_leader);
+	assert_int_equal(fixture.term, 6);
+	assert_int_equal(consensus_core_applied_conf_index(fixture.core), 1);
 	teardown(NULL);
 	start_core_from_snapshot(1, 5, 10, "V", ENTRIES({5, "-V"}));
-	assert_int_equal(w.term, 5);
+	assert_int_equal(fixture.term, 5);
 }
 
 /* S8: chunks that arrive while a snapshot is being installed are not acknowledged. */
@@ -277,17 +277,17 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
-	w.slow_disk = true;
+	fixture.slow_disk = true;
 	receive_frame(2, snapshot_frame(5, 50, conf));
 	assert_true(find_sent_frame(2, CONSENSUS_FRAME_SNAPSHOT_ACK, NULL));
-	clear_sent();
+	clear_sent_frames();
 	receive_frame(2, snapshot_frame(5, 60, conf));
 	assert_false(find_sent_frame(2, CONSENSUS_FRAME_SNAPSHOT_ACK, NULL));
 	complete_disk_writes();
-	assert_int_equal(w.restored_index, 50);
+	assert_int_equal(fixture.restored_index, 50);
 	receive_frame(2, snapshot_frame(5, 60, conf));
 	complete_disk_writes();
-	assert_int_equal(w.restored_index, 60);
+	assert_int_equal(fixture.restored_index, 60);
 }
 
 /*
@@ -301,7 +301,7 @@ static void a_late_vote_does_not_disturb_a_follower(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_frame(2, f);
-	assert_int_equal(consensus_core_term(w.core), 5);
+	assert_int_equal(consensus_core_term(fixture.core), 5);
 }
 
 /*
@@ -312,12 +312,12 @@ static void no_frame_is_sent_to_member_zero(void **state)
 {
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
-	w.slow_disk = true;
+	fixture.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}));
-	consensus_core_peer_lost(w.core, w.now_ms, 2);
+	consensus_core_peer_lost(fixture.core, fixture.now_ms, 2);
 	complete_disk_writes();
-	for (size_t i = 0; i < w.n_sent; i++)
-		assert_int_not_equal(w.sent[i].to, 0);
+	for (size_t i = 0; i < fixture.n_sent; i++)
+		assert_int_not_equal(fixture.sent[i].to, 0);
 }
 
 /* When the connection to the leader breaks, followers do not wait for the election timeout. */
@@ -326,8 +326,8 @@ static void a_lost_leader_is_replaced_at_once(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	clear_sent();
-	consensus_core_peer_lost(w.core, w.now_ms, 2);
+	clear_sent_frames();
+	consensus_core_peer_lost(fixture.core, fixture.now_ms, 2);
 	advance_clock(20);
 	assert_true(find_sent_frame(3, CONSENSUS_FRAME_VOTE, NULL));
 }
@@ -353,9 +353,9 @@ static void terms_never_decrease_in_a_log(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 6, 1, 1, 1, ENTRIES({4, NULL}, {3, NULL}));
-	assert_int_equal(consensus_core_last_index(w.core), 1);
+	assert_int_equal(consensus_core_last_index(fixture.core), 1);
 	receive_append(2, 6, 1, 1, 1, ENTRIES({3, NULL}, {4, NULL}));
-	assert_int_equal(consensus_core_last_index(w.core), 3);
+	assert_int_equal(consensus_core_last_index(fixture.core), 3);
 }
 
 /* ---- the core as leader ---- */
@@ -370,21 +370,21 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
-	last_index = consensus_core_last_index(w.core);
-	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
+	last_index = consensus_core_last_index(fixture.core);
+	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 4, "m4"), 0);
 	advance_with_acks(2, 300);
-	assert_int_equal(consensus_core_last_index(w.core), last_index);
+	assert_int_equal(consensus_core_last_index(fixture.core), last_index);
 	receive_ack(3, last_index);
 	advance_with_acks(2, 50);
-	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
 }
 
 /* Advances the clock while members 2 and 3 answer. */
 static void advance_with_two_followers(uint64_t ms)
 {
-	for (uint64_t end_ms = w.now_ms + ms; w.now_ms < end_ms;) {
+	for (uint64_t end_ms = fixture.now_ms + ms; fixture.now_ms < end_ms;) {
 		advance_with_acks(2, 20);
-		receive_ack(3, consensus_core_last_index(w.core));
+		receive_ack(3, consensus_core_last_index(fixture.core));
 	}
 }
 
@@ -398,17 +398,17 @@ static void two_dead_voters_can_be_removed_one_after_the_other(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVVVV"}));
 	become_leader_with_votes(2, 3);
-	last_index = consensus_core_last_index(w.core);
-	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 5), 0);
+	last_index = consensus_core_last_index(fixture.core);
+	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 5), 0);
 	advance_with_two_followers(100);
-	assert_int_equal(consensus_core_applied_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_applied_index(fixture.core), last_index + 1);
 	/* A live voter cannot be removed while another voter is dead. */
-	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 3), 0);
 	advance_with_two_followers(11000);
-	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
-	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 4), 0);
+	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
+	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 4), 0);
 	advance_with_two_followers(100);
-	assert_int_equal(consensus_core_applied_index(w.core), last_index + 2);
+	assert_int_equal(consensus_core_applied_index(fixture.core), last_index + 2);
 }
 
 /*
@@ -423,12 +423,12 @@ static void a_configuration_inside_a_batch_does_not_block_the_next_change(void *
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, "VVVs"}, {5, NULL}));
 	become_leader(2);
-	last_index = consensus_core_last_index(w.core);
+	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
-	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 4), 0);
+	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 4), 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
-	assert_int_equal(w.membership_change_status, 0);
+	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
+	assert_int_equal(fixture.membership_change_status, 0);
 }
 
 static void the_number_of_members_is_bounded(void **state)
@@ -441,13 +441,14 @@ static void the_number_of_members_is_bounded(void **state)
 	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
 	/* There is room for one more. */
-	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 100, "m"), 0);
+	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 100, "m"), 0);
 	teardown(NULL);
 	strcat(roles, "s");
 	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
-	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 100, "m"), SW_EFULL);
-	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 5, "m5"),
+	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 100, "m"),
+			 SW_EFULL);
+	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 5, "m5"),
 			 0); /* already a member */
 }
 
@@ -459,12 +460,13 @@ static void a_leader_transfers_leadership_before_it_leaves(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
-	receive_ack(3, consensus_core_last_index(w.core));
-	last_index = consensus_core_last_index(w.core);
-	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 1), SW_ENOTLEADER);
+	receive_ack(3, consensus_core_last_index(fixture.core));
+	last_index = consensus_core_last_index(fixture.core);
+	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 1),
+			 SW_ENOTLEADER);
 	advance_with_acks(2, 100);
 	assert_true(find_sent_frame(0, CONSENSUS_FRAME_TIMEOUT_NOW, NULL));
-	assert_int_equal(consensus_core_last_index(w.core), last_index);
+	assert_int_equal(consensus_core_last_index(fixture.core), last_index);
 }
 
 /*
@@ -479,12 +481,12 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.n_snapshots_opened, 1);
+	assert_int_equal(fixture.n_snapshots_opened, 1);
 	for (int i = 0; i < 5; i++) {
 		receive_rejection(3, 100, 0);
 		advance_with_acks(2, 100);
 	}
-	assert_int_equal(w.n_snapshots_opened, 1);
+	assert_int_equal(fixture.n_snapshots_opened, 1);
 }
 
 /* S17: the follower receives the whole snapshot, but restarts before it can report success. */
@@ -498,8 +500,8 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.n_snapshots_opened, 1);
-	f.term = consensus_core_term(w.core);
+	assert_int_equal(fixture.n_snapshots_opened, 1);
+	f.term = consensus_core_term(fixture.core);
 	f.ack.index = 100;
 	f.ack.received_bytes = 10;
 	receive_frame(3, f);
@@ -508,10 +510,10 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	f.append_result.last_index = 100;
 	receive_frame(3, f);
 	for (int i = 0; i < 30; i++) {
-		receive_rejection(3, consensus_core_last_index(w.core), 0);
+		receive_rejection(3, consensus_core_last_index(fixture.core), 0);
 		advance_with_acks(2, 100);
 	}
-	assert_int_equal(w.n_snapshots_opened, 2);
+	assert_int_equal(fixture.n_snapshots_opened, 2);
 }
 
 /* S11: a peer must not be considered unreachable just because we sent it nothing for a while. */
@@ -542,17 +544,17 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "V"}));
 	advance_clock(50);
-	assert_true(consensus_core_is_ready_leader(w.core));
-	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
+	assert_true(consensus_core_is_ready_leader(fixture.core));
+	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 2, "m2"), 0);
 	advance_clock(50);
-	last_index = consensus_core_last_index(w.core);
+	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(2, last_index);
 	advance_clock(50);
-	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
-	assert_int_equal(w.last_written_index, last_index);
+	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
+	assert_int_equal(fixture.last_written_index, last_index);
 	receive_ack(2, last_index + 1);
-	assert_int_equal(w.last_written_index, last_index + 1);
-	assert_int_equal(w.membership_change_status, 0);
+	assert_int_equal(fixture.last_written_index, last_index + 1);
+	assert_int_equal(fixture.membership_change_status, 0);
 }
 
 /*
@@ -567,17 +569,17 @@ static void a_delayed_promotion_is_written_when_the_second_voter_takes_over(void
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "V"}));
 	advance_clock(50);
-	assert_int_equal(consensus_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
+	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 2, "m2"), 0);
 	advance_clock(50);
-	last_index = consensus_core_last_index(w.core);
-	term = consensus_core_term(w.core);
+	last_index = consensus_core_last_index(fixture.core);
+	term = consensus_core_term(fixture.core);
 	receive_ack(2, last_index);
 	advance_clock(50);
-	assert_int_equal(w.last_written_index, last_index);
-	w.n_written = 0;
+	assert_int_equal(fixture.last_written_index, last_index);
+	fixture.n_written = 0;
 	receive_append(2, term + 1, last_index + 1, term, last_index, ENTRIES({term + 1, NULL}));
-	assert_int_equal(w.n_written, 2);
-	assert_int_equal(w.last_written_index, last_index + 2);
+	assert_int_equal(fixture.n_written, 2);
+	assert_int_equal(fixture.last_written_index, last_index + 2);
 }
 
 /* S12: when one of two voters is removed, the leader must write the change to disk first. */
@@ -588,13 +590,13 @@ static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVs"}));
 	become_leader(2);
-	last_index = consensus_core_last_index(w.core);
+	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
-	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 2), 0);
-	w.slow_disk = true;
-	clear_sent();
+	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 2), 0);
+	fixture.slow_disk = true;
+	clear_sent_frames();
 	advance_clock(100);
-	assert_int_equal(consensus_core_last_index(w.core), last_index + 1);
+	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
 	propose();
 	advance_clock(100);
 	assert_false(entry_was_sent(last_index + 1) || entry_was_sent(last_index + 2));
@@ -612,13 +614,13 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {5, NULL}, {5, NULL}));
 	become_leader(2);
-	last_index = consensus_core_last_index(w.core);
+	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
 	/* Member 3 stops answering, so it gets new entries only when a heartbeat is due. */
 	advance_with_acks(2, 1000);
 	receive_rejection(3, last_index, 1);
 	propose();
-	clear_sent();
+	clear_sent_frames();
 	advance_with_acks(2, 200);
 	assert_true(find_sent_frame(3, CONSENSUS_FRAME_APPEND, &f));
 	assert_int_equal(f.append.prev_index, last_index);

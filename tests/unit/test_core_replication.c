@@ -4,9 +4,8 @@
  * disk or network I/O. The tests simulate the other members by exchanging Raft messages (frames)
  * with the core.
  *
- * The fixture is `w`. A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter,
- * and "s" is a standby (a member without a vote). See core_roles.h for the helpers and their
- * arguments.
+ * A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter, and "s" is a
+ * standby (a member without a vote). See core_roles.h for the helpers and their arguments.
  */
 #include "tests/unit/core_roles.h"
 
@@ -19,7 +18,8 @@ static void propose_large_entries(void)
 
 	for (size_t i = 0; i < 3; i++)
 		entries[i] = consensus_entry_new(0, CONSENSUS_COMMAND, data, 400000);
-	assert_int_equal(consensus_core_propose(w.core, w.now_ms, entries, 3, &first_index, &term),
+	assert_int_equal(consensus_core_propose(fixture.core, fixture.now_ms, entries, 3,
+						&first_index, &term),
 			 0);
 	for (size_t i = 0; i < 3; i++)
 		consensus_entry_unref(entries[i]);
@@ -32,7 +32,7 @@ static void large_batches_are_split_into_frames(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	propose_large_entries();
-	assert_int_equal(w.n_sent, 2 * 2);
+	assert_int_equal(fixture.n_sent, 2 * 2);
 	f = last_frame_sent(2, CONSENSUS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
@@ -48,7 +48,7 @@ static void each_frame_of_a_batch_has_the_correct_previous_term(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
 	propose_large_entries();
-	clear_sent();
+	clear_sent_frames();
 	receive_ack(3, 1);
 	f = last_frame_sent(3, CONSENSUS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
@@ -62,8 +62,8 @@ static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
 	start_as_leader("VVV");
 	receive_append(2, 7, 2, 6, 2, NULL, 0);
 	become_leader(2);
-	assert_int_equal(consensus_core_last_index(w.core), 3);
-	assert_int_equal(consensus_core_last_term(w.core), 8);
+	assert_int_equal(consensus_core_last_index(fixture.core), 3);
+	assert_int_equal(consensus_core_last_term(fixture.core), 8);
 }
 
 static void a_late_rejection_of_acknowledged_entries_is_ignored(void **state)
@@ -74,8 +74,8 @@ static void a_late_rejection_of_acknowledged_entries_is_ignored(void **state)
 	receive_rejection(3, 2, 9);
 	receive_rejection(3, 3, 1);
 	receive_rejection(9, 3, 1);
-	assert_int_equal(consensus_core_commit_index(w.core), 2);
-	clear_sent();
+	assert_int_equal(consensus_core_commit_index(fixture.core), 2);
+	clear_sent_frames();
 	propose();
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_APPEND).append.prev_index, 3);
 }
@@ -89,8 +89,10 @@ static void a_maximum_size_entry_is_stored_without_copying_and_can_be_sent(void 
 
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(consensus_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
-	assert_ptr_equal(consensus_core_entry(w.core, first_index), e);
+	assert_int_equal(
+		consensus_core_propose(fixture.core, fixture.now_ms, &e, 1, &first_index, &term),
+		0);
+	assert_ptr_equal(consensus_core_entry(fixture.core, first_index), e);
 	consensus_entry_unref(e);
 	assert_true(entry_was_sent(first_index));
 }
@@ -99,12 +101,12 @@ static void only_durable_entries_are_acknowledged(void **state)
 {
 	(void)state;
 	start_as_follower();
-	w.slow_disk = true;
+	fixture.slow_disk = true;
 	for (uint64_t prev_index = 1; prev_index <= 3; prev_index++)
 		receive_append(2, 5, prev_index, prev_index > 1 ? 5 : 1, 1, ENTRIES({5, NULL}));
-	clear_sent();
-	consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq - 1);
-	assert_int_equal(w.n_sent, 1);
+	clear_sent_frames();
+	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_seq - 1);
+	assert_int_equal(fixture.n_sent, 1);
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 3);
 	complete_disk_writes();
@@ -115,15 +117,15 @@ static void only_durable_entries_are_acknowledged(void **state)
 	 * was already written.
 	 */
 	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));
-	clear_sent();
+	clear_sent_frames();
 	complete_disk_writes();
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 4);
 	receive_append(3, 6, 4, 6, 1, ENTRIES({6, NULL}));
 	receive_append(2, 7, 4, 6, 1, ENTRIES({7, NULL}));
-	clear_sent();
-	consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq - 1);
-	assert_int_equal(w.n_sent, 0);
+	clear_sent_frames();
+	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_seq - 1);
+	assert_int_equal(fixture.n_sent, 0);
 }
 
 static void the_entries_in_a_frame_are_written_together(void **state)
@@ -131,8 +133,8 @@ static void the_entries_in_a_frame_are_written_together(void **state)
 	(void)state;
 	start_as_follower();
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, NULL}, {5, NULL}));
-	assert_int_equal(w.n_written, 3);
-	assert_int_equal(w.queued_seq, 1);
+	assert_int_equal(fixture.n_written, 3);
+	assert_int_equal(fixture.queued_seq, 1);
 }
 
 static void committed_entries_that_are_sent_again_are_skipped(void **state)
@@ -144,9 +146,9 @@ static void committed_entries_that_are_sent_again_are_skipped(void **state)
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 3);
 	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}, {3, NULL}, {5, NULL}));
-	assert_int_equal(consensus_core_last_index(w.core), 4);
-	assert_int_equal(consensus_core_last_term(w.core), 5);
-	assert_int_equal(w.n_members_changed_calls, 1);
+	assert_int_equal(consensus_core_last_index(fixture.core), 4);
+	assert_int_equal(consensus_core_last_term(fixture.core), 5);
+	assert_int_equal(fixture.n_members_changed_calls, 1);
 }
 
 static void a_conflict_with_a_committed_entry_stops_the_member(void **state)
@@ -154,35 +156,35 @@ static void a_conflict_with_a_committed_entry_stops_the_member(void **state)
 	(void)state;
 	start_as_follower();
 	receive_append(2, 5, 1, 2, 1, NULL, 0);
-	assert_int_equal(w.fatal_error.code, SW_ECORRUPT);
-	assert_non_null(strstr(w.fatal_error.msg, "differs from the cluster's"));
+	assert_int_equal(fixture.fatal_error.code, SW_ECORRUPT);
+	assert_non_null(strstr(fixture.fatal_error.msg, "differs from the cluster's"));
 }
 
 static void a_member_that_has_stopped_does_nothing(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
-	w.slow_disk = true;
+	fixture.slow_disk = true;
 	propose();
 	receive_ack(2, 3);
-	consensus_core_membership_revoked(w.core, w.now_ms);
-	clear_sent();
+	consensus_core_membership_revoked(fixture.core, fixture.now_ms);
+	clear_sent_frames();
 	expect_not_leader(SW_ENOTLEADER);
 	complete_disk_writes();
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
-	consensus_core_tick(w.core, w.now_ms += 100);
-	assert_int_equal(consensus_core_next_tick(w.core), UINT64_MAX);
-	assert_int_equal(w.n_sent, 0);
-	assert_int_equal(consensus_core_commit_index(w.core), 2);
+	consensus_core_tick(fixture.core, fixture.now_ms += 100);
+	assert_int_equal(consensus_core_next_tick(fixture.core), UINT64_MAX);
+	assert_int_equal(fixture.n_sent, 0);
+	assert_int_equal(consensus_core_commit_index(fixture.core), 2);
 }
 
 static void the_rest_of_a_batch_is_not_sent_after_a_send_fails(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
-	w.send_fails = true;
+	fixture.send_fails = true;
 	propose_large_entries();
-	assert_int_equal(w.n_sent, 2);
+	assert_int_equal(fixture.n_sent, 2);
 }
 
 /* Frames claim to come from member 0, from the core itself, or from a second leader in its term. */
@@ -205,9 +207,9 @@ static void frames_from_impossible_senders_are_ignored(void **state)
 							       .data = conf,
 							       .conf_len = conf_len,
 							       .len = 2}});
-	assert_int_equal(w.n_sent, 0);
-	assert_true(w.is_leader);
-	assert_int_equal(consensus_core_last_index(w.core), 2);
+	assert_int_equal(fixture.n_sent, 0);
+	assert_true(fixture.is_leader);
+	assert_int_equal(consensus_core_last_index(fixture.core), 2);
 }
 
 int main(void)

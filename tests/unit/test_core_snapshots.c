@@ -4,9 +4,8 @@
  * network I/O. Each test stands in for the other members, and exchanges Raft messages (frames) with
  * the core.
  *
- * The fixture is `w`. A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter,
- * and "s" is a standby (a member without a vote). See core_roles.h for the helpers and their
- * arguments.
+ * A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter, and "s" is a
+ * standby (a member without a vote). See core_roles.h for the helpers and their arguments.
  */
 #include "tests/unit/core_roles.h"
 
@@ -18,31 +17,31 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	start_as_leader("VVV");
 	propose();
 	receive_ack(2, 3);
-	assert_int_equal(w.requested_snapshot_index, 0);
+	assert_int_equal(fixture.requested_snapshot_index, 0);
 	propose();
 	receive_ack(2, 4);
-	assert_int_equal(w.requested_snapshot_index, 4);
-	assert_int_equal(w.requested_snapshot_term, 6);
-	w.requested_snapshot_index = 0;
-	consensus_core_snapshot_taken(w.core, w.now_ms, /* ok */ false, /* size */ 0);
-	assert_int_equal(w.discarded_snapshot_index, 4);
-	assert_int_equal(w.first_kept_entry_index, 0);
-	assert_int_equal(w.requested_snapshot_index, 4);
-	consensus_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 1);
-	assert_int_equal(w.first_kept_entry_index, 3);
-	assert_int_equal(w.oldest_kept_snapshot_index, 0);
+	assert_int_equal(fixture.requested_snapshot_index, 4);
+	assert_int_equal(fixture.requested_snapshot_term, 6);
+	fixture.requested_snapshot_index = 0;
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, /* ok */ false, /* size */ 0);
+	assert_int_equal(fixture.discarded_snapshot_index, 4);
+	assert_int_equal(fixture.first_kept_entry_index, 0);
+	assert_int_equal(fixture.requested_snapshot_index, 4);
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, /* ok */ true, /* size */ 1);
+	assert_int_equal(fixture.first_kept_entry_index, 3);
+	assert_int_equal(fixture.oldest_kept_snapshot_index, 0);
 	complete_disk_writes();
-	assert_int_equal(w.oldest_kept_snapshot_index, 4);
-	assert_null(consensus_core_entry(w.core, 2));
-	assert_non_null(consensus_core_entry(w.core, 3));
+	assert_int_equal(fixture.oldest_kept_snapshot_index, 4);
+	assert_null(consensus_core_entry(fixture.core, 2));
+	assert_non_null(consensus_core_entry(fixture.core, 3));
 }
 
 /* Sends the core a one-byte entry from the leader (member 2), and then commits the entry. */
 static void commit_entry(void)
 {
-	uint64_t last_index = consensus_core_last_index(w.core);
+	uint64_t last_index = consensus_core_last_index(fixture.core);
 
-	receive_append(2, 5, last_index, consensus_core_last_term(w.core), last_index,
+	receive_append(2, 5, last_index, consensus_core_last_term(fixture.core), last_index,
 		       ENTRIES({5, NULL}));
 	receive_append(2, 5, last_index + 1, 5, last_index + 1, NULL, 0);
 }
@@ -62,13 +61,13 @@ static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(voi
 	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_bytes = 3,
 								     .snapshot_keep_bytes = 2},
 				     4);
-	assert_int_equal(w.requested_snapshot_index, 13);
-	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
-	assert_int_equal(w.first_kept_entry_index, 12);
+	assert_int_equal(fixture.requested_snapshot_index, 13);
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);
+	assert_int_equal(fixture.first_kept_entry_index, 12);
 	commit_entry();
-	assert_int_equal(w.requested_snapshot_index, 13);
+	assert_int_equal(fixture.requested_snapshot_index, 13);
 	commit_entry();
-	assert_int_equal(w.requested_snapshot_index, 16);
+	assert_int_equal(fixture.requested_snapshot_index, 16);
 }
 
 static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(void **state)
@@ -76,13 +75,13 @@ static void no_snapshot_is_taken_until_the_log_is_as_large_as_the_last_snapshot(
 	(void)state;
 	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_entries = 2},
 				     2);
-	consensus_core_snapshot_taken(w.core, w.now_ms, /* ok */ true, /* size */ 3);
-	assert_int_equal(w.first_kept_entry_index, 11);
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, /* ok */ true, /* size */ 3);
+	assert_int_equal(fixture.first_kept_entry_index, 11);
 	commit_entry();
 	commit_entry();
-	assert_int_equal(w.requested_snapshot_index, 12);
+	assert_int_equal(fixture.requested_snapshot_index, 12);
 	commit_entry();
-	assert_int_equal(w.requested_snapshot_index, 15);
+	assert_int_equal(fixture.requested_snapshot_index, 15);
 }
 
 static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(void **state)
@@ -93,12 +92,12 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
 	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_entries = 4,
 								     .snapshot_keep_entries = 2},
 				     4);
-	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);
 	complete_disk_writes();
 	become_leader(2);
 	receive_rejection(3, 14, 13);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.n_snapshots_opened, 0);
+	assert_int_equal(fixture.n_snapshots_opened, 0);
 	receive_rejection(3, 13, 10);
 	advance_with_acks(2, 100);
 	f = last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT);
@@ -117,7 +116,7 @@ static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
 	uint32_t conf_len = (uint32_t)encode_raft_conf("VVVs", conf);
 
-	clear_sent();
+	clear_sent_frames();
 	receive_frame(2, (struct consensus_frame){CONSENSUS_FRAME_SNAPSHOT, 5,
 						  .snapshot = {.index = index,
 							       .last_term = 4,
@@ -140,13 +139,13 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 	assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 	assert_int_equal(receive_chunk(50, 2, "cd"), 4);
-	assert_string_equal(w.restored_state, "abcd");
-	assert_int_equal(w.oldest_kept_snapshot_index, 50);
-	assert_int_equal(w.n_members_changed_calls, 2);
-	assert_int_equal(consensus_core_applied_index(w.core), 50);
-	assert_int_equal(consensus_core_commit_index(w.core), 50);
-	assert_int_equal(consensus_core_last_term(w.core), 4);
-	assert_int_equal(consensus_core_applied_conf_index(w.core), 7);
+	assert_string_equal(fixture.restored_state, "abcd");
+	assert_int_equal(fixture.oldest_kept_snapshot_index, 50);
+	assert_int_equal(fixture.n_members_changed_calls, 2);
+	assert_int_equal(consensus_core_applied_index(fixture.core), 50);
+	assert_int_equal(consensus_core_commit_index(fixture.core), 50);
+	assert_int_equal(consensus_core_last_term(fixture.core), 4);
+	assert_int_equal(consensus_core_applied_conf_index(fixture.core), 7);
 	assert_int_equal(receive_chunk(50, 0, "ab"), 4);
 }
 
@@ -157,10 +156,10 @@ static void a_superseded_snapshot_is_discarded(void **state)
 	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);
 	complete_disk_writes();
-	assert_int_equal(w.discarded_snapshot_index, 1);
-	assert_int_equal(consensus_core_snapshot_index(w.core), 50);
+	assert_int_equal(fixture.discarded_snapshot_index, 1);
+	assert_int_equal(consensus_core_snapshot_index(fixture.core), 50);
 }
 
 static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
@@ -176,7 +175,7 @@ static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 	assert_int_equal(f.vote.last_index, 50);
 	assert_int_equal(f.vote.last_term, 4);
 	become_leader(2);
-	assert_int_equal(consensus_core_applied_index(w.core), 51);
+	assert_int_equal(consensus_core_applied_index(fixture.core), 51);
 }
 
 static void a_snapshot_is_not_installed_if_the_log_already_covers_it(void **state)
@@ -185,7 +184,7 @@ static void a_snapshot_is_not_installed_if_the_log_already_covers_it(void **stat
 	start_core_from_snapshot(1, 5, 49, "VVV", ENTRIES({4, NULL}));
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	assert_int_equal(w.restored_index, 0);
+	assert_int_equal(fixture.restored_index, 0);
 	assert_int_equal(receive_chunk(50, 2, "cd"), 0);
 }
 
@@ -193,22 +192,22 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 {
 	(void)state;
 	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_bytes = 2}, 2);
-	w.slow_disk = true;
+	fixture.slow_disk = true;
 	receive_append(2, 5, 12, 5, 12, ENTRIES({5, NULL}));
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	clear_sent();
-	w.requested_snapshot_index = 0;
-	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
-	assert_int_equal(w.discarded_snapshot_index, 12);
-	consensus_core_mark_durable(w.core, w.now_ms, w.queued_seq - 1);
-	assert_int_equal(w.n_sent, 0);
+	clear_sent_frames();
+	fixture.requested_snapshot_index = 0;
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);
+	assert_int_equal(fixture.discarded_snapshot_index, 12);
+	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_seq - 1);
+	assert_int_equal(fixture.n_sent, 0);
 	complete_disk_writes();
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 50);
 	commit_entry();
 	complete_disk_writes();
-	assert_int_equal(w.requested_snapshot_index, 0);
+	assert_int_equal(fixture.requested_snapshot_index, 0);
 }
 
 static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
@@ -227,10 +226,10 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	f.snapshot.conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 	start_follower_with_snapshot((struct consensus_core_options){.snapshot_after_entries = 1},
 				     1);
-	w.slow_disk = true;
-	w.requested_snapshot_index = 0;
-	consensus_core_snapshot_taken(w.core, w.now_ms, true, 0);
-	assert_int_equal(w.requested_snapshot_index, 0);
+	fixture.slow_disk = true;
+	fixture.requested_snapshot_index = 0;
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 0);
+	assert_int_equal(fixture.requested_snapshot_index, 0);
 	receive_frame(2, f);
 	assert_false(find_sent_frame(2, CONSENSUS_FRAME_SNAPSHOT_ACK, NULL));
 }
@@ -269,15 +268,15 @@ static void a_snapshot_is_not_installed_until_the_new_term_is_on_disk(void **sta
 {
 	(void)state;
 	start_core(1, 4, ENTRIES({1, "VVV"}));
-	w.term_write_fails = true;
+	fixture.term_write_fails = true;
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	assert_int_equal(w.restored_index, 0);
-	w.term_write_fails = false;
-	consensus_core_tick(w.core, w.now_ms);
+	assert_int_equal(fixture.restored_index, 0);
+	fixture.term_write_fails = false;
+	consensus_core_tick(fixture.core, fixture.now_ms);
 	complete_disk_writes();
-	assert_string_equal(w.restored_state, "abcd");
-	assert_int_equal(w.leader_id, 2);
+	assert_string_equal(fixture.restored_state, "abcd");
+	assert_int_equal(fixture.leader_id, 2);
 	receive_chunk(40, 0, "ab");
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_SNAPSHOT_ACK).ack.index, 40);
 }
@@ -286,12 +285,12 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 {
 	(void)state;
 	start_as_follower();
-	w.restore_fails = true;
+	fixture.restore_fails = true;
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	assert_int_equal(w.fatal_error.code, SW_ECORRUPT);
-	assert_int_equal(consensus_core_applied_index(w.core), 1);
-	assert_int_equal(consensus_core_leader_id(w.core, NULL), 0);
+	assert_int_equal(fixture.fatal_error.code, SW_ECORRUPT);
+	assert_int_equal(consensus_core_applied_index(fixture.core), 1);
+	assert_int_equal(consensus_core_leader_id(fixture.core, NULL), 0);
 }
 
 /*
@@ -307,13 +306,13 @@ static void begin_snapshot_transfer(void)
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.n_snapshots_opened, 1);
+	assert_int_equal(fixture.n_snapshots_opened, 1);
 }
 
 /* Member 3 acknowledges part of a snapshot. Returns whether the core sends a chunk in reply. */
 static bool ack_triggers_chunk(uint64_t term, uint64_t index, uint64_t received_bytes)
 {
-	clear_sent();
+	clear_sent_frames();
 	receive_frame(3, (struct consensus_frame){CONSENSUS_FRAME_SNAPSHOT_ACK, term,
 						  .ack = {index, received_bytes}});
 	return find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL);
@@ -334,7 +333,7 @@ static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.len, 2);
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.total_bytes, 10);
 	assert_false(ack_triggers_chunk(6, 100, 10));
-	assert_int_equal(w.n_snapshots_closed, 1);
+	assert_int_equal(fixture.n_snapshots_closed, 1);
 }
 
 static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void **state)
@@ -343,18 +342,18 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	begin_snapshot_transfer();
 	advance_clock(7);
 	assert_true(ack_triggers_chunk(6, 100, 4));
-	assert_string_equal(w.sent[0].address, "m3");
+	assert_string_equal(fixture.sent[0].address, "m3");
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 4);
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.len, 4);
-	clear_sent();
+	clear_sent_frames();
 	advance_with_acks(2, 380);
 	advance_clock(19);
 	assert_false(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL));
 	assert_int_equal(ms_until_tick(), 1);
 	assert_false(ack_triggers_chunk(6, 100, 0));
-	w.now_ms++;
+	fixture.now_ms++;
 	assert_true(ack_triggers_chunk(6, 100, 0));
-	w.snapshot_read_fails = true;
+	fixture.snapshot_read_fails = true;
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 10));
 	assert_false(ack_triggers_chunk(6, 100, 4));
@@ -363,7 +362,7 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 /* Member 3 rejects a heartbeat, because it has not yet installed the snapshot. */
 static void receive_heartbeat_rejection(void)
 {
-	receive_rejection(3, consensus_core_last_index(w.core), 0);
+	receive_rejection(3, consensus_core_last_index(fixture.core), 0);
 	advance_with_acks(2, 100);
 }
 
@@ -374,13 +373,13 @@ static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void 
 	ack_triggers_chunk(6, 100, 10);
 	for (int i = 0; i < 20; i++)
 		receive_heartbeat_rejection();
-	assert_int_equal(w.n_snapshots_opened, 1);
-	w.snapshot_open_fails = true;
-	clear_sent();
+	assert_int_equal(fixture.n_snapshots_opened, 1);
+	fixture.snapshot_open_fails = true;
+	clear_sent_frames();
 	receive_heartbeat_rejection();
-	assert_int_equal(w.n_snapshots_opened, 2);
+	assert_int_equal(fixture.n_snapshots_opened, 2);
 	assert_false(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL));
-	w.snapshot_open_fails = false;
+	fixture.snapshot_open_fails = false;
 	receive_heartbeat_rejection();
 	assert_true(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL));
 }
@@ -395,7 +394,7 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 	receive_rejection(3, 101, 0);
 	receive_rejection(4, 101, 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.n_snapshots_opened, 2);
+	assert_int_equal(fixture.n_snapshots_opened, 2);
 	assert_true(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL) &&
 		    find_sent_frame(4, CONSENSUS_FRAME_SNAPSHOT, NULL));
 	assert_true(ack_triggers_chunk(6, 100, 4));
@@ -409,10 +408,10 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
-	assert_int_equal(consensus_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 3), 0);
 	advance_with_acks(2, 1200);
-	assert_int_equal(w.membership_change_status, 0);
-	assert_int_equal(w.n_snapshots_closed, 1);
+	assert_int_equal(fixture.membership_change_status, 0);
+	assert_int_equal(fixture.n_snapshots_closed, 1);
 }
 
 static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
@@ -424,11 +423,11 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 	become_leader(2);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
-	consensus_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);
 	complete_disk_writes();
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	advance_with_acks(2, 100);
-	assert_int_equal(w.n_snapshots_closed, 1);
+	assert_int_equal(fixture.n_snapshots_closed, 1);
 	receive_heartbeat_rejection();
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.index, 102);
 }
@@ -438,9 +437,9 @@ static void a_transfer_ends_at_its_deadline(void **state)
 	(void)state;
 	begin_snapshot_transfer();
 	advance_with_acks(2, 2800);
-	assert_int_equal(w.n_snapshots_closed, 0);
+	assert_int_equal(fixture.n_snapshots_closed, 0);
 	advance_with_acks(2, 300);
-	assert_int_equal(w.n_snapshots_closed, 1);
+	assert_int_equal(fixture.n_snapshots_closed, 1);
 }
 
 static void a_transfer_ends_when_leadership_is_lost(void **state)
@@ -448,7 +447,7 @@ static void a_transfer_ends_when_leadership_is_lost(void **state)
 	(void)state;
 	begin_snapshot_transfer();
 	receive_append(2, 7, 102, 6, 102, NULL, 0);
-	assert_int_equal(w.n_snapshots_closed, 1);
+	assert_int_equal(fixture.n_snapshots_closed, 1);
 }
 
 int main(void)

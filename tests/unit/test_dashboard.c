@@ -84,7 +84,7 @@ static void the_page_can_access_only_four_kinds_of_object(void **state)
 
 	(void)state;
 	for (int kind = -1; kind < 100; kind++)
-		n_allowed += descriptor_of_allowed_kind((Pb__Kind)kind) != NULL;
+		n_allowed += descriptor_if_kind_is_allowed((Pb__Kind)kind) != NULL;
 	assert_int_equal(n_allowed, 4);
 }
 
@@ -163,8 +163,8 @@ static void a_stack_file_can_use_only_the_files_and_variables_uploaded_with_it(v
 {
 	static const struct dashboard_config config = {.resolve_images = stub_resolve_images};
 	/*
-	 * Each case is a line to add to the service, and some text that the reply or error must
-	 * contain.
+	 * Each case has two parts: a line to add to the service, and text that must appear in the
+	 * reply or the error.
 	 */
 	static const char *const cases[][2] = {
 		{"env_file: ../given.env", "\"env\":[\"A=1\"]"},
@@ -188,7 +188,7 @@ static void a_stack_file_can_use_only_the_files_and_variables_uploaded_with_it(v
 			"{ss s[s] s{ssss} s{ss}}", "name", "s", "stack_files", "s.yml", "files",
 			"s.yml", base64, "../given.env", "QT0x", "variables", "GIVEN", "7");
 		struct sw_error err = {0};
-		sw_autojson json_t *reply = specs_load_stack(&config, request, &err);
+		sw_autojson json_t *reply = dashboard_load_stack(&config, request, &err);
 		sw_autofree char *text =
 			reply != NULL ? json_dumps(reply, JSON_COMPACT) : sw_strdup(err.msg);
 
@@ -209,7 +209,7 @@ static json_t *load_stack_file(const char *text, unsigned n_repeats)
 	while (n_repeats-- > 0)
 		json_array_append_new(json_object_get(request, "stack_files"),
 				      json_string("s.yml"));
-	return specs_load_stack(&config, request, &err);
+	return dashboard_load_stack(&config, request, &err);
 }
 
 static void the_upload_size_and_the_number_of_reported_variables_are_limited(void **state)

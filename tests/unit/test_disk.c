@@ -99,9 +99,9 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	 * These are never freed. They are static so that the leak sanitizer does not report them.
 	 */
 	static uv_loop_t loop;
-	static const struct disk *disk;
+	static const struct disk_monitor *disk;
 	char dir[] = "/tmp/test_disk.XXXXXX";
-	struct disk_env env = {
+	struct disk_monitor_env env = {
 		.loop = &loop, .state_dir = dir, .hostname = "n1", .on_change = disk_on_changed};
 	struct sw_error err;
 
@@ -110,7 +110,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	uv_loop_init(&loop);
 	assert_int_equal(vol_store_open(dir, &env.volumes, &err), 0);
 	fake_disk.free_bytes = 40 * MB;
-	disk = disk_new(&env);
+	disk = disk_monitor_new(&env);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 32 * MB), 0);
 	fake_disk.unreadable = true;
 	assert_int_equal(set_free_space_and_count_changes(&loop, 0), 0);
@@ -144,9 +144,9 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	sw_autofree char *volumes_dir = sw_asprintf("%s/volumes", mkdtemp(dir));
 	sw_autofree char *sparse_dir = sw_asprintf("%s/sparse/_data", volumes_dir),
 			 *sparse_file = sw_asprintf("%s/file", sparse_dir);
-	struct disk_env env = {
+	struct disk_monitor_env env = {
 		.loop = &loop, .state_dir = dir, .hostname = "n1", .on_change = disk_on_changed};
-	const struct disk *disk;
+	const struct disk_monitor *disk;
 
 	(void)state;
 	uv_loop_init(&loop);
@@ -161,7 +161,7 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	fake_disk.total_bytes = 320 * MB;
 	fake_disk.free_bytes = 10 * MB;
 	fake_disk.n_changes = 0;
-	disk = disk_new(&env);
+	disk = disk_monitor_new(&env);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 10 * MB), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *folder = sw_asprintf("%s/%s", dir, rows[i][0]),

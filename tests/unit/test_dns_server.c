@@ -31,7 +31,8 @@ static void refcount_on_zero(struct sw_refcount *c)
 	all_handles_closed = true;
 }
 
-static size_t stub_get_no_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
+static size_t get_views_returning_none(void *arg, uint64_t task_id, const struct view **ret,
+				       size_t max)
 {
 	(void)arg;
 	(void)task_id;
@@ -54,7 +55,7 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	server = dns_server_new(&loop, &refcount, upstreams, stub_get_no_views, NULL);
+	server = dns_server_new(&loop, &refcount, upstreams, get_views_returning_none, NULL);
 	for (size_t i = 0; i < SW_COUNT(sandboxes); i++) {
 		int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
@@ -75,12 +76,12 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 /* ---- names whose addresses are not reachable yet ---- */
 
 /*
- * A view and its version. feed_network and feed_endpoint update the view as if a manager had sent a
- * message.
+ * The helpers feed_network and feed_endpoint update this view as if a manager had sent a message.
  */
 static struct view_fixture network_view;
 
-static size_t stub_get_one_view(void *arg, uint64_t task_id, const struct view **ret, size_t max)
+static size_t get_views_returning_one(void *arg, uint64_t task_id, const struct view **ret,
+				      size_t max)
 {
 	(void)arg, (void)task_id, (void)max;
 	*ret = network_view.view;
@@ -144,7 +145,7 @@ static void a_query_is_deferred_until_the_rules_are_applied_or_it_times_out(void
 
 		create_view_with_web_task();
 		assert_int_equal(uv_loop_init(&loop), 0);
-		server = dns_server_new(&loop, &refcount, upstreams, stub_get_one_view, NULL);
+		server = dns_server_new(&loop, &refcount, upstreams, get_views_returning_one, NULL);
 		assert_int_equal(
 			bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 		sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
@@ -182,8 +183,8 @@ static void a_sandbox_can_have_at_most_512_deferred_queries(void **state)
 	(void)state;
 	create_view_with_web_task();
 	assert_int_equal(uv_loop_init(&loop), 0);
-	server = dns_server_new(&loop, &refcount, (char *[]){"192.0.2.1", NULL}, stub_get_one_view,
-				NULL);
+	server = dns_server_new(&loop, &refcount, (char *[]){"192.0.2.1", NULL},
+				get_views_returning_one, NULL);
 	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 	sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
 	for (int i = 0; i <= 512; i++) {

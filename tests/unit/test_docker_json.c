@@ -205,7 +205,7 @@ static ProtobufCMessage *convert_request(const char *type, const json_t *json, j
 					  make_json_context(false, false), &spec, err);
 	} else if (sw_streq(type, "cluster")) {
 		m = msg_clone(&((Pb__ClusterReply *)objects[CLUSTER])->cluster->base);
-		rc = docker_parse_cluster(json, m, err);
+		rc = docker_parse_cluster_spec(json, m, err);
 	} else {
 		m = msg_new(sw_streq(type, "network")  ? &pb__network_spec__descriptor
 			    : sw_streq(type, "volume") ? &pb__volume_spec__descriptor

@@ -174,14 +174,14 @@ static void add_build_context(struct sw_buf *b)
 	assert_int_equal(pclose(tar), 0);
 }
 
-/* `failing_call` is the number of the call that should fail, counting from 1, or 0 for none. */
-static void reset_fake_manager(unsigned failing_call)
+/* `failing_call_number` selects the call that should fail, counting from 1; 0 for none. */
+static void reset_fake_manager(unsigned failing_call_number)
 {
 	snprintf(fake_manager->canned.lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),
 		 sw_buf_str(&default_answers));
 	fake_manager->canned.requests[0] = 0;
 	fake_manager->n_calls = 0;
-	fake_manager->failing_call = failing_call;
+	fake_manager->failing_call_number = failing_call_number;
 }
 
 static void fail_each_call_in_turn(struct transcript *t, const char *request,

@@ -168,7 +168,7 @@ static Pb__FileRef *make_ref(const char *name, const char *target)
 static int render(const char *text, char **ret, size_t *ret_len, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = make_container_spec();
-	const struct expand_sources sources = {c, get_fake_file_data, NULL};
+	const struct template_sources sources = {c, get_fake_file_data, NULL};
 	const ProtobufCBinaryData content = {strlen(text), (uint8_t *)text};
 	json_t *template_data = template_data_new(&placeholder_values);
 	int rc;

@@ -618,7 +618,7 @@ static void a_snapshot_replaces_all_services(void **state)
 	put_node(&g.ingress, SELF, NODE_ADDRESS);
 	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
-	assert_false(g.ingress.view->all_changed);
+	assert_false(g.ingress.view->all_services_changed);
 	gate_world_teardown(&g, &commands);
 }
 

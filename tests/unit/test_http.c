@@ -131,7 +131,7 @@ static void server_on_request(struct http_request *r, void *arg)
 	}
 }
 
-static void server_on_connection_count(unsigned n, void *arg)
+static void server_on_connection_count_changed(unsigned n, void *arg)
 {
 	(void)arg;
 	fixture.n_connections = n;
@@ -140,7 +140,8 @@ static void server_on_connection_count(unsigned n, void *arg)
 static void start_server(int family, uint64_t timeout_ms)
 {
 	struct http_server_options o = {.on_request = server_on_request,
-					.on_connection_count = server_on_connection_count,
+					.on_connection_count_changed =
+						server_on_connection_count_changed,
 					.max_connections = MAX_CONNECTIONS,
 					.max_head_bytes = MAX_HEAD_BYTES,
 					.timeout_ms = timeout_ms};

@@ -224,10 +224,10 @@ static void an_unreadable_identity_is_not_treated_as_missing(void **state)
 
 static void a_manager_is_listed_once_even_if_given_without_a_port(void **state)
 {
-	char **managers = identity_add_manager(NULL, "10.0.0.1");
+	char **managers = manager_list_add(NULL, "10.0.0.1");
 
 	(void)state;
-	managers = identity_add_manager(managers, "10.0.0.1");
+	managers = manager_list_add(managers, "10.0.0.1");
 	assert_int_equal(sw_strv_len(managers), 1);
 	sw_strv_free(managers);
 }

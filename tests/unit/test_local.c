@@ -2,9 +2,9 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 // wraps: vol_list vol_remove
 /*
- * Tests the RPC methods on the agent's Unix socket that depend on other parts of the node. Those
- * parts are simulated here. The test cases are the transcripts in data/local: text files of
- * commands and their expected output (see lib/script.h).
+ * Tests the agent's local RPC methods, which it serves on its Unix socket. This file covers the
+ * methods that depend on other parts of the node, and simulates those parts. The test cases are the
+ * transcripts in data/local: text files of commands and their expected output (see lib/script.h).
  */
 #include "agent/local.h"
 #include "tests/lib/script.h"
@@ -129,7 +129,7 @@ static void do_list_methods(char *args)
 	print_methods(local_image_methods);
 }
 
-/* Calls the method whose request type matches that of `request`. */
+/* Calls the method that accepts this type of request. */
 static void dispatch(struct rpc_stream *s, const ProtobufCMessage *request, void *arg)
 {
 	static jmp_buf jump_buffer;

@@ -72,7 +72,7 @@ static bool is_leader(const struct consensus_core *c)
 	return consensus_core_is_ready_leader(c);
 }
 
-static bool is_caught_up(const struct consensus_core *c)
+static bool has_applied_all_entries(const struct consensus_core *c)
 {
 	return c->applied_index == memlog_last_index(&c->log);
 }
@@ -86,7 +86,7 @@ static void propose(struct sim *s, struct sim_member *m)
 
 	assert_int_equal(consensus_core_propose(m->core, s->now_ms, &e, 1, &first_index, &term), 0);
 	consensus_entry_unref(e);
-	run_until(s, m, is_caught_up);
+	run_until(s, m, has_applied_all_entries);
 }
 
 static void the_size_of_the_log_is_bounded(void **state)
@@ -111,7 +111,7 @@ static void the_size_of_the_log_is_bounded(void **state)
 		assert_true(m.core->log.bytes <= MAX_KEPT_MIB * (size_t)MIB);
 	}
 	assert_true(applied_index >= N_ENTRIES);
-	/* Enough entries remain for a member that was briefly offline to catch up. */
+	/* The log keeps enough entries that a member can catch up after a brief outage. */
 	assert_true(m.core->log.bytes >= 10 * (size_t)MIB);
 	sim_member_crash(&m);
 	sim_fini(&s);

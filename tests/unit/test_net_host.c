@@ -5,13 +5,13 @@
  * their expected results) in data/net. Each transcript gets its own network namespace and its own
  * /run, so the test needs root. This host is node 1; node N is at 10.0.0.N.
  *
- * A "sandbox" is a task's network namespace, and the "gate" is the namespace through which
- * published ports pass. A "view" is what the managers tell the host about a network. An "applier"
- * thread carries out network changes in batches.
+ * A "sandbox" is a task's network namespace, and the "gate" is the namespace that routes traffic
+ * for published ports. A "view" is what the managers tell the host about a network. An "applier" is
+ * a thread that carries out network changes in batches.
  *
- * The test replaces the applier threads and the clock. After each transcript line, it completes
- * batches until none are left. In transcripts named kernel_*, the batches change the real kernel.
- * In the others, batches are simulated, and succeed unless the "fail" command makes them fail.
+ * The applier threads and the clock are fakes. After each transcript line, the test runs all
+ * pending batches. In transcripts named kernel_*, the batches change the real kernel. In the
+ * others, batches are simulated, and succeed unless the "fail" command makes them fail.
  *
  * Each command is described above its function, here or in lib/net_probe.h. A line of the form
  * "in NS COMMAND" runs a shell command in the network namespace NS.
@@ -42,7 +42,7 @@
 #include <cmocka.h>
 
 enum { NODE_SUBNET = 0x0a000000 }; /* 10.0.0.0 */
-enum { MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS = 100 };
+enum { MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_BATCHES_PER_LINE = 100 };
 
 struct applier {
 	struct sync_context sync_ctx;
@@ -280,7 +280,7 @@ static void complete_batches(void)
 	for (int i = 0; complete_batch(&fixture.appliers[APPLIER_CREATE], "batches") ||
 			complete_batch(&fixture.appliers[APPLIER_REMOVE], "removals");
 	     i++)
-		assert_true(i < MAX_ORDERS);
+		assert_true(i < MAX_BATCHES_PER_LINE);
 }
 
 static void set_words(char ***list, const char *args)
@@ -310,7 +310,7 @@ static void do_hold(char *args)
 	set_words(&fixture.paused_appliers, args);
 }
 
-/* [SECONDS]: advances the clock, by one second by default. */
+/* [SECONDS]: advances the clock. The default is one second. */
 static void do_tick(char *args)
 {
 	for (int n = *args != 0 ? atoi(args) : 1; n > 0; n--) {
@@ -374,7 +374,7 @@ static void do_open(char *args)
 	uv_timer_stop(&fixture.net->tick_timer.uv);
 }
 
-/* [destroy]: calls net_close, or net_destroy. */
+/* [destroy]: calls net_destroy if the argument is given, and net_close otherwise. */
 static void do_close(char *args)
 {
 	(*args != 0 ? net_destroy : net_close)(fixture.net, net_on_closed, &fixture);
@@ -442,7 +442,7 @@ static void send_view(const char *network, char *owned_text)
 	free(owned_text);
 }
 
-/* NETWORK FIELDS: sends any view. The next five commands send common kinds of view. */
+/* NETWORK FIELDS: sends an arbitrary view. The next five commands are shortcuts for this one. */
 static void do_send_view(char *args)
 {
 	const char *network = transcript_next_word(&args);
@@ -534,7 +534,8 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 }
 
 /*
- * Implements "create", and also "keep", which adopts a sandbox from an earlier agent. Both take:
+ * Implements the commands "create" and "keep". The latter adopts a sandbox from an earlier agent.
+ * Both take these arguments:
  *
  *   ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]...
  */

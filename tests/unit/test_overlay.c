@@ -322,6 +322,7 @@ static void a_service_that_reappears_is_added_again(void **state)
 	assert_non_null(strstr(rules, "10.0.0.11"));
 }
 
+/* A flow is a TCP or UDP connection that the kernel tracks. */
 static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(void **state)
 {
 	struct fixture *f = *state;
@@ -463,9 +464,9 @@ static void a_service_without_tasks_can_reappear(void **state)
 		sw_autofree char *rules = NULL;
 
 		feed_services(&f->view_feed, &services, 1);
-		f->view_feed.view->all_changed = round == 0;
+		f->view_feed.view->all_services_changed = round == 0;
 		refresh_lb(f);
-		assert_false(f->view_feed.view->all_changed);
+		assert_false(f->view_feed.view->all_services_changed);
 		rules = rules_since(f, 0);
 		assert_non_null(strstr(rules, "vips { 10.0.0.6 : jump"));
 		feed_service_removal(&f->view_feed, DB_ID + 1);
@@ -496,7 +497,7 @@ static void removing_a_service_removes_its_chain(void **state)
 static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t too_small_node_id;
+	uint64_t tiny_mtu_node_id;
 	Pb__NodePeer large_mtu_node = PB__NODE_PEER__INIT, small_mtu_node = PB__NODE_PEER__INIT,
 		     legacy_node = PB__NODE_PEER__INIT;
 
@@ -508,11 +509,11 @@ static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 	feed_peer(&f->view_feed, &large_mtu_node);
 	feed_peer(&f->view_feed, &small_mtu_node);
 	feed_peer(&f->view_feed, &legacy_node);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &too_small_node_id), 1400);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1280, &too_small_node_id), 1280);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &tiny_mtu_node_id), 1400);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1280, &tiny_mtu_node_id), 1280);
 	feed_node_removal(&f->view_feed, 2);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &too_small_node_id), 1500);
-	assert_int_equal(too_small_node_id, 0);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &tiny_mtu_node_id), 1500);
+	assert_int_equal(tiny_mtu_node_id, 0);
 }
 
 /*
@@ -523,19 +524,19 @@ static void the_overlay_mtu_ignores_tiny_mtus_and_nodes_that_are_down(void **sta
 {
 	struct fixture *f = *state;
 	Pb__NodePeer down_node = PB__NODE_PEER__INIT, tiny_mtu_node = PB__NODE_PEER__INIT;
-	uint64_t too_small_node_id;
+	uint64_t tiny_mtu_node_id;
 
 	down_node.node_id = 1;
 	down_node.mtu = 1400;
 	down_node.down = true;
 	feed_peer(&f->view_feed, &down_node);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &too_small_node_id), 1500);
-	assert_int_equal(too_small_node_id, 0);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &tiny_mtu_node_id), 1500);
+	assert_int_equal(tiny_mtu_node_id, 0);
 	tiny_mtu_node.node_id = 2;
 	tiny_mtu_node.mtu = 576;
 	feed_peer(&f->view_feed, &tiny_mtu_node);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &too_small_node_id), 1500);
-	assert_int_equal(too_small_node_id, 2);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &tiny_mtu_node_id), 1500);
+	assert_int_equal(tiny_mtu_node_id, 2);
 }
 
 static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state)

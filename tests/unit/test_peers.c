@@ -36,7 +36,7 @@ static struct {
 	 */
 	struct world *world, *all_worlds[3];
 	size_t n_worlds;
-	atomic_uint n_queue_overflows; /* how often the send queue was full */
+	atomic_uint n_queue_overflows; /* how many times the send queue was full */
 	size_t next_piece;
 	bool authorized; /* the manager's answer: whether the caller may fetch the image */
 	char *image_id;  /* the ID that the manager returns for app:1; NULL means "sha256:1" */
@@ -189,7 +189,7 @@ static void *run_pull(void *arg)
 	return NULL;
 }
 
-static void report_on_done(void *arg)
+static void image_report_on_done(void *arg)
 {
 	++*(unsigned *)arg;
 }
@@ -231,7 +231,7 @@ static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 	assert_int_equal(pull.received_bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
 	/* The callback runs only after the thread that prepares the report has exited. */
-	peers_report_images(peers, report_on_done, &n_reports_done);
+	peers_report_images(peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 1);
 	img_location_fini(&pull.known_image);
 	img_store_close(env.store);
@@ -239,7 +239,8 @@ static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 	rpc_tls_unref(tls);
 }
 
-static void client_on_image(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void client_on_image_reply(const ProtobufCMessage *m, const struct sw_error *status,
+				  void *arg)
 {
 	struct world *w = arg;
 
@@ -273,12 +274,12 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 	rpc_call_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
-		       client_on_image, w);
+		       client_on_image_reply, w);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 	fixture.authorized = true;
 	rpc_call_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
-		       client_on_image, w);
+		       client_on_image_reply, w);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, strlen(config));
@@ -311,7 +312,8 @@ static void import_image(const char *tmp_dir, struct img_store *s)
 	assert_int_equal(img_import(s, fd, "app:1", &fixture.image_id, &err), 0);
 }
 
-static void pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
+static void image_pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err,
+			       void *ctx)
 {
 	struct world *w = ctx;
 
@@ -373,7 +375,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 
-	peers_report_images(source_peers, report_on_done, &n_reports_done);
+	peers_report_images(source_peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 1);
 	expected = sw_asprintf("full: true images { image_id: \"%s\" "
 			       "names: \"docker.io/library/app:1\" size: ",
@@ -383,7 +385,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	target_peers = peers_new(&target_env);
 	options.peer_ops = peers_get_puller_ops(target_peers);
 	puller = img_puller_new(&w->loop, target_env.store, &options);
-	assert_int_equal(img_pull(puller, "app:1", NULL, pull_on_done, w, &err), 0);
+	assert_int_equal(img_pull(puller, "app:1", NULL, image_pull_on_done, w, &err), 0);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(img_store_get(target_env.store, "app:1", &image, &err), 0);
 	path = sw_asprintf("%s/a", image->layer_dirs[0]);
@@ -393,9 +395,9 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	run_until(w, &w->client_calls_ended, 2);
 
 	/*
-	 * Make the target report its new image now, so that all later reports come from the source.
+	 * The target node reports its new image now, so all later reports come from the source.
 	 */
-	peers_report_images(target_peers, report_on_done, &n_reports_done);
+	peers_report_images(target_peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 2);
 
 	/* If the store can't be read, nothing is sent: an empty report would be wrong. */
@@ -403,14 +405,14 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	assert_int_equal(img_store_tag(source_env.store, fixture.image_id, "app:1", &err), 0);
 	rename_table(source_dir, "images", "hidden");
 	n_reports_done = 0;
-	peers_report_images(source_peers, report_on_done, &n_reports_done);
+	peers_report_images(source_peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 1);
 	assert_string_equal(sw_buf_str(&fixture.report_log), "");
 	rename_table(source_dir, "hidden", "images");
 
 	assert_int_equal(img_store_remove(source_env.store, "app:1", &err), 0);
 	n_reports_done = 0;
-	peers_report_images(source_peers, report_on_done, &n_reports_done);
+	peers_report_images(source_peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 1);
 	free(take_ptr(&expected));
 	expected = sw_asprintf("images { image_id: \"%s\" removed: true }\n", fixture.image_id);

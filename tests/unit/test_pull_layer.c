@@ -280,7 +280,7 @@ static void a_fully_downloaded_layer_is_verified_without_a_request(void **state)
 				.manifest.layers = &layer,
 				.config.diff_ids = (char *[]){fixture.packed.diff_id, NULL},
 				.lock = PTHREAD_MUTEX_INITIALIZER,
-				.stop = true}; /* the first attempt is cancelled */
+				.should_stop = true}; /* the first attempt is cancelled */
 	struct img_partial *part =
 		img_partial_open(img_store_dir(fixture.puller.store), layer.digest, layer.size);
 	struct sw_error err;
@@ -289,7 +289,7 @@ static void a_fully_downloaded_layer_is_verified_without_a_request(void **state)
 	img_partial_append(part, fixture.layer.data, fixture.layer.len);
 	img_partial_close(part, /* keep */ true);
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), SW_ECANCELED);
-	atomic_store(&pull.stop, false);
+	atomic_store(&pull.should_stop, false);
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), 0);
 	assert_int_equal(fixture.registry_calls, 0);
 }

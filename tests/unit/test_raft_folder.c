@@ -692,11 +692,11 @@ static void recovery_applies_each_entry_once_and_raises_the_index_and_term(void 
 static void a_group_can_be_created_only_in_a_new_folder(void **state)
 {
 	(void)state;
-	assert_int_equal(consensus_create_group("raft", 1, "m1", 50, 7, &options.fsm,
-						recovery_on_new_group, NULL),
+	assert_int_equal(consensus_bootstrap_from_state("raft", 1, "m1", 50, 7, &options.fsm,
+							recovery_on_new_group, NULL),
 			 0);
-	assert_int_equal(consensus_create_group("raft", 1, "m1", 60, 8, &options.fsm,
-						recovery_on_new_group, NULL),
+	assert_int_equal(consensus_bootstrap_from_state("raft", 1, "m1", 60, 8, &options.fsm,
+							recovery_on_new_group, NULL),
 			 SW_EEXIST);
 	expect_new_group(50, 7, "!");
 }
@@ -709,9 +709,9 @@ static void creating_a_group_calls_snapshot_end_once(void **state)
 	(void)state;
 	fsm.arg = &n_calls;
 	fsm.snapshot_end = count_call;
-	assert_int_equal(
-		consensus_create_group("raft", 1, "m1", 50, 7, &fsm, recovery_on_new_group, NULL),
-		0);
+	assert_int_equal(consensus_bootstrap_from_state("raft", 1, "m1", 50, 7, &fsm,
+							recovery_on_new_group, NULL),
+			 0);
 	assert_int_equal(n_calls, 1);
 }
 

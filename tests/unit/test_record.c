@@ -146,7 +146,7 @@ static void write_file(const char *name, const char *text)
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, NULL), 0);
 }
 
-static void a_record_from_an_earlier_version_is_loaded(void **state)
+static void a_record_from_an_earlier_release_is_loaded(void **state)
 {
 	struct rt_record r = {0};
 
@@ -206,7 +206,7 @@ static void the_default_grace_period_is_ten_seconds(void **state)
 
 /*
  * JSON can't represent an argument that is not UTF-8, so a restarted agent would silently run the
- * check without that argument.
+ * health check without that argument.
  */
 static void a_health_check_that_is_not_utf8_is_refused(void **state)
 {
@@ -227,7 +227,7 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(the_record_lists_only_named_volumes, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_record_from_an_earlier_version_is_loaded, setup,
+		cmocka_unit_test_setup_teardown(a_record_from_an_earlier_release_is_loaded, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(an_exit_file_is_trusted_only_if_it_is_complete,
 						setup, teardown),

@@ -139,7 +139,7 @@ static void data_is_queued_until_the_socket_is_writable(void **state)
 	assert_false(relay_write(&f->relay, payload, LARGE_SIZE));
 	assert_false(relay_is_drained(&f->relay));
 	relay_end_writing(&f->relay);
-	while (n != 0 && !f->timed_out) { /* read up to EOF, which must come after all the data */
+	while (n != 0 && !f->timed_out) { /* read until EOF, which must come after all the data */
 		n = read(f->peer_fd, received + total, LARGE_SIZE + 1 - total);
 		total += n > 0 ? (size_t)n : 0;
 		uv_run(&f->loop, UV_RUN_NOWAIT);
@@ -206,13 +206,13 @@ static void a_connection_reset_is_reported_and_unblocks_the_writer(void **state)
 static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
 {
 	/* With these callbacks, the relay is closed as soon as its queue has drained. */
-	static const struct relay_ops closing_ops = {relay_on_data, relay_on_eof, relay_close,
-						     relay_on_closed};
+	static const struct relay_ops close_when_drained_ops = {relay_on_data, relay_on_eof,
+								relay_close, relay_on_closed};
 	struct fixture *f = *state;
 	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
 
 	signal(SIGPIPE, SIG_IGN);
-	f->relay.ops = &closing_ops;
+	f->relay.ops = &close_when_drained_ops;
 	f->accepts_data = true;
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
 	assert_int_equal(sw_write_all(f->peer_fd, "late", 4), 0);

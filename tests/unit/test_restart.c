@@ -44,7 +44,7 @@ static bool fail_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret
 
 	t->up_since_ms = fake_now_ms;
 	fake_now_ms += run_time_ms;
-	return restart_schedule_if_allowed(t, &failure, ret_delay_ms);
+	return task_schedule_restart_if_allowed(t, &failure, ret_delay_ms);
 }
 
 static void a_long_run_resets_the_backoff(void **state)

@@ -1,8 +1,8 @@
 // links: leader
 /*
- * Tests the order in which managers take turns to restart after an upgrade.
- * restart_turns_request_turn returns NULL if the manager may restart now, and otherwise the reason
- * why it must wait.
+ * Tests the order in which managers take turns to restart after an upgrade. The function
+ * restart_turns_request returns NULL if the manager may restart now. Otherwise it returns the
+ * reason why the manager must wait.
  */
 #include "manager/leader/restart_turns.h"
 
@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 /*
- * There are three managers, and node 1 is the leader. The requester's two fellow managers are both
+ * There are three managers, and node 1 is the leader. The two managers other than `node_id` are
  * caught up: they are running and have the whole Raft log.
  */
 static struct turn_request request_from(uint64_t node_id)
@@ -31,24 +31,23 @@ static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state
 
 	(void)state;
 	restart_turns_on_elected(&t, now_ms);
-	now_ms += TURN_FIRST_DELAY_MS; /* a new leader grants no turn until then */
-	assert_non_null(restart_turns_request_turn(&t, &node2, now_ms - 1));
-	assert_non_null(restart_turns_request_turn(&t, &leader, now_ms));
-	assert_null(restart_turns_request_turn(&t, &node2, now_ms));
-	assert_null(
-		restart_turns_request_turn(&t, &node2, now_ms)); /* a retry after a lost reply */
-	assert_non_null(restart_turns_request_turn(&t, &node3, now_ms));
-	restart_turns_end_turn(&t, 3); /* ignored: it is not node 3's turn */
-	assert_non_null(restart_turns_request_turn(&t, &node3, now_ms));
-	restart_turns_end_turn(&t, 2);
-	assert_non_null(restart_turns_request_turn(&t, &leader, now_ms));
-	assert_null(restart_turns_request_turn(&t, &node3, now_ms));
-	restart_turns_end_turn(&t, 3);
-	assert_non_null(restart_turns_request_turn(&t, &leader, now_ms));
+	now_ms += TURN_ELECTION_DELAY_MS; /* a new leader grants no turn until then */
+	assert_non_null(restart_turns_request(&t, &node2, now_ms - 1));
+	assert_non_null(restart_turns_request(&t, &leader, now_ms));
+	assert_null(restart_turns_request(&t, &node2, now_ms));
+	assert_null(restart_turns_request(&t, &node2, now_ms)); /* a retry after a lost reply */
+	assert_non_null(restart_turns_request(&t, &node3, now_ms));
+	restart_turns_release(&t, 3); /* ignored: it is not node 3's turn */
+	assert_non_null(restart_turns_request(&t, &node3, now_ms));
+	restart_turns_release(&t, 2);
+	assert_non_null(restart_turns_request(&t, &leader, now_ms));
+	assert_null(restart_turns_request(&t, &node3, now_ms));
+	restart_turns_release(&t, 3);
+	assert_non_null(restart_turns_request(&t, &leader, now_ms));
 	/*
-	 * The leader may restart once no other manager has asked in the last TURN_LEADER_WAIT_MS.
+	 * The leader may restart after TURN_LEADER_WAIT_MS without a request from another manager.
 	 */
-	assert_null(restart_turns_request_turn(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
+	assert_null(restart_turns_request(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
 }
 
 static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
@@ -57,11 +56,11 @@ static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 	struct restart_turns t = {0};
 
 	(void)state;
-	assert_null(restart_turns_request_turn(&t, &node2, 1000));
+	assert_null(restart_turns_request(&t, &node2, 1000));
 	node3.n_caught_up = 1;
-	assert_non_null(restart_turns_request_turn(&t, &node3, 1000 + 10 * TURN_MAX_MS));
+	assert_non_null(restart_turns_request(&t, &node3, 1000 + 10 * TURN_MAX_MS));
 	node3.n_caught_up = 2;
-	assert_null(restart_turns_request_turn(&t, &node3, 1000 + 10 * TURN_MAX_MS));
+	assert_null(restart_turns_request(&t, &node3, 1000 + 10 * TURN_MAX_MS));
 }
 
 static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
@@ -70,10 +69,9 @@ static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
 	struct restart_turns t = {0};
 
 	(void)state;
-	assert_string_equal(restart_turns_request_turn(&t, &leader, 50000),
-			    "the leader restarts last");
-	assert_non_null(restart_turns_request_turn(&t, &leader, 52999));
-	assert_null(restart_turns_request_turn(&t, &leader, 53000));
+	assert_string_equal(restart_turns_request(&t, &leader, 50000), "the leader restarts last");
+	assert_non_null(restart_turns_request(&t, &leader, 52999));
+	assert_null(restart_turns_request(&t, &leader, 53000));
 }
 
 static void a_manager_that_is_down_causes_no_delay_if_a_quorum_remains(void **state)
@@ -82,9 +80,9 @@ static void a_manager_that_is_down_causes_no_delay_if_a_quorum_remains(void **st
 	struct restart_turns t = {0};
 
 	(void)state;
-	assert_null(restart_turns_request_turn(&t, &r, 1000));
+	assert_null(restart_turns_request(&t, &r, 1000));
 	r.n_caught_up = 2;
-	assert_non_null(restart_turns_request_turn(&t, &r, 1000));
+	assert_non_null(restart_turns_request(&t, &r, 1000));
 }
 
 static void a_single_manager_need_not_wait(void **state)
@@ -94,7 +92,7 @@ static void a_single_manager_need_not_wait(void **state)
 
 	(void)state;
 	restart_turns_on_elected(&t, 1000);
-	assert_null(restart_turns_request_turn(&t, &r, 1000));
+	assert_null(restart_turns_request(&t, &r, 1000));
 }
 
 int main(void)

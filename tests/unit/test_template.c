@@ -38,13 +38,13 @@ static int fake_lookup(void *arg, const char *function, const char *key, json_t 
 	return 0;
 }
 
-static const char *const lookup_names[] = {"env", "secret", NULL};
+static const char *const extra_function_names[] = {"env", "secret", NULL};
 
 /* Returns the rendered text or the error message. */
 static char *render_or_check(const char *text, bool check_only, unsigned *n_lookups)
 {
 	const struct template_options options = {.check_only = check_only,
-						 .lookup_names = lookup_names,
+						 .extra_function_names = extra_function_names,
 						 .lookup = fake_lookup,
 						 .arg = n_lookups};
 	struct sw_buf out = SW_BUF_INIT(200);

@@ -1,6 +1,7 @@
 /*
  * Helpers that feed updates to a node's view of a network, as a manager would. The view is what the
- * node knows about the network's tasks (endpoints), services and nodes (peers).
+ * node knows about the network's tasks, services and nodes. In a view, a task is called an
+ * endpoint, and a node is called a peer.
  */
 #pragma once
 

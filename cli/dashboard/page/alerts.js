@@ -20,7 +20,7 @@ let alertBoxes = new Map(), showAll = false;
 /** A problem's subject is the service or node that it concerns. Some problems have no subject. */
 const subjectIdOf = problem => problem.service_id || problem.node_id;
 
-/** Selects the subject of a problem, and opens the given tab of its details. */
+/** Selects the subject of a problem, and opens the given tab in the details panel. */
 function selectSubject(problem, tab = 'why') {
 	select({ kind: problem.service_id ? 'service' : 'node', id: subjectIdOf(problem), name: problem.name, tab,
 		task: problem.task_id });

@@ -7,9 +7,9 @@ import { focusBoard } from './grid.js';
 import { lastHourPane } from './hour.js';
 import { logsPane } from './logs.js';
 import { versionsPane } from './versions.js';
-import { nodePane, whyPane } from './why.js';
+import { nodePane, explanationPane } from './why.js';
 
-const PANE_BY_TAB = { why: whyPane, logs: logsPane, command: commandPane, versions: versionsPane };
+const PANE_BY_TAB = { why: explanationPane, logs: logsPane, command: commandPane, versions: versionsPane };
 
 const detailArea = byId('details');
 let paneAbortController = new AbortController();
@@ -59,8 +59,8 @@ subscribe('selection', () => {
 	if (cluster.selection)
 		detailArea.scrollIntoView({ block: 'nearest' });
 });
-// While the connection is down, a pane keeps its contents. It reloads once the connection is back. A command's output
-// can't be fetched again, so the command pane is never reloaded.
+// A pane keeps its contents while the connection is down, and reloads once the connection is back. The command pane is
+// never reloaded, because a command's output can't be fetched again.
 subscribe('connection', () => {
 	if (cluster.selection?.tab !== 'command')
 		cluster.connected ? draw() : paneAbortController.abort();

@@ -121,7 +121,7 @@ const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job 
 	['Networks', spec.task.networks.map(network => network.name).join(', ')],
 ];
 
-export async function whyPane(pane, { id, name }, signal) {
+export async function explanationPane(pane, { id, name }, signal) {
 	const versionsBox = h('div'), actions = h('div.actions'), reasons = h('div'), factsBox = h('div');
 	const watchedState = () => [serviceRow(id)?.total, serviceRow(id)?.version];
 

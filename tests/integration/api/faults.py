@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""faults.py NAME [ARG...]: runs the function NAME. Most functions are misbehaving clients of $DOCKER_HOST."""
+"""faults.py NAME [ARG...]: runs the function NAME. Most functions act as faulty clients of $DOCKER_HOST."""
 import json
 import os
 import socket
@@ -15,7 +15,7 @@ def connect_and_send(text):
     return s
 
 
-def error_status(s):
+def read_error_status(s):
     """Returns the status of a response, which must be an error in Docker's format."""
     head, body = s.makefile("rb").read().split(b"\r\n\r\n", 1)
     assert b"\r\nContent-Type: application/json\r\n" in head + b"\r\n" and json.loads(body)["message"]
@@ -31,9 +31,9 @@ def bad_requests():
                  "POST /images/load HTTP/1.1\r\nHost: d\r\nContent-Length: 999\r\n\r\nabc"):
         s = connect_and_send(text)
         s.shutdown(socket.SHUT_WR)
-        assert error_status(s) == 400, text
+        assert read_error_status(s) == 400, text
         connect_and_send(text).close()
-    assert error_status(
+    assert read_error_status(
         connect_and_send("POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 9999999\r\n\r\n")) == 413
 
 
@@ -41,10 +41,10 @@ def too_many_connections(limit):
     """Opens as many connections as the server allows, and expects the next one to be refused."""
     connections = [connect_and_send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
     assert all(s.recv(12) == b"HTTP/1.1 200" for s in connections)
-    assert error_status(connect_and_send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
+    assert read_error_status(connect_and_send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
 
 
-def leave_lists_unread(path):
+def request_lists_without_reading(path):
     """Requests a large list on one connection after another, until the server refuses. Reads none of the lists."""
     connections = []
     for _ in range(100):
@@ -53,7 +53,7 @@ def leave_lists_unread(path):
             break
     else:
         sys.exit("the server never refused, although no list was read")
-    assert error_status(connections[-1]) == 503
+    assert read_error_status(connections[-1]) == 503
 
 
 def run_with_sockets(path_prefix, *command):

@@ -10,12 +10,12 @@ LAB=${LAB:-apib}
 
 node=n1
 registry=192.168.77.250:5001
-# Runs the tool under test, $tool, on $node.
+# $tool is the tool under test: "swarmctl" or "docker". This function runs it on $node.
 docker() { if [ "$tool" = docker ]; then via_node $node docker_cli "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 # quiet COMMAND...: runs the command, and prints its output only if it fails.
 quiet() { "$@" >"$work_dir/quiet" 2>&1 || { cat "$work_dir/quiet"; return 1; }; }
-# Each tool has its own service to modify, named "swarmctl" or "docker". The next two functions apply a jq filter to
+# Each tool modifies its own service, which is named after the tool. The next two functions apply a jq filter to
 # the current tool's service.
 service_field() { api "/services/$tool" | jq -cS "$1"; }
 container_field() { service_field ".Spec.TaskTemplate.ContainerSpec$1"; }
@@ -60,13 +60,13 @@ outputs_are_equal() { # LINE
 		[ -n "$swarmctl_out" ] && output_is "$docker_out" echo "$swarmctl_out"
 }
 line_output_matches() { # TOOL LINE [!]PATTERN: the line must fail if the pattern starts with !, and succeed otherwise
-	local out failure_mark= # becomes "!" if the line fails, and must equal the pattern's prefix
+	local out failure_mark= # becomes "!" if the line fails
 	out=$(run_line "$1" "$2" 2>&1 | join_lines) || failure_mark='!'
 	[ "$failure_mark${3#!}" = "$3" ] && grep -qE -- "${3#!}" <<<"$out" && return
 	echo "$1: expected $3, got: $failure_mark${out:0:900}"
 	return 1
 }
-both_match_patterns() { # LINE "PATTERN[ => DOCKER_PATTERN]"
+outputs_match_patterns() { # LINE "PATTERN[ => DOCKER_PATTERN]"
 	local rc=0
 	line_output_matches swarmctl "$1" "${2% => *}" || rc=1
 	line_output_matches docker "$1" "${2#* => }" && return $rc
@@ -104,7 +104,7 @@ while read -r number line; do
 	"" | "#") ;;
 	-) check "(setup) $line" run_line swarmctl "$line" ;;
 	*) if [[ $line == *" => "* ]]; then
-		check "$number ${line%% => *}" both_match_patterns "${line%% => *}" "${line#* => }"
+		check "$number ${line%% => *}" outputs_match_patterns "${line%% => *}" "${line#* => }"
 	else
 		check "$number $line" within 5 outputs_are_equal "$line"
 	fi ;;
