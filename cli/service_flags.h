@@ -127,7 +127,7 @@
 	X("dns-search", 0, "dns-search", "DOMAIN", "DOMAIN", dns_search, "a DNS search domain") \
 	X("env", 'e', "env", "NAME=VALUE", "NAME", env, "an environment variable")              \
 	X("generic-resource", 0, "generic-resource", "KIND=N", "KIND", generic_resource,        \
-	  "a generic resource to reserve")                                                      \
+	  "a generic resource reservation")                                                      \
 	X("group", 0, "group", "GROUP", "GROUP", group, "a supplementary user group")           \
 	X("host", 0, "host", "NAME:ADDRESS", "NAME", host, "a custom host-to-IP mapping")       \
 	X("label", 'l', "label", "KEY=VALUE", "KEY", label, "a service label")                  \
