@@ -157,7 +157,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
 	/* The gate is the network namespace that routes outbound traffic and published ports. */
-	sw_autofree char *interface_to_gate = net_gate_interface_name(a->interface_prefix);
+	sw_autofree char *interface_to_gate = net_gateway_interface_name(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
 			 ? egress_choose_and_save_subnet(a->identity_dir, interface_to_gate,
@@ -475,7 +475,7 @@ static void create_cluster_modules(struct agent *a)
 		.identity_dir = a->identity_dir,
 		.tls = &a->tls,
 		.verify_manager = verify_manager,
-		.describe_host = build_node_description,
+		.describe_node = build_node_description,
 		.on_attached = agent_on_session_attached,
 		.on_assignments = agent_on_assignments,
 		.on_roster = agent_on_roster,
@@ -689,7 +689,7 @@ static void create_task_modules(struct agent *a)
 		.on_status = agent_on_task_status,
 		.on_pulled = agent_on_image_pulled,
 		.on_event = agent_on_task_event,
-		.on_docker_mount =
+		.on_docker_socket_mount =
 			a->options.serve_docker_api ? agent_on_docker_socket_mount : NULL,
 		.arg = a,
 	};
@@ -793,7 +793,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 		.volumes = a->volumes,
 		.join = &a->join_env,
 		.host_check = &a->host_check_env,
-		.describe_host = build_node_description,
+		.describe_node = build_node_description,
 		.rejoin = rejoin,
 		.unlock = resume_node,
 		.leave = leave_cluster,

@@ -1,7 +1,7 @@
 /**
- * The sockets of the Docker API, docker.sock and the read-only docker-ro.sock. The agent keeps them
- * open, but does not serve the API itself. On the first connection, it starts swarm-dockerd, which
- * serves the API and exits when idle.
+ * The Docker API has two sockets: docker.sock and the read-only docker-ro.sock. The agent keeps
+ * them open, but does not serve the API itself. On the first connection, it starts swarm-dockerd,
+ * which serves the API and exits when idle.
  *
  * A container that mounts a socket is tied to that socket's inode, and would be cut off if a
  * restarted agent recreated the socket. To prevent this, swarm-dockerd keeps running while any
@@ -22,7 +22,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Call this for each of a container's mounts before creating the container. If the source is
- * Docker's usual socket path and nothing exists there, the mount is changed to use our socket. If
+ * Docker's default socket path and nothing exists there, the mount is changed to use our socket. If
  * the mount then refers to one of our sockets, swarm-dockerd is started.
  */
 void docker_socket_prepare_mount(struct docker_socket *d, Pb__Mount *m);

@@ -17,7 +17,7 @@ struct join_env {
 	struct sw_rand *rand;
 	struct identity *identity; /* filled in by `init` or `join` */
 	const char *identity_dir, *manager_dir, *run_dir;
-	const char *advertise, *listen; /* defaults for the request's addresses; may be NULL */
+	const char *advertise, *listen; /* default addresses for both commands; may be NULL */
 	const char *manager_user;
 	uid_t manager_uid;
 	gid_t manager_gid;

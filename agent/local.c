@@ -189,7 +189,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	sw_automsg Pb__NodeDescription *description = NULL;
 
 	if (((const Pb__InfoRequest *)m)->detailed) {
-		r.description = description = env->describe_host(env->arg);
+		r.description = description = env->describe_node(env->arg);
 		r.managers = env->identity->managers;
 		r.n_managers = sw_strv_len(env->identity->managers);
 		r.containers = (uint32_t)tasks_count(env->tasks);

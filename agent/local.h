@@ -16,7 +16,7 @@ struct local_env {
 	const struct join_env *join;
 	const struct host_check_env *host_check;
 	/** Returns a description of this host. The caller frees the result. */
-	Pb__NodeDescription *(*describe_host)(void *arg);
+	Pb__NodeDescription *(*describe_node)(void *arg);
 	/**
 	 * Adds the addresses in `managers` to the node's list of managers, so that the node can
 	 * find its cluster again.

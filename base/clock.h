@@ -1,5 +1,5 @@
 /**
- * Reads the system's clocks. Code that must be deterministic never calls these functions, and takes
+ * Reads the system's clocks. Code that must be deterministic never calls these functions. It takes
  * the current time as an argument instead.
  */
 #pragma once

@@ -64,10 +64,10 @@ static char *trim_spaces(char *s)
 
 /*
  * Reads the --config file. Flags and strings that were given on the command line take precedence
- * over the file. `set_on_command_line` is keyed by each option's index in `table`.
+ * over the file. `command_line_options` holds those options, keyed by their index in `table`.
  */
 static int read_config(const struct sw_option *table, const char *path,
-		       const struct omap *set_on_command_line, struct sw_error *err)
+		       const struct omap *command_line_options, struct sw_error *err)
 {
 	sw_autofree char *text = NULL;
 	char *rest, *line;
@@ -92,7 +92,7 @@ static int read_config(const struct sw_option *table, const char *path,
 			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option %s", path,
 				       line_number, name);
 		if (option->kind == SW_OPTION_FLAG &&
-		    omap_has(set_on_command_line, omap_id_key((uint64_t)(option - table))))
+		    omap_has(command_line_options, omap_id_key((uint64_t)(option - table))))
 			continue;
 		value = equals != NULL ? trim_spaces(equals + 1) : "true";
 		if (!set_option(option, value, true))
@@ -106,7 +106,7 @@ static int read_config(const struct sw_option *table, const char *path,
 int sw_options_parse(const char *program, const struct sw_option *table, int argc, char **argv,
 		     struct sw_error *err)
 {
-	sw_auto(omap) struct omap set_on_command_line = {0};
+	sw_auto(omap) struct omap command_line_options = {0};
 	const char *config_path = NULL;
 
 	for (int i = 1; i < argc; i++) {
@@ -139,13 +139,13 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 		if (option == NULL) /* --config, which is not in the table */
 			config_path = value;
 		else if (set_option(option, value != NULL ? value : "true", false))
-			omap_set(&set_on_command_line, omap_id_key((uint64_t)(option - table)),
+			omap_set(&command_line_options, omap_id_key((uint64_t)(option - table)),
 				 option->variable);
 		else
 			return sw_fail(err, SW_EINVAL, "%s: expected true or false", argv[i]);
 	}
 	if (config_path != NULL) {
-		int rc = read_config(table, config_path, &set_on_command_line, err);
+		int rc = read_config(table, config_path, &command_line_options, err);
 
 		if (rc != 0)
 			return rc;

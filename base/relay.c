@@ -1,4 +1,4 @@
-/* A relay reads and writes a pipe, terminal or socket on an event loop, with flow control. */
+/* A relay does non-blocking I/O on a pipe, terminal or socket, with flow control. */
 #include "base/relay.h"
 
 #include "base/mem.h"

@@ -35,7 +35,7 @@ struct assignees {
 /* The state of one evaluation. */
 struct eval {
 	const char *begin, *p; /* the template's text, and the current position in it */
-	const struct template_options *options; /* NULL when rendering for display */
+	const struct template_options *options; /* NULL in template_render */
 	struct sw_buf *out;
 	struct sw_error *err;
 	unsigned depth;
@@ -117,8 +117,8 @@ static void end_scope(struct eval *e, size_t n_outer)
 }
 
 /*
- * Reads the start of an assignment, such as "$a =" or "$a, $b :=". Consumes nothing if there is
- * none.
+ * Reads the start of an assignment, such as "$a =" or "$a, $b :=". If the text is not an
+ * assignment, nothing is consumed.
  */
 static struct assignees read_assignees(struct eval *e)
 {
@@ -193,8 +193,8 @@ static bool is_go_struct(const json_t *v)
 	return true;
 }
 
-/* Called when `v` has no field called `name`. Returns 0 if the field is allowed to be missing. */
-static int check_field_may_be_missing(struct eval *e, const json_t *v, const char *name)
+/* Called when `v` lacks the field `name`. Returns 0 if the field is allowed to be missing. */
+static int handle_missing_field(struct eval *e, const json_t *v, const char *name)
 {
 	if (e->options == NULL && !e->skipping && is_go_struct(v))
 		return fail_at(e, "can't evaluate field %.64s", name);
@@ -225,7 +225,7 @@ static int eval_field_path(struct eval *e, const json_t *from, json_t **ret)
 		name[n] = 0;
 		const json_t *next = json_is_object(v) ? json_object_get(v, name) : NULL;
 
-		if (next == NULL && check_field_may_be_missing(e, v, name) != 0)
+		if (next == NULL && handle_missing_field(e, v, name) != 0)
 			return SW_EINVAL;
 		v = next != NULL ? next : is_check_only(e) ? json_null() : NULL;
 		e->p += n + 1;
@@ -325,18 +325,18 @@ static int eval_operand(struct eval *e, const json_t *dot, json_t **ret)
 	return fail_at(e, "expected a value");
 }
 
-/* Whether `name` is a lookup function: one that the caller supplies in template_options. */
-static bool is_lookup_function(const struct eval *e, const char *name)
+/* Whether `name` is one of the extra functions that the caller lists in template_options. */
+static bool is_extra_function(const struct eval *e, const char *name)
 {
-	const char *const *lookup = e->options != NULL ? e->options->extra_function_names : NULL;
+	const char *const *extra = e->options != NULL ? e->options->extra_function_names : NULL;
 
-	while (lookup != NULL && *lookup != NULL && !sw_streq(*lookup, name))
-		lookup++;
-	return lookup != NULL && *lookup != NULL;
+	while (extra != NULL && *extra != NULL && !sw_streq(*extra, name))
+		extra++;
+	return extra != NULL && *extra != NULL;
 }
 
-static int call_lookup(struct eval *e, const char *name, json_t *const *args, size_t n,
-		       json_t **ret)
+static int call_extra_function(struct eval *e, const char *name, json_t *const *args, size_t n,
+			       json_t **ret)
 {
 	struct sw_error err = {0};
 
@@ -362,8 +362,8 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 {
 	const struct template_function *f = template_find_function(name);
 
-	if (is_lookup_function(e, name))
-		return call_lookup(e, name, args, n, ret);
+	if (is_extra_function(e, name))
+		return call_extra_function(e, name, args, n, ret);
 	if (f == NULL)
 		return fail_at(e, "function \"%s\" not defined", name);
 	if (n < f->min_args || n > f->max_args)
@@ -564,8 +564,8 @@ static int compare_keys(const void *a, const void *b)
 }
 
 /*
- * Returns the keys of `v` in sorted order, which is how Go visits them. Returns NULL if `v` is not
- * a map.
+ * Returns the keys of `v` sorted, because Go's `range` visits them in that order. Returns NULL if
+ * `v` is not a map.
  */
 static char **sorted_keys(json_t *v)
 {

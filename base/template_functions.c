@@ -144,14 +144,14 @@ static json_t *fn_print(json_t *const *args, size_t n)
 }
 
 /*
- * Appends `v` in the format given by the conversion at `p`, such as "%-5s". Returns the text after
- * the conversion. The conversion's final letter is called its verb; every verb other than d, f and
- * q is treated as s. `v` is NULL if the argument is missing.
+ * Formats the argument `v` and appends it to `b`. `v` is NULL if the argument is missing. `p`
+ * points to a format specifier such as "%-5s", whose final letter is called the verb. Every verb
+ * other than d, f and q is treated as s. Returns the text that follows the specifier.
  */
-static const char *format_conversion(const char *p, const json_t *v, struct sw_buf *b)
+static const char *append_printf_arg(const char *p, const json_t *v, struct sw_buf *b)
 {
 	char c_format[16] = "%";
-	/* `len` counts the bytes parsed so far: at first, only the % and any flags. */
+	/* `len` is the number of bytes parsed so far. Parsing starts with the % and any flags. */
 	size_t len = 1 + strspn(p + 1, "-+ 0"), width_digits = strspn(p + len, "0123456789");
 	size_t precision_len = p[len + width_digits] == '.'
 				       ? 1 + strspn(p + len + width_digits + 1, "0123456789")
@@ -197,7 +197,7 @@ static json_t *fn_printf(json_t *const *args, size_t n)
 			sw_buf_add_char(&b, '%');
 			p += 2;
 		} else {
-			p = format_conversion(p, next_arg < n ? args[next_arg] : NULL, &b);
+			p = append_printf_arg(p, next_arg < n ? args[next_arg] : NULL, &b);
 			next_arg++;
 		}
 	}

@@ -1,4 +1,4 @@
-/* login, logout: save and remove registry credentials, using Docker's configuration file. */
+/* `login` saves registry credentials in Docker's configuration file, and `logout` removes them. */
 #include "cli/cmd.h"
 
 #include "base/mem.h"
@@ -89,7 +89,7 @@ int cmd_login(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = registry_auth_save(registry, encoded_credentials, err);
 	if (rc == 0 && cli_flag_is_on(cli, "cluster"))
-		rc = registry_share_credentials(cli, registry, err);
+		rc = registry_send_credentials_to_cluster(cli, registry, err);
 	if (rc == 0 && verified)
 		puts("Login Succeeded");
 	else if (rc == 0)

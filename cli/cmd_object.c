@@ -119,7 +119,7 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	return row;
 }
 
-static int by_row_name(const void *a, const void *b)
+static int compare_rows_by_name(const void *a, const void *b)
 {
 	return human_compare_names(json_string_value(json_object_get(*(json_t *const *)a, "Name")),
 				   json_string_value(json_object_get(*(json_t *const *)b, "Name")));
@@ -145,7 +145,7 @@ int cmd_object_ls(struct cli *cli, struct sw_error *err)
 	for (size_t i = 0; i < objects.n_items; i++)
 		sorted_rows[i] = object_row(cli, k->pb_kind, objects.items[i]);
 	if (objects.n_items > 0)
-		qsort(sorted_rows, objects.n_items, sizeof *sorted_rows, by_row_name);
+		qsort(sorted_rows, objects.n_items, sizeof *sorted_rows, compare_rows_by_name);
 	rows = to_json_array(sorted_rows, objects.n_items);
 	free(sorted_rows);
 	if (rc == 0)

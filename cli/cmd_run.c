@@ -23,7 +23,7 @@ struct one_off_run {
 	struct client *client;
 	uint64_t job_id;     /* the job's service ID */
 	Pb__Task *task;      /* the most recently received version of the task */
-	uint64_t task_index; /* the Raft index of that version */
+	uint64_t raft_index; /* the Raft index of that version */
 	bool wait_for_exit;  /* wait until the task ends, not just until it starts */
 	bool wait_is_over;   /* the task has ended, or is running and `wait_for_exit` is false */
 	bool job_removed;    /* the job was removed while this command was watching it */
@@ -40,7 +40,7 @@ static bool task_reached_awaited_state(const struct one_off_run *r)
 	       (!r->wait_for_exit && r->task->state >= PB__TASK_STATE__TASK_RUNNING);
 }
 
-static void run_on_event(const ProtobufCMessage *m, void *arg)
+static void watch_on_event(const ProtobufCMessage *m, void *arg)
 {
 	struct one_off_run *r = arg;
 	const Pb__WatchEvent *e = (const Pb__WatchEvent *)m;
@@ -48,7 +48,7 @@ static void run_on_event(const ProtobufCMessage *m, void *arg)
 	if (e->kind == PB__KIND__KIND_TASK && e->action == PB__WATCH_EVENT__ACTION__PUT) {
 		msg_free(r->task != NULL ? &r->task->base : NULL);
 		r->task = msg_unpack(&pb__task__descriptor, e->object.data, e->object.len);
-		r->task_index = e->index;
+		r->raft_index = e->index;
 	} else if (e->kind == PB__KIND__KIND_SERVICE &&
 		   e->action == PB__WATCH_EVENT__ACTION__REMOVE) {
 		r->job_removed = true;
@@ -58,7 +58,7 @@ static void run_on_event(const ProtobufCMessage *m, void *arg)
 		client_cancel_call(r->client);
 }
 
-static void run_on_interrupt(void *arg)
+static void stream_on_interrupt(void *arg)
 {
 	struct one_off_run *r = arg;
 
@@ -68,8 +68,8 @@ static void run_on_interrupt(void *arg)
 
 static int wait_for_task(struct one_off_run *r, bool wait_for_exit, struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = run_on_event,
-					      .on_interrupt = run_on_interrupt};
+	const struct client_stream_ops ops = {.on_message = watch_on_event,
+					      .on_interrupt = stream_on_interrupt};
 	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
 	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
 	int rc;
@@ -92,7 +92,7 @@ static int wait_for_task(struct one_off_run *r, bool wait_for_exit, struct sw_er
 
 /* ---- the task's output ---- */
 
-static void run_on_log_line(const ProtobufCMessage *m, void *arg)
+static void output_on_line(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
 	FILE *out = line->is_stderr ? stderr : stdout;
@@ -110,8 +110,8 @@ static void run_on_log_line(const ProtobufCMessage *m, void *arg)
 
 static int follow_output(struct one_off_run *r, struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = run_on_log_line,
-					      .on_interrupt = run_on_interrupt};
+	const struct client_stream_ops ops = {.on_message = output_on_line,
+					      .on_interrupt = stream_on_interrupt};
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	struct sw_id_text id = sw_id_format(r->task->id);
 
@@ -119,7 +119,7 @@ static int follow_output(struct one_off_run *r, struct sw_error *err)
 	request.follow = true;
 	request.until_end = true;
 	request.tail = -1;                 /* all lines */
-	request.min_index = r->task_index; /* a lagging manager must first catch up to this index */
+	request.min_index = r->raft_index; /* a lagging manager must first catch up to this index */
 	return client_call_streaming(r->client, METHOD_ServiceLogs, &request.base, &ops, r, err);
 }
 
@@ -189,7 +189,7 @@ static int start_from_image(struct one_off_run *r, struct sw_error *err)
 	request.spec->task->container->entrypoint_set =
 		cli_option_value(r->cli, "entrypoint") != NULL;
 	if (rc == 0 && cli_flag_is_on(r->cli, "with-registry-auth"))
-		rc = registry_share_credentials_for_images(
+		rc = registry_send_credentials_for_images(
 			r->cli, &request.spec->task->container->image, 1, err);
 	if (rc == 0)
 		rc = send_run_request(r, &request, err);

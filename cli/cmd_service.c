@@ -201,8 +201,8 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = resolve_service_image(cli, spec, err);
 	if (rc == 0 && cli_flag_is_on(cli, "with-registry-auth"))
-		rc = registry_share_credentials_for_images(cli, &spec->task->container->image, 1,
-							   err);
+		rc = registry_send_credentials_for_images(cli, &spec->task->container->image, 1,
+							  err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_ServiceCreate, &request.base, &r, err);
 	msg_free(&spec->base);
@@ -221,7 +221,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 
 /* ---- scale, update, rollback ---- */
 
-/* Handles argument `i`, and stores the service's ID in ids[i]. */
+/* Scales the service in argument `i` (SERVICE=REPLICAS), and stores its ID in ids[i]. */
 static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *err)
 {
 	const char *arg = cli->args[i];
@@ -320,8 +320,8 @@ static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struc
 	if (rc == 0 && !is_rollback && cli_option_value(cli, "image") != NULL)
 		rc = resolve_service_image(cli, s->spec, err);
 	if (rc == 0 && !is_rollback && cli_flag_is_on(cli, "with-registry-auth"))
-		rc = registry_share_credentials_for_images(cli, &s->spec->task->container->image, 1,
-							   err);
+		rc = registry_send_credentials_for_images(cli, &s->spec->task->container->image, 1,
+							  err);
 	if (rc == 0) {
 		request.id = *ret_id = s->id;
 		request.version = s->version;
@@ -378,12 +378,12 @@ int cmd_service_rollback(struct cli *cli, struct sw_error *err)
 struct log_printer {
 	struct cli *cli;
 	struct client *client;
-	bool is_container; /* the argument names one container, so lines get no prefix */
+	bool is_single_container; /* the argument names one container, so lines get no prefix */
 	bool interrupted;
 	/*
-	 * Long lines arrive in pieces. While a line is only partly printed, these two fields record
-	 * where it is going (stdout or stderr) and which task wrote it. Otherwise
-	 * `partial_line_file` is NULL.
+	 * Long lines arrive in pieces. These two fields describe the line that is partly printed:
+	 * its destination (stdout or stderr) and the task that wrote it. `partial_line_file` is
+	 * NULL if there is no such line.
 	 */
 	FILE *partial_line_file;
 	uint64_t partial_line_task_id;
@@ -428,7 +428,7 @@ static void logs_on_line(const ProtobufCMessage *m, void *arg)
 	}
 	if (!is_continuation && cli_flag_is_on(l->cli, "timestamps"))
 		fprintf(out, "%s ", sw_time_rfc3339(line->time_ms, timestamp));
-	if (!is_continuation && !cli_flag_is_on(l->cli, "raw") && !l->is_container)
+	if (!is_continuation && !cli_flag_is_on(l->cli, "raw") && !l->is_single_container)
 		print_prefix(l, line, out);
 	fwrite(line->line.data, 1, line->line.len, out);
 	l->partial_line_file = out;
@@ -478,7 +478,7 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 	if (!request.is_stack && host_find_container_task(cli, request.ref, &task_id)) {
 		task_id_text = sw_id_format(task_id);
 		request.ref = task_id_text.text;
-		l.is_container = true;
+		l.is_single_container = true;
 	}
 
 	if (rc == 0)

@@ -185,7 +185,7 @@ static int send_registry_credentials(struct cli *cli, const Pb__StackSpec *s, st
 
 	for (size_t i = 0; i < s->n_services; i++)
 		images[i] = s->services[i]->task->container->image;
-	return registry_share_credentials_for_images(cli, images, s->n_services, err);
+	return registry_send_credentials_for_images(cli, images, s->n_services, err);
 }
 
 int cmd_stack_deploy(struct cli *cli, struct sw_error *err)

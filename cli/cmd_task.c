@@ -16,7 +16,7 @@
 #include <ctype.h>
 
 enum {
-	SHORT_ERROR_BYTES = 30,
+	TRUNCATED_ERROR_BYTES = 30,
 	MAX_ERROR_BYTES = 480, /* the limit with --no-trunc */
 };
 
@@ -67,9 +67,9 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 }
 
 /*
- * Returns the text for the ERROR column: the task's message in quotes, or "". The message is always
- * shown if the task has a health status or is waiting to be restarted. Otherwise, it is hidden if
- * the task has shut down or is running as intended.
+ * Returns the text for the ERROR column: the task's message in quotes, or "". The message is hidden
+ * if the task has shut down or is running as intended, unless the task has a health status or is
+ * waiting to be restarted.
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {
@@ -79,9 +79,9 @@ static char *error_text(const struct cli *cli, const Pb__Task *t)
 					 t->desired > PB__TASK_STATE__TASK_RUNNING) &&
 					t->state != PB__TASK_STATE__TASK_SHUTDOWN));
 	bool is_truncated =
-		strlen(t->message) > SHORT_ERROR_BYTES && !cli_flag_is_on(cli, "no-trunc");
-	int shown_len =
-		(int)strnlen(t->message, is_truncated ? SHORT_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
+		strlen(t->message) > TRUNCATED_ERROR_BYTES && !cli_flag_is_on(cli, "no-trunc");
+	int shown_len = (int)strnlen(t->message,
+				     is_truncated ? TRUNCATED_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
 
 	if (!should_show)
 		return sw_strdup("");
@@ -104,17 +104,18 @@ static char *state_text(const Pb__Task *t)
 	sw_autofree char *state =
 		capitalize(t->restarting ? "restarting" : task_state_info(t->state)->name);
 	const char *health = health_text(t);
-	int64_t since_ms = t->state_ms != 0 ? t->state_ms : t->created_ms;
+	int64_t state_changed_ms = t->state_ms != 0 ? t->state_ms : t->created_ms;
 	char ago_text[48];
 
-	return sw_asprintf("%s %s%s%s%s", state, human_time_ago(since_ms, sw_wall_ms(), ago_text),
+	return sw_asprintf("%s %s%s%s%s", state,
+			   human_time_ago(state_changed_ms, sw_wall_ms(), ago_text),
 			   health[0] != 0 ? " (" : "", health, health[0] != 0 ? ")" : "");
 }
 
 /*
- * If `was_replaced` is set, the name is indented to show that this task is a predecessor of the
- * task in the row above. The fields under "FilterOnly" can be matched by --filter, but are never
- * printed.
+ * Builds one row of the table. If `was_replaced` is set, the name is indented to show that the task
+ * in the row above replaced this one. The fields under "FilterOnly" can be matched by --filter, but
+ * are never printed.
  */
 static json_t *task_row(const struct cli *cli, const struct named_task *named_task,
 			bool was_replaced, const Pb__Revision *revision, const Pb__Node *node)

@@ -1,6 +1,6 @@
 /*
- * Formats durations and sizes for people, rounding them as Docker does. Also compares names in
- * natural order, and parses times that people type.
+ * Formats durations and sizes in human-readable form, rounding them as Docker does. Also compares
+ * names in natural order, and parses times entered by the user.
  */
 #include "cli/human.h"
 

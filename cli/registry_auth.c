@@ -32,11 +32,11 @@ static const char *config_key_for_host(const char *host)
 }
 
 /*
- * Returns the name of the registry's credential helper, or NULL. `stored_auth` holds the
- * credentials that config.json itself has for the registry, if any.
+ * Returns the name of the registry's credential helper, or NULL. `inline_auth` is the registry's
+ * "auth" value from config.json, or NULL.
  */
 static const char *find_credential_helper(const json_t *config, const char *host,
-					  const char *stored_auth)
+					  const char *inline_auth)
 {
 	const json_t *helpers = json_object_get(config, "credHelpers");
 	const char *helper = json_string_value(json_object_get(helpers, config_key_for_host(host))
@@ -46,14 +46,14 @@ static const char *find_credential_helper(const json_t *config, const char *host
 	 * If credsStore is set, "auths" has an empty entry for each registry whose credentials are
 	 * in that store.
 	 */
-	if (helper == NULL && sw_is_empty(stored_auth) &&
+	if (helper == NULL && sw_is_empty(inline_auth) &&
 	    json_object_get(json_object_get(config, "auths"), config_key_for_host(host)) != NULL)
 		helper = json_string_value(json_object_get(config, "credsStore"));
 	return helper;
 }
 
-/* Returns the base64-encoded "user:password" that config.json itself holds, or NULL. */
-static const char *find_stored_auth(const json_t *config, const char *host)
+/* Returns the base64-encoded "user:password" that is stored inline in config.json, or NULL. */
+static const char *find_inline_auth(const json_t *config, const char *host)
 {
 	const json_t *auths = json_object_get(config, "auths");
 	sw_autofree char *url = sw_asprintf("https://%s", host);
@@ -73,7 +73,7 @@ char *registry_auth_for_host(const char *host)
 {
 	sw_autofree char *path = config_path();
 	json_t *config = json_load_file(path, 0, NULL);
-	const char *auth = find_stored_auth(config, host),
+	const char *auth = find_inline_auth(config, host),
 		   *helper = find_credential_helper(config, host, auth);
 	char *result = NULL;
 

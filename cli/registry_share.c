@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-int registry_share_credentials(struct cli *cli, const char *host, struct sw_error *err)
+int registry_send_credentials_to_cluster(struct cli *cli, const char *host, struct sw_error *err)
 {
 	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;
 	Pb__RegistrySpec spec = PB__REGISTRY_SPEC__INIT;
@@ -31,8 +31,8 @@ int registry_share_credentials(struct cli *cli, const char *host, struct sw_erro
 	return rc;
 }
 
-int registry_share_credentials_for_images(struct cli *cli, char *const *images, size_t n,
-					  struct sw_error *err)
+int registry_send_credentials_for_images(struct cli *cli, char *const *images, size_t n,
+					 struct sw_error *err)
 {
 	sw_autostrv char **hosts = NULL;
 	int rc = 0;
@@ -44,6 +44,6 @@ int registry_share_credentials_for_images(struct cli *cli, char *const *images, 
 			hosts = sw_strv_add(hosts, host);
 	}
 	for (size_t i = 0; rc == 0 && hosts != NULL && hosts[i] != NULL; i++)
-		rc = registry_share_credentials(cli, hosts[i], err);
+		rc = registry_send_credentials_to_cluster(cli, hosts[i], err);
 	return rc;
 }

@@ -11,18 +11,18 @@
 
 /*
  * With Docker Compose, a bind mount refers to a folder on the local host. In a cluster, it refers
- * to a folder on whichever node runs the task. The list `relative_bind_positions` says where the
- * stack file declares bind mounts with a relative source path.
+ * to a folder on whichever node runs the task. The list `relative_bind_mount_positions` says where
+ * the stack file declares bind mounts with a relative source path.
  */
 static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded_stack,
 				     struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list nodes = {0};
-	int rc = loaded_stack->relative_bind_positions
+	int rc = loaded_stack->relative_bind_mount_positions
 			 ? cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err)
 			 : 0;
 
-	for (char **position = loaded_stack->relative_bind_positions;
+	for (char **position = loaded_stack->relative_bind_mount_positions;
 	     nodes.n_items > 1 && *position != NULL; position++)
 		cli_warn("%s: this is a different folder on each node; "
 			 "to give every node the same files, use a config",

@@ -473,7 +473,7 @@ ADD(port)
 {
 	Pb__PortConfig **ports = NULL;
 	size_t n = 0;
-	int rc = spec_parse_publish(value, &ports, &n, err);
+	int rc = spec_parse_publish_option(value, &ports, &n, err);
 
 	for (size_t i = 0; i < n; i++) {
 		bool exists = false;
@@ -500,7 +500,7 @@ static bool port_matches(const ProtobufCMessage *m, const char *value)
 	size_t n = 0;
 	bool found = false;
 
-	if (spec_parse_publish(value, &ports, &n, NULL) != 0)
+	if (spec_parse_publish_option(value, &ports, &n, NULL) != 0)
 		n = 0;
 	for (size_t i = 0; i < n; i++) {
 		const Pb__PortConfig *pattern = ports[i];

@@ -25,7 +25,7 @@ int terminal_prompt(const char *prompt, bool is_secret, char **ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Opens a pollable descriptor for reading from `fd`. Normally this is a duplicate of `fd`. If `fd`
- * can't be polled (a regular file, for example), the result is a pipe that a thread feeds from
- * `fd`.
+ * can't be polled (a regular file, for example), the result is a pipe, and a thread copies the data
+ * from `fd` into it.
  */
 int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;

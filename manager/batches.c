@@ -30,7 +30,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 	}
 	if (leader_has_work(m->leader))
 		sw_deferred_schedule(&m->next_pass);
-	else if (leader_has_held_reports(m->leader))
+	else if (leader_is_holding_reports(m->leader))
 		manager_schedule_next_pass(m);
 }
 

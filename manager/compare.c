@@ -1,7 +1,8 @@
 /*
  * Compares the managers' states. Each manager sends the leader a digest of its state whenever it
- * forwards agents' heartbeats. If the leader's own digest at the same Raft index was different, one
- * of the two managers has not applied the log correctly, and an event alerts the operators.
+ * forwards agents' heartbeats. The leader compares it with its own digest at the same Raft index.
+ * If they differ, one of the two managers has applied the log incorrectly, and the leader records
+ * an event to alert the operators.
  */
 #include "manager/internal.h"
 
@@ -52,7 +53,7 @@ void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusB
 	report_divergence(m, node_id, batch->index);
 }
 
-void forget_diverged_managers(struct manager *m)
+void forget_reported_divergences(struct manager *m)
 {
 	omap_fini(&m->diverged_nodes);
 	m->diverged_nodes = (struct omap){0};

@@ -78,7 +78,7 @@ struct manager {
 	struct omap apply_errors;
 	bool is_leader, bootstrapping;
 	uint64_t leaderless_since_ms;    /* monotonic time at which the leader was lost, or 0 */
-	bool was_leaderless_for_long;    /* the latest period without a leader was long */
+	bool had_long_leaderless_period; /* the latest period without a leader was long */
 	Pb__ManagerBootstrap *bootstrap; /* settings of a cluster yet to be created, or NULL */
 
 	struct omap links;                   /* Raft ID -> struct member_link */
@@ -211,7 +211,7 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
 /** Compares the digest of another manager's state with our own. Only the leader calls this. */
 void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
 /** Forgets which managers had a different state, so that they can be reported again. */
-void forget_diverged_managers(struct manager *m);
+void forget_reported_divergences(struct manager *m);
 
 /* restarts.c */
 extern const struct rpc_method restart_methods[]; /* the handlers take a struct manager */

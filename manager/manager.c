@@ -21,14 +21,14 @@
 #include <unistd.h>
 
 enum { MAX_PEM_BYTES = 64 * 1024, MAX_APPLY_ERRORS = 4096, SERVER_CLOSE_GRACE_MS = 1000 };
-/* After this long without a leader, agents have backed off and are slow to reconnect. */
+/* If there is no leader for this long, the agents back off and are slow to reconnect. */
 enum { LONG_LEADERLESS_MS = 5000 };
 
 /* ---- deferred callbacks ---- */
 
-static void callback_runner_on_run(struct sw_deferred *l)
+static void callback_runner_on_run(struct sw_deferred *deferred)
 {
-	struct manager *m = container_of(l, struct manager, callback_runner);
+	struct manager *m = container_of(deferred, struct manager, callback_runner);
 
 	for (struct sw_list *link; (link = sw_list_pop(&m->deferred_callbacks)) != NULL;) {
 		struct deferred_callback *d = sw_list_entry(link, struct deferred_callback, link);
@@ -157,7 +157,7 @@ void manager_schedule_next_pass(struct manager *m)
 		sw_timer_set(&m->pass_timer, delay_ms);
 }
 
-static void pass_on_done(void *arg, int rc, const struct sw_error *err)
+static void manager_on_pass_finished(void *arg, int rc, const struct sw_error *err)
 {
 	struct manager *m = arg;
 
@@ -173,22 +173,22 @@ static void run_pass(struct manager *m)
 	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), sw_mono_ms());
 
 	hosts_probe_overdue_nodes(m);
-	if (leader_last_violation(m->leader) != NULL)
+	if (leader_last_rule_violation(m->leader) != NULL)
 		sw_err("leader's pass discarded: it would violate a state rule",
-		       SW_STR("rule", leader_last_violation(m->leader)->rule),
-		       SW_ID("object", leader_last_violation(m->leader)->id));
+		       SW_STR("rule", leader_last_rule_violation(m->leader)->rule),
+		       SW_ID("object", leader_last_rule_violation(m->leader)->id));
 	if (tx == NULL) {
 		schedule_pass_if_needed(m);
 		manager_schedule_next_pass(m);
 		return;
 	}
-	manager_propose(m, tx, pass_on_done, m);
+	manager_propose(m, tx, manager_on_pass_finished, m);
 	store_tx_free(tx);
 }
 
-static void manager_on_pass(struct sw_deferred *l)
+static void manager_on_pass_due(struct sw_deferred *deferred)
 {
-	run_pass(container_of(l, struct manager, next_pass));
+	run_pass(container_of(deferred, struct manager, next_pass));
 }
 
 static void manager_on_pass_timer(struct sw_timer *t)
@@ -203,7 +203,7 @@ static char *bootstrap_path(const struct manager *m)
 	return sw_asprintf("%s/bootstrap", m->options.state_dir);
 }
 
-static void drop_bootstrap(struct manager *m)
+static void discard_bootstrap_data(struct manager *m)
 {
 	sw_autofree char *path = bootstrap_path(m);
 
@@ -222,7 +222,7 @@ static void manager_on_bootstrapped(void *arg, int rc, const struct sw_error *er
 		return;
 	}
 	sw_info("cluster created", SW_ID("cluster", m->bootstrap->cluster_id));
-	drop_bootstrap(m);
+	discard_bootstrap_data(m);
 }
 
 /* Proposes the initial objects of a new cluster, if the agent has left a bootstrap file. */
@@ -237,7 +237,7 @@ static void maybe_bootstrap(struct manager *m)
 	if (m->bootstrap == NULL || m->bootstrapping)
 		return;
 	if (store_cluster(m->store) != NULL) { /* an earlier attempt was committed */
-		drop_bootstrap(m);
+		discard_bootstrap_data(m);
 		return;
 	}
 	if (sw_read_file(ca_path, MAX_PEM_BYTES, &ca_cert, NULL, &err) != 0) {
@@ -281,7 +281,7 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 		manager_fatal(m, &err);
 	if (rc == 0 || !consensus_is_leader(m->consensus))
 		return;
-	/* Keeps the error for proposal_on_result. If the map is full, drops the oldest error. */
+	/* Save the error for proposal_on_result. If the map is full, drop the oldest error. */
 	if (omap_count(&m->apply_errors) >= MAX_APPLY_ERRORS) {
 		struct omap_iter it = omap_begin(&m->apply_errors);
 
@@ -325,16 +325,17 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 	 * leader itself.
 	 */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
-		m->was_leaderless_for_long =
+		m->had_long_leaderless_period =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
+	/* A cluster's level is the version of its data format. */
 	if (is_leader && level_check_cluster_not_too_old(lowest_supported_level,
 							 store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
 	if (is_leader && !m->is_leader) {
 		leader_begin_term(m->leader, sw_mono_ms());
 		restart_turns_on_elected(&m->restart_turns, sw_mono_ms());
-		forget_diverged_managers(m);
-		if (m->was_leaderless_for_long)
+		forget_reported_divergences(m);
+		if (m->had_long_leaderless_period)
 			leader_allow_reconnect_time(m->leader);
 	} else if (!is_leader && m->is_leader) {
 		leader_end_term(m->leader);
@@ -351,7 +352,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 	if (m->server != NULL)
 		rpc_server_leader_changed(m->server);
 	if (leader_id != 0)
-		batches_on_leader_changed(m);
+		batches_on_leader_changed(m); /* the batches carry the nodes' status reports */
 	if (m->dispatcher != NULL && leader_id != 0)
 		dispatcher_resend_reports(m->dispatcher);
 	if (is_leader) {
@@ -365,13 +366,13 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
  * If several Raft configurations are applied together (after a restart, for example), this runs
  * only once, because only the latest configuration matters.
  */
-static void manager_on_members_update(struct sw_deferred *l)
+static void manager_on_members_update(struct sw_deferred *deferred)
 {
-	struct manager *m = container_of(l, struct manager, deferred_members_update);
+	struct manager *m = container_of(deferred, struct manager, deferred_members_update);
 
 	if (m->refcount.closing || m->consensus == NULL)
 		return;
-	links_update(m);
+	links_update(m); /* the links are the connections to the other managers */
 	if (m->dispatcher != NULL)
 		dispatcher_managers_changed(m->dispatcher);
 	membership_reconcile(m);
@@ -390,7 +391,7 @@ static void fsm_on_fatal(void *arg, const struct sw_error *reason)
 	struct manager *m = arg;
 
 	if (reason->code == SW_EREVOKED)
-		raft_id_retire(m->options.state_dir); /* the group has removed this manager */
+		raft_id_retire(m->options.state_dir); /* this manager was removed from Raft */
 	manager_fatal(m, reason);
 }
 
@@ -440,7 +441,7 @@ int manager_reload(struct manager *m, struct sw_error *err)
 /*
  * Creates the Raft group atomically, so that a crash can't leave a half-created group behind.
  */
-static int create_group(struct manager *m, const char *raft_dir, struct sw_error *err)
+static int create_raft_group(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
 	sw_autofree char *temp_dir = sw_asprintf("%s.new", raft_dir);
 	int rc = sw_remove_tree(temp_dir, err);
@@ -471,14 +472,14 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 		return sw_fail(err, SW_ECORRUPT, "can't decode %s", path);
 	/* The group already exists if an earlier run created it and was then killed. */
 	if (!sw_path_exists(raft_dir))
-		rc = create_group(m, raft_dir, err);
+		rc = create_raft_group(m, raft_dir, err);
 	if (rc == 0 && m->bootstrap->term != 0) { /* restored from a backup */
 		/*
 		 * The backup is deleted before the bootstrap file; otherwise a crash could leave
 		 * the backup behind.
 		 */
 		recovery_delete_backup(m);
-		drop_bootstrap(m);
+		discard_bootstrap_data(m);
 	}
 	return rc;
 }
@@ -528,7 +529,7 @@ static void barrier_on_done(void *arg, int status, uint64_t index)
 	free(b);
 }
 
-static void read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg)
+static void start_read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg)
 {
 	struct barrier *b = sw_new(struct barrier);
 
@@ -552,7 +553,7 @@ static void create_components(struct manager *m)
 		.leader_channel = links_leader_channel,
 		.get_last_entry = get_last_entry,
 		.recover = recovery_schedule_for_next_start,
-		.read_barrier = read_barrier,
+		.read_barrier = start_read_barrier,
 		.find_time_zone = zone_cache_get,
 		.self_node_id = m->node_id,
 		.loop = m->loop,
@@ -623,7 +624,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->store = store_new();
 	m->leader = leader_new(m->store, sw_rand_new_seed());
 	leader_set_time_zone_source(m->leader, zone_cache_get, m);
-	sw_deferred_init(&m->next_pass, loop, &m->refcount, manager_on_pass);
+	sw_deferred_init(&m->next_pass, loop, &m->refcount, manager_on_pass_due);
 	sw_deferred_init(&m->callback_runner, loop, &m->refcount, callback_runner_on_run);
 	sw_deferred_init(&m->deferred_members_update, loop, &m->refcount,
 			 manager_on_members_update);
@@ -667,7 +668,7 @@ static void manager_on_all_closed(struct sw_refcount *c)
 		free(failure);
 	omap_fini(&m->apply_errors);
 	omap_fini(&m->links);
-	forget_diverged_managers(m);
+	forget_reported_divergences(m);
 	ca_free(m->ca);
 	webhooks_free(m->webhooks);
 	cluster_metrics_fini(&m->cluster_metrics);

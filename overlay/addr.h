@@ -26,11 +26,14 @@ struct addr_text {
 struct addr_text addr_format(enum addr_family family, uint32_t address);
 /** Returns the IPv6 counterpart of an IPv4 address. */
 struct in6_addr addr_to_ipv6(uint32_t address);
-/** Returns the IPv4 counterpart of an address with our prefix, or 0 for any other. */
+/** The inverse of addr_to_ipv6. Returns 0 if the address lacks the prefix described above. */
 uint32_t addr_from_ipv6(const void *ipv6);
 /** Returns the IPv4-mapped IPv6 address, ::ffff:a.b.c.d. */
 struct in6_addr addr_to_v4_mapped(uint32_t address);
-/** Returns the IPv4 address inside a mapped address or an address with our prefix, otherwise 0. */
+/**
+ * Returns the IPv4 address embedded in `a`. Returns 0 unless `a` is an IPv4-mapped address or the
+ * IPv6 counterpart of an IPv4 address.
+ */
 uint32_t addr_embedded_ipv4(const struct in6_addr *a);
 
 /** A binding: the address and interface on which a port is published. */

@@ -370,7 +370,7 @@ static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 	case ZONE_FORWARD:
 		forward_query(sandbox, query, len, &q, from);
 		return;
-	case ZONE_DEFER:
+	case ZONE_NOT_YET_REACHABLE:
 		if (sw_mono_ms() < deadline_ms && is_below_query_limit(sandbox))
 			defer_query(sandbox, query, len, from, deadline_ms);
 		else
@@ -388,7 +388,7 @@ static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 									 : UDP_ANSWER_MAX_BYTES));
 }
 
-void dns_server_retry_deferred(struct dns_server *server)
+void dns_server_retry_deferred_queries(struct dns_server *server)
 {
 	struct sw_list to_retry;
 

@@ -26,7 +26,7 @@ typedef size_t dns_get_views_fn(void *arg, uint64_t task_id, const struct view *
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,
 				  char *const *upstreams, dns_get_views_fn *get_views, void *arg);
 /** Retries the deferred queries. Call it once a second, and whenever addresses become reachable. */
-void dns_server_retry_deferred(struct dns_server *server);
+void dns_server_retry_deferred_queries(struct dns_server *server);
 /** Call this after every dns_sandbox of the server has been closed. */
 void dns_server_close(struct dns_server *server);
 

@@ -90,8 +90,8 @@ static const char *strip_network_suffix(const struct view *v, const char *name, 
 }
 
 /**
- * Writes the full name of the task or service that has `address`. Returns false if nothing in this
- * network has that address.
+ * Finds the task or service that has `address`, and writes its full name to `out`. Returns false if
+ * nothing in this network has that address.
  */
 static bool reverse_lookup(const struct view *v, uint32_t address, char *out, size_t size)
 {
@@ -145,7 +145,7 @@ enum zone_verdict zone_lookup(const struct view *const *views, size_t n_views,
 	if (q->type != DNS_A)
 		ret->n_addresses = 0;
 	else if (ret->n_addresses == 0 && s.found_unreachable_address)
-		return ZONE_DEFER;
+		return ZONE_NOT_YET_REACHABLE;
 	shuffle(ret, rand);
 	return ZONE_ANSWER;
 }

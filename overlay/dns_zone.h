@@ -11,9 +11,9 @@
 enum { ZONE_ADDRESSES_MAX = 256, ZONE_TTL_SECONDS = 3 };
 
 enum zone_verdict {
-	ZONE_ANSWER,  /* the result is filled in, but may contain no records */
-	ZONE_FORWARD, /* the name does not belong to the cluster */
-	ZONE_DEFER,   /* there are addresses, but the kernel has no route to any of them yet */
+	ZONE_ANSWER,            /* the result is filled in, but may contain no records */
+	ZONE_FORWARD,           /* the name does not belong to the cluster */
+	ZONE_NOT_YET_REACHABLE, /* the kernel has no route to any of the addresses yet */
 };
 
 struct zone_result {

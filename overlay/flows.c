@@ -148,8 +148,8 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 /*
  * Deletes the entries that were found, and arranges for their TCP clients to receive a reset. A
  * reset must carry the right sequence number, which can only be learned from the client, so we
- * provoke the client into sending a packet (challenge.h). That packet no longer belongs to a
- * tracked connection, so our nftables rules reject it with a reset (lb.c, gate_text.c).
+ * provoke the client into sending a "challenge ACK" (see challenge.h). That packet does not belong
+ * to any tracked connection, so our nftables rules reject it with a reset (lb.c, gate_text.c).
  */
 static int end_found_flows(struct nfct_handle *h, const struct flow_search *s, struct sw_error *err)
 {
@@ -176,7 +176,7 @@ static int end_found_flows(struct nfct_handle *h, const struct flow_search *s, s
 	return 0;
 }
 
-static int search_and_end(struct flow_search *s, struct sw_error *err)
+static int find_and_end_flows(struct flow_search *s, struct sw_error *err)
 {
 	uint32_t both_families = AF_UNSPEC;
 	struct nfct_handle *h;
@@ -204,7 +204,7 @@ int flows_terminate(const struct flow_filter *filters, size_t n, struct sw_error
 {
 	struct flow_search s = {.matches = matches_any_filter, .filters = filters, .n_filters = n};
 
-	return n == 0 ? 0 : search_and_end(&s, err);
+	return n == 0 ? 0 : find_and_end_flows(&s, err);
 }
 
 int flows_terminate_udp(bool (*should_end)(const void *arg, const struct udp_flow *f),
@@ -213,5 +213,5 @@ int flows_terminate_udp(bool (*should_end)(const void *arg, const struct udp_flo
 	struct flow_search s = {
 		.matches = matches_udp_predicate, .should_end = should_end, .arg = arg};
 
-	return search_and_end(&s, err);
+	return find_and_end_flows(&s, err);
 }

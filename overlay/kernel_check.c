@@ -13,8 +13,8 @@
 
 enum { RULES_TEXT_MAX_BYTES = 1 << 16, MTU = 1450 };
 
-/* Steps that create a bridge, a veth pair and a VXLAN device, to test the kernel's support. */
-static const struct plan_step test_devices[] = {
+/* These steps (see plan.h) test whether the kernel can create each kind of network device. */
+static const struct plan_step device_creation_steps[] = {
 	{.op = PLAN_ADD_BRIDGE, .name = "br0", .index = PLAN_BRIDGE_INDEX, .mtu = MTU},
 	{.op = PLAN_ADD_VETH,
 	 .name = "v0",
@@ -51,22 +51,23 @@ static void try_devices(int ns_fd, char ***missing_features)
 		add_missing_feature(missing_features, "netlink", &err);
 		return;
 	}
-	for (size_t i = 0; i < SW_COUNT(test_devices); i++)
-		if (rtnetlink_queue_step(rtnl, &test_devices[i], &namespaces, &err) < 0 ||
+	for (size_t i = 0; i < SW_COUNT(device_creation_steps); i++)
+		if (rtnetlink_queue_step(rtnl, &device_creation_steps[i], &namespaces, &err) < 0 ||
 		    rtnetlink_flush(rtnl, &err) < 0)
 			add_missing_feature(missing_features, "network devices", &err);
 	rtnetlink_close(rtnl);
 }
 
 /**
- * Tries to load the NAT rules of a made-up host, and then a chain on the netdev egress hook, which
- * is needed for published ports.
+ * Tries to load the NAT rules of a made-up host. Then tries to attach a chain to the netdev egress
+ * hook, because published ports need that hook.
  */
 static void try_rules(struct nft_ctx *nft, char ***missing_features)
 {
 	static const char egress_chain[] =
 		"table netdev t { chain c { type filter hook egress device "
 		"\"lo\" priority 0; }\n}\n";
+	/* The "gate" is the network namespace that routes egress traffic and published ports. */
 	const struct host_net_config host = {.gateway = 0xac120001, /* 172.18.0.1 */
 					     .prefix_len = 16,
 					     .underlay_address = 0xc0000201, /* 192.0.2.1 */
@@ -80,7 +81,7 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 	struct sw_error err;
 
 	nat_append_base_tables("t", &host, &text);
-	nat_append_ports("t", &host, NULL, 0, NULL, 0, &text);
+	nat_append_port_rules("t", &host, NULL, 0, NULL, 0, &text);
 	if (nftables_run(nft, sw_buf_str(&text), NULL, &err) < 0)
 		add_missing_feature(missing_features, "nf_tables with NAT", &err);
 	if (nftables_run(nft, egress_chain, NULL, &err) < 0)
@@ -96,7 +97,7 @@ void net_check_kernel(char ***ret_default_deny_chains, char ***ret_missing_featu
 	*ret_default_deny_chains = *ret_missing_features = NULL;
 	if (nft != NULL) {
 		*ret_default_deny_chains = list_default_deny_chains(nft);
-		nft_ctx_free(nft); /* its socket would stay in the host's network namespace */
+		nft_ctx_free(nft); /* its socket is tied to the host's network namespace */
 	}
 	if (unshare(CLONE_NEWNET) < 0) {
 		(void)sw_fail_sys(&err, errno, "unshare");

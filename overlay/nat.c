@@ -280,10 +280,10 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
 	}
 }
 
-void nat_append_ports(const char *name_prefix, const struct host_net_config *host,
-		      const struct nat_host_port *ports, size_t n_ports,
-		      const struct ingress_port *ingress_ports, size_t n_ingress_ports,
-		      struct sw_buf *out)
+void nat_append_port_rules(const char *name_prefix, const struct host_net_config *host,
+			   const struct nat_host_port *ports, size_t n_ports,
+			   const struct ingress_port *ingress_ports, size_t n_ingress_ports,
+			   struct sw_buf *out)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (host->has_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		for (size_t i = 0; i < SW_COUNT(binding_kinds); i++)

@@ -22,7 +22,7 @@ struct nat_host_port {
 
 /**
  * Recreates the tables without any ports. Run these commands in the same transaction as the
- * commands from nat_append_ports, so that clients never see the empty tables.
+ * commands from nat_append_port_rules, so that clients never see the empty tables.
  */
 void nat_append_base_tables(const char *name_prefix, const struct host_net_config *host,
 			    struct sw_buf *out);
@@ -31,10 +31,10 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
  * `ingress_ports` are published on every node, and are forwarded to the gate (our routing
  * namespace).
  */
-void nat_append_ports(const char *name_prefix, const struct host_net_config *host,
-		      const struct nat_host_port *ports, size_t n_ports,
-		      const struct ingress_port *ingress_ports, size_t n_ingress_ports,
-		      struct sw_buf *out);
+void nat_append_port_rules(const char *name_prefix, const struct host_net_config *host,
+			   const struct nat_host_port *ports, size_t n_ports,
+			   const struct ingress_port *ingress_ports, size_t n_ingress_ports,
+			   struct sw_buf *out);
 /** Replaces the set of subnets that other programs' containers use on this host. */
 void nat_append_foreign_subnets(const char *name_prefix, const struct netns_state *host_state,
 				struct sw_buf *out);

@@ -1,8 +1,9 @@
 /*
- * The event loop's side of networking: stores the desired state, sends batches of changes one
- * at a time to an applier (a thread that configures the kernel), and reports the results. Every
- * change sets a dirty flag and schedules a deferred callback; a batch includes everything that is
- * dirty at that point. Every 30 s, everything is marked dirty, so that drift is repaired.
+ * This part of the networking code runs on the event loop. It stores the desired state, and sends
+ * changes to an applier, a thread that configures the kernel. The changes go out in batches, one
+ * batch at a time, and the results are reported to the caller. Each change sets a dirty flag and
+ * schedules a deferred callback, which puts everything that is dirty into a batch. Every 30 s,
+ * everything is marked dirty, so that drift is repaired.
  *
  * A sandbox is a container's network namespace, and a view is the managers' description of a
  * network. The gate is the namespace that routes outbound traffic (egress) and published ports.
@@ -58,7 +59,7 @@ void net_mark_all_dirty(struct net *n)
 	struct network *network;
 	struct sandbox *sandbox;
 
-	n->verify_host = true;
+	n->needs_host_check = true;
 	while ((sandbox = omap_next(&it)) != NULL)
 		sandbox->dirty = true;
 	it = omap_begin(&n->networks);
@@ -70,8 +71,8 @@ void net_mark_all_dirty(struct net *n)
 /* ---- removals ---- */
 
 /**
- * Adjusts the number of removals in progress for an ID or a VNI (VXLAN network identifier). `delta`
- * is 1 or -1.
+ * Adds `delta` (1 or -1) to the number of removals in progress for `id`. Depending on `kind`, `id`
+ * is a task ID, a network ID or a VXLAN network identifier (VNI).
  */
 static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind kind, intptr_t delta)
 {
@@ -173,7 +174,7 @@ static void start_cleanup(struct net *n)
 	if (n->cleanup_running || n->cleanup_batch == NULL || n->closing)
 		return;
 	n->cleanup_running = true;
-	applier_submit(n->appliers[APPLIER_REMOVE], take_ptr(&n->cleanup_batch));
+	applier_submit(n->appliers[CLEANUP_APPLIER], take_ptr(&n->cleanup_batch));
 }
 
 /**
@@ -205,8 +206,8 @@ static void maybe_submit_batch(struct net *n)
 	if (n->batch_running || n->closing || !n->dirty)
 		return;
 	/*
-	 * Wait until the caller has declared what to keep (net_sandbox_adopt,
-	 * net_remove_leftovers). Submitting a batch sooner would remove the ports that the agent
+	 * Wait until the caller has said what to keep, by calling net_sandbox_adopt or
+	 * net_remove_leftovers. Submitting a batch sooner would remove the ports that the agent
 	 * published before it restarted.
 	 */
 	if (!n->leftovers_removed && n->n_queued_removals == 0 && omap_count(&n->networks) == 0 &&
@@ -215,8 +216,8 @@ static void maybe_submit_batch(struct net *n)
 	n->dirty = false;
 	batch = sync_batch_new(n->run_dir, n->name_prefix);
 	batch->host = n->host;
-	batch->verify_host = n->verify_host;
-	n->verify_host = false;
+	batch->needs_host_check = n->needs_host_check;
+	n->needs_host_check = false;
 	n->batch_started_ms = sw_mono_ms();
 	batch_add_networks(n, batch);
 	batch_add_sandboxes(n, batch);
@@ -230,12 +231,12 @@ static void maybe_submit_batch(struct net *n)
 	batch_add_wireguard(n, batch);
 	attach_gate_callbacks_to_batch(n);
 	n->batch_running = true;
-	applier_submit(n->appliers[APPLIER_CREATE], batch);
+	applier_submit(n->appliers[MAIN_APPLIER], batch);
 }
 
-static void net_on_deferred_work(struct sw_deferred *l)
+static void net_on_deferred_work(struct sw_deferred *d)
 {
-	struct net *n = container_of(l, struct net, deferred_work);
+	struct net *n = container_of(d, struct net, deferred_work);
 
 	report_creation_failures(&n->creation_failures);
 	maybe_submit_batch(n);
@@ -247,7 +248,7 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 	network->partly_applied_version = 0;
 	network->apply_failed = err != NULL;
 	/*
-	 * Names resolve only to addresses that have been applied. The view is marked as applied
+	 * DNS answers contain only the addresses that are marked as applied. The view is marked
 	 * even after an error, so that an unrelated failure does not break name resolution.
 	 */
 	view_mark_applied(network->view, version);
@@ -277,7 +278,7 @@ static void record_network_results(struct net *n, const struct sync_batch *batch
 	     network->sandbox_update_failed = false)
 		if (network->partly_applied_version != 0 && !network->sandbox_update_failed)
 			notify_applied(n, network, network->partly_applied_version, NULL);
-	dns_server_retry_deferred(n->dns);
+	dns_server_retry_deferred_queries(n->dns);
 }
 
 unsigned net_count_unapplied_networks(const struct net *n)
@@ -301,7 +302,7 @@ static void record_firewall_result(struct net *n, const struct sync_batch *batch
 {
 	const char *reason = batch->firewall_err.code != 0 ? batch->firewall_err.msg : "";
 
-	if (!batch->verify_host || batch->err.code != 0)
+	if (!batch->needs_host_check || batch->err.code != 0)
 		return;
 	n->has_legacy_iptables = batch->has_legacy_iptables;
 	if (*reason != 0 && !sw_streq(reason, n->firewall_error))
@@ -320,7 +321,7 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 	n->batch_running = false;
 	if (batch->err.code != 0) {
 		sw_warn("failed to configure the host's network", SW_ERR(&batch->err));
-		n->verify_host = true;
+		n->needs_host_check = true;
 	}
 	queue_cleanup(n, batch);
 	batch->to_close.n_fds = 0;
@@ -361,7 +362,7 @@ static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 		const struct sync_removal *removal = &batch->removals[i];
 
 		if (removal->is_sandbox && removal->offset_or_vni != 0)
-			omap_remove(&n->used_offsets, omap_id_key(removal->offset_or_vni));
+			omap_remove(&n->used_egress_offsets, omap_id_key(removal->offset_or_vni));
 		track_removal(n, removal, -1);
 	}
 	bool had_removals = batch->n_removals > 0;
@@ -415,14 +416,14 @@ static void net_on_tick(struct sw_timer *t)
 
 	fail_overdue_sandboxes(n);
 	net_check_underlay(n, full_check_due);
-	dns_server_retry_deferred(n->dns);
+	dns_server_retry_deferred_queries(n->dns);
 	if (full_check_due)
 		net_mark_all_dirty(n);
 	if (full_check_due)
 		net_lb_trim_history(n);
 	n->host_nft_generation = generation;
 	n->iptables_fingerprint = fingerprint;
-	n->verify_host = n->verify_host || rules_changed;
+	n->needs_host_check = n->needs_host_check || rules_changed;
 	if (full_check_due || n->rules_need_retry || rules_changed)
 		net_schedule_batch(n);
 	sw_timer_set(&n->tick_timer, sw_ms_until_next_period(TICK_MS));
@@ -511,7 +512,7 @@ static void free_sandboxes_and_networks(struct net *n)
 
 static void net_free(struct net *n)
 {
-	omap_fini(&n->used_offsets);
+	omap_fini(&n->used_egress_offsets);
 	omap_fini(&n->removal_counts);
 	omap_fini(&n->tasks_awaiting_next_batch);
 	omap_fini(&n->tasks_awaiting_current_batch);
@@ -531,17 +532,17 @@ static void net_free(struct net *n)
 }
 
 /* The suffix "up" stands for "uplink". */
-char *net_gate_interface_name(const char *prefix)
+char *net_gateway_interface_name(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);
 }
 
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
-	sw_autofree char *interface_to_gate = net_gate_interface_name(n->name_prefix);
+	sw_autofree char *interface_to_gate = net_gateway_interface_name(n->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
-		[APPLIER_CREATE] = net_on_batch_done,
-		[APPLIER_REMOVE] = net_on_cleanup_done,
+		[MAIN_APPLIER] = net_on_batch_done,
+		[CLEANUP_APPLIER] = net_on_cleanup_done,
 	};
 	sw_autofree char *folder = namespace_folder(n);
 	int rc = parse_egress_subnet(options->egress_subnet != NULL ? options->egress_subnet
@@ -598,7 +599,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	n->gate = gate_new(gate_get_local_address, n);
 	n->nft_generation_fd = rules_open_socket();
 	n->firewall_error = sw_strdup("");
-	n->verify_host = true;
+	n->needs_host_check = true;
 	rc = net_setup(n, options, err);
 	if (rc < 0) {
 		free_sandboxes_and_networks(n);
@@ -615,9 +616,9 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	return 0;
 }
 
-static void net_on_closed(struct sw_refcount *c)
+static void net_on_closed(struct sw_refcount *r)
 {
-	struct net *n = container_of(c, struct net, refcount);
+	struct net *n = container_of(r, struct net, refcount);
 	void (*cb)(void *) = n->on_closed;
 	void *arg = n->on_closed_arg;
 	sw_autofree char *folder = namespace_folder(n);
@@ -666,7 +667,7 @@ static void submit_teardown(struct net *n)
 	n->teardown_requested = false;
 	n->teardown_submitted = true;
 	n->batch_running = true;
-	applier_submit(n->appliers[APPLIER_CREATE], batch);
+	applier_submit(n->appliers[MAIN_APPLIER], batch);
 }
 
 /**
@@ -699,9 +700,9 @@ static void continue_closing(struct net *n)
 	sw_deferred_close(&n->deferred_work);
 	sw_timer_close(&n->tick_timer);
 	sw_refcount_acquire(&n->refcount);
-	applier_stop(n->appliers[APPLIER_CREATE], net_on_applier_stopped);
+	applier_stop(n->appliers[MAIN_APPLIER], net_on_applier_stopped);
 	sw_refcount_acquire(&n->refcount);
-	applier_stop(n->appliers[APPLIER_REMOVE], net_on_applier_stopped);
+	applier_stop(n->appliers[CLEANUP_APPLIER], net_on_applier_stopped);
 	sw_refcount_call_when_zero(&n->refcount, net_on_closed);
 }
 

@@ -3,11 +3,11 @@
  * device. Each container gets a namespace (its sandbox) and a DNS resolver at 127.0.0.11. This
  * module also handles outbound traffic (egress) and published ports.
  *
- * The caller declares the desired state, which consists of the sandboxes and of views (the
- * managers' descriptions of the networks). This module applies that state to the kernel at startup,
- * after each change and periodically. After a crash, everything can be recovered from the interface
- * names and the mounts below run_dir. Call all functions from the same libuv thread. Helper threads
- * do the work in other namespaces.
+ * The caller declares the desired state as sandboxes and views. A view is the managers' description
+ * of a network. This module applies that state to the kernel at startup, after each change and
+ * periodically. After a crash, everything can be recovered from the interface names and the mounts
+ * below run_dir. Call all functions from the same libuv thread. Helper threads do the work in other
+ * namespaces.
  */
 #pragma once
 
@@ -33,12 +33,12 @@ struct net_options {
 	/* The underlay is the host interface that carries VXLAN. */
 	uint32_t underlay_address; /* IPv4, in host byte order */
 	uint32_t underlay_mtu;     /* if 0, the MTU is read from the interface */
-	uint16_t agent_port;       /* the agents' port, blocked for containers; 0 = none */
+	uint16_t agent_port;       /* containers may not connect to this port; 0 = none */
 	const char *egress_subnet; /* must be unused on this host; defaults to 172.18.0.0/16 */
 	char *const *upstream_dns; /* a NULL-terminated list, or NULL to use resolv.conf */
 	/**
-	 * Called when this version of the network has been applied to the kernel, or with `err` set
-	 * if that failed.
+	 * Called when a version of a network's view has been applied to the kernel. `err` is set if
+	 * applying it failed.
 	 */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
@@ -69,7 +69,7 @@ void net_destroy(struct net *n, void (*cb)(void *), void *arg);
  * The name of the interface that links the host to the gate (the namespace that routes egress and
  * published ports). The caller frees the name.
  */
-char *net_gate_interface_name(const char *prefix);
+char *net_gateway_interface_name(const char *prefix);
 
 /* ---- networks ---- */
 
@@ -124,10 +124,12 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 			void *arg);
 /**
  * Call this when a task starts or stops accepting connections. The network's view reports the
- * change too, but other nodes may start forwarding connections to a new task before that view
- * reaches this node. Returns true if the rules for published ports have yet to be updated. In that
- * case `on_updated` (which may be NULL) is called after the update, provided that the sandbox still
- * exists. A later call replaces the callback.
+ * change too, but may arrive too late: other nodes may already be forwarding connections to a new
+ * task by then.
+ *
+ * Returns true if the rules for published ports have yet to be updated. In that case `on_updated`
+ * (which may be NULL) is called after the update, provided that the sandbox still exists. A later
+ * call replaces the callback.
  */
 bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 			       void (*on_updated)(void *arg), void *arg);
@@ -141,7 +143,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id);
  */
 const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec);
 /**
- * Removes whatever else the earlier run left behind. Call it once every sandbox that is still
- * needed has been passed to net_sandbox_adopt.
+ * Removes the sandboxes and networks from an earlier run that are no longer needed. Call it after
+ * every sandbox that is still needed has been passed to net_sandbox_adopt.
  */
 void net_remove_leftovers(struct net *n);

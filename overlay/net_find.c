@@ -133,7 +133,7 @@ static void register_namespace(struct net *n, const char *name)
 	sandbox->path = sandbox_path(n, id, sandbox->offset);
 	omap_set(&n->sandboxes, omap_id_key(id), sandbox);
 	if (offset != 0)
-		omap_set(&n->used_offsets, omap_id_key(offset), n);
+		omap_set(&n->used_egress_offsets, omap_id_key(offset), n);
 }
 
 char *namespace_folder(const struct net *n)

@@ -49,7 +49,7 @@ void gate_update(struct net *n)
 	n->host.vni = ingress->view->network->vni;
 	n->host.vxlan_port = (uint16_t)ingress->view->vxlan_port;
 	n->host.encrypted_vxlan_port = (uint16_t)(n->host.vxlan_port + 1);
-	n->verify_host = true;
+	n->needs_host_check = true;
 	ingress->dirty = true;
 	net_schedule_batch(n);
 }
@@ -161,9 +161,9 @@ void batch_add_gate(struct net *n, struct sync_batch *batch)
 		n->gate_saved_layout_generation = gate_layout_generation(n->gate);
 	}
 	batch->gate.nft_generation = n->gate_nft_generation;
-	batch->gate.version = ingress != NULL ? ingress->view->version : 0;
-	batch->gate.generation = gate_generation(n->gate);
-	if (batch->gate.generation == n->gate_applied_generation)
+	batch->gate.ingress_version = ingress != NULL ? ingress->view->version : 0;
+	batch->gate.rules_generation = gate_generation(n->gate);
+	if (batch->gate.rules_generation == n->gate_applied_generation)
 		return;
 	gate_append_commands(n->gate, n->gate_applied_generation, &commands);
 	if (!n->gate_reuse_attempted) { /* try to reuse the rules of the agent's previous run */
@@ -181,11 +181,12 @@ void gate_record_result(struct net *n, const struct sync_batch *batch)
 				     : batch->err.code != 0    ? &batch->err
 							       : NULL;
 
-	if (batch->gate.version == 0)
+	if (batch->gate.ingress_version == 0)
 		return;
 	n->gate_reuse_attempted = n->gate_reuse_attempted || batch->gate.takeover_commands != NULL;
 	if (batch->gate.commands != NULL) {
-		n->gate_applied_generation = batch->gate.err.code == 0 ? batch->gate.generation : 0;
+		n->gate_applied_generation =
+			batch->gate.err.code == 0 ? batch->gate.rules_generation : 0;
 		n->gate_nft_generation = batch->gate.err.code == 0 ? batch->gate.nft_generation : 0;
 		gate_trim_history(n->gate, n->gate_applied_generation);
 	}
@@ -196,8 +197,8 @@ void gate_record_result(struct net *n, const struct sync_batch *batch)
 	}
 	if (batch->gate.err.code != 0)
 		n->rules_need_retry = true; /* retried on the next tick */
-	if (n->closing || (err == NULL && n->gate_reported_version == batch->gate.version))
+	if (n->closing || (err == NULL && n->gate_reported_version == batch->gate.ingress_version))
 		return;
-	n->gate_reported_version = err == NULL ? batch->gate.version : 0;
-	n->on_applied(n->arg, PB__NETWORK_ID__NETWORK_INGRESS, batch->gate.version, err);
+	n->gate_reported_version = err == NULL ? batch->gate.ingress_version : 0;
+	n->on_applied(n->arg, PB__NETWORK_ID__NETWORK_INGRESS, batch->gate.ingress_version, err);
 }

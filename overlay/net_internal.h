@@ -114,7 +114,7 @@ struct net {
 	void (*on_mtu_change)(void *arg);
 	void *arg;
 	struct omap networks, sandboxes; /* keyed by network ID and by task ID */
-	struct omap used_offsets;        /* the set of sandbox offsets in use */
+	struct omap used_egress_offsets; /* the offsets that sandboxes occupy */
 	/*
 	 * A namespace is removed in three stages. It first waits in `queued_removals`. It moves to
 	 * `current_removals` while a batch deletes the rules that refer to it. Finally it is added
@@ -135,7 +135,7 @@ struct net {
 	uint64_t batch_started_ms; /* monotonic time at which the last batch began */
 	/* until this monotonic time, new sandboxes take priority over updates to existing ones */
 	uint64_t next_full_update_ms;
-	bool verify_host;       /* the next batch must check the gate and the host's rules, too */
+	bool needs_host_check;  /* the next batch must also check the gate and host rules */
 	bool dirty;             /* a new batch is needed */
 	bool leftovers_removed; /* net_remove_leftovers has been called */
 	bool batch_running, cleanup_running, closing, teardown_requested;

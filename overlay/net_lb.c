@@ -1,10 +1,13 @@
 /*
  * Maintains the load-balancing rules for the virtual addresses of services. Each sandbox (a
  * container's network namespace) holds a copy of the rules for each network that it is attached to.
- * Each version of those rules is called a generation. After a failure, the sandbox's generations
- * are reset to 0, so that the next attempt starts from scratch. A version of a network counts as
- * applied only when all its sandboxes on this host have been updated. The updates are added to a
- * batch for the thread that configures the kernel.
+ *
+ * A network's rules have a version number, called the generation. Each sandbox records which
+ * generations it has. After a failed update, these are reset to 0, so that the next attempt starts
+ * from scratch.
+ *
+ * Updates are collected in a batch, which another thread applies to the kernel. A change to a
+ * network counts as applied only when all of the network's sandboxes on this host are up to date.
  */
 #include "base/log.h"
 #include "base/mem.h"
@@ -71,8 +74,8 @@ void net_lb_record_results(struct net *n, struct sync_batch *batch)
 		struct sandbox *sandbox = sandbox_get(n, result->task_id);
 
 		/*
-		 * Skip a sandbox that was removed, and perhaps requested again, while the batch
-		 * ran.
+		 * Skip a sandbox that was removed while the batch ran. If it has been requested
+		 * again since then, it is in SANDBOX_WAITING.
 		 */
 		if (sandbox == NULL || sandbox->state == SANDBOX_WAITING)
 			continue;

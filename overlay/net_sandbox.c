@@ -44,7 +44,7 @@ void sandbox_discard(struct net *n, struct sandbox *sandbox)
 {
 	omap_remove(&n->sandboxes, omap_id_key(sandbox->task_id));
 	if (sandbox->state == SANDBOX_WAITING && sandbox->offset != 0)
-		omap_remove(&n->used_offsets, omap_id_key(sandbox->offset));
+		omap_remove(&n->used_egress_offsets, omap_id_key(sandbox->offset));
 	if (sandbox->state != SANDBOX_WAITING)
 		net_queue_namespace_removal(n, take_ptr(&sandbox->path), sandbox->task_id,
 					    sandbox->offset,
@@ -100,9 +100,9 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 										    : offset + 1;
 		else
 			offset = i - main_bridge_max + 1;
-		if (offset > max_offset || omap_has(&n->used_offsets, omap_id_key(offset)))
+		if (offset > max_offset || omap_has(&n->used_egress_offsets, omap_id_key(offset)))
 			continue;
-		omap_set(&n->used_offsets, omap_id_key(offset), n);
+		omap_set(&n->used_egress_offsets, omap_id_key(offset), n);
 		n->last_offset = *ret = offset;
 		return 0;
 	}

@@ -553,7 +553,8 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 			tear_down_host_networking(ctx, batch, &batch->err);
 		return;
 	}
-	if ((batch->verify_host || ctx->gate.fd < 0) && apply_gate(ctx, batch, &batch->err) < 0)
+	if ((batch->needs_host_check || ctx->gate.fd < 0) &&
+	    set_up_gate(ctx, batch, &batch->err) < 0)
 		sw_wrap(&batch->err, "set up egress");
 	if (batch->wireguard.should_configure &&
 	    apply_wireguard(ctx, &batch->host, &batch->wireguard, &batch->wireguard.err) < 0)
@@ -581,11 +582,12 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 			sw_wrap(&update->err, "update the load balancer of task %s",
 				sw_id_format(update->task_id).text);
 	}
-	if (batch->gate.commands != NULL && apply_gate_ports(ctx, batch, &batch->gate.err) < 0)
+	if (batch->gate.commands != NULL &&
+	    update_gate_port_rules(ctx, batch, &batch->gate.err) < 0)
 		sw_wrap(&batch->gate.err, "update the gate's rules for published ports");
 	if (apply_nat(ctx, batch, &batch->err) < 0)
 		sw_wrap(&batch->err, "update the host's NAT rules");
-	else if (batch->verify_host) /* a failure is reported through net_firewall_error() */
+	else if (batch->needs_host_check) /* a failure is reported through net_firewall_error() */
 		(void)!apply_firewall(ctx, batch, /* remove_all */ false, &batch->firewall_err);
 	close_namespaces(ctx);
 }

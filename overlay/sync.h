@@ -2,8 +2,8 @@
  * An applier is a thread that changes the kernel's state, one batch at a time.
  *
  * A batch of changes (struct sync_batch) is plain data, which the applier owns while
- * executing it and then hands back with its results filled in. Only appliers ever leave the host's
- * namespace.
+ * executing it and then hands back with its results filled in. The appliers are the only threads
+ * that switch to other network namespaces.
  *
  * A sandbox is a container's network namespace. The gate is the namespace that routes published
  * ports and outbound traffic (egress). An `nft_generation` is the kernel's count of the nftables
@@ -25,7 +25,7 @@
 /** A network whose namespace is to be created or updated. */
 struct sync_network {
 	struct desired_network_state desired;
-	uint64_t version; /* of the managers' description of the network */
+	uint64_t version; /* version of the network description that the managers sent */
 	bool is_encrypted;
 	struct sw_error err; /* the result; its code is 0 on success */
 };
@@ -37,7 +37,7 @@ struct sync_sandbox {
 	bool is_new;             /* the sandbox is new, so check that its host ports are free */
 	bool needs_resolver;     /* open a socket for its DNS resolver */
 	int resolver_fd;         /* result: the resolver's socket, or -1 */
-	uint32_t nft_generation; /* as of our last update; 0 = unknown */
+	uint32_t nft_generation; /* its value after our last update; 0 = unknown */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -45,7 +45,8 @@ struct sync_sandbox {
 struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	uint64_t task_id;
 	char *path, *commands; /* the sandbox's mount point, and nftables commands; owned */
-	struct flow_filter *flow_filters; /* owned: connections to end after the update */
+	/* these select the connections to terminate after the update; owned */
+	struct flow_filter *flow_filters;
 	size_t n_flow_filters, cap_flow_filters;
 	/* for each of the sandbox's networks, the version number of its new rules (lb.h); owned */
 	uint64_t *lb_generations;
@@ -53,7 +54,7 @@ struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	struct sw_error err;
 };
 
-struct sync_wireguard { /* the WireGuard interface, if a network needs it */
+struct sync_wireguard { /* settings for the WireGuard interface, if any network needs one */
 	bool should_configure;
 	uint32_t node_number, mtu;
 	char *config; /* the configuration, including the private key; owned */
@@ -62,13 +63,17 @@ struct sync_wireguard { /* the WireGuard interface, if a network needs it */
 
 struct sync_gate {      /* an update of the gate's rules for published ports */
 	char *commands; /* nftables commands, or NULL if there are none; owned */
-	/* reuses the rules of the agent's previous run; if that fails, `commands` is run */
+	/*
+	 * Commands that take over the rules left by the agent's previous run. If they fail, the
+	 * applier falls back to `commands`.
+	 */
 	char *takeover_commands; /* owned; may be NULL */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, cap_flow_filters;
-	/* version numbers of the new rules (gate.h) and of the ingress network, respectively */
-	uint64_t generation, version;
-	uint32_t nft_generation;       /* as of our last update; the applier refreshes it */
+	/* version numbers of the new rules (gate.h) and of the ingress network */
+	uint64_t rules_generation, ingress_version;
+	/* its value after our last update; the applier replaces it with the new value */
+	uint32_t nft_generation;
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -107,17 +112,18 @@ struct sync_batch {
 	struct sync_removal *removals;   /* what a cleanup or teardown batch removes */
 	struct sync_close_list to_close; /* filled by normal batches, closed by cleanup batches */
 	struct sync_lb_update *lb_updates;
-	struct nat_host_port *ports; /* ports of all sandboxes, even those not in this batch */
+	/* the host-mode published ports of all sandboxes, including sandboxes outside this batch */
+	struct nat_host_port *ports;
 	size_t n_networks, cap_networks, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
 		n_removals, cap_removals, n_ports, cap_ports;
 	bool update_all_sandboxes; /* update the rules of every sandbox, not only the new ones */
-	bool verify_host;          /* check the gate and the host's rules */
+	bool needs_host_check;     /* check the gate and the host's rules */
 	bool is_cleanup;           /* the batch only removes namespaces and closes sockets */
 	bool is_teardown;          /* the batch also removes the gate and the host's rules */
 	struct sw_error err;       /* result of the changes on the host */
 	/*
 	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and any
-	 * error from opening its firewall to our traffic.
+	 * error that occurred while allowing our traffic through its firewall.
 	 */
 	bool has_legacy_iptables;
 	struct sw_error firewall_err;
@@ -133,7 +139,7 @@ char *sync_network_path(const char *run_dir, uint64_t network_id);
 char *sync_gate_path(const char *run_dir);
 
 struct applier;
-enum { APPLIER_CREATE, APPLIER_REMOVE, APPLIER_COUNT };
+enum { MAIN_APPLIER, CLEANUP_APPLIER, APPLIER_COUNT };
 
 /**
  * Starts both appliers. `on_done[i]` is called on the loop with each batch that applier i has

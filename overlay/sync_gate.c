@@ -1,7 +1,8 @@
 /*
- * Sets up the devices, settings and rules of the gate, the namespace that routes containers' egress
- * and published ports. Its interfaces are gw0 (a bridge for the containers), up0 (to the host) and
- * vx (to other nodes' gates). This code runs on the applier, the thread that configures the kernel.
+ * Sets up the gate's devices, settings and rules. The gate is the namespace that routes containers'
+ * outbound traffic and the traffic to published ports. Its interfaces are gw0 (a bridge for the
+ * containers), up0 (to the host) and vx (to other nodes' gates). This code runs on the applier, the
+ * thread that configures the kernel.
  */
 #include "base/cidr.h"
 #include "base/fs.h"
@@ -66,7 +67,7 @@ static int apply_gate_settings(struct sync_context *ctx, struct sw_error *err)
 	return 0;
 }
 
-/** Writes a setting of an interface in the thread's namespace. */
+/** Sets a per-interface sysctl in the calling thread's network namespace. */
 static void set_interface_sysctl(const char *family, const char *interface, const char *name,
 				 const char *value)
 {
@@ -119,8 +120,8 @@ static void write_host_settings(const struct host_net_config *h)
 	enable_ipv6_forwarding();
 }
 
-static int apply_gate_devices(struct sync_context *ctx, const struct host_net_config *h,
-			      struct sw_error *err)
+static int set_up_gate_devices(struct sync_context *ctx, const struct host_net_config *h,
+			       struct sw_error *err)
 {
 	struct plan p = {0};
 	int rc;
@@ -152,8 +153,8 @@ static int check_subnet_conflict(const struct host_net_config *h,
  * Sets up the link between the host and the gate. A new link is set up in two rounds, because the
  * host's end has no interface index until it has been created.
  */
-static int apply_host_link(struct sync_context *ctx, const struct host_net_config *h,
-			   struct sw_error *err)
+static int set_up_host_link(struct sync_context *ctx, const struct host_net_config *h,
+			    struct sw_error *err)
 {
 	int rc = 0;
 
@@ -178,7 +179,7 @@ static int apply_host_link(struct sync_context *ctx, const struct host_net_confi
 	return rc == 0 ? check_subnet_conflict(h, &ctx->host.state, err) : rc;
 }
 
-int apply_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
+int set_up_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
 {
 	sw_autofree char *path = sync_gate_path(batch->run_dir);
 	int rc = 0;
@@ -191,9 +192,9 @@ int apply_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_err
 	if (rc == 0)
 		rc = netns_read_state(&ctx->host, err);
 	if (rc == 0)
-		rc = apply_gate_devices(ctx, &batch->host, err);
+		rc = set_up_gate_devices(ctx, &batch->host, err);
 	if (rc == 0)
-		rc = apply_host_link(ctx, &batch->host, err);
+		rc = set_up_host_link(ctx, &batch->host, err);
 	if (rc < 0) {
 		netns_fini(&ctx->gate); /* the next batch reopens or recreates it */
 		return rc;
@@ -203,7 +204,7 @@ int apply_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_err
 	return apply_gate_settings(ctx, err);
 }
 
-int apply_gate_ports(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
+int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
 {
 	struct sync_gate *update = &batch->gate;
 	int rc;

@@ -20,11 +20,11 @@ struct sync_context;
 
 /* sync_gate.c, sync_nat.c, sync_firewall.c and sync_wireguard.c */
 /** Creates or repairs the gate, including its interfaces and its link to the host. */
-int apply_gate(struct sync_context *ctx, struct sync_batch *batch,
-	       struct sw_error *err) SW_MUST_CHECK;
+int set_up_gate(struct sync_context *ctx, struct sync_batch *batch,
+		struct sw_error *err) SW_MUST_CHECK;
 /** Loads the rules for published ports. Call it after the sandboxes have been created. */
-int apply_gate_ports(struct sync_context *ctx, struct sync_batch *batch,
-		     struct sw_error *err) SW_MUST_CHECK;
+int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch,
+			   struct sw_error *err) SW_MUST_CHECK;
 /** Loads the host's nftables tables if they are out of date or another program has changed them. */
 int apply_nat(struct sync_context *ctx, struct sync_batch *batch,
 	      struct sw_error *err) SW_MUST_CHECK;

@@ -94,7 +94,7 @@ static int load_nat(struct sync_context *ctx, const struct sync_batch *batch,
 	int rc;
 
 	if (!reload_all && sw_streq(ctx->nat_port_commands, sw_buf_str(port_commands)) &&
-	    (!batch->verify_host || tables_unchanged(ctx, batch)))
+	    (!batch->needs_host_check || tables_unchanged(ctx, batch)))
 		return 0;
 	reload_all = reload_all || !tables_unchanged(ctx, batch);
 	if (reload_all && !batch->host.has_ipv6)
@@ -128,8 +128,8 @@ int apply_nat(struct sync_context *ctx, struct sync_batch *batch, struct sw_erro
 			batch->ports[n_kept++] = batch->ports[i];
 	batch->n_ports = n_kept;
 	nat_append_base_tables(batch->name_prefix, &batch->host, &base_commands);
-	nat_append_ports(batch->name_prefix, &batch->host, batch->ports, batch->n_ports,
-			 batch->ingress_ports, batch->n_ingress_ports, &port_commands);
+	nat_append_port_rules(batch->name_prefix, &batch->host, batch->ports, batch->n_ports,
+			      batch->ingress_ports, batch->n_ingress_ports, &port_commands);
 	/* Foreign subnets are those that other programs use for their containers on this host. */
 	nat_append_foreign_subnets(batch->name_prefix, &ctx->host.state, &port_commands);
 	if (rc == 0)

@@ -1,4 +1,5 @@
-# The .proto files are compiled into the build folder. Include the results as, for example, "proto/types.pb-c.h".
+# The .proto files are compiled into the build folder. Include a generated header with a path such as
+# "proto/types.pb-c.h".
 set(protos types overview store control dispatch ca raft local peer health task_access probe)
 set(generated_sources)
 pkg_get_variable(PROTOBUFC_INCLUDE libprotobuf-c includedir)

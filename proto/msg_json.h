@@ -1,10 +1,10 @@
 /**
- * Converts any message to JSON and back, without loss, using its descriptor.
+ * Converts any protobuf message to JSON and back, without loss, using its descriptor.
  *
  * Fields and enum values keep their schema names. IDs (fixed64 fields) are written as strings, in
  * the form shown to users; a zero ID becomes "". Bytes are encoded in base64. Integers too large
- * for JavaScript to represent exactly are written as decimal strings. Fields with their default
- * value are written too, but absent messages and unset members of a oneof are left out.
+ * for JavaScript to represent exactly are written as decimal strings. Default values are written
+ * too, but absent submessages and unset members of a oneof are left out.
  */
 #pragma once
 

@@ -1,8 +1,8 @@
 /*
- * Local.ContainerAttach: connects the caller to the main process of a standalone container (one
- * created by `docker run`) until that process exits. If the container is not running, the call
- * waits for the container to start, so that no output is missed. The call uses the same messages as
- * an exec call.
+ * Serves the RPC method Local.ContainerAttach, which connects the caller to the main process of a
+ * standalone container (one created by `docker run`). The call lasts until that process exits. If
+ * the container is not running, the call waits for it to start, so that no output is missed. The
+ * call uses the same messages as an exec call.
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"
@@ -54,6 +54,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	const struct rt_container *container =
 		tasks_get_created_or_running_container(a->call.env->tasks, a->watch.task_id, err);
 	const Pb__TaskSpec *spec = c->revision->task;
+	/* With Docker's StdinOnce option, stdin is closed when this caller's input ends. */
 	bool stdin_once =
 		a->caller_sends_input && spec->standalone->stdin_once && !spec->container->tty;
 	struct stdio_pipes pipes;

@@ -1,6 +1,6 @@
 /*
- * Local.Containers lists this node's containers. Local.ContainerAct acts on one container, and
- * waits for the result.
+ * Serves two RPC methods. Local.Containers lists this node's containers. Local.ContainerAct
+ * performs an action on one container, such as stopping it, and waits for the result.
  */
 #include "agent/call/call.h"
 #include "agent/call/event_history.h"
@@ -74,7 +74,7 @@ void container_list_on_call(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
 	sw_automsg Pb__ContainersReply *reply = msg_new(&pb__containers_reply__descriptor);
-	/* The reply also lists every network except the ingress network, whose ID is the lowest. */
+	/* The reply also lists the networks. The ingress network has the lowest ID; skip it. */
 	uint64_t network_id = PB__NETWORK_ID__NETWORK_INGRESS;
 	struct sw_error err;
 
@@ -150,7 +150,7 @@ static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *r
 		return err->code;
 	if (request->size == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no terminal size");
-	return rt_attach_resize(c, request->size->rows, request->size->columns, err) != 0
+	return rt_attach_resize_terminal(c, request->size->rows, request->size->columns, err) != 0
 		       ? err->code
 		       : ACTION_COMPLETE;
 }

@@ -6,7 +6,7 @@
  *
  * At most one chunk of data is buffered: if the stream is full, we stop reading the command's
  * output, and if the command stops reading its input, we pause the stream. When the caller
- * disconnects, the command gets SIGHUP and then SIGKILL, unless it is detached.
+ * disconnects, the command gets SIGHUP and then SIGKILL. A detached command keeps running instead.
  */
 #include "agent/call/stdio.h"
 
@@ -62,7 +62,7 @@ static void exec_finish(struct exec *e, const struct sw_error *err)
 
 /* ---- the command's output ---- */
 
-static void maybe_send_exit(struct exec *e)
+static void maybe_send_exit_reply(struct exec *e)
 {
 	if (e->call.stream == NULL || !e->ended || !stdio_output_has_ended(&e->io))
 		return;
@@ -116,12 +116,12 @@ static void exec_on_drain_timeout(struct sw_timer *t)
 		}
 		relay_close(&file->relay);
 	}
-	maybe_send_exit(e);
+	maybe_send_exit_reply(e);
 }
 
 static void io_on_eof(struct stdio *io)
 {
-	maybe_send_exit(container_of(io, struct exec, io));
+	maybe_send_exit_reply(container_of(io, struct exec, io));
 }
 
 /* ---- the command ---- */
@@ -138,13 +138,13 @@ static void set_terminal_size(const struct exec *e)
 		(void)ioctl(terminal->relay.fd, TIOCSWINSZ, &size);
 }
 
-static void process_on_terminal(int fd, void *ctx)
+static void command_on_terminal_ready(int fd, void *ctx)
 {
 	struct exec *e = ctx;
 
 	stdio_open(&e->io, STDIO_OUT, fd);
 	set_terminal_size(e);
-	if (e->call.stream != NULL) /* the stream was paused until the terminal existed */
+	if (e->call.stream != NULL) /* handle_start paused it to wait for the terminal */
 		rpc_stream_pause(e->call.stream, false);
 }
 
@@ -159,7 +159,7 @@ static bool task_has_stopped(const struct exec *e)
 	return c == NULL || rt_container_open_root(c, &root_fd, &ignored) != 0;
 }
 
-static void process_on_end(const struct rt_process_result *result, void *ctx)
+static void command_on_end(const struct rt_process_result *result, void *ctx)
 {
 	struct exec *e = ctx;
 
@@ -177,13 +177,13 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 			 sw_id_format(e->task_id).text, e->call.env->hostname);
 	e->exit_reply.reason = e->reason;
 	sw_timer_set(&e->drain_timer, DRAIN_TIMEOUT_MS);
-	maybe_send_exit(e);
+	maybe_send_exit_reply(e);
 	exec_maybe_close(e);
 }
 
 static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
-	static const struct rt_process_ops ops = {process_on_terminal, process_on_end};
+	static const struct rt_process_ops ops = {command_on_terminal_ready, command_on_end};
 	struct rt_container *c = tasks_get_running_container(e->call.env->tasks, e->task_id, err);
 	sw_autofree char **argv = sw_new_n(char *, start->n_command + 1);
 	sw_autofree char **env = sw_new_n(char *, start->n_env + 1);
@@ -255,7 +255,7 @@ static void handle_start(struct exec *e, const Pb__ExecStart *start)
 		exec_finish(e, &err);
 }
 
-/* A terminal has a single descriptor for input and output, which is stored under STDIO_OUT. */
+/* A terminal uses one descriptor for both input and output. We store it under STDIO_OUT. */
 static void write_input(struct exec *e, const void *p, size_t n)
 {
 	stdio_write(&e->io, e->tty ? STDIO_OUT : STDIO_IN, p, n);
@@ -306,7 +306,7 @@ static void exec_on_writable(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	stdio_resume(&e->io);
-	maybe_send_exit(e);
+	maybe_send_exit_reply(e);
 }
 
 static void exec_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

@@ -1,3 +1,7 @@
+/*
+ * Restarts this node's manager process (managerd) once it has been marked as outdated. The managers
+ * take turns, so the restarter first asks the leader for permission.
+ */
 #include "agent/cluster/restarter.h"
 
 #include "base/clock.h"
@@ -11,10 +15,10 @@
 enum { RETRY_INTERVAL_MS = 1000, CALL_TIMEOUT_MS = 10000, MAX_WAIT_FOR_LEADER_MS = 60000 };
 
 /* Asks the leader whether it is this manager's turn to restart. */
-static const struct rpc_method turn_method = {.path = "/swarm.v1.Dispatch/Turn",
-					      .request_type = &pb__turn_request__descriptor,
-					      .reply_type = &pb__turn_reply__descriptor,
-					      .kind = RPC_UNARY};
+static const struct rpc_method restart_turn_method = {.path = "/swarm.v1.Dispatch/Turn",
+						      .request_type = &pb__turn_request__descriptor,
+						      .reply_type = &pb__turn_reply__descriptor,
+						      .kind = RPC_UNARY};
 
 struct restarter {
 	const struct session *session;
@@ -70,8 +74,8 @@ static void restarter_on_timer(struct sw_timer *timer)
 	if (c == NULL)
 		handle_no_leader(r, "no manager answers");
 	else
-		rpc_call_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, restarter_on_reply,
-			       r);
+		rpc_call_unary(c, &restart_turn_method, &request.base, CALL_TIMEOUT_MS,
+			       restarter_on_reply, r);
 }
 
 void restarter_schedule_if_outdated(struct restarter *r)

@@ -359,7 +359,7 @@ static bool send_hello(struct session *s)
 	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
 	bool ok;
 
-	hello.description = s->env.describe_host(s->env.arg);
+	hello.description = s->env.describe_node(s->env.arg);
 	hello.last_version = s->seen_version;
 	m.hello = &hello;
 	m.heartbeat = true;

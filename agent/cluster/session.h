@@ -5,7 +5,7 @@
  * first answer until the stream ends, and "detached" otherwise.
  *
  * A single instance lasts for the life of the program. Callbacks are called from the event loop,
- * except that session_start may also call `describe_host` directly.
+ * except that session_start may also call `describe_node` directly.
  */
 #pragma once
 
@@ -29,7 +29,7 @@ struct session_env {
 	/** Checks that a manager can be trusted, before assignments are accepted from it. */
 	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Returns a current description of this host, which the session frees. */
-	Pb__NodeDescription *(*describe_host)(void *arg);
+	Pb__NodeDescription *(*describe_node)(void *arg);
 	/**
 	 * Called when a manager first answers on a new stream. The callback must send the status of
 	 * every task again.

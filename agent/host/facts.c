@@ -102,11 +102,11 @@ static char *socket_owner(uint64_t inode)
 }
 
 /**
- * Records which program, if any, uses the port. `name_if_kernel` is the name to report if the
+ * Records which program, if any, uses the port. `kernel_owner_name` is the name to report if the
  * socket belongs to the kernel itself; pass NULL to ignore such sockets.
  */
 static void read_port_owner(struct host_port_status *p, unsigned number, bool is_udp,
-			    const char *name_if_kernel)
+			    const char *kernel_owner_name)
 {
 	uint64_t inode =
 		find_socket_inode(is_udp ? "/proc/net/udp" : "/proc/net/tcp", number, !is_udp);
@@ -118,8 +118,8 @@ static void read_port_owner(struct host_port_status *p, unsigned number, bool is
 	if (inode == 0 || is_own_socket(inode))
 		return;
 	p->used_by = socket_owner(inode);
-	if (p->used_by == NULL && name_if_kernel != NULL)
-		p->used_by = sw_strdup(name_if_kernel);
+	if (p->used_by == NULL && kernel_owner_name != NULL)
+		p->used_by = sw_strdup(kernel_owner_name);
 }
 
 static void read_port_owners(const struct host_query *query, struct host_facts *facts)
@@ -135,7 +135,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 			"the kernel");
 	read_port_owner(&facts->ports[HOST_PORT_MANAGER_FALLBACK], FALLBACK_MANAGER_PORT, false,
 			"the kernel");
-	read_port_owner(&facts->ports[HOST_PORT_PEER], query->peer_port, false, "the kernel");
+	read_port_owner(&facts->ports[HOST_PORT_AGENT], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
 	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, true, NULL);
 	read_port_owner(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, true,
@@ -300,13 +300,13 @@ static void read_all_facts(void *arg)
 	char **missing_features;
 
 	/*
-	 * libnftables can't wait on a file descriptor above 1023, and the agent may have thousands
+	 * libnftables can't handle a file descriptor above 1023, and the agent may have thousands
 	 * of open descriptors. This thread therefore switches to a private copy of the descriptor
 	 * table, and closes everything in it above stderr.
 	 */
 	if (unshare(CLONE_FILES) == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);
-	if (!facts->is_member) {
+	if (!facts->is_in_cluster) {
 		read_port_owners(query, facts);
 		read_address(query, facts);
 	}

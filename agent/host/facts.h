@@ -12,7 +12,7 @@ struct host_query {
 
 /**
  * Fills in `ret`, except for its `managers` and `firewall_error` fields. The caller must first set
- * `ret->is_member`, which says whether this host is already in a cluster. Kernel features are
+ * `ret->is_in_cluster`, which says whether this host is already in a cluster. Kernel features are
  * probed in throwaway namespaces. This function blocks for about 100 ms, so don't call it on the
  * event loop's thread.
  */

@@ -117,9 +117,9 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 	else if (program != NULL)
 		WARN("%u/tcp is in use by %s; this host's manager will listen on %u instead",
 		     ports[HOST_PORT_MANAGER].number, program, fallback->number);
-	if ((program = ports[HOST_PORT_PEER].used_by) != NULL)
+	if ((program = ports[HOST_PORT_AGENT].used_by) != NULL)
 		REFUSE("%u/tcp is in use by %s; set peer-port in agent.conf to another port",
-		       ports[HOST_PORT_PEER].number, program);
+		       ports[HOST_PORT_AGENT].number, program);
 	if ((program = ports[HOST_PORT_VXLAN].used_by) != NULL)
 		REFUSE("%u/udp is in use by %s; choose another port for the whole cluster with "
 		       "init --data-path-port",

@@ -9,7 +9,7 @@
 enum host_port_kind {
 	HOST_PORT_MANAGER,
 	HOST_PORT_MANAGER_FALLBACK, /* used if the default manager port is taken */
-	HOST_PORT_PEER,             /* the agent's port for calls from other nodes */
+	HOST_PORT_AGENT,            /* the agent's port for calls from other nodes */
 	HOST_PORT_VXLAN,
 	HOST_PORT_WIREGUARD,
 	HOST_PORT_COUNT
@@ -31,7 +31,7 @@ struct host_manager_probe {       /* a manager of the cluster being joined */
  * there is nothing to report.
  */
 struct host_facts {
-	bool is_member;             /* already in a cluster: skip the port and address checks */
+	bool is_in_cluster;         /* already in a cluster: skip the port and address checks */
 	char **missing_features;    /* required features that the kernel lacks */
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */

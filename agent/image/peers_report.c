@@ -12,8 +12,8 @@
 enum {
 	POLL_INTERVAL_MS = 200,
 	/*
-	 * The polling interval while there is nothing to report. It can be long, because image
-	 * commands and pulls trigger their own reports.
+	 * The polling interval while there is nothing to report. It can be long, because each
+	 * image command or pull triggers its own report.
 	 */
 	IDLE_POLL_INTERVAL_MS = 2000,
 	REPORT_RETRY_MS = 3000,
@@ -125,7 +125,7 @@ static void notify_waiters(struct peers *p, bool notify_all)
 	}
 }
 
-static void peers_report_on_timer(struct sw_timer *t);
+static void report_timer_on_expiry(struct sw_timer *t);
 
 static bool managers_are_up_to_date(const struct peers *p)
 {
@@ -150,11 +150,11 @@ void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 	*w = (struct waiter){
 		.change_count = img_store_change_count(p->env.store), .cb = cb, .arg = arg};
 	sw_list_append(&p->waiters, &w->link);
-	peers_report_on_timer(&p->report_timer);
+	report_timer_on_expiry(&p->report_timer);
 }
 
-static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw_error *status,
-				  void *arg)
+static void report_call_on_reply(const ProtobufCMessage *reply, const struct sw_error *status,
+				 void *arg)
 {
 	struct peers *p = arg;
 
@@ -186,7 +186,7 @@ static void list_images_in_thread(struct sw_job *j)
 		p->n_images = 0;
 }
 
-static void peers_report_on_listed(struct sw_job *j)
+static void image_listing_on_done(struct sw_job *j)
 {
 	struct peers *p = container_of(j, struct peers, image_listing_job);
 	struct rpc_channel *manager_channel = session_channel(p->env.session);
@@ -200,7 +200,7 @@ static void peers_report_on_listed(struct sw_job *j)
 	if (!r->full && r->n_images == CHANGES_PER_REPORT_MAX) {
 		p->full_report_sent = false;
 		msg_free(&r->base);
-		peers_report_on_listed(j);
+		image_listing_on_done(j);
 		return;
 	}
 	if (r->full && p->n_images > CHANGES_PER_REPORT_MAX)
@@ -208,20 +208,20 @@ static void peers_report_on_listed(struct sw_job *j)
 			SW_INT("images", p->n_images), SW_INT("limit", CHANGES_PER_REPORT_MAX));
 	if (p->listing_error.code != 0) {
 		sw_warn("failed to list images", SW_ERR(&p->listing_error));
-		peers_report_on_reply(NULL, &p->listing_error, p);
+		report_call_on_reply(NULL, &p->listing_error, p);
 	} else if (manager_channel == NULL) {
 		sw_fail(&status, SW_EUNAVAIL, "not connected to a manager");
-		peers_report_on_reply(NULL, &status, p);
+		report_call_on_reply(NULL, &status, p);
 	} else if (r->n_images == 0 && !r->full) {
-		peers_report_on_reply(NULL, &status, p);
+		report_call_on_reply(NULL, &status, p);
 	} else {
 		rpc_call_unary(manager_channel, &report_method, &r->base, PEERS_CALL_TIMEOUT_MS,
-			       peers_report_on_reply, p);
+			       report_call_on_reply, p);
 	}
 	msg_free(&r->base);
 }
 
-static void peers_report_on_timer(struct sw_timer *t)
+static void report_timer_on_expiry(struct sw_timer *t)
 {
 	struct peers *p = container_of(t, struct peers, report_timer);
 
@@ -236,12 +236,12 @@ static void peers_report_on_timer(struct sw_timer *t)
 	}
 	p->reporting = true;
 	sw_job_start(&p->image_listing_job, p->env.loop, NULL, list_images_in_thread,
-		     peers_report_on_listed);
+		     image_listing_on_done);
 }
 
 void peers_report_init(struct peers *p)
 {
 	sw_list_init(&p->waiters);
-	sw_timer_init(&p->report_timer, p->env.loop, NULL, peers_report_on_timer);
+	sw_timer_init(&p->report_timer, p->env.loop, NULL, report_timer_on_expiry);
 	sw_timer_set(&p->report_timer, POLL_INTERVAL_MS);
 }

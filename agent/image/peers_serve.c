@@ -8,7 +8,7 @@
 #include "proto/msg.h"
 
 enum {
-	UPLOADS_MAX = 16, /* the most layers that may be sent at once */
+	UPLOADS_MAX = 16, /* the maximum number of layers being sent at once */
 	AUTHORIZE_TIMEOUT_MS = 5000
 };
 
@@ -147,7 +147,7 @@ static void upload_free(void *arg)
 	free(u);
 }
 
-/* Sends a layer. The pump reads it on a separate thread and forwards the data to the stream. */
+/* Sends a layer. A separate thread reads it, and a pump (pump.h) passes the data to the stream. */
 void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {

@@ -81,7 +81,7 @@ char *task_resolv_conf(const struct task *t)
 }
 
 /* Returns the values that replace template placeholders such as {{.Task.Slot}}. */
-struct template_inputs task_template_values(const struct task *t)
+struct template_inputs task_template_inputs(const struct task *t)
 {
 	const Pb__Task *task = t->assignment->task;
 
@@ -129,7 +129,7 @@ static bool is_first_resource_with_kind(const Pb__Task *task, size_t i)
 /*
  * Returns one environment variable per kind of resource, such as DOCKER_RESOURCE_GPU=UUID1,UUID2.
  */
-char **task_resource_env(const struct task *t)
+char **task_resource_env_vars(const struct task *t)
 {
 	const Pb__Task *task = t->assignment->task;
 	char **variables = NULL;

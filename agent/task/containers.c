@@ -12,7 +12,7 @@
 
 static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
-	struct task *t = tasks_first_after_id(tasks, task_id - 1);
+	struct task *t = tasks_next_task(tasks, task_id - 1);
 
 	if (t != NULL && t->id == task_id)
 		return t;
@@ -60,7 +60,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret)
 {
-	struct task *t = tasks_first_after_id(tasks, after_id);
+	struct task *t = tasks_next_task(tasks, after_id);
 
 	if (t != NULL)
 		describe_container(t, ret);

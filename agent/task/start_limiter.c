@@ -1,8 +1,8 @@
 #include "agent/task/start_limiter.h"
 
 /*
- * A task needs a permit to create its container. There are several permits per CPU, so that
- * while one task waits to join its networks, another can use the CPU.
+ * A task needs a permit to create its container. There are several permits per CPU, so that one
+ * task can use the CPU while another waits to join its networks.
  */
 enum { PERMITS_PER_CPU = 4, PERMITS_MIN = 8 };
 

@@ -113,7 +113,7 @@ bool task_check_for_stall(struct task *t)
 {
 	const char *activity = start_permit_is_queued(&t->permit)
 				       ? "waiting for other containers to start"
-			       : t->container != NULL ? rt_activity(t->container)
+			       : t->container != NULL ? rt_describe_current_op(t->container)
 						      : NULL;
 	sw_autofree char *reason = NULL;
 
@@ -386,7 +386,7 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
  */
 static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_error *err)
 {
-	const struct template_inputs template_values = task_template_values(t);
+	const struct template_inputs template_values = task_template_inputs(t);
 	Pb__ContainerSpec *container_spec = task_spec->container;
 	struct sw_id_text id = sw_id_format(t->id);
 	json_t *template_data = template_data_new(&template_values);
@@ -398,15 +398,16 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	if (rc == 0)
 		rc = task_load_secrets_and_configs(t, container_spec, template_data, &files,
 						   &n_files, err);
-	for (size_t i = 0; t->env->on_docker_mount != NULL && i < container_spec->n_mounts; i++)
+	for (size_t i = 0; t->env->on_docker_socket_mount != NULL && i < container_spec->n_mounts;
+	     i++)
 		if (mount_is_docker_socket(container_spec->mounts[i]))
-			t->env->on_docker_mount(t->env->arg, container_spec->mounts[i]);
+			t->env->on_docker_socket_mount(t->env->arg, container_spec->mounts[i]);
 	snprintf(short_id, sizeof short_id, "%.12s", id.text);
 	const char *hostname =
 		container_spec->hostname[0] != 0 ? container_spec->hostname : short_id;
 	sw_autofree char *hosts = task_hosts_file(t, hostname);
 	sw_autofree char *resolv_conf = task_resolv_conf(t);
-	char **labels = task_labels(t), **env = task_resource_env(t);
+	char **labels = task_labels(t), **env = task_resource_env_vars(t);
 	const struct rt_spec spec = {
 		.id = id.text,
 		.image = image_of(t),

@@ -173,7 +173,7 @@ uint64_t task_restart_due_ms(const struct task *t);
 /** Whether tasks_remove_all has been called and is still in progress. */
 bool tasks_is_removing_all(const struct tasks *tasks);
 /** The first task with an ID greater than `after_id`, or NULL. */
-struct task *tasks_first_after_id(const struct tasks *tasks, uint64_t after_id);
+struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id);
 /**
  * The credentials for the image's registry, in the format that img_pull expects, or NULL if the
  * managers have sent none.
@@ -236,9 +236,9 @@ char **task_labels(const struct task *t);
  * Returns environment variables for the assigned generic resources, such as
  * DOCKER_RESOURCE_GPU=UUID1,UUID2.
  */
-char **task_resource_env(const struct task *t);
+char **task_resource_env_vars(const struct task *t);
 /** Returns the values for template placeholders. The result points into the task. */
-struct template_inputs task_template_values(const struct task *t);
+struct template_inputs task_template_inputs(const struct task *t);
 
 /* secret_files.c */
 /**

@@ -1,6 +1,6 @@
 /*
- * Compares the managers' assignments with the tasks that exist here; see tasks.h. A revision is one
- * version of a service's task spec.
+ * Keeps this node's tasks in line with the assignments that the managers send; see tasks.h. A
+ * revision is one version of a service's task spec.
  *
  * Some of the ordered maps (omaps) in this file are used as sets. Their values must not be NULL, so
  * they store a pointer to the `struct tasks` as a dummy value. In a map that is keyed by ID,
@@ -22,23 +22,23 @@ enum { DUE_BATCH_MAX = 16 };
 
 /*
  * A task may have to wait for a permit, because only a few containers are created at a time. It may
- * also have to wait for its slot (replica number), until the task that it replaces has stopped.
+ * also have to wait for its slot (replica number), which is taken until its predecessor stops.
  */
 struct tasks {
 	struct tasks_env env;
 	struct start_limiter start_limiter;
 	bool slot_released; /* a task has ended, and another may be waiting for its slot */
 	bool has_snapshot;  /* a manager has sent a snapshot: the full list of assignments */
-	struct sw_deferred resume_waiters; /* deferred call to tasks_on_resume_waiters */
-	struct omap tasks;                 /* task ID -> struct task */
-	struct omap revisions;             /* revision ID -> Pb__Revision */
-	struct omap registries;            /* registry ID -> Pb__Registry, with its credentials */
-	struct omap secrets;               /* secret ID -> Pb__Secret */
-	struct omap configs;               /* config ID -> Pb__Config */
-	struct omap networks;              /* set of IDs of the networks known to this node */
-	struct omap network_specs;         /* network ID -> Pb__Network */
-	struct sw_timer due_timer;         /* fires at the earliest next_due_ms of any task */
-	struct sw_timer stall_timer;       /* checks for tasks that are stuck in a step */
+	struct sw_deferred deferred_wakeup; /* wakes the tasks that wait for a permit or a slot */
+	struct omap tasks;                  /* task ID -> struct task */
+	struct omap revisions;              /* revision ID -> Pb__Revision */
+	struct omap registries;             /* registry ID -> Pb__Registry, with its credentials */
+	struct omap secrets;                /* secret ID -> Pb__Secret */
+	struct omap configs;                /* config ID -> Pb__Config */
+	struct omap networks;               /* set of IDs of the networks known to this node */
+	struct omap network_specs;          /* network ID -> Pb__Network */
+	struct sw_timer due_timer;          /* fires at the earliest next_due_ms of any task */
+	struct sw_timer stall_timer;        /* checks for tasks that are stuck in a step */
 	struct probes *probes;
 	void (*on_all_removed)(void *);
 	void *all_removed_arg;
@@ -67,8 +67,8 @@ void tasks_rearm_timer(struct tasks *tasks)
 }
 
 /*
- * Restarts or stops the tasks that are due. Busy tasks are skipped, because they are already
- * restarting.
+ * Restarts or stops the tasks that are due. A task is skipped if it already has an operation in
+ * progress.
  */
 static void tasks_on_due(struct sw_timer *timer)
 {
@@ -110,9 +110,9 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 
 /* ---- waiting for a permit or a slot ---- */
 
-static void tasks_on_resume_waiters(struct sw_deferred *later)
+static void tasks_on_permit_or_slot_released(struct sw_deferred *deferred)
 {
-	struct tasks *tasks = container_of(later, struct tasks, resume_waiters);
+	struct tasks *tasks = container_of(deferred, struct tasks, deferred_wakeup);
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (struct task *t; tasks->slot_released && (t = omap_next(&it)) != NULL;)
@@ -131,7 +131,7 @@ bool tasks_acquire_permit(struct tasks *tasks, struct task *t)
 void tasks_release_permit(struct tasks *tasks, struct task *t)
 {
 	if (start_limiter_release(&tasks->start_limiter, &t->permit))
-		sw_deferred_schedule(&tasks->resume_waiters);
+		sw_deferred_schedule(&tasks->deferred_wakeup);
 }
 
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
@@ -155,7 +155,7 @@ void tasks_release_slot(struct tasks *tasks, const struct task *t)
 	if (t->assignment->task->slot == 0)
 		return;
 	tasks->slot_released = true;
-	sw_deferred_schedule(&tasks->resume_waiters);
+	sw_deferred_schedule(&tasks->deferred_wakeup);
 }
 
 struct tasks *tasks_new(const struct tasks_env *env)
@@ -165,7 +165,8 @@ struct tasks *tasks_new(const struct tasks_env *env)
 	tasks->env = *env;
 	tasks->probes = probes_new(env->loop, env->rand);
 	start_limiter_init(&tasks->start_limiter, uv_available_parallelism());
-	sw_deferred_init(&tasks->resume_waiters, env->loop, NULL, tasks_on_resume_waiters);
+	sw_deferred_init(&tasks->deferred_wakeup, env->loop, NULL,
+			 tasks_on_permit_or_slot_released);
 	sw_timer_init(&tasks->due_timer, env->loop, NULL, tasks_on_due);
 	sw_timer_init(&tasks->stall_timer, env->loop, NULL, tasks_on_stall_check);
 	sw_timer_set(&tasks->stall_timer, STALL_CHECK_INTERVAL_MS);
@@ -197,9 +198,9 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 {
 	/*
-	 * Tasks that are still waiting to begin are not saved: they have nothing for a restarted
-	 * agent to take over, and if a thousand arrive at once, saving them all would delay the
-	 * first container.
+	 * Tasks that are still waiting to begin are not saved: a restarted agent would have nothing
+	 * to take over. Also, if a thousand arrive at once, saving them all would delay the first
+	 * container.
 	 */
 	bool queued = t->step == STEP_IDLE || start_permit_is_queued(&t->permit);
 	/* Once a task is being removed, how it ended no longer matters. */
@@ -294,24 +295,24 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 
 /* ---- assignments ---- */
 
-static void store_copy(struct omap *map, uint64_t id, const ProtobufCMessage *object)
+static void cache_object(struct omap *map, uint64_t id, const ProtobufCMessage *object)
 {
 	msg_free(omap_set(map, omap_id_key(id), msg_clone(object)));
 }
 
-static void store_objects(struct tasks *tasks, const Pb__Assignments *m)
+static void cache_objects(struct tasks *tasks, const Pb__Assignments *m)
 {
 	for (size_t i = 0; i < m->n_revisions; i++)
-		store_copy(&tasks->revisions, m->revisions[i]->id, &m->revisions[i]->base);
+		cache_object(&tasks->revisions, m->revisions[i]->id, &m->revisions[i]->base);
 	for (size_t i = 0; i < m->n_secrets; i++)
-		store_copy(&tasks->secrets, m->secrets[i]->id, &m->secrets[i]->base);
+		cache_object(&tasks->secrets, m->secrets[i]->id, &m->secrets[i]->base);
 	for (size_t i = 0; i < m->n_configs; i++)
-		store_copy(&tasks->configs, m->configs[i]->id, &m->configs[i]->base);
+		cache_object(&tasks->configs, m->configs[i]->id, &m->configs[i]->base);
 	for (size_t i = 0; i < m->n_registries; i++) {
 		const Pb__Registry *r = m->registries[i];
 
 		if (r->spec != NULL)
-			store_copy(&tasks->registries, r->id, &r->base);
+			cache_object(&tasks->registries, r->id, &r->base);
 		else
 			msg_free(omap_remove(&tasks->registries, omap_id_key(r->id)));
 	}
@@ -331,7 +332,7 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 		const Pb__NetworkView *view = m->networks[i];
 
 		if (view->network != NULL && view->network->spec != NULL)
-			store_copy(&tasks->network_specs, view->network_id, &view->network->base);
+			cache_object(&tasks->network_specs, view->network_id, &view->network->base);
 		omap_set(&tasks->networks, omap_id_key(view->network_id), tasks);
 		if (*tasks->env.net != NULL)
 			net_apply_view(*tasks->env.net, view);
@@ -373,7 +374,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	const Pb__Revision *revision = omap_get(&tasks->revisions, omap_id_key(task->revision_id));
 
 	if (t == NULL) {
-		/* A task needs no action if it had already ended when it arrived. */
+		/* Ignore an unknown task that has already ended. */
 		if (task_has_ended(task))
 			return;
 		if (revision == NULL || revision->task == NULL ||
@@ -484,7 +485,7 @@ void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m)
 	struct omap changed_tasks = {0};
 
 	tasks->has_snapshot |= m->snapshot;
-	store_objects(tasks, m);
+	cache_objects(tasks, m);
 	apply_networks(tasks, m);
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->task != NULL)
@@ -592,7 +593,7 @@ const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_
 	return first_after(&tasks->network_specs, after_id);
 }
 
-struct task *tasks_first_after_id(const struct tasks *tasks, uint64_t after_id)
+struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id)
 {
 	return first_after(&tasks->tasks, after_id);
 }
@@ -612,7 +613,7 @@ size_t tasks_count_running(const struct tasks *tasks)
 	return n;
 }
 
-bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id)
+bool tasks_has_finished_task(const struct tasks *tasks, uint64_t task_id)
 {
 	const struct task *t = omap_get(&tasks->tasks, omap_id_key(task_id));
 

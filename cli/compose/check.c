@@ -58,7 +58,7 @@ static struct yaml_node *check_scalar(struct schema_checker *c, enum schema_type
 	bool boolean, valid = true;
 
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
-		return report_wrong_type(c, n, path, schema_type_text(type));
+		return report_wrong_type(c, n, path, schema_describe_type(type));
 	if (type == TYPE_INT) {
 		valid = unit_parse_int(n->text, &integer);
 		if (valid)
@@ -75,7 +75,7 @@ static struct yaml_node *check_scalar(struct schema_checker *c, enum schema_type
 		valid = unit_parse_bytes(n->text, 1024, &integer) && !is_fractional_bytes(n->text);
 	}
 	if (!valid)
-		return report_wrong_type(c, n, path, schema_type_text(type));
+		return report_wrong_type(c, n, path, schema_describe_type(type));
 	if (type == TYPE_INT || type == TYPE_NUMBER || type == TYPE_BOOL) {
 		set_text(c, n, text);
 		n->print_unquoted = true;
@@ -96,7 +96,7 @@ static struct yaml_node *check_text_list(struct schema_checker *c, struct yaml_n
 		yaml_append_item(c->pool, list, n);
 	}
 	if (list->kind != YAML_SEQ)
-		return report_wrong_type(c, n, path, schema_type_text(TYPE_TEXT_LIST));
+		return report_wrong_type(c, n, path, schema_describe_type(TYPE_TEXT_LIST));
 	for (size_t i = 0; i < list->n_children; i++) {
 		struct compose_path child_path = {path, NULL, i};
 		struct yaml_node *item = check_scalar(c, TYPE_TEXT, list->items[i], &child_path);
@@ -117,7 +117,7 @@ static struct yaml_node *check_command(struct schema_checker *c, struct yaml_nod
 	if (n->kind == YAML_SEQ)
 		return check_text_list(c, n, path);
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
-		return report_wrong_type(c, n, path, schema_type_text(TYPE_COMMAND));
+		return report_wrong_type(c, n, path, schema_describe_type(TYPE_COMMAND));
 	words = split_shell_words(n->text);
 	if (words == NULL) {
 		diag_report(c->diag, DIAG_ERROR, n, path, "unterminated quote in \"%.80s\"",
@@ -207,7 +207,7 @@ static struct yaml_node *check_pairs(struct schema_checker *c, const struct sche
 		return map;
 	}
 	if (n->kind != YAML_MAP)
-		return report_wrong_type(c, n, path, schema_type_text(TYPE_PAIRS));
+		return report_wrong_type(c, n, path, schema_describe_type(TYPE_KEY_VALUES));
 	for (size_t i = 0; i < map->n_children; i++) {
 		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
@@ -238,7 +238,7 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 	size_t kept = 0;
 
 	if (n->kind != YAML_MAP)
-		return report_wrong_type(c, n, path, schema_type_text(TYPE_NAMED_OBJECTS));
+		return report_wrong_type(c, n, path, schema_describe_type(TYPE_NAMED_OBJECTS));
 	for (size_t i = 0; i < n->n_children; i++) {
 		struct yaml_pair *pair = &n->pairs[i];
 		struct compose_path child_path = {path, pair->key->text, 0};
@@ -279,7 +279,7 @@ static struct yaml_node *check_object_list(struct schema_checker *c, const struc
 	size_t kept = 0;
 
 	if (n->kind != YAML_SEQ)
-		return report_wrong_type(c, n, path, schema_type_text(TYPE_OBJECT_LIST));
+		return report_wrong_type(c, n, path, schema_describe_type(TYPE_OBJECT_LIST));
 	for (size_t i = 0; i < n->n_children; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
@@ -313,7 +313,7 @@ static struct yaml_node *check_value(struct schema_checker *c, const struct sche
 		return check_text_list(c, n, path);
 	case TYPE_COMMAND:
 		return check_command(c, n, path);
-	case TYPE_PAIRS:
+	case TYPE_KEY_VALUES:
 		return check_pairs(c, k, n, path);
 	case TYPE_NAMED_OBJECTS:
 		return check_named_objects(c, k, n, path);
@@ -321,7 +321,7 @@ static struct yaml_node *check_value(struct schema_checker *c, const struct sche
 		return check_object_list(c, k, n, path);
 	case TYPE_OBJECT:
 		if (n->kind != YAML_MAP)
-			return report_wrong_type(c, n, path, schema_type_text(k->type));
+			return report_wrong_type(c, n, path, schema_describe_type(k->type));
 		check_mapping(c, k->sublevel, n, path);
 		return n;
 	default:
@@ -351,7 +351,7 @@ static bool check_key(struct schema_checker *c, const struct schema_level *level
 		diag_report(c->diag, DIAG_ERROR, pair->key, path, "is not supported: %s", k->note);
 		return false;
 	}
-	if (!from_short_form && k->since_minor_version != SCHEMA_COMPOSE_SPEC &&
+	if (!from_short_form && k->since_minor_version != SCHEMA_SINCE_COMPOSE_SPEC &&
 	    k->since_minor_version > c->minor_version) {
 		diag_report(c->diag, DIAG_ERROR, pair->key, path,
 			    "is not available in version 3.%u; "

@@ -89,7 +89,7 @@ struct compose_result {
 	 * path. The caller warns about these mounts, because the folder may exist only on this
 	 * host.
 	 */
-	char **relative_bind_positions;
+	char **relative_bind_mount_positions;
 };
 
 /**

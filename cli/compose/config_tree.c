@@ -2,9 +2,8 @@
  * Creates the output of `stack config`. How a value is printed depends on its key's type in the
  * schema. The tables below list the exceptions.
  *
- * A file that declares version 3.x is read under the rules of `docker stack deploy`, and other
- * files under Compose's rules. `struct compose_loader`, the state of the loader, records which
- * rules apply.
+ * A file that declares version 3.x is read under the rules of `docker stack deploy`. Other files
+ * are read under Compose's rules.
  */
 #include "base/buf.h"
 #include "base/mem.h"
@@ -16,9 +15,9 @@
 #include <stdio.h>
 
 /*
- * Each of the four tables below lists keys, together with the schema level (the kind of mapping)
- * that contains them. The values in `absolute_paths` are made absolute, and those in
- * `sizes_as_strings` are printed as quoted numbers of bytes.
+ * In these four tables, each entry names a key and its schema level, which is the kind of mapping
+ * that contains the key. The values of the keys in `absolute_paths` are printed as absolute paths.
+ * Those in `sizes_as_strings` are printed as byte counts in quotes.
  */
 static const struct {
 	const char *level, *key;
@@ -36,7 +35,7 @@ static const struct {
 			     {"update_config", "max_failure_ratio"},
 			     {"tmpfs", "size"}},
   /*
-   * Keys that have already taken effect. If they were printed, the output could be
+   * Keys that the loader has already applied. If they were printed, the output could be
    * deployed only from the same folder and with the same --profile options.
    */
 	omitted_once_resolved[] = {{"services", "env_file"}, {"services", "profiles"}};
@@ -135,19 +134,19 @@ static struct yaml_node *render_short_form(struct compose_loader *l,
 					   const struct schema_level *level,
 					   const struct yaml_node *map)
 {
-	const char *soft = yaml_get_text(map, "soft");
+	const char *soft_limit = yaml_get_text(map, "soft");
 
 	if (!map->from_short_form)
 		return NULL;
 	if (sw_streq(level->name, "ulimits.*"))
-		return unquoted_node(l, soft, map);
+		return unquoted_node(l, soft_limit, map);
 	if (sw_streq(level->name, "env_file[]"))
 		return yaml_get(map, "path");
 	if (sw_streq(level->name, "networks of a service") && map->n_children == 0) {
-		struct yaml_node *null = yaml_new_string(l->pool, "null", map);
+		struct yaml_node *null_node = yaml_new_string(l->pool, "null", map);
 
-		null->quoted = false;
-		return null;
+		null_node->quoted = false;
+		return null_node;
 	}
 	return NULL;
 }

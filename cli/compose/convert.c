@@ -58,7 +58,8 @@ void sort_pairs_by_key(Pb__KeyValue **pairs, size_t n)
 		qsort(pairs, n, sizeof *pairs, compare_by_key);
 }
 
-void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***pairs, size_t *n)
+void convert_key_values(const struct yaml_node *map, const char *key, Pb__KeyValue ***pairs,
+			size_t *n)
 {
 	const struct yaml_node *node = yaml_get(map, key);
 

@@ -38,7 +38,8 @@ int64_t convert_int(const struct yaml_node *map, const char *key, int64_t fallba
 bool convert_bool(const struct yaml_node *map, const char *key);
 uint64_t convert_duration_ms(const struct yaml_node *map, const char *key);
 uint64_t convert_bytes(const struct yaml_node *map, const char *key);
-void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***pairs, size_t *n);
+void convert_key_values(const struct yaml_node *map, const char *key, Pb__KeyValue ***pairs,
+			size_t *n);
 void convert_strings(const struct yaml_node *map, const char *key, char ***strings, size_t *n);
 /**
  * Like convert_int, but reports an error and returns 0 if the number is negative or above `max`.

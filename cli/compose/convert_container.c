@@ -245,10 +245,10 @@ void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct
 	out->command_set = command && command->kind == YAML_SEQ;
 	out->entrypoint_set = entrypoint && entrypoint->kind == YAML_SEQ;
 	convert_environment(out, service);
-	convert_pairs(service, "labels", &out->labels, &out->n_labels);
+	convert_key_values(service, "labels", &out->labels, &out->n_labels);
 	msg_kv_set(&out->labels, &out->n_labels, "com.docker.stack.namespace", c->stack_name);
 	sort_pairs_by_key(out->labels, out->n_labels);
-	convert_pairs(service, "sysctls", &out->sysctls, &out->n_sysctls);
+	convert_key_values(service, "sysctls", &out->sysctls, &out->n_sysctls);
 	if (yaml_get_text(service, "stop_grace_period")) {
 		out->_stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
 		out->stop_grace_ms = convert_duration_ms(service, "stop_grace_period");

@@ -227,11 +227,11 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
 }
 
 /*
- * Sets *field to `value`, which comes from a key directly under the service, such as `cpus`.
- * `deploy_key` is the equivalent key under deploy.resources, and `deploy_value` is its text, or
- * NULL. If both keys are set, their values must be equal.
+ * Sets *field to `value`. A resource can be given in two places: under the service (`key`, such as
+ * "cpus") and under deploy.resources (`deploy_key`). If both are set, they must agree.
+ * `deploy_value` is the text under `deploy_key`, or NULL if that key is not set.
  */
-static void apply_resource_key(struct converter *c, const struct yaml_node *service,
+static void set_resource_field(struct converter *c, const struct yaml_node *service,
 			       const char *key, uint64_t value, const char *deploy_value,
 			       const char *deploy_key, uint64_t *field,
 			       const struct compose_path *path)
@@ -267,17 +267,17 @@ static void convert_resources(struct converter *c, Pb__TaskSpec *out,
 		convert_generic_resources(c, out->reservations, reservations, &reservations_path);
 	}
 	if (yaml_get(service, "cpus"))
-		apply_resource_key(c, service, "cpus",
+		set_resource_field(c, service, "cpus",
 				   convert_cpus(c, service, deploy_path->parent),
 				   yaml_get_text(limits, "cpus"), "limits.cpus",
 				   &ensure_resources(&out->limits)->nano_cpus, deploy_path->parent);
 	if (convert_int(service, "pids_limit", -1) > 0)
-		apply_resource_key(c, service, "pids_limit",
+		set_resource_field(c, service, "pids_limit",
 				   (uint64_t)convert_int(service, "pids_limit", 0),
 				   yaml_get_text(limits, "pids"), "limits.pids",
 				   &ensure_resources(&out->limits)->pids, deploy_path->parent);
 	if (yaml_get(service, "mem_reservation"))
-		apply_resource_key(
+		set_resource_field(
 			c, service, "mem_reservation", convert_bytes(service, "mem_reservation"),
 			yaml_get_text(reservations, "memory"), "reservations.memory",
 			&ensure_resources(&out->reservations)->memory, deploy_path->parent);
@@ -401,7 +401,7 @@ void convert_deploy_section(struct converter *c, Pb__ServiceSpec *out,
 				: convert_schedule(c, service, "x-cron", path);
 	convert_mode(c, out, service, deploy, &deploy_path);
 	convert_rebalance(c, out, service, deploy, &deploy_path);
-	convert_pairs(deploy, "labels", &out->labels, &out->n_labels);
+	convert_key_values(deploy, "labels", &out->labels, &out->n_labels);
 	out->update = convert_update_config(c, deploy, "update_config", &deploy_path);
 	out->rollback = convert_update_config(c, deploy, "rollback_config", &deploy_path);
 	out->endpoint_mode = (Pb__EndpointMode)convert_enum(c, deploy, "endpoint_mode",

@@ -40,8 +40,8 @@ static void resolve_volume(struct converter *c, Pb__Mount *m, const struct yaml_
 		return;
 	msg_set_str(&m->driver, driver ? driver : "");
 	m->cache = convert_bool(volume, "x-cache");
-	convert_pairs(volume, "driver_opts", &m->driver_opts, &m->n_driver_opts);
-	convert_pairs(volume, "labels", &m->labels, &m->n_labels);
+	convert_key_values(volume, "driver_opts", &m->driver_opts, &m->n_driver_opts);
+	convert_key_values(volume, "labels", &m->labels, &m->n_labels);
 	msg_kv_set(&m->labels, &m->n_labels, "com.docker.stack.namespace", c->stack_name);
 	sort_pairs_by_key(m->labels, m->n_labels);
 }
@@ -66,7 +66,7 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 						m->type == PB__MOUNT_TYPE__MOUNT_BIND;
 	m->no_copy = convert_bool(volume, "nocopy");
 	msg_set_str(&m->subpath, subpath ? subpath : "");
-	convert_pairs(volume, "labels", &m->labels, &m->n_labels);
+	convert_key_values(volume, "labels", &m->labels, &m->n_labels);
 	m->tmpfs_size = convert_bytes(tmpfs, "size");
 	m->tmpfs_mode = (uint32_t)convert_uint(c, tmpfs, "mode", 0, 07777, path);
 }
@@ -81,7 +81,7 @@ static void record_relative_bind(struct compose_loader *l, const struct yaml_nod
 {
 	sw_autofree char *position = diag_format_position(l->diag, source, path);
 
-	l->relative_bind_positions = sw_strv_add(l->relative_bind_positions, position);
+	l->relative_bind_mount_positions = sw_strv_add(l->relative_bind_mount_positions, position);
 }
 
 static void convert_mount(struct converter *c, Pb__ContainerSpec *out,

@@ -14,7 +14,7 @@ enum {
 static void convert_labels(struct converter *c, const struct yaml_node *object,
 			   Pb__KeyValue ***labels, size_t *n)
 {
-	convert_pairs(object, "labels", labels, n);
+	convert_key_values(object, "labels", labels, n);
 	msg_kv_set(labels, n, STACK_LABEL, c->stack_name);
 	sort_pairs_by_key(*labels, *n);
 }
@@ -65,7 +65,7 @@ static void convert_network(struct converter *c, const char *key, const struct y
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->driver, driver && *driver ? driver : "overlay");
 	convert_labels(c, object, &out->labels, &out->n_labels);
-	convert_pairs(object, "driver_opts", &out->driver_opts, &out->n_driver_opts);
+	convert_key_values(object, "driver_opts", &out->driver_opts, &out->n_driver_opts);
 	out->attachable = convert_bool(object, "attachable");
 	out->internal = convert_bool(object, "internal");
 	out->enable_ipv6 = convert_bool(object, "enable_ipv6");
@@ -86,7 +86,7 @@ static void convert_volume(struct converter *c, const char *key, const struct ya
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->driver, driver ? driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
-	convert_pairs(object, "driver_opts", &out->driver_opts, &out->n_driver_opts);
+	convert_key_values(object, "driver_opts", &out->driver_opts, &out->n_driver_opts);
 	msg_add(&c->spec->volumes, &c->spec->n_volumes, out);
 }
 

@@ -118,8 +118,8 @@ static void attach_network(struct converter *c, Pb__ServiceSpec *out, const char
 	msg_add_str(&attachment->aliases, &attachment->n_aliases, service_key);
 	msg_set_str(&attachment->ipv4_address, ipv4 ? ipv4 : "");
 	msg_set_str(&attachment->ipv6_address, ipv6 ? ipv6 : "");
-	convert_pairs(settings, "driver_opts", &attachment->driver_opts,
-		      &attachment->n_driver_opts);
+	convert_key_values(settings, "driver_opts", &attachment->driver_opts,
+			   &attachment->n_driver_opts);
 	msg_add(&out->task->networks, &out->task->n_networks, attachment);
 }
 
@@ -219,7 +219,7 @@ static void convert_logging(Pb__TaskSpec *out, const struct yaml_node *service)
 		return;
 	out->log = NEW_MESSAGE(Pb__LogDriver, PB__LOG_DRIVER__INIT);
 	msg_set_str(&out->log->name, driver ? driver : "");
-	convert_pairs(logging, "options", &out->log->options, &out->log->n_options);
+	convert_key_values(logging, "options", &out->log->options, &out->log->n_options);
 }
 
 /* Restricts the service to nodes of one platform, such as "linux/arm64". */

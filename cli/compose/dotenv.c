@@ -67,7 +67,8 @@ static char *expand_variables(struct parser *parser, const char *text)
 
 static int parse_quoted(struct parser *parser, char quote, char **ret)
 {
-	static const char escapes[] = "n\nr\rt\t"; /* pairs: escape letter, actual character */
+	/* Each escape letter is followed by the character that it stands for. */
+	static const char escapes[] = "n\nr\rt\t";
 	struct sw_buf b = SW_BUF_INIT(VALUE_BYTES_MAX);
 	const char *start = parser->pos;
 	const char *escape;

@@ -35,22 +35,22 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 	struct yaml_node *copy = yaml_pool_alloc(e->pool, sizeof *copy);
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
-	size_t next_unreported;
+	size_t new_name_index;
 
 	*copy = *n;
 	if (e->env == NULL || memchr(n->text, '$', n->len) == NULL || !should_interpolate(path))
 		return copy;
 	/* interpolate() appends to env->unset_names. Warn only about the names that it adds. */
-	next_unreported = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
+	new_name_index = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
 	if (interpolate(n->text, e->env, &text, &err)) {
 		diag_report(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
 		return copy;
 	}
 	for (char **unset = e->env->unset_names ? *e->env->unset_names : NULL;
-	     unset && unset[next_unreported]; next_unreported++)
+	     unset && unset[new_name_index]; new_name_index++)
 		diag_report(e->diag, DIAG_WARNING, n, path,
 			    "the \"%.60s\" variable is not set: defaulting to a blank string",
-			    unset[next_unreported]);
+			    unset[new_name_index]);
 	copy->len = strlen(text);
 	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;
@@ -72,21 +72,21 @@ static struct yaml_node *copy_seq(struct expansion *e, const struct yaml_node *n
 	return copy;
 }
 
-/* A mapping that is being built from its own pairs and those merged with `<<`. */
-struct merge_state {
+/* Builds a copy of a mapping, including the pairs that its `<<` keys merge in. */
+struct map_builder {
 	struct yaml_node *map;
 	struct sw_strmap seen_keys;
 	const struct compose_path *path;
 };
 
-static void apply_merge_key(struct expansion *e, struct merge_state *m,
+static void apply_merge_key(struct expansion *e, struct map_builder *m,
 			    const struct yaml_node *source);
 
 /*
- * Adds the pairs whose keys are not yet present, so that explicit keys override those merged with
- * `<<`.
+ * Adds each pair of `source` unless its key is already present. Explicit keys are added first, so
+ * they take precedence over keys that are merged in with `<<`.
  */
-static void add_missing_pairs(struct expansion *e, struct merge_state *m,
+static void add_missing_pairs(struct expansion *e, struct map_builder *m,
 			      const struct yaml_node *source)
 {
 	for (size_t i = 0; i < source->n_children && !e->too_large; i++) {
@@ -107,7 +107,7 @@ static void add_missing_pairs(struct expansion *e, struct merge_state *m,
 }
 
 /* Merges `source`, the value of a `<<` key, into the mapping that is being built. */
-static void apply_merge_key(struct expansion *e, struct merge_state *m,
+static void apply_merge_key(struct expansion *e, struct map_builder *m,
 			    const struct yaml_node *source)
 {
 	if (++e->depth > YAML_DEPTH_MAX || ++*e->n_values > YAML_VALUES_MAX) {
@@ -130,7 +130,7 @@ static void apply_merge_key(struct expansion *e, struct merge_state *m,
 static struct yaml_node *copy_map(struct expansion *e, const struct yaml_node *n,
 				  const struct compose_path *path)
 {
-	struct merge_state m = {.map = yaml_new(e->pool, YAML_MAP, n), .path = path};
+	struct map_builder m = {.map = yaml_new(e->pool, YAML_MAP, n), .path = path};
 
 	m.map->has_reset_tag = n->has_reset_tag;
 	m.map->has_override_tag = n->has_override_tag;
@@ -161,7 +161,7 @@ static struct yaml_node *copy_node(struct expansion *e, const struct yaml_node *
 		copy = copy_seq(e, n, path);
 	else
 		copy = copy_map(e, n, path);
-	*e->n_values += yaml_node_weight(copy);
+	*e->n_values += yaml_node_value_count(copy);
 	e->depth--;
 	return copy;
 }

@@ -3,7 +3,7 @@
 #include "base/str.h"
 #include "cli/compose/load.h"
 
-enum { SEARCH_DEPTH_MAX = 64 }; /* how many folders are searched, going upwards */
+enum { SEARCH_DEPTH_MAX = 64 }; /* counts the current folder and its ancestors */
 
 static const char *const default_names[] = {"compose.yaml", "compose.yml", "docker-compose.yml",
 					    "docker-compose.yaml", NULL};

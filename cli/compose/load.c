@@ -225,7 +225,7 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 		loader_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
 		loader_collect_positions(l, l->stack_name, root, ret);
-		ret->relative_bind_positions = l->relative_bind_positions;
+		ret->relative_bind_mount_positions = l->relative_bind_mount_positions;
 	} else if (!l->options->skip_stack_spec) {
 		diag_report(l->diag, DIAG_ERROR, root, NULL,
 			    "the stack has no name; "
@@ -276,7 +276,7 @@ void compose_result_fini(struct compose_result *r)
 		free(r->object_positions[i].position);
 	}
 	free(r->object_positions);
-	sw_strv_free(r->relative_bind_positions);
+	sw_strv_free(r->relative_bind_mount_positions);
 	if (r->spec)
 		msg_free(&r->spec->base);
 	free(r->config);

@@ -38,11 +38,12 @@ struct compose_loader {
 	size_t n_scopes, cap_scopes;
 	struct source_file *source_files; /* indexed by source file number */
 	size_t n_source_files, cap_source_files;
-	struct base_file *base_files;   /* files that were read for `extends` */
-	size_t n_values;                /* number of YAML values so far, in all files */
-	size_t n_comparisons;           /* number of values compared while merging */
-	size_t bytes_read;              /* total size of the files read */
-	char **relative_bind_positions; /* where bind mounts with a relative source are declared */
+	struct base_file *base_files; /* files that were read for `extends` */
+	size_t n_values;              /* number of YAML values so far, in all files */
+	size_t n_comparisons;         /* number of values compared while merging */
+	size_t bytes_read;            /* total size of the files read */
+	/* where bind mounts with a relative source are declared */
+	char **relative_bind_mount_positions;
 	/*
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
 	 * instead of Compose's.

@@ -1,5 +1,5 @@
 /*
- * Merges several files, with later ones taking precedence. The table merge_policies defines the
+ * Merges several files, with later ones taking precedence. The `merge_policies` table defines the
  * strategy for each key path, such as "services.*.ports".
  */
 #include "base/mem.h"
@@ -10,25 +10,25 @@
 
 /* Two list items have the same "identity" if they configure the same thing, such as one port. */
 enum merge_strategy {
-	MERGE_REPLACE,     /* replace the old value entirely */
-	MERGE_BY_IDENTITY, /* replace old items that have the same identity, then sort */
-	MERGE_KEEP_LAST,   /* concatenate, then keep only the last item of each identity */
-	MERGE_COMBINE,     /* concatenate, then merge items with the same identity */
-	MERGE_LOGGING,     /* deep-merge if the log driver is the same; otherwise replace */
+	MERGE_REPLACE,        /* replace the old value entirely */
+	MERGE_REPLACE_ITEMS,  /* replace old items that have the same identity, then sort */
+	MERGE_KEEP_LAST_ITEM, /* concatenate, then keep the last item of each identity */
+	MERGE_COMBINE_ITEMS,  /* concatenate, then merge items with the same identity */
+	MERGE_LOGGING,        /* deep-merge if the log driver is the same; otherwise replace */
 };
 
 struct merge_policy {
 	/*
-	 * The files that this policy applies to. A stack's files are read under the rules of
-	 * `docker stack deploy` if the first file declares version 3.x, and under Compose's rules
-	 * otherwise.
+	 * The files that this policy applies to. If a stack's first file declares version 3.x, all
+	 * of its files follow the rules of `docker stack deploy`. Otherwise they follow Compose's
+	 * rules.
 	 */
 	enum { ALL_FILES, STACK_DEPLOY_FILES, COMPOSE_FILES } applies_to;
 	const char *path; /* a key path from the root, in which * matches any key */
 	enum merge_strategy strategy;
 	/*
-	 * Returns a list item's identity, a string that is equal for items that count as
-	 * duplicates. The caller frees it.
+	 * Returns a list item's identity as a string, which the caller frees. Items with the same
+	 * identity count as duplicates.
 	 */
 	char *(*identity)(const struct yaml_node *item);
 	int (*compare)(const void *a, const void *b); /* sorts the merged items as Docker does */
@@ -82,7 +82,7 @@ static char *path_identity(const struct yaml_node *item)
 }
 
 /* A secret or config is identified by its target path, with any `default_folder` prefix removed. */
-static char *file_identity(const struct yaml_node *item, const char *default_folder)
+static char *secret_or_config_identity(const struct yaml_node *item, const char *default_folder)
 {
 	const char *target = text_or_default(item, "target", text_or_default(item, "source", ""));
 	const char *name = sw_skip_prefix(target, default_folder);
@@ -92,12 +92,12 @@ static char *file_identity(const struct yaml_node *item, const char *default_fol
 
 static char *secret_identity(const struct yaml_node *item)
 {
-	return file_identity(item, "/run/secrets/");
+	return secret_or_config_identity(item, "/run/secrets/");
 }
 
 static char *config_identity(const struct yaml_node *item)
 {
-	return file_identity(item, "/");
+	return secret_or_config_identity(item, "/");
 }
 
 static char *device_identity(const struct yaml_node *item)
@@ -152,22 +152,22 @@ static const struct merge_policy merge_policies[] = {
 	{STACK_DEPLOY_FILES, "secrets.*", MERGE_REPLACE},
 	{STACK_DEPLOY_FILES, "configs.*", MERGE_REPLACE},
 	{STACK_DEPLOY_FILES, "services.*.networks.*.aliases", MERGE_REPLACE},
-	{STACK_DEPLOY_FILES, "services.*.ports", MERGE_BY_IDENTITY, stack_deploy_port_identity,
+	{STACK_DEPLOY_FILES, "services.*.ports", MERGE_REPLACE_ITEMS, stack_deploy_port_identity,
 	 compare_by_published_port},
-	{STACK_DEPLOY_FILES, "services.*.volumes", MERGE_BY_IDENTITY, target_identity,
+	{STACK_DEPLOY_FILES, "services.*.volumes", MERGE_REPLACE_ITEMS, target_identity,
 	 compare_by_target},
-	{STACK_DEPLOY_FILES, "services.*.secrets", MERGE_BY_IDENTITY, source_identity,
+	{STACK_DEPLOY_FILES, "services.*.secrets", MERGE_REPLACE_ITEMS, source_identity,
 	 compare_by_source},
-	{STACK_DEPLOY_FILES, "services.*.configs", MERGE_BY_IDENTITY, source_identity,
+	{STACK_DEPLOY_FILES, "services.*.configs", MERGE_REPLACE_ITEMS, source_identity,
 	 compare_by_source},
 
-	{COMPOSE_FILES, "networks.*.ipam.config", MERGE_COMBINE, subnet_identity},
-	{COMPOSE_FILES, "services.*.ports", MERGE_KEEP_LAST, compose_port_identity},
-	{COMPOSE_FILES, "services.*.volumes", MERGE_KEEP_LAST, target_identity},
-	{COMPOSE_FILES, "services.*.devices", MERGE_KEEP_LAST, device_identity},
-	{COMPOSE_FILES, "services.*.secrets", MERGE_KEEP_LAST, secret_identity},
-	{COMPOSE_FILES, "services.*.configs", MERGE_KEEP_LAST, config_identity},
-	{COMPOSE_FILES, "services.*.env_file", MERGE_KEEP_LAST, path_identity},
+	{COMPOSE_FILES, "networks.*.ipam.config", MERGE_COMBINE_ITEMS, subnet_identity},
+	{COMPOSE_FILES, "services.*.ports", MERGE_KEEP_LAST_ITEM, compose_port_identity},
+	{COMPOSE_FILES, "services.*.volumes", MERGE_KEEP_LAST_ITEM, target_identity},
+	{COMPOSE_FILES, "services.*.devices", MERGE_KEEP_LAST_ITEM, device_identity},
+	{COMPOSE_FILES, "services.*.secrets", MERGE_KEEP_LAST_ITEM, secret_identity},
+	{COMPOSE_FILES, "services.*.configs", MERGE_KEEP_LAST_ITEM, config_identity},
+	{COMPOSE_FILES, "services.*.env_file", MERGE_KEEP_LAST_ITEM, path_identity},
 };
 
 /* Compares the path with the pattern key by key, beginning with the innermost. */
@@ -214,9 +214,10 @@ static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_
 	return result;
 }
 
-static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct yaml_node *base,
-					   const struct yaml_node *override,
-					   const struct merge_policy *policy)
+static struct yaml_node *replace_items_and_sort(struct yaml_pool *pool,
+						const struct yaml_node *base,
+						const struct yaml_node *override,
+						const struct merge_policy *policy)
 {
 	struct yaml_node *result = shallow_copy(pool, base);
 	/* identity -> address of the item in base->items */
@@ -358,12 +359,12 @@ static struct yaml_node *merge_value(struct compose_loader *l, const struct comp
 	if (policy == NULL)
 		return merge_deep(l, path, base, override);
 	switch (policy->strategy) {
-	case MERGE_BY_IDENTITY:
+	case MERGE_REPLACE_ITEMS:
 		return base->kind == YAML_SEQ && override->kind == YAML_SEQ
-			       ? merge_by_identity(l->pool, base, override, policy)
+			       ? replace_items_and_sort(l->pool, base, override, policy)
 			       : override;
-	case MERGE_KEEP_LAST:
-	case MERGE_COMBINE:
+	case MERGE_KEEP_LAST_ITEM:
+	case MERGE_COMBINE_ITEMS:
 		return merge_deep(l, path, base, override);
 	case MERGE_LOGGING:
 		return merge_logging(l, path, base, override);
@@ -382,7 +383,7 @@ struct yaml_node *merge_files(struct compose_loader *l, struct yaml_node *base,
 struct yaml_node *merge_services(struct compose_loader *l, struct yaml_node *base,
 				 struct yaml_node *override)
 {
-	/* The service's name is left empty, because the table's patterns match any name. */
+	/* The service's name is left empty, because every policy matches any service name. */
 	const struct compose_path services_path = {NULL, "services", 0},
 				  path = {&services_path, "", 0};
 
@@ -406,8 +407,9 @@ static void deduplicate(struct compose_loader *l, const struct compose_path *pat
 			sw_strmap_set(&item_by_identity, identity, &list->items[kept]);
 			list->items[kept++] = item;
 		} else {
-			*slot = policy->strategy == MERGE_COMBINE ? merge_maps(l, path, *slot, item)
-								  : item;
+			*slot = policy->strategy == MERGE_COMBINE_ITEMS
+					? merge_maps(l, path, *slot, item)
+					: item;
 		}
 	}
 	list->n_children = kept;
@@ -426,7 +428,8 @@ static void finalize_value(struct compose_loader *l, const struct compose_path *
 
 		finalize_value(l, &child_path, n->items[i]);
 	}
-	if (policy && (policy->strategy == MERGE_KEEP_LAST || policy->strategy == MERGE_COMBINE))
+	if (policy &&
+	    (policy->strategy == MERGE_KEEP_LAST_ITEM || policy->strategy == MERGE_COMBINE_ITEMS))
 		deduplicate(l, path, n, policy);
 	if (n->kind != YAML_MAP)
 		return;

@@ -89,7 +89,7 @@ static void append_ports(struct schema_checker *c, struct yaml_node *list, const
 	Pb__PortConfig **ports = NULL;
 	size_t n = 0;
 
-	if (spec_parse_ports(text, &ports, &n, &err))
+	if (spec_parse_short_ports(text, &ports, &n, &err))
 		diag_report(c->diag, DIAG_ERROR, item, path, "%s", err.msg);
 	for (size_t i = 0; i < n; i++) {
 		struct yaml_node *port;
@@ -201,7 +201,7 @@ struct yaml_node *normalize_volumes(struct schema_checker *c, struct yaml_node *
 		if (!is_non_null_scalar(n->items[i])) {
 			check_bind_source(c, n->items[i], &item_path);
 			yaml_append_item(c->pool, list, n->items[i]);
-		} else if (spec_parse_volume(n->items[i]->text, &m, &err)) {
+		} else if (spec_parse_short_mount(n->items[i]->text, &m, &err)) {
 			diag_report(c->diag, DIAG_ERROR, n->items[i], &item_path, "%s", err.msg);
 		} else {
 			yaml_append_item(c->pool, list, mount_to_long_form(c, m, n->items[i]));
@@ -445,8 +445,9 @@ struct yaml_node *normalize_devices(struct schema_checker *c, struct yaml_node *
 }
 
 /*
- * `external: {name: x}` is the old form of `external: true` with `name: x`. This function replaces
- * the mapping with "true". Later, move_external_name (document.c) moves `name` up one level.
+ * `external: {name: x}` is the old way to write the two keys `external: true` and `name: x`. This
+ * function replaces the mapping with "true". Later, move_external_name (document.c) moves `name` up
+ * one level.
  */
 struct yaml_node *normalize_external(struct schema_checker *c, struct yaml_node *n,
 				     const struct compose_path *path)

@@ -25,7 +25,7 @@
 						     SW_COUNT(variable##_keys), unknown_keys}
 #define LEVEL(...)            LEVEL_WITH_POLICY(LEVEL_REJECTS_UNKNOWN_KEYS, __VA_ARGS__)
 #define EXTENSIBLE_LEVEL(...) LEVEL_WITH_POLICY(LEVEL_ALLOWS_X_KEYS, __VA_ARGS__)
-#define SPEC                  SCHEMA_COMPOSE_SPEC
+#define SPEC                  SCHEMA_SINCE_COMPOSE_SPEC
 #define SUBLEVEL(l)           .sublevel = &(l)
 #define NORMALIZE(f)          .normalize = (f)
 #define WARN(text)            .support = SCHEMA_IGNORED, .note = (text)
@@ -85,7 +85,7 @@ LEVEL(schedule, "schedule",
        NOTE("a run is skipped if it is delayed by more than this")});
 
 LEVEL(deploy, "deploy", {"mode", TYPE_TEXT, 0}, {"replicas", TYPE_INT, 0},
-      {"labels", TYPE_PAIRS, 0}, {"update_config", TYPE_OBJECT, 0, SUBLEVEL(update_config)},
+      {"labels", TYPE_KEY_VALUES, 0}, {"update_config", TYPE_OBJECT, 0, SUBLEVEL(update_config)},
       {"rollback_config", TYPE_OBJECT, 7, SUBLEVEL(update_config)},
       {"resources", TYPE_OBJECT, 0, SUBLEVEL(resources)},
       {"restart_policy", TYPE_OBJECT, 0, SUBLEVEL(restart_policy)},
@@ -102,11 +102,11 @@ LEVEL(healthcheck, "healthcheck", {"test", TYPE_ANY, 0, NORMALIZE(normalize_heal
       {"start_period", TYPE_DURATION, 4}, {"start_interval", TYPE_DURATION, 12},
       {"disable", TYPE_BOOL, 0});
 
-LEVEL(logging, "logging", {"driver", TYPE_TEXT, 0}, {"options", TYPE_PAIRS, 0, NULLABLE});
+LEVEL(logging, "logging", {"driver", TYPE_TEXT, 0}, {"options", TYPE_KEY_VALUES, 0, NULLABLE});
 
 EXTENSIBLE_LEVEL(
 	service_network, "networks of a service", {"aliases", TYPE_TEXT_LIST, 0},
-	{"driver_opts", TYPE_PAIRS, 13, WARN("network interfaces take no options")},
+	{"driver_opts", TYPE_KEY_VALUES, 13, WARN("network interfaces take no options")},
 	{"ipv4_address", TYPE_TEXT, 0},
 	{"ipv6_address", TYPE_TEXT, 0, WARN("networks have IPv4 addresses only")},
 	{"priority", TYPE_INT, SPEC, WARN("networks are attached in the order of their names")},
@@ -125,7 +125,7 @@ LEVEL(mount_bind, "bind", {"propagation", TYPE_TEXT, 2}, {"create_host_path", TY
       {"recursive", TYPE_TEXT, SPEC, WARN("bind mounts are always recursive")});
 
 LEVEL(mount_volume, "volume", {"nocopy", TYPE_BOOL, 2}, {"subpath", TYPE_TEXT, SPEC},
-      {"labels", TYPE_PAIRS, SPEC});
+      {"labels", TYPE_KEY_VALUES, SPEC});
 
 LEVEL(mount_tmpfs, "tmpfs", {"size", TYPE_BYTES, 6}, {"mode", TYPE_INT, SPEC});
 
@@ -162,16 +162,16 @@ LEVEL(include, "include[]", {"path", TYPE_TEXT_LIST, SPEC, REQUIRED},
 /* Any key is accepted here. At build time, builds.c warns about the keys that it ignores. */
 LEVEL_WITH_POLICY(LEVEL_ALLOWS_ANY_KEY, build, "build", {"context", TYPE_TEXT, 0},
 		  {"dockerfile", TYPE_TEXT, 0}, {"dockerfile_inline", TYPE_TEXT, 0},
-		  {"target", TYPE_TEXT, 0}, {"network", TYPE_TEXT, 0}, {"args", TYPE_PAIRS, 0},
-		  {"labels", TYPE_PAIRS, 0}, {"additional_contexts", TYPE_PAIRS, 0},
+		  {"target", TYPE_TEXT, 0}, {"network", TYPE_TEXT, 0}, {"args", TYPE_KEY_VALUES, 0},
+		  {"labels", TYPE_KEY_VALUES, 0}, {"additional_contexts", TYPE_KEY_VALUES, 0},
 		  {"tags", TYPE_TEXT_LIST, 0, NOTE("additional names for the image")},
 		  {"no_cache", TYPE_BOOL, 0}, {"pull", TYPE_BOOL, 0});
 
 EXTENSIBLE_LEVEL(
 	service, "services", {"image", TYPE_TEXT, 0}, {"entrypoint", TYPE_COMMAND, 0, NULLABLE},
-	{"command", TYPE_COMMAND, 0, NULLABLE}, {"environment", TYPE_PAIRS, 0},
+	{"command", TYPE_COMMAND, 0, NULLABLE}, {"environment", TYPE_KEY_VALUES, 0},
 	{"env_file", TYPE_OBJECT_LIST, 0, SUBLEVEL(env_file), NORMALIZE(normalize_env_file)},
-	{"labels", TYPE_PAIRS, 0}, {"deploy", TYPE_OBJECT, 0, SUBLEVEL(deploy), NULLABLE},
+	{"labels", TYPE_KEY_VALUES, 0}, {"deploy", TYPE_OBJECT, 0, SUBLEVEL(deploy), NULLABLE},
 	{"x-cron", TYPE_OBJECT, 0, SUBLEVEL(schedule),
 	 NOTE("same as deploy.schedule, for files that other tools also read")},
 	{"x-rebalance", TYPE_TEXT, 0, NOTE("same as deploy.rebalance")}, {"hostname", TYPE_TEXT, 0},
@@ -194,7 +194,7 @@ EXTENSIBLE_LEVEL(
 	{"restart", TYPE_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
 	{"isolation", TYPE_TEXT, 5}, {"read_only", TYPE_BOOL, 0}, {"stdin_open", TYPE_BOOL, 0},
 	{"tty", TYPE_BOOL, 0}, {"stop_grace_period", TYPE_DURATION, 0},
-	{"stop_signal", TYPE_TEXT, 0}, {"sysctls", TYPE_PAIRS, 0},
+	{"stop_signal", TYPE_TEXT, 0}, {"sysctls", TYPE_KEY_VALUES, 0},
 	{"ulimits", TYPE_NAMED_OBJECTS, 0, SUBLEVEL(ulimit), NORMALIZE(normalize_ulimits)},
 	{"cap_add", TYPE_TEXT_LIST, 0}, {"cap_drop", TYPE_TEXT_LIST, 0},
 	{"privileged", TYPE_BOOL, 0}, {"devices", TYPE_TEXT_LIST, 0, NORMALIZE(normalize_devices)},
@@ -225,7 +225,7 @@ EXTENSIBLE_LEVEL(
 	 WARN("services reach each other by name on a network")},
 	{"links", TYPE_TEXT_LIST, 0,
 	 WARN_IN_VERSION_3("services reach each other by name on a network")},
-	{"annotations", TYPE_PAIRS, SPEC, WARN("annotations are not supported")},
+	{"annotations", TYPE_KEY_VALUES, SPEC, WARN("annotations are not supported")},
 	{"attach", TYPE_BOOL, SPEC, WARN("deploying never attaches to a service's output")},
 	{"blkio_config", TYPE_ANY, SPEC, WARN("disk I/O limits are not supported")},
 	{"cpu_count", TYPE_ANY, SPEC, WARN(WINDOWS_ONLY)},
@@ -260,38 +260,38 @@ EXTENSIBLE_LEVEL(
 
 LEVEL(ipam_config, "ipam.config[]", {"subnet", TYPE_TEXT, 0}, {"gateway", TYPE_TEXT, SPEC},
       {"ip_range", TYPE_TEXT, SPEC, WARN("addresses come from the whole subnet")},
-      {"aux_addresses", TYPE_PAIRS, SPEC, WARN("addresses can't be reserved")});
+      {"aux_addresses", TYPE_KEY_VALUES, SPEC, WARN("addresses can't be reserved")});
 
 LEVEL(ipam, "ipam", {"driver", TYPE_TEXT, 0, NOTE("only the default driver is supported")},
       {"config", TYPE_OBJECT_LIST, 0, SUBLEVEL(ipam_config)},
-      {"options", TYPE_PAIRS, SPEC, WARN("the IPAM driver has no options")});
+      {"options", TYPE_KEY_VALUES, SPEC, WARN("the IPAM driver has no options")});
 
 EXTENSIBLE_LEVEL(network, "networks", {"name", TYPE_TEXT, 0}, {"driver", TYPE_TEXT, 0},
-		 {"driver_opts", TYPE_PAIRS, 0}, {"ipam", TYPE_OBJECT, 0, SUBLEVEL(ipam)},
+		 {"driver_opts", TYPE_KEY_VALUES, 0}, {"ipam", TYPE_OBJECT, 0, SUBLEVEL(ipam)},
 		 {"external", TYPE_BOOL, 0, NORMALIZE(normalize_external)},
 		 {"internal", TYPE_BOOL, 0}, {"attachable", TYPE_BOOL, 2},
-		 {"labels", TYPE_PAIRS, 0},
+		 {"labels", TYPE_KEY_VALUES, 0},
 		 {"enable_ipv4", TYPE_BOOL, SPEC, WARN("networks always have IPv4")},
 		 {"enable_ipv6", TYPE_BOOL, SPEC, WARN("networks have IPv4 addresses only")});
 
 EXTENSIBLE_LEVEL(volume, "volumes", {"name", TYPE_TEXT, 0}, {"driver", TYPE_TEXT, 0},
-		 {"x-cache", TYPE_BOOL, 0}, {"driver_opts", TYPE_PAIRS, 0},
+		 {"x-cache", TYPE_BOOL, 0}, {"driver_opts", TYPE_KEY_VALUES, 0},
 		 {"external", TYPE_BOOL, 0, NORMALIZE(normalize_external)},
-		 {"labels", TYPE_PAIRS, 0},
+		 {"labels", TYPE_KEY_VALUES, 0},
 		 {"x-cluster-spec", TYPE_ANY, 10, WARN("cluster volumes are not supported")});
 
 EXTENSIBLE_LEVEL(secret, "secrets", {"name", TYPE_TEXT, 0}, {"file", TYPE_TEXT, 1},
 		 {"environment", TYPE_TEXT, SPEC}, {"content", TYPE_TEXT, SPEC},
 		 {"external", TYPE_BOOL, 1, NORMALIZE(normalize_external)},
-		 {"labels", TYPE_PAIRS, 1},
+		 {"labels", TYPE_KEY_VALUES, 1},
 		 {"driver", TYPE_TEXT, 8,
 		  NOTE("refused at deploy time, since secret drivers are not supported")},
-		 {"driver_opts", TYPE_PAIRS, 8}, {"template_driver", TYPE_TEXT, 8});
+		 {"driver_opts", TYPE_KEY_VALUES, 8}, {"template_driver", TYPE_TEXT, 8});
 
 EXTENSIBLE_LEVEL(config, "configs", {"name", TYPE_TEXT, 0}, {"file", TYPE_TEXT, 3},
 		 {"environment", TYPE_TEXT, SPEC}, {"content", TYPE_TEXT, SPEC},
 		 {"external", TYPE_BOOL, 3, NORMALIZE(normalize_external)},
-		 {"labels", TYPE_PAIRS, 3}, {"template_driver", TYPE_TEXT, 8});
+		 {"labels", TYPE_KEY_VALUES, 3}, {"template_driver", TYPE_TEXT, 8});
 
 static const struct schema_key top_keys[] = {
 	{"version", TYPE_TEXT, 0, NOTE("\"3\" to \"3.13\"; defaults to the newest")},
@@ -338,7 +338,7 @@ const char *schema_suggest_key(const struct schema_level *level, const char *nam
 	return nearest;
 }
 
-const char *schema_type_text(enum schema_type t)
+const char *schema_describe_type(enum schema_type t)
 {
 	static const char *const texts[] = {
 		[TYPE_ANY] = "anything",
@@ -350,7 +350,7 @@ const char *schema_type_text(enum schema_type t)
 		[TYPE_BYTES] = "a size such as 50M",
 		[TYPE_TEXT_LIST] = "a list of single values",
 		[TYPE_COMMAND] = "a command line or a list of words",
-		[TYPE_PAIRS] = "a mapping or a list of KEY=VALUE",
+		[TYPE_KEY_VALUES] = "a mapping or a list of KEY=VALUE",
 		[TYPE_OBJECT] = "a mapping",
 		[TYPE_NAMED_OBJECTS] = "a mapping of names",
 		[TYPE_OBJECT_LIST] = "a list",

@@ -1,8 +1,8 @@
 /**
- * Describes every key of a stack file, in one table per level (a kind of mapping, such as a service
- * or its `deploy`). Each row gives a key's name, the type of its value, the file format version
- * that introduced it, and whether it is supported. These tables drive the validation and the error
- * messages in check.c.
+ * Describes every key of a stack file. Each level of the file, such as a service or its `deploy`
+ * section, has its own table of keys. A row gives the key's name and type, the file format version
+ * that introduced the key, and whether the key is supported. These tables drive the validation and
+ * the error messages in check.c.
  */
 #pragma once
 
@@ -23,7 +23,7 @@ enum schema_type {
 	TYPE_BYTES,         /* 50M */
 	TYPE_TEXT_LIST,     /* a single value, or a list of them */
 	TYPE_COMMAND,       /* a list, or a line that is split as in a shell */
-	TYPE_PAIRS,         /* a mapping of single values, or a list of KEY=VALUE */
+	TYPE_KEY_VALUES,    /* a mapping of single values, or a list of KEY=VALUE */
 	TYPE_OBJECT,        /* a mapping with the keys of `sublevel` */
 	TYPE_NAMED_OBJECTS, /* a mapping from user-chosen names to TYPE_OBJECT values */
 	TYPE_OBJECT_LIST,   /* a list in which each item is a TYPE_OBJECT */
@@ -37,14 +37,14 @@ enum schema_support {
 };
 
 /* Special values of schema_key.since_minor_version. The latest file format is version 3.13. */
-enum { SCHEMA_COMPOSE_SPEC = 255, SCHEMA_LATEST_MINOR = 13 };
+enum { SCHEMA_SINCE_COMPOSE_SPEC = 255, SCHEMA_LATEST_MINOR = 13 };
 
 struct schema_key {
 	const char *name;
 	enum schema_type type;
 	/*
 	 * The minor version of the file format that introduced the key (4 means 3.4), or
-	 * SCHEMA_COMPOSE_SPEC if the key comes from the Compose specification.
+	 * SCHEMA_SINCE_COMPOSE_SPEC if the key comes from the Compose specification.
 	 */
 	unsigned char since_minor_version;
 	enum schema_support support;
@@ -56,14 +56,14 @@ struct schema_key {
 	 */
 	struct yaml_node *(*normalize)(struct schema_checker *c, struct yaml_node *n,
 				       const struct compose_path *path);
-	/* Appended to the warning or error. For an honoured key, it is only documentation. */
+	/* Appended to the warning or error. The note of an honoured key is just documentation. */
 	const char *note;
 	bool required;
 	bool nullable;
 	/*
-	 * With SCHEMA_IGNORED: warn only if the file declares version 3.x, and so follows the rules
-	 * of `docker stack deploy`. Other files follow Compose's rules, under which the key does
-	 * have an effect.
+	 * Limits SCHEMA_IGNORED and its warning to files that declare version 3.x. Such files
+	 * follow the rules of `docker stack deploy`. Other files follow Compose's rules, under
+	 * which the key does have an effect.
 	 */
 	bool ignored_only_in_version_3;
 };
@@ -87,7 +87,7 @@ const struct schema_key *schema_find(const struct schema_level *level, const cha
  */
 const char *schema_suggest_key(const struct schema_level *level, const char *name);
 /** Returns a phrase for error messages, such as "a whole number". */
-const char *schema_type_text(enum schema_type t);
+const char *schema_describe_type(enum schema_type t);
 /**
  * Calls `visit` for every key below `root`, passing the key's dotted path, such as
  * "services.*.deploy.mode".

@@ -11,20 +11,20 @@
  * Parses "[[ip:]published:]target[/protocol]", in which a port may also be a range. Appends one
  * entry per port to the array *ports, whose length is *n.
  */
-int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
-		     struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
+			   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Parses --publish: either the form that spec_parse_ports accepts, or
+ * Parses --publish: either the form that spec_parse_short_ports accepts, or
  * target=80,published=8080,protocol=tcp,mode=host.
  */
-int spec_parse_publish(const char *s, Pb__PortConfig ***ports, size_t *n,
-		       struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_publish_option(const char *s, Pb__PortConfig ***ports, size_t *n,
+			      struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Parses a mount written as "[source:]target[:options]". A source that begins with a dot, a slash
  * or a tilde denotes a bind mount. Relative paths are not resolved.
  */
-int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_short_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --mount: type=volume,source=…,target=… */
 int spec_parse_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -53,6 +53,6 @@ int spec_normalize_image(const char *s, char **ret, struct sw_error *err) SW_MUS
 bool spec_parse_protocol(const char *s, Pb__Protocol *ret);
 /** Parses "ingress" or "host". Returns false for anything else. */
 bool spec_parse_publish_mode(const char *s, Pb__PublishMode *ret);
-/** Whether the log driver or log option is supported. Unsupported ones have no effect. */
+/** An unsupported log driver or log option has no effect. */
 bool spec_supports_log_driver(const char *driver);
 bool spec_supports_log_option(const char *option);

@@ -108,7 +108,7 @@ static void parse_short_syntax_options(Pb__Mount *m, const char *options)
 	sw_strv_free(list);
 }
 
-int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
+int spec_parse_short_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
 {
 	Pb__Mount empty = PB__MOUNT__INIT, *m;
 	sw_autofree char *text = sw_strdup(s);

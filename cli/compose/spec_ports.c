@@ -99,7 +99,7 @@ static int add_range(const char *s, const Pb__PortConfig *prototype,
 	return 0;
 }
 
-int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
+int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
 {
 	Pb__PortConfig prototype = PB__PORT_CONFIG__INIT;
 	sw_autofree char *text = sw_strdup(s);
@@ -181,13 +181,14 @@ static int parse_publish_field(void *arg, const char *key, const char *value, st
 	return 0;
 }
 
-int spec_parse_publish(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
+int spec_parse_publish_option(const char *s, Pb__PortConfig ***ports, size_t *n,
+			      struct sw_error *err)
 {
 	Pb__PortConfig p = PB__PORT_CONFIG__INIT;
 	int rc;
 
 	if (strchr(s, '=') == NULL)
-		return spec_parse_ports(s, ports, n, err);
+		return spec_parse_short_ports(s, ports, n, err);
 	rc = for_each_option_field(s, parse_publish_field, &p, err);
 	if (rc == 0 && p.target == 0)
 		rc = sw_fail(err, SW_EINVAL, "missing mandatory field \"target\" in \"%s\"", s);

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 
 /**
- * Whether the Host header names this server. Other names are refused to prevent DNS rebinding
+ * Whether the Host header refers to this server. Refusing all other hosts prevents DNS rebinding
  * attacks.
  */
 bool is_host_allowed(const char *host, unsigned port);

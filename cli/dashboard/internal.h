@@ -4,14 +4,14 @@
 #include "cli/dashboard/dashboard.h"
 #include "proto/http/server.h"
 
-enum { KEY_BYTES = 16 };
+enum { ACCESS_KEY_BYTES = 16 };
 
 struct dashboard {
 	struct dashboard_config config;
-	char key[2 * KEY_BYTES + 1]; /* the access key, in hex; the page must send it */
-	unsigned n_load_jobs;        /* stack files being loaded, each on its own thread */
-	uint64_t next_warning_ms;    /* earliest uv_now() for the next wrong-key warning */
+	char access_key[2 * ACCESS_KEY_BYTES + 1]; /* in hex; the page must send it */
+	unsigned n_load_jobs;     /* stack files being loaded, each on its own thread */
+	uint64_t next_warning_ms; /* earliest uv_now() for the next wrong-key warning */
 };
 
 /** Takes over a request that was upgraded to a WebSocket. */
-void session_start(struct dashboard *d, struct http_request *r);
+void dashboard_start_session(struct dashboard *d, struct http_request *r);

@@ -74,7 +74,7 @@ static void upgrade_to_websocket(struct dashboard *d, struct http_request *r)
 	accept_value = websocket_compute_accept_header(websocket_key);
 	http_add_header(r, "Sec-WebSocket-Accept", accept_value);
 	http_hijack(r, "websocket", NULL);
-	session_start(d, r);
+	dashboard_start_session(d, r);
 }
 
 static void dashboard_on_request(struct http_request *r, void *arg)
@@ -104,7 +104,7 @@ struct dashboard *dashboard_start(const struct dashboard_config *config, struct 
 	struct http_server_options options = {.on_request = dashboard_on_request,
 					      .headers = security_headers};
 	sw_autofree char *address = sw_asprintf("127.0.0.1:%u", config->port);
-	uint8_t key[KEY_BYTES];
+	uint8_t access_key[ACCESS_KEY_BYTES];
 	struct dashboard *d;
 	int fd;
 
@@ -113,13 +113,13 @@ struct dashboard *dashboard_start(const struct dashboard_config *config, struct 
 	options.arg = d = sw_new(struct dashboard);
 	d->config = *config;
 	d->config.port = (unsigned)sw_socket_port(fd);
-	sw_rand_secure_bytes(key, sizeof key);
-	sw_hex(key, sizeof key, d->key);
+	sw_rand_secure_bytes(access_key, sizeof access_key);
+	sw_hex(access_key, sizeof access_key, d->access_key);
 	http_server_listen(http_server_new(config->loop, &options), fd);
 	return d;
 }
 
 char *dashboard_url(const struct dashboard *d)
 {
-	return sw_asprintf("http://127.0.0.1:%u/#k=%s", d->config.port, d->key);
+	return sw_asprintf("http://127.0.0.1:%u/#k=%s", d->config.port, d->access_key);
 }

@@ -242,7 +242,8 @@ static void session_handle_hello(struct browser_session *s, const json_t *frame)
 	struct dashboard *d = s->dashboard;
 	sw_autofree char *manager_name = NULL;
 
-	if (strlen(key) != strlen(d->key) || CRYPTO_memcmp(key, d->key, sizeof d->key) != 0) {
+	if (strlen(key) != strlen(d->access_key) ||
+	    CRYPTO_memcmp(key, d->access_key, sizeof d->access_key) != 0) {
 		if (uv_now(d->config.loop) >= d->next_warning_ms) {
 			fputs("warning: refused a connection with the wrong key: "
 			      "it came from an old tab or from someone else on this host\n",
@@ -335,7 +336,7 @@ static void session_on_disconnect(struct http_request *r, void *arg)
 	sw_refcount_call_when_zero(&s->refcount, session_free);
 }
 
-void session_start(struct dashboard *d, struct http_request *r)
+void dashboard_start_session(struct dashboard *d, struct http_request *r)
 {
 	static const struct websocket_ops socket_ops = {session_on_text, session_write};
 	static const struct http_request_ops request_ops = {

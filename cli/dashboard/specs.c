@@ -10,8 +10,8 @@
 /*
  * We tell the stack file loader that the uploaded files are in UPLOAD_DIR, although no such folder
  * exists. UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to somewhere below
- * UPLOAD_ROOT. A resolved path that starts with UPLOAD_ROOT was therefore relative in the stack
- * file.
+ * UPLOAD_ROOT. So if a resolved path starts with UPLOAD_ROOT, it came from a relative path in the
+ * stack file.
  */
 #define UPLOAD_ROOT "/(uploaded)"
 #define UPLOAD_DIR  UPLOAD_ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"
@@ -26,8 +26,8 @@ enum {
 struct upload {
 	const json_t *files, *variables;
 	/*
-	 * The two sets below are sent to the page, which asks the user for those files and
-	 * variables.
+	 * The two sets below are sent to the dashboard page, which asks the user to supply the
+	 * files and variables that they name.
 	 */
 	json_t *missing_paths;  /* requested by the loader, but not uploaded */
 	json_t *used_variables; /* looked up by the loader */
@@ -85,8 +85,8 @@ static int read_uploaded_file(void *arg, const char *path, size_t max, char **re
 }
 
 /*
- * Refuses `build` sections and bind mounts with relative paths, since both need the stack file's
- * real folder.
+ * Refuses a stack that has a `build` section or bind-mounts a relative path, since both need the
+ * stack file's real folder.
  */
 static int check_self_contained(const struct compose_result *loaded, struct sw_error *err)
 {

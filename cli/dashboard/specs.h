@@ -8,8 +8,8 @@
 #include "cli/dashboard/dashboard.h"
 
 /**
- * Loads stack files that the user dragged onto the page. These files can't refer to files or
- * environment variables on this host. This function blocks.
+ * Loads stack files that the user dragged onto the page. The loader has no access to this
+ * host's files or environment variables. This function blocks.
  */
 json_t *dashboard_load_stack(const struct dashboard_config *config, const json_t *request,
 			     struct sw_error *err);

@@ -25,8 +25,8 @@ char *websocket_compute_accept_header(const char *key)
 	return sw_base64(digest, sizeof digest);
 }
 
-static ssize_t websocket_on_recv(wslay_event_context_ptr wslay, uint8_t *buf, size_t capacity,
-				 int flags, void *arg)
+static ssize_t websocket_on_input_needed(wslay_event_context_ptr wslay, uint8_t *buf,
+					 size_t capacity, int flags, void *arg)
 {
 	struct websocket *w = arg;
 	size_t n = w->input_len < capacity ? w->input_len : capacity;
@@ -42,8 +42,8 @@ static ssize_t websocket_on_recv(wslay_event_context_ptr wslay, uint8_t *buf, si
 	return (ssize_t)n;
 }
 
-static ssize_t websocket_on_send(wslay_event_context_ptr wslay, const uint8_t *p, size_t n,
-				 int flags, void *arg)
+static ssize_t websocket_on_output_ready(wslay_event_context_ptr wslay, const uint8_t *p, size_t n,
+					 int flags, void *arg)
 {
 	struct websocket *w = arg;
 
@@ -68,8 +68,8 @@ struct websocket *websocket_new(const struct websocket_ops *ops, void *arg,
 				size_t max_message_bytes)
 {
 	static const struct wslay_event_callbacks callbacks = {
-		.recv_callback = websocket_on_recv,
-		.send_callback = websocket_on_send,
+		.recv_callback = websocket_on_input_needed,
+		.send_callback = websocket_on_output_ready,
 		.on_msg_recv_callback = websocket_on_message,
 	};
 	struct websocket *w = sw_new(struct websocket);

@@ -72,9 +72,9 @@ static json_t *stat_path_and_prepare_copy(struct request *r, struct copy_call *c
 			r->name_from_url);
 		return NULL;
 	}
-	return json_pack("{sosIsIsoso}", "name", text_to_json(basename(path)), "size", size, "mode",
-			 to_go_file_mode(mode), "mtime", time_to_json(mtime_s * 1000), "linkTarget",
-			 text_to_json(line + link_target_offset));
+	return json_pack("{sosIsIsoso}", "name", sanitized_json_string(basename(path)), "size",
+			 size, "mode", to_go_file_mode(mode), "mtime", time_to_json(mtime_s * 1000),
+			 "linkTarget", sanitized_json_string(line + link_target_offset));
 }
 
 static void archive_get_on_message(struct request *r, const ProtobufCMessage *m)

@@ -187,7 +187,7 @@ const void *await_rpc(struct request *r, enum cli_method method, const void *mes
 		cli_methods[method].routing == RPC_TO_LEADER ? WRITE_TIMEOUT_MS : READ_TIMEOUT_MS);
 }
 
-const Pb__IdReply *await_rpc_by_ref(struct request *r, enum cli_method method, const char *ref)
+const Pb__IdReply *await_rpc_for_object(struct request *r, enum cli_method method, const char *ref)
 {
 	Pb__Ref message = PB__REF__INIT;
 

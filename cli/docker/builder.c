@@ -138,7 +138,7 @@ static void builder_on_job_done(struct sw_job *job)
 static void send_build_line(struct request *r, char *owned_text)
 {
 	reply_begin(r, REPLY_PROGRESS);
-	reply_line(r, json_pack("{so}", "stream", text_to_json(owned_text)));
+	reply_line(r, json_pack("{so}", "stream", sanitized_json_string(owned_text)));
 	free(owned_text);
 }
 

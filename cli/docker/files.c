@@ -95,6 +95,6 @@ void secret_or_config_update(struct request *r)
 
 void secret_or_config_remove(struct request *r)
 {
-	await_rpc_by_ref(r, requested_kind(r)->remove, r->name_from_url);
+	await_rpc_for_object(r, requested_kind(r)->remove, r->name_from_url);
 	reply_empty(r, 204);
 }

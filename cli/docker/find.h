@@ -1,7 +1,7 @@
 /**
- * Lookups and helpers that several Docker API handlers share. Most of them make RPCs without
- * blocking, so at first they return no result. When the answer arrives, the handler runs again, and
- * this time gets the result (see request.h).
+ * Lookups and helpers that several Docker API handlers share. Most of them start an RPC and return
+ * at once, without a result. When the reply arrives, the handler runs again, and this time the same
+ * call returns the result (see request.h).
  */
 #pragma once
 
@@ -51,8 +51,8 @@ const Pb__Container **list_local_containers(struct request *r);
 json_t *find_image(struct request *r, const char *name);
 const Pb__ImageListReply *list_local_images(struct request *r);
 /**
- * Returns "repository:tag" or "repository@digest", using the query parameter `tag`. Without that
- * parameter, returns just the repository. The caller frees the result.
+ * Returns "repository:tag" or "repository@digest". The tag or digest comes from the query parameter
+ * `tag`; if that is missing, only the repository is returned. The caller frees the result.
  */
 char *image_name_with_tag(const struct request *r, const char *repository);
 
@@ -69,7 +69,7 @@ json_t *list_all_volumes(struct request *r);
  */
 void registry_save_credentials_from_request(struct request *r, const char *image);
 /** Fails the request if the query parameter `platform` is not this node's platform. */
-void require_host_platform(struct request *r);
+void check_requested_platform(struct request *r);
 
 /* ---- logs.c ---- */
 

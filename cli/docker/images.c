@@ -95,8 +95,9 @@ void images_list(struct request *r)
 	const Pb__ImageListReply *all = list_local_images(r);
 
 	if (*request_param(r, "filter") != 0) /* sent by clients older than API 1.41 */
-		set_json_at_path(r->filters, "reference",
-				 json_pack("[o]", text_to_json(request_param(r, "filter"))));
+		set_json_at_path(
+			r->filters, "reference",
+			json_pack("[o]", sanitized_json_string(request_param(r, "filter"))));
 	if (all != NULL)
 		reply_list(r, all->n_images, make_image_list_entry, all, sizeof *all);
 }

@@ -14,9 +14,9 @@
 
 #include <malloc.h>
 
-enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
+enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, MALLOC_TRIM_DELAY_MS = 1000 };
 /*
- * Each connection can follow a log, and the agent serves at most 256 log streams. The read-only
+ * Any connection may stream a log, and the agent serves at most 256 log streams. The read-only
  * socket accepts fewer connections than that, so that its clients can't use up all the streams.
  */
 enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
@@ -31,7 +31,7 @@ struct program {
 	uv_loop_t loop;
 	struct dockerd dockerd;
 	struct listener listeners[N_SOCKETS];
-	struct sw_timer idle_timer, trim_timer;
+	struct sw_timer idle_timer, malloc_trim_timer;
 	uint64_t idle_timeout_ms; /* how long to wait without a client before exiting */
 };
 
@@ -52,7 +52,7 @@ static bool any_container_mounts_socket(const Pb__ContainersReply *page)
 static void fetch_containers(struct program *p, uint64_t after_task_id);
 
 /*
- * Handles one page of the agent's list of containers. After the last page the program exits, unless
+ * Handles one page of the agent's list of containers. The program exits after the last page, unless
  * a client has been active meanwhile, a build is running, or one of our sockets is mounted in a
  * container.
  */
@@ -88,7 +88,7 @@ static void program_on_idle_timer(struct sw_timer *t)
 }
 
 /* Returns memory to the system after large responses. */
-static void program_on_trim_timer(struct sw_timer *t)
+static void program_on_malloc_trim_timer(struct sw_timer *t)
 {
 	(void)t;
 	malloc_trim(0);
@@ -100,7 +100,7 @@ static void listener_on_request(struct http_request *http, void *arg)
 {
 	struct listener *l = arg;
 
-	sw_timer_set(&l->program->trim_timer, TRIM_DELAY_MS);
+	sw_timer_set(&l->program->malloc_trim_timer, MALLOC_TRIM_DELAY_MS);
 	dockerd_serve(&l->program->dockerd, http, l->read_only);
 }
 
@@ -117,7 +117,7 @@ static void listener_on_connection_count_changed(unsigned n, void *arg)
 
 	l->n_clients = n;
 	sw_timer_set(&l->program->idle_timer, l->program->idle_timeout_ms);
-	sw_timer_set(&l->program->trim_timer, TRIM_DELAY_MS);
+	sw_timer_set(&l->program->malloc_trim_timer, MALLOC_TRIM_DELAY_MS);
 }
 
 /* Starts serving inherited socket number `i`. Socket 1 is the read-only one. */
@@ -184,7 +184,7 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 	p->dockerd.agent = open_channel(p, "agent.sock");
 	p->dockerd.manager = open_channel(p, "manager.sock");
 	sw_list_init(&p->dockerd.execs);
-	sw_timer_init(&p->trim_timer, &p->loop, NULL, program_on_trim_timer);
+	sw_timer_init(&p->malloc_trim_timer, &p->loop, NULL, program_on_malloc_trim_timer);
 	sw_timer_init(&p->idle_timer, &p->loop, NULL, program_on_idle_timer);
 	sw_timer_set(&p->idle_timer, p->idle_timeout_ms);
 	for (int i = 0; rc == 0 && i < N_SOCKETS; i++)

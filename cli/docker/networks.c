@@ -118,7 +118,7 @@ void networks_remove(struct request *r)
 	if (network != NULL && is_predefined(network))
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be removed",
 			r->name_from_url);
-	await_rpc_by_ref(r, METHOD_NetworkRemove, text_at_path(network, "Id"));
+	await_rpc_for_object(r, METHOD_NetworkRemove, text_at_path(network, "Id"));
 	reply_empty(r, 204);
 }
 
@@ -138,7 +138,7 @@ void networks_prune(struct request *r)
 		sw_autojson json_t *network = docker_network_json(n, &r->json_context);
 
 		if (!n->retired && n->created_ms < cutoff_ms && request_filters_match(r, network) &&
-		    await_rpc_by_ref(r, METHOD_NetworkRemove, sw_id_format(n->id).text) != NULL)
+		    await_rpc_for_object(r, METHOD_NetworkRemove, sw_id_format(n->id).text) != NULL)
 			json_array_append_new(deleted, json_string(n->spec->name));
 		request_ignore_error(r, SW_EPRECOND);
 		request_ignore_error(r, SW_ENOTFOUND);

@@ -90,7 +90,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 	sw_autofree char *text = sw_asprintf("%s%s", prefix, suffix);
 
 	reply_begin(r, REPLY_PROGRESS);
-	reply_line(r, json_pack("{so}", "status", text_to_json(text)));
+	reply_line(r, json_pack("{so}", "status", sanitized_json_string(text)));
 }
 
 /*
@@ -131,7 +131,7 @@ static void pull_image(struct request *r)
 	Pb__ImagePullRequest req = PB__IMAGE_PULL_REQUEST__INIT;
 
 	request_ignore_error(r, SW_ENOTFOUND);
-	require_host_platform(r);
+	check_requested_platform(r);
 	if (!request_can_continue(r))
 		return;
 	req.reference = name;
@@ -141,7 +141,7 @@ static void pull_image(struct request *r)
 	stream_open(r, &callbacks, METHOD_ImagePull, &req);
 }
 
-void require_host_platform(struct request *r)
+void check_requested_platform(struct request *r)
 {
 	const char *requested = request_param(r, "platform");
 	const Pb__InfoReply *host_info = *requested != 0 && !sw_streq(requested, "linux")

@@ -35,8 +35,9 @@ static char *encode_json(json_t *owned_json, bool redact, const char *prefix, co
 
 void dockerd_reply_error(struct http_request *http, int status, const char *message)
 {
-	sw_autofree char *text = encode_json(json_pack("{so}", "message", text_to_json(message)),
-					     false /* redact */, "", "\n");
+	sw_autofree char *text =
+		encode_json(json_pack("{so}", "message", sanitized_json_string(message)),
+			    false /* redact */, "", "\n");
 
 	http_reply(http, status, JSON_CONTENT_TYPE, text, strlen(text));
 }
@@ -146,7 +147,8 @@ static void end_with_error(struct request *r, struct sw_error err)
 		return;
 	case REPLY_PROGRESS:
 		reply_line(r, json_pack("{s{so}so}", "errorDetail", "message",
-					text_to_json(err.msg), "error", text_to_json(err.msg)));
+					sanitized_json_string(err.msg), "error",
+					sanitized_json_string(err.msg)));
 		break;
 	case REPLY_FRAMES:
 		write_frame(r, FRAME_ERROR, err.msg, strlen(err.msg));

@@ -158,7 +158,7 @@ const void *await_rpc(struct request *r, enum cli_method method, const void *mes
 const void *await_rpc_with_timeout(struct request *r, enum cli_method method, const void *message,
 				   uint64_t timeout_ms);
 /** Like await_rpc, for the methods whose only argument is an object's name, ID or ID prefix. */
-const Pb__IdReply *await_rpc_by_ref(struct request *r, enum cli_method method, const char *ref);
+const Pb__IdReply *await_rpc_for_object(struct request *r, enum cli_method method, const char *ref);
 /** Discards the last answer, so that the next run repeats its call. */
 void request_discard_last_answer(struct request *r);
 /** Discards the last answer, and runs the handler again after `delay_ms`. */

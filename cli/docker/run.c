@@ -1,7 +1,8 @@
 /*
- * The lifecycle of containers. A standalone container, which is what `docker run` creates, is
- * stored as a service with one task on this node (StandaloneContainer in proto/types.proto). The
- * managers create and remove the container, and the agent starts and stops it.
+ * Handles the Docker API requests that create, start, stop and remove containers. `docker run`
+ * creates a standalone container, which is stored as a service with one task on this node
+ * (StandaloneContainer in proto/types.proto). The managers create and remove the container, and the
+ * agent starts and stops it.
  *
  * The await_* functions start an RPC and return no result. When the answer arrives, the handler
  * runs again from the top, and the same call then returns the answer (see request.h).
@@ -43,7 +44,7 @@ static const Pb__Task *await_container_creation(struct request *r, uint64_t serv
 		return NULL;
 	if (t != NULL &&
 	    (task_has_ended(t) || (t->state == PB__TASK_STATE__TASK_PENDING && *t->message != 0))) {
-		if (await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id_format(service_id).text) !=
+		if (await_rpc_for_object(r, METHOD_ServiceRemove, sw_id_format(service_id).text) !=
 		    NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
@@ -80,7 +81,7 @@ void containers_create(struct request *r)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"replacing a container is not supported: "
 			"run docker compose down, then docker compose up");
-	require_host_platform(r);
+	check_requested_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
 	if ((host = await_host_info(r, false /* with_description */)) == NULL ||
 	    docker_parse_container(
@@ -167,9 +168,9 @@ void containers_resize(struct request *r)
 
 /*
  * The agent's first message confirms that it is waiting. We then send the response headers, which
- * tell the client that it can now start the container and will not miss the exit.
+ * tell the client that it can start the container now and still be notified when it exits.
  */
-static void wait_on_message(struct request *r, const ProtobufCMessage *m)
+static void wait_call_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ContainerActReply *reply = (const Pb__ContainerActReply *)m;
 
@@ -178,18 +179,18 @@ static void wait_on_message(struct request *r, const ProtobufCMessage *m)
 		reply_line(r, json_pack("{si}", "StatusCode", reply->exit_code));
 }
 
-static void wait_on_end(struct request *r, const struct sw_error *status)
+static void wait_call_on_end(struct request *r, const struct sw_error *status)
 {
 	if (r->reply_format != REPLY_NOT_STARTED && status->code != 0)
 		reply_line(r, json_pack("{sis{so}}", "StatusCode", -1, "Error", "Message",
-					text_to_json(status->msg)));
+					sanitized_json_string(status->msg)));
 	reply_end(r, r->reply_format == REPLY_NOT_STARTED ? status : NULL);
 }
 
 void containers_wait(struct request *r)
 {
-	static const struct request_callbacks callbacks = {.on_message = wait_on_message,
-							   .on_end = wait_on_end};
+	static const struct request_callbacks callbacks = {.on_message = wait_call_on_message,
+							   .on_end = wait_call_on_end};
 	Pb__ContainerActRequest req = make_action_request(
 		find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
 	const char *condition = request_param(r, "condition");
@@ -237,7 +238,7 @@ static void remove_standalone(struct request *r, const Pb__Container *c)
 			"This node is not a swarm manager. To remove the container, "
 			"run this on a manager: swarmctl service rm %s",
 			c->assignment->service_name);
-	await_rpc_by_ref(r, METHOD_ServiceRemove, service_id.text);
+	await_rpc_for_object(r, METHOD_ServiceRemove, service_id.text);
 	request_ignore_error(r, SW_ENOTFOUND);
 	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_KILL);
 	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_WAIT_REMOVED);

@@ -137,7 +137,7 @@ static void reply_id_and_warnings(struct request *r, int status, const Pb__IdRep
 		return;
 	warnings = json_array();
 	for (size_t i = 0; i < reply->n_warnings; i++)
-		json_array_append_new(warnings, text_to_json(reply->warnings[i]));
+		json_array_append_new(warnings, sanitized_json_string(reply->warnings[i]));
 	reply_json(r, status,
 		   json_pack("{ssso}", "ID", sw_id_format(reply->id).text, "Warnings", warnings));
 }
@@ -176,7 +176,7 @@ void services_remove(struct request *r)
 	const Pb__Service *s = find_service(r, r->name_from_url);
 
 	if (s != NULL)
-		await_rpc_by_ref(r, METHOD_ServiceRemove, sw_id_format(s->id).text);
+		await_rpc_for_object(r, METHOD_ServiceRemove, sw_id_format(s->id).text);
 	reply_empty(r, 200);
 }
 

@@ -146,7 +146,7 @@ static json_t *process_row(const char *pid)
 	return json_pack("[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", ppid),
 			 json_sprintf("%02lu:%02lu:%02lu", cpu_seconds / 3600,
 				      cpu_seconds / 60 % 60, cpu_seconds % 60),
-			 text_to_json(command));
+			 sanitized_json_string(command));
 }
 
 /*

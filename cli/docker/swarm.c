@@ -2,8 +2,8 @@
  * The /swarm endpoints: create, join, leave or unlock a cluster (a "swarm" to Docker), and change
  * its settings.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * A handler may run several times. On one run, an await_* call only starts an RPC. When the answer
+ * arrives, the handler runs again from the top, and that call returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
@@ -69,10 +69,11 @@ void swarm_unlock(struct request *r)
 }
 
 /*
- * Applies Docker's `spec` to the settings in `stored`, which must come from the handler's most
- * recent await_* call. The managers may change the cluster object at any time, which makes the
- * update fail with a conflict. In that case this function frees `stored` and makes the handler run
- * again, to reread the settings.
+ * Applies Docker's `spec` to the settings in `stored`. The handler's most recent await_* call must
+ * be the one that returned `stored`.
+ *
+ * The update fails with a conflict if the managers have changed the cluster object in the meantime.
+ * This function then frees `stored` and makes the handler run again, to reread the settings.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -102,8 +103,8 @@ void swarm_update(struct request *r)
 	if (current == NULL)
 		return;
 	/*
-	 * An outdated version is accepted as long as the settings have not changed since the client
-	 * read them. spec_version is the cluster object's version when the settings last changed.
+	 * The client sends the version of the cluster object that it read. That version may be out
+	 * of date, as long as the settings are unchanged. They last changed at spec_version.
 	 */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))
@@ -125,9 +126,8 @@ void swarm_update(struct request *r)
 }
 
 /*
- * Clients send Docker's default listen address unless the user chose another. We clear that address
- * so that the agent chooses one itself; the agent picks another port if a Docker daemon is using
- * 2377.
+ * Clients send Docker's default listen address unless the user chose another. Clearing the default
+ * lets the agent pick a different port if a Docker daemon is already using port 2377.
  */
 static void clear_default_listen_address(char **listen)
 {
@@ -206,7 +206,7 @@ void swarm_init(struct request *r)
 	if ((current = await_cluster(r)) == NULL)
 		return;
 	change_settings(r, spec, current->cluster);
-	/* Wait until this node has a manager address, because Docker's CLI prints it next. */
+	/* Wait until this node has a manager address, because Docker's CLI will print it. */
 	const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, sw_id_format(reply->node_id).text);
 
 	if (n != NULL && *n->manager_address == 0)

@@ -126,7 +126,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 				"use swarmctl volume rm to delete it from every node",
 				name);
 	}
-	await_rpc_by_ref(r, METHOD_VolumeRemove, name);
+	await_rpc_for_object(r, METHOD_VolumeRemove, name);
 	request_ignore_error(r, SW_ENOTFOUND);
 }
 

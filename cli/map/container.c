@@ -319,7 +319,7 @@ static json_t *command_text(const json_t *complete_json)
 
 		sw_buf_addf(&text, strchr(arg, ' ') != NULL ? " '%s'" : " %s", arg);
 	}
-	return text_to_json(sw_buf_str(&text));
+	return sanitized_json_string(sw_buf_str(&text));
 }
 
 static json_t *port_summaries_json(json_t *ports)

@@ -116,7 +116,7 @@ void set_json_at_path(json_t *j, const char *path, json_t *owned_value)
 
 void set_text_at_path(json_t *j, const char *path, const char *text)
 {
-	set_json_at_path(j, path, text_to_json(text));
+	set_json_at_path(j, path, sanitized_json_string(text));
 }
 
 void mark_absent_at_path(json_t *j, const char *path,
@@ -126,7 +126,7 @@ void mark_absent_at_path(json_t *j, const char *path,
 		set_json_at_path(j, path, json_null());
 }
 
-json_t *text_to_json(const char *text)
+json_t *sanitized_json_string(const char *text)
 {
 	json_t *j = json_string(text);
 	sw_autofree char *ascii = NULL;
@@ -203,7 +203,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 			       ? map_to_json(row->map, FIELD_AT(void *, p, 0), json_context)
 			       : json_null();
 	case PROTOBUF_C_TYPE_STRING:
-		return text_to_json(FIELD_AT(char *, p, 0));
+		return sanitized_json_string(FIELD_AT(char *, p, 0));
 	case PROTOBUF_C_TYPE_BYTES:
 		return write_bytes(p);
 	case PROTOBUF_C_TYPE_ENUM:

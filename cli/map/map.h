@@ -89,7 +89,7 @@ void mark_absent_at_path(json_t *j, const char *path,
 /**
  * Makes a JSON string. If the text is not valid UTF-8, its non-ASCII bytes become question marks.
  */
-json_t *text_to_json(const char *text);
+json_t *sanitized_json_string(const char *text);
 /** Formats a time as RFC 3339. 0 becomes Go's zero time, 0001-01-01T00:00:00Z. */
 json_t *time_to_json(int64_t ms);
 /** Formats an address such as "10.0.1.7/24". A prefix length of 0 is omitted. */

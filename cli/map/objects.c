@@ -217,7 +217,7 @@ json_t *docker_image_summary(const Pb__ImageSummary *s)
 		const char *label = s->labels[i], *key_end = strchrnul(label, '=');
 
 		json_object_setn_new(json_at_path(j, "Labels"), label, (size_t)(key_end - label),
-				     text_to_json(key_end + (*key_end != 0)));
+				     sanitized_json_string(key_end + (*key_end != 0)));
 	}
 	return j;
 }

@@ -315,8 +315,8 @@ static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err
 	Pb__Mount *m;
 
 	for (size_t i = 0; i < json_array_size(binds); i++) {
-		if (spec_parse_volume(json_string_value(json_array_get(binds, i)) ?: "", &m, err) !=
-		    0)
+		if (spec_parse_short_mount(json_string_value(json_array_get(binds, i)) ?: "", &m,
+					   err) != 0)
 			return sw_wrap(err, "invalid volume specification");
 		m->create_host_path = m->type == PB__MOUNT_TYPE__MOUNT_BIND;
 		msg_add(&c->mounts, &c->n_mounts, m);

@@ -108,7 +108,7 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 		address_map_get_or_add(a, new->id);
 		/*
 		 * Services may have claimed addresses before the network had a subnet. Those
-		 * services have not changed, so allocator_service_changed will not run for them,
+		 * services have not changed, so allocator_on_service_change will not run for them,
 		 * and their claims must be reserved here.
 		 */
 		if (old != NULL && old->prefix_len == 0 && has_explicit_subnet(new->spec))
@@ -153,8 +153,8 @@ void allocator_on_change(struct allocator *a, const struct store_change *c)
 					  (const Pb__Network *)c->new);
 		return;
 	case PB__KIND__KIND_SERVICE:
-		allocator_service_changed(a, (const Pb__Service *)c->old,
-					  (const Pb__Service *)c->new);
+		allocator_on_service_change(a, (const Pb__Service *)c->old,
+					    (const Pb__Service *)c->new);
 		return;
 	case PB__KIND__KIND_NODE:
 		allocator_node_changed(a, (const Pb__Node *)c->old, (const Pb__Node *)c->new);

@@ -46,16 +46,16 @@ struct allocator {
 	struct omap node_numbers;     /* (node number, 0): the numbers in use */
 	struct omap waiting_nodes;    /* (node ID, 0): nodes without a number */
 	struct omap routes;           /* (address << 8 | prefix_len, node ID): nodes' routes */
-	/* a resource has become available, so the next allocator_run retries waiting tasks */
+	/* set when a resource becomes available; the next allocator_run retries waiting tasks */
 	bool should_retry_tasks;
 	uint32_t next_vni, next_node_number;
 };
 
 struct address_map *address_map_get(const struct allocator *a, uint64_t network_id);
 /**
- * Like address_map_get, but creates a missing map if the network has a subnet. A single transaction
- * can both give a network its subnet and give tasks addresses in that subnet, and
- * allocator_on_change may see the tasks first.
+ * Like address_map_get, but creates a missing map if the network has a subnet. This is needed
+ * because one transaction can assign both a network's subnet and its tasks' addresses, and
+ * allocator_on_change may see the tasks before the network.
  */
 struct address_map *address_map_get_or_add(struct allocator *a, uint64_t network_id);
 struct address_map *address_map_add(struct allocator *a, uint64_t network_id, uint32_t subnet,
@@ -76,12 +76,13 @@ struct allocator_ip_text {
 struct allocator_ip_text allocator_format_ip(uint32_t address);
 
 /* service.c */
-void allocator_service_changed(struct allocator *a, const Pb__Service *old, const Pb__Service *new);
+void allocator_on_service_change(struct allocator *a, const Pb__Service *old,
+				 const Pb__Service *new);
 /** Brings the service's ports and virtual IPs in line with its spec. */
 void allocate_service(struct allocator *a, struct store_tx *tx, uint64_t id);
 /**
- * Reserves the addresses claimed by services in this network, whose address map has just been
- * created. Includes the services in `tx`, unless `tx` is NULL.
+ * Reserves the addresses that services have claimed in this network. Call this after creating the
+ * network's address map. If `tx` is not NULL, the services that it adds or changes also count.
  */
 void allocator_reserve_claims(struct allocator *a, const struct store_tx *tx, uint64_t network_id);
 /** Whether the service should have a virtual IP in the network. */

@@ -209,7 +209,8 @@ static void mark_service(struct allocator *a, const Pb__Service *s, bool in_use)
 	mark_claims(a, s, 0, in_use);
 }
 
-void allocator_service_changed(struct allocator *a, const Pb__Service *old, const Pb__Service *new)
+void allocator_on_service_change(struct allocator *a, const Pb__Service *old,
+				 const Pb__Service *new)
 {
 	mark_service(a, old, false);
 	mark_service(a, new, true);

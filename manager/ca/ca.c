@@ -195,7 +195,7 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 	int rc;
 
 	if ((rc = pki_cert_info_from_pem(cert, &cert_info, err)) != 0 ||
-	    (rc = pki_check_csr(csr, cert, err)) != 0)
+	    (rc = pki_check_csr_matches_cert(csr, cert, err)) != 0)
 		return rc;
 	if (sw_streq(cert_info.ou, PKI_OU_OPERATOR) || sw_streq(cert_info.ou, PKI_OU_VIEWER) ||
 	    !sw_id_parse(cert_info.cn, ret_node_id))
@@ -235,8 +235,7 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 		rc = check_token(c, req->token, ret_role, err);
 		/* The node must support the cluster's level (the version of its data format). */
 		if (rc == 0)
-			rc = level_check_program_not_too_old(req->level,
-							     store_cluster(c->env.store), err);
+			rc = level_check_compatible(req->level, store_cluster(c->env.store), err);
 		if (rc != 0)
 			return rc;
 		new_node = sw_new(Pb__Node);

@@ -95,7 +95,7 @@ struct consensus {
 
 static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 {
-	return consensus_disk_set_term(((struct consensus *)arg)->disk, term, vote);
+	return consensus_disk_set_term_and_vote(((struct consensus *)arg)->disk, term, vote);
 }
 
 /* Queues disk operation number `seq`, which replaces the log entries starting at `from_index`. */
@@ -133,7 +133,7 @@ static void snapshot_work(struct sw_job *j)
 	char key_path[PATH_MAX];
 
 	snprintf(key_path, sizeof key_path, "%s/key", consensus_disk_dir(c->disk));
-	c->snapshot.succeeded = seal_load(key_path, false, &seal, &c->snapshot.err) == 0 &&
+	c->snapshot.succeeded = seal_load_key(key_path, false, &seal, &c->snapshot.err) == 0 &&
 				snapshot_write(consensus_disk_dir(c->disk), seal, c->snapshot.index,
 					       read_snapshot_from_fsm, c, &c->snapshot.err) == 0;
 	seal_free(seal);
@@ -354,7 +354,7 @@ static void handle_events(struct consensus *c)
 			consensus_core_receive(c->core, now, e->raft_id, e->address, e->data,
 					       e->data_len);
 		else if (e->kind == EV_PEER_LOST)
-			consensus_core_peer_lost(c->core, now, e->raft_id);
+			consensus_core_on_peer_lost(c->core, now, e->raft_id);
 		else if (e->kind == EV_MEMBERSHIP_REVOKED)
 			consensus_core_membership_revoked(c->core, now);
 		else if (e->kind == EV_TRANSFER_LEADERSHIP)
@@ -564,7 +564,7 @@ static int open_core(struct consensus *c, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);
-	rc = seal_load(key_path, false, &c->seal, err);
+	rc = seal_load_key(key_path, false, &c->seal, err);
 	if (rc == 0 && state.snapshot.index > 0)
 		rc = c->options.fsm.restore(c->options.fsm.arg, state.snapshot.index, snapshot,
 					    snapshot_len, err);
@@ -758,7 +758,7 @@ void consensus_transfer_leadership(struct consensus *c)
 
 bool consensus_is_leader(const struct consensus *c)
 {
-	return !c->had_fatal_error && consensus_core_is_ready_leader(c->core);
+	return !c->had_fatal_error && consensus_core_is_established_leader(c->core);
 }
 
 uint64_t consensus_leader_id(const struct consensus *c, const char **ret_address)

@@ -317,7 +317,7 @@ static void maybe_snapshot(struct consensus_core *c)
 
 static void notify_leader_change(struct consensus_core *c)
 {
-	bool is_leader = consensus_core_is_ready_leader(c);
+	bool is_leader = consensus_core_is_established_leader(c);
 	uint64_t leader_id = consensus_core_leader_id(c, NULL);
 
 	if (is_leader == c->notified_is_leader && leader_id == c->notified_leader_id)
@@ -641,7 +641,7 @@ static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, cons
 	struct consensus_frame notice = {.type = CONSENSUS_FRAME_REMOVED,
 					 .term = raft_current_term(&c->raft)};
 
-	if (f->type != CONSENSUS_FRAME_VOTE || !consensus_core_is_ready_leader(c) ||
+	if (f->type != CONSENSUS_FRAME_VOTE || !consensus_core_is_established_leader(c) ||
 	    c->raft.configuration_uncommitted_index != 0 ||
 	    core_find_server(&c->raft.configuration, sender_id) != NULL)
 		return false;

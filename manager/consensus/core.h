@@ -179,7 +179,7 @@ void consensus_core_snapshot_taken(struct consensus_core *c, uint64_t now, bool 
 void consensus_core_tick(struct consensus_core *c, uint64_t now);
 /** The time at which consensus_core_tick is next due, or UINT64_MAX. */
 uint64_t consensus_core_next_tick(const struct consensus_core *c);
-void consensus_core_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id);
+void consensus_core_on_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id);
 /** Reports that the leader no longer considers us a member. The core then calls on_fatal. */
 void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now);
 
@@ -204,7 +204,7 @@ int consensus_core_remove_member(struct consensus_core *c, uint64_t now, uint64_
 int consensus_core_transfer_leadership(struct consensus_core *c, uint64_t now, uint64_t voter_id);
 
 /** Whether this member has been elected and has applied the first entry of its term. */
-bool consensus_core_is_ready_leader(const struct consensus_core *c);
+bool consensus_core_is_established_leader(const struct consensus_core *c);
 /** Whether this member has been elected, even if it has not yet applied its term's first entry. */
 bool consensus_core_is_elected(const struct consensus_core *c);
 uint64_t consensus_core_leader_id(const struct consensus_core *c, const char **ret_address);

@@ -185,7 +185,7 @@ void consensus_disk_install_snapshot(struct consensus_disk *d, uint64_t seq,
 	push_job(d, j);
 }
 
-bool consensus_disk_set_term(struct consensus_disk *d, uint64_t term, uint64_t vote)
+bool consensus_disk_set_term_and_vote(struct consensus_disk *d, uint64_t term, uint64_t vote)
 {
 	struct sw_error err = {0};
 	int rc;

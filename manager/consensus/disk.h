@@ -1,6 +1,6 @@
 /**
  * A Raft member's data folder. The log, term and vote are kept in SQLite (WAL, synchronous=FULL,
- * exclusive locking), and snapshots in separate files. Everything is encrypted. See
+ * exclusive locking). Snapshots are kept in separate files. Everything is encrypted. See
  * docs/formats/raft-log.md.
  *
  * Writes are queued, each with a sequence number, `seq`. One worker thread processes the queue in
@@ -30,7 +30,7 @@ int consensus_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *
 void consensus_disk_close(struct consensus_disk *d);
 
 /** Bypasses the queue, and blocks until the term and vote are durable. Returns false on failure. */
-bool consensus_disk_set_term(struct consensus_disk *d, uint64_t term, uint64_t vote);
+bool consensus_disk_set_term_and_vote(struct consensus_disk *d, uint64_t term, uint64_t vote);
 /** Queues a write that replaces the entries from `from_index` onward. */
 void consensus_disk_write(struct consensus_disk *d, uint64_t seq, uint64_t from_index,
 			  struct consensus_entry *const *entries, size_t n);

@@ -432,7 +432,7 @@ static int open_files(struct disk_db *d, bool is_new, struct sw_error *err)
 			       "%s is missing, but the folder is not empty: " REJOIN_ADVICE,
 			       db_path);
 	build_path(d, "key", path);
-	rc = seal_load(path, is_new, &d->seal, err);
+	rc = seal_load_key(path, is_new, &d->seal, err);
 	if (rc != 0)
 		return rc;
 	build_path(d, "mark", path);

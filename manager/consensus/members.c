@@ -259,7 +259,7 @@ bool consensus_core_is_elected(const struct consensus_core *c)
 }
 
 /* A new leader is ready once it has applied the barrier, which is the first entry of its term. */
-bool consensus_core_is_ready_leader(const struct consensus_core *c)
+bool consensus_core_is_established_leader(const struct consensus_core *c)
 {
 	return consensus_core_is_elected(c) && c->barrier_index != 0 &&
 	       c->applied_index >= c->barrier_index;

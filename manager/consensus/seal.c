@@ -26,7 +26,7 @@ struct seal {
 	EVP_CIPHER_CTX *encryptor, *decryptor;
 };
 
-int seal_load(const char *path, bool create, struct seal **ret, struct sw_error *err)
+int seal_load_key(const char *path, bool create, struct seal **ret, struct sw_error *err)
 {
 	uint8_t new_key[KEY_SIZE];
 	sw_autofree char *key_data = NULL;

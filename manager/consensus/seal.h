@@ -17,7 +17,8 @@ enum { SEAL_OVERHEAD = 30 }; /* version (1 byte), key ID (1), nonce (12) and tag
  * Loads the 32-byte key from `path`. If the file is missing and `create` is set, generates a key
  * and stores it there with mode 0600.
  */
-int seal_load(const char *path, bool create, struct seal **ret, struct sw_error *err) SW_MUST_CHECK;
+int seal_load_key(const char *path, bool create, struct seal **ret,
+		  struct sw_error *err) SW_MUST_CHECK;
 void seal_free(struct seal *s);
 /**
  * Identifies a record on disk. The ID is authenticated as associated data, so that one record can't

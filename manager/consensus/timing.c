@@ -200,7 +200,7 @@ uint64_t consensus_core_next_tick(const struct consensus_core *c)
 	return due < next ? due : next;
 }
 
-void consensus_core_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id)
+void consensus_core_on_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
 	uint64_t n_earlier_voters = 0;

@@ -47,7 +47,7 @@ static void ask_node(struct ctl_fanout *fanout, size_t index, const Pb__Node *n)
 {
 	ProtobufCMessage *request = fanout->build_request(fanout, index, n);
 	struct sw_error err;
-	struct rpc_channel *channel = control_agent_channel(fanout->control, n->id, &err);
+	struct rpc_channel *channel = control_get_agent_channel(fanout->control, n->id, &err);
 
 	if (channel == NULL) {
 		fanout->on_reply(fanout, index, NULL, err.msg);

@@ -30,7 +30,7 @@ struct control_env {
 	void (*get_last_entry)(void *arg, uint64_t *ret_term, uint64_t *ret_index);
 	/** Restarts this manager as the only member of a new Raft group. */
 	int (*recover)(void *arg, struct sw_error *err);
-	/** Linearizable read: cb is called when the state includes every acknowledged write. */
+	/** Calls cb once the store includes every acknowledged write, for a linearizable read. */
 	void (*read_barrier)(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg);
 	/** Finds a time zone by name, or returns NULL. The caller must not free the result. */
 	const struct sw_zone *(*find_time_zone)(void *arg, const char *name);
@@ -43,7 +43,7 @@ struct control_env {
 struct control *control_new(const struct control_env *env);
 /** Ends the log streams, which would otherwise delay closing the server. */
 void control_end_log_streams(struct control *c);
-/** Ends the Overview method's streams, which would also delay closing the server. */
+/** Ends the streams of the Overview RPC, which would otherwise delay closing the server. */
 void control_end_overview_streams(struct control *c);
 /** Fails pending writes with SW_ECANCELED, and calls cb once `c` has been freed. */
 void control_close(struct control *c, void (*cb)(void *), void *arg);
@@ -53,8 +53,8 @@ void control_close(struct control *c, void (*cb)(void *), void *arg);
  * NULL and sets `err`. The message, such as "is down", is meant to be printed after the node's
  * name.
  */
-struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id,
-					  struct sw_error *err);
+struct rpc_channel *control_get_agent_channel(struct control *c, uint64_t node_id,
+					      struct sw_error *err);
 
 /**
  * The RPC methods of the control API. In all three tables, a handler's `arg` is a struct control.

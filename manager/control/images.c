@@ -1,7 +1,7 @@
 /*
  * Tracks which nodes have which images. Agents report their images (Images.Report). A node that
  * needs an image asks a manager which nodes have it (Images.Find), and then fetches it from those
- * nodes. Each image is one row in the store, which lists the nodes that have the image. A local
+ * nodes. Each image has one row in the store. That row lists the nodes that have the image. A local
  * image is one that was built or loaded in the cluster, rather than pulled from a registry.
  */
 #include "manager/control/internal.h"
@@ -21,13 +21,13 @@
  * A hostile worker can report anything. These limits bound the leader's work and the size of the
  * stored state.
  */
-enum { REPORT_BYTES_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, NODE_IMAGES_MAX = 5000 };
-enum { IMAGE_NAMES_MAX = 1000, NAME_LEN_MAX = 1500, FIND_PEERS_MAX = 64 };
+enum { REPORT_BYTES_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, IMAGES_PER_NODE_MAX = 5000 };
+enum { NAMES_PER_IMAGE_MAX = 1000, NAME_LEN_MAX = 1500, PEERS_PER_REPLY_MAX = 64 };
 /*
  * A Find request must be small, because the requested name is compared with the names of every
  * image. This limit is ample, since a valid image reference has at most 1024 characters.
  */
-enum { FIND_BYTES_MAX = 4096 };
+enum { FIND_REQUEST_BYTES_MAX = 4096 };
 
 /*
  * The ID of an image's row in the store: the first 64 bits of the image's "sha256:…" ID, or 0 if
@@ -114,9 +114,9 @@ static bool would_change_image(const Pb__Image *old, const Pb__ImageChange *chan
 }
 
 /*
- * Whether the node's reports may set image names and digests. That right is reserved for operators,
- * and root on a manager counts as an operator. A name assigned on a worker is valid only on that
- * node.
+ * Whether the node's reports may set image names and digests. That right is reserved for operators.
+ * The root user of a manager node counts as an operator. A name assigned on a worker is valid only
+ * on that node.
  */
 static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 {
@@ -125,8 +125,8 @@ static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 	return n->raft_id != 0 && n->spec->role == PB__NODE_ROLE__MANAGER;
 }
 
-static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64_t node_id,
-		      bool trusted)
+static void apply_image_change(struct store_tx *tx, const Pb__ImageChange *change, uint64_t node_id,
+			       bool trusted)
 {
 	uint64_t id = image_row_id(change->image_id);
 	const Pb__Image *old = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
@@ -172,10 +172,10 @@ int ctl_tx_for_image_name(struct control *c, struct store_tx *tx, const Protobuf
 	struct image_names *names;
 
 	(void)c;
-	if (r->n_names > IMAGE_NAMES_MAX)
+	if (r->n_names > NAMES_PER_IMAGE_MAX)
 		return sw_fail(err, SW_ETOOBIG,
 			       "too many names for one image (%zu): the limit is %d", r->n_names,
-			       IMAGE_NAMES_MAX);
+			       NAMES_PER_IMAGE_MAX);
 	if (image == NULL || !sw_streq(image->image_id, r->image_id))
 		return sw_fail(err, SW_ENOTFOUND, "no node has image %.80s", r->image_id);
 	if (strlen(r->digest) > NAME_LEN_MAX)
@@ -208,7 +208,7 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 		if (strlen(change->digest) > NAME_LEN_MAX)
 			return sw_fail(err, SW_ETOOBIG, "the digest of image %.19s is too long",
 				       change->image_id);
-		if (change->n_names > IMAGE_NAMES_MAX)
+		if (change->n_names > NAMES_PER_IMAGE_MAX)
 			return sw_fail(err, SW_ETOOBIG, "image %.19s has too many names",
 				       change->image_id);
 		for (size_t j = 0; j < change->n_names; j++)
@@ -220,8 +220,8 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 }
 
 /*
- * A full report lists all of the node's images, so the node is removed from every image that such a
- * report omits. Returns how many images are still recorded for the node.
+ * A full report lists all of the node's images. If it omits an image, this function removes the
+ * node from that image's row. Returns how many images are still recorded for the node.
  */
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *r)
 {
@@ -280,12 +280,12 @@ int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const Protob
 	/* Reports from a node that has been removed are ignored. */
 	if (store_tx_get(tx, PB__KIND__KIND_NODE, r->node_id) == NULL)
 		return 0;
-	if (reconcile_node_images(tx, r) > NODE_IMAGES_MAX)
+	if (reconcile_node_images(tx, r) > IMAGES_PER_NODE_MAX)
 		return sw_fail(err, SW_EFULL, "this node has exceeded the limit of %d images",
-			       NODE_IMAGES_MAX);
+			       IMAGES_PER_NODE_MAX);
 	trusted = is_trusted_node(tx, r->node_id);
 	for (size_t i = 0; i < r->n_images; i++)
-		put_image(tx, r->images[i], r->node_id, trusted);
+		apply_image_change(tx, r->images[i], r->node_id, trusted);
 	if (trusted)
 		apply_names(tx, r);
 	return 0;
@@ -303,11 +303,11 @@ const struct rpc_method control_image_methods[] = {
 	 RPC_TO_LEADER_WITH_RETRY, images_on_report, REPORT_BYTES_MAX},
 	{"/swarm.v1.Images/Find", &pb__image_find_request__descriptor,
 	 &pb__image_find_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, images_on_find, FIND_BYTES_MAX},
+	 RPC_TO_LEADER_WITH_RETRY, images_on_find, FIND_REQUEST_BYTES_MAX},
 	{"/swarm.v1.Images/Keep", &pb__image_keep_request__descriptor,
 	 &pb__image_keep_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_TO_LEADER_WITH_RETRY, images_on_keep_query},
-	/* "May" means "may this node fetch the image?" The name is kept for compatibility. */
+	/* "May" asks whether a node may fetch an image. The name is kept for compatibility. */
 	{"/swarm.v1.Images/May", &pb__image_access_request__descriptor,
 	 &pb__image_access_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_TO_LEADER_WITH_RETRY, images_on_access_check},
@@ -317,7 +317,7 @@ const struct rpc_method control_image_methods[] = {
 	{0},
 };
 
-/* A node can report only on itself, whatever node ID its report contains. */
+/* A node may only report its own images, so the node ID in the report is overwritten. */
 static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct ctl_write_method w = {&control_image_methods[0],
@@ -383,14 +383,16 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 		msg_set_str(&r->digest, image->digest);
 		r->local = image->local;
 	}
-	for (size_t i = 0; image != NULL && i < image->n_nodes && r->n_peers < FIND_PEERS_MAX; i++)
+	for (size_t i = 0; image != NULL && i < image->n_nodes && r->n_peers < PEERS_PER_REPLY_MAX;
+	     i++)
 		if (image->nodes[i] != caller_id)
 			add_peer(c, r, image->nodes[i]);
 	rpc_stream_reply(s, &r->base);
 	msg_free(&r->base);
 }
 
-static bool node_runs_image(const struct store *s, uint64_t node_id, const Pb__Image *image)
+static bool node_has_task_using_image(const struct store *s, uint64_t node_id,
+				      const Pb__Image *image)
 {
 	struct store_iter it = {0};
 
@@ -414,7 +416,7 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 	if (image == NULL || n == NULL || !sw_streq(image->image_id, image_id))
 		return false;
 	return image->local || access_role(n) == PB__NODE_ROLE__MANAGER ||
-	       node_runs_image(s, node_id, image);
+	       node_has_task_using_image(s, node_id, image);
 }
 
 /*
@@ -450,10 +452,9 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 }
 
 /*
- * Serves the method Images.Keep, which returns two lists: the images that services need, and the
- * deletable images, which the caller may delete because another node keeps them. An image is needed
- * if any revision (version) of a service uses it, whether that is the current revision or one that
- * a rollback could return to.
+ * Serves the method Images.Keep, which returns two lists. The first holds the images that services
+ * need, either now or after a rollback. The second holds the images that the caller may delete
+ * because another node keeps them.
  */
 static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -508,7 +509,7 @@ static size_t count_node_tasks(const struct store *s, uint64_t node_id)
 	return n;
 }
 
-/* Returns the node that `ref` names or, if `ref` is empty, the ready node with the fewest tasks. */
+/* Looks up the node `ref`. If `ref` is empty, returns the ready node with the fewest tasks. */
 static const Pb__Node *choose_build_node(struct control *c, const char *ref, struct sw_error *err)
 {
 	const struct store *s = c->env.store;
@@ -570,8 +571,8 @@ void ctl_close_agent_channels(struct control *c)
 }
 
 /*
- * The first message names the node. All further messages are relayed between the caller and that
- * node.
+ * The first message selects the node that will run the build. From then on, messages are relayed
+ * between the caller and that node.
  */
 static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {

@@ -283,7 +283,7 @@ static void source_open_stream(struct source *src)
 	struct rpc_channel *channel;
 	struct sw_error err;
 
-	channel = control_agent_channel(r->control, src->node_id, &err);
+	channel = control_get_agent_channel(r->control, src->node_id, &err);
 	if (channel == NULL) {
 		src->finished = !follows_forever(r);
 		report_missing_lines(src, err.msg);

@@ -88,14 +88,14 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 }
 
 /*
- * A VolumeCopy records that a node has data for a volume. This function removes the records of a
- * node that is being removed, so that tasks stop waiting for the data. It fails if a service still
- * uses any of the volumes, unless `force` is set.
+ * A VolumeCopy records that a node has data for a volume. When the node is removed, this function
+ * deletes those records, so that tasks stop waiting for the data. It fails if a service still uses
+ * any of the volumes, unless `force` is set.
  */
 static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *n,
 				bool force, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf in_use = SW_BUF_INIT(400);
+	sw_auto(sw_buf) struct sw_buf volumes_in_use = SW_BUF_INIT(400);
 	struct store_iter it = {0};
 	int rc = 0;
 
@@ -109,16 +109,17 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 		for (size_t i = 0; i < copy->n_users; i++)
 			used |= store_service(c->env.store, copy->users[i]->service_id) != NULL;
 		if (used)
-			sw_buf_addf(&in_use, "%s%s (used by %s)", in_use.len > 0 ? ", " : "",
-				    copy->name, copy->last_user);
+			sw_buf_addf(&volumes_in_use, "%s%s (used by %s)",
+				    volumes_in_use.len > 0 ? ", " : "", copy->name,
+				    copy->last_user);
 		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
 	}
-	if (in_use.len > 0 && !force)
+	if (volumes_in_use.len > 0 && !force)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "node %s has volumes that are in use: %s. If you remove it with "
 			     "--force, the services will start elsewhere with empty volumes",
 			     store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)n),
-			     sw_buf_str(&in_use));
+			     sw_buf_str(&volumes_in_use));
 	return rc;
 }
 
@@ -211,12 +212,14 @@ static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *
 	const Pb__Operator *record =
 		(const Pb__Operator *)store_tx_get(tx, PB__KIND__KIND_OPERATOR, id);
 
+	/* `ca_number` counts the CA rotations. */
 	if (record->ca_number == cluster->ca_number)
 		return false;
 	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, id);
 	return true;
 }
 
+/* Adds an operator, and issues a certificate to that operator. */
 int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -244,8 +247,8 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 	pki_free_secret(ca_key);
 	if (rc != 0)
 		return rc;
-	struct pki_cert_info subject = {0};
-	rc = pki_cert_info_from_pem(cert, &subject, err);
+	struct pki_cert_info cert_info = {0};
+	rc = pki_cert_info_from_pem(cert, &cert_info, err);
 	if (rc != 0) {
 		free(cert);
 		return rc;
@@ -254,7 +257,7 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 	pb__operator__init(record);
 	record->id = ctl_new_id(c);
 	msg_set_str(&record->name, r->name);
-	msg_set_str(&record->serial, subject.serial);
+	msg_set_str(&record->serial, cert_info.serial);
 	record->ca_number = cluster->ca_number;
 	issue_reply->read_only = record->read_only = r->read_only;
 	store_tx_create(tx, PB__KIND__KIND_OPERATOR, record);

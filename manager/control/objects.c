@@ -26,8 +26,8 @@ int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const cha
 }
 
 /*
- * Returns the first service whose current or previous revision (version) refers to the object, or
- * NULL. A service that is being removed is returned only if no other service uses the object.
+ * Returns the first service whose current or previous spec refers to the object, or NULL.
+ * A service that is being removed is returned only if no other service uses the object.
  */
 static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t object_id)
 {

@@ -180,8 +180,8 @@ static void resolve_image(struct resolve_call *r, size_t index)
 	 */
 	if (sw_strmap_get(&r->unresponsive_hosts, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
-	else if ((channel = control_agent_channel(r->control, r->control->env.self_node_id,
-						  &reason)) == NULL)
+	else if ((channel = control_get_agent_channel(r->control, r->control->env.self_node_id,
+						      &reason)) == NULL)
 		sw_fail(&err, reason.code, "the manager's own node %s", reason.msg);
 	if (channel == NULL) {
 		set_result(r, index, NULL, &err);

@@ -1,8 +1,8 @@
 /*
  * Deploys, rolls back and removes stacks. One call creates and updates everything in a stack file
- * as a single transaction. As in Docker, existing networks are left unchanged. Secrets and configs
- * with new content become new objects, so that only the services that use them are updated. Each
- * deployment that changes something is saved as a new generation of the stack.
+ * as a single transaction. As in Docker, existing networks are left unchanged. If the content of a
+ * secret or config has changed, a new object replaces it, and only the services that use it are
+ * updated. Each deployment that changes something is saved as a new generation of the stack.
  */
 #include "manager/control/internal.h"
 
@@ -65,7 +65,7 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 				spec->name);
 			msg_add_str(&d->reply->warnings, &d->reply->n_warnings, warning);
 		}
-		/* If the network is retired (awaiting removal), declaring it again keeps it. */
+		/* A retired network awaits removal. Declaring it again cancels the removal. */
 		if (rc == 0 && old->retired)
 			((Pb__Network *)store_tx_edit(d->tx, PB__KIND__KIND_NETWORK, id))->retired =
 				false;
@@ -162,6 +162,7 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 		return rc;
 	}
 	ctl_put_service(d->control, d->tx, copy, d->stack_id, &change);
+	/* Data is stranded if the new constraints exclude the node that stores it. */
 	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0)
 		ctl_warn_of_stranded_data(d->control, d->tx, id, &d->reply->warnings,
 					  &d->reply->n_warnings);
@@ -173,7 +174,8 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 }
 
 /* Called after all services have been applied, because one service may take over another's port. */
-static int check_ports_free(struct deployment *d, const Pb__ServiceSpec *spec, struct sw_error *err)
+static int check_service_ports_are_free(struct deployment *d, const Pb__ServiceSpec *spec,
+					struct sw_error *err)
 {
 	uint64_t id;
 
@@ -371,7 +373,7 @@ static int apply_objects(struct deployment *d, struct sw_error *err)
 	if (rc == 0 && d->prune)
 		prune_stack(d);
 	for (size_t i = 0; rc == 0 && i < s->n_services; i++)
-		rc = check_ports_free(d, s->services[i], err);
+		rc = check_service_ports_are_free(d, s->services[i], err);
 	return rc;
 }
 
@@ -420,8 +422,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 }
 
 /*
- * A plan is the result of a dry run. This function returns a digest of the state on which a plan is
- * based: the stack's generation and its services' specs. The digest is never 0.
+ * Returns a digest of the stack's generation and its services' specs. The digest is never 0. A dry
+ * run returns it along with its plan, so that we can tell later whether the plan is out of date.
  */
 static uint64_t stack_digest(const struct store *store, const char *name)
 {
@@ -482,7 +484,7 @@ int ctl_tx_for_stack_apply(struct control *c, struct store_tx *tx, const Protobu
 
 /*
  * A rollback deploys the spec of an earlier generation as a new generation. It removes the objects
- * that were added after the earlier one.
+ * that have been added to the stack since then.
  */
 int ctl_tx_for_stack_rollback(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)

@@ -1,8 +1,8 @@
 /*
- * Relays calls that are directed at a task (exec, copy and port forwarding). The first message
- * names the task and its node. From then on, messages are passed between the operator and that
- * node's agent. This file checks only that the node can be reached. The agent checks that the task
- * is running.
+ * Relays exec, copy and port-forwarding calls to a task. Each call begins with a start message,
+ * which names the task and its node. From then on, messages are passed between the operator and
+ * that node's agent. This file checks only that the node can be reached. The agent checks that the
+ * task is running.
  *
  * The method table below also lists the calls that query many agents (usage.c, net_check.c).
  */
@@ -53,7 +53,8 @@ static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 }
 
 /* The error messages are sentence fragments, because callers prefix them with the node's name. */
-struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id, struct sw_error *err)
+struct rpc_channel *control_get_agent_channel(struct control *c, uint64_t node_id,
+					      struct sw_error *err)
 {
 	const Pb__Node *n = store_node(c->env.store, node_id);
 
@@ -71,9 +72,9 @@ struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id, s
 	return NULL;
 }
 
-static struct sw_error node_error_for_task(const struct control *c,
-					   const Pb__TaskLocation *location,
-					   const struct sw_error *reason)
+static struct sw_error make_unreachable_task_error(const struct control *c,
+						   const Pb__TaskLocation *location,
+						   const struct sw_error *reason)
 {
 	const Pb__Node *n = store_node(c->env.store, location->node_id);
 	struct sw_error err;
@@ -101,8 +102,8 @@ static void relay_on_first_message(struct rpc_stream *s, const ProtobufCMessage 
 
 	if (location == NULL)
 		sw_fail(&err, SW_EINVAL, "the first message must name a task");
-	else if ((channel = control_agent_channel(c, location->node_id, &err)) == NULL)
-		err = node_error_for_task(c, location, &err);
+	else if ((channel = control_get_agent_channel(c, location->node_id, &err)) == NULL)
+		err = make_unreachable_task_error(c, location, &err);
 	if (channel != NULL)
 		rpc_forward(s, channel, m);
 	else

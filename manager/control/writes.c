@@ -2,8 +2,10 @@
  * Executes the RPC methods that change the state. Each write builds a transaction from the current
  * state, proposes it to Raft, and replies to the caller. After a conflict, the transaction is built
  * again. If the method's `build` function returns SW_EUNAVAIL, the write waits for the store to
- * change. A write that must not overlap with others (exclusive.c) waits for the writes in flight to
- * end, and later writes wait for it. A waiting write is dropped when its stream ends.
+ * change.
+ *
+ * An exclusive write (see exclusive.c) must not overlap with any other. It waits until no writes
+ * are in flight, and it blocks later writes. A waiting write is dropped when its stream ends.
  */
 #include "manager/control/internal.h"
 
@@ -16,13 +18,13 @@ enum {
 	MAX_ATTEMPTS = 20,       /* how many times a write is attempted if it keeps conflicting */
 	DEADLINE_CHECK_MS = 250, /* how often the deadlines of waiting writes are checked */
 	/*
-	 * A waiting write fails this long before its deadline, so that the caller learns why it was
-	 * waiting instead of just timing out.
+	 * How long before its deadline a waiting write fails. Failing early gives the caller the
+	 * reason for the wait, rather than a bare timeout.
 	 */
 	DEADLINE_MARGIN_MS = 750,
 };
 
-/* One write call, from its request to its reply. */
+/* The state of one write, from its request to its reply. */
 struct write_op {
 	struct sw_list link; /* in control.waiting_writes while it waits */
 	struct control *control;
@@ -196,9 +198,9 @@ void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMes
 	op_attempt(op);
 }
 
-static void retry_waiting_writes(struct sw_deferred *l)
+static void retry_waiting_writes(struct sw_deferred *deferred)
 {
-	struct control *c = container_of(l, struct control, deferred_write_retry);
+	struct control *c = container_of(deferred, struct control, deferred_write_retry);
 	struct sw_list to_retry;
 
 	/*
@@ -222,7 +224,7 @@ void ctl_writes_init(struct control *c)
 
 void ctl_writes_on_change(struct control *c, Pb__Kind kind)
 {
-	/* Tasks and events change often, and no write waits for them. */
+	/* Tasks and events change often, but such changes never unblock a waiting write. */
 	if (kind == PB__KIND__KIND_TASK || kind == PB__KIND__KIND_EVENT)
 		return;
 	if (!sw_list_is_empty(&c->waiting_writes) && !c->refcount.closing)

@@ -481,7 +481,7 @@ void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
 	session_wake(s);
 }
 
-bool assigner_session_is_behind(const struct assigner *a, uint64_t node_id)
+bool assigner_session_is_held_back(const struct assigner *a, uint64_t node_id)
 {
 	const struct agent_session *s = session_of(a, node_id);
 
@@ -493,7 +493,7 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 	struct agent_session *s = session_of(a, node_id);
 	Pb__Assignments *m;
 
-	if (s == NULL || assigner_session_is_behind(a, node_id))
+	if (s == NULL || assigner_session_is_held_back(a, node_id))
 		return NULL;
 	m = sw_new(Pb__Assignments);
 	pb__assignments__init(m);

@@ -53,7 +53,7 @@ void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
  * Whether the session is waiting for the store to catch up, or for
  * assigner_set_leader_raft_index.
  */
-bool assigner_session_is_behind(const struct assigner *a, uint64_t node_id);
+bool assigner_session_is_held_back(const struct assigner *a, uint64_t node_id);
 void assigner_detach(struct assigner *a, uint64_t node_id);
 bool assigner_is_attached(const struct assigner *a, uint64_t node_id);
 /**
@@ -65,7 +65,7 @@ uint64_t assigner_next_node(const struct assigner *a, uint64_t after);
 /**
  * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
  * msg_free. A message's size is limited, so keep calling this function until it returns NULL. Also
- * call it periodically while assigner_session_is_behind is true, because `on_wake` does not run
+ * call it periodically while assigner_session_is_held_back is true, as `on_wake` does not run
  * when the store catches up.
  */
 Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);

@@ -35,7 +35,7 @@ enum { EMPTY_REPORT_INTERVAL_MS = 5000 };
  */
 enum { PART_BYTES = 1 << 20 };
 /*
- * The maximum number of statuses kept for one node: enough for a thousand tasks with their history.
+ * The maximum number of statuses kept for one node: enough for 1,000 tasks and their predecessors.
  */
 enum { MAX_STATUSES = 20000 };
 /*
@@ -59,12 +59,12 @@ struct session_stream {
 	bool must_send_roster;     /* see send_roster */
 	bool heartbeat_pending;    /* the node's heartbeat has yet to be sent to the leader */
 	bool heard_from_agent;     /* a message has arrived since the last report */
-	bool must_resend_statuses; /* takes effect when the agent's next message arrives */
+	bool must_resend_statuses; /* resend them when the agent's next message arrives */
 	bool in_report;            /* the node is included in the report that is in flight */
 	bool has_unsent_data;      /* a task status or the description has not been sent */
 	Pb__NodeDescription *description;
 	bool description_sent;
-	struct omap statuses;        /* (task, 0) -> struct status_entry */
+	struct omap statuses;        /* task ID -> struct status_entry */
 	uint8_t *packed_assignments; /* set while large assignments are being sent in parts */
 	size_t packed_len, packed_offset;
 };
@@ -72,7 +72,7 @@ struct session_stream {
 struct dispatcher {
 	struct dispatcher_env env;
 	struct assigner *assigner;
-	struct omap sessions; /* (node, 0) -> struct session_stream */
+	struct omap sessions; /* node ID -> struct session_stream */
 	struct store_watcher watcher;
 	struct sw_refcount refcount;
 	struct sw_deferred flush;        /* sends the pending statuses and assignments */
@@ -188,8 +188,8 @@ static void send_part(struct session_stream *s)
 
 /*
  * Sends one message at a time: changes that happen while a message is queued are merged into the
- * next one. assigner_next_message must be called after each message, because dispatcher_on_wake is
- * not called again until assigner_next_message has returned NULL.
+ * next one. This function runs again whenever the queue empties. It can't rely on
+ * dispatcher_on_wake, which is not called again until assigner_next_message has returned NULL.
  */
 static void send_assignments(struct session_stream *s)
 {
@@ -204,8 +204,8 @@ static void send_assignments(struct session_stream *s)
 			s->packed_offset = 0;
 		} else if (!rpc_stream_send(s->stream, &m.base)) {
 			/*
-			 * The changes in the unsent message would be lost, so the session restarts
-			 * with a snapshot.
+			 * The changes in the unsent message would be lost, so the next message must
+			 * be a full snapshot.
 			 */
 			assigner_attach(s->dispatcher->assigner, s->node_id, /* seen_index */ 0);
 		}
@@ -398,9 +398,9 @@ static void send_report(struct dispatcher *d, bool with_heartbeats)
 	d->env.send_reports(d->env.arg, b, dispatcher_on_reported, d);
 }
 
-static void dispatcher_on_flush(struct sw_deferred *l)
+static void dispatcher_on_flush(struct sw_deferred *flush)
 {
-	struct dispatcher *d = container_of(l, struct dispatcher, flush);
+	struct dispatcher *d = container_of(flush, struct dispatcher, flush);
 	struct omap_iter it = omap_begin(&d->sessions);
 
 	for (struct session_stream *s; (s = omap_next(&it)) != NULL;)
@@ -415,14 +415,14 @@ static void end_session(struct session_stream *s, int code, const char *reason);
  * node has already received. The node's assignments are then held back. This function keeps trying
  * to send them, and ends the session if the manager has not caught up within MAX_BEHIND_MS.
  */
-static void check_lagging_sessions(struct dispatcher *d)
+static void check_held_back_sessions(struct dispatcher *d)
 {
 	uint64_t now_ms = sw_mono_ms();
 
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
 		struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
 
-		if (!assigner_session_is_behind(d->assigner, node_id) || s == NULL)
+		if (!assigner_session_is_held_back(d->assigner, node_id) || s == NULL)
 			continue;
 		if (now_ms - s->started_at_ms < MAX_BEHIND_MS)
 			sw_deferred_schedule(&d->flush);
@@ -459,7 +459,7 @@ static void dispatcher_on_heartbeat_timer(struct sw_timer *t)
 	struct dispatcher *d = container_of(t, struct dispatcher, heartbeat_timer);
 
 	send_report(d, /* with_heartbeats */ true);
-	check_lagging_sessions(d);
+	check_held_back_sessions(d);
 	end_sessions_if_isolated(d);
 	sw_timer_set(t, HEARTBEAT_FORWARD_MS);
 }
@@ -529,10 +529,11 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	struct sw_error err;
 
 	(void)stream;
+	/* An agent's `level` is the newest version of the data format that it supports. */
 	if (message->hello != NULL && message->hello->description != NULL &&
 	    (check_description_limits(message->hello->description, &err) != 0 ||
-	     level_check_program_not_too_old(message->hello->description->level,
-					     store_cluster(s->dispatcher->env.store), &err) != 0)) {
+	     level_check_compatible(message->hello->description->level,
+				    store_cluster(s->dispatcher->env.store), &err) != 0)) {
 		end_session(s, err.code, err.msg);
 		return;
 	}

@@ -1,7 +1,7 @@
 /*
- * Builds the network views that sessions send to agents. A view lists a network's endpoints (one
- * for each task that is a member of the network), its services with their virtual addresses, and
- * its peers (nodes).
+ * Builds the network views that are sent to agents over their sessions. A view lists a network's
+ * endpoints, services and peers. Each task that is a member of the network has an endpoint. The
+ * peers are the nodes that take part in the network.
  *
  * The ingress network is special in two ways: every session uses it, and its members are the tasks
  * of the services that publish a port on every node.
@@ -100,7 +100,7 @@ static void for_each_network(struct assigner *a, const Pb__Task *t,
 		visit(a, INGRESS, t);
 }
 
-static void index_member(struct assigner *a, uint64_t network_id, const Pb__Task *t)
+static void add_to_member_index(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
 	struct omap_key key = omap_pair_key(network_id, t->node_id);
 	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
@@ -112,7 +112,7 @@ static void index_member(struct assigner *a, uint64_t network_id, const Pb__Task
 		mark_dirty(a, network_id, PEER, t->node_id);
 }
 
-static void unindex_member(struct assigner *a, uint64_t network_id, const Pb__Task *t)
+static void remove_from_member_index(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
 	struct omap_key key = omap_pair_key(network_id, t->node_id);
 	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
@@ -148,14 +148,14 @@ void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Ta
 	if (same_endpoint(old, updated))
 		return;
 	/*
-	 * A placed task never changes its node, so it is enough to index it when it starts using
-	 * its networks, and to unindex it when it stops using them.
+	 * A task never moves to another node. The member index therefore changes only when the task
+	 * starts or stops using its networks.
 	 */
 	for_each_network(a, updated != NULL ? updated : old, mark_endpoint_dirty);
 	if (updated != NULL && task_uses_networks(updated))
-		for_each_network(a, updated, index_member);
+		for_each_network(a, updated, add_to_member_index);
 	else if (old != NULL && task_uses_networks(old))
-		for_each_network(a, old, unindex_member);
+		for_each_network(a, old, remove_from_member_index);
 }
 
 /* ---- services ---- */
@@ -185,8 +185,8 @@ static bool same_service_view(const Pb__Service *a, const Pb__Service *b)
 	return same_network_attachments(a, b);
 }
 
-static void index_service(struct assigner *a, uint64_t network_id, uint64_t service_id,
-			  bool present)
+static void update_service_index(struct assigner *a, uint64_t network_id, uint64_t service_id,
+				 bool present)
 {
 	if (present)
 		omap_set(&a->services, omap_pair_key(network_id, service_id), a);
@@ -213,14 +213,15 @@ void views_on_service_changed(struct assigner *a, const Pb__Service *old,
 	if (same_service_view(old, updated))
 		return;
 	for (size_t i = 0; old != NULL && i < old->n_vips; i++)
-		index_service(a, old->vips[i]->network_id, old->id, /* present */ false);
+		update_service_index(a, old->vips[i]->network_id, old->id, /* present */ false);
 	if (old != NULL && has_ingress_port(old->ports, old->n_ports))
-		index_service(a, INGRESS, old->id, /* present */ false);
+		update_service_index(a, INGRESS, old->id, /* present */ false);
 	for (size_t i = 0; updated != NULL && i < updated->n_vips; i++)
-		index_service(a, updated->vips[i]->network_id, updated->id, /* present */ true);
+		update_service_index(a, updated->vips[i]->network_id, updated->id,
+				     /* present */ true);
 	if (updated != NULL && has_ingress_port(updated->ports, updated->n_ports)) {
 		enable_ingress(a);
-		index_service(a, INGRESS, updated->id, /* present */ true);
+		update_service_index(a, INGRESS, updated->id, /* present */ true);
 	}
 }
 
@@ -269,7 +270,7 @@ static const Pb__Node *next_node_with_address(const struct store *s, const char 
 
 /*
  * A reinstalled host appears as two nodes with the same address. Views include only the node that
- * is up or, if both are down, the newer one.
+ * is up. If both are down, they include the newer one.
  */
 static bool is_superseded(const struct store *s, const Pb__Node *n)
 {
@@ -282,7 +283,7 @@ static bool is_superseded(const struct store *s, const Pb__Node *n)
 	return false;
 }
 
-static void mark_same_address_peers_dirty(struct assigner *a, const Pb__Node *n)
+static void mark_peers_with_same_address_dirty(struct assigner *a, const Pb__Node *n)
 {
 	struct store_iter it = {0};
 
@@ -297,17 +298,18 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 	const Pb__Node *n = updated != NULL ? updated : old;
 	struct store_iter it = {0};
 	bool address_changed = !sw_streq(address_of(old), address_of(updated));
-	bool same_underlay = old != NULL && updated != NULL && !address_changed &&
-			     mtu_of(old) == mtu_of(updated);
+	bool same_address_and_mtu = old != NULL && updated != NULL && !address_changed &&
+				    mtu_of(old) == mtu_of(updated);
 
-	if (same_underlay && old->number == updated->number && is_down(old) == is_down(updated) &&
+	if (same_address_and_mtu && old->number == updated->number &&
+	    is_down(old) == is_down(updated) &&
 	    sw_streq(wireguard_key_of(old), wireguard_key_of(updated)))
 		return;
 	mark_peer_dirty(a, n->id);
 	if (old != NULL)
-		mark_same_address_peers_dirty(a, old);
+		mark_peers_with_same_address_dirty(a, old);
 	if (updated != NULL)
-		mark_same_address_peers_dirty(a, updated);
+		mark_peers_with_same_address_dirty(a, updated);
 	for (const Pb__Task *t;
 	     address_changed && (t = store_next_node_task(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
@@ -334,7 +336,7 @@ void views_rebuild_indexes(struct assigner *a)
 	it = (struct store_iter){0};
 	while ((object = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
 		if (task_uses_networks((const Pb__Task *)object))
-			for_each_network(a, (const Pb__Task *)object, index_member);
+			for_each_network(a, (const Pb__Task *)object, add_to_member_index);
 }
 
 /* ---- messages ---- */

@@ -6,7 +6,7 @@
 struct addresses {
 	const struct store *store;
 	bool stale;            /* `conflicts` must be recomputed */
-	struct omap conflicts; /* (node, 0) -> the node that owns its address; usually empty */
+	struct omap conflicts; /* node ID -> ID of the other node that owns its address */
 };
 
 struct addresses *addresses_new(const struct store *s)

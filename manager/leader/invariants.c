@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 
-/* Returns the rule that the change breaks, or NULL. Neither argument is NULL. */
+/* Compares two versions of an object. Returns the rule that the change breaks, or NULL. */
 typedef const char *rule_check_fn(const struct store_object *old,
 				  const struct store_object *updated);
 
@@ -45,7 +45,7 @@ static const char *check_node(const struct store_object *old_object,
 	const Pb__Node *old = (const Pb__Node *)old_object,
 		       *updated = (const Pb__Node *)updated_object;
 
-	/* The number identifies the node in the ingress network. */
+	/* A node's number identifies it in the ingress network. */
 	return old->number != 0 && updated->number != old->number ? "a node must keep its number"
 								  : NULL;
 }

@@ -412,7 +412,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	return tx;
 }
 
-const struct leader_violation *leader_last_violation(const struct leader *l)
+const struct leader_violation *leader_last_rule_violation(const struct leader *l)
 {
 	return l->violation.rule != NULL ? &l->violation : NULL;
 }
@@ -456,7 +456,7 @@ bool leader_has_work(const struct leader *l)
 	       (l->needs_pass || l->has_urgent_reports);
 }
 
-bool leader_has_held_reports(const struct leader *l)
+bool leader_is_holding_reports(const struct leader *l)
 {
 	return l->is_leader && l->batch_due_ms != UINT64_MAX;
 }

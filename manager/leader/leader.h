@@ -5,10 +5,11 @@
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
  * orchestrators, the allocator and the scheduler, in that order. These steps share one transaction,
  * so a single Raft entry creates a new service's tasks, gives them addresses and places them on
- * nodes. The pass also allows a task to stop (releases it) once no node sends traffic to it. Only
- * one pass is in flight at a time, so each sees the outcome of the previous one. Other writers
- * continue meanwhile, and a pass that conflicts with them is simply computed again. This module
- * does no I/O: it is given the current time and returns a transaction.
+ * nodes. A pass also releases draining tasks: it lets them stop once no node sends them traffic.
+ *
+ * Only one pass is in flight at a time, so each sees the outcome of the previous one. Other writes
+ * to the store continue meanwhile, and a pass that conflicts with them is simply computed again.
+ * This module does no I/O: it is given the current time and returns a transaction.
  *
  * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so
  * that a new leader need not scan a million tasks before its first pass.
@@ -31,8 +32,8 @@ void leader_set_time_zone_source(struct leader *l,
 				 void *arg);
 
 /**
- * Call this when this manager becomes the leader. All nodes are treated as if they had been heard
- * from at `mono_ms`.
+ * Call this when this manager becomes the leader. All nodes are treated as if they had sent a
+ * heartbeat at `mono_ms`.
  */
 void leader_begin_term(struct leader *l, uint64_t mono_ms);
 /**
@@ -76,7 +77,7 @@ struct leader_violation {
 	uint64_t id; /* the ID of the offending object */
 };
 /** Returns the last pass's violation, or NULL if the pass broke no rule. */
-const struct leader_violation *leader_last_violation(const struct leader *l);
+const struct leader_violation *leader_last_rule_violation(const struct leader *l);
 /**
  * Ends the pass that is in flight. `rc` is the result of its proposal. The caller frees the pass's
  * transaction.
@@ -85,14 +86,14 @@ void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass might find something to do if it ran now. */
 bool leader_has_work(const struct leader *l);
 /**
- * Whether reports are being held back for batching. leader_ms_until_next_pass accounts for their
- * deadline.
+ * Whether reports are being held back for batching. leader_ms_until_next_pass takes their deadline
+ * into account.
  */
-bool leader_has_held_reports(const struct leader *l);
+bool leader_is_holding_reports(const struct leader *l);
 /**
- * Returns the milliseconds until leader_compute_pass must be called, or UINT64_MAX if no call is
- * scheduled or if leader_finish_pass must come first. If leader_compute_pass is called late, the
- * leader assumes that its process was paused, and extends the nodes' heartbeat deadlines.
+ * Returns the time left until leader_compute_pass must be called. Returns UINT64_MAX if no pass is
+ * scheduled or one is still in flight. If leader_compute_pass is called late, the leader assumes
+ * that its process was paused, and extends the nodes' heartbeat deadlines.
  */
 uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 

@@ -1,14 +1,16 @@
 /**
- * Makes a task wait until the nodes have applied their network views, which list each network's
- * endpoints. Each task waits twice: before it counts as reachable, and before it may be stopped.
+ * Makes a task wait until the nodes know that it has started or is about to stop. The nodes learn
+ * this from their network views. A view is the list of one network's endpoints. Each task waits
+ * twice: before it counts as reachable, and before it may be stopped.
  *
  * In the views, a task's endpoint starts accepting connections at the log entry that marks the task
- * as running, and starts draining at the entry that asks the task to stop. Each node reports the
- * index up to which its kernel has applied its views (NodeReport.applied_index). The wait ends once
- * all ready nodes that use one of the task's networks have reached the task's log entry. If the
- * task publishes an ingress port, every ready node must reach that entry. A starting task is then
- * marked as reachable. A stopping task is released (Task.may_stop), and only then is its agent told
- * to stop it. Nodes that are down don't count, and nothing waits longer than
+ * as running, and starts draining at the entry that asks the task to stop. Each node applies its
+ * views to its kernel, and reports the log index that it has reached (NodeReport.applied_index).
+ *
+ * The wait ends once all ready nodes that use one of the task's networks have reached the task's
+ * log entry. If the task publishes an ingress port, every ready node must reach that entry. A
+ * starting task is then marked as reachable. A stopping task is marked with Task.may_stop, and only
+ * then is its agent told to stop it. Nodes that are down don't count, and nothing waits longer than
  * PROPAGATION_TIMEOUT_MS.
  *
  * The waits are derived from the store, so a new leader takes them over; only their timeouts start
@@ -36,14 +38,15 @@ void propagation_reset(struct propagation *prop);
 void propagation_on_elected(struct propagation *prop);
 
 /**
- * Records that the node has applied all its views up to `index`. Returns true if a task may be
- * waiting for this progress.
+ * Records that the node has applied all its views up to `index`. Returns true if the index has
+ * changed and at least one task is waiting.
  */
 bool propagation_set_applied_index(struct propagation *prop, uint64_t node_id, uint64_t index);
 
 /**
- * Marks the tasks whose wait is over as reachable or released, including tasks that `tx` has
- * already modified. Stops when `tx` contains `max_rows` rows (changed objects).
+ * Finds the tasks whose wait is over, including tasks that `tx` has already modified. Each is
+ * marked as reachable or as allowed to stop. The search ends early once `tx` contains `max_rows`
+ * changed objects.
  */
 void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mono_ms,
 		     size_t max_rows);

@@ -4,7 +4,7 @@
 
 void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms)
 {
-	*t = (struct restart_turns){.reserved_until_ms = mono_ms + TURN_ELECTION_DELAY_MS};
+	*t = (struct restart_turns){.reserved_until_ms = mono_ms + TURN_DELAY_AFTER_ELECTION_MS};
 }
 
 /*

@@ -13,8 +13,8 @@
 
 enum {
 	TURN_MAX_MS = 60000, /* the longest that one manager's turn may delay the others */
-	TURN_ELECTION_DELAY_MS = 5000, /* how long a new leader waits before granting a turn */
-	/* the leader restarts once no other manager has asked for a turn for this long */
+	TURN_DELAY_AFTER_ELECTION_MS = 5000, /* how long a new leader waits to grant a turn */
+	/* how long the leader waits after a follower's last request before restarting itself */
 	TURN_LEADER_WAIT_MS = 3000,
 };
 
@@ -22,7 +22,7 @@ enum {
 struct restart_turns {
 	uint64_t node_id;           /* the node whose turn it is, or 0 */
 	uint64_t reserved_until_ms; /* no other node gets a turn before this time */
-	/* when a follower last asked for a turn or, if none has, when the leader first asked */
+	/* The time of the latest request from a follower, or else of the leader's first request. */
 	uint64_t asked_at_ms;
 };
 
@@ -30,12 +30,12 @@ struct turn_request {
 	uint64_t node_id;
 	bool is_leader;       /* the requesting manager is the leader */
 	unsigned n_others;    /* number of other managers */
-	unsigned n_caught_up; /* how many of them are up and have the whole log */
+	unsigned n_caught_up; /* how many of the others are up and have the whole Raft log */
 };
 
 /** Call this when this manager becomes the leader. */
 void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms);
-/** Returns NULL if the node's manager may restart now, or else the reason why it must wait. */
+/** Returns NULL if the requesting manager may restart now, or else the reason it must wait. */
 const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
 				  uint64_t mono_ms);
 /** Ends the node's turn. Call this when its manager has started. */

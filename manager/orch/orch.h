@@ -2,12 +2,17 @@
  * The orchestrators create and stop tasks so that each service matches its spec.
  *
  * They do no I/O and are level-triggered: their actions depend only on the service, its tasks and
- * their nodes. Events merely select the services to check. replicated.c and global.c decide which
- * slots (replicas) a service has, and slot.c reconciles each slot. restart.c decides whether and
- * when a dead task is replaced. update.c rolls out new revisions (versions of the task spec) and
- * moves tasks off nodes. dependencies.c makes a service wait for its dependencies. jobs.c starts
- * the runs of a job, and run.c creates their tasks. balance.c evens out the nodes' loads. reaper.c
- * removes old tasks and revisions, and stacks.c removes the unused objects of stacks.
+ * their nodes. Events merely select the services to check.
+ *
+ *   replicated.c, global.c   decide which slots (replicas) a service has
+ *   slot.c                   reconciles each slot
+ *   restart.c                decides whether and when a dead task is replaced
+ *   update.c                 rolls out new revisions of the task spec, and moves tasks off nodes
+ *   dependencies.c           makes a service wait for its dependencies
+ *   jobs.c, run.c            start each run of a job, and create its tasks
+ *   balance.c                evens out the load across the nodes
+ *   reaper.c                 removes old tasks and revisions
+ *   stacks.c                 removes the objects that a stack no longer uses
  */
 #pragma once
 
@@ -33,9 +38,9 @@ struct orch_placement {
 
 /**
  * Plans how to spread a replicated service evenly over the nodes. Selects up to `max` running tasks
- * to move, and writes their IDs to `ret`. Tasks that have run for less than `min_run_ms` are not
- * moved; *ret_due_ms is lowered to the time when the first of them becomes old enough. Returns the
- * number of tasks selected. Selects nothing if the service is bin-packed, has placement
+ * to move, and writes their IDs to `ret`. A task is not moved until it has run for `min_run_ms`. If
+ * a task will reach that age before *ret_due_ms, *ret_due_ms is set to that earlier time. Returns
+ * the number of tasks selected. Selects nothing if the service is bin-packed, has placement
  * preferences, or stores data on its nodes.
  */
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
@@ -46,7 +51,7 @@ struct orch *orch_new(struct store *s, const struct orch_placement *p);
 void orch_free(struct orch *o);
 
 /**
- * Looks up a time zone, and returns NULL for an unknown name. The zones that it returns must stay
+ * Looks up a time zone, and returns NULL for an unknown name. A returned zone must stay
  * valid. Until orch_set_time_zone_source is called, only UTC is known.
  */
 typedef const struct sw_zone *(*orch_find_time_zone_fn)(void *arg, const char *name);
@@ -59,8 +64,8 @@ void orch_reset(struct orch *o);
 
 /**
  * Reconciles the services that have changed or are due at the transaction's time. Uses `rng` to
- * generate IDs. Stops after changing about `max_rows` rows (stored objects), or after checking a
- * limited number of services. Returns true if there is more to do now.
+ * generate IDs. Stops after changing about `max_rows` stored objects, or after checking a limited
+ * number of services. Returns true if there is more to do now.
  */
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_rows);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */

@@ -281,7 +281,7 @@ static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tal
 		if (t->slot != 0 && tally_class_of(t) != TALLY_ENDED &&
 		    t->desired != PB__TASK_STATE__TASK_REMOVE) {
 			lost++;
-			replaced += tally_is_superseded(tally, t);
+			replaced += tally_task_is_superseded(tally, t);
 		}
 	if (lost > 0)
 		problem_add_detail(problem, "Tasks replaced on other nodes: %s of %s.",

@@ -23,7 +23,7 @@ enum tally_class tally_class_of(const Pb__Task *task)
 
 /*
  * Returns a hash that identifies the task's slot (replica). Tasks of global services all have slot
- * number 0, so their node is used to tell them apart.
+ * number 0, so the node ID tells them apart.
  */
 static uint64_t slot_hash(const Pb__Task *task)
 {
@@ -76,7 +76,7 @@ void tally_on_change(struct tally *t, const struct store_change *c)
 	tally_count_task(t, (const Pb__Task *)c->new, 1);
 }
 
-static size_t tally_count_node(struct tally *t, uint64_t node_id, int sign)
+static size_t tally_count_node_tasks(struct tally *t, uint64_t node_id, int sign)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
@@ -94,11 +94,11 @@ size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column)
 	if (assigned != NULL && *assigned == column)
 		return 0;
 	if (assigned != NULL)
-		tally_count_node(t, node_id, -1);
+		tally_count_node_tasks(t, node_id, -1);
 	else
 		omap_set(&t->columns, omap_id_key(node_id), assigned = sw_new(uint64_t));
 	*assigned = column;
-	return tally_count_node(t, node_id, 1);
+	return tally_count_node_tasks(t, node_id, 1);
 }
 
 void tally_drop_removed_nodes(struct tally *t)
@@ -108,7 +108,7 @@ void tally_drop_removed_nodes(struct tally *t)
 	     omap_next(&it) != NULL;) {
 		if (store_node(t->store, it.key.first) != NULL)
 			continue;
-		tally_count_node(t, it.key.first, -1);
+		tally_count_node_tasks(t, it.key.first, -1);
 		free(omap_remove(&t->columns, it.key));
 		it = omap_seek(&t->columns, it.key);
 	}
@@ -119,7 +119,7 @@ uint64_t tally_column_of(const struct tally *t, uint64_t node_id)
 	return *(const uint64_t *)omap_get(&t->columns, omap_id_key(node_id));
 }
 
-bool tally_is_superseded(const struct tally *t, const Pb__Task *task)
+bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task)
 {
 	uint64_t slot = slot_hash(task);
 

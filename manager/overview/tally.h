@@ -55,6 +55,6 @@ size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column);
 void tally_drop_removed_nodes(struct tally *t);
 uint64_t tally_column_of(const struct tally *t, uint64_t node_id);
 /** Whether a newer task in the same slot (replica) has run or failed. */
-bool tally_is_superseded(const struct tally *t, const Pb__Task *task);
+bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task);
 
 enum tally_class tally_class_of(const Pb__Task *task);

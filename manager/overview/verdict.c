@@ -43,7 +43,7 @@ static bool failure_matters(const struct tally *tally, const Pb__Service *s, con
 	if (service_is_global(s) &&
 	    (n == NULL || node_is_down(n) || n->spec->availability != PB__AVAILABILITY__ACTIVE))
 		return false;
-	return !tally_is_superseded(tally, task);
+	return !tally_task_is_superseded(tally, task);
 }
 
 /*

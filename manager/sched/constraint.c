@@ -139,7 +139,7 @@ enum key_kind {
 static const struct {
 	const char *name;
 	enum key_kind kind;
-	bool is_prefix; /* the key continues with a label name */
+	bool is_prefix; /* `name` is followed by a label's name */
 } keys[] = {
 	{"node.id", KEY_ID, false},
 	{"node.hostname", KEY_HOSTNAME, false},
@@ -217,7 +217,7 @@ const char *constraint_get_node_attribute(const char *key, const Pb__Node *n, ch
 	}
 }
 
-static bool is_listed(const struct constraint *c, const char *actual)
+static bool equals_any_value(const struct constraint *c, const char *actual)
 {
 	for (char **value = c->values; *value != NULL; value++)
 		if (strcasecmp(*value, actual) == 0)
@@ -234,9 +234,9 @@ bool constraint_matches_value(const struct constraint *c, const char *actual)
 		return actual == NULL;
 	case CONSTRAINT_EQ:
 	case CONSTRAINT_IN:
-		return is_listed(c, actual != NULL ? actual : "");
+		return equals_any_value(c, actual != NULL ? actual : "");
 	default:
-		return !is_listed(c, actual != NULL ? actual : "");
+		return !equals_any_value(c, actual != NULL ? actual : "");
 	}
 }
 

@@ -3,7 +3,7 @@
 
 #include "manager/store/store.h"
 
-/* The objects of one kind. All maps hold struct store_item; the comments show their keys. */
+/* The objects of one kind. Each map holds store items, keyed as its comment shows. */
 struct table {
 	struct omap by_id;     /* (id, 0) */
 	struct omap by_name;   /* (hash of name, id) */
@@ -20,7 +20,7 @@ struct store {
 	struct {
 		uint64_t index, digest;
 	} recent_digests[N_RECENT_DIGESTS];
-	uint32_t supported_level; /* the newest data format that we support (proto/level.h) */
+	uint32_t max_supported_level; /* a data format version; see proto/level.h */
 };
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object);
@@ -34,8 +34,8 @@ void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
 void store_record_digest(struct store *s);
 /**
- * Returns SW_EUNSUPP if this release is too old for `level`, a version of the data format.
- * `subject` names the data in the error message.
+ * Returns SW_EUNSUPP if `level` (a data format version) is too new for this release. The error
+ * message refers to the data as `subject`.
  */
 int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err) SW_MUST_CHECK;

@@ -1,5 +1,5 @@
 /**
- * The interface through which writers commit transactions, without depending on the consensus
+ * An interface for committing transactions. It keeps its callers independent of the consensus
  * layer.
  */
 #pragma once

@@ -22,13 +22,13 @@ struct store *store_new(void)
 {
 	struct store *s = sw_new(struct store);
 
-	s->supported_level = highest_supported_level;
+	s->max_supported_level = highest_supported_level;
 	return s;
 }
 
 void store_set_supported_level(struct store *s, uint32_t level)
 {
-	s->supported_level = level;
+	s->max_supported_level = level;
 }
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object)
@@ -186,7 +186,7 @@ static void decoded_command_fini(struct decoded_command *d)
 int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err)
 {
-	if (level <= s->supported_level)
+	if (level <= s->max_supported_level)
 		return 0;
 	return sw_fail(err, SW_EUNSUPP, "%s needs release %s: upgrade this manager", subject,
 		       level_text(level).text);
@@ -197,7 +197,7 @@ static int check_entry_level(const struct store *s, uint32_t level, uint64_t ind
 {
 	char subject[40];
 
-	if (level <= s->supported_level)
+	if (level <= s->max_supported_level)
 		return 0;
 	snprintf(subject, sizeof subject, "entry %" PRIu64, index);
 	return store_check_level(s, level, subject, err);

@@ -20,7 +20,7 @@
 
 enum {
 	MAX_PEM_BYTES = 64 * 1024,
-	HOUR_S = 3600 /* certificates are backdated by an hour, to allow for clock skew */
+	HOUR_S = 3600 /* also how far certificates are backdated, to allow for clock skew */
 };
 #define ROOT_LIFETIME_S (20LL * 365 * 24 * HOUR_S)
 
@@ -54,7 +54,7 @@ static int refuse_password(char *buf, int size, int rw, void *arg)
 	return -1;
 }
 
-static BIO *pem_bio(const char *pem, const char *description, struct sw_error *err)
+static BIO *bio_from_pem(const char *pem, const char *description, struct sw_error *err)
 {
 	size_t n = pem != NULL ? strnlen(pem, MAX_PEM_BYTES + 1) : 0;
 
@@ -68,7 +68,7 @@ static BIO *pem_bio(const char *pem, const char *description, struct sw_error *e
 
 static X509 *read_cert(const char *pem, struct sw_error *err)
 {
-	auto_bio *bio = pem_bio(pem, "certificate", err);
+	auto_bio *bio = bio_from_pem(pem, "certificate", err);
 	X509 *x509;
 
 	if (bio == NULL)
@@ -81,7 +81,7 @@ static X509 *read_cert(const char *pem, struct sw_error *err)
 
 static EVP_PKEY *read_key(const char *pem, struct sw_error *err)
 {
-	auto_bio *bio = pem_bio(pem, "private key", err);
+	auto_bio *bio = bio_from_pem(pem, "private key", err);
 	EVP_PKEY *pkey;
 
 	if (bio == NULL)
@@ -92,7 +92,7 @@ static EVP_PKEY *read_key(const char *pem, struct sw_error *err)
 	return pkey;
 }
 
-static char *bio_text(BIO *bio)
+static char *bio_to_string(BIO *bio)
 {
 	char *p;
 	long n = BIO_get_mem_data(bio, &p);
@@ -104,7 +104,7 @@ static char *cert_to_pem(X509 *x509)
 {
 	auto_bio *bio = BIO_new(BIO_s_mem());
 
-	return bio != NULL && PEM_write_bio_X509(bio, x509) == 1 ? bio_text(bio) : NULL;
+	return bio != NULL && PEM_write_bio_X509(bio, x509) == 1 ? bio_to_string(bio) : NULL;
 }
 
 static char *key_to_pem(EVP_PKEY *pkey)
@@ -113,7 +113,7 @@ static char *key_to_pem(EVP_PKEY *pkey)
 
 	if (bio == NULL || PEM_write_bio_PKCS8PrivateKey(bio, pkey, NULL, NULL, 0, NULL, NULL) != 1)
 		return NULL;
-	return bio_text(bio);
+	return bio_to_string(bio);
 }
 
 void pki_free_secret(char *secret)
@@ -279,7 +279,7 @@ int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err)
 	    X509_REQ_set_pubkey(req, pkey) != 1 || X509_REQ_sign(req, pkey, EVP_sha256()) == 0 ||
 	    PEM_write_bio_X509_REQ(bio, req) != 1)
 		return pki_openssl_error(err, SW_EINTERNAL, "cannot create a certificate request");
-	*ret_csr = bio_text(bio);
+	*ret_csr = bio_to_string(bio);
 	return 0;
 }
 
@@ -305,7 +305,7 @@ int pki_new_key_and_csr(char **ret_key, char **ret_csr, struct sw_error *err)
  */
 static EVP_PKEY *verified_csr_key(const char *csr, X509_REQ **ret_req, struct sw_error *err)
 {
-	auto_bio *bio = pem_bio(csr, "certificate request", err);
+	auto_bio *bio = bio_from_pem(csr, "certificate request", err);
 	EVP_PKEY *pkey;
 
 	if (bio == NULL)
@@ -375,9 +375,9 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 /* ---- Reading certificates ---- */
 
 /*
- * Copies the subject's entry of type `nid` to `out`, and fails unless there is exactly one. If
- * there were two OU entries, for example, the signer and the verifier could disagree about the
- * role.
+ * Copies the entry of type `nid` from `name` to `out`. Fails unless there is exactly one such
+ * entry. If there were two OU entries, for example, the signer and the verifier could disagree
+ * about the node's role.
  */
 static bool get_name_entry(const X509_NAME *name, int nid, char *out, size_t size)
 {
@@ -400,22 +400,22 @@ int pki_cert_info_from_x509(const X509 *x509, struct pki_cert_info *ret, struct 
 {
 	const X509_NAME *name = X509_get_subject_name(x509);
 	const ASN1_INTEGER *serial = X509_get0_serialNumber(x509);
-	struct pki_cert_info s = {0};
+	struct pki_cert_info info = {0};
 
-	if (!get_name_entry(name, NID_commonName, s.cn, sizeof s.cn) ||
-	    !get_name_entry(name, NID_organizationalUnitName, s.ou, sizeof s.ou) ||
-	    !get_name_entry(name, NID_organizationName, s.o, sizeof s.o))
+	if (!get_name_entry(name, NID_commonName, info.cn, sizeof info.cn) ||
+	    !get_name_entry(name, NID_organizationalUnitName, info.ou, sizeof info.ou) ||
+	    !get_name_entry(name, NID_organizationName, info.o, sizeof info.o))
 		return sw_fail(err, SW_EINVAL,
 			       "the certificate's subject must have one CN, one OU and one O");
-	if (ASN1_STRING_length(serial) * 2 >= (int)sizeof s.serial)
+	if (ASN1_STRING_length(serial) * 2 >= (int)sizeof info.serial)
 		return sw_fail(err, SW_EINVAL, "the certificate's serial number is too long");
-	sw_hex(ASN1_STRING_get0_data(serial), (size_t)ASN1_STRING_length(serial), s.serial);
-	s.not_before_ms = unix_seconds(X509_get0_notBefore(x509)) * 1000;
-	s.issued_ms = s.not_before_ms + HOUR_S * 1000;
-	s.not_after_ms = unix_seconds(X509_get0_notAfter(x509)) * 1000;
-	if (X509_pubkey_digest(x509, EVP_sha256(), s.key_digest, NULL) != 1)
+	sw_hex(ASN1_STRING_get0_data(serial), (size_t)ASN1_STRING_length(serial), info.serial);
+	info.not_before_ms = unix_seconds(X509_get0_notBefore(x509)) * 1000;
+	info.issued_ms = info.not_before_ms + HOUR_S * 1000;
+	info.not_after_ms = unix_seconds(X509_get0_notAfter(x509)) * 1000;
+	if (X509_pubkey_digest(x509, EVP_sha256(), info.key_digest, NULL) != 1)
 		return pki_openssl_error(err, SW_EINVAL, "the certificate's key can't be read");
-	*ret = s;
+	*ret = info;
 	return 0;
 }
 
@@ -428,8 +428,8 @@ int pki_cert_info_from_pem(const char *cert, struct pki_cert_info *ret, struct s
 	return pki_cert_info_from_x509(x509, ret, err);
 }
 
-int pki_extend_cert(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
-		    char **ret_cert, struct sw_error *err)
+int pki_extend_validity(const char *ca_cert, const char *ca_key, const char *cert,
+			int64_t lifetime_ms, char **ret_cert, struct sw_error *err)
 {
 	auto_x509 *ca = read_cert(ca_cert, err);
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
@@ -466,7 +466,7 @@ static void free_cert_stack(STACK_OF(X509) * *p)
 /* Reads all the certificates in a PEM string. Fails if there are none. */
 static STACK_OF(X509) * read_certs(const char *pem, struct sw_error *err)
 {
-	auto_bio *bio = pem_bio(pem, "certificate", err);
+	auto_bio *bio = bio_from_pem(pem, "certificate", err);
 	auto_cert_stack *certs = sk_X509_new_null();
 
 	if (bio == NULL)
@@ -561,7 +561,7 @@ bool pki_is_signed_by(const char *cert, const char *ca)
 	return signed_by_root;
 }
 
-int pki_check_csr(const char *csr, const char *cert, struct sw_error *err)
+int pki_check_csr_matches_cert(const char *csr, const char *cert, struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(cert, err);
 	auto_req *req = NULL;

@@ -51,8 +51,8 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
  * Extends the certificate's validity to `lifetime_ms` from now. The key, the subject and the time
  * of issue stay the same.
  */
-int pki_extend_cert(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
-		    char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
+int pki_extend_validity(const char *ca_cert, const char *ca_key, const char *cert,
+			int64_t lifetime_ms, char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Cross-signs a new root certificate with the previous root's key. A node whose certificate is
  * signed by the new root also presents the cross-signed certificate, so that peers that trust only
@@ -79,7 +79,8 @@ int pki_check_cert(const char *cert, const char *key, const char *ca,
 int pki_check_cert_ignoring_time(const char *cert, const char *key, const char *ca,
 				 struct sw_error *err) SW_MUST_CHECK;
 /** Checks that the CSR is signed with the certificate's key. */
-int pki_check_csr(const char *csr, const char *cert, struct sw_error *err) SW_MUST_CHECK;
+int pki_check_csr_matches_cert(const char *csr, const char *cert,
+			       struct sw_error *err) SW_MUST_CHECK;
 /** Wipes and frees a private key or other secret string. NULL is allowed. */
 void pki_free_secret(char *secret);
 

@@ -51,7 +51,7 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 	struct sw_error err;
 	unsigned n_same_host = 0;
 
-	sw_list_each (l, &s->anonymous) {
+	sw_list_each (l, &s->anonymous_conns) {
 		struct conn *other = sw_list_entry(l, struct conn, anonymous_link);
 
 		if (victim == NULL || !prefer_evicting_older(victim, other))
@@ -62,27 +62,27 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 			same_host_victim = other;
 		n_same_host++;
 	}
-	if (n_same_host < ANONYMOUS_PER_ADDRESS_MAX && s->n_anonymous < ANONYMOUS_MAX)
+	if (n_same_host < ANONYMOUS_PER_ADDRESS_MAX && s->n_anonymous_conns < ANONYMOUS_MAX)
 		return;
 	sw_fail(&err, SW_EFULL, "too many connections without a certificate");
 	conn_fail(n_same_host >= ANONYMOUS_PER_ADDRESS_MAX ? same_host_victim : victim, &err);
 }
 
-void admission_add_anonymous(struct conn *c)
+void admission_add_anonymous_conn(struct conn *c)
 {
 	struct rpc_server *s = c->server;
 
 	evict_if_full(s, c);
-	sw_list_append(&s->anonymous, &c->anonymous_link);
-	s->n_anonymous++;
+	sw_list_append(&s->anonymous_conns, &c->anonymous_link);
+	s->n_anonymous_conns++;
 }
 
-void admission_remove_anonymous(struct conn *c)
+void admission_remove_anonymous_conn(struct conn *c)
 {
 	if (!sw_list_is_linked(&c->anonymous_link))
 		return;
 	sw_list_remove(&c->anonymous_link);
-	c->server->n_anonymous--;
+	c->server->n_anonymous_conns--;
 }
 
 static int check_connections_per_peer(const struct conn *c, struct sw_error *err)
@@ -119,7 +119,7 @@ void admission_on_handshake_done(struct conn *c)
 
 	c->cert_role = c->peer.role;
 	if (c->cert_role != RPC_ROLE_NONE)
-		admission_remove_anonymous(c);
+		admission_remove_anonymous_conn(c);
 	if ((c->cert_role != RPC_ROLE_NONE && c->cert_role != RPC_ROLE_LOCAL &&
 	     check_connections_per_peer(c, &err) != 0) ||
 	    apply_admit_callback(c, &err) != 0)

@@ -88,7 +88,7 @@ struct forward {
 	/* The remaining members are for calls to the leader; `server` is NULL for other calls. */
 	struct sw_list link; /* in server->forwarded_calls */
 	struct rpc_server *server;
-	char *caller_key; /* the caller's key in server->call_counts */
+	char *caller_key; /* the caller's key in server->calls_per_caller */
 	struct rpc_channel *upstream_channel;
 	uint8_t *request; /* the call's only request message; NULL until it has arrived */
 	size_t request_size;
@@ -115,7 +115,7 @@ static size_t max_calls(const struct rpc_peer *p)
 /* Adds `delta` to the number of this caller's open calls, and returns the new count. */
 static size_t adjust_call_count(struct forward *f, int delta)
 {
-	struct sw_strmap *counts = &f->server->call_counts;
+	struct sw_strmap *counts = &f->server->calls_per_caller;
 	uintptr_t n = (uintptr_t)sw_strmap_get(counts, f->caller_key) + (uintptr_t)delta;
 
 	if (n > 0)

@@ -76,14 +76,14 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	 * protocol still requires the stream to stay open.
 	 */
 	if (status != SERVICE_UNKNOWN)
-		sw_list_append(&server->watchers, &s->watch_link);
+		sw_list_append(&server->health_watchers, &s->watch_link);
 	if (!send_status(s, status))
 		rpc_stream_cancel(s);
 }
 
 void health_notify_watchers(struct rpc_server *s)
 {
-	sw_list_each_safe (l, &s->watchers) {
+	sw_list_each_safe (l, &s->health_watchers) {
 		struct rpc_stream *watcher = sw_list_entry(l, struct rpc_stream, watch_link);
 
 		/* Drop a client that has let its queue fill up with unread updates. */

@@ -57,7 +57,7 @@ static void hub_on_timer(struct sw_timer *t)
 			return;
 		}
 		omap_remove(&h->deadlines, it.key);
-		s->deadline_serial = 0;
+		s->deadline_id = 0;
 		stream_on_deadline(s);
 	}
 }
@@ -67,9 +67,9 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms)
 	struct hub *h = s->hub;
 	uint64_t now_ms = uv_now(h->loop);
 
-	if (s->deadline_serial != 0)
-		omap_remove(&h->deadlines, omap_pair_key(s->deadline_ms, s->deadline_serial));
-	s->deadline_serial = 0;
+	if (s->deadline_id != 0)
+		omap_remove(&h->deadlines, omap_pair_key(s->deadline_ms, s->deadline_id));
+	s->deadline_id = 0;
 	if (deadline_ms == 0) {
 		if (omap_count(&h->deadlines) == 0) {
 			sw_timer_stop(&h->timer);
@@ -78,8 +78,8 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms)
 		return;
 	}
 	s->deadline_ms = deadline_ms;
-	s->deadline_serial = ++h->deadline_serial;
-	omap_set(&h->deadlines, omap_pair_key(deadline_ms, s->deadline_serial), s);
+	s->deadline_id = ++h->last_deadline_id;
+	omap_set(&h->deadlines, omap_pair_key(deadline_ms, s->deadline_id), s);
 	if (h->timer_due_ms == 0 || deadline_ms < h->timer_due_ms) {
 		h->timer_due_ms = deadline_ms;
 		sw_timer_set(&h->timer, deadline_ms > now_ms ? deadline_ms - now_ms : 0);

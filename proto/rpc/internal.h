@@ -61,10 +61,10 @@ struct hub {
 	struct sw_deferred deferred_run; /* defers hub_run to the end of the loop iteration */
 	struct sw_timer timer;           /* fires at the earliest of the `deadlines` */
 	uint64_t timer_due_ms;           /* when `timer` fires, on uv_now's clock; 0 = not set */
-	struct omap deadlines;           /* (time, serial) -> stream */
-	uint64_t deadline_serial; /* the last serial used; keeps the keys of `deadlines` unique */
-	struct sw_list ready;     /* streams with events to deliver */
-	struct sw_list dirty;     /* connections with data to send */
+	struct omap deadlines;           /* (time, deadline ID) -> stream */
+	uint64_t last_deadline_id;       /* the IDs keep the keys of `deadlines` unique */
+	struct sw_list ready;            /* streams with events to deliver */
+	struct sw_list dirty;            /* connections with data to send */
 	size_t n_streams;
 	void (*after_run)(struct hub *); /* called after each run */
 	char *read_buf;                  /* shared by all connections */
@@ -97,7 +97,7 @@ struct conn_ops {
 struct conn {
 	struct sw_list link;           /* in the server's or channel's list */
 	struct sw_list dirty_link;     /* in the hub's list of connections to flush */
-	struct sw_list anonymous_link; /* in server->anonymous */
+	struct sw_list anonymous_link; /* in server->anonymous_conns */
 	struct hub *hub;
 	struct rpc_server *server; /* exactly one of `server` and `channel` is set */
 	struct rpc_channel *channel;
@@ -182,11 +182,11 @@ void conn_on_stream_ended(struct conn *c);
 /* ---- admission.c ---- */
 
 /** Registers a new connection that has not presented a certificate yet. May evict an older one. */
-void admission_add_anonymous(struct conn *c);
+void admission_add_anonymous_conn(struct conn *c);
 /** Admits the peer with its current role, or refuses it. */
 void admission_on_handshake_done(struct conn *c);
 /** Call this once the connection has presented a certificate or has ended. */
-void admission_remove_anonymous(struct conn *c);
+void admission_remove_anonymous_conn(struct conn *c);
 /** The length of the host in "host:port". */
 size_t address_host_length(const char *address);
 /** Calls the server's `admit` callback again for every connection. */
@@ -239,7 +239,7 @@ enum direction_state {
 struct rpc_stream {
 	struct sw_list link;       /* in conn->streams or channel->waiting */
 	struct sw_list ready_link; /* in the hub's list of ready streams */
-	struct sw_list watch_link; /* in server->watchers, for a health watch */
+	struct sw_list watch_link; /* in server->health_watchers, for a health watch */
 	struct hub *hub;
 	struct conn *conn; /* NULL while waiting for a connection, and after the call ends */
 	struct rpc_server *server;
@@ -272,9 +272,9 @@ struct rpc_stream {
 	bool got_trailers;      /* client: the server has reported a status */
 	bool refused;           /* client: got REFUSED_STREAM, so the server never began the call */
 
-	struct sw_error *status;               /* how the call ended; NULL = OK */
-	struct sw_error *trailer_status;       /* server: what to put in the trailers; NULL = OK */
-	uint64_t deadline_ms, deadline_serial; /* the stream's key in hub->deadlines */
+	struct sw_error *status;           /* how the call ended; NULL = OK */
+	struct sw_error *trailer_status;   /* server: what to put in the trailers; NULL = OK */
+	uint64_t deadline_ms, deadline_id; /* the stream's key in hub->deadlines */
 	/* size limits for outgoing and incoming messages, respectively */
 	size_t max_message_bytes, max_incoming_bytes;
 
@@ -359,15 +359,15 @@ struct rpc_server {
 	struct rpc_server_options options;
 	struct sw_strmap methods; /* path -> struct method_entry */
 	struct sw_list conns, listeners;
-	struct sw_list watchers;  /* streams that watch the health service */
-	struct sw_list anonymous; /* connections without a certificate, oldest first */
-	unsigned n_anonymous;
+	struct sw_list health_watchers; /* streams that watch the health service */
+	struct sw_list anonymous_conns; /* connections without a certificate, oldest first */
+	unsigned n_anonymous_conns;
 	bool needs_admission_recheck;   /* call admission_recheck_now after the hub's next run */
 	struct sw_list forwarded_calls; /* calls being forwarded to the leader */
 	uint64_t leader_wait_ms;        /* how long a call waits for a leader */
 	/* the length of `forwarded_calls`, and the total size of those calls' requests */
 	size_t n_forwarded_calls, buffered_request_bytes;
-	struct sw_strmap call_counts;      /* caller -> number of calls in `forwarded_calls` */
+	struct sw_strmap calls_per_caller; /* caller -> number of calls in `forwarded_calls` */
 	struct sw_timer leader_poll_timer; /* retries the calls waiting for a leader */
 	size_t n_conns;
 	bool serving, closing, hub_closed;
@@ -382,7 +382,7 @@ struct rpc_server {
  */
 void server_accept_call(struct rpc_stream *s);
 /** Calls the method's handler. `m` is NULL if the client sends a stream of messages. */
-void server_call_handler(struct rpc_stream *s, const ProtobufCMessage *m);
+void server_invoke_handler(struct rpc_stream *s, const ProtobufCMessage *m);
 struct conn *server_new_conn(struct rpc_server *s);
 
 extern const struct rpc_method health_methods[];

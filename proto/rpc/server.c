@@ -44,8 +44,8 @@ static void register_methods(struct rpc_server *s, const struct rpc_method *m, v
 }
 
 /*
- * Rechecks admission if that was requested. If the server is closing, closes the hub once no
- * listeners, connections or streams are left.
+ * Checks that the connected peers are still allowed in, if such a check is pending. During
+ * shutdown, it also closes the hub once no listeners, connections or streams are left.
  */
 static void server_after_hub_run(struct hub *h)
 {
@@ -96,9 +96,9 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 		s->options.max_connections = MAX_CONNECTIONS;
 	s->serving = true;
 	sw_list_init(&s->conns);
-	sw_list_init(&s->anonymous);
+	sw_list_init(&s->anonymous_conns);
 	sw_list_init(&s->listeners);
-	sw_list_init(&s->watchers);
+	sw_list_init(&s->health_watchers);
 	sw_list_init(&s->forwarded_calls);
 	hub_init(&s->hub, loop, &s->refcount, server_after_hub_run);
 	sw_timer_init(&s->shutdown_grace_timer, loop, &s->refcount, server_on_grace_expired);
@@ -118,7 +118,7 @@ static void server_on_closed(struct sw_refcount *refcount)
 
 	hub_fini(&s->hub);
 	sw_strmap_fini(&s->methods, free);
-	sw_strmap_fini(&s->call_counts, NULL);
+	sw_strmap_fini(&s->calls_per_caller, NULL);
 	free(s);
 	if (cb != NULL)
 		cb(arg);
@@ -155,7 +155,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 	sw_list_each_safe (l, &s->conns)
 		conn_drain(sw_list_entry(l, struct conn, link));
 	/* End the health service's Watch calls, which would otherwise keep connections open. */
-	sw_list_each_safe (l, &s->watchers)
+	sw_list_each_safe (l, &s->health_watchers)
 		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, watch_link), NULL);
 	forwarding_abort_waiting_calls(s);
 	sw_timer_set(&s->shutdown_grace_timer, grace_ms);
@@ -175,7 +175,7 @@ static void server_on_conn_ready(struct conn *c)
 static void server_on_conn_gone(struct conn *c, const struct sw_error *reason)
 {
 	(void)reason;
-	admission_remove_anonymous(c);
+	admission_remove_anonymous_conn(c);
 }
 
 static void server_on_conn_free(struct conn *c)
@@ -255,7 +255,7 @@ static void start_accepted_conn(struct listener *l, struct conn *c)
 	}
 	if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&addr, &len) == 0)
 		format_address(&addr, c->address, sizeof c->address);
-	admission_add_anonymous(c);
+	admission_add_anonymous_conn(c);
 	sw_timer_set(&c->timer, RPC_HANDSHAKE_TIMEOUT_MS);
 	conn_start(c, rpc_tls_ctx(l->tls));
 	if (!c->dead)
@@ -397,7 +397,7 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 		       required_roles, role_name(peer->role));
 }
 
-void server_call_handler(struct rpc_stream *s, const ProtobufCMessage *m)
+void server_invoke_handler(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	struct method_entry *entry = sw_strmap_get(&s->server->methods, s->method->path);
 
@@ -461,5 +461,5 @@ void server_accept_call(struct rpc_stream *s)
 	if (route_to_leader(s))
 		return;
 	if (s->method->kind == RPC_CLIENT_STREAM || s->method->kind == RPC_BIDI)
-		server_call_handler(s, NULL);
+		server_invoke_handler(s, NULL);
 }

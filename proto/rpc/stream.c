@@ -659,7 +659,7 @@ static void dispatch_single_request(struct rpc_stream *s)
 		return;
 	}
 	s->request = NULL;
-	server_call_handler(s, m);
+	server_invoke_handler(s, m);
 	msg_free(m);
 }
 

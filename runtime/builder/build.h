@@ -1,7 +1,8 @@
 /**
- * The state of one build, shared by the threads that run its stages. `lock` guards the fields that
- * follow it. The earlier fields don't change while stages are running. Each stage consists of
- * steps, and a step executes one Dockerfile instruction.
+ * The state of one build, shared by the threads that run its stages. Each stage consists of steps,
+ * and a step executes one Dockerfile instruction.
+ *
+ * `lock` guards the fields below it. The fields above it don't change while stages are running.
  */
 #pragma once
 
@@ -28,7 +29,7 @@ struct build {
 	char **held_layers;         /* digests of the layers to release when the build ends */
 	char **pinned_images;       /* IDs of the images to unpin when the build ends */
 	struct bld_warnings warnings;
-	/* These record the first failure. As an exception, steps read `failed` without the lock. */
+	/* These fields record the first failure. Steps may read `failed` without the lock. */
 	atomic_bool failed;
 	struct sw_error err;
 	struct bld_pos err_pos;

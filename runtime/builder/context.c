@@ -1,8 +1,8 @@
 /*
  * A build context is the list of files that a client sends for a build. The files' contents are
  * stored in the pool, a folder that all builds share. Files in the pool are named after their
- * digests. When a real folder with the context's files is needed, it is built from hard links into
- * the pool. That folder is called the tree.
+ * digests. Some builds need the context as a real folder, which is called the tree. Its files are
+ * hard links to files in the pool.
  */
 #include "runtime/builder/context.h"
 
@@ -24,7 +24,7 @@
 #include <sys/stat.h>
 
 enum {
-	KEEP_RECENT_S = 600, /* files used this recently are never pruned */
+	KEEP_RECENT_S = 600, /* a file is not pruned for this long after its last use */
 	SENDFILE_MAX_BYTES = 64 << 20,
 };
 

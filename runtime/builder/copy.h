@@ -17,7 +17,7 @@ struct bld_copy_options {
 	uid_t uid, gid;       /* used if set_owner is true */
 	struct bld_mode mode; /* --chmod */
 	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
-	/* The build context that supplies the modification times; NULL = use the times on disk. */
+	/* Supplies the modification times. If this is NULL, the times on disk are used. */
 	const struct bld_context *mtime_source;
 	const char *source;               /* the path being copied; set by bld_copy_path */
 	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */
@@ -32,7 +32,7 @@ struct bld_copy_options {
 int bld_copy_path(const struct bld_copy_options *options, const char *source, const char *dest,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes the bytes to the file `dest`. The file's permissions are `mode`, with --chmod applied.
+ * Writes `n` bytes from `p` to the file `dest`. Its permissions are `mode`, as modified by --chmod.
  */
 int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mode_t mode,
 		   const char *dest, struct sw_error *err) SW_MUST_CHECK;

@@ -1,7 +1,7 @@
 /*
  * Attaches to a running container through its shim, the helper process that manages the container's
- * standard streams. For input, this file copies a descriptor from the shim with pidfd_getfd. For
- * output, it sends the caller's pipes to the shim over a socket in the container's folder.
+ * standard streams. The input descriptor is copied from the shim with pidfd_getfd. The caller's
+ * output pipes are sent to the shim over a socket in the container's folder.
  */
 #include "runtime/container/attach.h"
 
@@ -56,8 +56,8 @@ int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool 
 	return 0;
 }
 
-int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned columns,
-		     struct sw_error *err)
+int rt_attach_resize_terminal(const struct rt_container *c, unsigned rows, unsigned columns,
+			      struct sw_error *err)
 {
 	const struct winsize size = {.ws_row = (unsigned short)rows,
 				     .ws_col = (unsigned short)columns};

@@ -366,7 +366,7 @@ const char *rt_label(const struct rt_container *c, const char *key)
 	return NULL;
 }
 
-const char *rt_activity(const struct rt_container *c)
+const char *rt_describe_current_op(const struct rt_container *c)
 {
 	return c->is_killing_leftovers ? "killing its remaining processes" : c->activity;
 }

@@ -65,7 +65,10 @@ struct rt_spec {
 	const char *id;                  /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
 	const char *image;               /* a reference or ID in the image store */
 	const struct Pb__TaskSpec *task; /* with placeholders such as {{.Node.ID}} expanded */
-	/* If NULL, the task's hostname is used, or failing that, the ID's first 12 characters. */
+	/*
+	 * NULL selects the task's hostname. If the task has none, the first 12 characters of `id`
+	 * are used.
+	 */
 	const char *hostname;
 	/*
 	 * The path of a network namespace, "" for the host's, or "none" for a new one. It must not
@@ -87,7 +90,7 @@ struct rt_spec {
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Kills all exec'd commands (from rt_exec, or rt_process_start in process.h). Call this at
+ * Kills all commands that were started by rt_exec or rt_process_start (process.h). Call this at
  * shutdown.
  */
 void rt_kill_exec_processes(struct rt *rt);
@@ -112,16 +115,17 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 int rt_start(struct rt_container *c, rt_done_fn done, void *ctx,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends the stop signal now and SIGKILL after the grace period. If `signal` is 0 or `grace_ms` is
- * -1, that setting comes from the spec or the image. on_exit reports the exit. Calling this again
- * restarts the timer with the new grace period.
+ * Sends the stop signal now and SIGKILL after the grace period. Pass 0 for `signal` or -1 for
+ * `grace_ms` to use the value from the spec or the image. The exit is reported to on_exit. A second
+ * call restarts the timer with the new grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
 /** Sends a signal to the container's first process. */
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cleans up an EXITED container but keeps its writable layer and its log, which the next rt_create
- * with the same ID reuses. On success, the container is freed and the callback's `c` is NULL.
+ * Cleans up an EXITED container but keeps its writable layer and its log. They are reused by the
+ * next rt_create with the same ID. On success, the container is freed and the callback's `c` is
+ * NULL.
  */
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -161,7 +165,7 @@ const struct rt_exit *rt_exit_info(const struct rt_container *c);
  * Describes the current operation for display, such as "mounting its volumes". Returns NULL if
  * there is none.
  */
-const char *rt_activity(const struct rt_container *c);
+const char *rt_describe_current_op(const struct rt_container *c);
 /**
  * Whether the container's volumes are being mounted. If a volume's file server is down, this can
  * last until the server is back up.

@@ -236,7 +236,7 @@ static bool kill_cgroup_procs(const char *cgroup_dir)
 	return any_killed;
 }
 
-/* Descends into nested cgroups, which a privileged container can create. */
+/* Also kills the processes in nested cgroups, which a privileged container can create. */
 static bool kill_cgroup_tree(const char *cgroup_dir, int max_depth)
 {
 	DIR *d = max_depth > 0 ? opendir(cgroup_dir) : NULL;

@@ -2,10 +2,10 @@
  * Runs additional processes in a running container, such as shells, health checks and one-off
  * commands.
  *
- * Each process is started by the OCI runtime's `exec` command, which runs as our child. That
- * command exits as soon as the process does, with the same status. These functions do not block,
- * and use no extra threads. Processes are killed when their container exits, and when the agent
- * (this program) shuts down gracefully.
+ * The agent starts each process by spawning the OCI runtime's `exec` command. That command exits as
+ * soon as the process does, with the same status. These functions do not block, and use no extra
+ * threads. Processes are killed when their container exits, and when the agent shuts down
+ * gracefully.
  */
 #pragma once
 

@@ -337,7 +337,7 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 	int rc;
 
 	rc = acquire_volume(args->volumes, m, name, args->spec->id, &path, err);
-	if (rc == 0 && !m->no_copy && *m->subpath == 0 && vol_is_empty(path))
+	if (rc == 0 && !m->no_copy && *m->subpath == 0 && vol_dir_is_empty(path))
 		rc = populate_volume(args, overlay_options, path, m->target, err);
 	if (rc == 0 && *m->subpath != 0)
 		rc = mount_subpath(args, name, m->subpath, mount_index, &path, err);

@@ -1,7 +1,7 @@
 /*
- * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. Without it, the runtime would
- * make such a copy itself, for security, each time it runs. Our copy is executed through a symbolic
- * link to /proc/PID/fd/N.
+ * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. For security, the runtime
+ * would otherwise make such a copy itself each time it runs. Our copy is executed through a
+ * symbolic link to /proc/PID/fd/N.
  */
 #include "runtime/container/sealed.h"
 
@@ -25,10 +25,10 @@
 enum { SEALS = F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE };
 
 struct rt_sealed_copy {
-	char *installed_path;     /* the program on disk */
-	char *link_path;          /* the symbolic link to the copy */
-	pthread_mutex_t lock;     /* guards the fields below */
-	struct stat stat_at_copy; /* the installed file's status when it was copied */
+	char *installed_path;    /* the program on disk */
+	char *link_path;         /* the symbolic link to the copy */
+	pthread_mutex_t lock;    /* guards the fields below */
+	struct stat source_stat; /* the installed file's status when it was copied */
 	int fd; /* the memfd; the link contains this number, so it must not change */
 };
 
@@ -77,7 +77,7 @@ struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *folde
 	s = sw_new(struct rt_sealed_copy);
 	s->link_path = sw_asprintf("%s%s", folder, strrchr(path, '/'));
 	s->installed_path = take_ptr(&path);
-	s->stat_at_copy = st;
+	s->source_stat = st;
 	s->fd = fd;
 	pthread_mutex_init(&s->lock, NULL);
 	link_target = sw_asprintf("/proc/%d/fd/%d", (int)getpid(), fd);
@@ -98,12 +98,12 @@ void rt_sealed_copy_refresh(struct rt_sealed_copy *s)
 	struct stat st;
 
 	pthread_mutex_lock(&s->lock);
-	if (stat(s->installed_path, &st) == 0 && !is_same_file_version(&st, &s->stat_at_copy)) {
+	if (stat(s->installed_path, &st) == 0 && !is_same_file_version(&st, &s->source_stat)) {
 		sw_autoclose int fd = copy_to_memfd(s->installed_path, &st);
 
 		/* dup3 is atomic, so a concurrent exec finds either the old copy or the new one. */
 		if (fd >= 0 && dup3(fd, s->fd, O_CLOEXEC) >= 0)
-			s->stat_at_copy = st;
+			s->source_stat = st;
 	}
 	pthread_mutex_unlock(&s->lock);
 }

@@ -16,8 +16,8 @@
 #include <uv.h>
 
 /*
- * A container's seccomp profile depends only on its capabilities, so a host sees just a handful of
- * profiles. The cache can therefore be small.
+ * Containers with the same capabilities get the same seccomp profile, so a host sees just a handful
+ * of profiles. The cache can therefore be small.
  */
 enum { CACHED_PROFILES_MAX = 32, PROGRAM_MAX_BYTES = 1 << 20, ARCH_NAME_MAX = 32 };
 

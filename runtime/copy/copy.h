@@ -44,7 +44,7 @@ int copy_from_tar(int fd, const char *source, const char *dest, bool keep_owners
  * Unpacks an arbitrary tar archive, plain or gzipped, into the folder `dest`, preserving ownership.
  * This function follows symbolic links, so it is safe only inside swarm-tar's chroot.
  */
-int copy_extract(int fd, const char *dest, struct sw_error *err) SW_MUST_CHECK;
+int copy_from_arbitrary_archive(int fd, const char *dest, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Describes `path` by writing "MODE SIZE MTIME TARGET" to `fd`; writes nothing if there is no such

@@ -16,12 +16,12 @@ struct unpacker {
 	struct archive *tar_reader, *disk_writer;
 	const char *source;   /* the path requested from the sender, or NULL */
 	char *top_level_name; /* replaces the first component of each name in the stream */
-	bool dest_chosen;     /* the working folder and `top_level_name` have been set */
-	/* Set by copy_extract: keep names unchanged, accept gzip, and follow symbolic links. */
+	bool dest_chosen;     /* the working directory and `top_level_name` have been set */
+	/* If set, names are kept unchanged, gzip is accepted, and symbolic links are followed. */
 	bool is_arbitrary_archive;
 };
 
-static int fail_archive(struct archive *a, const char *err_prefix, struct sw_error *err)
+static int fail_with_archive_error(struct archive *a, const char *err_prefix, struct sw_error *err)
 {
 	const char *reason = archive_error_string(a);
 
@@ -29,7 +29,7 @@ static int fail_archive(struct archive *a, const char *err_prefix, struct sw_err
 		       reason != NULL ? reason : "unknown error");
 }
 
-/* Whether the path is relative, not empty, and has no ".." component. */
+/* A path is safe if it is non-empty, is relative, and has no ".." component. */
 static bool is_safe_path(const char *name)
 {
 	if (*name == '/' || *name == 0)
@@ -43,7 +43,8 @@ static bool is_safe_path(const char *name)
 }
 
 /*
- * Maps a name in the stream to a path relative to the working folder. The caller frees the result.
+ * Maps a name in the stream to a path relative to the working directory. The caller frees the
+ * result.
  */
 static char *to_local_path(const struct unpacker *u, const char *name)
 {
@@ -117,8 +118,8 @@ static int copy_content(struct unpacker *u, const char *name, struct sw_error *e
 
 	while ((rc = archive_read_data_block(u->tar_reader, &p, &n, &offset)) == ARCHIVE_OK)
 		if (archive_write_data_block(u->disk_writer, p, n, offset) < ARCHIVE_WARN)
-			return fail_archive(u->disk_writer, name, err);
-	return rc == ARCHIVE_EOF ? 0 : fail_archive(u->tar_reader, name, err);
+			return fail_with_archive_error(u->disk_writer, name, err);
+	return rc == ARCHIVE_EOF ? 0 : fail_with_archive_error(u->tar_reader, name, err);
 }
 
 static int copy_entry(struct unpacker *u, const char *dest, struct archive_entry *e,
@@ -142,11 +143,11 @@ static int copy_entry(struct unpacker *u, const char *dest, struct archive_entry
 		archive_entry_set_hardlink(e, local_hardlink);
 	}
 	if (archive_write_header(u->disk_writer, e) < ARCHIVE_WARN)
-		return fail_archive(u->disk_writer, local_path, err);
+		return fail_with_archive_error(u->disk_writer, local_path, err);
 	if (archive_entry_size(e) > 0)
 		rc = copy_content(u, local_path, err);
 	if (rc == 0 && archive_write_finish_entry(u->disk_writer) < ARCHIVE_WARN)
-		rc = fail_archive(u->disk_writer, local_path, err);
+		rc = fail_with_archive_error(u->disk_writer, local_path, err);
 	return rc;
 }
 
@@ -161,8 +162,9 @@ static int read_entries(struct unpacker *u, const char *dest, struct sw_error *e
 		if (status == ARCHIVE_EOF)
 			return u->dest_chosen ? 0
 					      : sw_fail(err, SW_ENOTFOUND, "the archive is empty");
-		rc = status < ARCHIVE_WARN ? fail_archive(u->tar_reader, "read the stream", err)
-					   : copy_entry(u, dest, e, err);
+		rc = status < ARCHIVE_WARN
+			     ? fail_with_archive_error(u->tar_reader, "read the stream", err)
+			     : copy_entry(u, dest, e, err);
 	}
 	return rc;
 }
@@ -188,11 +190,11 @@ static int unpack_stream(int fd, const char *source, const char *dest, bool keep
 		flags |= ARCHIVE_EXTRACT_OWNER;
 	archive_write_disk_set_options(u.disk_writer, flags);
 	if (archive_read_open_fd(u.tar_reader, fd, BLOCK_BYTES) != ARCHIVE_OK)
-		rc = fail_archive(u.tar_reader, "read the stream", err);
+		rc = fail_with_archive_error(u.tar_reader, "read the stream", err);
 	if (rc == 0)
 		rc = read_entries(&u, dest, err);
 	if (archive_write_close(u.disk_writer) != ARCHIVE_OK && rc == 0)
-		rc = fail_archive(u.disk_writer, dest, err);
+		rc = fail_with_archive_error(u.disk_writer, dest, err);
 	archive_write_free(u.disk_writer);
 	archive_read_free(u.tar_reader);
 	free(u.top_level_name);
@@ -205,7 +207,7 @@ int copy_from_tar(int fd, const char *source, const char *dest, bool keep_owners
 	return unpack_stream(fd, source, dest, keep_owners, /* is_arbitrary_archive */ false, err);
 }
 
-int copy_extract(int fd, const char *dest, struct sw_error *err)
+int copy_from_arbitrary_archive(int fd, const char *dest, struct sw_error *err)
 {
 	int rc = enter_dir(dest, err);
 

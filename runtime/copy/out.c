@@ -53,7 +53,7 @@ char *copy_get_top_level_name(const char *path)
 	return packer.top_level_name;
 }
 
-static int fail_archive(struct archive *a, const char *err_prefix, struct sw_error *err)
+static int fail_with_archive_error(struct archive *a, const char *err_prefix, struct sw_error *err)
 {
 	const char *reason = archive_error_string(a);
 
@@ -96,14 +96,14 @@ static int copy_content(struct packer *packer, const char *name, struct sw_error
 						 : BLOCK_BYTES;
 
 			if (archive_write_data(packer->tar_writer, zeros_buf, n_zeros) < 0)
-				return fail_archive(packer->tar_writer, name, err);
+				return fail_with_archive_error(packer->tar_writer, name, err);
 			position += (int64_t)n_zeros;
 		}
 		if (archive_write_data(packer->tar_writer, p, n) < 0)
-			return fail_archive(packer->tar_writer, name, err);
+			return fail_with_archive_error(packer->tar_writer, name, err);
 		position += (int64_t)n;
 	}
-	return rc == ARCHIVE_EOF ? 0 : fail_archive(packer->disk_reader, name, err);
+	return rc == ARCHIVE_EOF ? 0 : fail_with_archive_error(packer->disk_reader, name, err);
 }
 
 static int copy_entry(struct packer *packer, struct archive_entry *e, struct sw_error *err)
@@ -124,7 +124,7 @@ static int copy_entry(struct packer *packer, struct archive_entry *e, struct sw_
 	archive_entry_linkify(packer->hard_links, &e, &unused_entry);
 	has_content = archive_entry_filetype(e) == AE_IFREG && archive_entry_hardlink(e) == NULL;
 	if (archive_write_header(packer->tar_writer, e) < ARCHIVE_WARN)
-		return fail_archive(packer->tar_writer, name, err);
+		return fail_with_archive_error(packer->tar_writer, name, err);
 	return has_content && archive_entry_size(e) > 0 ? copy_content(packer, name, err) : 0;
 }
 
@@ -134,7 +134,7 @@ static int walk_source(struct packer *packer, struct sw_error *err)
 	int rc = 0;
 
 	if (archive_read_disk_open(packer->disk_reader, packer->path) != ARCHIVE_OK)
-		rc = fail_archive(packer->disk_reader, packer->path, err);
+		rc = fail_with_archive_error(packer->disk_reader, packer->path, err);
 	while (rc == 0) {
 		const char *disk_path;
 		int status = archive_read_next_header2(packer->disk_reader, e);
@@ -142,7 +142,7 @@ static int walk_source(struct packer *packer, struct sw_error *err)
 		if (status == ARCHIVE_EOF)
 			break;
 		if (status < ARCHIVE_WARN) {
-			rc = fail_archive(packer->disk_reader, packer->path, err);
+			rc = fail_with_archive_error(packer->disk_reader, packer->path, err);
 			break;
 		}
 		disk_path = archive_entry_sourcepath(e);
@@ -178,11 +178,11 @@ int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err
 						archive_format(packer.tar_writer));
 	archive_write_set_bytes_in_last_block(packer.tar_writer, 1); /* don't pad the last block */
 	if (rc == 0 && archive_write_open_fd(packer.tar_writer, fd) != ARCHIVE_OK)
-		rc = fail_archive(packer.tar_writer, "open the stream", err);
+		rc = fail_with_archive_error(packer.tar_writer, "open the stream", err);
 	if (rc == 0)
 		rc = walk_source(&packer, err);
 	if (rc == 0 && archive_write_close(packer.tar_writer) != ARCHIVE_OK)
-		rc = fail_archive(packer.tar_writer, "write the stream", err);
+		rc = fail_with_archive_error(packer.tar_writer, "write the stream", err);
 	if (rc != 0) /* omit the end-of-archive marker, so that the receiver notices the failure */
 		archive_write_fail(packer.tar_writer);
 	archive_entry_linkresolver_free(packer.hard_links);

@@ -17,8 +17,8 @@ struct img_client_cert { /* a client certificate with its key */
 	EVP_PKEY *key;
 };
 
-struct img_certs {    /* zeroed if there are no certificates for this host */
-	char *dir;    /* the host's folder, DIR/HOST[:PORT] */
+struct img_certs {    /* zeroed if the registry has no certificates */
+	char *dir;    /* the registry's folder, DIR/HOST[:PORT] */
 	char *ca_pem; /* all CA certificates, as PEM; NULL if there are none */
 	size_t ca_pem_len;
 	struct img_client_cert *client_certs;
@@ -28,10 +28,10 @@ struct img_certs {    /* zeroed if there are no certificates for this host */
 void img_certs_fini(struct img_certs *c);
 
 /**
- * Loads the certificates from the first of `dirs` that has a subfolder for `host`. `dirs` is
- * NULL-terminated, and may be NULL. Nothing is cached, so new files take effect at once. Returns
- * SW_EPRECOND for a certificate without its key, a key without its certificate, or a key that does
- * not match its certificate.
+ * Searches `dirs` for a subfolder named after `host`, and loads the certificates from the first
+ * match. `dirs` is NULL-terminated, and may be NULL. Nothing is cached, so new files take effect at
+ * once. Returns SW_EPRECOND for a certificate without its key, a key without its certificate, or a
+ * key that does not match its certificate.
  */
 int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret,
 		   struct sw_error *err) SW_MUST_CHECK;

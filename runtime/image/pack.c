@@ -43,8 +43,8 @@ struct packer {
 	void *ctx;
 	uint64_t size, n_entries;
 	int64_t max_mtime;      /* upper limit for modification times, in seconds */
-	struct omap hard_links; /* hard-linked files: (device, inode) -> first name */
-	struct sw_buf path;     /* of the current entry, relative to the layer's root */
+	struct omap hard_links; /* (device, inode) -> path at which the file was first packed */
+	struct sw_buf path;     /* the current entry's path, relative to the layer's root */
 	unsigned depth;
 	char *read_buf, *xattr_names, *xattr_value; /* scratch buffers, allocated once */
 	struct sw_error *err;
@@ -238,7 +238,7 @@ static int pack_entry(struct packer *packer, int dir_fd, const char *name, const
 				  .mtime = clamped_mtime(packer, st),
 				  .major = major(st->st_rdev),
 				  .minor = minor(st->st_rdev)};
-	const char *first_name = find_or_record_hard_link(packer, st);
+	const char *hard_link_target = find_or_record_hard_link(packer, st);
 	int rc = read_xattrs(packer, proc_path, &xattrs);
 
 	if (e.type == TYPE_FILE)
@@ -251,13 +251,13 @@ static int pack_entry(struct packer *packer, int dir_fd, const char *name, const
 		target[n < 0 ? 0 : n] = 0;
 		e.target = target;
 	}
-	if (first_name != NULL) {
+	if (hard_link_target != NULL) {
 		e.type = TYPE_HARDLINK;
-		e.target = first_name;
+		e.target = hard_link_target;
 		e.size = 0;
 	}
 	e.xattrs = xattrs.items;
-	e.n_xattrs = first_name != NULL ? 0 : xattrs.n;
+	e.n_xattrs = hard_link_target != NULL ? 0 : xattrs.n;
 	if (rc == 0)
 		rc = img_tar_begin_entry(&packer->tar, &e, packer->err);
 	packer->n_entries++;
@@ -365,7 +365,7 @@ int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sin
 	if (rc == 0)
 		rc = pack_children(&packer, fd);
 	if (rc == 0)
-		rc = img_tar_end(&packer.tar, err);
+		rc = img_tar_end_archive(&packer.tar, err);
 	if (rc == 0 && packer.split != NULL)
 		rc = img_split_end(take_ptr(&packer.split), err);
 	img_split_abort(packer.split);

@@ -53,7 +53,7 @@ struct img_peer_ops {
 	void *ctx;
 };
 
-struct img_puller_options { /* the objects pointed to must outlive the puller */
+struct img_puller_options { /* its pointers must stay valid until the puller is freed */
 	struct img_registry_config registries;
 	const struct img_peer_ops *peer_ops; /* if NULL, only registries are used */
 };
@@ -73,18 +73,20 @@ typedef void (*img_pull_done_fn)(struct img_pull *pull, const char *image_id,
  * Pulls an image: resolves its name, then downloads, verifies and unpacks its layers, up to three
  * at a time.
  *
- * An image that was built in the cluster or is named by digest is first requested from other nodes;
- * any other image is first requested from its registry. If one source fails to supply a layer, the
- * other is tried; an interrupted layer is resumed, even from another node. Requests for the same
- * reference share a download. `auth` is "user:password" in base64, or NULL. `done` is called once,
- * in a later iteration of the event loop.
+ * The puller normally tries the registry first. It tries other nodes first if the image originated
+ * on a node or if `name` contains a digest. If one source fails to supply a layer, the puller tries
+ * the other. An interrupted download can be resumed, even from a different node. Requests for the
+ * same reference share a download.
+ *
+ * `auth` is "user:password" in base64, or NULL. `done` is called once, in a later iteration of the
+ * event loop.
  */
 int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done_fn done,
 	     void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Finds the pull that was started with `ctx`, and reports how many of its layers are stored and how
- * many there are in total. Returns false if the total is not known yet.
+ * Finds the pull that was started with `ctx`, and reports the number of finished layers and the
+ * total number of layers. Returns false if the total is not known yet.
  */
 bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_done,
 		       unsigned *ret_total);

@@ -1,8 +1,8 @@
 /*
- * Fetches one layer from other nodes ("peers") or the registry, falling back from one to the other.
- * The layer is hashed, decompressed and unpacked as it arrives. The received bytes are also kept on
- * disk as a "part" (partial.h), so that the next attempt can resume the download, even from a
- * different peer.
+ * Fetches one layer from other nodes ("peers") or from the registry. If one source fails, the other
+ * is tried. The layer is hashed, decompressed and unpacked as it arrives. The received bytes are
+ * also saved in a part file (partial.h), so that the next attempt can resume the download, even
+ * from a different peer.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -22,7 +22,7 @@ struct attempt { /* one attempt to fetch the layer from one source */
 	const char *peer, *diff_id;
 	struct img_unpack *unpack;
 	struct img_partial *part; /* keeps the received bytes; may be NULL */
-	int64_t resume_offset;    /* the size of the part when the attempt began */
+	int64_t resume_offset;    /* the size of the part file when the attempt began */
 };
 
 static char *const *peers_of(struct img_pull *pull)
@@ -99,7 +99,7 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 	return img_store_add_layer(pull->puller->store, diff_id, tmp_dir, unpacked.size, err);
 }
 
-/* Receives the bytes that are read back from the part. */
+/* Receives the bytes that are read back from the part file. */
 static int replay_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct attempt *attempt = ctx;
@@ -118,11 +118,11 @@ static int download_sink(void *ctx, const void *p, size_t n, struct sw_error *er
 }
 
 /*
- * Feeds the unpacker the bytes that an interrupted attempt left in the part. They must be unpacked
- * again, because that attempt's files are gone and the digest must cover the whole layer.
+ * Unpacks the bytes that an interrupted attempt left in the part file. They must be unpacked again,
+ * because that attempt's output is gone and the digest must cover the whole layer.
  */
-static int resume_from_part(struct attempt *attempt, struct img_unpack *u, const char *digest,
-			    int64_t size, struct sw_error *err)
+static int resume_from_part_file(struct attempt *attempt, struct img_unpack *u, const char *digest,
+				 int64_t size, struct sw_error *err)
 {
 	attempt->unpack = u;
 	attempt->part = img_partial_open(img_store_dir(attempt->pull->puller->store), digest, size);
@@ -133,7 +133,7 @@ static int resume_from_part(struct attempt *attempt, struct img_unpack *u, const
 static int stream_from_registry(struct attempt *attempt, struct img_unpack *u, struct sw_error *err)
 {
 	int64_t size = attempt->desc->size;
-	int rc = resume_from_part(attempt, u, attempt->desc->digest, size, err);
+	int rc = resume_from_part_file(attempt, u, attempt->desc->digest, size, err);
 
 	if (rc == 0 && (attempt->resume_offset == 0 || attempt->resume_offset < size))
 		rc = img_registry_get_blob(attempt->registry, attempt->desc->digest,
@@ -145,7 +145,7 @@ static int stream_from_registry(struct attempt *attempt, struct img_unpack *u, s
 static int stream_from_peer(struct attempt *attempt, struct img_unpack *u, struct sw_error *err)
 {
 	const struct img_peer_ops *ops = attempt->pull->puller->options.peer_ops;
-	int rc = resume_from_part(attempt, u, attempt->diff_id, -1, err);
+	int rc = resume_from_part_file(attempt, u, attempt->diff_id, -1, err);
 
 	if (rc == 0)
 		rc = ops->get_layer(ops->ctx, attempt->peer, attempt->diff_id,
@@ -163,34 +163,34 @@ static bool is_resumable(int rc)
 	return rc == SW_EUNAVAIL || rc == SW_ECANCELED;
 }
 
-/* After such an error, trying another source would not help. */
-static bool is_error_on_our_side(int rc)
+/* Whether the cause of the error is on this node, so that another source would not help. */
+static bool is_local_error(int rc)
 {
 	return rc == SW_ECANCELED || rc == SW_EFULL;
 }
 
-struct peer_fetch { /* the state of fetching one layer from other nodes */
+struct peer_fetch { /* the state of fetching one layer from peers */
 	struct img_pull *pull;
 	const char *diff_id;
 	char *const *peers;
 	size_t n_peers;
-	bool *excluded; /* for each node: true once it has sent a corrupt layer */
-	/* the node that last added to the part; NULL if the part was left by an earlier pull */
+	bool *excluded; /* for each peer: true once it has sent a corrupt layer */
+	/* the peer that last added to the part file; NULL if an earlier pull left the file */
 	const char *last_peer;
-	int64_t peak_part_size; /* the largest size that the part has reached */
+	int64_t peak_part_size; /* the largest size that the part file has reached */
 	bool progressed;        /* `peak_part_size` grew in this round of attempts */
 	/*
 	 * The next two fields are set when a resumed download turns out to be corrupt. Either the
-	 * part or the new bytes may be at fault. `suspect` is the node that supplied the part. It
-	 * is blamed if a fresh download of the whole layer then succeeds.
+	 * saved bytes or the new ones may be at fault. `suspect` is the peer that sent the saved
+	 * bytes. It is blamed if a fresh download of the whole layer then succeeds.
 	 */
 	struct sw_error suspect_error;
 	const char *suspect;
 };
 
 /*
- * Fetches the layer from one node. If a resumed download has the wrong digest, the whole layer is
- * requested again, because the part may have come from another node or been damaged by a power
+ * Fetches the layer from one peer. If a resumed download has the wrong digest, the whole layer is
+ * requested again, because the part file may have come from another peer or been damaged by a power
  * failure.
  */
 static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error *err)
@@ -229,8 +229,8 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 }
 
 /*
- * Tries each node once, beginning at index `start`. The caller varies `start` from layer to layer
- * to spread the load. Sets *ret_any_unavailable if a node was temporarily unavailable.
+ * Tries each peer once, beginning at index `start`. The caller varies `start` from layer to layer
+ * to spread the load. Sets *ret_any_unavailable if a peer was temporarily unavailable.
  */
 static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_unavailable,
 			 struct sw_error *err)
@@ -244,7 +244,7 @@ static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_u
 		if (fetch->excluded[peer_index])
 			continue;
 		rc = try_peer(fetch, peer_index, err);
-		if (rc == 0 || is_error_on_our_side(rc))
+		if (rc == 0 || is_local_error(rc))
 			return rc;
 		sw_wrap(err, "from %s", fetch->peers[peer_index]);
 		*ret_any_unavailable |= rc == SW_EUNAVAIL;
@@ -253,8 +253,8 @@ static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_u
 }
 
 /*
- * Fetches the layer from the nodes that have the image. If `may_retry` is set (because there is no
- * other source), unavailable nodes are retried. The retry limits are reset whenever the download
+ * Fetches the layer from the peers that have the image. If `may_retry` is set (because there is no
+ * other source), unavailable peers are retried. The retry limits are reset whenever the download
  * makes progress.
  */
 static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
@@ -278,7 +278,7 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
 		int rc = try_each_peer(&fetch, layer, &any_unavailable, err);
 		int64_t delay_ms;
 
-		if (rc == 0 || is_error_on_our_side(rc) || !any_unavailable || !may_retry)
+		if (rc == 0 || is_local_error(rc) || !any_unavailable || !may_retry)
 			return rc;
 		if (fetch.progressed)
 			img_retry_begin(&retry, sw_mono_ms());
@@ -301,8 +301,8 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 
 		img_partial_close(attempt.part, is_resumable(rc));
 		/*
-		 * If a resumed download is corrupt, start over: the part may have been damaged, for
-		 * example by a power failure.
+		 * If a resumed download is corrupt, start over: the part file may have been
+		 * damaged, for example by a power failure.
 		 */
 		if (rc != SW_ECORRUPT || attempt.resume_offset == 0)
 			return rc;
@@ -310,8 +310,8 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 }
 
 /*
- * Waits for `ms` milliseconds, and meanwhile polls for nodes that now have the image. Returns true
- * if one of them supplied the layer. Once *peer_err holds an error, the nodes are not tried again.
+ * Waits for `ms` milliseconds, and meanwhile polls for peers that now have the image. Returns true
+ * if one of them supplied the layer. Skips the polling if *peer_err holds an earlier error.
  */
 static bool wait_and_poll_peers(struct img_pull *pull, size_t layer, int64_t ms,
 				struct sw_error *peer_err)
@@ -339,7 +339,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		return 0;
 	if (peers_of(pull) != NULL) {
 		rc = fetch_from_peers(pull, layer, registry == NULL, &peer_err);
-		if (rc == 0 || is_error_on_our_side(rc) || registry == NULL) {
+		if (rc == 0 || is_local_error(rc) || registry == NULL) {
 			*err = peer_err;
 			return rc;
 		}
@@ -349,12 +349,12 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		int64_t retry_after_s, delay_ms;
 
 		rc = fetch_from_registry(pull, registry, layer, err);
-		if (rc == 0 || is_error_on_our_side(rc))
+		if (rc == 0 || is_local_error(rc))
 			return rc;
 		retry_after_s = img_registry_seconds_until_retry(registry);
 		/*
-		 * The registry failed or asked us to wait. Other nodes may have pulled the image by
-		 * now, so try them, unless an earlier attempt to fetch from them failed.
+		 * The registry failed or asked us to wait. Peers may have pulled the image by now,
+		 * so try them, unless an earlier attempt to fetch from them failed.
 		 */
 		if (peer_err.code == 0 && img_pull_find_peers(pull) &&
 		    fetch_from_peers(pull, layer, retry_after_s == 0, &peer_err) == 0)

@@ -266,7 +266,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 {
 	struct push p = {.store = s, .options = options, .err = err};
 	struct img_ref ref = {0};
-	sw_autofree char *mount_from = NULL;
+	sw_autofree char *blob_source_repo = NULL;
 	int rc = img_ref_parse_canonical(name, &ref, err);
 
 	if (rc < 0)
@@ -278,8 +278,8 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	if (rc == 0) {
 		p.registry =
 			img_registry_new(&ref, options->registries, options->auth, options->cancel);
-		mount_from = find_other_repository(p.image, &ref);
-		img_registry_enable_push(p.registry, mount_from);
+		blob_source_repo = find_other_repository(p.image, &ref);
+		img_registry_enable_push(p.registry, blob_source_repo);
 		report_progress(&p, "The push refers to repository [%s/%s]", ref.domain, ref.path);
 		rc = push_blobs_and_manifest(&p, &ref, ret_digest);
 		if (rc == 0)

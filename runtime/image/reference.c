@@ -209,7 +209,7 @@ static int check_path(const char *reference, const struct img_ref *r, struct sw_
 	return 0;
 }
 
-int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err)
+int img_ref_parse_without_defaults(const char *s, struct img_ref *ret, struct sw_error *err)
 {
 	struct img_ref r = {0};
 	sw_autofree char *name = NULL;
@@ -331,7 +331,7 @@ char *img_ref_format_full(const struct img_ref *r)
 	return format_reference(r->domain, r->path, r);
 }
 
-char *img_ref_format_familiar(const struct img_ref *r)
+char *img_ref_format_short(const struct img_ref *r)
 {
 	const char *name = sw_skip_prefix(r->path, "library/");
 

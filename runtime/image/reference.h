@@ -12,8 +12,9 @@
  * if the name does not include them.
  */
 struct img_ref {
-	char *domain; /* "docker.io", "host:5000"; only img_ref_parse_raw leaves it empty */
-	char *path;   /* "library/redis" */
+	/* "docker.io", "host:5000"; only img_ref_parse_without_defaults leaves it empty */
+	char *domain;
+	char *path; /* "library/redis" */
 	char *tag;
 	char *digest; /* "sha256:…" */
 };
@@ -27,7 +28,8 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err) SW_M
  * Parses a name without applying defaults. The part before the first slash is taken as the domain
  * if it is a syntactically valid host name or address.
  */
-int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err) SW_MUST_CHECK;
+int img_ref_parse_without_defaults(const char *s, struct img_ref *ret,
+				   struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Like img_ref_parse, but the result has either a tag or a digest, never both: the tag defaults to
@@ -38,7 +40,7 @@ int img_ref_parse_canonical(const char *s, struct img_ref *ret, struct sw_error 
 /** Formats the reference as "domain/path[:tag][@digest]"; the caller frees the result. */
 char *img_ref_format_full(const struct img_ref *r);
 /** Returns Docker's "familiar" form, without docker.io and library/; the caller frees it. */
-char *img_ref_format_familiar(const struct img_ref *r);
+char *img_ref_format_short(const struct img_ref *r);
 
 /** Whether `s` has the form "algorithm:hex". A sha256 digest must have 64 lower-case hex digits. */
 bool img_digest_is_valid(const char *s);

@@ -21,7 +21,7 @@
 enum {
 	ATTEMPTS_MAX = 5,
 	RETRY_AFTER_MAX_S = 60,      /* the longest Retry-After delay that we wait for */
-	RETRY_AFTER_SHORT_MAX_S = 5, /* used instead if the client refuses long waits */
+	RETRY_AFTER_SHORT_MAX_S = 5, /* the limit that applies if refuse_long_waits is set */
 };
 
 #define ACCEPT_MANIFESTS                                                     \
@@ -93,7 +93,7 @@ void img_registry_free(struct img_registry *r)
 	free(r->repository);
 	free(r->auth);
 	free(r->token);
-	free(r->mount_from);
+	free(r->blob_source_repo);
 	free(r);
 }
 
@@ -104,7 +104,7 @@ void img_registry_call_fini(struct registry_call *c)
 	free(c->challenge);
 	free(c->digest);
 	free(c->location);
-	free(c->accepted_range);
+	free(c->uploaded_range);
 }
 
 /* Seconds until an HTTP date, or 0 if the date is invalid or in the past. */
@@ -140,7 +140,7 @@ static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 		if (i != RETRY_AFTER_INDEX) {
 			char **const fields[] = {
 				&c->response_content_type, &c->challenge, NULL, &c->location,
-				&c->accepted_range,        &c->digest};
+				&c->uploaded_range,        &c->digest};
 			char **field = fields[i];
 
 			free(*field);
@@ -200,8 +200,8 @@ static CURLcode registry_on_ssl_ctx(CURL *handle, void *ssl_ctx, void *certs)
 }
 
 /*
- * Gives curl the certificates for the host of this URL. If none are configured for a token server,
- * the registry's certificates are used, as in Docker.
+ * Gives curl the certificates for the host of this URL. That host may be a token server with no
+ * certificates configured. In that case the registry's certificates are used, as in Docker.
  */
 static int configure_certs(struct img_registry *r, const char *url, struct sw_error *err)
 {
@@ -235,7 +235,8 @@ static int configure_certs(struct img_registry *r, const char *url, struct sw_er
  * Fills in `err` for a transport error. A certificate error gets a code that prevents retries, and
  * a message that tells the user where to install certificates.
  */
-static int fail_transport(const struct registry_call *c, const char *message, struct sw_error *err)
+static int fail_with_transport_error(const struct registry_call *c, const char *message,
+				     struct sw_error *err)
 {
 	const struct img_registry *r = c->registry;
 
@@ -325,7 +326,8 @@ static int send_request(struct registry_call *c, const char *auth_header, const 
 	if (rc == CURLE_WRITE_ERROR)
 		return sw_fail(err, SW_ETOOBIG, "%s: the response is too large", c->url);
 	if (rc != CURLE_OK)
-		return fail_transport(c, *message != 0 ? message : lib->easy_strerror(rc), err);
+		return fail_with_transport_error(
+			c, *message != 0 ? message : lib->easy_strerror(rc), err);
 	return 0;
 }
 
@@ -368,12 +370,13 @@ static int get_token(struct img_registry *r, const char *challenge, bool send_cr
 		return sw_fail(err, SW_EAUTH,
 			       "the registry requires a token, but names no token server (realm)");
 	escaped_service = service != NULL ? r->lib->easy_escape(r->curl, service, 0) : NULL;
-	url = sw_asprintf(
-		"%s%cservice=%s&scope=repository:%s:pull%s%s%s%s", realm,
-		strchr(realm, '?') != NULL ? '&' : '?',
-		escaped_service != NULL ? escaped_service : "", r->repository,
-		r->push_enabled ? ",push" : "", r->mount_from != NULL ? "&scope=repository:" : "",
-		r->mount_from != NULL ? r->mount_from : "", r->mount_from != NULL ? ":pull" : "");
+	url = sw_asprintf("%s%cservice=%s&scope=repository:%s:pull%s%s%s%s", realm,
+			  strchr(realm, '?') != NULL ? '&' : '?',
+			  escaped_service != NULL ? escaped_service : "", r->repository,
+			  r->push_enabled ? ",push" : "",
+			  r->blob_source_repo != NULL ? "&scope=repository:" : "",
+			  r->blob_source_repo != NULL ? r->blob_source_repo : "",
+			  r->blob_source_repo != NULL ? ":pull" : "");
 	if (*r->repository == 0) /* a login needs no repository scope */
 		*strrchr(url, '&') = 0;
 	if (escaped_service != NULL)
@@ -448,7 +451,7 @@ int img_registry_request(struct registry_call *c, size_t url_index, const char *
 		free(take_ptr(&c->challenge));
 		free(take_ptr(&c->digest));
 		free(take_ptr(&c->location));
-		free(take_ptr(&c->accepted_range));
+		free(take_ptr(&c->uploaded_range));
 		sw_buf_reset(&c->response_body);
 		rc = send_request(c, header, accept, offset, err);
 		if (rc < 0)
@@ -483,8 +486,8 @@ static int report_retry_after(struct img_registry *r, int64_t seconds, struct sw
 }
 
 /*
- * Tries each base URL in order. If the failures may be temporary, repeats the whole list, up to
- * ATTEMPTS_MAX times in all. `kind` is "manifests" or "blobs". A manifest request that gets no
+ * Tries each base URL in order. If a failure may be temporary, the URLs are all tried again, for
+ * at most ATTEMPTS_MAX rounds. `kind` is "manifests" or "blobs". A manifest request that gets no
  * response fails at once, so that other nodes can be asked for the image. A blob request is
  * retried, because a registry that disappears in the middle of a pull may be restarting.
  */

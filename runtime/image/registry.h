@@ -79,14 +79,14 @@ int64_t img_registry_seconds_until_retry(const struct img_registry *r);
 /* ---- pushing ---- */
 
 /**
- * Prepares the client for pushing. `mount_from` names the source repository for
+ * Prepares the client for pushing. `blob_source_repo` names the source repository for
  * img_registry_mount_blob, and may be NULL.
  */
-void img_registry_enable_push(struct img_registry *r, const char *mount_from);
+void img_registry_enable_push(struct img_registry *r, const char *blob_source_repo);
 /** Whether the registry has the blob; also false if the registry can't be reached. */
 bool img_registry_has_blob(struct img_registry *r, const char *digest);
 /**
- * Asks the registry to mount a blob, that is, to reuse the copy in the `mount_from` repository.
+ * Asks the registry to mount a blob, that is, to reuse the copy in `blob_source_repo`.
  * Returns false if the blob must be uploaded instead.
  */
 bool img_registry_mount_blob(struct img_registry *r, const char *digest);

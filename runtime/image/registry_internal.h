@@ -31,7 +31,7 @@ struct img_registry {
 	bool refuse_long_waits; /* fail rather than wait out a long Retry-After delay */
 	uint64_t retry_at_ms;   /* monotonic time at which Retry-After expires, or 0 */
 	bool push_enabled;      /* whether tokens must also allow pushing */
-	char *mount_from;       /* repository to mount blobs from, or NULL if there is none */
+	char *blob_source_repo; /* repository to mount blobs from, or NULL if there is none */
 };
 
 /** An HTTP request and its response. */
@@ -44,7 +44,7 @@ struct registry_call {
 	const char *content_type;  /* Content-Type of the request */
 	const char *content_range; /* Content-Range of the request, or NULL */
 	char *location;            /* Location header of the response */
-	char *accepted_range;      /* Range header of the response to an upload */
+	char *uploaded_range;      /* Range header of the response to an upload */
 	img_sink sink;             /* receives a blob's bytes; may be NULL */
 	void *sink_ctx;
 	struct sw_buf response_body; /* unused if the response went to `sink` */

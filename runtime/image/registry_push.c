@@ -16,11 +16,11 @@
 
 enum { CHUNK_BYTES = 8 << 20, RESPONSE_MAX_BYTES = 1 << 20 };
 
-void img_registry_enable_push(struct img_registry *r, const char *mount_from)
+void img_registry_enable_push(struct img_registry *r, const char *blob_source_repo)
 {
 	r->push_enabled = true;
-	free(r->mount_from);
-	r->mount_from = sw_strdup(mount_from);
+	free(r->blob_source_repo);
+	r->blob_source_repo = sw_strdup(blob_source_repo);
 	free(take_ptr(&r->token));
 }
 
@@ -106,13 +106,14 @@ bool img_registry_has_blob(struct img_registry *r, const char *digest)
 
 bool img_registry_mount_blob(struct img_registry *r, const char *digest)
 {
-	sw_autofree char *path = sw_asprintf("blobs/uploads/?mount=%s&from=%s", digest,
-					     r->mount_from != NULL ? r->mount_from : "");
+	sw_autofree char *path =
+		sw_asprintf("blobs/uploads/?mount=%s&from=%s", digest,
+			    r->blob_source_repo != NULL ? r->blob_source_repo : "");
 	struct registry_call c = {
 		.registry = r, .method = "POST", .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	struct sw_error ignored;
 	unsigned n_retries;
-	bool mounted = r->mount_from != NULL &&
+	bool mounted = r->blob_source_repo != NULL &&
 		       call_with_retry(&c, path, &n_retries, &ignored) == 0 && c.status == 201;
 
 	img_registry_call_fini(&c);
@@ -125,13 +126,13 @@ bool img_registry_mount_blob(struct img_registry *r, const char *digest)
  */
 static int64_t next_offset(const struct registry_call *c)
 {
-	const char *dash = c->accepted_range != NULL ? strchr(c->accepted_range, '-') : NULL;
+	const char *dash = c->uploaded_range != NULL ? strchr(c->uploaded_range, '-') : NULL;
 	int64_t last_byte;
 
 	if (dash == NULL || !sw_parse_i64(dash + 1, 0, INT64_MAX - 1, &last_byte))
 		return -1;
 	/* Registries report an empty upload as "0-0". */
-	return sw_streq(c->accepted_range, "0-0") ? 0 : last_byte + 1;
+	return sw_streq(c->uploaded_range, "0-0") ? 0 : last_byte + 1;
 }
 
 static int read_chunk(int fd, char *buf, size_t n, uint64_t offset, struct sw_error *err)

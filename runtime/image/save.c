@@ -1,4 +1,4 @@
-/* Exports images as tar archives: in the format of `docker save`, or as one root file system. */
+/* Exports images as tar archives, either in `docker save` format or as a flattened rootfs. */
 #include "runtime/image/save.h"
 
 #include "base/buf.h"
@@ -20,7 +20,7 @@
 enum { MOUNT_OPTIONS_MAX_BYTES = 4000 };
 enum { TYPE_FILE = '0' }; /* tar's entry type for a regular file */
 
-struct save {
+struct archive_writer {
 	struct img_store *store;
 	struct img_tar_writer tar;
 	struct sw_strmap written_blobs; /* digests of the blobs that are already in the archive */
@@ -29,12 +29,12 @@ struct save {
 	struct sw_error *err;
 };
 
-static int put_file(struct save *save, const char *path, const void *p, size_t n)
+static int put_file(struct archive_writer *writer, const char *path, const void *p, size_t n)
 {
 	const struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0644, .size = n};
-	int rc = img_tar_begin_entry(&save->tar, &e, save->err);
+	int rc = img_tar_begin_entry(&writer->tar, &e, writer->err);
 
-	return rc == 0 && n > 0 ? img_tar_write_data(&save->tar, p, n, save->err) : rc;
+	return rc == 0 && n > 0 ? img_tar_write_data(&writer->tar, p, n, writer->err) : rc;
 }
 
 static char *blob_path(const char *digest)
@@ -42,14 +42,14 @@ static char *blob_path(const char *digest)
 	return sw_asprintf("blobs/sha256/%s", digest + strlen("sha256:"));
 }
 
-static int put_blob(struct save *save, const char *digest, const void *p, size_t n)
+static int put_blob(struct archive_writer *writer, const char *digest, const void *p, size_t n)
 {
 	sw_autofree char *path = blob_path(digest);
 
-	if (sw_strmap_has(&save->written_blobs, digest))
+	if (sw_strmap_has(&writer->written_blobs, digest))
 		return 0;
-	sw_strmap_set(&save->written_blobs, digest, save);
-	return put_file(save, path, p, n);
+	sw_strmap_set(&writer->written_blobs, digest, writer);
+	return put_file(writer, path, p, n);
 }
 
 static int tar_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -57,21 +57,22 @@ static int tar_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return img_tar_write_data(ctx, p, n, err);
 }
 
-static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
+static int put_layer(struct archive_writer *writer, const char *diff_id, uint64_t *ret_size)
 {
 	sw_autofree char *path = blob_path(diff_id);
 	struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0644};
-	int rc = img_store_get_layer_info(save->store, diff_id, NULL, &e.size, save->err);
+	int rc = img_store_get_layer_info(writer->store, diff_id, NULL, &e.size, writer->err);
 
 	*ret_size = e.size;
-	if (rc < 0 || sw_strmap_has(&save->written_blobs, diff_id))
+	if (rc < 0 || sw_strmap_has(&writer->written_blobs, diff_id))
 		return rc;
-	sw_strmap_set(&save->written_blobs, diff_id, save);
-	rc = img_tar_begin_entry(&save->tar, &e, save->err);
+	sw_strmap_set(&writer->written_blobs, diff_id, writer);
+	rc = img_tar_begin_entry(&writer->tar, &e, writer->err);
 	if (rc == 0)
-		rc = img_store_export_layer(save->store, diff_id, tar_sink, &save->tar, save->err);
-	if (rc == 0 && save->tar.remaining != 0)
-		rc = sw_fail(save->err, SW_ECORRUPT,
+		rc = img_store_export_layer(writer->store, diff_id, tar_sink, &writer->tar,
+					    writer->err);
+	if (rc == 0 && writer->tar.bytes_left != 0)
+		rc = sw_fail(writer->err, SW_ECORRUPT,
 			     "layer %.19s is shorter than its recorded size", diff_id);
 	return rc;
 }
@@ -96,7 +97,7 @@ static char *build_manifest(const struct img_image *image, size_t config_len, js
 	return text;
 }
 
-static void add_index_entry(struct save *save, const char *name, const char *digest,
+static void add_index_entry(struct archive_writer *writer, const char *name, const char *digest,
 			    size_t manifest_len)
 {
 	json_t *desc = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MEDIA_TYPE_OCI_MANIFEST,
@@ -107,23 +108,24 @@ static void add_index_entry(struct save *save, const char *name, const char *dig
 				    json_pack("{s:s, s:s}", "io.containerd.image.name", name,
 					      "org.opencontainers.image.ref.name",
 					      strrchr(name, ':') + 1));
-	json_array_append_new(save->index_entries, desc);
+	json_array_append_new(writer->index_entries, desc);
 }
 
 /* Adds one entry per tag, or a single unnamed entry if the image has no tags. */
-static void add_index_entries(struct save *save, const struct img_image *image, const char *digest,
-			      size_t manifest_len)
+static void add_index_entries(struct archive_writer *writer, const struct img_image *image,
+			      const char *digest, size_t manifest_len)
 {
-	size_t n_before = json_array_size(save->index_entries);
+	size_t n_before = json_array_size(writer->index_entries);
 
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		if (strchr(*name, '@') == NULL)
-			add_index_entry(save, *name, digest, manifest_len);
-	if (json_array_size(save->index_entries) == n_before)
-		add_index_entry(save, NULL, digest, manifest_len);
+			add_index_entry(writer, *name, digest, manifest_len);
+	if (json_array_size(writer->index_entries) == n_before)
+		add_index_entry(writer, NULL, digest, manifest_len);
 }
 
-static void add_docker_entry(struct save *save, const struct img_image *image, json_t *layer_paths)
+static void add_docker_entry(struct archive_writer *writer, const struct img_image *image,
+			     json_t *layer_paths)
 {
 	sw_autofree char *config_path = blob_path(image->id);
 	json_t *tags = json_array();
@@ -133,19 +135,19 @@ static void add_docker_entry(struct save *save, const struct img_image *image, j
 		struct sw_error ignored;
 
 		if (img_ref_parse(*name, &parsed, &ignored) == 0 && parsed.digest == NULL) {
-			sw_autofree char *familiar = img_ref_format_familiar(&parsed);
+			sw_autofree char *short_name = img_ref_format_short(&parsed);
 
-			json_array_append_new(tags, json_string(familiar));
+			json_array_append_new(tags, json_string(short_name));
 		}
 		img_ref_fini(&parsed);
 	}
-	json_array_append_new(save->docker_entries,
+	json_array_append_new(writer->docker_entries,
 			      json_pack("{s:s, s:o, s:O}", "Config", config_path, "RepoTags", tags,
 					"Layers", layer_paths));
 }
 
-/* As in Docker, only the requested name is saved. If `ref` is an ID, all the names are saved. */
-static void keep_requested_name(struct img_image *image, const char *ref)
+/* As in Docker, a request by name saves only that name, and a request by ID saves all names. */
+static void keep_only_requested_name(struct img_image *image, const char *ref)
 {
 	struct img_ref parsed = {0};
 	struct sw_error ignored;
@@ -161,27 +163,27 @@ static void keep_requested_name(struct img_image *image, const char *ref)
 	img_ref_fini(&parsed);
 }
 
-static int save_image(struct save *save, const char *ref)
+static int save_image(struct archive_writer *writer, const char *ref)
 {
 	sw_autofree char *config = NULL, *original_manifest = NULL, *manifest = NULL,
 			 *digest = NULL;
 	json_t *layers = json_array(), *layer_paths = json_array();
 	struct img_image *image = NULL;
 	size_t config_len = 0, original_manifest_len;
-	int rc = img_store_get(save->store, ref, &image, save->err);
+	int rc = img_store_get(writer->store, ref, &image, writer->err);
 
 	if (rc == 0)
-		keep_requested_name(image, ref);
+		keep_only_requested_name(image, ref);
 	if (rc == 0)
-		rc = img_store_get_config_and_manifest(save->store, image->id, &config, &config_len,
-						       &original_manifest, &original_manifest_len,
-						       save->err);
+		rc = img_store_get_config_and_manifest(writer->store, image->id, &config,
+						       &config_len, &original_manifest,
+						       &original_manifest_len, writer->err);
 	for (char **diff_id = rc == 0 ? image->config.diff_ids : NULL;
 	     rc == 0 && diff_id != NULL && *diff_id != NULL; diff_id++) {
 		sw_autofree char *path = blob_path(*diff_id);
 		uint64_t size;
 
-		rc = put_layer(save, *diff_id, &size);
+		rc = put_layer(writer, *diff_id, &size);
 		json_array_append_new(layers,
 				      json_pack("{s:s, s:s, s:I}", "mediaType",
 						"application/vnd.oci.image.layer.v1.tar", "digest",
@@ -189,15 +191,15 @@ static int save_image(struct save *save, const char *ref)
 		json_array_append_new(layer_paths, json_string(path));
 	}
 	if (rc == 0)
-		rc = put_blob(save, image->id, config, config_len);
+		rc = put_blob(writer, image->id, config, config_len);
 	if (rc == 0) {
 		manifest = build_manifest(image, config_len, layers);
 		digest = digest_of(manifest);
-		rc = put_blob(save, digest, manifest, strlen(manifest));
+		rc = put_blob(writer, digest, manifest, strlen(manifest));
 	}
 	if (rc == 0) {
-		add_index_entries(save, image, digest, strlen(manifest));
-		add_docker_entry(save, image, layer_paths);
+		add_index_entries(writer, image, digest, strlen(manifest));
+		add_docker_entry(writer, image, layer_paths);
 	}
 	json_decref(layers);
 	json_decref(layer_paths);
@@ -205,39 +207,39 @@ static int save_image(struct save *save, const char *ref)
 	return rc;
 }
 
-static int put_json(struct save *save, const char *path, json_t *json)
+static int put_json(struct archive_writer *writer, const char *path, json_t *json)
 {
 	sw_autofree char *text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS);
 
-	return put_file(save, path, text, strlen(text));
+	return put_file(writer, path, text, strlen(text));
 }
 
 int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sink, void *ctx,
 	     struct sw_error *err)
 {
 	static const char layout[] = "{\"imageLayoutVersion\":\"1.0.0\"}";
-	struct save save = {.store = s,
-			    .tar = {.sink = sink, .ctx = ctx},
-			    .index_entries = json_array(),
-			    .docker_entries = json_array(),
-			    .err = err};
+	struct archive_writer writer = {.store = s,
+					.tar = {.sink = sink, .ctx = ctx},
+					.index_entries = json_array(),
+					.docker_entries = json_array(),
+					.err = err};
 	json_t *index;
-	int rc = put_file(&save, "oci-layout", layout, strlen(layout));
+	int rc = put_file(&writer, "oci-layout", layout, strlen(layout));
 
 	for (; rc == 0 && refs != NULL && *refs != NULL; refs++)
-		rc = save_image(&save, *refs);
+		rc = save_image(&writer, *refs);
 	index = json_pack("{s:i, s:s, s:O}", "schemaVersion", 2, "mediaType",
-			  IMG_MEDIA_TYPE_OCI_INDEX, "manifests", save.index_entries);
+			  IMG_MEDIA_TYPE_OCI_INDEX, "manifests", writer.index_entries);
 	if (rc == 0)
-		rc = put_json(&save, "index.json", index);
+		rc = put_json(&writer, "index.json", index);
 	if (rc == 0 && !oci_only)
-		rc = put_json(&save, "manifest.json", save.docker_entries);
+		rc = put_json(&writer, "manifest.json", writer.docker_entries);
 	if (rc == 0)
-		rc = img_tar_end(&save.tar, err);
+		rc = img_tar_end_archive(&writer.tar, err);
 	json_decref(index);
-	json_decref(save.index_entries);
-	json_decref(save.docker_entries);
-	sw_strmap_fini(&save.written_blobs, NULL);
+	json_decref(writer.index_entries);
+	json_decref(writer.docker_entries);
+	sw_strmap_fini(&writer.written_blobs, NULL);
 	return rc;
 }
 

@@ -361,8 +361,8 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 /*
  * Discards the layers that no image or build step uses: renames their folders, and adds the new
  * paths to *trash for empty_trash to delete. Skips layers that are held, are listed in `keep`, or
- * were added after `before_ms`. Database rows are deleted first, so a crash can leave only orphaned
- * folders, which img_db_remove_leftovers removes.
+ * were added after `before_ms`. Database rows are deleted first, so at worst a crash leaves
+ * orphaned folders, which img_db_remove_leftovers removes.
  */
 static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 			       char ***trash, struct sw_error *err)
@@ -392,7 +392,7 @@ static int trash_unused_layers(struct img_store *s, int64_t before_ms, const str
 }
 
 /*
- * Deletes the folders in `trash`, and then restores the reserve of disk space. The caller must not
+ * Deletes the folders in `trash`, and then reserves spare disk space again. The caller must not
  * hold the lock. Whatever can't be deleted now is deleted when the store is next opened.
  */
 static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
@@ -456,8 +456,8 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	return rc != 0 ? rc : trash_rc;
 }
 
-static int prune_unfinished_locked(struct img_store *s, int64_t before_ms, char ***trash,
-				   struct sw_error *err)
+static int prune_leftovers_locked(struct img_store *s, int64_t before_ms, char ***trash,
+				  struct sw_error *err)
 {
 	const struct sw_strmap none = {0};
 
@@ -485,7 +485,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 		n_removed += rc == 0;
 	}
 	if (rc == 0)
-		rc = prune_unfinished_locked(
+		rc = prune_leftovers_locked(
 			s, all ? INT64_MAX : sw_wall_ms() - IMG_LEFTOVER_RETENTION_MS, &trash, err);
 	freed_bytes -= img_db_total_layer_bytes(s->db);
 	unlock_store(s);
@@ -507,7 +507,7 @@ int img_store_prune_leftovers(struct img_store *s, int64_t before_ms, struct sw_
 	int rc, trash_rc;
 
 	lock_store(s);
-	rc = prune_unfinished_locked(s, before_ms, &trash, err);
+	rc = prune_leftovers_locked(s, before_ms, &trash, err);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
 	return rc != 0 ? rc : trash_rc;

@@ -20,10 +20,10 @@ enum {
 	MTIME_OFFSET = 136,
 	CHECKSUM_OFFSET = 148,
 	TYPE_OFFSET = 156,
-	TARGET_OFFSET = 157,
+	LINK_TARGET_OFFSET = 157,
 	MAGIC_OFFSET = 257,
-	MAJOR_OFFSET = 329,
-	MINOR_OFFSET = 337,
+	DEV_MAJOR_OFFSET = 329,
+	DEV_MINOR_OFFSET = 337,
 };
 
 static void set_octal_field(char *field, int digits, uint64_t value)
@@ -100,11 +100,11 @@ static int write_header(struct img_tar_writer *t, const struct img_tar_entry *e,
 	memset(header + CHECKSUM_OFFSET, ' ', 8);
 	header[TYPE_OFFSET] = type;
 	if (e->target != NULL)
-		set_text_field(header + TARGET_OFFSET, NAME_FIELD_LEN, e->target);
+		set_text_field(header + LINK_TARGET_OFFSET, NAME_FIELD_LEN, e->target);
 	memcpy(header + MAGIC_OFFSET, "ustar\00000", 8); /* "ustar", a NUL and the version "00" */
 	if (type == CHRTYPE || type == BLKTYPE) {
-		set_octal_field(header + MAJOR_OFFSET, 7, e->major);
-		set_octal_field(header + MINOR_OFFSET, 7, e->minor);
+		set_octal_field(header + DEV_MAJOR_OFFSET, 7, e->major);
+		set_octal_field(header + DEV_MINOR_OFFSET, 7, e->minor);
 	}
 	for (size_t i = 0; i < BLOCK_BYTES; i++)
 		checksum += (unsigned char)header[i];
@@ -115,10 +115,10 @@ static int write_header(struct img_tar_writer *t, const struct img_tar_entry *e,
 
 static int write_padding(struct img_tar_writer *t, size_t data_len, struct sw_error *err)
 {
-	static const char zero[BLOCK_BYTES];
+	static const char zeros[BLOCK_BYTES];
 	size_t padding = (BLOCK_BYTES - data_len % BLOCK_BYTES) % BLOCK_BYTES;
 
-	return padding > 0 ? t->sink(t->ctx, zero, padding, err) : 0;
+	return padding > 0 ? t->sink(t->ctx, zeros, padding, err) : 0;
 }
 
 static int write_pax_header(struct img_tar_writer *t, const struct sw_buf *pax,
@@ -148,28 +148,28 @@ int img_tar_begin_entry(struct img_tar_writer *t, const struct img_tar_entry *e,
 	if (rc == 0)
 		rc = write_header(t, e, path, e->type, e->type == REGTYPE ? e->size : 0, err);
 	sw_buf_fini(&pax);
-	t->remaining = e->type == REGTYPE ? e->size : 0;
-	t->padding = (unsigned)((BLOCK_BYTES - t->remaining % BLOCK_BYTES) % BLOCK_BYTES);
+	t->bytes_left = e->type == REGTYPE ? e->size : 0;
+	t->padding = (unsigned)((BLOCK_BYTES - t->bytes_left % BLOCK_BYTES) % BLOCK_BYTES);
 	return rc;
 }
 
 int img_tar_write_data(struct img_tar_writer *t, const void *p, size_t n, struct sw_error *err)
 {
-	static const char zero[BLOCK_BYTES];
+	static const char zeros[BLOCK_BYTES];
 	int rc;
 
-	if (n > t->remaining)
+	if (n > t->bytes_left)
 		return sw_fail(err, SW_ECORRUPT, "a file grew while it was being read");
 	rc = t->sink(t->ctx, p, n, err);
-	t->remaining -= n;
-	if (rc == 0 && t->remaining == 0 && t->padding > 0)
-		rc = t->sink(t->ctx, zero, t->padding, err);
+	t->bytes_left -= n;
+	if (rc == 0 && t->bytes_left == 0 && t->padding > 0)
+		rc = t->sink(t->ctx, zeros, t->padding, err);
 	return rc;
 }
 
-int img_tar_end(struct img_tar_writer *t, struct sw_error *err)
+int img_tar_end_archive(struct img_tar_writer *t, struct sw_error *err)
 {
-	static const char zero[2 * BLOCK_BYTES];
+	static const char zeros[2 * BLOCK_BYTES];
 
-	return t->sink(t->ctx, zero, sizeof zero, err);
+	return t->sink(t->ctx, zeros, sizeof zeros, err);
 }

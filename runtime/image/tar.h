@@ -38,8 +38,8 @@ struct img_tar_entry {
 struct img_tar_writer {
 	img_sink sink;
 	void *ctx;
-	uint64_t remaining; /* bytes of content still to be written for this entry */
-	unsigned padding;   /* number of zero bytes to write after the content */
+	uint64_t bytes_left; /* content still to be written for this entry */
+	unsigned padding;    /* number of zero bytes to write after the content */
 };
 
 /** Writes an entry's header. */
@@ -49,4 +49,4 @@ int img_tar_begin_entry(struct img_tar_writer *t, const struct img_tar_entry *e,
 int img_tar_write_data(struct img_tar_writer *t, const void *p, size_t n,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Writes the end-of-archive marker. */
-int img_tar_end(struct img_tar_writer *t, struct sw_error *err) SW_MUST_CHECK;
+int img_tar_end_archive(struct img_tar_writer *t, struct sw_error *err) SW_MUST_CHECK;

@@ -20,7 +20,7 @@ static int run_command(const char *command, const char *path, struct sw_error *e
 	if (sw_streq(command, "in"))
 		return copy_from_tar(STDIN_FILENO, NULL, path, /* keep_owners */ true, err);
 	if (sw_streq(command, "extract"))
-		return copy_extract(STDIN_FILENO, path, err);
+		return copy_from_arbitrary_archive(STDIN_FILENO, path, err);
 	if (sw_streq(command, "out") || sw_streq(command, "follow"))
 		return copy_to_tar(path, sw_streq(command, "follow"), STDOUT_FILENO, err);
 	if (sw_streq(command, "stat"))

@@ -2,7 +2,7 @@
  * swarm-tar reads and writes untrusted archives. It can access only one folder, which is passed as
  * descriptor 3, and it may use only a few capabilities and system calls.
  *
- *	swarm-tar unpack MODE MAX_BYTES MAX_ENTRIES   fd 0: a socket for the archive and the reply
+ *	swarm-tar unpack MODE MAX_BYTES MAX_ENTRIES   fd 0: a socket; archive in, reply out
  *	swarm-tar out|follow|stat PATH                fd 1: the output; fd 2: errors
  *	swarm-tar in|extract PATH                     fd 0: the archive; fd 2: errors
  *
@@ -40,7 +40,8 @@ struct tar_limits {
 };
 
 /**
- * The first byte of the unpacker's reply. TAR_REFUSED and TAR_DISK_FULL are followed by a message.
+ * The "unpack" command's reply begins with one of these bytes. TAR_REFUSED and TAR_DISK_FULL are
+ * followed by a message.
  */
 enum { TAR_DONE = '+', TAR_REFUSED = '-', TAR_DISK_FULL = '!' };
 

@@ -315,7 +315,7 @@ void vol_release(struct vol_store *s, const char *container_id)
 
 /* ---- populating a new volume with an image's files ---- */
 
-bool vol_is_empty(const char *path)
+bool vol_dir_is_empty(const char *path)
 {
 	DIR *d = opendir(path);
 	bool empty = d != NULL;

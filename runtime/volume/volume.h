@@ -37,7 +37,7 @@ void vol_mark_used(struct vol_store *s, const char *name, const char *container_
 void vol_release(struct vol_store *s, const char *container_id);
 
 /** Whether the volume's data folder, `path`, is empty. */
-bool vol_is_empty(const char *path);
+bool vol_dir_is_empty(const char *path);
 /**
  * Copies the contents of the folder `source_dir` (with owners, modes, times and links) into `path`,
  * the data folder of an empty volume.

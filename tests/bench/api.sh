@@ -1,6 +1,6 @@
 #!/bin/bash
-# Measures the Docker API: swarm-dockerd's memory use, the time to list many tasks, and the time for `docker service ls`
-# compared with Docker's own daemon.
+# Measures the Docker API: swarm-dockerd's memory use, the time to list many tasks, and the time that
+# `docker service ls` takes. The last measurement is repeated with Docker's own daemon, for comparison.
 # SERVICES (default 1000) and TASKS (default 10000) set the sizes.
 # Each line of output shows what is measured, the result, and the target, if there is one.
 #
@@ -27,7 +27,7 @@ median_ms() { # COMMAND...
 swarm_dockerd_memory() { # FIELD: prints a memory figure from /proc, such as VmRSS
 	awk -v key="$1:" '$1 == key { printf "%.1f MiB", $2 / 1024 }' "/proc/$(dockerd_pid n1)/"{status,smaps_rollup}
 }
-measure_service_ls() { # DAEMON-NAME: creates the services, and times listing them
+measure_service_ls() { # DAEMON-NAME: creates the services, and measures how long it takes to list them
 	api "/services/create?n=[1-$services]" -H 'Content-Type: application/json' \
 		-d '{"Mode":{"Replicated":{"Replicas":0}},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}' >/dev/null
 	print_row "docker service ls, $(count_lines docker_cli service ls -q) services: $1" \

@@ -1,7 +1,7 @@
 /*
- * Measures writes through a manager for SECONDS seconds. IN-FLIGHT is the number of concurrent
- * requests, each of which creates a service with 0 replicas. Prints how many writes were accepted,
- * and the longest gap between two accepted writes.
+ * Measures a manager's write throughput. SECONDS is the length of the run. IN-FLIGHT is the number
+ * of concurrent requests, each of which creates a service with 0 replicas. The program prints how
+ * many writes were accepted, and the longest gap between two accepted writes.
  *
  *	bench_writes IN-FLIGHT SECONDS SOCKET...
  *

@@ -52,7 +52,7 @@ trap 'stop_docker; clean_up' EXIT
 "$repo_dir/deploy/install-deps" build run lab peer ||
 	{ echo "skipped: the required packages can't be installed"; exit 77; }
 # storefront is a sample application with a multi-stage build. Its base images are "node", "cc" and "small".
-make_storefront_bases "$work_dir" || exit 1
+prepare_base_image_contexts "$work_dir" || exit 1
 mkdir -p "$work_dir/cc-root" "$work_dir/node-root" "$work_dir/three-layers"
 tar -C "$work_dir/cc-root" -xf "$repo_dir/build/lab-bases/cc.tar"
 tar -C "$work_dir/node-root" -xf "$repo_dir/build/lab-bases/node.tar"

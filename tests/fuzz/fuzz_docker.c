@@ -68,8 +68,8 @@ static json_t *mutated_body(char *lines)
 
 	for (char *rest, *line = strtok_r(lines, "\n", &rest); line != NULL;
 	     line = strtok_r(NULL, "\n", &rest)) {
-		sw_autojson json_t *value =
-			json_loads(line + 1, JSON_DECODE_ANY, NULL) ?: text_to_json(line + 1);
+		sw_autojson json_t *value = json_loads(line + 1, JSON_DECODE_ANY, NULL)
+						    ?: sanitized_json_string(line + 1);
 
 		replace_nth(body, &(int){*line & 127}, value);
 	}

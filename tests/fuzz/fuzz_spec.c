@@ -21,7 +21,7 @@ static void try_ports(const char *s, struct sw_error *err)
 	Pb__PortConfig **ports = NULL;
 	size_t count = 0;
 
-	(void)!spec_parse_publish(s, &ports, &count, err);
+	(void)!spec_parse_publish_option(s, &ports, &count, err);
 	for (size_t i = 0; i < count; i++)
 		msg_free(&ports[i]->base);
 	free(ports);
@@ -81,7 +81,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		try_ports(s, &err);
 		break;
 	case 1:
-		TRY_PARSER(Pb__Mount, spec_parse_volume);
+		TRY_PARSER(Pb__Mount, spec_parse_short_mount);
 		break;
 	case 2:
 		TRY_PARSER(Pb__Mount, spec_parse_mount);

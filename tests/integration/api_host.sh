@@ -15,7 +15,8 @@ docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE;
 	"$docker" "${@:2}" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
 }
-# A script for typist.py: it resizes the terminal, waits until the shell sees the new size, and types "exit 3".
+# typist.py types into a terminal. This script for it resizes the terminal, waits until the shell sees the new size,
+# and types "exit 3".
 resize_script='expect / #
 size 31 101
 type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n
@@ -83,7 +84,7 @@ echo "== images"
 check "pull downloads the image" output_matches "Downloaded newer image for nginx" docker_cli pull nginx
 check "pulling a missing image gives 404" \
 	output_is 404 http_status '/images/create?fromImage=192.168.77.250:5000/nothing' -X POST
-check "pull completes its progress bar" output_matches "nginx.*: Pull complete" via_node n2 docker_cli pull nginx
+check "pull shows its progress" output_matches "nginx.*: Pull complete" via_node n2 docker_cli pull nginx
 check "docker tag succeeds" docker_cli tag nginx mine:1
 check "docker images lists the new tag" output_is mine:1 docker_cli images --format '{{.Repository}}:{{.Tag}}' 'mi*'
 check "save succeeds" docker_cli save -o "$work_dir/mine.tar" mine:1
@@ -118,7 +119,7 @@ check "a network that is not attachable is refused" fails_with attachable docker
 # Internally, each standalone container is a service.
 check "these docker run commands leave no service behind" \
 	within 120 output_is web ctl n1 service ls --format '{{.Name}}'
-check "a server starts with a published port" docker_cli run -d -p 0:80 -v files:/files --name w.1 nginx
+check "a server with a published port is started" docker_cli run -d -p 0:80 -v files:/files --name w.1 nginx
 server_answers() {
 	output_matches "Welcome" outside_cluster curl -s -m 5 "192.168.77.1:$(docker_cli port w.1 80 | cut -d : -f 2)"
 }
@@ -131,7 +132,8 @@ check "stop succeeds" docker_cli stop w.1
 check "the container has exited" output_is exited container_state w.1
 check "cp fails, and suggests starting the container" fails_with "start w.1 again" docker_cli cp w.1:/kept "$work_dir/"
 check "a second stop gives 304 (not modified)" output_is 304 http_status /containers/w.1/stop -X POST
-check "a container starts with --restart always" docker_cli run -d --restart always --name always busybox sleep 100000
+check "a container with --restart always is started" \
+	docker_cli run -d --restart always --name always busybox sleep 100000
 "$lab_script" kill n1 agent
 "$lab_script" start n1
 check "after the agent has been killed and restarted, a mounted socket still works" \
@@ -149,7 +151,7 @@ check "its server answers again" within 60 server_answers
 check "rm refuses a running container" fails_with "is running" docker_cli rm w.1
 check "rm -f removes running containers" docker_cli rm -f w.1 always
 check "volume rm succeeds" docker_cli volume rm files
-check "a container starts with a health check" docker_cli run -d --name monitored --health-cmd 'test -e /healthy' \
+check "a container with a health check is started" docker_cli run -d --name monitored --health-cmd 'test -e /healthy' \
 	--health-interval 1s --health-retries 1 busybox sleep 100000
 check "a failing health check is reported, but does not stop the container" \
 	within 120 output_matches '^Up .*\(unhealthy\)' docker_cli ps -f name=monitored --format '{{.Status}}'

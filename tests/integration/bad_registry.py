@@ -1,4 +1,5 @@
-"""A misbehaving registry. The name of the requested repository selects the fault. faults.sh describes most faults.
+"""A misbehaving registry. The name of the requested repository determines how it misbehaves.
+Most of the cases are described in faults.sh.
 
 Usage: bad_registry.py ADDRESS PORT
 
@@ -42,7 +43,7 @@ def make_tar(*entries):
 
 
 def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.layer.v1.tar+gzip", **overrides):
-    """Returns the manifest of an image with one layer. `overrides` replaces fields of the layer's descriptor."""
+    """Returns the manifest of an image with one layer. Extra keywords override fields of the layer's descriptor."""
     compressed = layer if isinstance(layer, bytes) and layer[:2] == b"\x1f\x8b" else gzip.compress(layer)
     diff_id = diff_id or "sha256:" + hashlib.sha256(gzip.decompress(compressed)).hexdigest()
     config = json.dumps(
@@ -53,7 +54,7 @@ def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.lay
             "rootfs": {"type": "layers", "diff_ids": [diff_id]},
         }
     ).encode()
-    m = {
+    manifest = {
         "schemaVersion": 2,
         "mediaType": "application/vnd.oci.image.manifest.v1+json",
         "config": {
@@ -63,8 +64,8 @@ def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.lay
         },
         "layers": [{"mediaType": media_type, "digest": add_blob(compressed), "size": len(compressed)}],
     }
-    m["layers"][0].update(overrides)
-    return json.dumps(m).encode()
+    manifest["layers"][0].update(overrides)
+    return json.dumps(manifest).encode()
 
 
 PLAIN_LAYER = make_tar(("x", tarfile.REGTYPE, b"hello"))
@@ -161,7 +162,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.respond(200, b"{}")
         if self.path.startswith("/token"):
             return self.respond_with_error(500, "UNKNOWN", "no tokens today")
-        # `section` is "manifests" or "blobs". If `repo` is a special name, `section` names the target repository.
+        # `section` is normally "manifests" or "blobs". For the four special repository names, it is the REPOSITORY
+        # in the paths shown below.
         _, _, repo, section, digest = self.path.split("/", 4)
         REQUEST_COUNTS[repo] += 1
         if repo == "locked":

@@ -6,14 +6,14 @@ LAB=${LAB:-idash}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start_lab 3 3
-# This command runs swarmctl as if on an operator's laptop, outside the cluster. It sets the variable SECRET so that a
-# later check can verify that the dashboard does not expand the laptop's variables in stack files.
+# laptop_ctl runs swarmctl as if on an operator's laptop, outside the cluster. The variable SECRET is for a later
+# check: the dashboard must not expand the laptop's variables in stack files.
 laptop_ctl=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir" SECRET=laptop-secret
 	"$(cat "$run_dir/bin")/swarmctl")
 with_context() { "${laptop_ctl[@]}" --context "$@"; }
 ip -n "swl-$LAB" link set lo up
 
-start_dashboard() { # NAME CONTEXT [OPTION]: starts a dashboard, and waits until it has printed its link
+start_dashboard() { # NAME CONTEXT [OPTION...]: starts a dashboard, and waits until it has printed its link
 	"${laptop_ctl[@]}" --context "$2" dashboard "${@:3}" >"$work_dir/$1.link" 2>"$work_dir/$1.log" &
 	background_pids+=($!)
 	within 60 test -s "$work_dir/$1.link"
@@ -45,7 +45,7 @@ done
 echo "== the dashboard's server"
 check "a read-only dashboard starts" start_dashboard readonly ann
 check "a writable dashboard starts" start_dashboard writable ann --write
-check "a dashboard starts with --write and the viewer's context" start_dashboard viewer viewer --write
+check "the viewer can start a dashboard with --write" start_dashboard viewer viewer --write
 check "all three dashboards listen on the loopback address only" \
 	output_is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
 check "requests with a bad Host, Origin, key or WebSocket frame are refused" \

@@ -86,7 +86,7 @@ def check_bad_requests():
         pass
 
 
-def call_once(method, message):
+def call_and_print_reply(method, message):
     ws = open_session().send({"id": 1, "call": method, "message": json.loads(message)})
     frame = "{}"
     while "end" not in json.loads(frame):
@@ -97,4 +97,4 @@ def call_once(method, message):
 if sys.argv[2] == "bad-requests":
     check_bad_requests()
 else:
-    call_once(*sys.argv[2:])
+    call_and_print_reply(*sys.argv[2:])

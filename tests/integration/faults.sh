@@ -1,11 +1,11 @@
 #!/bin/bash
-# Provokes failures in registries, containers and the runtime. Each failure must show up in the commands that a user
-# would try first, and must not block other work.
+# Provokes failures in registries, containers and the runtime. Each failure must be reported by the commands that a
+# user would try first, and must not block other work.
 set -uo pipefail
 LAB=${LAB:-ifault}
 export SWARM_AGENT_OPTIONS="--insecure-registry 192.168.77.250:5001"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-start_lab 2 1 # two nodes, of which one (n1) is a manager
+start_lab 2 1 # two nodes: the manager n1 and the worker n2
 registry=192.168.77.250:5001
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$repo_dir/tests/integration/bad_registry.py" 192.168.77.250 5001 &
@@ -39,7 +39,7 @@ check_pull_error() {
 #   manifest429 the first two requests for the manifest get 429
 #   layer429    the first request for the layer gets 429
 #   second429   the second request for the layer gets 429
-#   parallel429 the same as second429, for two nodes that pull at once
+#   parallel429 like second429, but used when two nodes pull at once
 #   silent      the registry never answers
 #   noanswer    the registry hangs up without answering
 #   slow        each blob is delayed by 2 s
@@ -115,7 +115,7 @@ check "the request is not retried endlessly" output_is 1 registry_get requests/n
 ctl n1 image tag busybox $registry/denied/mine:1
 check "a rejected push is reported" \
 	output_matches "403 DENIED.*your plan ended" not ctl n1 image push $registry/denied/mine:1
-# Each case is IMAGE:PATTERN.
+# Each push_case has the form IMAGE:PATTERN, where PATTERN matches the expected error.
 for push_case in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do
 	ctl n1 image tag busybox "$registry/${push_case%%:*}/mine:1"
 	check "${push_case%%:*}: a push reports the error" \
@@ -129,7 +129,7 @@ check "a missing command is reported" \
 ctl n1 service create -d --name oops busybox sh -c 'exit 7' >/dev/null
 check "an exit code is reported" \
 	within 10 output_matches "exit.*7" ctl n1 service ps --no-trunc --format '{{.Error}}' oops
-cat >"$work_dir/more.yml" <<YML
+cat >"$work_dir/faulty.yml" <<YML
 services:
   nouser: { image: busybox, command: sleep 1000, user: nobodyhere }
   nobind: { image: busybox, command: sleep 1000, volumes: [{ type: bind, source: /no/such/folder, target: /x, bind: { create_host_path: false } }] }
@@ -155,18 +155,18 @@ services:
     command: sleep 1000
     ports: [{ target: 80, published: 8081, mode: host }]
 YML
-ctl n1 stack deploy -d -c "$work_dir/more.yml" more >/dev/null
-check "an unknown user is reported" within 10 output_matches "nobodyhere" ctl n1 service ps --no-trunc more_nouser
+ctl n1 stack deploy -d -c "$work_dir/faulty.yml" faulty >/dev/null
+check "an unknown user is reported" within 10 output_matches "nobodyhere" ctl n1 service ps --no-trunc faulty_nouser
 check "a missing bind source is reported" \
-	within 10 output_matches "/no/such/folder" ctl n1 service ps --no-trunc more_nobind
-check "running out of memory is reported" within 15 output_matches "memory" ctl n1 service ps --no-trunc more_oom
-check "swarmctl explain says that no node has the label" within 10 output_matches "disk" ctl n1 explain more_nowhere
-check "swarmctl explain says that no node has enough resources" within 10 output_matches "cpu" ctl n1 explain more_big
-check "a port conflict is reported" within 10 output_matches "port already in use" ctl n1 stack ps --no-trunc more
+	within 10 output_matches "/no/such/folder" ctl n1 service ps --no-trunc faulty_nobind
+check "running out of memory is reported" within 15 output_matches "memory" ctl n1 service ps --no-trunc faulty_oom
+check "swarmctl explain says that no node has the label" within 10 output_matches "disk" ctl n1 explain faulty_nowhere
+check "swarmctl explain says that no node has enough resources" within 10 output_matches "cpu" ctl n1 explain faulty_big
+check "a port conflict is reported" within 10 output_matches "port already in use" ctl n1 stack ps --no-trunc faulty
 check "a reason is shown for each task that is not running" within 10 output_is "" \
-	sh -c "'$lab_script' ctl n1 stack ps more --filter desired-state=running --format '{{.CurrentState}}|{{.Error}}' |
+	sh -c "'$lab_script' ctl n1 stack ps faulty --filter desired-state=running --format '{{.CurrentState}}|{{.Error}}' |
 	grep -v '^Running' | grep '|\$'"
-ctl n1 stack rm more >/dev/null
+ctl n1 stack rm faulty >/dev/null
 
 echo "== the runtime binary is missing"
 "$lab_script" kill n2 all
@@ -177,7 +177,7 @@ check "swarmctl explain names the missing runtime" within 10 output_matches "mis
 ln -s "$(command -v crun)" "$work_dir/missing-runtime"
 check "the runtime is found once it is installed" within 20 has_running_tasks n1 late 1
 
-# These checks are for the pulls of "stall" and "silent", which were started at the beginning of the test.
+# The next checks cover the images "stall" and "silent", whose pulls started at the beginning of the test.
 check "a stalled blob is requested again" wait $stall_pid
 check "the download resumes where it stopped" output_is "$(registry_get size/stall/x)" registry_get sent/stall/x
 check "a pull times out if the registry never answers" \

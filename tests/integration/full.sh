@@ -1,6 +1,6 @@
 #!/bin/bash
-# Lets containers fill the disks of three managers. While only one disk is full, the cluster must work as usual on the
-# other nodes. When all disks are full, it must still be possible to remove services, and error messages must name a
+# In this test, containers fill the disks of three managers. While only one disk is full, the other nodes must work as
+# usual. When all disks are full, it must still be possible to remove services, and error messages must name a
 # node whose disk is full and the task that filled it.
 # Set MANAGERS=1 to test a single node.
 set -uo pipefail
@@ -42,11 +42,11 @@ echo "== all disks are full"
 [ "$n_managers" = 1 ] || start_disk_filler everywhere --mode global
 # shellcheck disable=SC2086
 check "tasks fill all disks" within 30 is_full $all_nodes
-create_is_refused() {
+new_service_is_refused() {
 	output_matches "disk of node n[1-3] is full: task (greedy|everywhere)" \
 		timeout "$(scaled_time_limit 3)" "$lab_script" ctl n1 service create -q -d --name more busybox sleep 100000
 }
-check "a new service is refused, and the error names the node and the task" within 5 create_is_refused
+check "a new service is refused, and the error names the node and the task" within 5 new_service_is_refused
 [ "$n_managers" = 1 ] || check "the service that fills the disks can be removed" \
 	timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service rm everywhere
 check "the service that filled n1's disk is removed without delay" \

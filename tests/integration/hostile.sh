@@ -1,15 +1,15 @@
 #!/bin/bash
-# Attacks the cluster from five positions: as a stranger on the network, from a container, as a former manager, as a
-# thief with a worker's key, and as a man in the middle during a join. No attack may succeed, take another node down,
-# or make the leader lose its role.
+# Simulates five attackers: a stranger on the network, a hostile container, a former manager, a thief with a worker's
+# key, and a man in the middle during a join. No attack may succeed, take another node down, or make the leader lose
+# its role.
 # n4 is the manager that is demoted and removed; n5 is the worker whose key is stolen.
 set -uo pipefail
 LAB=${LAB:-ihostile}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 node_ip() { echo "192.168.77.$1"; }
-from_outside=(nsenter --net="/run/netns/swl-$LAB")
-hostile_py=(python3 "$integration_dir/hostile.py")
+run_outside_cluster=(nsenter --net="/run/netns/swl-$LAB")
+hostile_py=(python3 "$integration_dir/hostile.py") # its first argument names the attack; see its docstring
 # Starts an attack that lasts until `stop_attack`, and waits for its first output. Don't pass a shell function:
 # it would run in a subshell, and `stop_attack` would kill only the subshell.
 start_attack() { # PROGRAM ARGUMENTS...
@@ -69,7 +69,7 @@ echo 0 >"$work_dir/max-delay"
 python3 "$integration_dir/late.py" "$work_dir/max-delay" & # records the longest scheduling delay
 background_pids+=($!)
 start_lab 5 4
-printf '\0\0\0\0\0' >"$work_dir/empty" # a message without fields
+printf '\0\0\0\0\0' >"$work_dir/empty" # an empty gRPC message
 for i in 1 4 5; do mkdir "$work_dir/n$i" && cp "/var/lib/swarm-lab/$LAB/n$i/identity/"*.pem "$work_dir/n$i/"; done
 check "a service is created" ctl n1 service create -q --name web --replicas 3 --update-parallelism 0 --update-monitor 100ms --constraint node.hostname!=n5 --constraint node.hostname!=n4 \
 	busybox sh -c 'echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
@@ -78,7 +78,7 @@ record_baseline
 
 echo "== attacks from a stranger and from a container"
 run_stranger_attacks() {
-	for launcher in "${from_outside[*]}" "$lab_script exec n2 nsenter --net=$(task_netns n2 box)"; do
+	for launcher in "${run_outside_cluster[*]}" "$lab_script exec n2 nsenter --net=$(task_netns n2 box)"; do
 		# shellcheck disable=SC2086
 		start_attack $launcher "${hostile_py[@]}" idle "$(node_ip 1):2377" 2000
 		check "idle connections do not lock anyone out" managers_keep_answering
@@ -103,7 +103,7 @@ config_request() { # NAME: prints a ConfigCreate request, in hex
 	printf '0a%02x0a%02x%s1a0178' $((${#1} + 5)) ${#1} "$(printf '%s' "$1" | od -An -tx1 | tr -d ' \n')"
 }
 create_config_as() { # NODE MANAGER-NUMBER NAME: calls that manager with the node's key, on behalf of an operator
-	"${from_outside[@]}" "${hostile_py[@]}" early "$work_dir/$1" "$(node_ip "$2"):2377" \
+	"${run_outside_cluster[@]}" "${hostile_py[@]}" early "$work_dir/$1" "$(node_ip "$2"):2377" \
 		/swarm.v1.Control/ConfigCreate "$(config_request "$3")"
 }
 config_exists() { output_matches "^$1\$" ctl n1 config ls --format '{{.Name}}'; }
@@ -123,7 +123,7 @@ echo "== a key stolen from a worker"
 "$lab_script" kill n5 agent
 task_ids=$(ctl n1 service ps web --no-trunc -q --filter desired-state=running)
 pose_as_n5=("$lab_script" exec n5 "${hostile_py[@]}" node "$work_dir/n5" "$(node_ip 2):2377")
-start_attack "${pose_as_n5[@]}" nothing
+start_attack "${pose_as_n5[@]}" nothing # opens a session under the hostname "stolen", with no harmful payload
 check "the attacker opens a session as n5" \
 	within 10 output_matches '^stolen Ready' ctl n1 node ls --format '{{.Hostname}} {{.Status}}'
 stop_attack

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds and deploys the application in storefront/, which is modeled on Docker's AtSea sample app. One stage builds a
 # front end with npm, another compiles a server, and the last copies both into a small image. The base images are made
-# from Debian packages. The lab's registry is stopped, so that nothing can be pulled from it.
+# from Debian packages. The test stops its cluster's registry, so that nothing can be pulled from it.
 set -uo pipefail
 LAB=${LAB:-tatsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -17,19 +17,19 @@ image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; }
 uncached_steps() { # prints the steps, other than FROM, that the saved build log does not show as cached
 	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work_dir/build.log"
 }
-runs_on_n_nodes() { # N: succeeds if the service's tasks run on exactly N nodes
+service_node_count_is() { # N: succeeds if the service's tasks run on exactly N nodes
 	[ "$(nodes_of_service shop_app | wc -l)" = "$1" ]
 }
-tasks_have_printed() { # N: succeeds if at least N tasks have printed text from both the server and the front end
+tasks_printed_welcome() { # N: succeeds if at least N tasks have printed text from both the server and the front end
 	[ "$(ctl n1 service logs shop_app 2>/dev/null | grep -c 'profile postgres serves welcome to the storefront, 42$')" -ge "$1" ]
 }
-build_bases() { # NODE: builds the base images "node" (Node.js), "cc" (a C compiler) and "small" (for the last stage)
+build_base_images() { # NODE: builds "node" (Node.js), "cc" (a C compiler) and "small" (for the last stage)
 	local image
 	for image in node cc small; do build "$1" -q -t "$image" "$work_dir/$image" || return 1; done
 }
 
 "$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: a dependency can't be installed"; exit 77; }
-check "the Debian packages for the base images are fetched" make_storefront_bases "$work_dir"
+check "the Debian packages for the base images are fetched" prepare_base_image_contexts "$work_dir"
 [ $has_failed = 0 ] || exit 1
 app=$work_dir/app
 cp -a "$integration_dir/storefront" "$app"
@@ -46,7 +46,7 @@ start_lab 3 1
 kill -9 "$(cat "$run_dir/registry.pid")"
 
 echo "== building on n1"
-check "the base images are built" build_bases n1
+check "the base images are built" build_base_images n1
 check "the application's three stages are built" build n1 -t atsea:1 "$app"
 [ $has_failed = 0 ] || exit 1
 check "the build is repeated" build n1 -t atsea:1 "$app"
@@ -66,21 +66,21 @@ check "every step comes from the cache" output_is "" uncached_steps
 
 echo "== five replicas"
 check "the tasks run" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack.yml" shop
-check "the tasks are spread over all nodes" runs_on_n_nodes 3
-check "each task prints text from both the server and the front end" within 10 tasks_have_printed 5
+check "the tasks are spread over all nodes" service_node_count_is 3
+check "each task prints text from both the server and the front end" within 10 tasks_printed_welcome 5
 
 echo "== building on n2 with an empty cache"
 ctl n1 stack rm shop >/dev/null
 check "n2's images and build cache are pruned" \
 	within 20 sh -c "'$lab_script' ctl n2 image prune -a --build-cache >/dev/null 2>&1; [ -z \"\$('$lab_script' ctl n2 image ls -q)\" ]"
-check "the base images are built" build_bases n2
+check "the base images are built" build_base_images n2
 check "the application is built" build n2 -t atsea:1 "$app"
 if grep -q CACHED "$work_dir/out"; then record_failure "the cache was not empty: $(grep -B1 CACHED "$work_dir/out" | head -n 2)"; else record_pass "every step was rebuilt"; fi
 for image in node cc small atsea:1; do
 	if [ -n "$(image_index n1 $image)" ] && [ "$(image_index n1 $image)" = "$(image_index n2 $image)" ]; then
-		record_pass "$image has the same digest as on n1"
+		record_pass "$image has the same digest on n1 and n2"
 	else
-		record_failure "$image has a different digest than on n1"
+		record_failure "$image has different digests on n1 and n2"
 	fi
 done
 

@@ -39,7 +39,7 @@ in_task_netns() { # NODE COMMAND...: runs the command in the network namespace o
 	shift
 	on_node "$node" nsenter --net="${ns:-/none}" "$@"
 }
-node_answers() { # NODE: succeeds if the node's ports answer, and DNS and virtual IPs work in its container
+node_answers() { # NODE: succeeds if the node's ports answer, and its global task can use DNS and virtual IPs
 	local i=${1#n}
 	fetch "http://192.168.77.$i:8080/" && fetch "http://192.168.77.$i:8081/" &&
 		in_task_netns "$1" curl -sf -m 2 "http://$(in_task_netns "$1" busybox nslookup web 127.0.0.11 |
@@ -93,7 +93,7 @@ within 5 not kill -0 "$pid"
 check "a container that exited before a reboot is restarted" within 30 has_new_process "$pid"
 check "all nodes answer" within 30 all_nodes_answer
 
-echo "== two managers reboot while the one that created the cluster is down"
+echo "== two managers reboot while the manager that created the cluster is down"
 "$lab_script" kill n1 all
 "$lab_script" reboot n2 n3
 check "the two managers elect a leader" within 20 output_matches 'n[23]' current_leader n2

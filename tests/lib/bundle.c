@@ -27,7 +27,7 @@ int bundle_setup(void **state)
 	(void)state;
 	if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
 		printf("skipped: mounting requires root\n");
-		exit(77); /* "skipped" for CTest */
+		exit(77); /* tells CTest that the test was skipped */
 	}
 	if (mkdtemp(temp_dir) == NULL || mount("tmpfs", temp_dir, "tmpfs", 0, NULL) != 0 ||
 	    chdir(temp_dir) != 0)
@@ -145,21 +145,21 @@ char **bundle_describe(const Pb__Revision *revision)
 				     .netns = "/ns",
 				     .hosts = hosts,
 				     .resolv_conf = resolv_conf};
-	const struct rt_bundle_args prepare_args = {.spec = &spec,
-						    .dir = "bundle",
-						    .files_dir = "files",
-						    .shim = "/shim",
-						    .cgroup_parent = "/swarm",
-						    .volumes = volumes,
-						    .image = &image};
+	const struct rt_bundle_args bundle_args = {.spec = &spec,
+						   .dir = "bundle",
+						   .files_dir = "files",
+						   .shim = "/shim",
+						   .cgroup_parent = "/swarm",
+						   .volumes = volumes,
+						   .image = &image};
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 20);
 	struct sw_error err;
 	json_t *config;
 
-	if (sw_mkdir_p(prepare_args.dir, 0700, &err) != 0 ||
-	    rt_prepare_bundle(&prepare_args, &overlay_options, &err) != 0)
+	if (sw_mkdir_p(bundle_args.dir, 0700, &err) != 0 ||
+	    rt_prepare_bundle(&bundle_args, &overlay_options, &err) != 0)
 		return sw_strv_add(NULL, err.msg);
-	rt_unmount_subpaths(prepare_args.dir);
+	rt_unmount_subpaths(bundle_args.dir);
 	config = json_load_file("bundle/config.json", 0, NULL);
 	describe_json("", config, &out);
 	json_decref(config);

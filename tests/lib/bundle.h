@@ -8,7 +8,8 @@
 #include "proto/types.pb-c.h"
 
 /**
- * Setup and teardown for cmocka. The setup skips the whole program if mounting is not permitted.
+ * Setup and teardown for cmocka. If mounting is not permitted, all of the program's tests are
+ * skipped.
  */
 int bundle_setup(void **state);
 int bundle_teardown(void **state);

@@ -11,12 +11,12 @@
 
 #include <cmocka.h>
 
-/* `list` has alternating names and values. */
-static const char *find_value(const char *const *list, const char *name)
+/* `pairs` alternates between names and values. */
+static const char *find_value(const char *const *pairs, const char *name)
 {
-	for (; list && *list; list += 2)
-		if (sw_streq(list[0], name))
-			return list[1];
+	for (; pairs && *pairs; pairs += 2)
+		if (sw_streq(pairs[0], name))
+			return pairs[1];
 	return NULL;
 }
 

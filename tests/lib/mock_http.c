@@ -1,4 +1,4 @@
-/* Replaces proto/http. Whatever a handler sends to its client is printed with the prefix "<". */
+/* A mock of proto/http. Whatever a handler sends to its client is printed with the prefix "<". */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/mem.h"
@@ -138,7 +138,10 @@ static void end_request(struct http_request *r)
 
 /* ---- the response ---- */
 
-/* Prints the fields that the request selected, from an object or from each object of a list. */
+/*
+ * Prints the JSON fields that are listed after "|" in the transcript's request line. If `j` is an
+ * array, they are printed for each element.
+ */
 static void print_fields(const struct http_request *r, const json_t *j)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
@@ -239,7 +242,7 @@ void http_abort(struct http_request *r)
 	end_request(r);
 }
 
-/* ---- commands ---- */
+/* ---- transcript commands ---- */
 
 static struct http_request *newest_request(void)
 {

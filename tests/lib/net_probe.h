@@ -1,8 +1,8 @@
 /**
- * Commands that the transcripts (test scripts) of unit/test_net_host.c use to inspect a host's
- * networks. Each command's comment begins with its arguments. NS selects a network namespace: it is
- * "host", "gate" (the namespace for published ports and outgoing traffic), or the ID of a task or
- * network whose namespace is in /run/netns.
+ * Commands for inspecting a host's networks. They are used in the transcripts (test scripts) of
+ * unit/test_net_host.c. Each command's comment begins with its arguments. NS selects a network
+ * namespace: it is "host", "gate" (the namespace for published ports and outgoing traffic), or the
+ * ID of a task or network whose namespace is in /run/netns.
  */
 #pragma once
 
@@ -11,8 +11,8 @@
 #include <uv.h>
 
 /**
- * Starts DNS servers at 127.0.0.2 and 127.0.0.3, each of which answers every query with its own
- * address. The commands write their results to `out`.
+ * Starts DNS servers at 127.0.0.2 and 127.0.0.3. Every answer contains the address of the server
+ * that sent it. The commands write their results to `out`.
  */
 void probe_begin(uv_loop_t *loop, struct sw_buf *out);
 void probe_end(void);
@@ -30,7 +30,7 @@ void probe_list_links(char *args);
  * connection in the TIME_WAIT state.
  */
 void probe_add_flow(char *args);
-/** NS: lists the added flows that still exist. */
+/** NS: lists the flows from probe_add_flow that still exist. */
 void probe_list_flows(char *args);
 /** NS tcp|udp ADDRESS PORT: occupies a port until the end of the transcript. */
 void probe_listen(char *args);

@@ -14,8 +14,8 @@
 /** Returns the registry's address, "127.0.0.1:PORT". */
 const char *registry_start(void);
 /**
- * Makes the registry hang up once, after sending `after_bytes` bytes of a blob response. Responses
- * that fit in `after_bytes` are not affected.
+ * Cuts off the next blob response that is longer than `after_bytes`: the registry sends that many
+ * bytes and then hangs up. Later responses are not affected.
  */
 void registry_cut_off_next_blob(int64_t after_bytes);
 /** Counts the requests with this method whose path contains `substring`. */

@@ -17,7 +17,7 @@ async function cpuMsPerSecond(pid) {
 	return ((cpuMs(pid) - before) / 5).toFixed(1);
 }
 
-/** Runs in the page. Times each update from the arrival of its WebSocket message until the layout is done. */
+/** Runs in the page. Measures the time from each update's WebSocket message to the end of the resulting layout. */
 function installTimers() {
 	const { set } = Object.getOwnPropertyDescriptor(WebSocket.prototype, 'onmessage');
 
@@ -81,7 +81,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 
 	console.log(`  first render   ${loadMs} ms (median of ${PAGE_LOADS}, empty cache, ${downloadedKB} kB of files)
   update         ${median(updateTimesMs).toFixed(1)} ms (median), ${Math.max(...updateTimesMs).toFixed(1)} ms at most
-  browser        ${(usedSize / 2 ** 20).toFixed(1)} MiB of heap, ${await page.countOf('*')} elements, largest renderer ${rendererMiB} MiB
+  browser        ${(usedSize / 2 ** 20).toFixed(1)} MiB of heap, ${await page.countElements('*')} elements, largest renderer ${rendererMiB} MiB
   swarmctl       ${memoryMiB(server.pid)} MiB
   manager        ${formatUsage(usageWithoutPage)} without the page; ${formatUsage(usageWithPage)} with it`);
 	await page.context().close();

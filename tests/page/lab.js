@@ -58,10 +58,10 @@ async function testChanges(page) {
 	await step('the logs of all tasks are shown and can be filtered', async () => {
 		await page.clickService('shop_web');
 		await page.keyboard.press('l');
-		await waitUntil(async () => await page.countOf('.lines > div') === 6);
+		await waitUntil(async () => await page.countElements('.lines > div') === 6);
 		await screenshotAndAudit(page, 'logs');
 		await page.getByLabel('Filter lines').fill('ready');
-		assert.equal(await page.countOf('.lines > div:visible'), 3);
+		assert.equal(await page.countElements('.lines > div:visible'), 3);
 	});
 	await step('a command runs in a task', async () => {
 		await page.getByRole('tab', { name: 'command' }).click();
@@ -138,7 +138,7 @@ async function testAccess(page, server) {
 			await readOnlyPage.clickButton('Drain…');
 			await readOnlyPage.waitForVisible('dialog',
 				/read-only.*swarmctl node update --availability drain n2/);
-			assert.equal(await readOnlyPage.countOf('dialog .primary'), 0);
+			assert.equal(await readOnlyPage.countElements('dialog .primary'), 0);
 			await readOnlyPage.close();
 		}
 	});
@@ -177,7 +177,7 @@ async function testAccess(page, server) {
 
 async function testHostileText(page) {
 	const assertHarmless = async () => {
-		assert.equal(await page.countOf('img'), 0);
+		assert.equal(await page.countElements('img'), 0);
 		assert.doesNotMatch(await page.textContent('body'), /[\u202e\x07\x1b]/);
 	};
 
@@ -283,7 +283,7 @@ async function testFailures(page, server) {
 
 		await page.waitForVisible('.alert-box', '1 of 3 managers is unreachable');
 		await page.waitForVisible('.hatched .block.lost');
-		await waitUntil(async () => await page.countOf('.cell:not(.hatched) .block.running') === 3);
+		await waitUntil(async () => await page.countElements('.cell:not(.hatched) .block.running') === 3);
 		await screenshotAndAudit(page, 'down');
 		lab('start', victim);
 		await page.waitForVisible('h1', 'All 3 tasks are running.');

@@ -85,7 +85,7 @@ async function newPage(link) {
 	page.on('console', message => /Content Security|Trusted/.test(message.text()) && problems.push(message.text()));
 	page.waitForVisible = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
 	page.clickButton = name => page.getByRole('button', { name, exact: true }).last().click();
-	page.countOf = selector => page.locator(selector).count();
+	page.countElements = selector => page.locator(selector).count();
 	page.clickService = name => page.click(`.service[data-name="${name}"] .name`);
 	page.dropFiles = files => page.evaluate(textsByName => {
 		const dataTransfer = new DataTransfer();

@@ -61,8 +61,8 @@ async function testFortyNodes() {
 	await step('a healthy cluster shows a block for each task, and no alert', async () => {
 		Object.entries({ shop, media, ops }).forEach(([name, stack]) => deploy(name, stack));
 		await page.waitForVisible('h1', 'All 379 tasks are running.');
-		assert.equal(await page.countOf('.cell .block.running'), 379);
-		assert.equal(await page.countOf('.alert-box'), 0);
+		assert.equal(await page.countElements('.cell .block.running'), 379);
+		assert.equal(await page.countElements('.alert-box'), 0);
 		assert.equal(runStatusCommand().status, 0);
 		await screenshotAndAudit(page, 'healthy');
 	});
@@ -99,7 +99,7 @@ async function testFortyNodes() {
 		ctl('node', 'update', '--availability', 'pause', 'fra-c-13');
 		await page.waitForVisible('.node.inactive');
 		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
-		assert.equal(await page.countOf('#board [tabindex="0"]'), 1);
+		assert.equal(await page.countElements('#board [tabindex="0"]'), 1);
 		await pressKeys(page, 'Enter');
 		await page.waitForVisible('#details h2', 'ops_logs');
 	});
@@ -131,7 +131,7 @@ async function testFortyNodes() {
 	await step('when the manager hangs, the last known state stays visible, greyed out', async () => {
 		manager.kill('SIGSTOP');
 		await page.waitForVisible('#outage', /No answer from .*Last updated at/);
-		assert.equal(await page.countOf('.service'), 10);
+		assert.equal(await page.countElements('.service'), 10);
 		await screenshotAndAudit(page, 'outage');
 	});
 	await step('the link stops working when swarmctl exits', async () => {
@@ -150,7 +150,7 @@ async function testTenThousandNodes() {
 
 	await step('10,000 nodes are collapsed into groups, but each unhealthy node gets its own column', async () => {
 		await page.waitForVisible('h1', 'All 10,000 tasks are running.');
-		assert.deepEqual([await page.countOf('.node'), await page.countOf('.service')], [30, 10]);
+		assert.deepEqual([await page.countElements('.node'), await page.countElements('.service')], [30, 10]);
 		manager.kill('SIGUSR1');
 		deploy('team3', { services: { s4: { image: 'app:2', network_mode: 'none', environment: ['BROKEN=1'], deploy: { replicas: 100 } } } });
 		await page.waitForVisible('.node[aria-label="mad-e-01, down"]');
@@ -165,7 +165,7 @@ async function testTenThousandNodes() {
 		await page.waitForVisible('.service[data-name=team7_s10]');
 		await screenshotAndAudit(page, 'expanded');
 		await pressKeys(page, 'Escape', 'Escape', 'Escape');
-		await waitUntil(async () => await page.countOf('.breadcrumbs') === 0);
+		await waitUntil(async () => await page.countElements('.breadcrumbs') === 0);
 	});
 	await step('a search reveals a node in a collapsed group', async () => {
 		await page.fill('#search', 'waw-c-217');

@@ -90,7 +90,7 @@ static bool was_told_to_stop(const struct managed_task *t)
 	return t->last_sent_desired > PB__TASK_STATE__TASK_RUNNING;
 }
 
-static void host_on_start(void *arg, uint64_t task_id)
+static void host_on_task_start(void *arg, uint64_t task_id)
 {
 	struct world *w = arg;
 	const struct managed_task *t = omap_get(&w->tasks, omap_id_key(task_id));
@@ -104,7 +104,7 @@ static void host_on_start(void *arg, uint64_t task_id)
 		record_failure(w, "a task was started after it was told to stop", task_id);
 	for (const struct managed_task *other; t != NULL && (other = omap_next(&it)) != NULL;)
 		if (other != t && other->slot == t->slot && was_told_to_stop(other) &&
-		    host_runs_task(&w->host, other->id))
+		    host_is_running_task(&w->host, other->id))
 			record_failure(w,
 				       "a task was started while another in its slot was stopping",
 				       task_id);
@@ -283,10 +283,10 @@ static void run_for(struct world *w, uint64_t duration_ms)
 	}
 }
 
-/* Each entry of `by_task_id`, one of the host's maps, must belong to a known task. */
-static void check_no_leftovers(struct world *w, const struct omap *by_task_id, const char *message)
+/* Checks that each key of `host_map` is the ID of a known task. */
+static void check_no_leftovers(struct world *w, const struct omap *host_map, const char *message)
 {
-	struct omap_iter it = omap_begin(by_task_id);
+	struct omap_iter it = omap_begin(host_map);
 
 	while (omap_next(&it) != NULL)
 		if (omap_get(&w->tasks, it.key) == NULL)
@@ -302,7 +302,7 @@ static void check_final_state(struct world *w)
 			record_failure(w, "a replaced task has not ended", t->id);
 		if (t->highest_state != PB__TASK_STATE__TASK_RUNNING || t->awaits_restart)
 			record_failure(w, "a task is not reported as running at the end", t->id);
-		if (!host_runs_task(&w->host, t->id))
+		if (!host_is_running_task(&w->host, t->id))
 			record_failure(w, "a task has no running container at the end", t->id);
 	}
 	check_no_leftovers(w, &w->host.containers, "a container is left over");
@@ -343,7 +343,7 @@ static void free_tasks(struct omap *tasks)
 static bool run_seed(void *arg, uint64_t seed)
 {
 	static const struct host_ops ops = {.on_status = agent_on_status,
-					    .on_start = host_on_start,
+					    .on_start = host_on_task_start,
 					    .on_violation = record_failure};
 	struct world *w = sw_new(struct world);
 	bool passed;
@@ -355,8 +355,8 @@ static bool run_seed(void *arg, uint64_t seed)
 	run_for(w, FAULT_PHASE_MS);
 	w->host.faults_disabled = true;
 	/*
-	 * Restart the agent. If it failed to remove a container that has no task record, it tries
-	 * again only after a restart.
+	 * The agent may have failed to remove a container that has no task record. It only retries
+	 * at startup, so force a restart.
 	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);

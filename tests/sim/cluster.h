@@ -15,7 +15,7 @@
  *	cluster_calm.c      recovery from the faults, then a calm phase without random faults
  *	cluster_check.c     invariants, and checks of the final state
  *	cluster_overview.c  the dashboard's counts, compared with a recount
- *	cluster_indexes.c   the managers' indexes, compared with their store
+ *	cluster_indexes.c   the managers' in-memory lookup tables, compared with their store
  */
 #pragma once
 
@@ -45,8 +45,8 @@ enum {
 	MAX_COMPARED_INDEX = 60000, /* the managers' states are compared below this log index */
 	MAX_SERVICES = 12,
 	N_FILES = 4,                  /* a "file" is a secret or a config */
-	REPORT_INTERVAL_MS = 300,     /* between an agent's reports */
-	MAX_AGENT_DOWNTIME_MS = 8000, /* between a kill and the restart */
+	REPORT_INTERVAL_MS = 300,     /* time between an agent's reports */
+	MAX_AGENT_DOWNTIME_MS = 8000, /* time between a kill and the restart */
 	NODE_MEMORY = 600,            /* bytes; all tasks fit even if one node is missing */
 	MAX_TASK_MEMORY = 25,         /* bytes; the largest reservation of a task */
 };
@@ -69,11 +69,11 @@ struct manager {
 	struct overview *overview;
 	struct sw_list proposals;
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
-	uint64_t epoch;        /* identifies its latest period as leader; 0 if it has never led */
+	uint64_t epoch;        /* a new number each time it becomes leader; 0 if it never has */
 	bool is_leader, was_leader; /* `was_leader` is the value of `is_leader` at the last tick */
-	uint32_t supported_level;   /* the newest level that its release supports */
-	size_t n_writes;            /* operators' writes in progress */
-	bool has_exclusive_write;   /* one of those writes must run alone */
+	uint32_t max_supported_level; /* the newest level that its release supports */
+	size_t n_writes;              /* operators' writes in progress */
+	bool has_exclusive_write;     /* one of those writes must run alone */
 };
 
 struct agent {
@@ -82,22 +82,22 @@ struct agent {
 	uint64_t node_id; /* IDs start at 1 */
 	/* the ID that it will get if its pending join request succeeds, or 0 */
 	uint64_t next_node_id;
-	uint32_t supported_level; /* the newest level that its release supports */
-	int manager_index;        /* the manager it is attached to, or -1 */
-	/* the epoch of the leader to which it has sent every task's status, or 0 */
-	uint64_t synced_epoch;
+	uint32_t max_supported_level; /* the newest level that its release supports */
+	int manager_index;            /* the manager it is attached to, or -1 */
+	/* the leader's `epoch` when this agent last sent all task statuses, or 0 */
+	uint64_t statuses_sent_epoch;
 	uint64_t next_attach_ms, next_report_ms;
 	uint64_t restart_at_ms; /* when it restarts after a kill */
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct omap endpoints;
 	struct sw_list pending_view_changes; /* changes that the kernel has not yet applied */
-	uint64_t seen_version;        /* version of its latest assignments; 0 after a restart */
-	uint64_t highest_version;     /* like `seen_version`, but kept when the agent restarts */
-	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
-	bool is_down;                 /* the host is down */
-	bool is_cut_off;              /* cut off from all managers */
-	uint64_t credentials_version; /* identifies its latest registry credentials, or 0 */
-	bool is_network_stuck;        /* it applies no network changes, but otherwise works */
+	uint64_t latest_version;       /* version of its latest assignments; 0 after a restart */
+	uint64_t highest_version_ever; /* like `latest_version`, but survives a restart */
+	uint64_t last_not_ready_ms;    /* when a manager last considered this node not ready */
+	bool is_down;                  /* the host is down */
+	bool is_cut_off;               /* cut off from all managers */
+	uint64_t credentials_version;  /* identifies its latest registry credentials, or 0 */
+	bool is_network_stuck;         /* it applies no network changes, but otherwise works */
 };
 
 struct expected_service { /* what operators expect of a service after their acknowledged writes */
@@ -129,8 +129,8 @@ struct world {
 	size_t n_services;
 	struct expected_file files[N_FILES];
 	/* the number of file versions written so far; the content of version n is the number n */
-	uint64_t last_file_version;
-	/* (ID of a secret or config, 0) -> its content, cast to a pointer */
+	uint64_t last_content_number;
+	/* ID of a secret or config -> its content, cast to a pointer */
 	struct omap file_contents;
 	/* (stack ID, generation) -> its fingerprint, cast to a pointer */
 	struct omap generation_fingerprints;
@@ -143,9 +143,9 @@ struct world {
 	uint64_t last_node_id;         /* the highest ID that a node ever had */
 	uint64_t n_credential_changes; /* counts changes to the registry's credentials */
 	uint64_t n_extra_networks;     /* unused networks that operators have created */
-	/* (task ID, 0) -> 1 + the time when it was first asked to stop, cast to a pointer */
+	/* task ID -> when it was first asked to stop (plus 1, and cast to a pointer) */
 	struct omap stopping_since;
-	/* (task ID, 0) -> 1 + the time when it last started running, cast to a pointer */
+	/* task ID -> when it last started running (plus 1, and cast to a pointer) */
 	struct omap running_since;
 	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first digest seen at each log index */
 	uint64_t max_applied_index;                 /* the highest index applied by any manager */
@@ -197,21 +197,22 @@ void agent_crash_host(struct agent *a);
 
 /* cluster_views.c */
 /** Callbacks for struct host_ops; `arg` is the agent. */
-void views_receive(void *arg, const Pb__NetworkView *v);
-void views_forget_network(void *arg, uint64_t network_id);
+void agent_on_network_view(void *arg, const Pb__NetworkView *v);
+void agent_on_forget_network(void *arg, uint64_t network_id);
 /**
  * Applies the network changes that are due, and acknowledges them. Returns false if there were
  * none.
  */
-bool views_apply_due_changes(struct agent *a);
+bool apply_due_network_changes(struct agent *a);
 /** Drops the pending network changes. If `including_applied` is set, drops the applied ones too. */
-void views_drop(struct agent *a, bool including_applied);
+void drop_network_changes(struct agent *a, bool including_applied);
 /**
  * Returns true if the host has an endpoint for the task and the endpoint's readiness equals
- * `ready`. A host sends new connections only to ready endpoints. Connections from the host's own
- * containers and from the ingress both count.
+ * `ready`. A host sends new connections only to ready endpoints. An endpoint counts only if it is
+ * on the ingress network, or if the host runs a container that could connect to the task.
  */
-bool node_sees_task_as(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready);
+bool node_sees_task_readiness(const struct agent *a, const struct store *s, const Pb__Task *t,
+			      bool ready);
 
 /* cluster_client.c */
 void client_tick(struct world *w);
@@ -222,7 +223,7 @@ void client_on_write_done(void *arg, int rc);
 /** Like manager_propose, but refuses a write that the real API would queue behind other writes. */
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg);
-/** Updates the service to this image. */
+/** Starts a service update that switches to `image`. */
 void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, const char *image);
 /**
  * Returns an update config that continues after failures, because the simulated operators never
@@ -237,7 +238,7 @@ const char *random_image(struct world *w);
 bool is_failing_image(const char *image);
 
 /* cluster_files.c */
-void files_create(struct manager *m, struct store_tx *tx);
+void create_secrets_and_configs(struct manager *m, struct store_tx *tx);
 /** Writes new content for one file, and checks that only the services that use it are updated. */
 void rewrite_secret_or_config(struct manager *m, struct expected_file *f);
 /** Adds references to a random subset of the files. */
@@ -246,7 +247,7 @@ void add_secret_and_config_refs(struct world *w, Pb__ContainerSpec *c);
  * Checks that a container gets the file versions that its revision names. A callback for struct
  * host_ops; `arg` is the agent.
  */
-void files_check_new_container(void *arg, uint64_t task_id, const struct rt_spec *spec);
+void check_container_files(void *arg, uint64_t task_id, const struct rt_spec *spec);
 void check_secret_or_config_change(struct manager *m, const struct store_change *c);
 /** Whether the service uses the file, according to this manager's state. */
 bool is_file_used_by_service(const struct manager *m, const struct expected_file *f,
@@ -269,7 +270,7 @@ void record_received_credentials(struct agent *a, const Pb__Assignments *assignm
  * the agent.
  */
 void check_pull_credentials(void *arg, const char *image, const char *auth);
-void kinds_create_services(struct world *w, struct store_tx *tx, struct control *c);
+void create_special_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void check_special_service_task(struct manager *m, const Pb__Task *before, const Pb__Task *after);
@@ -285,10 +286,10 @@ void replace_random_node_if_down(struct world *w, struct manager *leader);
 void finish_pending_joins(struct world *w, const struct store *s);
 
 /* cluster_releases.c */
-void releases_init(struct world *w);
-void releases_tick(struct world *w, bool inject_faults);
+void upgrades_init(struct world *w);
+void upgrades_tick(struct world *w, bool inject_faults);
 /** Tells the leader which level the agent supports. */
-void releases_report_level(const struct agent *a, struct manager *leader);
+void report_agent_level(const struct agent *a, struct manager *leader);
 /** After the faults, upgrades all hosts so that the level rises. */
 void upgrade_all_hosts(struct world *w);
 
@@ -305,7 +306,7 @@ bool is_secret_in_use(const struct store *store, uint64_t secret_id);
 /** The `on_change` callback of a store watcher; `arg` is the manager. */
 void check_store_change(void *arg, const struct store_change *c, uint64_t index);
 void check_store(struct manager *m);
-/** A follower's indexes must match its store. */
+/** On a follower, the allocator's and the scheduler's lookup tables must match the store. */
 void check_allocator_and_scheduler(struct manager *m);
 /** The incrementally updated overview must match the store. */
 void check_overview(struct manager *m);

@@ -1,11 +1,11 @@
 /*
- * Agents that run the real task code (agent/task) on simulated hosts. This file also simulates
- * their sessions, replacing agent/cluster/session.c and manager/dispatch/dispatcher.c. Each task
- * status reaches the leader at once, and all statuses are sent again when the session or the leader
- * changes. Each period of leadership has a unique number, its epoch.
+ * The simulated agents run the real task code (agent/task) on simulated hosts. This file also
+ * simulates their sessions, replacing agent/cluster/session.c and manager/dispatch/dispatcher.c.
+ * Each task status reaches the leader at once, and all statuses are sent again when the session or
+ * the leader changes. A leader gets a new, unique epoch number each time it is elected.
  *
- * An agent is "attached" while it has a session. Its `host.tasks` is NULL while the agent is dead,
- * and a manager's `raft.core` is NULL while the manager is down.
+ * An agent is "attached" while it has a session. Its `host.tasks` is NULL while the agent is not
+ * running, and a manager's `raft.core` is NULL while the manager is down.
  */
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
@@ -34,15 +34,15 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 	struct agent *a = arg;
 	struct manager *leader = reachable_leader(a);
 
-	if (leader != NULL && a->synced_epoch == leader->epoch)
+	if (leader != NULL && a->statuses_sent_epoch == leader->epoch)
 		leader_record_status(leader->leader, a->node_id, s);
 	else
-		a->synced_epoch = 0;
+		a->statuses_sent_epoch = 0;
 }
 
 /*
- * Sends the leader a heartbeat and the agent's progress in applying network changes. If this leader
- * does not have the status of every task yet, sends the statuses too.
+ * Sends a heartbeat to the leader, and reports which network changes the agent has applied. If this
+ * leader does not have the status of every task yet, sends the statuses too.
  */
 static void send_report(struct agent *a)
 {
@@ -58,10 +58,10 @@ static void send_report(struct agent *a)
 			leader->leader, a->node_id,
 			assigner_acked_index(a->world->managers[a->manager_index].assigner,
 					     a->node_id));
-	if (a->synced_epoch == leader->epoch)
+	if (a->statuses_sent_epoch == leader->epoch)
 		return;
-	a->synced_epoch = leader->epoch;
-	releases_report_level(a, leader);
+	a->statuses_sent_epoch = leader->epoch;
+	report_agent_level(a, leader);
 	tasks_report_all(a->host.tasks);
 }
 
@@ -69,13 +69,13 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 {
 	if (assignments->snapshot)
 		check_assignment_snapshot(a, assignments);
-	if (assignments->version < a->highest_version)
+	if (assignments->version < a->highest_version_ever)
 		world_fail(a->world, "a node received assignments out of order", a->node_id,
-			   a->highest_version - assignments->version);
-	a->highest_version = assignments->version;
+			   a->highest_version_ever - assignments->version);
+	a->highest_version_ever = assignments->version;
 	record_received_credentials(a, assignments);
-	if (assignments->version > a->seen_version)
-		a->seen_version = assignments->version;
+	if (assignments->version > a->latest_version)
+		a->latest_version = assignments->version;
 	tasks_apply_assignments(a->host.tasks, assignments);
 	check_tasks_accepted(a, assignments);
 }
@@ -85,8 +85,8 @@ static void detach(struct agent *a)
 	if (is_attached(a))
 		assigner_detach(a->world->managers[a->manager_index].assigner, a->node_id);
 	a->manager_index = -1;
-	a->synced_epoch = 0;
-	views_drop(a, false);
+	a->statuses_sent_epoch = 0;
+	drop_network_changes(a, false);
 	a->next_attach_ms = a->world->sim.now_ms + 50 + sw_rand_below(&a->world->sim.rand, 500);
 }
 
@@ -99,7 +99,7 @@ static void attach(struct agent *a)
 		return;
 	a->manager_index = manager_index;
 	assigner_attach(a->world->managers[manager_index].assigner, a->node_id,
-			a->seen_version != 0 ? a->seen_version : ASSIGNER_INDEX_UNKNOWN);
+			a->latest_version != 0 ? a->latest_version : ASSIGNER_INDEX_UNKNOWN);
 	send_report(a);
 }
 
@@ -138,7 +138,7 @@ void agent_tick(struct agent *a)
 		apply_assignments(a, assignments);
 		msg_free(&assignments->base);
 	}
-	if (views_apply_due_changes(a) || now >= a->next_report_ms) {
+	if (apply_due_network_changes(a) || now >= a->next_report_ms) {
 		a->next_report_ms = now + REPORT_INTERVAL_MS;
 		send_report(a);
 	}
@@ -148,7 +148,7 @@ void agent_kill(struct agent *a, uint64_t downtime_ms)
 {
 	detach(a);
 	host_kill_agent(&a->host);
-	a->seen_version = a->credentials_version = 0;
+	a->latest_version = a->credentials_version = 0;
 	a->restart_at_ms = a->world->sim.now_ms + downtime_ms;
 }
 
@@ -156,7 +156,7 @@ void agent_crash_host(struct agent *a)
 {
 	agent_kill(a, 0);
 	host_reboot(&a->host);
-	views_drop(a, true);
+	drop_network_changes(a, true);
 	a->is_down = true;
 }
 
@@ -165,11 +165,11 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 	static const struct host_ops ops = {
 		.on_status = agent_on_status,
 		.on_pull = check_pull_credentials,
-		.on_create = files_check_new_container,
+		.on_create = check_container_files,
 		.on_start = check_task_may_start,
 		.on_stop = check_task_may_stop,
-		.on_network_view = views_receive,
-		.on_forget_network = views_forget_network,
+		.on_network_view = agent_on_network_view,
+		.on_forget_network = agent_on_forget_network,
 		.on_violation = report_violation,
 	};
 
@@ -180,6 +180,6 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 
 void agent_fini(struct agent *a)
 {
-	views_drop(a, true);
+	drop_network_changes(a, true);
 	host_fini(&a->host);
 }

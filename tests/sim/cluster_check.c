@@ -120,7 +120,7 @@ void check_task_may_start(void *arg, uint64_t task_id)
 		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
 	for (int i = 0; w->calm && t != NULL && i < N_AGENTS; i++)
 		if (!w->agents[i].is_network_stuck &&
-		    node_sees_task_as(&w->agents[i], s, t, /* ready */ true))
+		    node_sees_task_readiness(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a node sends connections to a task that is starting",
 				   task_id, w->agents[i].node_id);
 }
@@ -147,7 +147,7 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 	for (int i = 0; i < N_AGENTS; i++)
 		if (w->agents[i].last_not_ready_ms + 1 < stopping_since &&
 		    is_ready(store_node(s, w->agents[i].node_id)) &&
-		    node_sees_task_as(&w->agents[i], s, t, /* ready */ true))
+		    node_sees_task_readiness(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a task was stopped while still receiving connections", t->id,
 				   w->agents[i].node_id);
 	w->n_stop_checks++;
@@ -184,7 +184,7 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *befo
 
 		if (a->last_not_ready_ms + 1 < running_since &&
 		    is_ready(store_node(m->store, a->node_id)) &&
-		    node_sees_task_as(a, m->store, after, /* ready */ false))
+		    node_sees_task_readiness(a, m->store, after, /* ready */ false))
 			world_fail(w, "a task is marked reachable before every node routes to it",
 				   after->id, a->node_id);
 	}
@@ -335,7 +335,7 @@ static void for_each_healthy_task(struct world *w, const struct store *store,
 		while (omap_next(&it) != NULL) {
 			const Pb__Task *t = store_task(store, it.key.first);
 
-			if (t == NULL && host_runs_task(&w->agents[i].host, it.key.first))
+			if (t == NULL && host_is_running_task(&w->agents[i].host, it.key.first))
 				world_fail(w, "a running container belongs to no task",
 					   it.key.first, w->agents[i].node_id);
 			if (t != NULL && host_task_is_healthy(&w->agents[i].host, t->id))
@@ -405,7 +405,7 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 			continue;
 		for (int i = 0; i < N_AGENTS; i++)
 			if (!w->agents[i].is_network_stuck &&
-			    node_sees_task_as(&w->agents[i], s, t, /* ready */ false))
+			    node_sees_task_readiness(&w->agents[i], s, t, /* ready */ false))
 				world_fail(w, "a node refuses connections to a running task", t->id,
 					   w->agents[i].node_id);
 	}

@@ -1,12 +1,12 @@
 /*
- * Secrets and configs. Both are called "files" here. Each version of a file contains a unique
- * number, so that a container with the wrong version can be detected. Changes go through the real
- * API code (manager/control/files.c).
+ * Simulates changes to secrets and configs, which are both called "files" here. Each version of a
+ * file contains a unique number, so that a container with the wrong version can be detected.
+ * Changes go through the real API code (manager/control/files.c).
  *
  * The invariants:
  * - The content of a version never changes.
  * - A version is not removed while a service's revision uses it.
- * - New content creates a revision for each service that uses the file, and for no other.
+ * - When a file's content changes, a service gets a new revision if and only if it uses the file.
  * - A container gets the versions that are listed in its revision.
  * - No unused version is left at the end.
  */
@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <string.h>
 
-struct rewrite { /* a pending write of new content */
+struct pending_rewrite { /* a pending write of new content */
 	struct manager *manager;
 	struct expected_file *file;
 	uint64_t version_id;
@@ -36,7 +36,7 @@ static Pb__SecretSpec *new_file_spec(struct world *w, const struct expected_file
 	else
 		pb__config_spec__init((Pb__ConfigSpec *)s);
 	msg_set_str(&s->name, f->name);
-	snprintf(text, sizeof text, "%llu", (unsigned long long)++w->last_file_version);
+	snprintf(text, sizeof text, "%llu", (unsigned long long)++w->last_content_number);
 	s->data.data = (uint8_t *)sw_strdup(text);
 	s->data.len = strlen(text);
 	return s;
@@ -54,7 +54,7 @@ static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx,
 	return change;
 }
 
-void files_create(struct manager *m, struct store_tx *tx)
+void create_secrets_and_configs(struct manager *m, struct store_tx *tx)
 {
 	for (int i = 0; i < N_FILES; i++) {
 		struct expected_file *f = &m->world->files[i];
@@ -99,7 +99,7 @@ static uint64_t file_version_in(const Pb__TaskSpec *t, const struct expected_fil
 	return 0;
 }
 
-/* The transaction must give a new revision to exactly the services that use the file. */
+/* In this transaction, a service must get a new revision if and only if it uses the file. */
 static void check_updated_services(struct manager *m, const struct store_tx *tx,
 				   const struct expected_file *f, uint64_t version_id)
 {
@@ -143,7 +143,7 @@ static void check_services_use_version(struct manager *m, const struct expected_
 
 static void rewrite_on_done(void *arg, int rc)
 {
-	struct rewrite *r = arg;
+	struct pending_rewrite *r = arg;
 
 	if (rc == 0) {
 		r->file->acked_version_id = r->version_id;
@@ -157,10 +157,10 @@ static void rewrite_on_done(void *arg, int rc)
 void rewrite_secret_or_config(struct manager *m, struct expected_file *f)
 {
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
-	struct rewrite *r = sw_new(struct rewrite);
+	struct pending_rewrite *r = sw_new(struct pending_rewrite);
 	struct control c = control_context_of(m);
 
-	*r = (struct rewrite){.manager = m, .file = f};
+	*r = (struct pending_rewrite){.manager = m, .file = f};
 	if (put_file(m, tx, f, &r->version_id) != CTL_FILE_REPLACED)
 		world_fail(m->world, "new content did not create a version", r->version_id, 0);
 	ctl_update_dependent_services(&c, tx, f->kind, r->version_id);
@@ -301,7 +301,7 @@ static void check_file(const struct agent *a, uint64_t task_id, const struct rt_
 			   ref->object_id);
 }
 
-void files_check_new_container(void *arg, uint64_t task_id, const struct rt_spec *spec)
+void check_container_files(void *arg, uint64_t task_id, const struct rt_spec *spec)
 {
 	const struct agent *a = arg;
 	const struct store *s = newest_store(a->world);

@@ -122,7 +122,7 @@ void manager_boot(struct manager *m)
 
 	m->store = store_new();
 	/* A "level" is a version of the cluster's data format. */
-	store_set_supported_level(m->store, m->supported_level);
+	store_set_supported_level(m->store, m->max_supported_level);
 	m->watcher = (struct store_watcher){.on_change = check_store_change, .arg = m};
 	store_watch(m->store, &m->watcher);
 	m->leader = leader_new(m->store, sw_rand_u64(&m->world->sim.rand));
@@ -183,9 +183,9 @@ static void run_pass(struct manager *m)
 	uint64_t delay_ms = leader_ms_until_next_pass(m->leader, sw_wall_ms(), now);
 
 	m->next_pass_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;
-	if (leader_last_violation(m->leader) != NULL)
-		world_fail(m->world, leader_last_violation(m->leader)->rule,
-			   leader_last_violation(m->leader)->id, now);
+	if (leader_last_rule_violation(m->leader) != NULL)
+		world_fail(m->world, leader_last_rule_violation(m->leader)->rule,
+			   leader_last_rule_violation(m->leader)->id, now);
 	if (tx == NULL)
 		return;
 	if (!manager_propose(m, tx, proposal_on_done, m))

@@ -1,7 +1,7 @@
 /*
  * Agents and managers are upgraded at random moments. Each release supports a "level", which is a
  * version of the stored data's format. In some runs, agents and managers are also downgraded. In
- * the other runs, operators raise the cluster's level as soon as all nodes support the new one.
+ * the other runs, operators raise the cluster's level as soon as all nodes support the new level.
  * cluster_manager.c checks that no manager encounters an entry or a snapshot that its release does
  * not understand.
  */
@@ -12,61 +12,62 @@
 
 enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), RECORD_LEVELS_INTERVAL_MS = 100 };
 
-void releases_init(struct world *w)
+void upgrades_init(struct world *w)
 {
 	w->may_downgrade = sim_chance(&w->sim, 50);
 	for (int i = 0; i < N_MANAGERS; i++)
-		w->managers[i].supported_level = OLD_LEVEL;
+		w->managers[i].max_supported_level = OLD_LEVEL;
 	/*
 	 * In runs without downgrades, only one agent starts at the old level. If every agent needed
 	 * an upgrade, the level would hardly ever rise, because faults keep some hosts down for a
 	 * long time.
 	 */
 	for (int i = 0; i < N_AGENTS; i++)
-		w->agents[i].supported_level = w->may_downgrade || i == 0 ? OLD_LEVEL : NEW_LEVEL;
+		w->agents[i].max_supported_level =
+			w->may_downgrade || i == 0 ? OLD_LEVEL : NEW_LEVEL;
 }
 
 static void install_manager_release(struct manager *m, uint32_t level)
 {
 	bool was_running = m->raft.core != NULL;
 
-	if (m->supported_level == level)
+	if (m->max_supported_level == level)
 		return;
 	if (was_running)
 		manager_crash(m);
-	m->supported_level = level;
+	m->max_supported_level = level;
 	if (was_running)
 		manager_boot(m);
 }
 
 static void install_agent_release(struct agent *a, uint32_t level)
 {
-	if (a->supported_level != level && !a->is_down)
+	if (a->max_supported_level != level && !a->is_down)
 		agent_kill(a, sw_rand_below(&a->world->sim.rand, 1000));
-	a->supported_level = level;
+	a->max_supported_level = level;
 }
 
 /* Records each manager's level, as a manager does when it starts (manager/membership.c). */
 static void record_manager_levels(struct world *w, struct manager *leader)
 {
-	static struct expected_service unused_expectation;
+	static struct expected_service dummy_callback_arg;
 
 	for (int i = 0; i < N_MANAGERS; i++) {
 		const Pb__Node *n = store_node(leader->store, (uint64_t)i + 1);
 		struct store_tx *tx;
 
 		if (w->managers[i].raft.core == NULL || n == NULL ||
-		    n->manager_level == w->managers[i].supported_level)
+		    n->manager_level == w->managers[i].max_supported_level)
 			continue;
 		tx = store_tx_new(leader->store, sw_wall_ms());
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->manager_level =
-			w->managers[i].supported_level;
-		manager_propose(leader, tx, client_on_write_done, &unused_expectation);
+			w->managers[i].max_supported_level;
+		manager_propose(leader, tx, client_on_write_done, &dummy_callback_arg);
 		store_tx_free(tx);
 	}
 }
 
-void releases_report_level(const struct agent *a, struct manager *leader)
+void report_agent_level(const struct agent *a, struct manager *leader)
 {
 	const Pb__Node *n = store_node(leader->store, a->node_id);
 	Pb__NodeDescription *d;
@@ -74,7 +75,7 @@ void releases_report_level(const struct agent *a, struct manager *leader)
 	if (n == NULL)
 		return;
 	d = msg_clone_of(Pb__NodeDescription, n->description);
-	d->level = a->supported_level;
+	d->level = a->max_supported_level;
 	leader_record_description(leader->leader, a->node_id, d);
 	msg_free(&d->base);
 }
@@ -86,7 +87,7 @@ static void raise_level(struct manager *leader)
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	struct control c = control_context_of(leader);
-	static struct expected_service unused_expectation;
+	static struct expected_service dummy_callback_arg;
 	struct store_tx *tx;
 
 	if (cluster == NULL || cluster->next_level == 0)
@@ -99,12 +100,12 @@ static void raise_level(struct manager *leader)
 		world_fail(leader->world, "the level could not be raised", cluster->level,
 			   cluster->next_level);
 	else
-		client_propose(leader, tx, client_on_write_done, &unused_expectation);
+		client_propose(leader, tx, client_on_write_done, &dummy_callback_arg);
 	msg_free(&request.cluster->base);
 	store_tx_free(tx);
 }
 
-void releases_tick(struct world *w, bool inject_faults)
+void upgrades_tick(struct world *w, bool inject_faults)
 {
 	struct sw_rand *rng = &w->sim.rand;
 	struct manager *leader = find_leader(w);

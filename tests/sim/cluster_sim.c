@@ -1,8 +1,8 @@
 /*
  * Simulates whole clusters in virtual time; a seed determines the run. Managers run the real code
  * for Raft, the store, the leader's loop and task assignment. Their network is unreliable, and
- * their disks lose unsynced data. Agents run their real task code on hosts where everything fails
- * now and then. cluster.h lists the simulator's source files.
+ * their disks lose unsynced data. Agents run the real task code on hosts where any operation can
+ * fail. cluster.h lists the simulator's source files.
  *
  *	cluster_sim [--seeds N --from S]
  *
@@ -43,7 +43,7 @@ static void inject_fault(struct world *w)
 		if (m->raft.core == NULL)
 			manager_boot(m);
 		break;
-	case 3: /* cuts a manager off, in one or both directions */
+	case 3: /* blocks a manager's traffic in one or both directions */
 		for (int i = 0; i < N_MANAGERS; i++) {
 			w->net.blocked[m->host_number][i] = true;
 			w->net.blocked[i][m->host_number] = sim_chance(&w->sim, 80);
@@ -90,7 +90,7 @@ void world_run(struct world *w, uint64_t duration_ms, bool inject_faults)
 		for (int i = 0; i < N_AGENTS && w->sim.now_ms % 5 == 0; i++)
 			agent_tick(&w->agents[i]);
 		client_tick(w);
-		releases_tick(w, inject_faults);
+		upgrades_tick(w, inject_faults);
 		if (inject_faults && sw_rand_below(&w->sim.rand, 300) == 0)
 			inject_fault(w);
 	}
@@ -140,12 +140,13 @@ static void bootstrap_cluster(struct world *w)
 		for (uint64_t id = 1; id <= N_AGENTS; id++)
 			add_simulated_node(tx, id);
 		w->last_node_id = N_AGENTS;
-		files_create(leader, tx);
+		create_secrets_and_configs(leader, tx);
 		w->job_ids[0] = sim_job_create(tx, &w->sim.rand, "job", false);
 		w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
 		control = control_context_of(leader);
 		w->data_service_id = create_stateful_service(tx, &control);
-		kinds_create_services(w, tx, &control);
+		/* Create a global service, one that needs a device, and one with a dependency. */
+		create_special_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, false);
 		store_tx_free(tx);
@@ -169,7 +170,7 @@ static bool run_seed(void *arg, uint64_t seed)
 		manager_init(&w->managers[i], w, i);
 	for (int i = 0; i < N_AGENTS; i++)
 		agent_init(&w->agents[i], w, (uint64_t)i + 1);
-	releases_init(w);
+	upgrades_init(w);
 	world_run(w, 50, false);
 	for (int i = 0; i < N_MANAGERS; i++)
 		manager_boot(&w->managers[i]);

@@ -56,7 +56,7 @@ static void drop_network_endpoints(struct agent *a, uint64_t network_id)
 	a->endpoints = kept;
 }
 
-void views_receive(void *arg, const Pb__NetworkView *v)
+void agent_on_network_view(void *arg, const Pb__NetworkView *v)
 {
 	struct agent *a = arg;
 	struct pending_change *p = sw_new(struct pending_change);
@@ -74,7 +74,7 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 	sw_list_append(&a->pending_view_changes, &p->link);
 }
 
-void views_forget_network(void *arg, uint64_t network_id)
+void agent_on_forget_network(void *arg, uint64_t network_id)
 {
 	struct agent *a = arg;
 
@@ -87,7 +87,7 @@ void views_forget_network(void *arg, uint64_t network_id)
 	drop_network_endpoints(a, network_id);
 }
 
-bool views_apply_due_changes(struct agent *a)
+bool apply_due_network_changes(struct agent *a)
 {
 	bool applied_any = false;
 
@@ -110,7 +110,7 @@ bool views_apply_due_changes(struct agent *a)
 	return applied_any;
 }
 
-void views_drop(struct agent *a, bool including_applied)
+void drop_network_changes(struct agent *a, bool including_applied)
 {
 	sw_list_each_safe (l, &a->pending_view_changes)
 		drop_pending_change(sw_list_entry(l, struct pending_change, link));
@@ -127,7 +127,7 @@ static bool runs_potential_client(const struct agent *a, const struct store *s, 
 		const Pb__Task *client = store_task(s, it.key.first);
 
 		if (client != NULL && client->n_networks > 0 &&
-		    host_runs_task(&a->host, client->id) &&
+		    host_is_running_task(&a->host, client->id) &&
 		    client->networks[0]->network_id == t->networks[0]->network_id)
 			return true;
 	}
@@ -149,7 +149,8 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
  * endpoint counts only if it is on the ingress network, or if a local container may connect to the
  * task.
  */
-bool node_sees_task_as(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready)
+bool node_sees_task_readiness(const struct agent *a, const struct store *s, const Pb__Task *t,
+			      bool ready)
 {
 	const struct endpoint_state *e =
 		omap_get(&a->endpoints, omap_pair_key(t->id, PB__NETWORK_ID__NETWORK_INGRESS));

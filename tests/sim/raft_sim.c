@@ -284,8 +284,8 @@ static void break_connections(struct cluster *cluster, int host_number)
 	for (int i = 0; i < cluster->n_nodes; i++)
 		if (i != host_number && cluster->nodes[i].raft.core != NULL &&
 		    sim_chance(&cluster->sim, 80))
-			consensus_core_peer_lost(cluster->nodes[i].raft.core, cluster->sim.now_ms,
-						 (uint64_t)host_number + 1);
+			consensus_core_on_peer_lost(cluster->nodes[i].raft.core,
+						    cluster->sim.now_ms, (uint64_t)host_number + 1);
 }
 
 /* Causes or repairs one random fault. */

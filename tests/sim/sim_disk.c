@@ -9,7 +9,7 @@
 struct op { /* a queued write of log entries or of a snapshot */
 	struct sw_list link;
 	uint64_t seq;         /* the sequence number that is passed to `done` */
-	uint64_t first_index; /* the first log entry to write (for a snapshot: to keep) */
+	uint64_t first_index; /* the first entry to write, or to keep after a snapshot */
 	struct consensus_entry **entries;
 	size_t n_entries;
 	struct consensus_snapshot_meta
@@ -22,7 +22,7 @@ struct sim_disk {
 	struct sim *sim;
 	void (*done)(void *arg, uint64_t seq);
 	void *arg;
-	unsigned hang_percent, term_failure_percent;
+	unsigned hang_percent, set_term_failure_percent;
 	uint64_t n_crashes; /* used to ignore completions from before the last crash */
 	uint64_t term, vote;
 	struct memlog log;
@@ -35,7 +35,7 @@ struct sim_disk {
 
 struct completion { /* the timer event that ends the current write */
 	struct sim_disk *disk;
-	uint64_t n_crashes; /* the disk's count when the write began */
+	uint64_t n_crashes; /* the value of disk->n_crashes when the write began */
 };
 
 static void op_free(struct op *op)
@@ -117,10 +117,11 @@ struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t se
 	return d;
 }
 
-void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned term_failure_percent)
+void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent,
+			 unsigned set_term_failure_percent)
 {
 	d->hang_percent = hang_percent;
-	d->term_failure_percent = term_failure_percent;
+	d->set_term_failure_percent = set_term_failure_percent;
 }
 
 void sim_disk_crash(struct sim_disk *d)
@@ -166,7 +167,7 @@ void sim_disk_load(const struct sim_disk *d, struct consensus_disk_state *ret,
 
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote)
 {
-	if (sim_chance(d->sim, d->term_failure_percent))
+	if (sim_chance(d->sim, d->set_term_failure_percent))
 		return false;
 	d->term = term;
 	d->vote = vote;

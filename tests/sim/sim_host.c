@@ -175,7 +175,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 
 static void drop_sandbox(struct host *h, uint64_t task_id)
 {
-	if (host_runs_task(h, task_id))
+	if (host_is_running_task(h, task_id))
 		h->ops->on_violation(h->arg, "the sandbox of a running program was removed",
 				     task_id);
 	omap_remove(&h->sandboxes, omap_id_key(task_id));
@@ -221,7 +221,7 @@ void net_forget_network(struct net *n, uint64_t network_id)
 
 /* ---- programs ---- */
 
-bool host_runs_task(const struct host *h, uint64_t task_id)
+bool host_is_running_task(const struct host *h, uint64_t task_id)
 {
 	const struct rt_container *c = omap_get(&h->containers, omap_id_key(task_id));
 
@@ -246,7 +246,7 @@ static void end_program(struct rt_container *c, int code)
 
 void host_crash_task(struct host *h, uint64_t task_id)
 {
-	if (host_runs_task(h, task_id))
+	if (host_is_running_task(h, task_id))
 		end_program(omap_get(&h->containers, omap_id_key(task_id)), 1);
 }
 
@@ -492,7 +492,7 @@ pid_t rt_container_pid(const struct rt_container *c)
 	return c->state == RT_RUNNING ? (pid_t)(c->task_id % 30000 + 1) : 0;
 }
 
-const char *rt_activity(const struct rt_container *c)
+const char *rt_describe_current_op(const struct rt_container *c)
 {
 	(void)c;
 	return NULL;
@@ -710,7 +710,7 @@ void host_init(struct host *h, struct sim *sim, const struct host_ops *ops, void
 {
 	*h = (struct host){.sim = sim, .ops = ops, .arg = arg, .address = (char *)"10.0.0.1"};
 	h->net = (struct net *)h;
-	sim_set_clocks(sim);
+	sim_set_clock_source(sim);
 	snprintf(h->records_dir, sizeof h->records_dir, "%p", (void *)h);
 }
 

@@ -15,7 +15,7 @@ enum {
 
 static const struct sim *clock_source;
 
-void sim_set_clocks(const struct sim *sim)
+void sim_set_clock_source(const struct sim *sim)
 {
 	clock_source = sim;
 }
@@ -52,7 +52,7 @@ unsigned uv_available_parallelism(void)
 struct loop_event {
 	struct sim_process *process;
 	void (*fn)(void *owner);
-	void *owner; /* NULL if cancelled */
+	void *owner; /* the timer, deferred call or job; NULL if the event was cancelled */
 	struct loop_event *next;
 };
 
@@ -101,7 +101,7 @@ void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_refcount *refc
 		   void (*cb)(struct sw_timer *))
 {
 	t->uv.loop = loop;
-	t->uv.data = NULL; /* a struct loop_event while the timer is set */
+	t->uv.data = NULL; /* points to a struct loop_event while the timer is set */
 	t->refcount = refcount;
 	t->cb = cb;
 }
@@ -127,26 +127,26 @@ void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
 	t->uv.data = schedule_once(t->uv.loop, delay_ms > 0 ? delay_ms : 1, timer_on_fire, t);
 }
 
-void sw_deferred_init(struct sw_deferred *l, uv_loop_t *loop, struct sw_refcount *refcount,
+void sw_deferred_init(struct sw_deferred *d, uv_loop_t *loop, struct sw_refcount *refcount,
 		      void (*cb)(struct sw_deferred *))
 {
-	*l = (struct sw_deferred){.cb = cb, .refcount = refcount};
-	l->check.loop = loop;
+	*d = (struct sw_deferred){.cb = cb, .refcount = refcount};
+	d->check.loop = loop;
 }
 
-static void later_on_fire(void *owner)
+static void deferred_on_fire(void *owner)
 {
-	struct sw_deferred *l = owner;
+	struct sw_deferred *d = owner;
 
-	l->scheduled = false;
-	l->cb(l);
+	d->scheduled = false;
+	d->cb(d);
 }
 
-void sw_deferred_schedule(struct sw_deferred *l)
+void sw_deferred_schedule(struct sw_deferred *d)
 {
-	if (!l->scheduled)
-		(void)schedule_once(l->check.loop, 0, later_on_fire, l);
-	l->scheduled = true;
+	if (!d->scheduled)
+		(void)schedule_once(d->check.loop, 0, deferred_on_fire, d);
+	d->scheduled = true;
 }
 
 static void job_on_fire(void *owner)

@@ -18,7 +18,7 @@ struct sim_process {
 };
 
 /** Makes the functions of base/clock.h return this simulation's time. */
-void sim_set_clocks(const struct sim *sim);
+void sim_set_clock_source(const struct sim *sim);
 void sim_process_init(struct sim_process *p, struct sim *sim);
 /** Returns the process that owns this loop. */
 struct sim_process *sim_process_of(uv_loop_t *loop);

@@ -1,6 +1,6 @@
 /*
- * Support for tests that read their test cases from a folder outside the repository. Such tests are
- * skipped if the cases are missing.
+ * Some tests read their cases from a folder outside the repository. These tests are skipped if
+ * the cases are missing.
  */
 #pragma once
 

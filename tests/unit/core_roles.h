@@ -17,7 +17,7 @@
  *     receive_ack(sender, sender's last index)
  *     receive_rejection(sender, rejected index, sender's last index)
  *     become_leader(peer that votes for the core)
- *     advance_with_acks(follower that keeps answering, milliseconds)
+ *     advance_clock_with_acks(follower that keeps answering, milliseconds)
  */
 #pragma once
 
@@ -64,7 +64,7 @@ static inline int try_propose(void)
 static inline void expect_not_leader(int expected_proposal_status)
 {
 	assert_false(consensus_core_is_elected(fixture.core) ||
-		     consensus_core_is_ready_leader(fixture.core));
+		     consensus_core_is_established_leader(fixture.core));
 	assert_int_equal(try_propose(), expected_proposal_status);
 	assert_int_equal(consensus_core_transfer_leadership(fixture.core, fixture.now_ms, 2),
 			 SW_ENOTLEADER);

@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_SENT = 512, MAX_RAFT_CONF_SIZE = 16 + 12 * CONSENSUS_MAX_MEMBERS };
+enum { MAX_SENT_FRAMES = 512, MAX_RAFT_CONF_SIZE = 16 + 12 * CONSENSUS_MAX_MEMBERS };
 
 struct sent_frame {
 	uint64_t to;
@@ -32,10 +32,10 @@ static struct core_world {
 	uint64_t now_ms, id;              /* `id` is the core's Raft ID */
 	uint64_t term, vote;              /* as stored on disk */
 	uint64_t queued_seq, durable_seq; /* sequence numbers of disk operations */
-	bool slow_disk;                   /* only complete_disk_writes() finishes writes */
-	size_t n_written;                 /* the number of entries written */
+	bool slow_disk;                   /* writes wait for complete_disk_writes() */
+	size_t n_entries_written;
 	uint64_t last_written_index;
-	struct sent_frame sent[MAX_SENT];
+	struct sent_frame sent[MAX_SENT_FRAMES];
 	size_t n_sent;
 	unsigned n_snapshots_opened; /* snapshots opened for sending */
 	uint64_t restored_index;
@@ -68,14 +68,14 @@ static bool fake_set_term(void *arg, uint64_t term, uint64_t vote)
 	return true;
 }
 
-static void fake_write(void *arg, uint64_t seq, uint64_t from, struct consensus_entry *const *e,
-		       size_t n)
+static void fake_write(void *arg, uint64_t seq, uint64_t first_index,
+		       struct consensus_entry *const *e, size_t n)
 {
 	(void)arg;
 	(void)e;
 	fixture.queued_seq = seq;
-	fixture.n_written += n;
-	fixture.last_written_index = from + n - 1;
+	fixture.n_entries_written += n;
+	fixture.last_written_index = first_index + n - 1;
 }
 
 static void fake_commit_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
@@ -144,7 +144,7 @@ static void fake_close_snapshot(void *arg, void *snapshot)
 static bool fake_send(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n)
 {
 	(void)arg;
-	assert_true(fixture.n_sent < MAX_SENT);
+	assert_true(fixture.n_sent < MAX_SENT_FRAMES);
 	fixture.sent[fixture.n_sent] = (struct sent_frame){id, sw_memdup(p, n), n, ""};
 	snprintf(fixture.sent[fixture.n_sent++].address, sizeof fixture.sent[0].address, "%s",
 		 address);
@@ -350,8 +350,8 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 }
 
 /*
- * Starts the core with Raft ID `id`. Its disk holds a snapshot up to index `snapshot_index`, with
- * the members in `snapshot_roles`, and then the log entries in `entries`.
+ * Starts the core with Raft ID `id`. Its disk holds a snapshot and the log entries in `entries`.
+ * The snapshot covers the log up to `snapshot_index`, and `snapshot_roles` describes its members.
  */
 static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t snapshot_index,
 					    const char *snapshot_roles,
@@ -470,7 +470,7 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 	receive_ack(voter, consensus_core_last_index(fixture.core));
 	if (second_voter != 0)
 		receive_ack(second_voter, consensus_core_last_index(fixture.core));
-	assert_true(consensus_core_is_ready_leader(fixture.core));
+	assert_true(consensus_core_is_established_leader(fixture.core));
 }
 
 /* In a group of two or three members, the vote of one peer is enough. */
@@ -483,7 +483,7 @@ static inline void become_leader(uint64_t voter)
  * Advances the clock. Meanwhile, `follower` sends an acknowledgement every 20 ms, so that the core
  * remains the leader.
  */
-static inline void advance_with_acks(uint64_t follower, uint64_t ms)
+static inline void advance_clock_with_acks(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(20);
@@ -491,8 +491,8 @@ static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 	}
 }
 
-/* Advances the clock. Meanwhile, `follower` only answers the AppendEntries frames sent to it. */
-static inline void advance_with_append_replies(uint64_t follower, uint64_t ms)
+/* Advances the clock. Meanwhile, `follower` answers AppendEntries frames but sends nothing else. */
+static inline void advance_clock_answering_appends(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(1);

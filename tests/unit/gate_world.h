@@ -1,6 +1,6 @@
 /*
- * A fixture for testing how the nftables rules of a node's gate follow changes to services and
- * tasks. The gate is the network namespace that handles published ports and outbound traffic.
+ * A fixture for testing a node's gate, the network namespace that handles published ports and
+ * outbound traffic. Tests change services and tasks, and then check the gate's nftables rules.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ enum {
 	TARGET_PORT = 80, /* the port that the tasks listen on */
 	PUBLISHED_PORT = 8080,
 	NODE_ADDRESS = 0xc0a84d01, /* 192.168.77.1, this node's address */
-	GATEWAY = 0xac120001,      /* 172.18.0.1; the tasks' addresses follow it */
+	GATEWAY = 0xac120001,      /* 172.18.0.1; a task's address is GATEWAY + its ID */
 };
 
 struct gate_world {
@@ -126,7 +126,7 @@ static inline void gate_world_fini(struct gate_world *g)
 
 /**
  * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
- * applied. `round_robin_offset` is the starting offset for round-robin balancing.
+ * applied. `round_robin_offset` is passed to gate_refresh.
  */
 static inline void gate_world_append_commands(struct gate_world *g, uint64_t round_robin_offset,
 					      struct sw_buf *text)

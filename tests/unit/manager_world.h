@@ -1,6 +1,6 @@
 /*
- * A fixture (struct group) that runs several managers in one event loop, each with its own folders.
- * The first manager creates the cluster.
+ * A fixture (struct manager_group) that runs several managers in one event loop, each with its own
+ * folders. The first manager creates the cluster.
  */
 #pragma once
 
@@ -18,18 +18,18 @@ enum { FIRST_MANAGER_ID = 0x100, CLUSTER_ID = 0x77, WORKER_ID = 0x200 };
 
 struct member {
 	struct manager *manager;
-	char dir[100], identity_dir[100], socket[50], address[64];
-	char *join[2]; /* the addresses to join through; NULL-terminated */
+	char state_dir[100], identity_dir[100], socket_path[50], address[64];
+	char *join_addresses[2]; /* NULL-terminated */
 	unsigned n_closed;
 };
 
-struct group {
+struct manager_group {
 	struct world *world; /* the loop, the CA and the client (rpc_world.h) */
 	char dir[64];
 	struct member members[N_MANAGERS];
 	unsigned n_writes, n_replies;
 	int write_rc;     /* the result of the last write to the store */
-	uint64_t node_id; /* node_id and role are the arguments for put_node_with_role */
+	uint64_t node_id; /* put_node_with_role reads node_id and role */
 	Pb__NodeRole role;
 	struct sw_error last_status; /* the status of the last reply */
 };
@@ -64,14 +64,14 @@ static inline int find_free_port(void)
 /* ---- certificates ---- */
 
 static inline struct credentials make_node_credentials(const struct world *w, uint64_t node_id,
-						       const char *ou, int64_t lifetime_ms)
+						       const char *role, int64_t lifetime_ms)
 {
 	sw_autofree char *csr = NULL;
 	struct credentials creds = {0};
 	struct sw_error err;
 
 	assert_int_equal(pki_new_key_and_csr(&creds.key, &csr, &err), 0);
-	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id_format(node_id).text, ou,
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id_format(node_id).text, role,
 				  test_cluster_id(), lifetime_ms, &creds.cert, &err),
 			 0);
 	return creds;
@@ -108,39 +108,39 @@ static inline void write_bootstrap(const struct world *w, const struct member *m
 	b.cluster_id = CLUSTER_ID;
 	b.ca_key = (ProtobufCBinaryData){strlen(w->ca_key), (uint8_t *)w->ca_key};
 	n = msg_pack(&b.base, &p);
-	write_file(m->dir, "bootstrap", p, n);
+	write_file(m->state_dir, "bootstrap", p, n);
 }
 
 /* ---- managers ---- */
 
 /* Starts manager `i`. Manager 0 creates the cluster; the others join through it. */
-static inline void start_manager(struct group *g, size_t i)
+static inline void start_manager(struct manager_group *g, size_t i)
 {
 	struct member *m = &g->members[i];
-	const struct manager_options options = {.state_dir = m->dir,
+	const struct manager_options options = {.state_dir = m->state_dir,
 						.identity_dir = m->identity_dir,
-						.socket_path = m->socket,
+						.socket_path = m->socket_path,
 						.listen_address = m->address,
 						.advertise_address = m->address,
-						.join_addresses = m->join,
+						.join_addresses = m->join_addresses,
 						.on_fatal = on_fatal,
 						.arg = g};
 	struct sw_error err = {0};
 
 	if (i > 0)
-		m->join[0] = g->members[0].address;
+		m->join_addresses[0] = g->members[0].address;
 	assert_int_equal(manager_new(&g->world->loop, &options, &m->manager, &err), 0);
 }
 
 /* Returns the first manager's store. */
-static inline const struct store *first_manager_store(const struct group *g)
+static inline const struct store *first_manager_store(const struct manager_group *g)
 {
 	return g->members[0].manager->store;
 }
 
 static inline void on_written(void *arg, int rc, const struct sw_error *err)
 {
-	struct group *g = arg;
+	struct manager_group *g = arg;
 
 	(void)err;
 	g->write_rc = rc;
@@ -151,8 +151,8 @@ static inline void on_written(void *arg, int rc, const struct sw_error *err)
  * Proposes a transaction with the changes that `add_changes` makes. Retries if the leader has
  * meanwhile changed one of the same objects.
  */
-static inline void commit_changes(struct group *g,
-				  void (*add_changes)(struct group *g, struct store_tx *tx))
+static inline void commit_changes(struct manager_group *g,
+				  void (*add_changes)(struct manager_group *g, struct store_tx *tx))
 {
 	do {
 		struct store_tx *tx = store_tx_new(first_manager_store(g), 1);
@@ -167,7 +167,7 @@ static inline void commit_changes(struct group *g,
 }
 
 /* Gives the node g->node_id the role g->role, creating the node if necessary. */
-static inline void put_node_with_role(struct group *g, struct store_tx *tx)
+static inline void put_node_with_role(struct manager_group *g, struct store_tx *tx)
 {
 	Pb__Node *n;
 
@@ -185,14 +185,14 @@ static inline void put_node_with_role(struct group *g, struct store_tx *tx)
 	n->spec->role = g->role;
 }
 
-static inline void commit_node(struct group *g, uint64_t id, Pb__NodeRole role)
+static inline void commit_node(struct manager_group *g, uint64_t id, Pb__NodeRole role)
 {
 	g->node_id = id;
 	g->role = role;
 	commit_changes(g, put_node_with_role);
 }
 
-static inline size_t count_voters(const struct group *g)
+static inline size_t count_voters(const struct manager_group *g)
 {
 	struct consensus_member list[CLUSTER_MANAGERS_MAX];
 	size_t n = consensus_members(g->members[0].manager->consensus, list, CLUSTER_MANAGERS_MAX),
@@ -203,9 +203,9 @@ static inline size_t count_voters(const struct group *g)
 	return voters;
 }
 
-static inline int group_setup(void **state)
+static inline int manager_group_setup(void **state)
 {
-	struct group *g = sw_new(struct group);
+	struct manager_group *g = sw_new(struct manager_group);
 	struct sw_error err;
 	void *world;
 
@@ -221,9 +221,9 @@ static inline int group_setup(void **state)
 	for (size_t i = 0; i < N_MANAGERS; i++) {
 		struct member *m = &g->members[i];
 
-		snprintf(m->dir, sizeof m->dir, "%s/%zu", g->dir, i);
+		snprintf(m->state_dir, sizeof m->state_dir, "%s/%zu", g->dir, i);
 		snprintf(m->identity_dir, sizeof m->identity_dir, "%s/id%zu", g->dir, i);
-		snprintf(m->socket, sizeof m->socket, "%.40s/%zu.sock", g->dir, i);
+		snprintf(m->socket_path, sizeof m->socket_path, "%.40s/%zu.sock", g->dir, i);
 		snprintf(m->address, sizeof m->address, "127.0.0.1:%d", find_free_port());
 		write_identity(g->world, m, FIRST_MANAGER_ID + i, DAY_MS);
 	}
@@ -239,7 +239,7 @@ static inline void on_closed(void *arg)
 	((struct member *)arg)->n_closed++;
 }
 
-static inline void stop_all_managers(struct group *g)
+static inline void stop_all_managers(struct manager_group *g)
 {
 	for (size_t i = N_MANAGERS; i-- > 0;) {
 		unsigned before = g->members[i].n_closed;
@@ -251,9 +251,9 @@ static inline void stop_all_managers(struct group *g)
 	}
 }
 
-static inline int group_teardown(void **state)
+static inline int manager_group_teardown(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 	void *world = g->world;
 	struct sw_error err;
 
@@ -265,10 +265,10 @@ static inline int group_teardown(void **state)
 
 /* ---- clients ---- */
 
-/* Connects to manager `i` as node `node_id`. `ou` is the role named in the certificate. */
-static inline void connect_to(struct group *g, size_t i, uint64_t node_id, const char *ou)
+/* Connects to manager `i` as node `node_id`. The certificate's OU field is set to `role`. */
+static inline void connect_to(struct manager_group *g, size_t i, uint64_t node_id, const char *role)
 {
-	struct credentials creds = make_node_credentials(g->world, node_id, ou, DAY_MS);
+	struct credentials creds = make_node_credentials(g->world, node_id, role, DAY_MS);
 	struct sw_error err;
 
 	if (g->world->channel != NULL)
@@ -281,7 +281,7 @@ static inline void connect_to(struct group *g, size_t i, uint64_t node_id, const
 
 static inline void on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
-	struct group *g = arg;
+	struct manager_group *g = arg;
 
 	(void)m;
 	g->last_status = *status;

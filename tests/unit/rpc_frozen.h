@@ -35,10 +35,10 @@ static inline void advance_clock(struct world *w, int64_t ms)
  */
 static inline void expect_calls_ended(struct world *w, unsigned n_calls, int code, const char *text)
 {
-	UNTIL(w->client_calls_ended >= n_calls);
-	if (w->client_calls_ended != n_calls || w->client_status.code != code ||
+	UNTIL(w->n_ended_client_calls >= n_calls);
+	if (w->n_ended_client_calls != n_calls || w->client_status.code != code ||
 	    strstr(w->client_status.msg, text) == NULL)
-		fail_msg("call %u ended with %s: %s", w->client_calls_ended,
+		fail_msg("call %u ended with %s: %s", w->n_ended_client_calls,
 			 sw_code_name(w->client_status.code), w->client_status.msg);
 }
 
@@ -46,7 +46,7 @@ static inline void expect_calls_ended(struct world *w, unsigned n_calls, int cod
 static inline void expect_call(struct world *w, int method, int code, const char *text)
 {
 	start_unary_call(w, &methods[method], "hello", 0);
-	expect_calls_ended(w, w->client_calls_ended + 1, code, text);
+	expect_calls_ended(w, w->n_ended_client_calls + 1, code, text);
 }
 
 static inline struct conn *newest_conn(const struct rpc_server *s)

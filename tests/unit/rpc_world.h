@@ -53,10 +53,10 @@ struct world {
 	enum rpc_role caller_role;
 	char caller_name[65];
 	/* Recorded by the client's callbacks. */
-	unsigned client_calls_ended, client_messages, writable_events, half_closes;
+	unsigned n_ended_client_calls, n_client_messages, writable_events, n_half_closes;
 	struct sw_error client_status;
 	size_t bytes_received;
-	unsigned connects, disconnects;
+	unsigned n_connects, n_disconnects;
 	/* For the tests of forwarding and admission. */
 	struct rpc_channel *leader_channel;
 	bool no_leader,                 /* the cluster has no leader */
@@ -423,7 +423,7 @@ static inline void channel_on_state_change(struct rpc_channel *c, bool up,
 
 	(void)c;
 	assert_true(up == (reason == NULL));
-	*(up ? &w->connects : &w->disconnects) += 1;
+	*(up ? &w->n_connects : &w->n_disconnects) += 1;
 }
 
 static inline void start_channel(struct world *w, struct rpc_tls *tls)
@@ -453,7 +453,7 @@ static inline void client_on_message(struct rpc_stream *s, const ProtobufCMessag
 	struct world *w = arg;
 
 	(void)s;
-	w->client_messages++;
+	w->n_client_messages++;
 	w->bytes_received += ((const Pb__IssueReply *)m)->certificate.len;
 }
 
@@ -462,7 +462,7 @@ static inline void client_on_half_close(struct rpc_stream *s, void *arg)
 	struct world *w = arg;
 
 	(void)s;
-	w->half_closes++;
+	w->n_half_closes++;
 }
 
 static inline void client_on_writable(struct rpc_stream *s, void *arg)
@@ -478,7 +478,7 @@ static inline void client_on_end(struct rpc_stream *s, const struct sw_error *st
 	struct world *w = arg;
 
 	(void)s;
-	w->client_calls_ended++;
+	w->n_ended_client_calls++;
 	w->client_status = *status;
 }
 
@@ -499,7 +499,7 @@ static inline void client_on_reply(const ProtobufCMessage *m, const struct sw_er
 	if (r != NULL)
 		w->bytes_received += r->certificate.len;
 	w->client_status = *status;
-	w->client_calls_ended++;
+	w->n_ended_client_calls++;
 }
 
 /* Starts a unary call, without waiting for it. A timeout of 0 means none. */
@@ -514,10 +514,10 @@ static inline void start_unary_call(struct world *w, const struct rpc_method *m,
 
 static inline void call_and_wait(struct world *w, const struct rpc_method *m)
 {
-	unsigned n = w->client_calls_ended + 1;
+	unsigned n = w->n_ended_client_calls + 1;
 
 	start_unary_call(w, m, "hello", 5000);
-	run_until(w, &w->client_calls_ended, n);
+	run_until(w, &w->n_ended_client_calls, n);
 }
 
 static inline bool send_request(struct rpc_stream *s, size_t size)

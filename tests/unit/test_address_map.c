@@ -16,22 +16,22 @@
 enum { NETWORK_ID = 1, SUBNET = 0x0a000100, MAX_SUBNET_SIZE = 256, N_STEPS = 20000 };
 
 struct model {
-	/* A claimed address is allocated only when it is requested specifically. */
+	/* A claimed address is set aside: it is allocated only to a caller that asks for it. */
 	bool used[MAX_SUBNET_SIZE], claimed[MAX_SUBNET_SIZE];
-	uint32_t size, next; /* `next` is where the search for a free address starts */
+	uint32_t size, search_start;
 };
 
 static uint32_t model_mark_used(struct model *m, uint32_t i)
 {
 	m->used[i] = true;
-	m->next = i + 1;
+	m->search_start = i + 1;
 	return SUBNET + i;
 }
 
 static uint32_t model_allocate(struct model *m)
 {
 	for (uint32_t k = 0; k < m->size; k++) {
-		uint32_t i = (m->next + k) % m->size;
+		uint32_t i = (m->search_start + k) % m->size;
 
 		if (!m->used[i] && !m->claimed[i])
 			return model_mark_used(m, i);

@@ -54,7 +54,7 @@ static void a_server_can_require_a_certificate(void **state)
 	w->server->options.require_certificate = true;
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	start_unary_call(w, &methods[PUBLIC], "x", 500);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_int_equal(w->calls_dispatched, 0);
 }
@@ -89,7 +89,7 @@ static void connections_per_certificate_are_limited(void **state)
 		channels[i] = w->channel = rpc_channel_new(&w->loop, &options);
 		start_unary_call(w, &methods[UNARY], "x",
 				 i < MAX_CONNS_PER_CERTIFICATE ? 5000 : 3000);
-		run_until(w, &w->client_calls_ended, (unsigned)i + 1);
+		run_until(w, &w->n_ended_client_calls, (unsigned)i + 1);
 		assert_int_equal(w->client_status.code,
 				 i < MAX_CONNS_PER_CERTIFICATE ? 0 : SW_ETIMEOUT);
 	}
@@ -146,7 +146,7 @@ static void a_peer_is_disconnected_when_it_is_revoked(void **state)
 	assert_int_equal(w->client_status.code, 0);
 	w->refuse_all = true;
 	rpc_server_recheck_admission(w->server);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
 
@@ -160,7 +160,7 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 	run_until(w, &w->calls_dispatched, 2);
 	w->role_override = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 	assert_non_null(w->held_stream);
 	call_and_wait(w, &methods[MANAGER_UNARY]);
@@ -169,7 +169,7 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 	rpc_server_recheck_admission(w->server);
 	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->disconnects, 0);
+	assert_int_equal(w->n_disconnects, 0);
 }
 
 /*
@@ -183,13 +183,13 @@ static void expect_call_on_new_channel(struct world *w, uint64_t node_id, int co
 					      .admit = admit,
 					      .arg = w,
 					      .fail_fast = true};
-	unsigned n = w->client_calls_ended + 1;
+	unsigned n = w->n_ended_client_calls + 1;
 
 	options.tls = make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS);
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(options.tls);
 	start_unary_call(w, &methods[UNARY], "x", 5000);
-	run_until(w, &w->client_calls_ended, n);
+	run_until(w, &w->n_ended_client_calls, n);
 	assert_int_equal(w->client_status.code, code);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 }
@@ -246,7 +246,7 @@ static void a_connection_whose_root_ca_is_retired_is_closed_after_a_delay(void *
 	}
 	assert_true(sw_timer_is_set(&c->timer));
 	sw_timer_set(&c->timer, 0);
-	run_until(w, &w->disconnects, 1);
+	run_until(w, &w->n_disconnects, 1);
 	free(creds.cert);
 	pki_free_secret(creds.key);
 }

@@ -37,7 +37,7 @@ static struct net_options net;
 static struct img_puller_options puller;
 static struct rt_options runtime;
 static const struct local_env *local_env;
-static void (*on_runtime_changed)(void *arg);
+static void (*on_runtime_found)(void *arg);
 /* Placeholders for objects. Only their addresses are used. */
 static max_align_t image_store, volume_store, container_runtime, event_history, restarter,
 	stall_detector;
@@ -79,7 +79,7 @@ static void print_list(const char *label, char *const *values)
 	}
 
 FAKE_PART(autolock)
-FAKE_PART(disk)
+FAKE_PART(disk_monitor)
 FAKE_PART(image_gc)
 FAKE_PART(managerd)
 FAKE_PART(metrics)
@@ -122,9 +122,9 @@ FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
 FAKE_RETURNING(is_disk_full ? "disk full" : NULL,
 	       const char *disk_full_message(const struct disk_monitor *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
-FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
-FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci_finder *options))
-FAKE_RETURNING("crun 1", const char *oci_version(const struct oci_finder *options))
+FAKE_RETURNING(NULL, char *net_gateway_interface_name(const char *prefix))
+FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci_finder *oci))
+FAKE_RETURNING("crun 1", const char *oci_version(const struct oci_finder *oci))
 FAKE_RETURNING((const void *)p,
 	       const struct img_peer_ops *peers_get_puller_ops(const struct peers *p))
 FAKE_RETURNING(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
@@ -164,7 +164,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
 	return script_injected_error("docker", err);
 }
 
-int egress_choose_and_save_subnet(const char *dir, const char *gate_link,
+int egress_choose_and_save_subnet(const char *dir, const char *gateway_interface,
 				  char ret[EGRESS_CIDR_SIZE], struct sw_error *err)
 {
 	strcpy(ret, "chosen");
@@ -245,10 +245,10 @@ void net_destroy(struct net *n, void (*cb)(void *), void *arg)
 }
 
 /* `arg` is the agent that is being created, so this is where the test gets hold of it. */
-struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program,
-				  void (*on_change)(void *arg), void *arg)
+struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
+				  void *arg)
 {
-	on_runtime_changed = on_change;
+	on_runtime_found = on_found;
 	*++agent = arg;
 	return NULL;
 }
@@ -328,8 +328,8 @@ static void do_write_identity(char *args)
 }
 
 /*
- * Starts a new agent. If `args` is "locked", the node needs its unlock key. If it is "configured",
- * more options are set. If it is "bare", the host name and the managers are left unset.
+ * Starts a new agent. `args` may name a variant: "locked" makes the node require its unlock key,
+ * "configured" sets more options, and "bare" leaves the host name and the managers unset.
  */
 static void do_start(char *args)
 {
@@ -395,7 +395,7 @@ static void do_print_settings(char *args)
 		     check->state_dir, check->peer_port);
 	script_print("tasks: %s %s %s %s", tasks.records_dir, tasks.hostname, tasks.arch,
 		     *tasks.allowed_privileges);
-	script_print("disk: %s %s, image_gc: %s %u", disk.state_dir, disk.hostname,
+	script_print("disk: %s %s, image_gc: %s %u", disk_monitor.state_dir, disk_monitor.hostname,
 		     image_gc.state_dir, image_gc.watermark_percent);
 	script_print("metrics: %s %s %s", metrics.address, metrics.state_dir, metrics.run_dir);
 	script_print("server: %s %u %s %s", server.identity_dir, server.port,
@@ -426,8 +426,8 @@ static void do_check_wiring(char *args)
 		  local_env->session},
 		 5},
 		{&image_store, {image_gc.store, peers.store, images->store, tasks.images}, 4},
-		{&volume_store, {disk.volumes, calls->volumes, local_env->volumes}, 3},
-		{&tasks, {disk.tasks, calls->tasks, local_env->tasks}, 3},
+		{&volume_store, {disk_monitor.volumes, calls->volumes, local_env->volumes}, 3},
+		{&tasks, {disk_monitor.tasks, calls->tasks, local_env->tasks}, 3},
 		{&puller, {images->puller, tasks.puller}, 2},
 		{&peers, {images->peers, server.peers}, 2},
 		{&managerd, {renewer.managerd}, 1},
@@ -442,7 +442,7 @@ static void do_check_wiring(char *args)
 			if (rows[i].references[k] != rows[i].object)
 				script_print("reference %zu in row %zu is wrong", k, i);
 	script_print("hostname %s, manager user %s, mount_docker=%d", tasks.hostname,
-		     local_env->join->manager_user, tasks.on_docker_mount != NULL);
+		     local_env->join->manager_user, tasks.on_docker_socket_mount != NULL);
 }
 
 static void do_print_state(char *args)
@@ -461,7 +461,7 @@ static void do_print_state(char *args)
 	identity_fini(&saved);
 }
 
-static void print_done(void *arg)
+static void request_on_done(void *arg)
 {
 	script_print("done");
 }
@@ -488,8 +488,8 @@ static void do_operator_request(char *args)
 	else if (sw_streq(verb, "join"))
 		start_after_join();
 	else
-		(sw_streq(verb, "stop") ? local_env->stop : local_env->leave)(*agent, print_done,
-									      NULL);
+		(sw_streq(verb, "stop") ? local_env->stop
+					: local_env->leave)(*agent, request_on_done, NULL);
 }
 
 static void do_report_removal(char *args)
@@ -500,8 +500,8 @@ static void do_report_removal(char *args)
 static void do_report_disk(char *args)
 {
 	is_disk_full = sw_streq(args, "full");
-	disk.on_change(disk.arg, is_disk_full);
-	session.describe_host(session.arg);
+	disk_monitor.on_change(disk_monitor.arg, is_disk_full);
+	session.describe_node(session.arg);
 }
 
 /* Prints the name of the function in `call`, then calls that function. */
@@ -522,9 +522,9 @@ static void do_invoke_callbacks(char *args)
 	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
 	TRACE_CALL(tasks.on_pulled(tasks.arg));
 	TRACE_CALL(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));
-	TRACE_CALL(tasks.on_docker_mount(tasks.arg, NULL));
+	TRACE_CALL(tasks.on_docker_socket_mount(tasks.arg, NULL));
 	TRACE_CALL(runtime.on_exit(NULL, NULL, runtime.ctx));
-	TRACE_CALL(on_runtime_changed(*agent));
+	TRACE_CALL(on_runtime_found(*agent));
 	TRACE_CALL(net.on_mtu_change(net.arg));
 	TRACE_CALL(net.on_applied(net.arg, 3, 4, &broken));
 }
@@ -588,9 +588,9 @@ static const struct transcript_command commands[] = {
 	/* full|free: reports the state of the disk */
 	{"disk", do_report_disk},
 	/* invokes the callbacks that the parts were given */
-	{"reports", do_invoke_callbacks},
-	/* MESSAGE: delivers the roster in a ManagerMessage; index 0 marks the roster as outdated */
-	{"manager", do_deliver_roster},
+	{"callbacks", do_invoke_callbacks},
+	/* FIELDS: delivers a roster, written as a ManagerMessage; index 0 means outdated */
+	{"deliver", do_deliver_roster},
 	{0},
 };
 

@@ -46,9 +46,9 @@ static int call_and_get_status(const char *method_name, struct rpc_tls *tls)
 	struct rpc_method method = methods[BIDI]; /* a bidirectional streaming method */
 
 	method.path = path;
-	fixture->client_calls_ended = 0;
+	fixture->n_ended_client_calls = 0;
 	rpc_stream_half_close(rpc_call(channel, &method, 0, &client_ops, fixture));
-	run_until(fixture, &fixture->client_calls_ended, 1);
+	run_until(fixture, &fixture->n_ended_client_calls, 1);
 	rpc_channel_close(channel, NULL, NULL);
 	uv_run(&fixture->loop, UV_RUN_NOWAIT);
 	rpc_tls_unref(tls);

@@ -18,13 +18,13 @@ static const struct rpc_method *find_method(const char *path)
 	return m;
 }
 
-static void connect_as_operator(struct group *g)
+static void connect_as_operator(struct manager_group *g)
 {
-	snprintf(g->world->address, sizeof g->world->address, "unix:%s", g->members[0].socket);
+	snprintf(g->world->address, sizeof g->world->address, "unix:%s", g->members[0].socket_path);
 	start_channel(g->world, NULL);
 }
 
-static int call_method(struct group *g, const char *path, const ProtobufCMessage *request)
+static int call_method(struct manager_group *g, const char *path, const ProtobufCMessage *request)
 {
 	unsigned replies_before = g->n_replies;
 
@@ -39,7 +39,7 @@ static int call_method(struct group *g, const char *path, const ProtobufCMessage
  */
 static void writes_succeed_before_and_after_an_exclusive_write(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 	Pb__NetworkCreateRequest request = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipam_list[] = {&ipam};
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
@@ -90,7 +90,7 @@ static void watch_on_event(struct rpc_stream *s, const ProtobufCMessage *m, void
 static void a_watch_shows_no_secrets(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_message = watch_on_event};
-	struct group *g = *state;
+	struct manager_group *g = *state;
 	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
 	struct rpc_stream *s;
 
@@ -138,7 +138,7 @@ static const struct rpc_method agent_methods[] = {
 	{0},
 };
 
-static void start_agent(struct group *g)
+static void start_agent(struct manager_group *g)
 {
 	const struct rpc_method_table tables[] = {{agent_methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
@@ -156,7 +156,7 @@ static void start_agent(struct group *g)
 }
 
 /* Adds a service whose task runs on the agent's node. */
-static void add_service_with_task(struct group *g, struct store_tx *tx)
+static void add_service_with_task(struct manager_group *g, struct store_tx *tx)
 {
 	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, WORKER_ID);
 	Pb__Service *s = sw_new(Pb__Service);
@@ -198,7 +198,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
  * Records a heartbeat from the agent, schedules an iteration of the leader's control loop, and runs
  * the event loop once.
  */
-static void run_with_heartbeat(struct group *g)
+static void run_with_heartbeat(struct manager_group *g)
 {
 	leader_record_heartbeat(g->members[0].manager->leader, WORKER_ID, sw_mono_ms());
 	sw_deferred_schedule(&g->members[0].manager->next_pass);
@@ -207,7 +207,7 @@ static void run_with_heartbeat(struct group *g)
 
 static void logs_in_follow_mode_resume_where_the_stream_broke(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	struct rpc_stream *s;
 
@@ -237,11 +237,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(writes_succeed_before_and_after_an_exclusive_write,
-						group_setup, group_teardown),
-		cmocka_unit_test_setup_teardown(a_watch_shows_no_secrets, group_setup,
-						group_teardown),
+						manager_group_setup, manager_group_teardown),
+		cmocka_unit_test_setup_teardown(a_watch_shows_no_secrets, manager_group_setup,
+						manager_group_teardown),
 		cmocka_unit_test_setup_teardown(logs_in_follow_mode_resume_where_the_stream_broke,
-						group_setup, group_teardown),
+						manager_group_setup, manager_group_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,8 +13,8 @@
 #define ALL_CAPS UINT64_MAX
 
 /*
- * Whether a container has `cap` if it adds the capability `add` and drops `drop` (either may be
- * NULL). `host_caps` is the bit mask of the host's capabilities.
+ * Whether a container ends up with `cap`. `add` and `drop` each name a capability to add or drop,
+ * or are NULL. `host_caps` is the bit mask of the host's capabilities.
  */
 static bool has_cap(const char *add, const char *drop, uint64_t host_caps, const char *cap)
 {
@@ -93,7 +93,7 @@ static void every_entry_of_the_add_and_drop_lists_is_checked_and_applied(void **
 	static const struct {
 		size_t n_add, n_drop; /* how many entries of `add` and `drop` are used */
 		bool privileged;
-		size_t n_caps; /* in the result; 0 if the lists are refused */
+		size_t n_caps; /* the length of the result, or 0 if the lists are refused */
 	} cases[] = {{2, 0, false, 16}, {0, 2, false, 12}, {2, 3, false, 2},
 		     {0, 0, true, 41},  {3, 0, false, 0},  {0, 4, false, 0}};
 

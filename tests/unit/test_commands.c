@@ -17,15 +17,15 @@
  *     file NAME TEXT     creates a file
  *     look NAME          shows a file
  *     stdin TEXT         sets the input of the next command
- *     % node ls          like "$", but does not show the command's requests
+ *     % COMMAND          like "$", but does not show the command's requests
  *     env NAME=VALUE     sets a variable for the next command
  *     terminal 1         connects the next command's file descriptor 1 to a 60x20 terminal
  *     disk-full          makes the next command's writes to standard output fail
  *     sh COMMAND         runs a shell command and shows its output
  *     no-reruns          turns off reruns (see below) for the rest of the transcript
  *
- * Commands are also rerun: check_options leaves out each option in turn, and check_failures makes
- * each call to a manager or agent fail in turn.
+ * Commands are also rerun with variations. check_options leaves out one option at a time, and
+ * check_failures fails one call to a manager or agent at a time.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -122,10 +122,10 @@ static char *read_all(int fd)
 
 static int test_stderr_fd; /* the real standard error, saved while a command runs */
 static char *current_command;
-static int fd_for_terminal = -1; /* set by a "terminal" line, or -1 */
+static int terminal_fd = -1; /* set by a "terminal" line, or -1 */
 static bool disk_full;
 
-/* Replaces `fd` with a terminal, and returns the side that receives the output. */
+/* Replaces `fd` with a terminal, and returns the master side, for reading the output. */
 static int attach_terminal(int fd)
 {
 	struct termios settings = {0};
@@ -165,9 +165,9 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 	lseek(stream_fds[0], 0, SEEK_SET);
 	for (int i = 0; i < 3; i++)
 		dup2(stream_fds[i], i);
-	if (fd_for_terminal >= 0) {
-		close(stream_fds[fd_for_terminal]);
-		stream_fds[fd_for_terminal] = attach_terminal(fd_for_terminal);
+	if (terminal_fd >= 0) {
+		close(stream_fds[terminal_fd]);
+		stream_fds[terminal_fd] = attach_terminal(terminal_fd);
 	}
 	if (disk_full) {
 		sw_autoclose int dev_full = open("/dev/full", O_WRONLY | O_CLOEXEC);
@@ -221,7 +221,7 @@ static char *abbreviate_home(const char *text)
 	return sw_buf_take(&b);
 }
 
-static void put_result(struct transcript *t, const struct result *r)
+static void record_result(struct transcript *t, const struct result *r)
 {
 	sw_autofree char *requests = abbreviate_home(r->requests), *out = abbreviate_home(r->out),
 			 *err = abbreviate_home(r->err), *status = sw_asprintf("%d", r->status);
@@ -260,7 +260,7 @@ static const struct cli_option *find_option(const struct command *c, const char 
  * made to fail, because without the option the command might wait forever.
  */
 static void check_options(char **words, const char *setup_lines, const char *input,
-			  const struct result *with_option)
+			  const struct result *original_result)
 {
 	sw_autofree char *setup_with_failing_watches =
 		sw_asprintf("%s\n" FAIL_WATCH FAIL_WATCH FAIL_WATCH, setup_lines);
@@ -287,7 +287,7 @@ static void check_options(char **words, const char *setup_lines, const char *inp
 		current_command = name;
 		without_option = run_command(remaining_words, setup_with_failing_watches, input);
 		sw_strmap_set(&coverage, name,
-			      results_equal(with_option, &without_option) ? NULL : &coverage);
+			      results_equal(original_result, &without_option) ? NULL : &coverage);
 		result_fini(&without_option);
 		sw_strv_free(remaining_words);
 	}
@@ -343,7 +343,7 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 	manager->failing_call_number = 0;
 }
 
-/* The state that the lines of the current transcript have set up. */
+/* The settings made so far by the current transcript. */
 static struct {
 	struct sw_buf objects; /* for the rest of the transcript */
 	struct sw_buf answers; /* for the next command only */
@@ -387,13 +387,13 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 	r = run_command(words, setup_lines, input);
 	if (!show_requests)
 		r.requests[0] = 0;
-	put_result(t, &r);
+	record_result(t, &r);
 	if (!script.no_reruns && r.status == 0)
 		check_failures(words, setup_lines, input, manager->n_calls);
 	if (!script.no_reruns && show_requests)
 		check_options(words, setup_lines, input, &r);
 	restore_variable();
-	fd_for_terminal = -1;
+	terminal_fd = -1;
 	disk_full = false;
 	result_fini(&r);
 	sw_strv_free(words);
@@ -401,7 +401,7 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 	sw_buf_reset(&script.answers);
 }
 
-/* Replaces each "\n" with a newline. */
+/* Replaces each backslash-n sequence with a real newline. */
 static char *unescape(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
@@ -473,7 +473,7 @@ static void handle_line(struct transcript *t, const char *line)
 	else if ((rest = sw_skip_prefix(line, "env ")) != NULL)
 		set_variable(rest);
 	else if ((rest = sw_skip_prefix(line, "terminal ")) != NULL)
-		fd_for_terminal = *rest - '0';
+		terminal_fd = *rest - '0';
 	else if ((rest = sw_skip_prefix(line, "sh ")) != NULL)
 		run_shell(t, rest);
 	else if (sw_streq(line, "disk-full"))

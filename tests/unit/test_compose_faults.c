@@ -71,7 +71,7 @@ static char *load_expecting_errors(const char *text)
 	return diagnostics;
 }
 
-/* Each row has a faulty file, and the start of the expected error: position, key and reason. */
+/* Each row pairs a faulty file with the start of its expected error (position, key and reason). */
 static void every_error_names_its_line_and_column(void **state)
 {
 	static const struct {
@@ -125,8 +125,8 @@ static void every_error_names_its_line_and_column(void **state)
 }
 
 /*
- * If we ignore a valid Docker or Compose setting, or give it a different effect, the user must get
- * a warning or an error. The settings in `accepted` are supported, so they produce no message.
+ * The user must get a warning or an error for every valid Docker or Compose setting that we ignore
+ * or implement differently. The settings in `accepted` are supported, so they produce no message.
  */
 static void no_key_is_silently_ignored(void **state)
 {
@@ -240,7 +240,7 @@ static void a_platform_restricts_placement(void **state)
 	compose_result_fini(&r);
 }
 
-/* A manager's error names an object but no line, so the CLI looks up the object's definition. */
+/* A manager's error has no line number, so the CLI finds where the object it names is defined. */
 static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 {
 	struct compose_result r;

@@ -3,6 +3,8 @@
 /*
  * Tests that files written for `docker compose` are interpreted as Compose interprets them. Files
  * with version "3.x" follow the rules of `docker stack deploy` instead.
+ *
+ * The fixture names the stack "s" and keeps its files in an in-memory folder, /w.
  */
 #include "base/error.h"
 #include "base/mem.h"
@@ -356,12 +358,13 @@ static void missing_bind_sources_are_created(void **state)
 	assert_true(fixture_container(&r, "a")->mounts[0]->create_host_path);
 	assert_true(fixture_container(&r, "a")->mounts[1]->create_host_path);
 	assert_false(fixture_container(&r, "a")->mounts[2]->create_host_path);
-	assert_int_equal(sw_strv_len(r.relative_bind_positions), 1);
-	assert_string_equal(r.relative_bind_positions[0], "a.yml:1:36: services.a.volumes[0]");
+	assert_int_equal(sw_strv_len(r.relative_bind_mount_positions), 1);
+	assert_string_equal(r.relative_bind_mount_positions[0],
+			    "a.yml:1:36: services.a.volumes[0]");
 	compose_result_fini(&r);
 	fixture_load_text(versioned, &r);
 	assert_false(fixture_container(&r, "a")->mounts[0]->create_host_path);
-	assert_null(r.relative_bind_positions);
+	assert_null(r.relative_bind_mount_positions);
 	compose_result_fini(&r);
 }
 

@@ -204,12 +204,12 @@ static void operations_wait_while_their_queue_is_at_its_limit(void **state)
 	spec.id = "second";
 	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &n_pending, &second, NULL),
 			 0);
-	assert_string_equal(rt_activity(first), "creating container");
-	assert_string_equal(rt_activity(second),
+	assert_string_equal(rt_describe_current_op(first), "creating container");
+	assert_string_equal(rt_describe_current_op(second),
 			    "waiting for other containers to be created or removed");
 	while (n_pending > 0)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	assert_null(rt_activity(second));
+	assert_null(rt_describe_current_op(second));
 	assert_null(rt_label(second, "task"));
 	assert_int_equal(rt_exit_info(second)->code, 128);
 	assert_string_equal(rt_exit_info(second)->reason, "no image missing on this node");

@@ -30,8 +30,8 @@
 #include <sys/un.h>
 
 /*
- * The agents started so far. A `struct rt` can't be freed, so when a new agent starts, the previous
- * one is simply abandoned, along with its loop.
+ * The agents started so far. Each has a container runtime (struct rt), which can't be freed. When a
+ * new agent starts, the previous one is therefore abandoned, along with its loop.
  */
 static struct agent {
 	uv_loop_t loop;
@@ -153,7 +153,7 @@ static void do_remove_image(char *args)
 
 static void operation_on_done(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
-	SW_ASSERT(c == NULL || (rt_activity(c) == NULL && !rt_is_mounting(c)));
+	SW_ASSERT(c == NULL || (rt_describe_current_op(c) == NULL && !rt_is_mounting(c)));
 	if (err != NULL)
 		sandbox_check(err->code, err);
 	*(bool *)ctx = true;
@@ -170,7 +170,7 @@ static void await_operation(int rc)
 	SW_ASSERT(rt_remove(container, operation_on_done, &operation_done, &last_error) ==
 		  SW_EPRECOND);
 	if (rt_is_mounting(container))
-		sandbox_print("%s", rt_activity(container));
+		sandbox_print("%s", rt_describe_current_op(container));
 	run_until(&operation_done);
 }
 
@@ -205,6 +205,7 @@ static void do_start(char *args)
 	await_operation(rt_start(container, operation_on_done, &operation_done, &last_error));
 }
 
+/* Cleans up the container, but keeps its writable layer and its log for reuse. */
 static void do_reset(char *args)
 {
 	(void)args;
@@ -231,19 +232,20 @@ static void do_kill(char *args)
 }
 
 /*
- * Waits until the container's exit is reported, or until its status text (rt_activity) changes. The
- * text changes when leftover processes delay the report.
+ * Waits until the container's exit is reported, or until rt_describe_current_op returns a different
+ * description. The description changes when leftover processes delay the report.
  */
 static void do_wait(char *args)
 {
 	const struct rt_exit *e = rt_exit_info(container);
-	const char *initial_activity = rt_activity(container);
+	const char *initial_op_description = rt_describe_current_op(container);
 
 	(void)args;
-	while (rt_ctx(container) == NULL && rt_activity(container) == initial_activity)
+	while (rt_ctx(container) == NULL &&
+	       rt_describe_current_op(container) == initial_op_description)
 		uv_run(&agent->loop, UV_RUN_ONCE);
 	if (rt_ctx(container) == NULL)
-		sandbox_print("%s", rt_activity(container));
+		sandbox_print("%s", rt_describe_current_op(container));
 	else
 		sandbox_print("exit %d, signal %d%s%s%s \"%s\"", e->code, e->signal,
 			      e->oom_killed ? ", OOM" : "", e->status_lost ? ", lost" : "",
@@ -303,7 +305,7 @@ static void do_receive(char *args)
 static void do_resize(char *args)
 {
 	(void)args;
-	check_result(rt_attach_resize(container, 24, 80, &last_error));
+	check_result(rt_attach_resize_terminal(container, 24, 80, &last_error));
 }
 
 /* ---- exec processes and health probes ---- */
@@ -357,8 +359,8 @@ static void do_send_terminal(char *args)
 }
 
 /*
- * "exec plain|tty|detach [USER]" starts a process whose streams are redirected to files named
- * stdin, stdout and stderr.
+ * "exec plain|tty|detach [USER]" starts a process whose standard streams are redirected to files
+ * named "stdin", "stdout" and "stderr".
  */
 static void do_exec(char *args)
 {

@@ -16,7 +16,7 @@
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
  *     receive_rejection(sender, rejected index, sender's last index)
  *     become_leader(peer that votes for us)
- *     advance_with_acks(follower that keeps answering, milliseconds)
+ *     advance_clock_with_acks(follower that keeps answering, milliseconds)
  */
 #include "tests/unit/core_world.h"
 
@@ -197,7 +197,7 @@ static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **stat
 	receive_append(2, 3, 3, 3, 3, NULL, 0);
 	assert_int_equal(consensus_core_applied_index(fixture.core), 3);
 	advance_clock(2000);
-	assert_true(consensus_core_is_ready_leader(fixture.core));
+	assert_true(consensus_core_is_established_leader(fixture.core));
 	assert_int_equal(consensus_core_term(fixture.core), 4);
 	assert_int_equal(fixture.term, 4);
 	assert_int_equal(fixture.vote, 1);
@@ -314,7 +314,7 @@ static void no_frame_is_sent_to_member_zero(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	fixture.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}));
-	consensus_core_peer_lost(fixture.core, fixture.now_ms, 2);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 2);
 	complete_disk_writes();
 	for (size_t i = 0; i < fixture.n_sent; i++)
 		assert_int_not_equal(fixture.sent[i].to, 0);
@@ -327,7 +327,7 @@ static void a_lost_leader_is_replaced_at_once(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	clear_sent_frames();
-	consensus_core_peer_lost(fixture.core, fixture.now_ms, 2);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 2);
 	advance_clock(20);
 	assert_true(find_sent_frame(3, CONSENSUS_FRAME_VOTE, NULL));
 }
@@ -372,10 +372,10 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 	become_leader(2);
 	last_index = consensus_core_last_index(fixture.core);
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 4, "m4"), 0);
-	advance_with_acks(2, 300);
+	advance_clock_with_acks(2, 300);
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index);
 	receive_ack(3, last_index);
-	advance_with_acks(2, 50);
+	advance_clock_with_acks(2, 50);
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
 }
 
@@ -383,7 +383,7 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 static void advance_with_two_followers(uint64_t ms)
 {
 	for (uint64_t end_ms = fixture.now_ms + ms; fixture.now_ms < end_ms;) {
-		advance_with_acks(2, 20);
+		advance_clock_with_acks(2, 20);
 		receive_ack(3, consensus_core_last_index(fixture.core));
 	}
 }
@@ -426,7 +426,7 @@ static void a_configuration_inside_a_batch_does_not_block_the_next_change(void *
 	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 4), 0);
-	advance_with_acks(2, 100);
+	advance_clock_with_acks(2, 100);
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
 	assert_int_equal(fixture.membership_change_status, 0);
 }
@@ -464,7 +464,7 @@ static void a_leader_transfers_leadership_before_it_leaves(void **state)
 	last_index = consensus_core_last_index(fixture.core);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 1),
 			 SW_ENOTLEADER);
-	advance_with_acks(2, 100);
+	advance_clock_with_acks(2, 100);
 	assert_true(find_sent_frame(0, CONSENSUS_FRAME_TIMEOUT_NOW, NULL));
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index);
 }
@@ -478,13 +478,13 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
-	advance_with_acks(2, 40);
+	advance_clock_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
-	advance_with_acks(2, 100);
+	advance_clock_with_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_opened, 1);
 	for (int i = 0; i < 5; i++) {
 		receive_rejection(3, 100, 0);
-		advance_with_acks(2, 100);
+		advance_clock_with_acks(2, 100);
 	}
 	assert_int_equal(fixture.n_snapshots_opened, 1);
 }
@@ -497,9 +497,9 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
-	advance_with_acks(2, 40);
+	advance_clock_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
-	advance_with_acks(2, 100);
+	advance_clock_with_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_opened, 1);
 	f.term = consensus_core_term(fixture.core);
 	f.ack.index = 100;
@@ -511,7 +511,7 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	receive_frame(3, f);
 	for (int i = 0; i < 30; i++) {
 		receive_rejection(3, consensus_core_last_index(fixture.core), 0);
-		advance_with_acks(2, 100);
+		advance_clock_with_acks(2, 100);
 	}
 	assert_int_equal(fixture.n_snapshots_opened, 2);
 }
@@ -525,7 +525,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	start_core(1, 5, ENTRIES({1, "VV"}));
 	become_leader(2);
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
-		advance_with_append_replies(2, idle_ms);
+		advance_clock_answering_appends(2, idle_ms);
 		propose();
 		assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND, &f));
 		assert_int_equal(f.append.n_entries, 1);
@@ -544,7 +544,7 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "V"}));
 	advance_clock(50);
-	assert_true(consensus_core_is_ready_leader(fixture.core));
+	assert_true(consensus_core_is_established_leader(fixture.core));
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 2, "m2"), 0);
 	advance_clock(50);
 	last_index = consensus_core_last_index(fixture.core);
@@ -576,9 +576,9 @@ static void a_delayed_promotion_is_written_when_the_second_voter_takes_over(void
 	receive_ack(2, last_index);
 	advance_clock(50);
 	assert_int_equal(fixture.last_written_index, last_index);
-	fixture.n_written = 0;
+	fixture.n_entries_written = 0;
 	receive_append(2, term + 1, last_index + 1, term, last_index, ENTRIES({term + 1, NULL}));
-	assert_int_equal(fixture.n_written, 2);
+	assert_int_equal(fixture.n_entries_written, 2);
 	assert_int_equal(fixture.last_written_index, last_index + 2);
 }
 
@@ -617,11 +617,11 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
 	/* Member 3 stops answering, so it gets new entries only when a heartbeat is due. */
-	advance_with_acks(2, 1000);
+	advance_clock_with_acks(2, 1000);
 	receive_rejection(3, last_index, 1);
 	propose();
 	clear_sent_frames();
-	advance_with_acks(2, 200);
+	advance_clock_with_acks(2, 200);
 	assert_true(find_sent_frame(3, CONSENSUS_FRAME_APPEND, &f));
 	assert_int_equal(f.append.prev_index, last_index);
 	assert_int_equal(f.append.n_entries, 1);

@@ -1,6 +1,6 @@
 // links: consensus
 /*
- * Tests elections in a single consensus core, which is the Raft logic of one member without disk or
+ * Tests Raft elections. The "core" under test is the Raft logic of one member, without disk or
  * network I/O. Each test stands in for the other members, and exchanges Raft messages (frames) with
  * the core.
  *
@@ -56,7 +56,7 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	expect_not_leader(SW_EUNAVAIL);
 	assert_int_equal(consensus_core_term(fixture.core), 7);
 	complete_disk_writes();
-	consensus_core_peer_lost(fixture.core, fixture.now_ms, 2);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 2);
 	assert_int_equal(ms_until_tick(), 100);
 	advance_clock(1000);
 	assert_int_equal(fixture.n_sent, 0);
@@ -78,7 +78,7 @@ static void entries_are_not_written_until_the_new_term_is_on_disk(void **state)
 	fixture.term_write_fails = true;
 	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, "VVVs"}));
 	consensus_core_tick(fixture.core, fixture.now_ms);
-	assert_int_equal(fixture.n_written, 0);
+	assert_int_equal(fixture.n_entries_written, 0);
 	fixture.term_write_fails = false;
 	consensus_core_tick(fixture.core, fixture.now_ms);
 	complete_disk_writes();
@@ -208,7 +208,7 @@ static void heartbeat_and_election_timers_use_the_configured_intervals(void **st
 	advance_clock(1);
 	assert_int_equal(fixture.n_sent, 2);
 	become_leader(2);
-	/* Get past the extra heartbeat that announces the leader's first commit. */
+	/* Skip the extra heartbeat that announces the leader's first commit. */
 	advance_clock(ms_until_tick());
 	assert_int_equal(ms_until_tick(), 70);
 	clear_sent_frames();
@@ -241,7 +241,7 @@ static void a_standby_never_campaigns(void **state)
 	assert_int_equal(consensus_core_leader_id(fixture.core, &address), 1);
 	assert_string_equal(address, "m1");
 	clear_sent_frames();
-	consensus_core_peer_lost(fixture.core, fixture.now_ms, 1);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 1);
 	advance_clock(100);
 	consensus_core_tick(fixture.core, fixture.now_ms += 5000);
 	assert_int_equal(consensus_core_next_tick(fixture.core), UINT64_MAX);
@@ -257,7 +257,7 @@ static void a_standby_is_skipped_when_followers_take_turns_to_campaign(void **st
 	(void)state;
 	start_core(3, 5, ENTRIES({1, "sVVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	consensus_core_peer_lost(fixture.core, fixture.now_ms += 50, 2);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms += 50, 2);
 	assert_int_equal(ms_until_tick(), 5);
 }
 
@@ -285,9 +285,9 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	(void)state;
 	start_core(3, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	consensus_core_peer_lost(fixture.core, fixture.now_ms, 1);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 1);
 	assert_int_equal(fixture.leader_id, 2);
-	consensus_core_peer_lost(fixture.core, fixture.now_ms, 2);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 2);
 	assert_int_equal(fixture.leader_id, 0);
 	clear_sent_frames();
 	advance_clock(34);
@@ -298,7 +298,7 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	assert_int_equal(fixture.n_sent, 4 * 2);
 	/* If the leader is lost again, there are another four attempts. */
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	consensus_core_peer_lost(fixture.core, fixture.now_ms, 2);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 2);
 	clear_sent_frames();
 	advance_clock(34);
 	consensus_core_tick(fixture.core, fixture.now_ms);
@@ -311,7 +311,7 @@ static void a_leader_that_reconnects_is_not_replaced(void **state)
 {
 	(void)state;
 	start_as_follower();
-	consensus_core_peer_lost(fixture.core, fixture.now_ms, 2);
+	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 2);
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	advance_clock(300);
 	assert_false(find_sent_frame(0, CONSENSUS_FRAME_VOTE, NULL));
@@ -328,7 +328,7 @@ static void a_stalled_follower_postpones_the_election_only_once(void **state)
 	assert_true(find_sent_frame(0, CONSENSUS_FRAME_VOTE, NULL));
 }
 
-static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **state)
+static void a_leader_steps_down_when_peers_are_silent_but_not_after_its_own_stall(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -354,7 +354,7 @@ static void leadership_is_announced_exactly_once_after_the_barrier_is_committed(
 	assert_true(consensus_core_is_elected(fixture.core));
 	assert_false(fixture.is_leader);
 	n_callbacks_before = fixture.n_leader_changed_calls;
-	advance_with_acks(2, 200);
+	advance_clock_with_acks(2, 200);
 	assert_true(fixture.is_leader);
 	assert_int_equal(fixture.n_leader_changed_calls, n_callbacks_before + 1);
 }
@@ -395,7 +395,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_stalled_follower_postpones_the_election_only_once,
 					  teardown),
 		cmocka_unit_test_teardown(
-			a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls, teardown),
+			a_leader_steps_down_when_peers_are_silent_but_not_after_its_own_stall,
+			teardown),
 		cmocka_unit_test_teardown(
 			leadership_is_announced_exactly_once_after_the_barrier_is_committed,
 			teardown),

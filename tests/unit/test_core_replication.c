@@ -133,7 +133,7 @@ static void the_entries_in_a_frame_are_written_together(void **state)
 	(void)state;
 	start_as_follower();
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, NULL}, {5, NULL}));
-	assert_int_equal(fixture.n_written, 3);
+	assert_int_equal(fixture.n_entries_written, 3);
 	assert_int_equal(fixture.queued_seq, 1);
 }
 

@@ -40,7 +40,7 @@
 
 enum { START_MS = 100000, MAX_TEXT = 1 << 20, MAX_PASSES = 100, MAX_GENERATED_IDS = 256 };
 
-static struct transcript *transcript_out; /* receives the output of the current command */
+static struct transcript *current_transcript; /* receives the output of each command */
 static struct {
 	struct store *store;
 	struct leader *leader;
@@ -117,7 +117,7 @@ static void show(const char *s)
 		else
 			sw_buf_add_str(&b, word);
 	}
-	transcript_add_result(transcript_out, "", sw_buf_str(&b));
+	transcript_add_result(current_transcript, "", sw_buf_str(&b));
 }
 
 /* ---- the store ---- */
@@ -343,7 +343,7 @@ static void run_until_idle(void)
 		struct store_tx *tx = leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
 							  fixture.now_ms);
 
-		assert_null(leader_last_violation(fixture.leader));
+		assert_null(leader_last_rule_violation(fixture.leader));
 		if (tx != NULL) {
 			commit(tx);
 			leader_finish_pass(fixture.leader, 0);
@@ -425,7 +425,7 @@ static void do_run_interrupted(char *args)
 		if (i % 3 != 0)
 			do_elect(args);
 	}
-	assert_null(leader_last_violation(fixture.leader));
+	assert_null(leader_last_rule_violation(fixture.leader));
 	show_changes(before, /* with_time */ false);
 }
 
@@ -446,7 +446,7 @@ static void do_enable_events(char *args)
 }
 
 /* Refuses six passes as too large. After each refusal, the leader puts fewer objects in a pass. */
-static void do_limit_rows(char *args)
+static void do_limit_pass_size(char *args)
 {
 	(void)args;
 	for (int i = 0; i < 6; i++) {
@@ -474,7 +474,7 @@ static void do_pass(char *args)
 /* The only time zone is "East", which is an hour ahead of UTC. */
 static const struct sw_zone *find_time_zone(void *arg, const char *name)
 {
-	/* A zone file (TZif) has two blocks. This block defines a single UTC offset. */
+	/* A zone file (TZif) has two data blocks. Here both are the same, with one UTC offset. */
 	static const uint8_t block[51] = {
 		'T', 'Z', 'i', 'f', '2', [39] = 1, [43] = 1, [46] = 3600 >> 8, 3600 & 255};
 	sw_auto(sw_buf) struct sw_buf file = SW_BUF_INIT(MAX_TEXT);
@@ -676,7 +676,7 @@ static void do_mark_applied(char *args)
 					    store_applied_index(fixture.store));
 }
 
-static void session_on_wake(void *arg, uint64_t node_id)
+static void assigner_on_wake(void *arg, uint64_t node_id)
 {
 	omap_set(arg, omap_id_key(node_id), arg);
 }
@@ -686,7 +686,7 @@ static void do_attach(char *args)
 	assigner_attach(fixture.assigner, parse_id(&args), 0);
 }
 
-/* Prints `m` after applying `edit`, which removes the fields that are not of interest. */
+/* Applies `edit` to `m` to remove the uninteresting fields, then appends `m` to `out`. */
 static void format_message(const char *name, void *m, const char *edit, struct sw_buf *out)
 {
 	msg_text_edit(m, edit);
@@ -696,8 +696,8 @@ static void format_message(const char *name, void *m, const char *edit, struct s
 }
 
 /*
- * Formats a message that is addressed to an agent. If an object is copied unchanged from the store,
- * only its ID is shown.
+ * Formats a message that is addressed to an agent. For revisions, secrets and configs, only the ID
+ * is shown.
  */
 static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 {
@@ -780,7 +780,8 @@ static void do_begin_case(char *args)
 	fixture.leader = leader_new(fixture.store, 1);
 	leader_set_time_zone_source(fixture.leader, find_time_zone, &fixture.zone);
 	fixture.assigner = assigner_new(fixture.store);
-	assigner_set_wake_callback(fixture.assigner, session_on_wake, &fixture.nodes_with_messages);
+	assigner_set_wake_callback(fixture.assigner, assigner_on_wake,
+				   &fixture.nodes_with_messages);
 	sw_rand_init(&fixture.rand, 2);
 	tx = begin_tx();
 	c = edit_or_create(tx, PB__KIND__KIND_CLUSTER, 1);
@@ -813,7 +814,7 @@ static void do_repeat(char *args)
 				sw_buf_addf(&line, "%d", i);
 			else
 				sw_buf_add_char(&line, *p);
-		run_line(transcript_out, sw_buf_str(&line));
+		run_line(current_transcript, sw_buf_str(&line));
 	}
 }
 
@@ -840,14 +841,14 @@ static const struct transcript_command commands[] = {
 	{"describe", do_describe},    /* NODE FIELDS: the node sends its description */
 	{"silence", do_silence},      /* NODE: its heartbeats stop */
 	{"revive", do_revive},        /* NODE: its heartbeats resume */
-	{"refused", do_refuse_connection}, /* NODE: its host refuses a connection to the agent */
-	{"down", do_mark_down},            /* NODE: marks it down and elects a leader */
+	{"refused", do_refuse_connection}, /* NODE: its host is up, but its agent is not */
+	{"down", do_mark_down},            /* NODE: marks it as down and begins a new term */
 	{"applied", do_mark_applied},      /* NODE…: these nodes have applied the current state */
 	{"attach", do_attach},             /* NODE: its agent opens a session */
 	{"send", do_send},                 /* [quietly]: shows the messages to attached agents */
 	{"repeat", do_repeat}, /* N COMMAND: runs COMMAND N times; % stands for 1, 2, …, N */
-	/* makes the leader limit each pass to one row (stored object) */
-	{"limit-rows", do_limit_rows},
+	/* makes the leader write only one object per pass */
+	{"limit-rows", do_limit_pass_size},
 	{"pass", do_pass},               /* runs a single pass, and shows the changes */
 	{"count", do_count},             /* KIND: shows how many such objects exist */
 	{"find", do_find},               /* KIND NAME: shows the object's ID */
@@ -861,12 +862,12 @@ static const struct transcript_command commands[] = {
 	{"check-together", do_check_conflicts},
 	/* SERVICE: checks that its constraints allow the node that holds its data */
 	{"check-data", do_check_stranded_data},
-	{"check-events", do_check_event_names}, /* NAME…: checks that each is valid */
+	{"check-events", do_check_event_names}, /* NAME…: checks that each is an event name */
 };
 
 static void run_line(struct transcript *t, const char *line)
 {
-	transcript_out = t;
+	current_transcript = t;
 	transcript_run(line, commands, SW_COUNT(commands));
 }
 

@@ -80,7 +80,7 @@ static void a_description_covers_the_agent_options_and_the_host(void **state)
 	msg_free(&description->base);
 }
 
-static void architectures_have_their_docker_names(void **state)
+static void architectures_are_named_as_in_docker(void **state)
 {
 	static const char *const rows[][2] = {{"aarch64", "arm64"},
 					      {"armv7l", "arm"},
@@ -124,7 +124,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_description_covers_the_agent_options_and_the_host),
-		cmocka_unit_test(architectures_have_their_docker_names),
+		cmocka_unit_test(architectures_are_named_as_in_docker),
 		cmocka_unit_test(problems_are_reported_and_resources_never_go_negative),
 	};
 

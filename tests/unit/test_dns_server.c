@@ -156,7 +156,7 @@ static void a_query_is_deferred_until_the_rules_are_applied_or_it_times_out(void
 			view_mark_applied(network_view.view, network_view.version);
 		for (int i = 0; i < 10 && code < 0; i++) {
 			fake_now_ms += 1000;
-			dns_server_retry_deferred(server);
+			dns_server_retry_deferred_queries(server);
 			code = receive_response_code(client_fd);
 		}
 		assert_int_equal(code, apply_rules ? DNS_OK : DNS_SERVFAIL);

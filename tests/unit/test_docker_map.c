@@ -14,7 +14,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/cases.h"
 
-/* A context holds the related objects and output options for a conversion. This one has neither. */
+/* A conversion context with no related objects and no output options. */
 static const struct docker_json_context empty_context;
 static struct sw_error err;
 
@@ -294,7 +294,7 @@ static void secrets_are_redacted_for_the_read_only_socket(void **state)
 }
 
 /* Returns the result of docker_parse_container, and discards the spec. */
-static int try_read_container(const char *name, const json_t *json)
+static int try_parse_container(const char *name, const json_t *json)
 {
 	sw_autojson json_t *warnings = json_array();
 	sw_automsg Pb__ServiceSpec *spec = NULL;
@@ -310,9 +310,9 @@ static void a_container_name_has_at_most_253_characters(void **state)
 
 	(void)state;
 	memset(name, 'a', 253);
-	assert_int_equal(try_read_container(name, json), 0);
+	assert_int_equal(try_parse_container(name, json), 0);
 	name[253] = 'a';
-	assert_int_equal(try_read_container(name, json), SW_EINVAL);
+	assert_int_equal(try_parse_container(name, json), SW_EINVAL);
 }
 
 static void a_list_may_have_up_to_10000_entries(void **state)
@@ -334,9 +334,9 @@ static void a_list_may_have_up_to_10000_entries(void **state)
 		while (json_array_size(list) < 10000)
 			json_array_append(list, entry);
 		set_json_at_path(json, rows[i].path, list);
-		assert_int_equal(try_read_container("c", json), 0);
+		assert_int_equal(try_parse_container("c", json), 0);
 		json_array_append(list, entry);
-		assert_int_equal(try_read_container("c", json), SW_EINVAL);
+		assert_int_equal(try_parse_container("c", json), SW_EINVAL);
 	}
 }
 
@@ -407,7 +407,7 @@ static void a_newer_api_version_is_treated_as_the_latest_supported_one(void **st
 	assert_int_equal(routes_find("GET", "/nothing", true, &match, &err), SW_ENOTFOUND);
 }
 
-static void all_label_values_must_match_but_one_value_is_enough_for_other_filters(void **state)
+static void label_filters_match_all_values_and_other_filters_match_any(void **state)
 {
 	static const struct query_filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
 							    {"id", "Id", FILTER_PREFIX},
@@ -582,11 +582,11 @@ static void the_number_and_length_of_filter_values_are_limited(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autojson json_t *request = json_pack("{so}", cases[i].key,
-							make_string_list(cases[i].n_values,
-									 cases[i].value_length)),
+		sw_autojson json_t *unparsed = json_pack("{so}", cases[i].key,
+							 make_string_list(cases[i].n_values,
+									  cases[i].value_length)),
 				   *filters = NULL;
-		sw_autofree char *text = json_dumps(request, 0);
+		sw_autofree char *text = json_dumps(unparsed, 0);
 
 		assert_int_equal(filters_parse(text, known_filters, &filters, &err), cases[i].rc);
 	}
@@ -612,7 +612,7 @@ static void the_error_for_an_overlong_list_states_the_limit(void **state)
 static void request_values_are_parsed_as_in_docker(void **state)
 {
 	sw_autojson json_t *header = query_decode_json_header("eyJhIjoiPz8_Pj4-In0"),
-			   *sanitized = text_to_json("a\x7f\x80\xff");
+			   *sanitized = sanitized_json_string("a\x7f\x80\xff");
 	int64_t ms;
 
 	(void)state;
@@ -639,8 +639,7 @@ int main(void)
 		cmocka_unit_test(a_list_may_have_up_to_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
 		cmocka_unit_test(a_newer_api_version_is_treated_as_the_latest_supported_one),
-		cmocka_unit_test(
-			all_label_values_must_match_but_one_value_is_enough_for_other_filters),
+		cmocka_unit_test(label_filters_match_all_values_and_other_filters_match_any),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
 		cmocka_unit_test(a_container_in_the_wrong_state_is_reported_as_a_conflict),
 		cmocka_unit_test(unsupported_requests_are_recognized),

@@ -201,7 +201,7 @@ static void word_nesting_and_size_are_bounded(void **state)
 		sw_buf_add_str(&b, "${a:-");
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
 	sw_buf_reset(&b);
-	for (int i = 0; i <= BLD_WORD_DEPTH_MAX; i++)
+	for (int i = 0; i <= BLD_WORD_MAX_DEPTH; i++)
 		sw_buf_add_str(&b, "${a}");
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), 0);
 	free(take_ptr(&word));
@@ -280,10 +280,10 @@ static char *dump_file(const struct bld_dockerfile *f)
 
 /*
  * The reference parser accepts \u0000 in an argument. Our parser refuses it, because an argument
- * cannot contain a zero byte. This function checks the refusal, and then truncates `text` and
- * `expected` before the line with the zero byte.
+ * cannot contain a NUL byte. This function checks that `text` is refused, and then truncates `text`
+ * and `expected` before the line with the NUL.
  */
-static void truncate_at_zero_byte_line(char *text, size_t *len, char *expected)
+static void truncate_before_nul_line(char *text, size_t *len, char *expected)
 {
 	char *text_line = strstr(text, "\\u0000");
 	char *expected_line = strstr(expected, "\\x00");
@@ -323,7 +323,7 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 		assert_int_equal(sw_read_file(input_path, 1 << 20, &text, &len, &err), 0);
 		assert_int_equal(sw_read_file(result_path, 1 << 20, &expected, NULL, &err), 0);
 		if (sw_streq(entry->d_name, "json"))
-			truncate_at_zero_byte_line(text, &len, expected);
+			truncate_before_nul_line(text, &len, expected);
 		if (bld_dockerfile_parse(text, len, &f, NULL, &err) != 0)
 			fail_msg("%s: %s", entry->d_name, err.msg);
 		actual = dump_file(&f);
@@ -625,9 +625,9 @@ static void run_instruction_case(const json_t *test_case)
 		const char *line = strstr(expected, "on line ");
 		const char *colon = line != NULL ? strstr(line, ": ") : NULL;
 		/*
-		 * A "did you mean" suggestion is ignored if the suggested word begins with the
-		 * letter A. In those cases, several words may be equally close to the misspelled
-		 * one.
+		 * Several words may be equally close to a misspelled one, so our suggestion may
+		 * differ from BuildKit's. Suggestions that begin with the letter A are therefore
+		 * not compared.
 		 */
 		const char *hint = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);

@@ -75,7 +75,7 @@ static void each_placeholder_expands_to_its_value(void **state)
 	msg_free(&c->base);
 }
 
-/* A global service runs one task on each node, so its tasks have no slot (replica) numbers. */
+/* A slot is a replica number. A global service has one task per node, and no replica numbers. */
 static void the_slot_of_a_global_task_is_its_node_id(void **state)
 {
 	struct template_inputs global_values = placeholder_values;

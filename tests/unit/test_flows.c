@@ -65,8 +65,8 @@ static int add_port_to_sum(enum nf_conntrack_msg_type type, struct nf_conntrack 
 }
 
 /*
- * Returns the sum of the destination ports of all entries. The sum tells a test which entries
- * remain.
+ * Returns the sum of the destination ports of all entries. Each test chooses its ports so that the
+ * sum shows which entries remain.
  */
 static unsigned sum_of_ports(void)
 {

@@ -5,8 +5,8 @@
  *
  * The fixture (struct world) is in rpc_world.h and rpc_frozen.h. The SLOW methods leave a call
  * unanswered, and store it in w->held_stream. UNTIL runs the loop until a condition holds.
- * expect_calls_ended(w, n, code, text) waits for the client's nth call to end, and checks its
- * status. expect_call makes a call and checks it in the same way.
+ * expect_calls_ended(w, n, code, text) waits until n client calls have ended, and checks the status
+ * of the last one. expect_call makes a call and checks its status in the same way.
  *
  * The follower answers the UNARY method itself. Once a UNARY call has ended, a test knows that all
  * earlier calls have reached the follower.
@@ -85,23 +85,23 @@ static void a_follower_forwards_calls_to_the_leader(void **state)
 	s = rpc_call(w->channel, &methods[FORWARDED_BIDI], 5000, &client_ops, w);
 	for (unsigned i = 1; i <= 20; i++) {
 		assert_true(send_request(s, 100000));
-		run_until(w, &w->client_messages, i);
+		run_until(w, &w->n_client_messages, i);
 	}
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 2000000);
 
 	w->bytes_received = 0;
 	start_unary_call(w, &methods[FORWARDED_UNARY], "hello", 5000);
-	run_until(w, &w->client_calls_ended, 3);
+	run_until(w, &w->n_ended_client_calls, 3);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 5);
 
 	start_unary_call(w, &methods[LEADER_SLOW], "x", 100);
 	UNTIL(w->held_stream != NULL);
 	advance_clock(w, 100);
-	run_until(w, &w->client_calls_ended, 4);
+	run_until(w, &w->n_ended_client_calls, 4);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	run_until(w, &w->server_calls_ended, 2);
 }
@@ -112,14 +112,14 @@ static void a_follower_reports_that_there_is_no_leader(void **state)
 
 	w->no_leader = true;
 	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_string_equal(w->client_status.msg, "no leader now");
 	w->no_leader = false;
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
 
@@ -133,7 +133,7 @@ static void a_call_waits_for_a_leader(void **state)
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 5);
 	assert_string_equal(w->caller_name, "alice");
@@ -146,7 +146,7 @@ static void a_call_waits_for_a_leader(void **state)
 	w->no_leader = false;
 	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_dispatched, 2);
 
@@ -164,7 +164,7 @@ static void a_call_waits_for_a_leader(void **state)
 	rpc_stream_cancel(s);
 	rpc_server_close(w->second_server, 10 * TEST_TIMEOUT_MS, NULL, NULL);
 	w->second_server = NULL;
-	run_until(w, &w->client_calls_ended, 4);
+	run_until(w, &w->n_ended_client_calls, 4);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_string_equal(w->client_status.msg, "this manager is stopping: try another manager");
 	assert_int_equal(w->calls_dispatched, 2);
@@ -186,17 +186,17 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 		streams[i] = rpc_call(w->channel, &methods[LEADER_UNARY], 60000, &client_ops, w);
 		assert_true(send_request(streams[i], 4000000));
 		rpc_stream_half_close(streams[i]);
-		/* Wait until the follower has queued the call, or refused it as over the limit. */
+		/* Wait until the follower queues the call, or refuses it for lack of room. */
 		while (w->second_server->buffered_request_bytes <
 			       4000000 * (size_t)(i < MAX_WAITING ? i + 1 : 0) ||
-		       (i >= MAX_WAITING && w->client_calls_ended <= (unsigned)(i - MAX_WAITING)))
+		       (i >= MAX_WAITING && w->n_ended_client_calls <= (unsigned)(i - MAX_WAITING)))
 			uv_run(&w->loop, UV_RUN_ONCE);
 	}
-	assert_int_equal(w->client_calls_ended, N_CALLS - MAX_WAITING);
+	assert_int_equal(w->n_ended_client_calls, N_CALLS - MAX_WAITING);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_calls_ended, N_CALLS);
+	run_until(w, &w->n_ended_client_calls, N_CALLS);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_dispatched, MAX_WAITING);
 	call_and_wait(w, &methods[LEADER_UNARY]);
@@ -221,7 +221,7 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	assert_int_equal(w->second_server->n_forwarded_calls, N_CALLS);
 	assert_int_equal(w->server->hub.n_streams, 0);
 	rpc_stream_half_close(streams[0]);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_dispatched, 2);
 }
@@ -236,7 +236,7 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 	w->no_leader = true;
 	for (int i = 0; i < N_CALLS; i++)
 		start_unary_call(w, &methods[LEADER_UNARY], "x", 10000);
-	run_until(w, &w->client_calls_ended, N_CALLS - 128);
+	run_until(w, &w->n_ended_client_calls, N_CALLS - 128);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	assert_int_equal(w->second_server->n_forwarded_calls, 128);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
@@ -245,7 +245,7 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_calls_ended, N_CALLS + 1);
+	run_until(w, &w->n_ended_client_calls, N_CALLS + 1);
 	assert_int_equal(w->calls_dispatched, 129);
 	rpc_channel_close(worker_channel, NULL, NULL);
 }
@@ -259,7 +259,7 @@ static void the_outcome_of_a_write_is_unknown_when_the_leader_is_lost(void **sta
 	run_until(w, &w->calls_dispatched, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EUNKNOWN);
 	assert_int_equal(w->calls_dispatched, 1);
 }
@@ -273,7 +273,7 @@ static void idempotent_calls_are_retried(void **state)
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	w->follower_became_leader = true;
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_dispatched, 2);
 	assert_int_equal(w->bytes_received, 5);
@@ -288,7 +288,7 @@ static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 	run_until(w, &w->calls_dispatched, 1);
 	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_dispatched, 2);
 }
@@ -308,7 +308,7 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_dispatched, 2);
 	rpc_channel_close(old_leader_channel, NULL, NULL);
@@ -329,7 +329,7 @@ static void forwarding_does_not_loop(void **state)
 	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTLEADER);
 }
 
@@ -346,7 +346,7 @@ static void a_missing_leader_is_reported_before_a_short_deadline_expires(void **
 	expect_calls_ended(w, 2, SW_EUNAVAIL, "no leader now");
 }
 
-static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller(void **state)
+static void the_leader_knows_the_caller_and_its_deadline_and_sees_it_disconnect(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
@@ -361,7 +361,7 @@ static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_calle
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 	UNTIL(w->held_stream == NULL && w->second_server->n_forwarded_calls == 0);
 	assert_int_equal(w->second_server->buffered_request_bytes, 0);
-	assert_int_equal(w->second_server->call_counts.n_entries, 0);
+	assert_int_equal(w->second_server->calls_per_caller.n_entries, 0);
 }
 
 static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(void **state)
@@ -376,7 +376,8 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	advance_clock(w, 50);
 	expect_calls_ended(w, 2, SW_EUNAVAIL, "no leader now");
 	start_unary_call(w, &methods[LEADER_UNARY], "x", 90);
-	UNTIL(w->client_calls_ended == 3 || sw_timer_is_set(&w->second_server->leader_poll_timer));
+	UNTIL(w->n_ended_client_calls == 3 ||
+	      sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	expect_calls_ended(w, 3, SW_EUNAVAIL, "no leader now");
 }
@@ -429,8 +430,9 @@ static void operators_may_have_more_calls_in_progress_than_workers(void **state)
 	for (int i = 0; i < 129; i++)
 		start_call(w, &methods[LEADER_UNARY]);
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal((uintptr_t)sw_strmap_get(&w->second_server->call_counts, "operator alice"),
-			 129);
+	assert_int_equal(
+		(uintptr_t)sw_strmap_get(&w->second_server->calls_per_caller, "operator alice"),
+		129);
 }
 
 static void a_call_forwarded_to_a_specific_server_is_never_retried(void **state)
@@ -489,7 +491,7 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 	admission_recheck_now(w->server);
 	expect_call(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
-	w->role_override = RPC_ROLE_WORKER;
+	w->role_override = RPC_ROLE_WORKER; /* the next recheck demotes the follower */
 	rpc_server_recheck_admission(w->server);
 	expect_calls_ended(w, 3, SW_EDENIED, "no longer a manager");
 	expect_call(w, LEADER_UNARY, 0, "");
@@ -571,7 +573,7 @@ static void a_follower_that_has_become_the_leader_handles_a_forwarded_call(void 
 	assert_string_equal(w->caller_name, "bob");
 }
 
-static void a_closing_follower_lets_forwarded_calls_finish(void **state)
+static void a_follower_that_is_shutting_down_lets_forwarded_calls_finish(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -589,7 +591,7 @@ static void a_partly_answered_call_is_not_retried(void **state)
 	start_call(w, &methods[LEADER_IDEMPOTENT]);
 	UNTIL(w->held_stream != NULL);
 	assert_true(send_reply(w->held_stream, 1));
-	UNTIL(w->client_messages == 1);
+	UNTIL(w->n_client_messages == 1);
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_calls_ended(w, 1, SW_EUNAVAIL, "lost");
 }
@@ -684,7 +686,7 @@ int main(void)
 		REAL_TIME(a_call_is_retried_with_the_next_leader),
 		REAL_TIME(forwarding_does_not_loop),
 		FROZEN_TIME(a_missing_leader_is_reported_before_a_short_deadline_expires),
-		FROZEN_TIME(the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller),
+		FROZEN_TIME(the_leader_knows_the_caller_and_its_deadline_and_sees_it_disconnect),
 		FROZEN_TIME(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
 		FROZEN_TIME(a_follower_that_becomes_the_leader_validates_the_queued_requests),
 		FROZEN_TIME(a_follower_accepts_calls_up_to_its_limits),
@@ -698,7 +700,7 @@ int main(void)
 		FROZEN_TIME(reelecting_the_same_leader_does_not_disturb_calls),
 		FROZEN_TIME(an_admission_recheck_that_demotes_nobody_does_not_disturb_calls),
 		FROZEN_TIME(a_follower_that_has_become_the_leader_handles_a_forwarded_call),
-		FROZEN_TIME(a_closing_follower_lets_forwarded_calls_finish),
+		FROZEN_TIME(a_follower_that_is_shutting_down_lets_forwarded_calls_finish),
 		FROZEN_TIME(a_partly_answered_call_is_not_retried),
 		FROZEN_TIME(a_follower_refuses_an_extra_or_oversized_request_message),
 		FROZEN_TIME(anonymous_callers_share_the_quota_of_their_address),

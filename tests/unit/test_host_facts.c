@@ -86,17 +86,17 @@ static void run_shell(const char *command)
 }
 
 /*
- * `request` is a HostCheckRequest in text form. `is_member` says whether the host is already in a
+ * `request` is a HostCheckRequest in text form. `is_in_cluster` says whether the host is in a
  * cluster.
  */
-static const struct host_facts *read_facts(const char *request, bool is_member)
+static const struct host_facts *read_facts(const char *request, bool is_in_cluster)
 {
 	sw_automsg Pb__HostCheckRequest *parsed_request =
 		msg_text_read(&pb__host_check_request__descriptor, request);
 	static struct host_facts facts;
 
 	host_facts_fini(&facts);
-	facts = (struct host_facts){.is_member = is_member};
+	facts = (struct host_facts){.is_in_cluster = is_in_cluster};
 	host_facts_read(&(struct host_query){.request = parsed_request,
 					     .advertise = "10.1.0.1",
 					     .listen = ":2000",
@@ -126,7 +126,7 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 
 	(void)state;
 	/* A process's own ports are not reported, so the test hands the sockets to a child. */
-	assert_null(read_facts("", false)->ports[HOST_PORT_PEER].used_by);
+	assert_null(read_facts("", false)->ports[HOST_PORT_AGENT].used_by);
 	child = fork();
 	if (child == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -139,11 +139,11 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	for (size_t i = 0; i < HOST_PORT_COUNT; i++)
 		assert_string_equal(facts->ports[i].used_by, "test_host_facts");
 	assert_true(facts->user_chose_manager_port);
-	assert_int_equal(facts->ports[HOST_PORT_PEER].number, 2001);
+	assert_int_equal(facts->ports[HOST_PORT_AGENT].number, 2001);
 	facts = read_facts("listen: \":4789\" vxlan_port: 2000", false);
 	assert_null(facts->ports[HOST_PORT_MANAGER].used_by);
 	assert_null(facts->ports[HOST_PORT_VXLAN].used_by);
-	assert_null(read_facts("", true)->ports[HOST_PORT_PEER].used_by);
+	assert_null(read_facts("", true)->ports[HOST_PORT_AGENT].used_by);
 	kill(child, SIGKILL);
 	sw_child_wait(child);
 }
@@ -178,7 +178,7 @@ static void ipv6_and_kernel_sockets_are_found(void **state)
 
 	(void)state;
 	assert_string_equal(facts->ports[HOST_PORT_MANAGER].used_by, "nginx");
-	assert_string_equal(facts->ports[HOST_PORT_PEER].used_by, "the kernel");
+	assert_string_equal(facts->ports[HOST_PORT_AGENT].used_by, "the kernel");
 	assert_null(facts->ports[HOST_PORT_VXLAN].used_by);
 	assert_string_equal(facts->ports[HOST_PORT_WIREGUARD].used_by,
 			    "another WireGuard interface");

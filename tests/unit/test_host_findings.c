@@ -100,7 +100,7 @@ static void ports_in_use_are_reported(void **state)
 	f.user_chose_manager_port = true;
 	expect_finding(&f, "ports", REFUSED, "--listen-addr");
 	f = good_host();
-	f.ports[HOST_PORT_PEER] = (struct host_port_status){2378, (char *)"nginx"};
+	f.ports[HOST_PORT_AGENT] = (struct host_port_status){2378, (char *)"nginx"};
 	expect_finding(&f, "ports", REFUSED, "peer-port");
 	f = good_host();
 	f.ports[HOST_PORT_VXLAN] = (struct host_port_status){4789, (char *)"ovs"};

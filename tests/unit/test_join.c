@@ -217,7 +217,7 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 	if (m != NULL)
 		f->reported_role = ((const Pb__JoinReply *)m)->role;
 	f->world->client_status = *status;
-	f->world->client_calls_ended++;
+	f->world->n_ended_client_calls++;
 }
 
 /* Asks the node to join. The node tries `first_address`, if given, and then the fake manager. */
@@ -232,7 +232,7 @@ static int call_join(struct fixture *f, const char *first_address, const char *a
 	request.advertise = (char *)advertise;
 	rpc_call_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base,
 		       TEST_TIMEOUT_MS, join_on_reply, f);
-	run_until(f->world, &f->world->client_calls_ended, 1);
+	run_until(f->world, &f->world->n_ended_client_calls, 1);
 	return f->world->client_status.code;
 }
 
@@ -289,14 +289,14 @@ static void joining_needs_a_valid_token_and_a_manager(void **state)
 	request.token = f->token;
 	rpc_call_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base,
 		       TEST_TIMEOUT_MS, join_on_reply, f);
-	run_until(f->world, &f->world->client_calls_ended, 1);
+	run_until(f->world, &f->world->n_ended_client_calls, 1);
 	assert_int_equal(f->world->client_status.code, SW_EINVAL);
 	assert_string_equal(f->world->client_status.msg,
 			    "the address of a manager (HOST:PORT) is required");
 	request.token = (char *)"nonsense";
 	rpc_call_unary(f->world->channel, &server_methods[JOIN_METHOD], &request.base,
 		       TEST_TIMEOUT_MS, join_on_reply, f);
-	run_until(f->world, &f->world->client_calls_ended, 2);
+	run_until(f->world, &f->world->n_ended_client_calls, 2);
 	assert_non_null(strstr(f->world->client_status.msg, "token"));
 }
 
@@ -342,16 +342,16 @@ static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 			 r->node_id == f->identity.node_id ? "the node" : "another node",
 			 r->address, r->worker_token);
 	f->world->client_status = *status;
-	f->world->client_calls_ended++;
+	f->world->n_ended_client_calls++;
 }
 
 static int call_init(struct fixture *f, const Pb__InitRequest *request)
 {
-	unsigned calls_ended_before = f->world->client_calls_ended;
+	unsigned calls_ended_before = f->world->n_ended_client_calls;
 
 	rpc_call_unary(f->world->channel, &server_methods[INIT_METHOD], &request->base,
 		       TEST_TIMEOUT_MS, init_on_reply, f);
-	run_until(f->world, &f->world->client_calls_ended, calls_ended_before + 1);
+	run_until(f->world, &f->world->n_ended_client_calls, calls_ended_before + 1);
 	return f->world->client_status.code;
 }
 

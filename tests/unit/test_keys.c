@@ -186,7 +186,7 @@ static const char *value_by_type(enum schema_type t, bool use_second)
 		[TYPE_BYTES] = {"\"50M\"", "\"60M\""},
 		[TYPE_TEXT_LIST] = {"[\"one\"]", "[\"two\"]"},
 		[TYPE_COMMAND] = {"[\"one\"]", "[\"two\"]"},
-		[TYPE_PAIRS] = {"{\"k\": \"one\"}", "{\"k\": \"two\"}"},
+		[TYPE_KEY_VALUES] = {"{\"k\": \"one\"}", "{\"k\": \"two\"}"},
 	};
 
 	return (size_t)t < SW_COUNT(texts) && texts[t][0] != NULL ? texts[t][use_second] : "null";
@@ -542,19 +542,21 @@ static void every_container_setting_reaches_the_runtime(void **state)
 static void every_type_has_a_description_for_use_in_error_messages(void **state)
 {
 	(void)state;
-	assert_string_equal(schema_type_text(TYPE_ANY), "anything");
-	assert_string_equal(schema_type_text(TYPE_TEXT), "a single value");
-	assert_string_equal(schema_type_text(TYPE_INT), "a whole number");
-	assert_string_equal(schema_type_text(TYPE_NUMBER), "a number");
-	assert_string_equal(schema_type_text(TYPE_BOOL), "true or false");
-	assert_string_equal(schema_type_text(TYPE_DURATION), "a duration such as 1m30s");
-	assert_string_equal(schema_type_text(TYPE_BYTES), "a size such as 50M");
-	assert_string_equal(schema_type_text(TYPE_TEXT_LIST), "a list of single values");
-	assert_string_equal(schema_type_text(TYPE_COMMAND), "a command line or a list of words");
-	assert_string_equal(schema_type_text(TYPE_PAIRS), "a mapping or a list of KEY=VALUE");
-	assert_string_equal(schema_type_text(TYPE_OBJECT), "a mapping");
-	assert_string_equal(schema_type_text(TYPE_NAMED_OBJECTS), "a mapping of names");
-	assert_string_equal(schema_type_text(TYPE_OBJECT_LIST), "a list");
+	assert_string_equal(schema_describe_type(TYPE_ANY), "anything");
+	assert_string_equal(schema_describe_type(TYPE_TEXT), "a single value");
+	assert_string_equal(schema_describe_type(TYPE_INT), "a whole number");
+	assert_string_equal(schema_describe_type(TYPE_NUMBER), "a number");
+	assert_string_equal(schema_describe_type(TYPE_BOOL), "true or false");
+	assert_string_equal(schema_describe_type(TYPE_DURATION), "a duration such as 1m30s");
+	assert_string_equal(schema_describe_type(TYPE_BYTES), "a size such as 50M");
+	assert_string_equal(schema_describe_type(TYPE_TEXT_LIST), "a list of single values");
+	assert_string_equal(schema_describe_type(TYPE_COMMAND),
+			    "a command line or a list of words");
+	assert_string_equal(schema_describe_type(TYPE_KEY_VALUES),
+			    "a mapping or a list of KEY=VALUE");
+	assert_string_equal(schema_describe_type(TYPE_OBJECT), "a mapping");
+	assert_string_equal(schema_describe_type(TYPE_NAMED_OBJECTS), "a mapping of names");
+	assert_string_equal(schema_describe_type(TYPE_OBJECT_LIST), "a list");
 }
 
 /*

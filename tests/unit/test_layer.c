@@ -92,7 +92,7 @@ static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *er
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "too large");
 }
 
-/* img_pack's second argument is a Unix time. Later modification times are clamped to it. */
+/* img_pack's second argument is an upper limit on modification times, given as a Unix time. */
 static void identical_files_give_identical_archives(void **state)
 {
 	sw_autofree char *dir1 = make_sample_folder("one"), *dir2 = make_sample_folder("two");
@@ -235,8 +235,8 @@ static void the_depth_limit_does_not_count_sibling_folders(void **state)
 }
 
 /*
- * Packs a folder, unpacks it elsewhere, rebuilds the archive from the split file, and packs the
- * copy. The bytes must be the same each time.
+ * Packs a folder and unpacks the archive to make a copy of the folder. Rebuilding the archive from
+ * a split file must give the original bytes, and so must packing the copy.
  */
 static void a_layer_survives_a_round_trip(void **state)
 {

@@ -230,14 +230,14 @@ static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
 		assert_int_equal(leader_has_work(w->leader), rows[i].delay_ms == 0);
-		assert_int_equal(leader_has_held_reports(w->leader), rows[i].delay_ms != 0);
+		assert_int_equal(leader_is_holding_reports(w->leader), rows[i].delay_ms != 0);
 		if (rows[i].delay_ms != 0) {
 			assert_int_equal(ms_until_next_pass(w), rows[i].delay_ms);
 			w->now_ms += rows[i].delay_ms + 1;
 			assert_int_equal(ms_until_next_pass(w), 0);
 		}
 		run_passes_until_idle(w);
-		assert_false(leader_has_held_reports(w->leader));
+		assert_false(leader_is_holding_reports(w->leader));
 		/* A repeated report of a state other than RUNNING is batched in the same way. */
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
@@ -312,10 +312,10 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	leader_end_term(w->leader);
 	leader_record_description(w->leader, 1, &d);
 	assert_false(leader_has_work(w->leader));
-	assert_false(leader_has_held_reports(w->leader));
+	assert_false(leader_is_holding_reports(w->leader));
 	assert_int_equal(ms_until_next_pass(w), UINT64_MAX);
 	leader_begin_term(w->leader, w->now_ms);
-	assert_false(leader_has_held_reports(w->leader));
+	assert_false(leader_is_holding_reports(w->leader));
 	leader_finish_pass(w->leader, SW_EUNKNOWN); /* the outcome of the dropped pass */
 	assert_true(leader_has_work(w->leader));
 	run_passes_until_idle(w);

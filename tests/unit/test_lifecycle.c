@@ -57,14 +57,13 @@ struct rt_container {
 	void *ctx, *probe_ctx, *routing_updated_arg;
 };
 
-/*
- * Agents are never freed. As on a real node, an agent is simply killed, and a new one takes over.
- */
+/* Agents are never freed. An agent is simply killed and replaced, as it is on a real node. */
 static struct agent {
 	struct sim_process process;
 	struct tasks *tasks;
 } agents[MAX_AGENTS], *agent = agents;
 static struct sim sim;
+/* The output of the transcript line that is being run. */
 static struct sw_buf line_results = SW_BUF_INIT(MAX_TEXT);
 /* The agent keeps one record file per task in this folder. */
 static char records_dir[] = "/tmp/test_lifecycle.XXXXXX";
@@ -98,7 +97,7 @@ static void print_result(const struct rt_container *c, const char *text)
 
 /* ---- asynchronous operations ---- */
 
-/* Completes the operation in progress. `is_due` is false if the simulation has ended first. */
+/* Completes the operation in progress. `is_due` is false if the simulation is over. */
 static void op_on_due(void *arg, bool is_due)
 {
 	struct rt_container *c = arg;
@@ -215,8 +214,8 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 }
 
 /*
- * print_result identifies everything by its entry in `host.containers`, so the next two functions
- * use a network ID as the index.
+ * print_result derives the ID that it prints from a position in `host.containers`. To print a
+ * network's ID, the next two functions use that ID as an index into the array.
  */
 void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
@@ -405,7 +404,7 @@ const struct rt_exit *rt_exit_info(const struct rt_container *c)
 	return &c->exit;
 }
 
-const char *rt_activity(const struct rt_container *c)
+const char *rt_describe_current_op(const struct rt_container *c)
 {
 	return c->op;
 }
@@ -434,25 +433,25 @@ unsigned rt_accept_queue_length(pid_t pid)
 static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	sw_automsg ProtobufCMessage *other_fields = msg_clone(&s->base);
-	sw_autofree char *word = sw_asprintf("=%s", task_state_info(s->state)->name);
+	sw_autofree char *state_text = sw_asprintf("=%s", task_state_info(s->state)->name);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	(void)arg;
 	msg_text_edit(other_fields, "-task_id -state -time_ms -pid");
 	msg_text_append(other_fields, &b);
-	print_result(&host.containers[s->task_id], word);
+	print_result(&host.containers[s->task_id], state_text);
 	if (b.len > 0)
 		sw_buf_addf(&line_results, "(%s)", b.data);
 }
 
 static void tasks_on_event(void *arg, uint64_t task_id, enum task_event event)
 {
-	static const char *const words[] = {"!create",  "!starting",  "!start",  "!fail",
-					    "!healthy", "!unhealthy", "!kill",   "!stop",
-					    "!oom",     "!die",       "!destroy"};
+	static const char *const event_names[] = {"!create",  "!starting",  "!start",  "!fail",
+						  "!healthy", "!unhealthy", "!kill",   "!stop",
+						  "!oom",     "!die",       "!destroy"};
 
 	(void)arg;
-	print_result(&host.containers[task_id], words[event]);
+	print_result(&host.containers[task_id], event_names[event]);
 }
 
 static void tasks_on_pulled(void *arg)
@@ -467,7 +466,7 @@ static void tasks_on_drained(void *arg)
 	print_result(NULL, "!drained");
 }
 
-static void tasks_on_docker_mount(void *arg, Pb__Mount *m)
+static void tasks_on_docker_socket_mount(void *arg, Pb__Mount *m)
 {
 	(void)arg;
 	msg_set_str(&m->source, "/ours.sock");
@@ -498,18 +497,19 @@ static void do_restart_agent(char *args)
 	}
 	*host.held_op = 0;
 	sim_process_init(&agent->process, &sim);
-	agent->tasks = tasks_new(&(struct tasks_env){.loop = &agent->process.loop,
-						     .rand = &sim.rand,
-						     .records_dir = records_dir,
-						     .hostname = "n1",
-						     .arch = "x86_64",
-						     .allowed_privileges = privileges,
-						     .net = &net,
-						     .address = &address,
-						     .on_status = tasks_on_status,
-						     .on_pulled = tasks_on_pulled,
-						     .on_event = tasks_on_event,
-						     .on_docker_mount = tasks_on_docker_mount});
+	agent->tasks = tasks_new(
+		&(struct tasks_env){.loop = &agent->process.loop,
+				    .rand = &sim.rand,
+				    .records_dir = records_dir,
+				    .hostname = "n1",
+				    .arch = "x86_64",
+				    .allowed_privileges = privileges,
+				    .net = &net,
+				    .address = &address,
+				    .on_status = tasks_on_status,
+				    .on_pulled = tasks_on_pulled,
+				    .on_event = tasks_on_event,
+				    .on_docker_socket_mount = tasks_on_docker_socket_mount});
 	assert_int_equal(tasks_load(agent->tasks, &err), 0);
 	tasks_report_all(agent->tasks);
 	for (struct rt_container *c = NULL; (c = rt_next_container(NULL, c)) != NULL;)
@@ -568,7 +568,7 @@ static void do_send(char *args)
 	tasks_apply_assignments(agent->tasks, m);
 }
 
-static void do_exit(char *args)
+static void do_container_exit(char *args)
 {
 	struct rt_container *c = &host.containers[msg_text_parse_id(transcript_next_word(&args))];
 
@@ -587,7 +587,7 @@ static void do_exit(char *args)
 static void do_crash(char *args)
 {
 	for (int n = atoi(args); n > 0; n--) {
-		do_exit((char[]){"a 1"});
+		do_container_exit((char[]){"a 1"});
 		advance_time(STEP_MS);
 	}
 }
@@ -653,9 +653,9 @@ static void do_docker_command(char *args)
 					   &pb__container_state__descriptor, c.state)
 					   ->name);
 		sw_buf_add_str(&line_results,
-			       tasks_is_task_finished(agent->tasks, id) ? "(logs end)" : "");
+			       tasks_has_finished_task(agent->tasks, id) ? "(logs end)" : "");
 	} else {
-		assert_true(tasks_is_task_finished(agent->tasks, id));
+		assert_true(tasks_has_finished_task(agent->tasks, id));
 	}
 	if (err.code != 0)
 		print_result(NULL, err.msg);
@@ -722,7 +722,7 @@ static void do_set_flag(char *args)
 	host.has_published_port |= sw_streq(args, "published");
 }
 
-static void do_finish_routing(char *args)
+static void do_complete_routing_change(char *args)
 {
 	const struct rt_container *c = &host.containers[msg_text_parse_id("a")];
 
@@ -745,7 +745,7 @@ static const struct transcript_command commands[] = {
 	 */
 	{"set", do_set_flag},
 	{"spec", do_edit_spec},    /* FIELDS: edits the TaskSpec of new tasks */
-	{"with", do_stage_fields}, /* FIELDS: added to what the next "assign" sends */
+	{"with", do_stage_fields}, /* FIELDS: adds fields to the next "assign" message */
 	/* LETTERS FIELDS: assigns one task per letter, with that letter as its ID */
 	{"assign", do_assign},
 	{"send", do_send}, /* FIELDS: sends an arbitrary Assignments message */
@@ -754,7 +754,7 @@ static const struct transcript_command commands[] = {
 	 * "lost" means that the exit status is unknown, "incomplete" that the container's creation
 	 * was interrupted, and "unseen" that the agent is not notified.
 	 */
-	{"exit", do_exit},
+	{"exit", do_container_exit},
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
 	/* CODE|timeout OUTPUT: sets the result of health checks (every 10 s, 2 retries) */
 	{"probe", do_set_probe_result},
@@ -770,9 +770,10 @@ static const struct transcript_command commands[] = {
 	{"list", do_list},            /* describes all containers and networks */
 	{"rename", do_rename_record}, /* LETTER: renames the record file of task "a" */
 	{"drain", do_drain},          /* removes all tasks, as when leaving the cluster */
-	{"route", do_finish_routing}, /* completes the pending routing change for task "a" */
-	{"wait", do_wait},            /* SECONDS */
-	{"...", do_hide_results},     /* discards this line's earlier output */
+	/* completes the pending routing change for task "a" */
+	{"route", do_complete_routing_change},
+	{"wait", do_wait},        /* SECONDS */
+	{"...", do_hide_results}, /* discards this line's earlier output */
 };
 
 static void run_line(struct transcript *t, const char *line)
@@ -797,7 +798,7 @@ static void tasks_behave_as_in_their_transcripts(void **state)
 	assert_non_null(mkdtemp(records_dir));
 	sim_init(&sim, 1);
 	sim.now_ms = 1000000;
-	sim_set_clocks(&sim);
+	sim_set_clock_source(&sim);
 	n_mismatches = transcript_replay_folder("lifecycle", &ops);
 	assert_int_equal(sw_remove_tree(records_dir, NULL), 0);
 	assert_int_equal(n_mismatches, 0);

@@ -69,7 +69,7 @@ static void run_until(struct sim *s, struct sim_member *m,
 
 static bool is_leader(const struct consensus_core *c)
 {
-	return consensus_core_is_ready_leader(c);
+	return consensus_core_is_established_leader(c);
 }
 
 static bool has_applied_all_entries(const struct consensus_core *c)

@@ -3,15 +3,15 @@
  * Runs several managers in one event loop, to test Raft membership, authentication between
  * managers, the forwarding of agent reports, and recovery from the loss of a majority.
  *
- * `struct group` and its helpers come from manager_world.h. At the start of each test, only the
- * first manager is running. `commit_node` stores a node with the given ID and role. `g->world`
+ * `struct manager_group` and its helpers come from manager_world.h. At the start of each test, only
+ * the first manager is running. `commit_node` stores a node with the given ID and role. `g->world`
  * holds the event loop and the test's RPC client.
  */
 #include "proto/level.h"
 #include "tests/unit/manager_world.h"
 
 /* Starts the other managers one at a time, and waits until each has joined the first one. */
-static void add_other_managers(struct group *g)
+static void add_other_managers(struct manager_group *g)
 {
 	for (size_t i = 1; i < N_MANAGERS; i++) {
 		commit_node(g, FIRST_MANAGER_ID + i, PB__NODE_ROLE__MANAGER);
@@ -23,7 +23,7 @@ static void add_other_managers(struct group *g)
 }
 
 /* Asks the first manager to add this node to the Raft group. Returns the call's status code. */
-static int request_raft_join(struct group *g, uint64_t node_id)
+static int request_raft_join(struct manager_group *g, uint64_t node_id)
 {
 	Pb__RaftJoinRequest request = PB__RAFT_JOIN_REQUEST__INIT;
 	unsigned n_replies_before = g->n_replies;
@@ -39,7 +39,7 @@ static int request_raft_join(struct group *g, uint64_t node_id)
 
 static void only_managers_can_join_the_raft_group(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 
 	commit_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
 	assert_int_equal(request_raft_join(g, WORKER_ID), SW_EDENIED);
@@ -55,7 +55,7 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 }
 
 /* Opens a Raft stream whose greeting claims to come from `raft_id`. */
-static struct rpc_stream *open_stream_as(struct group *g, uint64_t raft_id)
+static struct rpc_stream *open_stream_as(struct manager_group *g, uint64_t raft_id)
 {
 	static const struct rpc_stream_ops ops = {.on_end = stream_on_end};
 	Pb__RaftFrame greeting = PB__RAFT_FRAME__INIT;
@@ -69,7 +69,7 @@ static struct rpc_stream *open_stream_as(struct group *g, uint64_t raft_id)
 
 static void a_manager_cannot_use_the_raft_id_of_another_manager(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 
 	add_other_managers(g);
 	connect_to(g, 0, FIRST_MANAGER_ID + 2, PKI_OU_MANAGER);
@@ -83,7 +83,7 @@ static void a_manager_cannot_use_the_raft_id_of_another_manager(void **state)
 static void a_follower_forwards_agent_reports(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_end = stream_on_end};
-	struct group *g = *state;
+	struct manager_group *g = *state;
 	Pb__AgentMessage message = PB__AGENT_MESSAGE__INIT;
 	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
 	Pb__NodeDescription description = PB__NODE_DESCRIPTION__INIT;
@@ -113,7 +113,7 @@ static void a_follower_forwards_agent_reports(void **state)
 /* ---- after a power failure ---- */
 
 /* Returns true if every manager knows who the leader is, and lists the current address of `m`. */
-static bool is_known_everywhere(const struct group *g, const struct member *m)
+static bool is_known_everywhere(const struct manager_group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
 		struct consensus_member list[CLUSTER_MANAGERS_MAX];
@@ -135,11 +135,11 @@ static bool is_known_everywhere(const struct group *g, const struct member *m)
  */
 static void managers_find_each_other_after_all_their_addresses_change(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 
 	add_other_managers(g);
 	/* The only join address that the first manager is given is its own. */
-	g->members[0].join[0] = g->members[0].address;
+	g->members[0].join_addresses[0] = g->members[0].address;
 	for (int round = 0; round < 2; round++) {
 		stop_all_managers(g);
 		for (size_t i = 0; i < N_MANAGERS; i++)
@@ -155,7 +155,7 @@ static void managers_find_each_other_after_all_their_addresses_change(void **sta
 
 static void managers_whose_certificates_have_expired_elect_a_leader(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 
 	add_other_managers(g);
 	stop_all_managers(g);
@@ -186,7 +186,7 @@ static bool has_event(const struct store *s, const char *action)
  */
 static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 	struct manager *m = g->members[0].manager;
 	Pb__StatusBatch batch = PB__STATUS_BATCH__INIT;
 
@@ -207,7 +207,7 @@ static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 /* A level is a version of the cluster's data format. */
 static void managers_report_which_level_they_support(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 
 	add_other_managers(g);
 	for (size_t i = 0; i < N_MANAGERS; i++)
@@ -216,7 +216,7 @@ static void managers_report_which_level_they_support(void **state)
 			highest_supported_level);
 }
 
-static void raise_level(struct group *g, struct store_tx *tx)
+static void raise_level(struct manager_group *g, struct store_tx *tx)
 {
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER,
 				      store_cluster(first_manager_store(g))->id))
@@ -225,7 +225,7 @@ static void raise_level(struct group *g, struct store_tx *tx)
 
 static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
 {
-	struct group *g = *state;
+	struct manager_group *g = *state;
 
 	commit_node(g, WORKER_ID, PB__NODE_ROLE__MANAGER); /* a worker that has been promoted */
 	store_set_supported_level(g->members[0].manager->store, LEVEL(9, 0));
@@ -236,14 +236,14 @@ static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
 
 static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(void **state)
 {
-	struct group *g = *state;
-	sw_autofree char *marker_path = sw_asprintf("%s/recover", g->members[0].dir);
+	struct manager_group *g = *state;
+	sw_autofree char *marker_path = sw_asprintf("%s/recover", g->members[0].state_dir);
 
 	add_other_managers(g);
 	stop_all_managers(g);
 	g->members[1].manager = g->members[2].manager = NULL;
 	/* The marker file requests a recovery, and lists the lost managers. */
-	write_file(g->members[0].dir, "recover", sw_id_format(FIRST_MANAGER_ID + 1).text,
+	write_file(g->members[0].state_dir, "recover", sw_id_format(FIRST_MANAGER_ID + 1).text,
 		   SW_ID_LEN);
 	start_manager(g, 0);
 	while (!g->members[0].manager->is_leader)
@@ -265,28 +265,28 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(only_managers_can_join_the_raft_group, group_setup,
-						group_teardown),
+		cmocka_unit_test_setup_teardown(only_managers_can_join_the_raft_group,
+						manager_group_setup, manager_group_teardown),
 		cmocka_unit_test_setup_teardown(a_manager_cannot_use_the_raft_id_of_another_manager,
-						group_setup, group_teardown),
+						manager_group_setup, manager_group_teardown),
 		cmocka_unit_test_setup_teardown(
-			an_event_is_recorded_if_the_states_of_managers_diverge, group_setup,
-			group_teardown),
+			an_event_is_recorded_if_the_states_of_managers_diverge, manager_group_setup,
+			manager_group_teardown),
 		cmocka_unit_test_setup_teardown(managers_report_which_level_they_support,
-						group_setup, group_teardown),
+						manager_group_setup, manager_group_teardown),
 		cmocka_unit_test_setup_teardown(a_manager_too_old_for_the_cluster_level_cannot_join,
-						group_setup, group_teardown),
-		cmocka_unit_test_setup_teardown(a_follower_forwards_agent_reports, group_setup,
-						group_teardown),
+						manager_group_setup, manager_group_teardown),
+		cmocka_unit_test_setup_teardown(a_follower_forwards_agent_reports,
+						manager_group_setup, manager_group_teardown),
 		cmocka_unit_test_setup_teardown(
-			managers_find_each_other_after_all_their_addresses_change, group_setup,
-			group_teardown),
+			managers_find_each_other_after_all_their_addresses_change,
+			manager_group_setup, manager_group_teardown),
 		cmocka_unit_test_setup_teardown(
-			managers_whose_certificates_have_expired_elect_a_leader, group_setup,
-			group_teardown),
+			managers_whose_certificates_have_expired_elect_a_leader,
+			manager_group_setup, manager_group_teardown),
 		cmocka_unit_test_setup_teardown(
 			a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down,
-			group_setup, group_teardown),
+			manager_group_setup, manager_group_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,7 +4,7 @@
  * Tests how swarm-managerd handles its options and signals. The test cases are the transcripts in
  * data/manager_main: text files of commands and their expected output.
  *
- * The manager is a fake. Three names for its state folder select special behavior:
+ * The manager is a fake. It behaves differently if its state folder has one of these names:
  *
  *   broken        the manager fails to start
  *   removed       the manager reports a fatal error
@@ -46,7 +46,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager
 	manager.options = *o;
 	*ret = &manager;
 	raise(SIGPIPE); /* must be ignored */
-	raise(SIGHUP);  /* must cause a reload once the start is complete */
+	raise(SIGHUP);  /* must cause a reload once startup is complete */
 	return 0;
 }
 
@@ -54,7 +54,8 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	bool interrupted = sw_streq(m->options.state_dir, "interrupted");
 
-	SW_ASSERT(sw_mark_loop_thread(true)); /* true if already marked as an event loop thread */
+	/* sw_mark_loop_thread returns true if this thread was already marked as running a loop. */
+	SW_ASSERT(sw_mark_loop_thread(true));
 	dprintf(1, "reload\n");
 	raise(interrupted ? SIGINT : SIGTERM);
 	return interrupted ? sw_fail(err, SW_EIO, "no key") : 0;

@@ -37,7 +37,7 @@ struct fixture {
 	char top_dir[40], program[80], state_dir[80], run_dir[80];
 	struct managerd *managerd;
 	struct sw_timer poll_timer; /* wakes the loop, so that tests can poll for files */
-	unsigned n_stops;           /* how often managerd_on_stopped has run */
+	unsigned n_stops;           /* how many times managerd_on_stopped has run */
 	uid_t uid;
 	gid_t gid;
 };
@@ -57,10 +57,10 @@ static void increment_counter(const char *state_dir, const char *counter)
 }
 
 /*
- * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. The counters
- * "confined" (own session, no new privileges), "unprivileged" and "sigusr1-unblocked" record how
- * the process was started. Exits at once if the state folder's parent contains a file named
- * "broken".
+ * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. The other
+ * counters record how the process was started; "confined" means that it has its own session and
+ * cannot gain privileges. The process exits at once if the state folder's parent contains a file
+ * named "broken".
  */
 static int fake_manager_main(const char *state_dir)
 {
@@ -92,8 +92,8 @@ static int fake_manager_main(const char *state_dir)
 
 /* ---- the agent ---- */
 
-/* The next three functions override the C library's. This variable selects the one that fails. */
-static enum { NO_CALL, SETGROUPS, SETRESGID, SETRESUID } failing_call;
+/* The next three functions replace those in libc. This variable selects the one that fails. */
+static enum { NONE_FAILS, SETGROUPS, SETRESGID, SETRESUID } failing_call;
 
 int setgroups(size_t n, const gid_t *groups)
 {
@@ -214,7 +214,7 @@ static void run_until_counter_reaches(struct fixture *f, const char *counter, un
 	}
 }
 
-static void run_until_started(struct fixture *f, unsigned n)
+static void run_until_start_count(struct fixture *f, unsigned n)
 {
 	run_until_counter_reaches(f, "starts", n);
 }
@@ -253,7 +253,7 @@ static void a_manager_that_exits_is_restarted_with_a_back_off(void **state)
 		skip();
 	assert_int_equal(sw_write_file_nosync(broken_path, "", 0, 0644, &err), 0);
 	managerd_start(f->managerd);
-	run_until_started(f, 3);
+	run_until_start_count(f, 3);
 	/* The delays are 200 and 400 ms, minus at most 25 % jitter. */
 	assert_true(sw_mono_ms() - start_ms >= 150 + 300);
 }
@@ -265,11 +265,11 @@ static void a_start_requested_during_a_stop_takes_effect_afterwards(void **state
 	if (geteuid() != 0)
 		skip();
 	managerd_start(f->managerd);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	managerd_start(f->managerd);
 	assert_int_equal(f->n_stops, 0);
-	run_until_started(f, 2);
+	run_until_start_count(f, 2);
 	assert_int_equal(f->n_stops, 1);
 }
 
@@ -280,12 +280,12 @@ static void the_state_of_a_former_manager_is_deleted_before_the_next_start(void 
 	if (geteuid() != 0)
 		skip();
 	managerd_start(f->managerd);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	managerd_stop(f->managerd, /* wipe */ true, managerd_on_stopped, f);
 	managerd_start(f->managerd);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	assert_int_equal(count_starts(f), 1);
 }
 
@@ -312,7 +312,7 @@ static void a_manager_is_restarted_when_its_options_change(void **state)
 	run_earlier_agent(f, false);
 	f->identity.address = (char *)"127.0.0.2";
 	managerd_start(f->managerd);
-	run_until_started(f, 2);
+	run_until_start_count(f, 2);
 }
 
 /*
@@ -330,7 +330,7 @@ static void an_outdated_manager_stays_marked_until_it_restarts(void **state)
 	assert_int_equal(count_starts(f), 1);
 	assert_true(managerd_is_outdated(f->managerd));
 	managerd_restart(f->managerd);
-	run_until_started(f, 2);
+	run_until_start_count(f, 2);
 	assert_false(managerd_is_outdated(f->managerd));
 }
 
@@ -345,7 +345,7 @@ static void a_reused_process_id_is_not_mistaken_for_the_manager(void **state)
 		skip();
 	assert_int_equal(sw_write_file_nosync(path, own_pid, strlen(own_pid), 0644, &err), 0);
 	managerd_start(f->managerd);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 }
 
 static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void **state)
@@ -355,7 +355,7 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 	if (geteuid() != 0)
 		skip();
 	managerd_start(f->managerd);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	assert_int_equal(read_counter(f, "confined"), 1);
 	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	while (f->n_stops == 0)
@@ -364,7 +364,7 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 	assert_int_equal(count_starts(f), 1);
 }
 
-static void a_manager_runs_as_its_user_and_is_given_all_known_manager_addresses(void **state)
+static void a_manager_runs_unprivileged_and_is_given_all_known_manager_addresses(void **state)
 {
 	static char *known_addresses[] = {"a:1", "b:1", NULL},
 		    *fallback_addresses[] = {"c:1", NULL};
@@ -391,7 +391,7 @@ static void a_manager_runs_as_its_user_and_is_given_all_known_manager_addresses(
 	f->identity.fallback_managers = fallback_addresses;
 	f->managerd = make_managerd(f, &f->loop);
 	managerd_start(f->managerd);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	assert_int_equal(read_counter(f, "unprivileged"), 1);
 	assert_int_equal(system(check_command), 0);
 }
@@ -412,10 +412,10 @@ static void a_manager_that_does_not_stop_is_killed(void **state)
 		skip();
 	setenv("IGNORE_SIGTERM", "1", 1);
 	managerd_start(f->managerd);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	managerd_restart(f->managerd);
 	uv_walk(&f->loop, expire_timer, NULL);
-	run_until_started(f, 2);
+	run_until_start_count(f, 2);
 	unsetenv("IGNORE_SIGTERM");
 	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	uv_walk(&f->loop, expire_timer, NULL);
@@ -447,7 +447,7 @@ static void a_wipe_deletes_the_state_and_the_pid_file(void **state)
 	if (geteuid() != 0)
 		skip();
 	managerd_start(f->managerd);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	assert_true(has_run_file(f, "manager.pid"));
 	managerd_stop(f->managerd, /* wipe */ true, managerd_on_stopped, f);
 	run_until_stopped(f);
@@ -468,9 +468,9 @@ static void a_stop_or_a_start_waits_for_a_wipe_to_finish(void **state)
 	assert_false(has_run_file(f, "manager.pid"));
 	run_until_stopped(f);
 	assert_true(has_run_file(f, "manager.pid")); /* started right after the wipe */
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	managerd_restart(f->managerd);
-	run_until_started(f, 2);
+	run_until_start_count(f, 2);
 	assert_int_equal(f->n_stops, 1);
 }
 
@@ -490,7 +490,7 @@ static void a_manager_started_after_a_stop_does_not_inherit_blocked_signals(void
 	managerd_start(f->managerd);
 	sigprocmask(SIG_UNBLOCK, &sigusr1_set, NULL);
 	assert_true(has_run_file(f, "manager.pid"));
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	assert_int_equal(read_counter(f, "sigusr1-unblocked"), 1);
 }
 
@@ -503,7 +503,7 @@ static void only_a_running_manager_can_be_outdated(void **state)
 	managerd_mark_outdated(f->managerd);
 	assert_false(has_run_file(f, "manager.outdated"));
 	managerd_start(f->managerd);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 	managerd_mark_outdated(f->managerd);
 	assert_true(managerd_is_outdated(f->managerd));
 	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
@@ -526,7 +526,7 @@ static void a_start_is_retried_if_the_socket_link_cannot_be_created(void **state
 	managerd_start(f->managerd); /* this does not shorten the back-off */
 	assert_false(has_run_file(f, "manager.pid"));
 	uv_walk(&f->loop, expire_timer, NULL);
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 }
 
 static void without_a_manager_no_signal_is_sent(void **state)
@@ -588,7 +588,7 @@ static void a_manager_that_cannot_drop_its_privileges_does_not_run(void **state)
 	for (int call = SETGROUPS; call <= SETRESUID; call++) {
 		failing_call = call;
 		managerd_start(f->managerd);
-		failing_call = NO_CALL;
+		failing_call = NONE_FAILS;
 		LOOP_UNTIL(&f->loop, !has_run_file(f, "manager.pid") || count_starts(f) > 0);
 		assert_int_equal(count_starts(f), 0);
 		managerd_stop(f->managerd, /* wipe */ false, NULL, NULL);
@@ -653,7 +653,7 @@ static void a_start_is_retried_if_the_program_is_missing(void **state)
 	f->program[0] = '?'; /* makes the path invalid */
 	managerd_start(f->managerd);
 	f->program[0] = '/';
-	run_until_started(f, 1);
+	run_until_start_count(f, 1);
 }
 
 int main(int argc, char **argv)
@@ -678,7 +678,7 @@ int main(int argc, char **argv)
 			a_manager_has_its_own_session_and_keeps_its_state_when_stopped, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_manager_runs_as_its_user_and_is_given_all_known_manager_addresses, setup,
+			a_manager_runs_unprivileged_and_is_given_all_known_manager_addresses, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_manager_that_does_not_stop_is_killed, setup,
 						teardown),

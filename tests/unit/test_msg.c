@@ -81,7 +81,7 @@ static void messages_of_different_types_are_not_equal(void **state)
 	assert_false(msg_equal(&mount.base, NULL));
 }
 
-static void the_heap_size_includes_lists_strings_and_bytes(void **state)
+static void the_heap_size_includes_strings_bytes_and_lists(void **state)
 {
 	sw_automsg Pb__Cluster *c =
 		msg_text_read(&pb__cluster__descriptor, "webhooks { } webhooks { }");
@@ -125,8 +125,8 @@ static void the_later_of_two_duplicate_keys_wins(void **state)
 static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 {
 	/*
-	 * Each row has the stored message, the part that the client was shown, what the client sent
-	 * back, and the expected result.
+	 * Each row holds four messages: the stored one, the part of it that the client saw, the one
+	 * that the client sent back, and the expected result.
 	 */
 	static const char *const cases[][4] = {
 		{"replicas: 1 max_concurrent: 2", "replicas: 1", "", "max_concurrent: 2"},
@@ -169,7 +169,7 @@ static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 	}
 }
 
-static void an_escaped_backslash_in_text_form_does_not_start_another_escape(void **state)
+static void in_the_text_format_an_escaped_backslash_does_not_start_an_escape(void **state)
 {
 	sw_automsg Pb__ImageRef *m =
 		msg_text_read(&pb__image_ref__descriptor, "ref: \"a\\\\nb\\nc\\\\\\nd\\\"\"");
@@ -185,11 +185,11 @@ int main(void)
 		cmocka_unit_test(unknown_fields_survive_merges_and_full_copies),
 		cmocka_unit_test(a_copy_owns_every_string_in_a_list),
 		cmocka_unit_test(messages_of_different_types_are_not_equal),
-		cmocka_unit_test(the_heap_size_includes_lists_strings_and_bytes),
+		cmocka_unit_test(the_heap_size_includes_strings_bytes_and_lists),
 		cmocka_unit_test(empty_values_use_no_heap_memory_but_list_items_do),
 		cmocka_unit_test(the_later_of_two_duplicate_keys_wins),
 		cmocka_unit_test(a_merge_keeps_fields_that_the_client_cannot_see),
-		cmocka_unit_test(an_escaped_backslash_in_text_form_does_not_start_another_escape),
+		cmocka_unit_test(in_the_text_format_an_escaped_backslash_does_not_start_an_escape),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -66,7 +66,7 @@ static void write_rules(bool has_ipv6, const char *address, const char *interfac
 	h.has_ipv6 = has_ipv6;
 	*out = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	nat_append_base_tables("x", &h, out);
-	nat_append_ports("x", &h, &host_port, 1, &ingress_port, 1, out);
+	nat_append_port_rules("x", &h, &host_port, 1, &ingress_port, 1, out);
 }
 
 static void a_host_without_ipv6_gets_no_ipv6_table(void **state)
@@ -138,8 +138,8 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 	struct host_net_config host_without_node_number = host;
 
 	(void)state;
-	nat_append_ports("x", &host, &unknown_protocol, 1, ingress_ports, SW_COUNT(ingress_ports),
-			 &b);
+	nat_append_port_rules("x", &host, &unknown_protocol, 1, ingress_ports,
+			      SW_COUNT(ingress_ports), &b);
 	assert_string_equal(
 		sw_buf_str(&b),
 		"flush set ip x_net ports\nflush set ip x_net bound\n"
@@ -158,7 +158,7 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 		"meta l4proto . th dport @bound_at dnat to 198.18.0.3\n");
 	sw_buf_reset(&b);
 	host_without_node_number.node_number = 0;
-	nat_append_ports("x", &host_without_node_number, NULL, 0, NULL, 0, &b);
+	nat_append_port_rules("x", &host_without_node_number, NULL, 0, NULL, 0, &b);
 	assert_false(buf_contains(&b, "add rule"));
 	sw_buf_fini(&b);
 }

@@ -148,16 +148,16 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 				  .closing = true};
 
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
-			omap_set(&net.used_offsets, omap_id_key(offset), &net);
+			omap_set(&net.used_egress_offsets, omap_id_key(offset), &net);
 		net_sandbox_create(&net, &spec, NULL, NULL);
 		assert_int_equal(sandbox_get(&net, 1)->offset, rows[i].expected);
 		net.dirty = false;
 		net_sandbox_remove(&net, 1);
 		assert_true(net.dirty);
-		assert_false(omap_has(&net.used_offsets, omap_id_key(rows[i].expected)));
+		assert_false(omap_has(&net.used_egress_offsets, omap_id_key(rows[i].expected)));
 		gate_free(net.gate);
 		omap_fini(&net.sandboxes);
-		omap_fini(&net.used_offsets);
+		omap_fini(&net.used_egress_offsets);
 	}
 }
 

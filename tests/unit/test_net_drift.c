@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Tests that the agent periodically compares the kernel's network state with the desired state,
- * because other programs may change what the agent has created.
+ * Tests that the agent periodically compares the kernel's network state with the desired state. It
+ * must do so because other programs may change what it has created.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -37,7 +37,7 @@ int appliers_start(uv_loop_t *loop,
 		   void *arg, struct applier *ret[APPLIER_COUNT], struct sw_error *err)
 {
 	(void)loop, (void)ret, (void)err;
-	fixture.on_batch_done = done[APPLIER_CREATE];
+	fixture.on_batch_done = done[MAIN_APPLIER];
 	fixture.arg = arg;
 	return 0;
 }
@@ -47,7 +47,7 @@ void applier_submit(struct applier *applier, struct sync_batch *owned_batch)
 	(void)applier;
 	fixture.batch = owned_batch;
 	fixture.n_batches++;
-	fixture.n_full_checks += owned_batch->verify_host && owned_batch->n_networks == 1;
+	fixture.n_full_checks += owned_batch->needs_host_check && owned_batch->n_networks == 1;
 }
 
 void applier_stop(struct applier *applier, void (*cb)(void *arg))
@@ -63,7 +63,7 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 }
 
 /* Runs the loop, and completes any batches that the agent submits. */
-static void settle(uv_loop_t *loop)
+static void run_until_idle(uv_loop_t *loop)
 {
 	for (int i = 0; i < 5; i++) {
 		struct sync_batch *batch;
@@ -106,7 +106,7 @@ static int setup(void **state)
 	if (net_open(&fixture.loop, &o, &n, &err) != 0)
 		fail_msg("%s", err.msg);
 	apply_network_view(n);
-	settle(&fixture.loop);
+	run_until_idle(&fixture.loop);
 	fixture.n_batches = fixture.n_full_checks = 0;
 	*state = n;
 	return 0;
@@ -123,7 +123,7 @@ static int teardown(void **state)
 static void tick(struct net *n)
 {
 	n->tick_timer.cb(&n->tick_timer);
-	settle(&fixture.loop);
+	run_until_idle(&fixture.loop);
 }
 
 static void the_whole_kernel_state_is_verified_at_least_once_a_minute(void **state)

@@ -75,7 +75,7 @@ static struct {
 	int recv_errno;           /* if set, recv fails with this error */
 	int reply_errno;          /* if set, the kernel appears to reply with this error */
 	unsigned n_interruptions; /* how many more dumps to mark as interrupted */
-	uint32_t last_seq;        /* the sequence number of the last marked dump */
+	uint32_t last_seq;        /* the sequence number of the last interrupted dump */
 } faults;
 
 /* Overrides libc's recv to inject `faults` into netlink replies. */
@@ -103,6 +103,7 @@ ssize_t recv(int fd, void *buffer, size_t size, int flags)
 
 static void netlink_failures_are_retried_or_reported(void **state)
 {
+	/* A plan_step is one change to the kernel's network configuration. */
 	const struct plan_step step = {.op = PLAN_SET_LINK, .name = "lo"};
 	struct netns_state kernel_state = {0};
 	struct rtnetlink *rtnl;

@@ -83,9 +83,9 @@ static void print_host(const struct sync_batch *batch)
 	const struct host_net_config *h = &batch->host;
 
 	PRINT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
-	      batch->verify_host ? " (verify)" : "", IP_TEXT(h->gateway), h->prefix_len, h->mtu,
-	      h->underlay_mtu, h->has_ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port,
-	      h->encrypted_vxlan_port);
+	      batch->needs_host_check ? " (verify)" : "", IP_TEXT(h->gateway), h->prefix_len,
+	      h->mtu, h->underlay_mtu, h->has_ipv6 ? " ipv6" : "", h->node_number, h->vni,
+	      h->vxlan_port, h->encrypted_vxlan_port);
 	print_peers(h->peers, h->n_peers);
 }
 
@@ -244,7 +244,7 @@ static void maybe_fail(const char *part, struct sw_error *err)
 static void simulate_batch(struct sync_batch *batch)
 {
 	maybe_fail("host", &batch->err);
-	if (batch->verify_host)
+	if (batch->needs_host_check)
 		maybe_fail("firewall", &batch->firewall_err);
 	if (batch->gate.commands != NULL)
 		maybe_fail("gate", &batch->gate.err);
@@ -277,8 +277,8 @@ static bool complete_batch(struct applier *a, const char *applier_name)
 
 static void complete_batches(void)
 {
-	for (int i = 0; complete_batch(&fixture.appliers[APPLIER_CREATE], "batches") ||
-			complete_batch(&fixture.appliers[APPLIER_REMOVE], "removals");
+	for (int i = 0; complete_batch(&fixture.appliers[MAIN_APPLIER], "batches") ||
+			complete_batch(&fixture.appliers[CLEANUP_APPLIER], "removals");
 	     i++)
 		assert_true(i < MAX_BATCHES_PER_LINE);
 }

@@ -80,8 +80,8 @@ int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal, stru
 	return 0;
 }
 
-int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned columns,
-		     struct sw_error *err)
+int rt_attach_resize_terminal(const struct rt_container *c, unsigned rows, unsigned columns,
+			      struct sw_error *err)
 {
 	(void)c;
 	if (rows == 0)
@@ -128,7 +128,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	const Pb__ContainerActReply *act_reply = (const Pb__ContainerActReply *)m;
 
 	(void)s;
-	((struct world *)arg)->client_messages++;
+	((struct world *)arg)->n_client_messages++;
 	if (m->descriptor == server_methods[EVENTS].reply_type)
 		trace_event((const Pb__WatchEvent *)m);
 	if (m->descriptor == server_methods[ACT].reply_type && act_reply->done)
@@ -152,17 +152,17 @@ static void call_method(struct world *w, int method, const char *text)
 	struct rpc_stream *s = rpc_call(w->channel, &server_methods[method], 0, &ops, w);
 
 	sw_buf_reset(&trace);
-	w->client_messages = w->client_calls_ended = 0;
+	w->n_client_messages = w->n_ended_client_calls = 0;
 	assert_true(rpc_stream_send(s, request));
 	rpc_stream_half_close(s);
-	while (w->client_messages + w->client_calls_ended == 0)
+	while (w->n_client_messages + w->n_ended_client_calls == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
 /* Waits for the call to end. Returns the name of its error code, or the trace if it succeeded. */
 static const char *wait_for_outcome(struct world *w)
 {
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	return w->client_status.code != 0 ? sw_code_name(w->client_status.code)
 					  : sw_buf_str(&trace);
 }
@@ -294,13 +294,13 @@ static void clients_get_new_events_and_can_ask_for_recent_ones(void **state)
 	event_history_add(env.event_history, N_TASKS + 1, TASK_EVENT_START);
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_START);
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_DIE);
-	run_until(w, &w->client_messages, 3);
+	run_until(w, &w->n_client_messages, 3);
 	assert_string_equal(sw_buf_str(&trace), "sync;00 start -;00 die 0;");
 	call_method(w, EVENTS, "include_past: true");
 	while (!sw_ends_with(sw_buf_str(&trace), "sync;"))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_true(sw_ends_with(sw_buf_str(&trace), "00 die 0;sync;"));
-	assert_in_range(w->client_messages, 100, 500);
+	assert_in_range(w->n_client_messages, 100, 500);
 }
 
 static void finished_requests_do_not_count_towards_the_open_request_limit(void **state)
@@ -354,7 +354,7 @@ static void events_have_the_same_names_as_in_docker(void **state)
 	call_method(w, EVENTS, "");
 	for (enum task_event e = TASK_EVENT_CREATE; e <= TASK_EVENT_DESTROY; e++)
 		event_history_add(env.event_history, STANDALONE_TASK, e);
-	run_until(w, &w->client_messages, 10);
+	run_until(w, &w->n_client_messages, 10);
 	assert_string_equal(sw_buf_str(&trace),
 			    "sync;00 create -;00 start -;00 health_status: healthy -;"
 			    "00 health_status: unhealthy -;00 kill -;00 stop -;00 oom -;"

@@ -541,7 +541,7 @@ static int setup(void **state)
 					       .session = fixture.session,
 					       .join = &join_env,
 					       .rejoin = fake_rejoin,
-					       .describe_host = fake_describe,
+					       .describe_node = fake_describe,
 					       .unlock = fake_unlock,
 					       .stop = fake_stop,
 					       .leave = fake_leave};

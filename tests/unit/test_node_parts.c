@@ -1,8 +1,8 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * Tests several parts of a node in virtual time: its session with a manager, its metrics, the check
- * of its host's setup, its Docker sockets, and the search for an OCI runtime. The test replays the
+ * Tests several parts of a node in virtual time: the session with a manager, the metrics, the host
+ * configuration check, the Docker sockets, and the search for an OCI runtime. The test replays the
  * transcripts (test scripts with their expected results) in data/node_parts; see lib/script.h. The
  * non-static functions below are fakes that replace the real ones.
  */
@@ -72,13 +72,14 @@ static void session_on_assignments(void *arg, const Pb__Assignments *m)
 	script_print("assignments %d", (int)m->version);
 }
 
+/* The roster lists the managers and the revoked certificates. */
 static void session_on_roster(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock)
 {
 	(void)arg;
 	script_print("roster %d, key %s", (int)m->index, autolock->key);
 }
 
-static void do_control_session(char *args)
+static void do_session_command(char *args)
 {
 	if (sw_streq(args, "start"))
 		session_start(session);
@@ -164,8 +165,8 @@ void http_reply_text(struct http_request *r, int status, const char *text)
 }
 
 /*
- * Prints the metrics, except for comment lines. A line with labels is cut off before them, because
- * one label holds the program's version, which changes with each release.
+ * Prints the metrics, except for comment lines. If a metric has labels, only its name is printed,
+ * because one label holds the program's version, which changes with each release.
  */
 void http_reply(struct http_request *r, int status, const char *type, const void *p, size_t n)
 {
@@ -223,7 +224,7 @@ const char *net_firewall_error(const struct net *n)
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
 	script_print("facts: %s %s %s %u, member=%d", query->advertise, query->listen,
-		     query->state_dir, query->peer_port, ret->is_member);
+		     query->state_dir, query->peer_port, ret->is_in_cluster);
 }
 
 void host_evaluate_facts(const struct host_facts *f, Pb__HostCheckReply *ret)
@@ -365,8 +366,8 @@ static void do_search_for_runtime(char *args)
 static const struct transcript_command commands[] = {
 	{"node", do_set_identity},       /* none|locked|worker|manager|invalid: sets the identity */
 	{"leave", do_set_leaving},       /* on|off: sets whether the node is leaving the cluster */
-	{"session", do_control_session}, /* start|stop|describe */
-	{"status", do_send_status},      /* FIELDS: a task's status changes */
+	{"session", do_session_command}, /* start|stop|describe */
+	{"status", do_send_status},      /* FIELDS: sends a task's status */
 	{"ack", do_send_network_ack},    /* NETWORK: acknowledges version 1 of the network */
 	{"metrics", do_start_metrics},   /* ADDRESS: creates the metrics server */
 	{"http", do_send_http_request},  /* METHOD PATH */
@@ -394,7 +395,7 @@ int main(void)
 						    .identity = &identity,
 						    .tls = &tls,
 						    .verify_manager = trust_any_manager,
-						    .describe_host = describe_node,
+						    .describe_node = describe_node,
 						    .on_attached = session_on_attached,
 						    .on_assignments = session_on_assignments,
 						    .on_roster = session_on_roster,

@@ -151,7 +151,7 @@ static void healthy_tasks_need_no_monitor_period(void **state)
 	fixture_fini(&f);
 }
 
-static void scaling_up_a_stable_service_is_not_monitored(void **state)
+static void scaling_up_a_stable_service_needs_no_monitor_period(void **state)
 {
 	struct fixture f;
 
@@ -321,7 +321,7 @@ int main(void)
 		cmocka_unit_test(the_monitor_period_comes_from_the_spec_unless_it_is_overridden),
 		cmocka_unit_test(an_old_run_does_not_decide_the_outcome_of_a_changed_job),
 		cmocka_unit_test(healthy_tasks_need_no_monitor_period),
-		cmocka_unit_test(scaling_up_a_stable_service_is_not_monitored),
+		cmocka_unit_test(scaling_up_a_stable_service_needs_no_monitor_period),
 		cmocka_unit_test(scaling_down_waits_for_the_tasks_to_stop),
 		cmocka_unit_test(a_service_whose_tasks_keep_exiting_has_failed),
 		cmocka_unit_test(the_outcome_depends_on_the_service_and_its_tasks),

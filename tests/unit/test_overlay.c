@@ -204,11 +204,11 @@ static void a_lookup_waits_until_the_view_is_applied(void **state)
 	put_task(f, 4, DB_ID, "shop_db", 0x0a00000d, true);
 	put_task(f, 5, DB_ID + 1, "shop_new", 0x0a00000e, true);
 	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, 1);
-	lookup(f, "shop_new", DNS_A, ZONE_DEFER);
+	lookup(f, "shop_new", DNS_A, ZONE_NOT_YET_REACHABLE);
 	assert_int_equal(lookup(f, "shop_new", DNS_AAAA, ZONE_ANSWER).n_addresses, 0);
 	view_mark_applied(f->view_feed.view, f->view_feed.version - 1);
 	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, 2);
-	lookup(f, "shop_new", DNS_A, ZONE_DEFER);
+	lookup(f, "shop_new", DNS_A, ZONE_NOT_YET_REACHABLE);
 	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	assert_int_equal(lookup(f, "shop_new", DNS_A, ZONE_ANSWER).n_addresses, 1);
 	/* Repeating an update that has already been applied does not make lookups wait again. */

@@ -246,7 +246,7 @@ static void client_on_image_reply(const ProtobufCMessage *m, const struct sw_err
 
 	w->bytes_received = m != NULL ? ((const Pb__PeerImage *)m)->config.len : 0;
 	w->client_status = *status;
-	w->client_calls_ended++;
+	w->n_ended_client_calls++;
 }
 
 static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **state)
@@ -275,12 +275,12 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 	start_channel(w, rpc_tls_ref(tls));
 	rpc_call_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
 		       client_on_image_reply, w);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 	fixture.authorized = true;
 	rpc_call_unary(w->channel, &real_peer_methods[0], &request.base, TEST_TIMEOUT_MS,
 		       client_on_image_reply, w);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, strlen(config));
 	free(request.image_id);
@@ -321,12 +321,12 @@ static void image_pull_on_done(struct img_pull *p, const char *id, const struct 
 	if (err != NULL)
 		fail_msg("%s", err->msg);
 	assert_string_equal(id, fixture.image_id);
-	w->client_calls_ended++;
+	w->n_ended_client_calls++;
 }
 
 static void puller_on_closed(void *arg)
 {
-	((struct world *)arg)->client_calls_ended++;
+	((struct world *)arg)->n_ended_client_calls++;
 }
 
 static void rename_table(const char *store_dir, const char *from, const char *to)
@@ -386,13 +386,13 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	options.peer_ops = peers_get_puller_ops(target_peers);
 	puller = img_puller_new(&w->loop, target_env.store, &options);
 	assert_int_equal(img_pull(puller, "app:1", NULL, image_pull_on_done, w, &err), 0);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(img_store_get(target_env.store, "app:1", &image, &err), 0);
 	path = sw_asprintf("%s/a", image->layer_dirs[0]);
 	assert_int_equal(sw_read_file(path, 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "one");
 	img_puller_close(puller, puller_on_closed, w);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 
 	/*
 	 * The target node reports its new image now, so all later reports come from the source.

@@ -35,13 +35,13 @@ int clock_gettime(clockid_t id, struct timespec *t)
 }
 
 /* The root certificates and keys of two unrelated CAs that have the same cluster ID. */
-struct ca {
+struct two_cas {
 	char *cert, *key, *other_cert, *other_key;
 };
 
 static int setup(void **state)
 {
-	struct ca *ca = sw_new(struct ca);
+	struct two_cas *ca = sw_new(struct two_cas);
 	struct sw_error err;
 
 	assert_int_equal(pki_new_root("cluster1", &ca->cert, &ca->key, &err), 0);
@@ -52,7 +52,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 
 	free(ca->cert);
 	pki_free_secret(ca->key);
@@ -64,10 +64,10 @@ static int teardown(void **state)
 
 static void a_signed_certificate_has_the_given_subject(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
-	struct pki_cert_info subject;
+	struct pki_cert_info info;
 	struct sw_error err;
 	char *key, *other_key;
 	sw_autofree char *other_csr = NULL;
@@ -76,13 +76,13 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
 				  "cluster1", HOUR_MS, &cert, &err),
 			 0);
-	assert_int_equal(pki_cert_info_from_pem(cert, &subject, &err), 0);
-	assert_string_equal(subject.cn, "0000000000abc");
-	assert_string_equal(subject.ou, PKI_OU_WORKER);
-	assert_string_equal(subject.o, "cluster1");
-	assert_int_equal(strlen(subject.serial), 32);
+	assert_int_equal(pki_cert_info_from_pem(cert, &info, &err), 0);
+	assert_string_equal(info.cn, "0000000000abc");
+	assert_string_equal(info.ou, PKI_OU_WORKER);
+	assert_string_equal(info.o, "cluster1");
+	assert_int_equal(strlen(info.serial), 32);
 	/* The certificate is backdated by an hour. */
-	assert_int_equal(subject.not_after_ms - subject.not_before_ms, 2 * HOUR_MS);
+	assert_int_equal(info.not_after_ms - info.not_before_ms, 2 * HOUR_MS);
 	assert_int_equal(pki_check_cert(cert, key, ca->cert, &err), 0);
 	assert_int_equal(pki_check_cert(cert, NULL, ca->cert, &err), 0);
 
@@ -99,10 +99,10 @@ static void a_signed_certificate_has_the_given_subject(void **state)
  */
 static void no_certificate_outlives_its_root(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
-	struct pki_cert_info root, subject;
+	struct pki_cert_info root, info;
 	struct sw_error err;
 	char *key;
 
@@ -111,14 +111,14 @@ static void no_certificate_outlives_its_root(void **state)
 				  "cluster1", 50 * 365 * 24 * HOUR_MS, &cert, &err),
 			 0);
 	assert_int_equal(pki_cert_info_from_pem(ca->cert, &root, &err), 0);
-	assert_int_equal(pki_cert_info_from_pem(cert, &subject, &err), 0);
-	assert_int_equal(subject.not_after_ms, root.not_after_ms);
+	assert_int_equal(pki_cert_info_from_pem(cert, &info, &err), 0);
+	assert_int_equal(info.not_after_ms, root.not_after_ms);
 	pki_free_secret(key);
 }
 
 static void an_expired_certificate_is_rejected(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	struct sw_error err;
@@ -139,7 +139,7 @@ static void an_expired_certificate_is_rejected(void **state)
  */
 static void extending_a_certificate_changes_only_its_validity_period(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	sw_autofree char *extended = NULL;
@@ -156,9 +156,10 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	assert_int_equal(pki_check_cert(cert, key, ca->cert, &err), SW_EAUTH);
 	assert_int_equal(pki_check_cert_ignoring_time(cert, key, ca->cert, &err), 0);
 	assert_int_equal(pki_check_cert_ignoring_time(cert, key, ca->other_cert, &err), SW_EAUTH);
-	assert_int_equal(pki_extend_cert(ca->cert, ca->other_key, cert, HOUR_MS, &extended, &err),
-			 SW_EINVAL);
-	assert_int_equal(pki_extend_cert(ca->cert, ca->key, cert, HOUR_MS, &extended, &err), 0);
+	assert_int_equal(
+		pki_extend_validity(ca->cert, ca->other_key, cert, HOUR_MS, &extended, &err),
+		SW_EINVAL);
+	assert_int_equal(pki_extend_validity(ca->cert, ca->key, cert, HOUR_MS, &extended, &err), 0);
 	assert_int_equal(pki_check_cert(extended, key, ca->cert, &err), 0);
 	assert_int_equal(pki_cert_info_from_pem(cert, &before, &err), 0);
 	assert_int_equal(pki_cert_info_from_pem(extended, &after, &err), 0);
@@ -172,7 +173,7 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 
 static void a_csr_proves_possession_of_the_key(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *same_key_csr = NULL;
 	sw_autofree char *other_csr = NULL;
@@ -186,8 +187,8 @@ static void a_csr_proves_possession_of_the_key(void **state)
 				  &cert, &err),
 			 0);
 	assert_int_equal(pki_csr_for_key(key, &same_key_csr, &err), 0);
-	assert_int_equal(pki_check_csr(same_key_csr, cert, &err), 0);
-	assert_int_equal(pki_check_csr(other_csr, cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_csr_matches_cert(same_key_csr, cert, &err), 0);
+	assert_int_equal(pki_check_csr_matches_cert(other_csr, cert, &err), SW_EAUTH);
 	pki_free_secret(key);
 	pki_free_secret(other_key);
 }
@@ -202,7 +203,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 		int signer_ahead_minutes;
 		bool valid;
 	} rows[] = {{0, true}, {50, true}, {70, false}, {-30, true}, {-130, false}};
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *csr = NULL;
@@ -225,7 +226,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 
 static void an_invalid_csr_is_not_signed(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *csr = NULL;
 	char *key, *cert = NULL, *p;
 	struct sw_error err;
@@ -252,7 +253,7 @@ static void an_invalid_csr_is_not_signed(void **state)
 
 static void a_token_contains_the_root_digest_and_a_secret(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *secret = pki_token_new_secret();
 	sw_autofree char *other_secret = pki_token_new_secret();
 	sw_autofree char *token = NULL;
@@ -275,7 +276,7 @@ static void a_token_contains_the_root_digest_and_a_secret(void **state)
 /* An impostor sends the genuine root certificate, followed by its own. */
 static void a_root_matches_a_token_only_if_it_is_sent_alone(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *genuine_first = sw_asprintf("%s%s", ca->cert, ca->other_cert);
 	sw_autofree char *impostor_first = sw_asprintf("%s%s", ca->other_cert, ca->cert);
 	sw_autofree char *cert = NULL;
@@ -326,7 +327,7 @@ static void the_error_says_what_is_wrong_with_a_mistyped_token(void **state)
  */
 static void cross_signing_links_the_new_root_to_the_old_one(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *cross_signed = NULL;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *new_cert = NULL;
@@ -351,6 +352,7 @@ static void cross_signing_links_the_new_root_to_the_old_one(void **state)
 	assert_int_equal(pki_check_cert(new_chain, key, ca->other_cert, &err), 0);
 	assert_int_equal(pki_check_cert(old_chain, key, ca->other_cert, &err), SW_EAUTH);
 	assert_int_equal(pki_check_cert(old_cert, key, both_roots, &err), 0);
+	/* pki_is_signed_by considers only the first root in the list, here the new one. */
 	assert_true(pki_is_signed_by(new_chain, both_roots));
 	assert_false(pki_is_signed_by(old_cert, both_roots));
 	pki_free_secret(key);
@@ -376,7 +378,7 @@ static void the_time_of_issue_is_not_backdated(void **state)
 {
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL, *cert = NULL;
 	int64_t start_ms = sw_wall_ms();
-	struct pki_cert_info subject;
+	struct pki_cert_info info;
 
 	(void)state;
 	assert_int_equal(pki_new_root("cluster", &root, &root_key, NULL), 0);
@@ -384,8 +386,8 @@ static void the_time_of_issue_is_not_backdated(void **state)
 	assert_int_equal(pki_sign(root, root_key, csr, "node", PKI_OU_WORKER, "cluster", 3600000,
 				  &cert, NULL),
 			 0);
-	assert_int_equal(pki_cert_info_from_pem(cert, &subject, NULL), 0);
-	assert_in_range(subject.issued_ms, start_ms - 2000, sw_wall_ms());
+	assert_int_equal(pki_cert_info_from_pem(cert, &info, NULL), 0);
+	assert_in_range(info.issued_ms, start_ms - 2000, sw_wall_ms());
 }
 
 /*
@@ -439,7 +441,7 @@ static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void
 			 0);
 	chain = sw_asprintf("%s%s", forged_cert, node_cert);
 	assert_int_equal(pki_check_cert_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
-	assert_int_equal(pki_extend_cert(root, root_key, node_cert, 1000, &extended, &err), 0);
+	assert_int_equal(pki_extend_validity(root, root_key, node_cert, 1000, &extended, &err), 0);
 	assert_int_equal(pki_cert_info_from_pem(node_cert, &before, &err)
 				 ?: pki_cert_info_from_pem(extended, &after, &err),
 			 0);
@@ -467,18 +469,18 @@ static void an_ambiguous_role_is_refused(void **state)
 		bool replace_existing; /* the existing OU field is removed first */
 		int code;
 	} cases[] = {{"a", 1, true, 0}, {"a", 1, false, SW_EINVAL}, {"a\0b", 3, true, SW_EINVAL}};
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		X509 *x509 = decode_certificate(ca->cert);
 		X509_NAME *name = X509_get_subject_name(x509);
-		struct pki_cert_info subject;
+		struct pki_cert_info info;
 
 		if (cases[i].replace_existing)
 			X509_NAME_ENTRY_free(X509_NAME_delete_entry(name, 1));
 		X509_NAME_add_entry_by_txt(name, "OU", MBSTRING_UTF8,
 					   (const uint8_t *)cases[i].role, cases[i].length, -1, 0);
-		assert_int_equal(pki_cert_info_from_x509(x509, &subject, NULL), cases[i].code);
+		assert_int_equal(pki_cert_info_from_x509(x509, &info, NULL), cases[i].code);
 		X509_free(x509);
 	}
 }
@@ -496,8 +498,8 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 		{2, NID_commonName, 65, SW_EINVAL},       {2, NID_commonName, 0, SW_EINVAL},
 		{2, NID_commonName, -1, SW_EINVAL},
 	};
-	struct ca *ca = *state;
-	struct pki_cert_info subject;
+	struct two_cas *ca = *state;
+	struct pki_cert_info info;
 	uint8_t text[65];
 
 	memset(text, 'x', sizeof text);
@@ -509,7 +511,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 		if (cases[i].length >= 0)
 			X509_NAME_add_entry_by_NID(name, cases[i].nid, V_ASN1_UTF8STRING, text,
 						   cases[i].length, -1, 0);
-		assert_int_equal(pki_cert_info_from_x509(x509, &subject, NULL), cases[i].code);
+		assert_int_equal(pki_cert_info_from_x509(x509, &info, NULL), cases[i].code);
 		X509_free(x509);
 	}
 	/* A serial number has at most 20 bytes. */
@@ -517,7 +519,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 		X509 *x509 = decode_certificate(ca->cert);
 
 		ASN1_STRING_set(X509_get_serialNumber(x509), text, length);
-		assert_int_equal(pki_cert_info_from_x509(x509, &subject, NULL),
+		assert_int_equal(pki_cert_info_from_x509(x509, &info, NULL),
 				 length == 20 ? 0 : SW_EINVAL);
 		X509_free(x509);
 	}
@@ -526,7 +528,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 static void a_subject_with_an_empty_field_is_not_signed(void **state)
 {
 	static const char *const subjects[][3] = {{"", "u", "c"}, {"n", "", "c"}, {"n", "u", ""}};
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *csr = NULL;
 	char *cert, *key;
 
@@ -540,7 +542,7 @@ static void a_subject_with_an_empty_field_is_not_signed(void **state)
 
 static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	struct pki_cert_info before, after;
 
 	assert_int_equal(pki_cert_info_from_pem(ca->cert, &before, NULL), 0);
@@ -550,7 +552,7 @@ static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **sta
 		int rc;
 
 		clock_offset_s = -48 * 3600;
-		rc = pki_extend_cert(ca->cert, ca->key, ca->cert, HOUR_MS, &extended, NULL);
+		rc = pki_extend_validity(ca->cert, ca->key, ca->cert, HOUR_MS, &extended, NULL);
 		clock_offset_s = 0;
 		assert_int_equal(rc ?: pki_cert_info_from_pem(extended, &after, NULL), 0);
 		assert_true(after.not_before_ms < before.not_before_ms - 24 * HOUR_MS);
@@ -560,7 +562,7 @@ static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **sta
 
 static void the_error_names_the_first_unreadable_argument(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *longest_allowed = sw_asprintf("%-65536s", ca->cert);
 	sw_autofree char *too_long = sw_asprintf("%s ", longest_allowed);
 	/*
@@ -584,7 +586,7 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 		assert_non_null(sw_skip_prefix(err.msg, cases[i][3]));
 		assert_int_equal(ERR_peek_error(), 0);
 	}
-	assert_int_equal(pki_extend_cert(ca->cert, "", ca->cert, 0, &out, &err), SW_EINVAL);
+	assert_int_equal(pki_extend_validity(ca->cert, "", ca->cert, 0, &out, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "the private key is empty");
 	assert_int_equal(pki_check_cert("", NULL, ca->cert, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "the certificate is empty");
@@ -595,9 +597,9 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 	assert_string_equal(err.msg, "no reason");
 }
 
-static void certificates_have_the_expected_key_usage_digest_and_lifetime(void **state)
+static void key_usage_and_key_digest_and_lifetime_are_as_expected(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL, *extended = NULL;
 	struct pki_cert_info root, leaf, extended_leaf;
 	X509 *x509;
@@ -609,7 +611,8 @@ static void certificates_have_the_expected_key_usage_digest_and_lifetime(void **
 	assert_int_equal(X509_get_key_usage(x509), KU_DIGITAL_SIGNATURE);
 	assert_int_equal(X509_get_extended_key_usage(x509), XKU_SSL_SERVER | XKU_SSL_CLIENT);
 	X509_free(x509);
-	assert_int_equal(pki_extend_cert(ca->cert, ca->key, cert, 3 * HOUR_MS, &extended, NULL), 0);
+	assert_int_equal(pki_extend_validity(ca->cert, ca->key, cert, 3 * HOUR_MS, &extended, NULL),
+			 0);
 	assert_int_equal(pki_cert_info_from_pem(ca->cert, &root, NULL), 0);
 	assert_int_equal(pki_cert_info_from_pem(cert, &leaf, NULL), 0);
 	assert_int_equal(pki_cert_info_from_pem(extended, &extended_leaf, NULL), 0);
@@ -621,19 +624,19 @@ static void certificates_have_the_expected_key_usage_digest_and_lifetime(void **
 
 static void a_cross_signed_root_expires_with_the_old_root(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *cross_signed = NULL;
-	struct pki_cert_info root, subject;
+	struct pki_cert_info root, info;
 
 	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &cross_signed, NULL), 0);
 	assert_int_equal(pki_cert_info_from_pem(ca->cert, &root, NULL), 0);
-	assert_int_equal(pki_cert_info_from_pem(cross_signed, &subject, NULL), 0);
-	assert_int_equal(subject.not_after_ms, root.not_after_ms);
+	assert_int_equal(pki_cert_info_from_pem(cross_signed, &info, NULL), 0);
+	assert_int_equal(info.not_after_ms, root.not_after_ms);
 }
 
 static void damaged_pem_never_passes_a_check(void **state)
 {
-	struct ca *ca = *state;
+	struct two_cas *ca = *state;
 	sw_autofree char *too_long = sw_asprintf("%s%s%65536s", ca->cert, ca->key, "");
 	const char *const texts[] = {"", "damaged", too_long};
 	char digest[51] = "", *out;
@@ -643,7 +646,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 		assert_int_equal(pki_check_cert(texts[i], NULL, ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_check_cert(ca->cert, texts[i], ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_check_cert(ca->cert, NULL, texts[i], &err), SW_EINVAL);
-		assert_int_equal(pki_check_csr(texts[i], ca->cert, &err), SW_EINVAL);
+		assert_int_equal(pki_check_csr_matches_cert(texts[i], ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_check_received_root(texts[i], digest, &out, &err), SW_EINVAL);
 		assert_false(pki_is_signed_by(texts[i], ca->cert));
 		assert_false(pki_is_signed_by(ca->cert, texts[i]));
@@ -658,7 +661,8 @@ static void damaged_pem_never_passes_a_check(void **state)
 					 SW_EINVAL);
 			assert_int_equal(pki_check_cert(ca->cert, text, ca->cert, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_check_csr(text, text, err_or_null), SW_EINVAL);
+			assert_int_equal(pki_check_csr_matches_cert(text, text, err_or_null),
+					 SW_EINVAL);
 			assert_int_equal(pki_cert_info_from_pem(text, &(struct pki_cert_info){0},
 								err_or_null),
 					 SW_EINVAL);
@@ -671,10 +675,10 @@ static void damaged_pem_never_passes_a_check(void **state)
 			assert_int_equal(pki_cross_sign(ca->cert, text, ca->key, &out, err_or_null),
 					 SW_EINVAL);
 			assert_int_equal(
-				pki_extend_cert(text, ca->key, ca->cert, 0, &out, err_or_null),
+				pki_extend_validity(text, ca->key, ca->cert, 0, &out, err_or_null),
 				SW_EINVAL);
 			assert_int_equal(
-				pki_extend_cert(ca->cert, ca->key, text, 0, &out, err_or_null),
+				pki_extend_validity(ca->cert, ca->key, text, 0, &out, err_or_null),
 				SW_EINVAL);
 			assert_int_equal(
 				pki_sign(text, ca->key, text, "n", "u", "c", 0, &out, err_or_null),
@@ -717,7 +721,7 @@ int main(void)
 		cmocka_unit_test(a_subject_with_an_empty_field_is_not_signed),
 		cmocka_unit_test(a_certificate_can_be_extended_after_the_clock_is_set_back),
 		cmocka_unit_test(the_error_names_the_first_unreadable_argument),
-		cmocka_unit_test(certificates_have_the_expected_key_usage_digest_and_lifetime),
+		cmocka_unit_test(key_usage_and_key_digest_and_lifetime_are_as_expected),
 		cmocka_unit_test(a_cross_signed_root_expires_with_the_old_root),
 		cmocka_unit_test(damaged_pem_never_passes_a_check),
 		cmocka_unit_test(the_largest_digest_fits_in_50_base36_digits),

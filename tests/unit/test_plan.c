@@ -5,8 +5,11 @@
  * be left alone.
  *
  * The gate is the network namespace that routes traffic to and from a host's containers. The uplink
- * is the veth pair that connects the gate to the host. Its ends are named "up0" in the gate and, in
- * these tests, "xup" on the host.
+ * is the veth pair that connects the gate to the host. In these tests, the gate's end is named
+ * "up0" and the host's end is named "xup".
+ *
+ * Some plans span two namespaces. The host is then the "outer" one and the gate the "inner" one.
+ * Likewise, a network's namespace is outer and a container's is inner.
  */
 #include "overlay/plan.h"
 

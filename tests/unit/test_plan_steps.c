@@ -7,13 +7,14 @@
  *
  *     gate               the namespace that routes traffic to and from containers
  *     link               the veth pair between the gate and the host
- *     branch gw1         an extra bridge in the gate, used when the main bridge is full
+ *     branch NAME        an extra bridge in the gate, used when the main bridge is full
  *     net                a network's namespace
  *     sandbox            a container's namespace
  *
- * In the transcripts in data/plan (see lib/transcript.h), a line that names an object plans its
- * steps, prints them and applies them. Any steps that a second round needs are printed after
- * "then:". A third round must find nothing to do. The other commands are:
+ * The tests are the transcripts in data/plan (see lib/transcript.h). Each name above is a command
+ * that plans, prints and applies the steps for that object. The command then runs the planner
+ * again, and prints any further steps after "then:". A third run must find nothing to do. The other
+ * commands are:
  *
  *     set mtu 1400       changes the desired state (see set_field)
  *     peers 2 5          declares that the other nodes are node 2 and node 5
@@ -314,9 +315,9 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	}
 	plan_object(object, &remaining, &outer, &inner);
 	/*
-	 * Apply a second round of steps, because the host's end of the veth pair to the gate gets
-	 * its address only then. plan_invalidates_state is false for the steps that every plan
-	 * repeats (routes, rules and neighbours), so those are not printed.
+	 * A second round is needed because the first does not assign an address to the host's end
+	 * of the veth pair. Every plan repeats the steps that add routes, rules and neighbours, so
+	 * those are not printed again. plan_invalidates_state is true for all other steps.
 	 */
 	for (size_t i = 0; i < remaining.n_steps; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};
@@ -380,8 +381,8 @@ static void set_field(const char *text)
 }
 
 /*
- * For each number N in `text`, adds a node at 10.0.0.N, a task on it at 10.9.0.N, and the node's
- * gate at node_identity_address(N).
+ * For each number N in `text`, adds a node at 10.0.0.N and a task on it at 10.9.0.N. The node's
+ * gate gets the node's address in the ingress network, which is node_identity_address(N).
  */
 static void set_peers(const char *text)
 {

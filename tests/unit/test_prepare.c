@@ -238,7 +238,7 @@ static bool new_volume_is_populated(const struct rt_bundle_args *args, Pb__Mount
 	if (rt_prepare_bundle(args, &overlay_options, &err) != 0)
 		fail_msg("%s", err.msg);
 	assert_int_equal(vol_acquire(args->volumes, name, NULL, "test", &path, &err), 0);
-	return !vol_is_empty(path);
+	return !vol_dir_is_empty(path);
 }
 
 static void a_new_volume_is_populated_unless_nocopy_is_set(void **state)

@@ -171,7 +171,7 @@ static void the_term_the_vote_and_a_truncation_survive_a_restart(void **state)
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
-	assert_true(consensus_disk_set_term(fixture.disk, 7, UINT64_MAX - 1));
+	assert_true(consensus_disk_set_term_and_vote(fixture.disk, 7, UINT64_MAX - 1));
 	append_entries(1, "abcd");
 	append_entries(2, "x");
 	reopen_and_expect_log(1, "ax");
@@ -309,7 +309,7 @@ static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **s
 	(void)state;
 	reopen_and_expect_log(1, "");
 	sync_fails = true;
-	assert_false(consensus_disk_set_term(fixture.disk, 7, 2));
+	assert_false(consensus_disk_set_term_and_vote(fixture.disk, 7, 2));
 	assert_true(consensus_disk_get_error(fixture.disk, &fixture.err));
 	assert_non_null(strstr(fixture.err.msg, "raft.db"));
 	append_entries(1, "a");
@@ -321,9 +321,9 @@ static void a_successful_term_write_clears_the_error_of_a_failed_one(void **stat
 	(void)state;
 	reopen_and_expect_log(1, "");
 	sync_fails = true;
-	assert_false(consensus_disk_set_term(fixture.disk, 7, 2));
+	assert_false(consensus_disk_set_term_and_vote(fixture.disk, 7, 2));
 	sync_fails = false;
-	assert_true(consensus_disk_set_term(fixture.disk, 7, 2));
+	assert_true(consensus_disk_set_term_and_vote(fixture.disk, 7, 2));
 	assert_false(consensus_disk_get_error(fixture.disk, &fixture.err));
 }
 
@@ -336,7 +336,7 @@ static void a_successful_term_write_does_not_hide_a_failing_queued_write(void **
 	queue_snapshot(/* from_leader */ true);
 	while (!consensus_disk_get_error(fixture.disk, &fixture.err))
 		usleep(1000);
-	assert_true(consensus_disk_set_term(fixture.disk, 7, 2));
+	assert_true(consensus_disk_set_term_and_vote(fixture.disk, 7, 2));
 	assert_true(consensus_disk_get_error(fixture.disk, &fixture.err));
 	assert_non_null(strstr(fixture.err.msg, "snap-"));
 }
@@ -498,16 +498,16 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 	const size_t n = sizeof sealed[0];
 
 	(void)state;
-	assert_int_equal(seal_load("key", true, &seal, NULL), 0);
-	assert_int_equal(seal_load("key", true, &reopened_seal, NULL), 0);
-	assert_int_equal(seal_load("other", true, &other_seal, NULL), 0);
+	assert_int_equal(seal_load_key("key", true, &seal, NULL), 0);
+	assert_int_equal(seal_load_key("key", true, &reopened_seal, NULL), 0);
+	assert_int_equal(seal_load_key("other", true, &other_seal, NULL), 0);
 	for (size_t i = 0; i < 3; i++)
 		seal_encrypt(i < 2 ? seal : reopened_seal, id, plaintext, sizeof plaintext,
 			     sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
 	/*
-	 * The nonce begins at offset 2: 8 random bytes chosen by seal_load, then a 4-byte counter.
+	 * The nonce begins at offset 2: 8 random bytes chosen by seal_load_key, then a 4-byte counter.
 	 */
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
@@ -545,7 +545,7 @@ static void a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed(void 
 	int quarter = 0;
 
 	(void)state;
-	assert_int_equal(seal_load("key", true, &seal, NULL), 0);
+	assert_int_equal(seal_load_key("key", true, &seal, NULL), 0);
 	assert_int_equal(snapshot_write(".", seal, 7, supply_next_quarter, &quarter, NULL), 0);
 	assert_int_equal(snapshot_open(".", seal, 7, &f, NULL), 0);
 	assert_int_equal(snapshot_read(f, 2 * MIB - 1, buf, 2, NULL), 1);
@@ -682,7 +682,7 @@ static void recovery_applies_each_entry_once_and_raises_the_index_and_term(void 
 	reopen_and_expect_log(1, "");
 	queue_snapshot(/* from_leader */ true);
 	append_entries(9, "abcd");
-	assert_true(consensus_disk_set_term(fixture.disk, 7, 0));
+	assert_true(consensus_disk_set_term_and_vote(fixture.disk, 7, 0));
 	close_all();
 	assert_int_equal(
 		consensus_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL), 0);

@@ -59,7 +59,7 @@ static void run_name_cases(const char *file,
 			assert_string_equal(full_name, string_field(test_case, "full"));
 		}
 		if (rc == 0 && string_field(test_case, "familiar") != NULL) {
-			sw_autofree char *familiar_name = img_ref_format_familiar(&ref);
+			sw_autofree char *familiar_name = img_ref_format_short(&ref);
 
 			assert_string_equal(familiar_name, string_field(test_case, "familiar"));
 		}
@@ -73,7 +73,7 @@ static void names_are_normalized(void **state)
 	(void)state;
 	run_name_cases("refs/normalize.json", img_ref_parse);
 	run_name_cases("refs/docker-ref.json", img_ref_parse_canonical);
-	run_name_cases("refs/parse.json", img_ref_parse_raw);
+	run_name_cases("refs/parse.json", img_ref_parse_without_defaults);
 	/*
 	 * Upstream has a special parser for input that may be either an ID or a name. We make that
 	 * distinction in the image store, so these cases use the usual parser.
@@ -99,14 +99,15 @@ static bool matches_rule(const char *test_name, const char *input, struct img_re
 	if (sw_streq(test_name, "TestDomainRegexp")) {
 		sw_autofree char *name = sw_asprintf("%s/x", input);
 
-		return img_ref_parse_raw(name, ref, &ignored) == 0 && sw_streq(ref->domain, input);
+		return img_ref_parse_without_defaults(name, ref, &ignored) == 0 &&
+		       sw_streq(ref->domain, input);
 	}
 	if (sw_streq(test_name, "TestIdentifierRegexp")) {
 		sw_autofree char *digest = sw_asprintf("sha256:%s", input);
 
 		return img_digest_is_valid(digest);
 	}
-	return img_ref_parse_raw(input, ref, &ignored) == 0 &&
+	return img_ref_parse_without_defaults(input, ref, &ignored) == 0 &&
 	       (sw_streq(test_name, "TestReferenceRegexp") ||
 		(ref->tag == NULL && ref->digest == NULL));
 }
@@ -206,7 +207,7 @@ static void a_digest_has_an_algorithm_and_enough_hexadecimal_digits(void **state
 static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 {
 	static const struct {
-		bool use_raw_parser;         /* img_ref_parse_raw applies no defaults */
+		bool skip_defaults;          /* use img_ref_parse_without_defaults */
 		const char *name, *expected; /* `expected` is a full name or an error message */
 	} rows[] = {
 		{false, "index.docker.io/app", "docker.io/library/app"},
@@ -235,8 +236,8 @@ static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct img_ref ref = {0};
 		struct sw_error err;
-		int rc = (rows[i].use_raw_parser ? img_ref_parse_raw : img_ref_parse)(rows[i].name,
-										      &ref, &err);
+		int rc = (rows[i].skip_defaults ? img_ref_parse_without_defaults
+						: img_ref_parse)(rows[i].name, &ref, &err);
 		sw_autofree char *full_name = rc == 0 ? img_ref_format_full(&ref) : NULL;
 
 		assert_string_equal(full_name ?: strstr(err.msg, "\": ") + 3, rows[i].expected);
@@ -251,10 +252,10 @@ static void a_reference_has_at_most_1024_characters(void **state)
 
 	(void)state;
 	assert_int_equal(img_ref_parse(too_long, &ref, NULL), SW_EINVAL);
-	assert_int_equal(img_ref_parse_raw(too_long, &ref, NULL), SW_EINVAL);
+	assert_int_equal(img_ref_parse_without_defaults(too_long, &ref, NULL), SW_EINVAL);
 	assert_int_equal(img_ref_parse(too_long + 1, &ref, NULL), 0);
 	img_ref_fini(&ref);
-	assert_int_equal(img_ref_parse_raw(too_long + 1, &ref, NULL), 0);
+	assert_int_equal(img_ref_parse_without_defaults(too_long + 1, &ref, NULL), 0);
 	img_ref_fini(&ref);
 }
 
@@ -274,7 +275,7 @@ static void names_are_split_into_domain_and_path(void **state)
 			sw_streq(string_field(test_case, "test"), "TestParseNamed");
 		struct img_ref ref = {0};
 		struct sw_error err;
-		int rc = (must_be_canonical ? img_ref_parse : img_ref_parse_raw)(
+		int rc = (must_be_canonical ? img_ref_parse : img_ref_parse_without_defaults)(
 			string_field(test_case, "input"), &ref, &err);
 		sw_autofree char *full_name = rc == 0 ? img_ref_format_full(&ref) : NULL;
 		bool ok = rc == 0 && (!must_be_canonical ||
@@ -386,7 +387,7 @@ static void edge_cases_of_tags_hosts_and_digests_are_handled(void **state)
 		sw_autofree char *name = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].n_zeros, 0);
 		struct img_ref ref = {0};
 		sw_autofree char *familiar_name =
-			img_ref_parse(name, &ref, NULL) == 0 ? img_ref_format_familiar(&ref) : NULL;
+			img_ref_parse(name, &ref, NULL) == 0 ? img_ref_format_short(&ref) : NULL;
 
 		assert_string_equal(familiar_name ?: "", rows[i].valid ? name : "");
 		img_ref_fini(&ref);

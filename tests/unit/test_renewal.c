@@ -265,7 +265,8 @@ static void grant_request(enum request_kind expected)
 
 	assert_int_equal(fixture.call_is_anonymous, expected == WITH_OLD_CERTIFICATE);
 	assert_int_equal(request->old_certificate.len > 0, expected == WITH_OLD_CERTIFICATE);
-	assert_int_equal(pki_check_csr(csr, fixture.identity.cert, NULL) != 0, expected == NEW_KEY);
+	assert_int_equal(pki_check_csr_matches_cert(csr, fixture.identity.cert, NULL) != 0,
+			 expected == NEW_KEY);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	answer_call(&r.base, 0);
 	assert_int_equal(fixture.n_tls_installs, installs_before + 1);

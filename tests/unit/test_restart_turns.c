@@ -31,7 +31,7 @@ static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state
 
 	(void)state;
 	restart_turns_on_elected(&t, now_ms);
-	now_ms += TURN_ELECTION_DELAY_MS; /* a new leader grants no turn until then */
+	now_ms += TURN_DELAY_AFTER_ELECTION_MS; /* a new leader grants no turn until then */
 	assert_non_null(restart_turns_request(&t, &node2, now_ms - 1));
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));
 	assert_null(restart_turns_request(&t, &node2, now_ms));

@@ -24,10 +24,10 @@ static void unary_calls_work_over_tls(void **state)
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 	assert_string_equal(w->caller_name, "0000000000abc");
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_MANAGER);
-	assert_int_equal(w->connects, 1);
+	assert_int_equal(w->n_connects, 1);
 	for (int i = 0; i < 300; i++)
 		start_unary_call(w, &methods[UNARY], "abc", 5000);
-	run_until(w, &w->client_calls_ended, 301);
+	run_until(w, &w->n_ended_client_calls, 301);
 	assert_int_equal(w->bytes_received, 5 + 900);
 }
 
@@ -38,24 +38,24 @@ static void streams_of_all_kinds_work(void **state)
 
 	for (unsigned i = 1; i <= 3; i++) {
 		assert_true(send_request(s, 1000 * i));
-		run_until(w, &w->client_messages, i);
+		run_until(w, &w->n_client_messages, i);
 	}
-	assert_int_equal(w->client_calls_ended, 0);
+	assert_int_equal(w->n_ended_client_calls, 0);
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 6000);
-	assert_int_equal(w->half_closes, 1);
+	assert_int_equal(w->n_half_closes, 1);
 
 	w->server_messages = 0;
 	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 5000, &client_ops, w);
 	for (unsigned i = 0; i < 50; i++)
 		assert_true(send_request(s, 10));
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->server_messages, 50);
-	assert_int_equal(w->client_messages, 4);
+	assert_int_equal(w->n_client_messages, 4);
 }
 
 /*
@@ -70,7 +70,7 @@ static void a_slow_reader_throttles_the_sender(void **state)
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_messages, 1);
+	run_until(w, &w->n_client_messages, 1);
 	rpc_stream_pause(s, true);
 	do
 		sent_before = w->flood_messages_sent;
@@ -78,22 +78,22 @@ static void a_slow_reader_throttles_the_sender(void **state)
 	       (w->refused_sends == 0 || sent_before != w->flood_messages_sent));
 	assert_true(w->refused_sends > 0);
 	assert_true(w->flood_messages_sent < FLOOD_COUNT);
-	assert_int_equal(w->client_calls_ended, 0);
+	assert_int_equal(w->n_ended_client_calls, 0);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->client_messages, FLOOD_COUNT);
+	assert_int_equal(w->n_client_messages, FLOOD_COUNT);
 	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);
 }
 
-/* A caller that sends one message at a time needs on_writable to know when to send the next. */
+/* If a caller sends one message at a time, on_writable tells it when to send the next. */
 static void a_sender_can_ask_to_be_notified_when_its_queue_is_empty(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
-	run_until(w, &w->client_messages, 1);
+	run_until(w, &w->n_client_messages, 1);
 	assert_int_equal(w->writable_events, 0);
 	assert_true(send_request(s, 2));
 	assert_true(rpc_stream_queued_bytes(s) > 0);
@@ -101,12 +101,12 @@ static void a_sender_can_ask_to_be_notified_when_its_queue_is_empty(void **state
 	assert_int_equal(w->writable_events, 0);
 	run_until(w, &w->writable_events, 1);
 	assert_int_equal(rpc_stream_queued_bytes(s), 0);
-	run_until(w, &w->client_messages, 2);
+	run_until(w, &w->n_client_messages, 2);
 	rpc_stream_notify_when_empty(s);
 	assert_int_equal(w->writable_events, 1);
 	run_until(w, &w->writable_events, 2);
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->writable_events, 2);
 }
 
@@ -156,14 +156,14 @@ static void expect_no_connection(struct world *w, struct rpc_tls *tls)
 {
 	start_channel(w, tls);
 	start_unary_call(w, &methods[UNARY], "x", 400);
-	UNTIL(w->connects > 0 || !sw_streq(channel_last_error(w->channel), "not connected yet"));
-	assert_int_equal(w->connects, 0);
+	UNTIL(w->n_connects > 0 || !sw_streq(channel_last_error(w->channel), "not connected yet"));
+	assert_int_equal(w->n_connects, 0);
 	advance_clock(w, 400);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "could not connect"));
 	assert_int_equal(w->calls_dispatched, 0);
-	assert_int_equal(w->connects, 0);
+	assert_int_equal(w->n_connects, 0);
 }
 
 static void an_expired_certificate_is_refused(void **state)
@@ -242,11 +242,11 @@ static void a_refused_peer_receives_the_reason(void **state)
 	start_unary_call(w, &methods[UNARY], "x", 600);
 	UNTIL(!sw_streq(channel_last_error(w->channel), "not connected yet"));
 	advance_clock(w, 600);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "revoked yesterday"));
 	assert_int_equal(w->calls_dispatched, 0);
-	assert_int_equal(w->connects, 0);
+	assert_int_equal(w->n_connects, 0);
 }
 
 static void a_deadline_ends_a_call_on_both_sides(void **state)
@@ -257,7 +257,7 @@ static void a_deadline_ends_a_call_on_both_sides(void **state)
 	start_unary_call(w, &methods[SLOW], "x", 50);
 	UNTIL(w->held_stream != NULL);
 	advance_clock(w, 50);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	run_until(w, &w->server_calls_ended, 1);
 	assert_true(w->server_status.code == SW_ETIMEOUT || w->server_status.code == SW_ECANCELED);
@@ -269,7 +269,7 @@ static void the_earliest_deadline_expires_first(void **state)
 
 	start_unary_call(w, &methods[SLOW], "", 10 * TEST_TIMEOUT_MS);
 	start_unary_call(w, &methods[SLOW], "", 50);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 }
 
@@ -282,16 +282,17 @@ static void a_cancellation_reaches_the_other_side(void **state)
 	rpc_stream_half_close(s);
 	run_until(w, &w->calls_dispatched, 1);
 	rpc_stream_cancel(s);
-	assert_int_equal(w->client_calls_ended, 0); /* on_end never runs inside rpc_stream_cancel */
+	assert_int_equal(w->n_ended_client_calls,
+			 0); /* on_end never runs inside rpc_stream_cancel */
 	run_until(w, &w->server_calls_ended, 1);
-	assert_int_equal(w->client_calls_ended, 1);
+	assert_int_equal(w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 	assert_int_equal(w->server_status.code, SW_ECANCELED);
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->calls_dispatched, 2);
 	rpc_stream_cancel(w->held_stream);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 }
 
@@ -305,7 +306,7 @@ static void a_late_reply_is_dropped(void **state)
 	rpc_stream_half_close(s);
 	run_until(w, &w->calls_dispatched, 1);
 	rpc_stream_cancel(s);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	call_and_wait(w, &methods[UNARY]); /* ensures that the cancellation has arrived */
 	reply_with_text(w->held_stream, "late");
 	call_and_wait(w, &methods[UNARY]);
@@ -321,7 +322,7 @@ static void an_oversized_message_is_refused(void **state)
 
 	memset(large_text, 'x', sizeof large_text - 1);
 	start_unary_call(w, &methods[UNARY], large_text, 5000);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the client */
 
 	rpc_channel_close(w->channel, NULL, NULL);
@@ -330,11 +331,11 @@ static void an_oversized_message_is_refused(void **state)
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	start_unary_call(w, &methods[UNARY], large_text, 5000);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the server */
 	large_text[RPC_MAX_MESSAGE_BYTES - 100] = 0;
 	start_unary_call(w, &methods[UNARY], large_text, 5000);
-	run_until(w, &w->client_calls_ended, 3);
+	run_until(w, &w->n_ended_client_calls, 3);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, RPC_MAX_MESSAGE_BYTES - 100);
 }
@@ -350,10 +351,10 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 	start_ms = uv_now(&w->loop);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_true(uv_now(&w->loop) - start_ms < 10000); /* sooner than a keepalive would notice */
-	run_until(w, &w->disconnects, 1);
+	run_until(w, &w->n_disconnects, 1);
 	assert_false(rpc_channel_is_up(w->channel));
 	assert_null(rpc_channel_peer(w->channel));
 
@@ -361,9 +362,9 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 	for (int i = 0; i < 5; i++)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	start_server(w);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->connects, 2);
+	assert_int_equal(w->n_connects, 2);
 }
 
 static void free_closed_handle(uv_handle_t *h)
@@ -416,10 +417,10 @@ static void a_closing_server_lets_calls_finish(void **state)
 	run_until(w, &w->calls_dispatched, 1);
 	rpc_server_close(w->server, 5000, NULL, NULL);
 	w->server = NULL;
-	run_until(w, &w->disconnects, 1); /* the GOAWAY has arrived, and the call continues */
-	assert_int_equal(w->client_calls_ended, 0);
+	run_until(w, &w->n_disconnects, 1); /* the GOAWAY has arrived, and the call continues */
+	assert_int_equal(w->n_ended_client_calls, 0);
 	reply_with_text(w->held_stream, "done");
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 4);
 }
@@ -456,11 +457,11 @@ static void many_quick_cancellations_do_not_close_the_connection(void **state)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 		rpc_stream_cancel(s);
 	}
-	run_until(w, &w->client_calls_ended, 5001);
+	run_until(w, &w->n_ended_client_calls, 5001);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->connects, 1);
-	assert_int_equal(w->disconnects, 0);
+	assert_int_equal(w->n_connects, 1);
+	assert_int_equal(w->n_disconnects, 0);
 }
 
 static void watch_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -468,7 +469,7 @@ static void watch_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	struct world *w = arg;
 
 	(void)s;
-	w->client_messages++;
+	w->n_client_messages++;
 	/* The fixture's byte counter is reused for the serving status. */
 	w->bytes_received = (size_t)((const Pb__HealthCheckResponse *)m)->status;
 }
@@ -488,9 +489,9 @@ static void the_number_of_calls_waiting_for_a_connection_is_limited(void **state
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	for (unsigned i = 0; i <= RPC_MAX_WAITING_CALLS; i++)
 		rpc_call_unary(w->channel, &methods[UNARY], &request.base, 0, client_on_reply, w);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EFULL);
-	assert_int_equal(w->client_calls_ended, 1);
+	assert_int_equal(w->n_ended_client_calls, 1);
 }
 
 static void health_can_be_checked_and_watched(void **state)
@@ -505,25 +506,25 @@ static void health_can_be_checked_and_watched(void **state)
 	s = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &watch_ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_messages, 1);
+	run_until(w, &w->n_client_messages, 1);
 	assert_int_equal(w->bytes_received, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
 	rpc_server_set_serving(w->server, false);
-	run_until(w, &w->client_messages, 2);
+	run_until(w, &w->n_client_messages, 2);
 	assert_int_equal(w->bytes_received, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
 	rpc_stream_cancel(s);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	request.service = (char *)"no.such";
 	rpc_call_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 5000,
 		       client_on_reply, w);
-	run_until(w, &w->client_calls_ended, 2);
+	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 }
 
 /* ---- The schema, encodings and invalid requests ---- */
 
 /*
- * Returns whether the message type `d` leads to a cycle of nested types. `path` lists the `depth`
- * types that enclose `d`. `*n_visited` is incremented for each type visited.
+ * Returns whether the message type `d` leads to a cycle of nested types. `path` lists the types
+ * that enclose `d`, and `depth` is their number. `*n_visited` is incremented for each type visited.
  */
 static bool is_recursive(const ProtobufCMessageDescriptor *d,
 			 const ProtobufCMessageDescriptor **path, size_t depth, size_t *n_visited)
@@ -634,7 +635,7 @@ static void an_undecodable_request_is_refused_as_invalid(void **state)
 	m.request_type = wrong_message.base.descriptor;
 	wrong_message.node_id = 1;
 	rpc_call_unary(w->channel, &m, &wrong_message.base, TEST_TIMEOUT_MS, client_on_reply, w);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EINVAL);
 	assert_int_equal(w->calls_dispatched, 0);
 }
@@ -651,7 +652,7 @@ static void a_unary_call_has_exactly_one_request(void **state)
 		for (unsigned i = 0; i < n_requests; i++)
 			assert_true(send_request(s, 1));
 		rpc_stream_half_close(s);
-		run_until(w, &w->client_calls_ended, n_requests + 1);
+		run_until(w, &w->n_ended_client_calls, n_requests + 1);
 		assert_int_equal(w->client_status.code, n_requests == 1 ? 0 : SW_EINVAL);
 	}
 	assert_int_equal(w->calls_dispatched, 1);

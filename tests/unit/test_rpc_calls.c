@@ -19,9 +19,9 @@ static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 
 	rpc_stream_pause(s, true);
 	reply_with_text(w->held_stream, "last words");
-	UNTIL(w->client_calls_ended > 0 || s->got_trailers);
+	UNTIL(w->n_ended_client_calls > 0 || s->got_trailers);
 	advance_clock(w, 0);
-	assert_int_equal(w->client_messages + w->half_closes + w->client_calls_ended, 0);
+	assert_int_equal(w->n_client_messages + w->n_half_closes + w->n_ended_client_calls, 0);
 	rpc_stream_pause(s, false);
 	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, 10);
@@ -247,18 +247,18 @@ static void nothing_is_sent_after_a_call_has_finished(void **state)
 	stream_force_send(w->held_stream, "", 0);
 	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
 	reply_with_text(w->held_stream, "again");
-	UNTIL(w->client_calls_ended == 1 && w->server_calls_ended == 1);
+	UNTIL(w->n_ended_client_calls == 1 && w->server_calls_ended == 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->client_messages, 1);
+	assert_int_equal(w->n_client_messages, 1);
 	assert_int_equal(w->bytes_received, 7);
-	assert_int_equal(w->half_closes, 1);
+	assert_int_equal(w->n_half_closes, 1);
 
 	/* If a call is ended twice, the first reason is reported. */
 	s = start_held_call(w);
 	rpc_stream_cancel(s);
 	stream_abort(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
 	expect_calls_ended(w, 2, SW_ECANCELED, "cancelled");
-	assert_int_equal(w->half_closes, 1);
+	assert_int_equal(w->n_half_closes, 1);
 	UNTIL(w->server_calls_ended == 2);
 	assert_string_equal(w->server_status.msg, "the caller has cancelled the call");
 }
@@ -270,12 +270,12 @@ static void a_handler_learns_how_its_call_ended(void **state)
 	start_held_call(w);
 	rpc_stream_pause(w->held_stream, true);
 	reply_with_text(w->held_stream, "done");
-	UNTIL(w->server_calls_ended == 1 && w->client_calls_ended == 1);
+	UNTIL(w->server_calls_ended == 1 && w->n_ended_client_calls == 1);
 	start_held_call(w);
 	assert_true(send_reply(w->held_stream, 1));
 	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
 	expect_calls_ended(w, 2, SW_EIO, "");
-	assert_int_equal(w->client_messages, 1); /* The queued message was dropped. */
+	assert_int_equal(w->n_client_messages, 1); /* The queued message was dropped. */
 	start_held_call(w);
 	reply_with_text(w->held_stream, "done");
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
@@ -291,7 +291,7 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 	expect_calls_ended(w, 1, SW_EIO, "");
 	reply_with_text(w->held_stream, "late");
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal(w->client_messages, 0);
+	assert_int_equal(w->n_client_messages, 0);
 }
 
 static void a_status_without_messages_is_a_complete_grpc_response(void **state)
@@ -326,10 +326,10 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 		sw_list_entry(newest_conn(w->server)->streams.next, struct rpc_stream, link);
 	rpc_stream_set_ops(w->held_stream, &ops, w);
 	rpc_stream_half_close(s);
-	UNTIL(w->half_closes == 1);
+	UNTIL(w->n_half_closes == 1);
 	rpc_stream_notify_when_empty(w->held_stream);
 	advance_clock(w, 0);
-	assert_int_equal(w->half_closes, 1);
+	assert_int_equal(w->n_half_closes, 1);
 
 	/*
 	 * The handler has no on_end callback, so its stream is not freed when the call ends, but
@@ -363,7 +363,7 @@ static void every_error_code_arrives_unchanged(void **state)
 	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
 		start_held_call(w);
 		rpc_stream_finish(w->held_stream, &(struct sw_error){.code = code, .msg = "100%"});
-		expect_calls_ended(w, w->client_calls_ended + 1, code, "");
+		expect_calls_ended(w, w->n_ended_client_calls + 1, code, "");
 		assert_string_equal(w->client_status.msg, "100%");
 	}
 }

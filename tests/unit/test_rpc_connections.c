@@ -1,7 +1,8 @@
 // links: rpc
 /*
  * Tests how RPC connections are established: how addresses are resolved and how certificates are
- * checked. A root is a CA certificate. The clock moves only when a test calls advance_clock().
+ * checked. "Root" is short for "root CA certificate". The clock moves only when a test calls
+ * advance_clock().
  *
  * The helpers come from rpc_connections.h. REOPEN_CHANNEL replaces the client's channel with one
  * that has the given options; REOPEN_CHANNEL(0) uses the defaults. expect_call makes a call, and
@@ -46,7 +47,7 @@ static void every_address_of_a_name_is_tried_eventually(void **state)
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "managers:%d", rpc_server_port(w->server));
 	while (w->calls_dispatched == 0) {
-		assert_true(w->client_calls_ended < 100);
+		assert_true(w->n_ended_client_calls < 100);
 		REOPEN_CHANNEL(0);
 		call_and_wait(w, &methods[UNARY]);
 	}
@@ -196,18 +197,18 @@ static void the_peer_is_described_by_its_certificate(void **state)
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
 	sw_autofree char *cert = creds.cert, *key = creds.key;
 	const struct rpc_peer *peer;
-	struct pki_cert_info subject;
+	struct pki_cert_info cert_info;
 
 	start_server(w);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	start_held_call(w);
 	peer = rpc_stream_peer(w->held_stream);
-	assert_int_equal(pki_cert_info_from_pem(cert, &subject, NULL), 0);
-	assert_string_equal(sw_id_format(peer->node_id).text, subject.cn);
-	assert_string_equal(peer->serial, subject.serial);
-	assert_int_equal(peer->issued_ms, subject.issued_ms);
-	assert_int_equal(peer->not_after_ms, subject.not_after_ms);
-	assert_int_equal(w->server->n_anonymous, 0);
+	assert_int_equal(pki_cert_info_from_pem(cert, &cert_info, NULL), 0);
+	assert_string_equal(sw_id_format(peer->node_id).text, cert_info.cn);
+	assert_string_equal(peer->serial, cert_info.serial);
+	assert_int_equal(peer->issued_ms, cert_info.issued_ms);
+	assert_int_equal(peer->not_after_ms, cert_info.not_after_ms);
+	assert_int_equal(w->server->n_anonymous_conns, 0);
 	assert_int_equal(SSL_get_min_proto_version(w->held_stream->conn->ssl), TLS1_3_VERSION);
 	assert_int_equal(SSL_get_num_tickets(w->held_stream->conn->ssl), 0);
 	assert_int_equal(SSL_get_verify_depth(w->held_stream->conn->ssl), 3);
@@ -315,7 +316,8 @@ static void rechecking_admission_does_not_extend_the_grace_period(void **state)
 	start_held_call(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
 	assert_int_equal(rpc_tls_renew(w->held_stream->conn->tls, ca, ca_key, ca, NULL), 0);
-	idle_client_fd = connect_from(w, 1); /* from 127.0.0.1; never starts a TLS handshake */
+	/* This client connects from 127.0.0.1, but never starts a TLS handshake. */
+	idle_client_fd = connect_from(w, /* last_octet */ 1);
 	UNTIL(w->server->n_conns == 2);
 	for (int i = 0; i < 2; i++) {
 		assert_non_null(w->held_stream);

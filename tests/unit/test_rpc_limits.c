@@ -48,9 +48,9 @@ static void anonymous_connections_from_many_addresses_are_limited(void **state)
 
 		c->has_no_socket = true;
 		snprintf(c->address, sizeof c->address, "10.0.0.%d:1", i % 200);
-		admission_add_anonymous(c);
+		admission_add_anonymous_conn(c);
 	}
-	assert_int_equal(w->server->n_anonymous, 1024);
+	assert_int_equal(w->server->n_anonymous_conns, 1024);
 }
 
 /* Adds a connection that has no socket. */
@@ -60,7 +60,7 @@ static struct conn *add_conn(struct world *w, const char *address)
 
 	c->has_no_socket = true;
 	snprintf(c->address, sizeof c->address, "%s", address);
-	admission_add_anonymous(c);
+	admission_add_anonymous_conn(c);
 	return c;
 }
 
@@ -80,7 +80,7 @@ static void the_oldest_connection_is_evicted_only_if_none_is_silent(void **state
 	assert_true(conns[500]->dead && !conns[0]->dead);
 	add_conn(w, "10.0.0.1:3");
 	assert_true(conns[0]->dead);
-	assert_int_equal(w->server->n_anonymous, 1024);
+	assert_int_equal(w->server->n_anonymous_conns, 1024);
 	assert_int_equal(address_host_length("unix"), 4);
 }
 
@@ -96,13 +96,13 @@ static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_ro
 	 */
 	for (int i = 0; i < 129; i++) {
 		c = add_conn(w, "10.0.0.1:1");
-		admission_remove_anonymous(c);
+		admission_remove_anonymous_conn(c);
 		c->cert_role = i == 0 ? RPC_ROLE_MANAGER : RPC_ROLE_WORKER;
 		strcpy(c->name, i == 1 ? "0000000000xyz" : "0000000000abc");
 	}
 	expect_call(w, UNARY, 0, "");
 	c = add_conn(w, "10.0.0.1:1");
-	admission_remove_anonymous(c);
+	admission_remove_anonymous_conn(c);
 	c->peer.role = RPC_ROLE_WORKER;
 	strcpy(c->name, "0000000000abc");
 	admission_on_handshake_done(c);
@@ -146,7 +146,7 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 		n = protobuf_c_message_pack(&request.base, packed);
 		assert_int_equal(n, 100 + over_limit);
 		start_unary_call(w, &methods[UNARY], request.token, 0);
-		expect_calls_ended(w, w->client_calls_ended + 1, code, error);
+		expect_calls_ended(w, w->n_ended_client_calls + 1, code, error);
 		for (int force_send = 0; force_send < 2; force_send++) {
 			struct rpc_stream *s =
 				rpc_call(w->channel, &methods[UNARY], 0, &client_ops, w);
@@ -156,7 +156,7 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 			else
 				assert_true(rpc_stream_send_packed(s, packed, n));
 			rpc_stream_half_close(s);
-			expect_calls_ended(w, w->client_calls_ended + 1, code, error);
+			expect_calls_ended(w, w->n_ended_client_calls + 1, code, error);
 		}
 	}
 }
@@ -328,7 +328,7 @@ static void unhandled_bytes_are_counted_and_limited(void **state)
 	UNTIL(c->unhandled_bytes > 1000);
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(c->unhandled_bytes, s->in.len);
-	w->client_calls_ended = 0;
+	w->n_ended_client_calls = 0;
 	rpc_stream_cancel(s);
 	expect_calls_ended(w, 1, SW_ECANCELED, "");
 	assert_int_equal(c->unhandled_bytes, 0);

@@ -56,7 +56,7 @@ static void connecting_to_a_silent_server_times_out(void **state)
 		start_call(w, &methods[UNARY]);
 		advance_clock(w, 0);
 		advance_clock(w, i == 0 ? 4999 : 699);
-		assert_int_equal(w->client_calls_ended, i);
+		assert_int_equal(w->n_ended_client_calls, i);
 		assert_null(rpc_channel_peer(w->channel));
 		advance_clock(w, 1);
 		expect_calls_ended(w, i + 1, SW_EUNAVAIL, "timed out while connecting");
@@ -73,13 +73,13 @@ static void anonymous_connections_expire(void **state)
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
 	expect_call(w, PUBLIC, 0, "");
 	advance_clock(w, RPC_HANDSHAKE_TIMEOUT_MS - 1);
-	assert_int_equal(w->server->n_anonymous, 2);
+	assert_int_equal(w->server->n_anonymous_conns, 2);
 	advance_clock(w, 1);
 	UNTIL(is_closed_by_peer(silent_fd));
 	advance_clock(w, RPC_ANONYMOUS_LIFETIME_MS - RPC_HANDSHAKE_TIMEOUT_MS - 1);
-	assert_int_equal(w->server->n_anonymous, 1);
+	assert_int_equal(w->server->n_anonymous_conns, 1);
 	advance_clock(w, 1);
-	assert_int_equal(w->server->n_anonymous, 0);
+	assert_int_equal(w->server->n_anonymous_conns, 0);
 }
 
 static void a_refused_peer_that_stays_connected_is_dropped(void **state)
@@ -105,7 +105,7 @@ static void each_call_ends_at_its_own_deadline(void **state)
 	uv_read_stop(&newest_conn(w->server)->uv.stream); /* The server sees no cancellation. */
 	for (unsigned i = 1; i <= 3; i++) {
 		advance_clock(w, 999);
-		assert_int_equal(w->client_calls_ended, i - 1);
+		assert_int_equal(w->n_ended_client_calls, i - 1);
 		advance_clock(w, 1);
 		expect_calls_ended(w, i, SW_ETIMEOUT, "/test.T/Slow");
 		UNTIL(w->server_calls_ended == i);
@@ -128,14 +128,14 @@ static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
 	expect_calls_ended(w, 1, SW_ECANCELED, "");
 	for (unsigned n_ended = 2; n_ended <= 4; n_ended++) {
 		advance_clock(w, 1000);
-		assert_int_equal(w->client_calls_ended, n_ended);
+		assert_int_equal(w->n_ended_client_calls, n_ended);
 		assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 		if (n_ended == 2)
 			start_unary_call(w, &methods[UNARY], "", 2000);
 	}
 	start_unary_call(w, &methods[UNARY], "", 1000);
 	advance_clock(w, 1000);
-	assert_int_equal(w->client_calls_ended, 5);
+	assert_int_equal(w->n_ended_client_calls, 5);
 }
 
 static void a_deadline_of_several_days_reaches_the_server(void **state)
@@ -195,7 +195,7 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 		 * the backoff delay.
 		 */
 		start_call(w, &methods[UNARY]);
-		for (delay_ms = 0; w->client_calls_ended == i; delay_ms += 25) {
+		for (delay_ms = 0; w->n_ended_client_calls == i; delay_ms += 25) {
 			assert_true(delay_ms < (i == 0 ? MAX_FIRST_BACKOFF_MS : 6250));
 			advance_clock(w, 25);
 		}
@@ -208,15 +208,15 @@ static void a_channel_without_calls_does_not_reconnect(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	rpc_channel_keep_connected(w->channel, true);
-	UNTIL(w->connects == 1);
+	UNTIL(w->n_connects == 1);
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
-	UNTIL(w->disconnects == 1);
+	UNTIL(w->n_disconnects == 1);
 	rpc_channel_keep_connected(w->channel, false);
 	advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	assert_int_equal(w->server->n_conns, 0);
 	start_held_call(w);
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
-	UNTIL(w->disconnects == 2);
+	UNTIL(w->n_disconnects == 2);
 	expect_call(w, UNARY, 0, ""); /* The next call connects without a backoff. */
 }
 
@@ -226,9 +226,9 @@ static void a_successful_connection_resets_the_backoff(void **state)
 
 	rpc_channel_keep_connected(w->channel, true);
 	for (unsigned i = 1; i <= 4; i++) {
-		UNTIL(w->connects == i);
+		UNTIL(w->n_connects == i);
 		conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
-		UNTIL(w->disconnects == i);
+		UNTIL(w->n_disconnects == i);
 		advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	}
 }
@@ -251,7 +251,7 @@ static void idle_clients_and_health_watches_do_not_delay_closing(void **state)
 	rpc_stream_half_close(watch);
 	UNTIL(watch->n_received == 1);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
-	UNTIL(w->server_closed && is_closed_by_peer(silent_fd) && w->client_calls_ended == 1);
+	UNTIL(w->server_closed && is_closed_by_peer(silent_fd) && w->n_ended_client_calls == 1);
 }
 
 static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state)
@@ -318,8 +318,8 @@ static void closing_a_channel_runs_its_callback_and_reports_no_lost_connection(v
 	start_held_call(w);
 	rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
 	UNTIL(w->channel_closed);
-	assert_int_equal(w->client_calls_ended, 1);
-	assert_int_equal(w->disconnects, 0);
+	assert_int_equal(w->n_ended_client_calls, 1);
+	assert_int_equal(w->n_disconnects, 0);
 }
 
 static void a_channel_can_be_closed_while_it_connects(void **state)
@@ -413,7 +413,7 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	nghttp2_session_set_next_stream_id(start_held_call(w)->conn->h2, INT32_MAX);
 	expect_call(w, UNARY, 0, "");
 	start_call(w, &methods[UNARY]);
-	UNTIL(w->disconnects == 1);
+	UNTIL(w->n_disconnects == 1);
 	advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	expect_calls_ended(w, 2, 0, "");
 	assert_non_null(w->held_stream);
@@ -421,7 +421,7 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	expect_calls_ended(w, 3, 0, "");
 	UNTIL(w->server->n_conns == 1);
 	assert_true(rpc_channel_is_up(w->channel));
-	assert_int_equal(w->disconnects, 1);
+	assert_int_equal(w->n_disconnects, 1);
 }
 
 int main(void)

@@ -206,7 +206,7 @@ static struct node *node_new(struct world *w, const char *ou)
 					.identity = &node->identity,
 					.identity_dir = node->dir,
 					.tls = &node->tls,
-					.describe_host = describe_node,
+					.describe_node = describe_node,
 					.on_attached = node_on_attached,
 					.on_assignments = node_on_assignments,
 					.on_role = node_on_role_change,

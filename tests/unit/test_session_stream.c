@@ -165,7 +165,7 @@ static int setup(void **state)
 						       .rand = &f->rand,
 						       .identity = &f->identity,
 						       .tls = &f->tls,
-						       .describe_host = describe_node,
+						       .describe_node = describe_node,
 						       .on_attached = node_on_attached,
 						       .on_assignments = node_on_assignments,
 						       .on_removed = node_on_removed,

@@ -65,7 +65,7 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)) ?: mkdir("snapshots", 0700), 0);
-	assert_int_equal(seal_load("key", true, &seal, &err), 0);
+	assert_int_equal(seal_load_key("key", true, &seal, &err), 0);
 	*sync_log = 0;
 	assert_int_equal(snapshot_write("snapshots", seal, SNAPSHOT_INDEX, supply_next_chunk,
 					&bytes_left, &err),
@@ -92,7 +92,7 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, &err), 0);
 }
 
-/* The file is cut so that its second chunk looks like an empty last chunk. */
+/* After the truncation, the second chunk looks like an empty final chunk. */
 static void a_snapshot_that_is_truncated_just_after_a_chunk_is_refused(void **state)
 {
 	enum { MAGIC_BYTES = 8, CHUNK_BYTES = 1 << 20 };
@@ -103,7 +103,7 @@ static void a_snapshot_that_is_truncated_just_after_a_chunk_is_refused(void **st
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)) ?: mkdir("snapshots", 0700), 0);
-	assert_int_equal(seal_load("key", true, &seal, &err), 0);
+	assert_int_equal(seal_load_key("key", true, &seal, &err), 0);
 	assert_int_equal(snapshot_write("snapshots", seal, SNAPSHOT_INDEX, supply_next_chunk,
 					&bytes_left, &err),
 			 0);

@@ -290,8 +290,8 @@ static bool check_port_spec(const json_t *test_case)
 	Pb__PortConfig **port_configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
-	bool parsed = spec_parse_ports(string_field(test_case, "input"), &port_configs, &n, &err) ==
-		      0,
+	bool parsed = spec_parse_short_ports(string_field(test_case, "input"), &port_configs, &n,
+					     &err) == 0,
 	     matches = parsed == expects_success(test_case);
 
 	matches = matches && (!parsed || n == json_array_size(mappings));
@@ -316,8 +316,8 @@ static bool check_publish_flag(const json_t *test_case)
 	Pb__PortConfig **port_configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
-	bool parsed = spec_parse_publish(string_field(test_case, "input"), &port_configs, &n,
-					 &err) == 0,
+	bool parsed = spec_parse_publish_option(string_field(test_case, "input"), &port_configs, &n,
+						&err) == 0,
 	     matches = parsed == expects_success(test_case);
 
 	/* Docker refuses a host IP address ("hostip is not supported"); we accept one. */
@@ -347,7 +347,8 @@ static void malformed_ports_are_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(texts); i++)
-		assert_int_equal(spec_parse_publish(texts[i], &port_configs, &n, &err), SW_EINVAL);
+		assert_int_equal(spec_parse_publish_option(texts[i], &port_configs, &n, &err),
+				 SW_EINVAL);
 }
 
 static void ports_are_parsed(void **state)
@@ -427,7 +428,8 @@ static bool check_volume(const json_t *test_case)
 	const json_t *has_source = json_object_get(test_case, "has_source");
 	Pb__Mount *m = NULL;
 	struct sw_error err;
-	bool parsed = spec_parse_volume(string_field(test_case, "input"), &m, &err) == 0, matches;
+	bool parsed = spec_parse_short_mount(string_field(test_case, "input"), &m, &err) == 0,
+	     matches;
 
 	if (has_source)
 		matches = (parsed && *m->source) == json_is_true(has_source);
@@ -444,9 +446,9 @@ static void invalid_mounts_are_refused_with_a_reason(void **state)
 		int (*parse)(const char *s, Pb__Mount **ret, struct sw_error *err);
 		const char *text, *reason;
 	} rows[] = {
-		{spec_parse_volume, "", "the volume specification is empty"},
-		{spec_parse_volume, ":/a", "empty section"},
-		{spec_parse_volume, "/a:/b:ro:/d:/e:/f", "too many colons"},
+		{spec_parse_short_mount, "", "the volume specification is empty"},
+		{spec_parse_short_mount, ":/a", "empty section"},
+		{spec_parse_short_mount, "/a:/b:ro:/d:/e:/f", "too many colons"},
 		{spec_parse_mount, "dst=/a,consistency", "unknown option 'consistency'"},
 		{spec_parse_mount, "type=tmpfs,dst=/a,tmpfs-mode", "invalid option 'tmpfs-mode='"},
 		{spec_parse_mount, "type=tmpfs,dst=/a,tmpfs-mode=78",
@@ -483,7 +485,7 @@ static void mount_options_must_be_valid_for_the_mount_type(void **state)
 	assert_non_null(
 		sw_skip_prefix(spec_find_mount_error(tmpfs), "volume options are incompatible"));
 
-	assert_int_equal(spec_parse_volume("ab/c:/a", &volume, NULL), 0);
+	assert_int_equal(spec_parse_short_mount("ab/c:/a", &volume, NULL), 0);
 	assert_int_equal(volume->type, PB__MOUNT_TYPE__MOUNT_VOLUME);
 	volume->tmpfs_mode = 0700;
 	assert_non_null(

@@ -9,9 +9,9 @@
  *     file NAME TEXT    creates a file for the next "load" or "service" command
  *     --OPTION VALUE    parses the value of a command-line option
  *
- * For "load" and "service", TEXT may hold the contents of two files, separated by " + ", which are
- * then merged. The output shows how the result differs from the baseline: a stack with a single
- * service, "a", that has only an image.
+ * For "load" and "service", TEXT may hold the contents of two files, separated by " + ". The two
+ * files are merged. The output shows how the result differs from the baseline: a stack with a
+ * single service, "a", that has only an image.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -74,7 +74,7 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 	Pb__ContainerSpec *c = s->task->container;
 
 	if (sw_streq(name, "--publish"))
-		return spec_parse_publish(value, &s->ports, &s->n_ports, err);
+		return spec_parse_publish_option(value, &s->ports, &s->n_ports, err);
 	if (sw_streq(name, "--image"))
 		return spec_normalize_image(value, &c->image, err);
 #define PARSE_LIST_OPTION(option, parse, owner, field)                       \
@@ -86,7 +86,7 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 		return rc;                                                   \
 	}
 	PARSE_LIST_OPTION("--mount", spec_parse_mount, c, mounts)
-	PARSE_LIST_OPTION("--volume", spec_parse_volume, c, mounts)
+	PARSE_LIST_OPTION("--volume", spec_parse_short_mount, c, mounts)
 	PARSE_LIST_OPTION("--secret", spec_parse_file_ref, c, secrets)
 	PARSE_LIST_OPTION("--ulimit", spec_parse_ulimit, c, ulimits)
 	PARSE_LIST_OPTION("--device", spec_parse_device, c, devices)
@@ -94,7 +94,7 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 	return sw_fail(err, SW_EINVAL, "this test does not support the option %s", name);
 }
 
-static void run_option(struct transcript *t, const char *name, const char *value)
+static void run_option_line(struct transcript *t, const char *name, const char *value)
 {
 	Pb__ServiceSpec *s = msg_text_read(&pb__service_spec__descriptor, "task { container { } }");
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 16);
@@ -119,7 +119,7 @@ static void run_line(struct transcript *t, const char *line)
 	struct compose_result result;
 
 	if (*command == '-') {
-		run_option(t, command, text);
+		run_option_line(t, command, text);
 		return;
 	}
 	if (sw_streq(command, "file")) {

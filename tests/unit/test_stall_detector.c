@@ -23,7 +23,7 @@ static uint64_t stalled_ms_after_late_tick(struct sw_stall_detector *detector, u
 	return detector->stalled_ms;
 }
 
-static void stalls_of_a_second_or_more_add_up(void **state)
+static void only_stalls_of_at_least_a_second_are_counted(void **state)
 {
 	struct sw_stall_detector detector = {0};
 	uv_loop_t loop;
@@ -60,7 +60,7 @@ static void a_periodic_timer_is_due_at_the_next_multiple_of_its_period(void **st
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(stalls_of_a_second_or_more_add_up),
+		cmocka_unit_test(only_stalls_of_at_least_a_second_are_counted),
 		cmocka_unit_test(a_periodic_timer_is_due_at_the_next_multiple_of_its_period),
 	};
 

@@ -127,7 +127,7 @@ static void changes_are_discarded_if_the_leader_breaks_a_rule(void **state)
 
 	(void)state;
 	run_for_ms(w, 100);
-	assert_null(leader_last_violation(w->leader));
+	assert_null(leader_last_rule_violation(w->leader));
 	pb__network__init(n);
 	n->id = 77;
 	n->vni = 9999999;
@@ -137,8 +137,8 @@ static void changes_are_discarded_if_the_leader_breaks_a_rule(void **state)
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
 	assert_int_equal(commit(w, tx), 0);
 	assert_null(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
-	assert_non_null(leader_last_violation(w->leader));
-	assert_int_equal(leader_last_violation(w->leader)->id, 77);
+	assert_non_null(leader_last_rule_violation(w->leader));
+	assert_int_equal(leader_last_rule_violation(w->leader)->id, 77);
 	assert_false(leader_has_work(w->leader)); /* the pass is not retried immediately */
 	assert_in_range(leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms), 1, 5000);
 	assert_int_equal(store_network(w->store, 77)->vni, 9999999);

@@ -480,7 +480,7 @@ static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned
 		assert_true(addr_binding_parse("", "", &ports[i].binding));
 	if (keep_base_rules == NULL)
 		nat_append_base_tables("x", &host, &text);
-	nat_append_ports("x", &host, NULL, 0, ports, 1 + round % 2, &text);
+	nat_append_port_rules("x", &host, NULL, 0, ports, 1 + round % 2, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }

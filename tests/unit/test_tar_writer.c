@@ -100,7 +100,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 		const char *out;
 
 		assert_int_equal(img_tar_begin_entry(&writer, &rows[i].entry, NULL), 0);
-		assert_int_equal(writer.remaining,
+		assert_int_equal(writer.bytes_left,
 				 rows[i].entry.type == '0' ? rows[i].entry.size : 0);
 		assert_int_equal(bytes.len, rows[i].pax_header != NULL ? 3 * 512 : 512);
 		out = sw_buf_str(&bytes);

@@ -273,7 +273,7 @@ const struct rt_exit *rt_exit_info(const struct rt_container *c)
 	return NULL;
 }
 
-const char *rt_activity(const struct rt_container *c)
+const char *rt_describe_current_op(const struct rt_container *c)
 {
 	(void)c;
 	return NULL;
@@ -570,7 +570,7 @@ static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void *
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_no_requests();
 	assert_string_equal(fixture->reported_states, "preparing shutdown");
-	assert_true(tasks_is_task_finished(fixture->tasks, 5));
+	assert_true(tasks_has_finished_task(fixture->tasks, 5));
 }
 
 /*

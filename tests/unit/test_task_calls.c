@@ -91,7 +91,7 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_strdup(a->service_name);
 }
 
-bool tasks_is_task_finished(const struct tasks *t, uint64_t task_id)
+bool tasks_has_finished_task(const struct tasks *t, uint64_t task_id)
 {
 	(void)t, (void)task_id;
 	return container->state == PB__CONTAINER_STATE__CONTAINER_EXITED;

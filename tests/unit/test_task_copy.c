@@ -114,7 +114,7 @@ static void run_copy(struct world *w, bool slow_reader)
 			       rpc_stream_queued_bytes(server_stream(w)) < RPC_QUEUE_BYTES))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->bytes_received, archive_size);
 }
 

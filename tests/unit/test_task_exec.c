@@ -1,8 +1,8 @@
 // links: agent_call
 // with: lib/msg_text.c
 /*
- * Tests starting a command in a container, reading its output and cancelling it. The command's
- * process is simulated.
+ * Tests how the agent starts a command in a container, relays its output and cancels it. The
+ * command's process is simulated. The fixture, `struct world`, runs an RPC server and a client.
  */
 #include "agent/call/call.h"
 #include "proto/msg.h"
@@ -135,7 +135,7 @@ static void the_caller_gets_the_exit_code(void **state)
 
 	start_exec(w, &env, false);
 	end_process(3);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 3);
 	assert_int_equal(process.n_stops, 0);
@@ -155,7 +155,7 @@ static void invalid_commands_are_not_started(void **state)
 
 	start_exec(w, &env, false);
 	end_process(0);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text =
 			sw_asprintf("start { location { task_id: 0000000000005 } %s }", rows[i]);
@@ -164,7 +164,7 @@ static void invalid_commands_are_not_started(void **state)
 
 		assert_true(rpc_stream_send(rpc_call(w->channel, &served_methods[0], 0, &ops, w),
 					    request));
-		run_until(w, &w->client_calls_ended, w->client_calls_ended + 1);
+		run_until(w, &w->n_ended_client_calls, w->n_ended_client_calls + 1);
 		assert_int_equal(w->client_status.code, SW_EINVAL);
 	}
 }
@@ -210,7 +210,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	run_until(w, &n_ticks, 1);
 	uv_close((uv_handle_t *)&timer, NULL);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(output_bytes[0], n_written);
 	assert_int_equal(output_bytes[1], 1);
 	assert_int_equal(w->bytes_received, 3);

@@ -78,7 +78,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 	(void)s;
 	w->bytes_received += r->data.len;
-	w->client_messages += r->eof; /* only end-of-file replies are counted */
+	w->n_client_messages += r->eof; /* only end-of-file replies are counted */
 }
 
 static const struct rpc_method served_methods[] = {
@@ -125,14 +125,14 @@ static void forward_one_connection(struct world *w, bool fill_queue)
 	request.start = &start;
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
-	run_until(w, &w->client_messages, 1); /* until task_server has half-closed its end */
+	run_until(w, &w->n_client_messages, 1); /* until task_server has half-closed its end */
 	assert_int_equal(w->bytes_received, 5);
 	request.part_case = PB__FORWARD_REQUEST__PART_DATA;
 	request.data = (ProtobufCBinaryData){3, (uint8_t *)"bye"};
-	assert_int_equal(w->client_calls_ended, 0);
+	assert_int_equal(w->n_ended_client_calls, 0);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_calls_ended, 1);
+	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	pthread_join(thread, NULL);
 	assert_string_equal(task_server.received, "bye");

@@ -1,9 +1,9 @@
 // links: image
 /*
- * Tests unpacking tar archives, especially hostile image layers: those with paths or links that
- * escape from the target folder, decompression bombs, too many entries or damaged data. The work is
- * done by a child process, the unpacker. When it unpacks a layer into FOLDER, it also writes the
- * file FOLDER.split, which is needed to rebuild the archive.
+ * Tests how tar archives are unpacked, especially hostile image layers. Such a layer may be
+ * damaged, be a decompression bomb, have too many entries, or have paths or links that escape from
+ * the target folder. The work is done by a child process, the unpacker. When it unpacks a layer
+ * into FOLDER, it also writes the file FOLDER.split, which is needed to rebuild the archive.
  *
  * A whiteout is an entry named ".wh.NAME" that hides NAME in the lower layers. An opaque folder
  * hides everything that the lower layers have in that folder.
@@ -40,9 +40,13 @@ struct tarball {
 };
 
 /*
- * An entry of an archive. `kind` is 'f' (a file with `content`), 'd' (a folder), 's' or 'h' (a
- * symbolic or hard link to `content`), 'c' (a device) or 'x' (an empty file with the extended
- * attribute `content`).
+ * An entry of an archive. `kind` is one of:
+ *   'f'  a file that holds `content`
+ *   'd'  a folder
+ *   's'  a symbolic link to `content`
+ *   'h'  a hard link to `content`
+ *   'c'  a character device
+ *   'x'  an empty file with an extended attribute named `content`
  */
 struct entry {
 	char kind;
@@ -156,7 +160,7 @@ static void the_digest_of_an_uncompressed_layer_is_its_diff_id(void **state)
 	assert_string_equal(result.diff_id, digest);
 }
 
-static bool has_attribute(const char *file, const char *name)
+static bool has_xattr(const char *file, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/root/%s", test_dir, file);
 
@@ -171,15 +175,13 @@ static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 				{'x', "redirect", "trusted.overlay.redirect"},
 				{'x', "unprivileged", "user.overlay.redirect"}),
 			 0);
-	assert_true(has_attribute("kept", "user.note"));
+	assert_true(has_xattr("kept", "user.note"));
 	assert_true(exists_in_test_dir("root/redirect"));
-	assert_false(has_attribute("redirect", "trusted.overlay.redirect"));
-	assert_false(has_attribute("unprivileged", "user.overlay.redirect"));
+	assert_false(has_xattr("redirect", "trusted.overlay.redirect"));
+	assert_false(has_xattr("unprivileged", "user.overlay.redirect"));
 }
 
-/*
- * A folder that was removed and then recreated must hide its former contents in the lower layers.
- */
+/* If a folder is removed and then recreated, it must hide what the lower layers had in it. */
 static void a_folder_that_replaces_a_whiteout_is_opaque(void **state)
 {
 	(void)state;
@@ -189,8 +191,8 @@ static void a_folder_that_replaces_a_whiteout_is_opaque(void **state)
 				{'f', "a/b/c", "x"}, {'d', "a/d/", ""}),
 			 0);
 	assert_true(exists_in_test_dir("root/a/b/c"));
-	assert_true(has_attribute("a/b", "trusted.overlay.opaque"));
-	assert_false(has_attribute("a/d", "trusted.overlay.opaque"));
+	assert_true(has_xattr("a/b", "trusted.overlay.opaque"));
+	assert_false(has_xattr("a/d", "trusted.overlay.opaque"));
 }
 
 static void a_whiteout_needs_a_name(void **state)
@@ -270,7 +272,7 @@ static void only_folders_become_opaque(void **state)
 				{'d', "d/", ""}),
 			 0);
 	for (char name[] = "a"; *name <= 'd'; ++*name)
-		assert_false(has_attribute(name, "trusted.overlay.opaque"));
+		assert_false(has_xattr(name, "trusted.overlay.opaque"));
 }
 
 /*
@@ -351,7 +353,7 @@ static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **
 	img_unpack_abort(NULL);
 }
 
-/* If a path goes through a link, either it resolves inside the layer or the layer is refused. */
+/* A path through a link must resolve inside the layer, or else the layer must be refused. */
 static void links_cannot_lead_outside_the_layer(void **state)
 {
 	sw_autofree char *target = sw_asprintf("%s", test_dir);
@@ -541,8 +543,8 @@ static void a_whiteout_hides_only_files_in_lower_layers(void **state)
 				{'f', ".wh..wh.plnk", ""}, {'f', ".wh..wh..opq", ""}),
 			 0);
 	assert_true(exists_in_test_dir("root/d/kept"));
-	assert_true(has_attribute("d", "trusted.overlay.opaque"));
-	assert_true(has_attribute(".", "trusted.overlay.opaque"));
+	assert_true(has_xattr("d", "trusted.overlay.opaque"));
+	assert_true(has_xattr(".", "trusted.overlay.opaque"));
 	assert_false(exists_in_test_dir("root/.wh.plnk"));
 }
 

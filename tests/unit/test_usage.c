@@ -1,5 +1,5 @@
 // links: container
-/* Tests reading CPU, memory and network usage from the kernel's statistics files. */
+/* Tests how CPU, memory and network usage are read from the kernel's statistics files. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "runtime/container/driver.h"

@@ -1,8 +1,8 @@
 // links: volume
 /*
- * Tests the volume store, which is the folder that holds a node's volumes. The tests cover tracking
- * a volume's users (the containers that mount it), checking its driver options, and populating it
- * with files from an image.
+ * Tests the volume store, which is the folder that holds a node's volumes. The tests check how a
+ * volume's users (the containers that mount it) are tracked, how its driver options are validated,
+ * and how it is populated with files from an image.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -277,20 +277,20 @@ static void populating_handles_missing_folders_conflicts_and_deep_trees(void **s
 	}
 }
 
-static void a_hidden_entry_makes_the_store_non_empty_but_is_not_listed_as_a_volume(void **state)
+static void a_hidden_entry_makes_a_folder_non_empty_but_is_not_listed_as_a_volume(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX", *sentinel[] = {NULL}, **names = sentinel;
 	struct vol_store *s;
 
 	(void)state;
 	assert_int_equal(vol_store_open(mkdtemp(dir), &s, NULL) ?: chdir(dir), 0);
-	assert_true(vol_is_empty(dir));
+	assert_true(vol_dir_is_empty(dir));
 	assert_int_equal(mkdir(".hidden", 0700), 0);
-	assert_false(vol_is_empty(dir));
+	assert_false(vol_dir_is_empty(dir));
 	assert_int_equal(vol_list(s, &names, NULL), 0);
 	assert_null(names);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
-	assert_false(vol_is_empty(dir));
+	assert_false(vol_dir_is_empty(dir));
 	assert_int_equal(vol_list(s, &names, NULL), SW_ENOTFOUND);
 	vol_store_close(s);
 }
@@ -383,7 +383,7 @@ int main(void)
 		cmocka_unit_test(volume_names_are_limited_to_255_characters),
 		cmocka_unit_test(populating_handles_missing_folders_conflicts_and_deep_trees),
 		cmocka_unit_test(
-			a_hidden_entry_makes_the_store_non_empty_but_is_not_listed_as_a_volume),
+			a_hidden_entry_makes_a_folder_non_empty_but_is_not_listed_as_a_volume),
 		cmocka_unit_test(
 			populating_copies_large_files_keeps_timestamps_and_reports_failures),
 		cmocka_unit_test(populating_does_not_follow_a_link_that_appears_during_the_copy),

@@ -27,14 +27,14 @@ static unsigned n_unmounts;
  * While this is set, the fake access() and mount() functions call vol_release on this volume store.
  * vol_release takes the store's lock, so it would deadlock if the store held that lock during I/O.
  */
-static struct vol_store *lock_test_store;
+static struct vol_store *store_for_deadlock_check;
 static unsigned n_data_accesses; /* calls of access() on a volume's _data folder */
 
 int access(const char *path, int mode)
 {
 	n_data_accesses += sw_ends_with(path, "/_data");
-	if (lock_test_store != NULL)
-		vol_release(lock_test_store, "unrelated-container");
+	if (store_for_deadlock_check != NULL)
+		vol_release(store_for_deadlock_check, "unrelated-container");
 	return faccessat(AT_FDCWD, path, mode, 0);
 }
 
@@ -45,8 +45,8 @@ int mount(const char *source, const char *target, const char *type, unsigned lon
 	snprintf(last_mount, sizeof last_mount, "%s %s %s", source ?: "-", type ?: "-",
 		 (const char *)data ?: "-");
 	last_flags = flags;
-	if (lock_test_store != NULL)
-		vol_release(lock_test_store, "container1");
+	if (store_for_deadlock_check != NULL)
+		vol_release(store_for_deadlock_check, "container1");
 	errno = EPERM;
 	return (flags & failing_flags) != 0 ? -1 : 0;
 }
@@ -178,13 +178,13 @@ static void an_unresponsive_file_server_does_not_block_removals(void **state)
 	assert_int_equal(vol_acquire(s, "v", options, "container1", &first_path, NULL), 0);
 	vol_mark_used(s, "other", "unrelated-container");
 	alarm(20);
-	lock_test_store = s;
+	store_for_deadlock_check = s;
 	n_data_accesses = 0;
 	assert_int_equal(vol_acquire(s, "v", options, "container2", &second_path, NULL), 0);
 	assert_int_equal(n_data_accesses, 0);
 	vol_release(s, "container2");
 	assert_int_equal(vol_remove(s, "v", NULL), 0);
-	lock_test_store = NULL;
+	store_for_deadlock_check = NULL;
 	alarm(0);
 	vol_store_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);

@@ -30,9 +30,9 @@ enum { MINUTE_MS = 60 * 1000 };
 
 /*
  * One event of a scripted watch stream. PUT and DELETE send a change to `object`, and SYNC
- * completes a snapshot. TICK advances the clock, and INTERRUPT simulates Ctrl-C. BREAK breaks the
- * stream once, whereas OUTAGE breaks it again each time it reconnects. After END, time passes until
- * the wait stops.
+ * completes a snapshot. TICK advances the clock, and INTERRUPT simulates Ctrl-C. BREAK disconnects
+ * the stream once, whereas OUTAGE also makes every reconnection fail. After END, the clock keeps
+ * advancing until the command stops waiting.
  */
 struct step {
 	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;
@@ -55,7 +55,8 @@ static struct {
 	const char *timeout;  /* the value of --timeout */
 	bool task_is_running; /* the default stream's task is running, not pending */
 	bool stream_stopped;
-	bool shows_progress;    /* progress is printed, and the default stream adds a failed task */
+	/* If set, the command prints progress, and the default stream includes a failed task. */
+	bool shows_progress;
 	unsigned n_disconnects; /* how many times the stream breaks before it stays open */
 	unsigned n_streams;
 } fake;

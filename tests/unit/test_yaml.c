@@ -13,8 +13,8 @@
 static struct yaml_pool *pool; /* the memory pool that holds all YAML nodes */
 
 /*
- * Reads `text` as a file called "f". Returns its last document, or NULL after an error. The caller
- * frees the messages.
+ * Reads `text` as a file called "f". Returns its last document, or NULL after an error.
+ * *ret_messages receives the error messages as a string, which the caller must free.
  */
 static struct yaml_node *read_yaml(const char *text, char **ret_messages)
 {
@@ -140,7 +140,7 @@ static void each_error_includes_its_position_and_reason(void **state)
 		assert_refused(rows[i][0], rows[i][1]);
 }
 
-static void a_file_has_at_most_100000_values(void **state)
+static void a_file_is_limited_to_100000_values(void **state)
 {
 	sw_autofree char *at_limit = repeat("- a\n", 99999, ""),
 			 *over_limit = repeat(at_limit, 1, "- []\n");
@@ -193,7 +193,7 @@ int main(void)
 		cmocka_unit_test(only_non_null_scalars_have_text),
 		cmocka_unit_test(only_the_reset_and_override_tags_have_an_effect),
 		cmocka_unit_test(each_error_includes_its_position_and_reason),
-		cmocka_unit_test(a_file_has_at_most_100000_values),
+		cmocka_unit_test(a_file_is_limited_to_100000_values),
 		cmocka_unit_test(a_document_is_limited_to_10000_anchors),
 		cmocka_unit_test(a_file_is_limited_to_4_mb),
 	};

@@ -3,7 +3,7 @@
 // list is shown in an alert box.
 import { rollBackService } from './actions.js';
 import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
-import { button, byId, commandBox, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
+import { button, byId, copyableCommand, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';
 
@@ -41,7 +41,7 @@ const alertActions = box => [
 	box.problem.can_roll_back &&
 		button('Roll back…', () => rollBackService(box.problem.service_id, box.problem.name)),
 	box.problem.node_id && button(`Tasks on ${box.problem.name}`, () => selectSubject(box.problem)),
-	!subjectIdOf(box.problem) && box.problem.command && commandBox(box.problem.command),
+	!subjectIdOf(box.problem) && box.problem.command && copyableCommand(box.problem.command),
 ];
 
 function newAlertBox() {

@@ -5,7 +5,7 @@
 // column, its `heading.fold` is set. For a row, `heading.group` is the name of the service's stack.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
-import { button, byId, commandBox, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
+import { button, byId, copyableCommand, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
 import { gridCell, preserveFocus } from './grid.js';
 import { computeLayout } from './layout.js';
 import {
@@ -236,9 +236,9 @@ function updateMeterRow({ resource, total, cells }) {
 const gettingStarted = () => h('div.getting-started',
 	h('h2', 'Begin with a stack file'),
 	h('p', 'Drop one anywhere on this page to preview its deployment, or run:'),
-	commandBox('swarmctl stack deploy -c stack.yml shop'),
+	copyableCommand('swarmctl stack deploy -c stack.yml shop'),
 	h('p', 'This command shows how to add nodes:'),
-	commandBox('swarmctl join-token worker'));
+	copyableCommand('swarmctl join-token worker'));
 
 const breadcrumbs = () => cluster.expandedGroups.length > 0 && h('nav.breadcrumbs', { 'aria-label': 'Expanded groups' },
 	['Everything', ...cluster.expandedGroups.map(group => group.heading.name)].map((name, depth) =>

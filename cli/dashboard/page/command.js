@@ -1,6 +1,6 @@
 // The "command" pane: runs a command line in a task, without a terminal.
 import { call, canMakeChanges, readOnlyReason, stream } from './cluster.js';
-import { button, commandBox, h, setChildren } from './dom.js';
+import { button, copyableCommand, h, setChildren } from './dom.js';
 import { renderAnsi } from './logs.js';
 import { base64ToBytes, compareByName, shellQuote } from './text.js';
 
@@ -10,7 +10,7 @@ const OUTPUT_CHARS_MAX = 100e3;
 const toArgv = line => /^[\w./:@,+ -]+$/.test(line) ? line.trim().split(/ +/) : ['sh', '-c', line];
 
 export async function commandPane(pane, { id }, signal) {
-	// The Explain call lists the service's running tasks.
+	// The reply to Explain includes the service's running tasks.
 	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(compareByName);
 
 	if (tasks.length === 0)
@@ -28,7 +28,7 @@ export async function commandPane(pane, { id }, signal) {
 
 	function showCliHint() {
 		setChildren(cliHint,
-			commandBox(`swarmctl exec -it ${shellQuote(tasks[taskSelect.selectedIndex].name)} sh`));
+			copyableCommand(`swarmctl exec -it ${shellQuote(tasks[taskSelect.selectedIndex].name)} sh`));
 	}
 
 	function appendOutput(chunk) {

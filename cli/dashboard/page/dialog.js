@@ -1,6 +1,6 @@
-// The dialog in which every change is confirmed. It shows the change's effect and the equivalent command.
+// The dialog that asks the user to confirm a change. It shows the change's effect and the equivalent command.
 import { canMakeChanges, readOnlyReason, subscribe } from './cluster.js';
-import { button, byId, commandBox, errorElement, h, setChildren, setText } from './dom.js';
+import { button, byId, copyableCommand, errorElement, h, setChildren, setText } from './dom.js';
 
 const dialog = byId('dialog');
 let dialogController = new AbortController();
@@ -32,7 +32,7 @@ dialog.addEventListener('close', () => {
 
 /**
  * Renders one line of a plan (the preview of a change). The line has the form "path: old -> new", "path: + added" or
- * "path: - removed".
+ * "path: - removed". The optional `prefix` is shown in front of it.
  */
 export function renderChange(line, prefix) {
 	if (/^labels: . com\.docker\.stack\.image=/.test(line))
@@ -79,7 +79,7 @@ export function proposeChange({ title, verb, command, form, plan }) {
 	async function makePlan() {
 		discardPlan();
 		planController = new AbortController();
-		setChildren(commandSlot, commandBox(command()));
+		setChildren(commandSlot, copyableCommand(command()));
 		const planSignal = planController.signal;
 		const preview = await plan(planSignal).catch(error => ({ body: errorElement(error) }));
 
@@ -87,7 +87,7 @@ export function proposeChange({ title, verb, command, form, plan }) {
 			return;
 		setChildren(byId('dialog-title'), preview.title ?? title);
 		setChildren(body, preview.body);
-		setChildren(commandSlot, commandBox(command()));
+		setChildren(commandSlot, copyableCommand(command()));
 		setApplyFunction(preview.apply);
 	}
 

@@ -48,7 +48,7 @@ const lastDataByElement = new WeakMap();
 
 /**
  * Returns whether `data` has changed since the previous call for this element. Callers use this to avoid needless
- * redraws, since a redraw loses the focus.
+ * redraws, since a redraw resets the keyboard focus.
  */
 export function dataChanged(element, data) {
 	const text = JSON.stringify(data), previous = lastDataByElement.get(element);
@@ -67,7 +67,7 @@ export const button = (text, onclick, attributes) => h('button', { type: 'button
 export const errorElement = error => h('p.error', { role: 'alert' }, error.message);
 
 /** Shows a command line, with a button that copies it to the clipboard. */
-export function commandBox(command) {
+export function copyableCommand(command) {
 	const code = h('code', command);
 	const copy = button('Copy', () => navigator.clipboard.writeText(code.textContent).then(
 		() => setChildren(copy, 'Copied'),

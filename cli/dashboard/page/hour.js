@@ -1,4 +1,4 @@
-// The pane shown when nothing is selected: the cluster's events of the last hour, as a list and on a timeline.
+// This pane appears when nothing is selected. It shows the last hour's events in a list and on a timeline.
 // The timeline has one lane per stack and one for the nodes. Each lane has one or more rows, called tracks.
 import { cluster, serviceRow, sleep, stream, subscribe } from './cluster.js';
 import { h, setChildren } from './dom.js';
@@ -56,8 +56,8 @@ const ageToPercent = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) /
 
 /**
  * Converts an event to a mark on the timeline, { lane, label, cssClass, startMs, endMs }, or to null if it is not
- * shown. A mark with `endMs` is a period, and one without is a point in time. `laterEvents` are the same object's
- * subsequent events.
+ * shown. A mark with `endMs` covers a period of time, and one without is a single point. `laterEvents` are the same
+ * object's subsequent events.
  */
 function toMark(event, laterEvents, now) {
 	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];
@@ -129,9 +129,9 @@ function timeline(events, now, width) {
 	];
 }
 
-export async function lastHourPane(pane, _, signal) {
+export async function lastHourPane(pane, _selection, signal) {
 	const timelineBox = h('div.timeline', { 'aria-hidden': 'true' }), list = h('ol.event-list');
-	let events, hasSnapshot = false, listedIdRange, drawnAtMs = 0;
+	let events, hasSnapshot = false, idRangeInList, drawnAtMs = 0;
 
 	function draw() {
 		const now = cluster.overview.time_ms;
@@ -141,9 +141,9 @@ export async function lastHourPane(pane, _, signal) {
 		drawnAtMs = now;
 		events = events.filter(event => now - event.created_ms < HOUR_MS);
 		setChildren(timelineBox, timeline(events, now, timelineBox.clientWidth));
-		if (listedIdRange === `${events[0]?.id} ${events.at(-1)?.id}`)
+		if (idRangeInList === `${events[0]?.id} ${events.at(-1)?.id}`)
 			return;
-		listedIdRange = `${events[0]?.id} ${events.at(-1)?.id}`;
+		idRangeInList = `${events[0]?.id} ${events.at(-1)?.id}`;
 		setChildren(list,
 			[...Map.groupBy(events.toReversed(), lineKey).values()].slice(0, LINES_MAX).map(eventLine),
 			events.length === 0 && h('li.muted', 'Nothing has happened in the last hour.'));
@@ -161,7 +161,7 @@ export async function lastHourPane(pane, _, signal) {
 
 	setChildren(pane, h('div.hour', timelineBox, list));
 	subscribe('overview', draw, signal);
-	// A watch ends if the leader changes or the page falls behind, so keep restarting it.
+	// The watch stream ends if the leader changes or the page reads it too slowly, so keep restarting it.
 	while (!signal.aborted) {
 		const request = { kinds: ['KIND_EVENT'], snapshot: true, since_ms: cluster.overview.time_ms - HOUR_MS };
 

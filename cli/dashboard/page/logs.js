@@ -1,6 +1,6 @@
 // The "logs" pane: the output of a service's tasks, merged in chronological order.
 import { call, serviceRow, stream } from './cluster.js';
-import { commandBox, h, setChildren } from './dom.js';
+import { copyableCommand, h, setChildren } from './dom.js';
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;
@@ -118,7 +118,7 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 		followCheckbox.checked = true;
 		setChildren(lines);
 		setChildren(notices);
-		setChildren(cliHint, commandBox(`swarmctl service logs -f ${shellQuote(ref || name)}`));
+		setChildren(cliHint, copyableCommand(`swarmctl service logs -f ${shellQuote(ref || name)}`));
 		if (ref)
 			stream('ServiceLogs', { ref, tail, follow: true }, handleEntry, streamController.signal)
 				.catch(error => showNotice(error.message));

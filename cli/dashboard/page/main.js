@@ -3,7 +3,7 @@ import { matchesSearch, selectOrExpand } from './board.js';
 import { call, canMakeChanges, cluster, connect, getObject, select, setExpandedGroups, setSearch } from './cluster.js';
 import { chooseFiles } from './deploy.js';
 import { showTab } from './details.js';
-import { byId, commandBox, h } from './dom.js';
+import { byId, copyableCommand, h } from './dom.js';
 import { focusBoard } from './grid.js';
 import { openNextAlert } from './alerts.js';
 import { showDialog } from './dialog.js';
@@ -113,7 +113,7 @@ byId('access-mode').onclick = () => canMakeChanges()
 	: showDialog('This page is read-only', [
 		h('p', 'Instead of making a change, each button shows the command that would make it. ' +
 			'To make changes here, run the following command, using a context that is not read-only:'),
-		commandBox('swarmctl dashboard --write'),
+		copyableCommand('swarmctl dashboard --write'),
 	]);
 byId('theme').onclick = () => {
 	const isDark = htmlElement.dataset.theme ? htmlElement.dataset.theme === 'dark'

@@ -9,7 +9,7 @@
 
 /**
  * Runs the checks and appends their warnings to `w`. Skips the rules that are listed in
- * `# check=skip=…`.
+ * `# check=skip=…`. `p` holds the Dockerfile's instructions, grouped into stages.
  */
 void bld_check_dockerfile(const struct bld_dockerfile *f, const struct bld_program *p,
 			  struct bld_warnings *w);

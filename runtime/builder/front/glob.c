@@ -26,7 +26,7 @@ struct char_range {
 
 struct token {
 	enum token_kind kind;
-	uint32_t c;                /* for LITERAL */
+	uint32_t character;        /* for LITERAL */
 	bool negated;              /* for CLASS */
 	struct char_range *ranges; /* for CLASS */
 	size_t n_ranges;
@@ -34,11 +34,11 @@ struct token {
 
 struct bld_glob {
 	struct token *tokens;
-	size_t n, cap;
+	size_t n_tokens, cap;
 	/*
 	 * How the pattern is matched. GENERAL uses the tokens. Simple patterns are matched by
-	 * comparing strings (EXACT, PREFIX, SUFFIX). In rare cases the tokens would give a
-	 * different result, but Docker takes the same shortcut.
+	 * comparing strings (EXACT, PREFIX, SUFFIX). In rare cases this shortcut changes the
+	 * result, but Docker takes it too.
 	 */
 	enum { GENERAL, EXACT, PREFIX, SUFFIX } strategy;
 	char *pattern;
@@ -64,9 +64,9 @@ static uint32_t next_char(const char **s)
 
 static struct token *append_token(struct bld_glob *g, enum token_kind kind, uint32_t c)
 {
-	sw_grow(g->tokens, g->cap, g->n + 1);
-	g->tokens[g->n] = (struct token){.kind = kind, .c = c};
-	return &g->tokens[g->n++];
+	sw_grow(g->tokens, g->cap, g->n_tokens + 1);
+	g->tokens[g->n_tokens] = (struct token){.kind = kind, .character = c};
+	return &g->tokens[g->n_tokens++];
 }
 
 static int fail_syntax(const char *pattern, struct sw_error *err)
@@ -118,7 +118,7 @@ static bool parse_class(struct bld_glob *g, const char **s)
 	return true;
 }
 
-/* Parses "*", or "**" if `globstar` enables it. The first star has already been read. */
+/* Parses "*" or, if `globstar` is true, "**". The first star has already been read. */
 static void parse_stars(struct bld_glob *g, const char **s, bool at_start, bool globstar)
 {
 	if (!globstar || **s != '*') {
@@ -185,7 +185,7 @@ void bld_glob_free(struct bld_glob *g)
 {
 	if (g == NULL)
 		return;
-	for (size_t i = 0; i < g->n; i++)
+	for (size_t i = 0; i < g->n_tokens; i++)
 		free(g->tokens[i].ranges);
 	free(g->tokens);
 	free(g->pattern);
@@ -208,7 +208,7 @@ static bool in_class(const struct token *t, uint32_t c)
 static void add_position(const struct bld_glob *g, bool *set, size_t position)
 {
 	set[position] = true;
-	while (position < g->n && g->tokens[position].kind != LITERAL &&
+	while (position < g->n_tokens && g->tokens[position].kind != LITERAL &&
 	       g->tokens[position].kind != ANY_CHAR && g->tokens[position].kind != CLASS)
 		set[++position] = true;
 }
@@ -220,7 +220,7 @@ static void advance_position(const struct bld_glob *g, bool *next, size_t positi
 
 	switch (t->kind) {
 	case LITERAL:
-		if (c == t->c)
+		if (c == t->character)
 			add_position(g, next, position + 1);
 		return;
 	case ANY_CHAR:
@@ -248,21 +248,22 @@ static void advance_position(const struct bld_glob *g, bool *next, size_t positi
 
 static bool match_general(const struct bld_glob *g, const char *path)
 {
-	bool *current = sw_new_n(bool, g->n + 1), *next = sw_new_n(bool, g->n + 1), matched;
+	bool *current = sw_new_n(bool, g->n_tokens + 1), *next = sw_new_n(bool, g->n_tokens + 1),
+	     matched;
 
 	add_position(g, current, 0);
 	while (*path != 0) {
 		uint32_t c = next_char(&path);
 		bool *previous = current;
 
-		memset(next, 0, g->n + 1);
-		for (size_t k = 0; k < g->n; k++)
+		memset(next, 0, g->n_tokens + 1);
+		for (size_t k = 0; k < g->n_tokens; k++)
 			if (current[k])
 				advance_position(g, next, k, c);
 		current = next;
 		next = previous;
 	}
-	matched = current[g->n];
+	matched = current[g->n_tokens];
 	free(current);
 	free(next);
 	return matched;

@@ -238,7 +238,7 @@ static int expand_dollar(struct lexer *lex, char **ret)
 		int rc;
 
 		lex->cursor++;
-		if (++lex->depth > BLD_WORD_DEPTH_MAX)
+		if (++lex->depth > BLD_WORD_MAX_DEPTH)
 			return sw_fail(lex->err, SW_ETOOBIG, "substitutions are nested too deeply");
 		rc = expand_braced(lex, ret);
 		lex->depth--;

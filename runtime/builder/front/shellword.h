@@ -2,7 +2,7 @@
  * Processes quotes and escapes, and expands variables (including all the ${…} forms), as Docker's
  * builder does in a Dockerfile.
  *
- * The syntax is the shell's, but no commands are run, and no I/O is done. Only
+ * The syntax is the same as in a shell, but no commands are run and no I/O is done. Only
  * bld_shell_expand_words splits the result into words. The output size and nesting depth are
  * limited, so a hostile file can cause nothing worse than an error.
  */
@@ -12,7 +12,7 @@
 
 enum {
 	BLD_WORD_MAX_BYTES = 1 << 20, /* maximum size of an expanded word, in bytes */
-	BLD_WORD_DEPTH_MAX = 64,      /* maximum nesting, as in ${a:-${b:-…}} */
+	BLD_WORD_MAX_DEPTH = 64,      /* maximum nesting, as in ${a:-${b:-…}} */
 };
 
 /** The options and variables of an expansion. */

@@ -25,7 +25,7 @@ def wait_until(condition):
 
 
 def visualizer():
-    """Prints how many nodes and how many running tasks Docker Swarm Visualizer would draw."""
+    """Imitates Docker Swarm Visualizer. Prints the number of nodes and the number of running tasks."""
     api = connect().api
     nodes, tasks, services = (api.get(f"{api.base_url}/{kind}").json() for kind in ("nodes", "tasks", "services"))
     node_info = {n["ID"]: (n["Description"]["Hostname"], n["Spec"]["Role"], n["Status"]["State"], n["Spec"]["Labels"],
@@ -108,7 +108,7 @@ def update_from_stale_version(name):
 
 
 def create_large_services():
-    """Creates enough large services to make the service list 4 MB long."""
+    """Creates large services, so that the list of all services takes up 4 MB."""
     api = connect().api
     for i in range(20):
         container = docker.types.ContainerSpec("busybox", args=["x" * 2000] * 100)
@@ -139,7 +139,7 @@ def build_image(folder):
 
 
 def ctop(name):
-    """Reads a container's state, statistics, processes and log, as ctop, lazydocker and sen do."""
+    """Reads a container's state, statistics, processes and log, as the tools `ctop`, `lazydocker` and `sen` do."""
     (c,) = connect().containers.list(all=True, filters={"name": name})
     for timestamp in c.attrs["Created"], c.attrs["State"]["StartedAt"], c.attrs["State"]["FinishedAt"]:
         time.strptime(timestamp[:19], "%Y-%m-%dT%H:%M:%S")

@@ -8,9 +8,9 @@ make_base_context() { # DIR TAR: creates the build context for an image with TAR
 	printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin\nCMD ["/bin/sh"]\n' >"$1/Dockerfile"
 }
 
-# make_storefront_bases DIR: creates build contexts for the base images "node" (Node.js), "cc" (a C compiler) and
+# prepare_base_image_contexts DIR: creates build contexts for the base images "node" (Node.js), "cc" (a C compiler) and
 # "small" (a minimal root file system). The packages are cached, so they are fetched only once.
-make_storefront_bases() {
+prepare_base_image_contexts() {
 	local cache_dir=$repo_dir/build/lab-bases
 	make_debian_tar "$cache_dir/node.tar" npm dash coreutils &&
 		make_debian_tar "$cache_dir/cc.tar" gcc libc6-dev make dash coreutils || return 1

@@ -1,4 +1,5 @@
-// The notes application's web service: uses PostgreSQL to store the rows and files that tests/apps/client.py sends.
+// The notes application's web service. It receives rows and files from tests/apps/client.py and stores them in
+// PostgreSQL.
 'use strict';
 const fs = require('fs');
 const http = require('http');
