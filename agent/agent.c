@@ -157,7 +157,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
 	/* The gate is the network namespace that routes outbound traffic and published ports. */
-	sw_autofree char *interface_to_gate = net_gateway_interface_name(a->interface_prefix);
+	sw_autofree char *interface_to_gate = net_gate_interface_name(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
 			 ? egress_choose_and_save_subnet(a->identity_dir, interface_to_gate,
@@ -321,7 +321,7 @@ static void forget_cluster(struct agent *a)
 	    sw_remove_tree(a->records_dir, &err) != 0 ||
 	    records_create_dir(a->records_dir, &err) != 0)
 		sw_err("failed to delete this node's identity or task records", SW_ERR(&err));
-	autolock_forget(a->autolock);
+	autolock_discard_secrets(a->autolock);
 	server_forget_cluster(a->server);
 	sw_info("left the cluster");
 }
@@ -502,7 +502,7 @@ static void create_cluster_modules(struct agent *a)
 		.manager_dir = a->manager_dir,
 		.run_dir = a->options.run_dir,
 		.manager_gid = a->manager_gid,
-		.on_key_available = reload_manager,
+		.on_disk_key_available = reload_manager,
 		.arg = a,
 	};
 
@@ -631,7 +631,7 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 	 */
 	if (oci_problem(a->oci) != NULL)
 		sw_err("no OCI runtime", SW_STR("error", oci_problem(a->oci)));
-	build_remove_leftovers(a->options.run_dir, a->options.runtime);
+	images_remove_build_leftovers(a->options.run_dir, a->options.runtime);
 	if ((rc = img_store_open(images_dir, &a->images, err)) != 0 ||
 	    (rc = vol_store_open(volumes_dir, &a->volumes, err)) != 0)
 		return rc;
@@ -840,8 +840,8 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 
 /*
  * The agent exits without cleaning up. When it starts again, it recovers its state from the disk
- * and the kernel, as it would after a crash. It kills only the processes started by `exec`, because
- * their clients would have no way to reconnect.
+ * and the kernel, as it would after a crash. Before exiting, it kills only the processes started by
+ * `exec`, because their clients would have no way to reconnect.
  */
 void agent_exit(struct agent *a)
 {

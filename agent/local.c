@@ -211,7 +211,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ---- volumes ---- */
 
-static void list_volumes(struct answer *a)
+static void list_volumes(struct answer_job *a)
 {
 	Pb__VolumeListReply *r = sw_new(Pb__VolumeListReply);
 	char **names = NULL;
@@ -236,7 +236,7 @@ static void local_on_volume_list(struct rpc_stream *s, const ProtobufCMessage *m
 	answer_in_thread_pool(((const struct local_env *)arg)->loop, arg, s, m, list_volumes);
 }
 
-static void remove_volume(struct answer *a)
+static void remove_volume(struct answer_job *a)
 {
 	Pb__VolumeRemoveReply *r = sw_new(Pb__VolumeRemoveReply);
 

@@ -283,6 +283,6 @@ int main(int argc, char **argv)
 		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);
 	sw_close_fd(&notify_fd);
 	sw_stall_detector_start(&program.stall_detector, &program.loop);
-	(void)sw_mark_loop_thread(true); /* from here on, this thread must not block */
+	(void)sw_set_loop_thread_flag(true); /* from here on, this thread must not block */
 	return uv_run(&program.loop, UV_RUN_DEFAULT);
 }

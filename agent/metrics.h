@@ -22,7 +22,7 @@ struct metrics_env {
 };
 
 /**
- * Starts the HTTP server. A single instance lasts for the life of the program. If the port is in
- * use, for example by dockerd, the node still starts: the server logs a warning and keeps retrying.
+ * Starts the HTTP server, which runs until the program exits. If the port is in use, for example by
+ * dockerd, the node still starts: the server logs a warning and keeps retrying.
  */
 struct metrics *metrics_new(const struct metrics_env *env);

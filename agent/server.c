@@ -40,7 +40,7 @@ static const struct rpc_method task_methods[] = {
 	{"/swarm.v1.Peer/Volumes", &pb__volumes_request__descriptor, &pb__node_usage__descriptor,
 	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, volumes_on_call},
 	{"/swarm.v1.Peer/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, net_check_on_call},
+	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED, probe_on_call},
 	/* Managers forward these calls on behalf of an operator (a user of the cluster). */
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
 	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, exec_on_call},

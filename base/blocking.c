@@ -6,7 +6,7 @@
 
 static _Thread_local bool on_loop_thread;
 
-bool sw_mark_loop_thread(bool is_loop_thread)
+bool sw_set_loop_thread_flag(bool is_loop_thread)
 {
 	bool previous = on_loop_thread;
 

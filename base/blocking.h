@@ -15,15 +15,15 @@
 void sw_warn_if_on_loop_thread(const char *function);
 
 /** Records whether this thread runs an event loop. Returns the previous value. */
-bool sw_mark_loop_thread(bool is_loop_thread);
+bool sw_set_loop_thread_flag(bool is_loop_thread);
 
 /** The cleanup function of SW_ALLOW_BLOCKING: restores the value that the macro changed. */
-static inline void sw_restore_loop_mark(const bool *previous)
+static inline void sw_restore_loop_thread_flag(const bool *previous)
 {
-	(void)sw_mark_loop_thread(*previous);
+	(void)sw_set_loop_thread_flag(*previous);
 }
 
 /** Allows blocking calls until the end of the scope. Explain each use in a comment. */
-#define SW_ALLOW_BLOCKING()                                                               \
-	__attribute__((cleanup(sw_restore_loop_mark), unused)) bool sw_was_loop_thread_ = \
-		sw_mark_loop_thread(false)
+#define SW_ALLOW_BLOCKING()                                                                      \
+	__attribute__((cleanup(sw_restore_loop_thread_flag), unused)) bool sw_was_loop_thread_ = \
+		sw_set_loop_thread_flag(false)

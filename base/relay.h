@@ -1,6 +1,6 @@
 /**
- * A relay reads from and writes to a pipe, terminal or socket (called its file below). It runs on
- * an event loop, and has bounded buffers and flow control in both directions.
+ * A relay reads from and writes to a file, which may be a pipe, a terminal or a socket. The relay
+ * runs on an event loop, and has bounded buffers and flow control in both directions.
  *
  * A relay is embedded in its owner, which must not be freed before on_closed is called.
  */

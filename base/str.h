@@ -34,8 +34,9 @@ static inline bool sw_ends_with(const char *s, const char *suffix)
  */
 char *sw_shorten(const char *s, size_t max);
 
-/** These parse the whole string as a decimal number, in [lo, hi] and [0, hi] respectively. */
+/** Parses the whole string as a decimal number in the range [lo, hi]. */
 bool sw_parse_i64(const char *s, int64_t lo, int64_t hi, int64_t *ret);
+/** Parses the whole string as a decimal number in the range [0, hi]. */
 bool sw_parse_u64(const char *s, uint64_t hi, uint64_t *ret);
 
 /** Writes n bytes as lower-case hex into `out`, which must hold 2n + 1 bytes. Returns `out`. */
@@ -70,10 +71,10 @@ char **sw_strv_add(char **v, const char *s);
 size_t sw_strv_len(char *const *v);
 bool sw_strv_has(char *const *v, const char *s);
 void sw_strv_free(char **v);
-static inline void sw_strv_free_p(char ***v)
+static inline void sw_strv_cleanup(char ***v)
 {
 	sw_strv_free(*v);
 }
-#define sw_autostrv __attribute__((cleanup(sw_strv_free_p)))
+#define sw_autostrv __attribute__((cleanup(sw_strv_cleanup)))
 /** Splits `s` at each `sep`. If `s` is empty, the result holds one empty string. */
 char **sw_strv_split(const char *s, char sep);

@@ -785,8 +785,8 @@ int template_render(const char *text, const json_t *data, struct sw_buf *out, st
 	return eval_template(&e, data);
 }
 
-int template_expand(const char *text, const struct template_options *options, const json_t *data,
-		    struct sw_buf *out, struct sw_error *err)
+int template_render_strict(const char *text, const struct template_options *options,
+			   const json_t *data, struct sw_buf *out, struct sw_error *err)
 {
 	struct sw_error local_err = {0};
 	struct eval e = {.begin = text,

@@ -19,7 +19,7 @@
 int template_render(const char *text, const json_t *data, struct sw_buf *out,
 		    struct sw_error *err) SW_MUST_CHECK;
 
-/** Options for template_expand. */
+/** Options for template_render_strict. */
 struct template_options {
 	/**
 	 * If set, the template is only checked for errors, so the data need not be known yet. Every
@@ -42,8 +42,9 @@ struct template_options {
 };
 
 /**
- * Expands a template in a container's configuration. A missing field or map key is an error. Error
+ * Renders a template in a container's configuration. A missing field or map key is an error. Error
  * messages never quote the template, because it may contain secrets.
  */
-int template_expand(const char *text, const struct template_options *options, const json_t *data,
-		    struct sw_buf *out, struct sw_error *err) SW_MUST_CHECK;
+int template_render_strict(const char *text, const struct template_options *options,
+			   const json_t *data, struct sw_buf *out,
+			   struct sw_error *err) SW_MUST_CHECK;

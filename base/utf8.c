@@ -27,14 +27,14 @@ int sw_utf8_check_args(char *const *args, size_t n, const char *description, str
 	return 0;
 }
 
-int sw_utf8_check_variable(const char *variable, struct sw_error *err)
+int sw_utf8_check_variable(const char *env_entry, struct sw_error *err)
 {
-	size_t name_len = strcspn(variable, "=");
+	size_t name_len = strcspn(env_entry, "=");
 
-	if (!is_utf8(variable, name_len))
+	if (!is_utf8(env_entry, name_len))
 		return sw_fail(err, SW_EINVAL, "a variable's name is not valid UTF-8");
-	if (!is_utf8(variable + name_len, strlen(variable + name_len)))
+	if (!is_utf8(env_entry + name_len, strlen(env_entry + name_len)))
 		return sw_fail(err, SW_EINVAL, "variable %.*s is not valid UTF-8", (int)name_len,
-			       variable);
+			       env_entry);
 	return 0;
 }

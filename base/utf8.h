@@ -1,6 +1,7 @@
 /**
- * Checks that text is valid UTF-8 before it is put into JSON. Given invalid text, Jansson returns
- * NULL instead of a JSON string, and the element is then silently omitted from its array or object.
+ * Checks that text is valid UTF-8 before it is put into JSON. Our JSON library, Jansson, returns
+ * NULL when asked to make a string from invalid text. The string would then be silently omitted
+ * from its array or object.
  *
  * A failed check returns SW_EINVAL. The messages never quote a value, because it may be a secret.
  */
@@ -22,4 +23,4 @@ int sw_utf8_check_args(char *const *args, size_t n, const char *description,
  * Checks an environment variable, "NAME=VALUE". The message includes the name, provided that the
  * name itself is valid.
  */
-int sw_utf8_check_variable(const char *variable, struct sw_error *err) SW_MUST_CHECK;
+int sw_utf8_check_variable(const char *env_entry, struct sw_error *err) SW_MUST_CHECK;

@@ -77,7 +77,7 @@ static void encrypt_chunks(struct sw_buf *file, struct passphrase_key *key,
 int backup_write(const char *path, const char *passphrase, const Pb__BackupHeader *header,
 		 const struct sw_buf *content, struct sw_error *err)
 {
-	/* The limit leaves room for the header, and for each chunk's length and tag. */
+	/* The buffer's size limit allows for the header, and for each chunk's length and tag. */
 	struct sw_buf file = SW_BUF_INIT(content->len + content->len / 1000 + 2 * MAX_HEADER_SIZE);
 	uint8_t salt[SALT_SIZE];
 	Pb__BackupHeader stored_header = *header;

@@ -130,18 +130,18 @@ static unsigned name_column_width(const struct board_row *rows, size_t n)
 }
 
 /*
- * Chooses at most `max_rows` rows, and marks them in `is_shown`. If the rows don't all fit, the
- * settled ones (services that have converged) are hidden first, and then the others from the bottom
- * up. Returns the number of marked rows.
+ * Chooses at most `max_rows` rows, and marks them in `is_shown`. If the rows don't all fit, those
+ * of converged services are hidden first. The remaining rows are hidden from the bottom up.
+ * Returns the number of marked rows.
  */
 static size_t choose_rows_to_show(const struct board_row *rows, size_t n, size_t max_rows,
 				  bool *is_shown)
 {
 	size_t count = 0;
 
-	for (int settled = 0; settled <= 1; settled++)
+	for (int converged = 0; converged <= 1; converged++)
 		for (size_t i = 0; i < n && count < max_rows; i++)
-			if (rows[i].converged == (settled == 1)) {
+			if (rows[i].converged == (converged == 1)) {
 				is_shown[i] = true;
 				count++;
 			}
@@ -152,18 +152,18 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 			     const bool *is_shown, unsigned width)
 {
 	struct line l = {.out = b, .width = width};
-	size_t n_hidden = 0, n_settled = 0;
+	size_t n_hidden = 0, n_converged = 0;
 	char text[96];
 
 	for (size_t i = 0; i < n; i++) {
 		n_hidden += !is_shown[i];
-		n_settled += !is_shown[i] && rows[i].converged;
+		n_converged += !is_shown[i] && rows[i].converged;
 	}
-	if (n_settled == n_hidden)
+	if (n_converged == n_hidden)
 		snprintf(text, sizeof text, "… and %zu more (settled)", n_hidden);
 	else
 		snprintf(text, sizeof text, "… and %zu more, %zu of them settled", n_hidden,
-			 n_settled);
+			 n_converged);
 	line_put(&l, text);
 	sw_buf_add(b, "\n", 1);
 }

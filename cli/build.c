@@ -60,7 +60,7 @@ struct build_request build_request_new(void)
 void build_request_fini(struct build_request *b)
 {
 	for (size_t k = 0; b->start != NULL && k < b->start->n_contexts; k++)
-		build_files_fini(&b->files[k]);
+		build_context_files_fini(&b->files[k]);
 	for (size_t k = 0; b->start != NULL && k < b->start->n_secrets; k++)
 		if (b->start->secrets[k]->data.len > 0)
 			explicit_bzero(b->start->secrets[k]->data.data,
@@ -82,7 +82,7 @@ static Pb__BuildContext *add_context(struct build_request *b, const char *name)
 	b->start->contexts = sw_realloc(b->start->contexts, sizeof c * (n + 1));
 	b->start->contexts[n] = c;
 	b->files = sw_realloc(b->files, sizeof *b->files * (n + 1));
-	b->files[n] = (struct build_files){0};
+	b->files[n] = (struct build_context_files){0};
 	b->start->n_contexts++;
 	return c;
 }
@@ -91,7 +91,7 @@ int build_add_folder_context(struct build_request *b, const char *name, const ch
 			     const struct bld_ignore *ignore, struct sw_error *err)
 {
 	add_context(b, name);
-	return build_files_read(root, ignore, &b->files[b->start->n_contexts - 1], err);
+	return build_context_scan(root, ignore, &b->files[b->start->n_contexts - 1], err);
 }
 
 void build_add_image_context(struct build_request *b, const char *name, const char *image)
@@ -143,7 +143,7 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
 	msg_set_str(&b->start->dockerfile_path, dockerfile != NULL ? dockerfile : "Dockerfile");
 	rc = read_dockerfile(b, path, err);
 	if (rc == 0)
-		rc = build_read_dockerignore(context_dir, path, &ignore, err);
+		rc = build_context_read_dockerignore(context_dir, path, &ignore, err);
 	if (rc == 0)
 		rc = build_add_folder_context(b, "", context_dir, ignore, err);
 	bld_ignore_free(ignore);
@@ -171,13 +171,13 @@ static int set_next_request(struct exchange *ex, Pb__BuildRequest__PartCase part
 static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 {
 	Pb__BuildEntries *message = &ex->entries;
-	const struct build_files *files = &ex->build->files[ex->context_index];
+	const struct build_context_files *files = &ex->build->files[ex->context_index];
 
 	message->context = (uint32_t)ex->context_index;
 	message->n_entries = 0;
 	for (; ex->entry_index < files->n_items && message->n_entries < ENTRIES_PER_BATCH;
 	     ex->entry_index++) {
-		const struct build_file *file = &files->items[ex->entry_index];
+		const struct build_context_file *file = &files->items[ex->entry_index];
 		Pb__BuildEntry *entry = &ex->batch[message->n_entries];
 
 		pb__build_entry__init(entry);
@@ -207,7 +207,7 @@ static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct sw_error *err)
 {
 	const struct missing_file *missing = &ex->missing[ex->next_missing];
-	const struct build_files *files = &ex->build->files[missing->context_index];
+	const struct build_context_files *files = &ex->build->files[missing->context_index];
 	ssize_t n;
 
 	if (ex->fd < 0) {
@@ -313,7 +313,7 @@ static void build_on_tick(void *arg)
 		build_on_interrupt(ex);
 }
 
-static void warn_about_skipped_files(const struct build_files *f)
+static void warn_about_skipped_files(const struct build_context_files *f)
 {
 	if (f->n_skipped == 1)
 		fprintf(stderr, "skipped a socket, pipe or device in the context: %s\n",

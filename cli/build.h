@@ -11,7 +11,7 @@
 struct build_request {
 	Pb__BuildStart *start; /* owned; contexts[0] is the main context */
 	/* One file list for each of start->contexts. The list is empty for an image context. */
-	struct build_files *files;
+	struct build_context_files *files;
 	bool live_progress; /* redraw the progress display in place (needs a terminal) */
 	bool quiet;         /* show only warnings */
 	/*

@@ -15,13 +15,13 @@ enum { DEPTH_MAX = 500, LINK_TARGET_MAX = 4096, READ_SIZE = 256 << 10 };
 
 /* The state of a walk through the context's folders. */
 struct walk {
-	struct build_files *files;
+	struct build_context_files *files;
 	const struct bld_ignore *ignore;
 	char *read_buffer;
 	struct sw_error *err;
 };
 
-static int digest_file(struct walk *w, int fd, struct build_file *file)
+static int compute_file_digest(struct walk *w, int fd, struct build_context_file *file)
 {
 	struct sw_sha256 *hash = sw_sha256_new();
 	uint64_t size = 0;
@@ -51,7 +51,7 @@ static int digest_file(struct walk *w, int fd, struct build_file *file)
  * Adds a file's size to the total, and fails if the context would then exceed one of the builder's
  * limits. Call this before reading the file.
  */
-static int check_limits(struct walk *w, const char *rel_path, const struct stat *st)
+static int count_against_limits(struct walk *w, const char *rel_path, const struct stat *st)
 {
 	uint64_t size = S_ISREG(st->st_mode) ? (uint64_t)st->st_size : 0;
 
@@ -80,7 +80,7 @@ static int walk_folder(struct walk *w, int fd, const char *rel_path, unsigned de
 static int visit_entry(struct walk *w, int dir_fd, const char *name, const char *rel_path,
 		       unsigned depth)
 {
-	struct build_file file = {0};
+	struct build_context_file file = {0};
 	char target[LINK_TARGET_MAX];
 	struct stat st;
 	bool excluded;
@@ -96,7 +96,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 			w->files->first_skipped = sw_strdup(rel_path);
 		return 0;
 	}
-	rc = check_limits(w, rel_path, &st);
+	rc = count_against_limits(w, rel_path, &st);
 	if (rc < 0)
 		return rc;
 	file.path = sw_strdup(rel_path);
@@ -114,7 +114,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 		if (fd < 0)
 			rc = sw_fail_sys(w->err, errno, "open %s", rel_path);
 		else if (S_ISREG(st.st_mode))
-			rc = digest_file(w, fd, &file);
+			rc = compute_file_digest(w, fd, &file);
 		else
 			rc = walk_folder(w, take_fd(&fd), rel_path, depth + 1);
 	}
@@ -160,21 +160,22 @@ static int walk_folder(struct walk *w, int fd, const char *rel_path, unsigned de
 
 static int compare_paths(const void *a, const void *b)
 {
-	return strcmp(((const struct build_file *)a)->path, ((const struct build_file *)b)->path);
+	return strcmp(((const struct build_context_file *)a)->path,
+		      ((const struct build_context_file *)b)->path);
 }
 
-int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,
-		     struct sw_error *err)
+int build_context_scan(const char *root, const struct bld_ignore *ignore,
+		       struct build_context_files *ret, struct sw_error *err)
 {
 	sw_autofree char *read_buffer = sw_alloc(READ_SIZE);
-	struct build_files f = {.root_fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+	struct build_context_files f = {.root_fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
 	struct walk w = {&f, ignore, read_buffer, err};
 	int rc = f.root_fd < 0 ? sw_fail_sys(err, errno, "context %s", root) : 0;
 
 	if (rc == 0)
 		rc = walk_folder(&w, fcntl(f.root_fd, F_DUPFD_CLOEXEC, 3), "", 0);
 	if (rc < 0) {
-		build_files_fini(&f);
+		build_context_files_fini(&f);
 		return rc;
 	}
 	if (f.n_items > 1)
@@ -183,7 +184,7 @@ int build_files_read(const char *root, const struct bld_ignore *ignore, struct b
 	return 0;
 }
 
-void build_files_fini(struct build_files *f)
+void build_context_files_fini(struct build_context_files *f)
 {
 	for (size_t k = 0; k < f->n_items; k++) {
 		free(f->items[k].path);
@@ -193,11 +194,11 @@ void build_files_fini(struct build_files *f)
 	free(f->first_skipped);
 	if (f->root_fd > 0)
 		close(f->root_fd);
-	*f = (struct build_files){0};
+	*f = (struct build_context_files){0};
 }
 
-int build_read_dockerignore(const char *root, const char *dockerfile, struct bld_ignore **ret,
-			    struct sw_error *err)
+int build_context_read_dockerignore(const char *root, const char *dockerfile,
+				    struct bld_ignore **ret, struct sw_error *err)
 {
 	sw_autofree char *dockerfile_ignore_path = sw_asprintf("%s.dockerignore", dockerfile);
 	sw_autofree char *context_ignore_path = sw_asprintf("%s/.dockerignore", root), *text = NULL;

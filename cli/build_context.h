@@ -8,7 +8,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct build_file {
+struct build_context_file {
 	char *path;        /* relative to the context's root */
 	char *link_target; /* NULL unless this is a symbolic link */
 	mode_t mode;
@@ -17,9 +17,9 @@ struct build_file {
 	uint8_t digest[32]; /* SHA-256; set only for regular files */
 };
 
-struct build_files {
+struct build_context_files {
 	int root_fd; /* the context's root folder, or 0 until it is opened */
-	struct build_file *items;
+	struct build_context_file *items;
 	size_t n_items, cap;
 	uint64_t total_size; /* total size of the regular files */
 	size_t n_skipped;    /* number of sockets, pipes and devices, which can't be sent */
@@ -31,12 +31,12 @@ struct build_files {
  * NULL. Fails as soon as the context exceeds the builder's limit on path length, number of files or
  * total size.
  */
-int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,
-		     struct sw_error *err) SW_MUST_CHECK;
-void build_files_fini(struct build_files *f);
+int build_context_scan(const char *root, const struct bld_ignore *ignore,
+		       struct build_context_files *ret, struct sw_error *err) SW_MUST_CHECK;
+void build_context_files_fini(struct build_context_files *f);
 /**
  * Reads the ignore patterns from <dockerfile>.dockerignore or, if that file does not exist, from
  * <root>/.dockerignore. Sets *ret to NULL if neither file exists.
  */
-int build_read_dockerignore(const char *root, const char *dockerfile, struct bld_ignore **ret,
-			    struct sw_error *err) SW_MUST_CHECK;
+int build_context_read_dockerignore(const char *root, const char *dockerfile,
+				    struct bld_ignore **ret, struct sw_error *err) SW_MUST_CHECK;

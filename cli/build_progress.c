@@ -28,7 +28,7 @@ struct step {
 struct build_progress {
 	bool live, quiet; /* see build_progress_new */
 	struct step *steps;
-	size_t n, cap;     /* the length and capacity of `steps` */
+	size_t n_steps, cap_steps;
 	int n_drawn_lines; /* the height of the previous drawing, which the next one overwrites */
 	uint64_t started_ms, last_drawn_ms; /* monotonic times */
 	struct sw_buf warnings; /* if `live` is set, these are printed when the build ends */
@@ -47,14 +47,14 @@ struct build_progress *build_progress_new(bool live, bool quiet)
 
 static struct step *find_or_add_step(struct build_progress *p, const Pb__BuildStepEvent *event)
 {
-	for (size_t k = p->n; k-- > 0;)
+	for (size_t k = p->n_steps; k-- > 0;)
 		if (p->steps[k].number == event->step_number)
 			return &p->steps[k];
-	sw_grow(p->steps, p->cap, p->n + 1);
-	p->steps[p->n] = (struct step){.number = event->step_number,
-				       .name = sw_strdup(event->name),
-				       .started_ms = sw_mono_ms()};
-	return &p->steps[p->n++];
+	sw_grow(p->steps, p->cap_steps, p->n_steps + 1);
+	p->steps[p->n_steps] = (struct step){.number = event->step_number,
+					     .name = sw_strdup(event->name),
+					     .started_ms = sw_mono_ms()};
+	return &p->steps[p->n_steps++];
 }
 
 /* ---- plain lines ---- */
@@ -141,17 +141,17 @@ static void draw_progress(struct build_progress *p)
 	sw_autofree char *header = NULL;
 
 	get_terminal_size(&rows, &columns);
-	for (size_t k = 0; k < p->n; k++)
+	for (size_t k = 0; k < p->n_steps; k++)
 		n_finished += p->steps[k].state != RUNNING;
 	header = sw_asprintf("[+] Building %.1fs (%zu/%zu)",
-			     (double)(sw_mono_ms() - p->started_ms) / 1000, n_finished, p->n);
+			     (double)(sw_mono_ms() - p->started_ms) / 1000, n_finished, p->n_steps);
 	if (p->n_drawn_lines > 0)
 		sw_buf_addf(&b, "\x1b[%dA", p->n_drawn_lines); /* moves the cursor up */
 	add_line(&b, &n_lines, columns, header, "");
 	/* If the steps don't all fit, the oldest are omitted. */
-	if (p->n > (size_t)rows / 2)
-		first_shown = p->n - (size_t)rows / 2;
-	for (size_t k = first_shown; k < p->n && n_lines < rows - 2; k++)
+	if (p->n_steps > (size_t)rows / 2)
+		first_shown = p->n_steps - (size_t)rows / 2;
+	for (size_t k = first_shown; k < p->n_steps && n_lines < rows - 2; k++)
 		draw_step(&b, &n_lines, columns, &p->steps[k]);
 	sw_buf_add_str(&b, "\x1b[J"); /* erases the rest of the screen */
 	fputs(sw_buf_str(&b), stderr);
@@ -214,7 +214,7 @@ void build_progress_end(struct build_progress *p)
 		draw_progress(p);
 		fputs(sw_buf_str(&p->warnings), stderr);
 	}
-	for (size_t k = 0; k < p->n; k++) {
+	for (size_t k = 0; k < p->n_steps; k++) {
 		free(p->steps[k].name);
 		for (int line = 0; line < TAIL_LINES; line++)
 			free(p->steps[k].tail[line]);

@@ -41,7 +41,7 @@ static int read_dockerfile_and_context(struct build_request *request,
 					      (uint8_t *)sw_strdup(section->dockerfile_inline)};
 		msg_set_str(&request->start->dockerfile_path, "dockerfile_inline");
 		path = sw_asprintf("%s/Dockerfile", section->context);
-		rc = build_read_dockerignore(section->context, path, &ignore, err);
+		rc = build_context_read_dockerignore(section->context, path, &ignore, err);
 		if (rc == 0)
 			rc = build_add_folder_context(request, "", section->context, ignore, err);
 		bld_ignore_free(ignore);
@@ -80,7 +80,7 @@ static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *sec
 
 		if (!sw_streq(spec->services[i]->name, section->service) || *image->digest == 0)
 			continue;
-		sw_autofree char *pinned = image_pin(container->image, image->digest);
+		sw_autofree char *pinned = image_pin_to_digest(container->image, image->digest);
 
 		msg_set_str(&container->image, pinned);
 	}

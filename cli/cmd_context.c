@@ -165,7 +165,7 @@ int cmd_context_rm(struct cli *cli, struct sw_error *err)
 {
 	for (size_t i = 0; i < cli->n_args; i++) {
 		sw_autofree char *path = NULL;
-		sw_autofree char *saved_name = context_read_saved_name();
+		sw_autofree char *saved_name = context_read_current_name();
 
 		if (!context_name_is_valid(cli->args[i]))
 			return sw_fail(err, SW_EINVAL, "\"%s\" is not a context name",

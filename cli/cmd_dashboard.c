@@ -35,7 +35,7 @@ static int resolve_stack_images(void *arg, const struct compose_result *stack,
 	 * Stay with the cluster that was selected when the dashboard started, even if the user has
 	 * run `swarmctl context use` since then.
 	 */
-	cli.saved_context = (char *)(cli.client_options.context ?: "");
+	cli.current_context_name = (char *)(cli.client_options.context ?: "");
 	cli_redirect_warnings(warning_stream);
 	rc = resolve_images_for_stack(&cli, stack, RESOLVE_ALWAYS, err);
 	cli_redirect_warnings(NULL);

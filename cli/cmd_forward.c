@@ -27,7 +27,7 @@ struct listener {
 	int fd;
 };
 
-/* An accepted connection. `relay` does the I/O on its socket, and `stream` leads to the task. */
+/* An accepted connection. `relay` does I/O on the socket, and `stream` is the RPC to the task. */
 struct forwarded_conn {
 	struct sw_list link;
 	struct forwarder *forwarder;
@@ -42,7 +42,7 @@ struct forwarder {
 	struct rpc_channel *channel;
 	Pb__TaskLocation location;
 	struct listener *listeners;
-	size_t n_listeners, n_open_polls; /* each active listener has an open poll handle */
+	size_t n_listeners, n_open_listeners;
 	struct sw_list conns;
 	uv_signal_t sigint, sigterm;
 	bool stopping;
@@ -200,7 +200,7 @@ static int open_listener(struct listener *l, struct sw_error *err)
 	(void)getsockname(l->fd, (struct sockaddr *)&l->address, &address_len);
 	uv_poll_init(l->forwarder->loop, &l->poll, l->fd);
 	uv_poll_start(&l->poll, UV_READABLE, listener_on_connection);
-	l->forwarder->n_open_polls++;
+	l->forwarder->n_open_listeners++;
 	printf("%s:%u -> port %u of task %s\n", address_text, ntohs(l->address.sin_port),
 	       l->task_port, l->forwarder->cli->args[0]);
 	fflush(stdout);
@@ -219,7 +219,7 @@ static void forwarder_on_signal(uv_signal_t *h, int signum)
 
 static void listener_on_closed(uv_handle_t *h)
 {
-	container_of((uv_poll_t *)h, struct listener, poll)->forwarder->n_open_polls--;
+	container_of((uv_poll_t *)h, struct listener, poll)->forwarder->n_open_listeners--;
 }
 
 static void watch_signal(struct forwarder *f, uv_signal_t *h, int signum)
@@ -239,7 +239,7 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 		rc = open_listener(&f->listeners[i], err);
 	while (rc == 0 && !f->stopping)
 		uv_run(f->loop, UV_RUN_ONCE);
-	for (size_t i = 0, n_open = f->n_open_polls; i < n_open; i++)
+	for (size_t i = 0, n_open = f->n_open_listeners; i < n_open; i++)
 		uv_close((uv_handle_t *)&f->listeners[i].poll, listener_on_closed);
 	sw_list_each_safe (item, &f->conns) {
 		struct forwarded_conn *c = sw_list_entry(item, struct forwarded_conn, link);
@@ -251,7 +251,7 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 	}
 	uv_close((uv_handle_t *)&f->sigint, NULL);
 	uv_close((uv_handle_t *)&f->sigterm, NULL);
-	while (f->n_open_polls > 0 || !sw_list_is_empty(&f->conns))
+	while (f->n_open_listeners > 0 || !sw_list_is_empty(&f->conns))
 		uv_run(f->loop, UV_RUN_ONCE);
 	uv_run(f->loop, UV_RUN_NOWAIT);
 	return rc;

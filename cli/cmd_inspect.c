@@ -301,7 +301,7 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 		host, images->n_images, nodes.n_items,
 		&(struct docker_json_context){.cluster = cluster, .include_unset = true});
 	if (rc != 0)
-		set_text_at_path(info, "Swarm.Error", err->msg);
+		set_json_text_at_path(info, "Swarm.Error", err->msg);
 	return print_formatted(cli, info, err);
 }
 
@@ -316,6 +316,6 @@ int cmd_version_formatted(struct cli *cli, struct sw_error *err)
 	version = json_pack("{s{ss}so}", "Client", "Version", SW_VERSION, "Server",
 			    docker_version_json(host));
 	/* Docker's JSON says ApiVersion, but its templates say APIVersion. */
-	set_text_at_path(version, "Server.APIVersion", DOCKER_API_VERSION);
+	set_json_text_at_path(version, "Server.APIVersion", DOCKER_API_VERSION);
 	return print_formatted(cli, version, err);
 }

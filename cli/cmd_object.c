@@ -106,7 +106,7 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	row = json_pack("{ssssssssssss}", "ID",
 			kind == PB__KIND__KIND_NETWORK
 				? cli_format_id(cli, as_network->id, id)
-				: cli_format_id_full_if_quiet(cli, as_network->id, id),
+				: cli_format_id_untruncated_if_quiet(cli, as_network->id, id),
 			"Name", name, "Driver", driver, "Scope",
 			sw_streq(driver, "bridge") ? "local" : "swarm", "CreatedAt", created_ago,
 			"UpdatedAt", updated_ago);

@@ -58,34 +58,35 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 		cli_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
 				 c->assignment->task);
 	bool no_trunc = cli_flag_is_on(cli, "no-trunc");
-	sw_autofree char *command = quote_command(text_at_path(summary, "Command"), no_trunc);
+	sw_autofree char *command = quote_command(json_text_at_path(summary, "Command"), no_trunc);
 	json_t *row = json_object();
 	char created_ago[48];
 
-	set_json_at_path(
-		row, "ID",
-		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, text_at_path(summary, "Id")));
-	set_text_at_path(row, "Image", no_trunc ? container_image_name(c) : image);
-	set_text_at_path(row, "Command", command);
-	set_text_at_path(
+	set_json_at_path(row, "ID",
+			 json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN,
+				      json_text_at_path(summary, "Id")));
+	set_json_text_at_path(row, "Image", no_trunc ? container_image_name(c) : image);
+	set_json_text_at_path(row, "Command", command);
+	set_json_text_at_path(
 		row, "RunningFor",
 		human_time_ago(c->assignment->task->created_ms, sw_wall_ms(), created_ago));
-	set_text_at_path(row, "State", text_at_path(summary, "State"));
-	set_text_at_path(row, "Status", text_at_path(summary, "Status"));
-	set_text_at_path(row, "Ports", ports);
-	set_text_at_path(row, "Names", name);
+	set_json_text_at_path(row, "State", json_text_at_path(summary, "State"));
+	set_json_text_at_path(row, "Status", json_text_at_path(summary, "Status"));
+	set_json_text_at_path(row, "Ports", ports);
+	set_json_text_at_path(row, "Names", name);
 	/* These last two fields are there for --filter to match against. */
 	set_json_at_path(row, "LabelMap", json_incref(json_at_path(summary, "Labels")));
 	set_json_at_path(row, "FilterOnly",
-			 json_pack("{s[s]ssssss}", "Name", name, "ID", text_at_path(summary, "Id"),
-				   "Status", text_at_path(summary, "State"), "Health",
-				   text_at_path(summary, "Health.Status")));
+			 json_pack("{s[s]ssssss}", "Name", name, "ID",
+				   json_text_at_path(summary, "Id"), "Status",
+				   json_text_at_path(summary, "State"), "Health",
+				   json_text_at_path(summary, "Health.Status")));
 	return row;
 }
 
 int cmd_ps(struct cli *cli, struct sw_error *err)
 {
-	/* Pairs of a field name and its column header. */
+	/* Each field name is followed by its column header. */
 	static const char *const headers[] = {"ID", "CONTAINER ID", "RunningFor", "CREATED", NULL};
 	sw_automsg Pb__ContainersReply *reply = NULL;
 	sw_autojson json_t *rows = json_array(), *image_cache = json_object();

@@ -475,7 +475,7 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 	uint64_t task_id;
 	int rc = fill_logs_request(cli, &request, err);
 
-	if (!request.is_stack && host_find_container_task(cli, request.ref, &task_id)) {
+	if (!request.is_stack && host_find_task_of_container(cli, request.ref, &task_id)) {
 		task_id_text = sw_id_format(task_id);
 		request.ref = task_id_text.text;
 		l.is_single_container = true;

@@ -296,7 +296,7 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 	int rc = get_cluster(cli, &c, &r, err);
 
 	if (rc == 0) {
-		/* A held level will not be raised, so don't show a time for that. */
+		/* A held level does not rise, so hide the time at which it would. */
 		if (r->cluster->level_held)
 			r->cluster->next_level_ms = 0;
 		json_array_append_new(results, describe_cluster(r, cli_format_is_template(cli)));

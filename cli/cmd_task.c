@@ -140,8 +140,8 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named_ta
 			: sw_strdup("");
 
 	return json_pack("{sssssssssssssssssss{ssssss}}", "ID",
-			 cli_format_id_full_if_quiet(cli, named_task->task->id, id), "Name", name,
-			 "Image", image, "Node", node_text, "DesiredState", desired_state,
+			 cli_format_id_untruncated_if_quiet(cli, named_task->task->id, id), "Name",
+			 name, "Image", image, "Node", node_text, "DesiredState", desired_state,
 			 "CurrentState", current_state, "Error", error, "Ports", ports, "Health",
 			 health_text(named_task->task), "FilterOnly", "ID",
 			 sw_id_format(named_task->task->id).text, "Name", named_task->name, "Node",

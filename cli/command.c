@@ -25,9 +25,9 @@ const char *cli_selected_context(struct cli *cli)
 
 	if (name != NULL)
 		return sw_streq(name, "default") ? "" : name;
-	if (cli->saved_context == NULL)
-		cli->saved_context = context_read_saved_name();
-	return cli->saved_context;
+	if (cli->current_context_name == NULL)
+		cli->current_context_name = context_read_current_name();
+	return cli->current_context_name;
 }
 
 int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
@@ -71,7 +71,7 @@ void cli_fini(struct cli *cli)
 	client_free(cli->client);
 	free(cli->options);
 	sw_strv_free(cli->args);
-	free(cli->saved_context);
+	free(cli->current_context_name);
 	*cli = (struct cli){0};
 }
 

@@ -61,12 +61,12 @@ struct cli_parsed_option {
 struct cli {
 	const struct command *command;
 	struct cli_parsed_option *options; /* in the order given */
-	size_t n_options, cap_options;
+	size_t n_options, options_capacity;
 	char **args; /* the positional arguments */
 	size_t n_args;
 	struct client_options client_options; /* how to reach the cluster; set by cli_get_client */
 	struct client *client;                /* created by cli_get_client */
-	char *saved_context;                  /* the name saved by `context use` */
+	char *current_context_name;           /* as selected by `context use` */
 	int exit_status;                      /* if not 0, overrides the default exit status */
 };
 

@@ -65,7 +65,7 @@
 	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver (only golang is supported)"})
 
 #define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC)
-/* For objects that have no ID. They do not need --no-trunc. */
+/* Objects without an ID do not need --no-trunc. */
 #define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY)
 #define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC, NO_RESOLVE)
 
@@ -190,7 +190,7 @@ static const struct cli_option run_options[] = {
 	TASK_VALUE_OPTIONS(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(SHORT_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
+	SERVICE_CAP_AND_LOG_OPTIONS(VALUE_OPTION)
 	SERVICE_LIST_OPTIONS(LIST_OPTION)
 	// clang-format on
 	{"env-file", 0, "FILE", "Read environment variables from a file (can be repeated)"},
@@ -209,7 +209,7 @@ static const struct cli_option service_create_options[] = {
 	SERVICE_VALUE_OPTIONS(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(SHORT_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
+	SERVICE_CAP_AND_LOG_OPTIONS(VALUE_OPTION)
 	SERVICE_LIST_OPTIONS(LIST_OPTION)
 	// clang-format on
 	{"env-file", 0, "FILE", "Read environment variables from a file (can be repeated)"},
@@ -230,7 +230,7 @@ static const struct cli_option service_update_options[] = {
 	SERVICE_VALUE_OPTIONS(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(SHORT_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
+	SERVICE_CAP_AND_LOG_OPTIONS(VALUE_OPTION)
 	SERVICE_LIST_OPTIONS(ADD_RM_OPTIONS)
 	// clang-format on
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},

@@ -172,7 +172,7 @@ int context_save(const char *name, const char *text, struct sw_error *err)
 	return sw_write_file(path, text, strlen(text), 0600, err);
 }
 
-char *context_read_saved_name(void)
+char *context_read_current_name(void)
 {
 	sw_autofree char *dir = context_config_dir();
 	sw_autofree char *path = sw_asprintf("%s/current", dir);

@@ -1,8 +1,8 @@
 /**
  * A context holds the addresses of a remote cluster's managers and the credentials of an operator
- * (a remote user). It is stored in the user's configuration folder, in a file with mode 0600. The
- * file contains `address` lines and three PEM blocks: the cluster's CA certificate, the operator's
- * certificate, and the operator's key.
+ * (a remote user). Each context is stored in the user's configuration folder, in a file with mode
+ * 0600. The file contains `address` lines and three PEM blocks: the cluster's CA certificate, the
+ * operator's certificate, and the operator's key.
  */
 #pragma once
 
@@ -32,7 +32,7 @@ char *context_path(const char *name);
 int context_load(const char *name, struct context *ret, struct sw_error *err) SW_MUST_CHECK;
 int context_save(const char *name, const char *text, struct sw_error *err) SW_MUST_CHECK;
 /** Returns the name saved by `context use`, or "" if there is none. The caller frees it. */
-char *context_read_saved_name(void);
+char *context_read_current_name(void);
 /**
  * Makes `name` the context that later commands use by default. If `name` is empty, they use no
  * context and connect to the local host.

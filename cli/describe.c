@@ -164,7 +164,7 @@ static json_t *describe_list(const ProtobufCFieldDescriptor *f, const char *p, s
 		f->type == PROTOBUF_C_TYPE_MESSAGE && f->descriptor == &pb__key_value__descriptor;
 	json_t *json = is_map ? json_object() : json_array();
 
-	for (size_t i = 0; i < n; i++, p += msg_type_size(f->type)) {
+	for (size_t i = 0; i < n; i++, p += msg_field_type_size(f->type)) {
 		if (is_map) {
 			const Pb__KeyValue *kv = *(Pb__KeyValue *const *)p;
 

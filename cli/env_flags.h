@@ -5,12 +5,12 @@
 
 /**
  * Converts an --env argument to the form NAME=VALUE. If the argument is only a name, the value
- * comes from this process's environment; if the variable is unset there, the name is returned
+ * comes from this process's environment. A name that is not set there is returned
  * unchanged. The caller frees *ret.
  */
 int env_flag_parse(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 
-typedef int (*env_variable_fn)(void *arg, const char *line, struct sw_error *err);
+typedef int (*env_variable_fn)(void *arg, const char *name_and_value, struct sw_error *err);
 /**
  * Calls `on_variable` for each NAME=VALUE line in a file. Lines are taken literally, as with
  * Docker's --env-file. The files listed under `env_file` in a stack file have a richer syntax, and

@@ -139,7 +139,7 @@ int cli_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation
 	if (rc != 0)
 		return rc;
 	s = find_referenced_service(&services, ref, &suffix);
-	if (host_find_container_task(cli, ref, &task_id))
+	if (host_find_task_of_container(cli, ref, &task_id))
 		rc = find_task_by_id(c, sw_id_format(task_id).text, ret, err);
 	else
 		rc = s != NULL ? find_task_in_service(cli, s, suffix, ret, err)

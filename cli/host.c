@@ -65,15 +65,16 @@ int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_er
 				    err);
 }
 
-bool host_find_container_task(struct cli *cli, const char *ref, uint64_t *ret_task_id)
+bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret_task_id)
 {
 	sw_automsg Pb__ContainersReply *found = NULL;
 	const char *dot = strrchr(ref, '.');
 	struct sw_error ignored;
 
 	/*
-	 * A container's name, such as SERVICE.SLOT.TASK_ID, ends with the task's ID. Two dots are
-	 * required, so that the task name SERVICE.NODE_ID is not mistaken for a container's name.
+	 * A container's name, such as SERVICE.SLOT.TASK_ID, ends with the task's ID. `ref` counts
+	 * as such a name only if it has at least two dots. Otherwise the task name SERVICE.NODE_ID
+	 * would be mistaken for one.
 	 */
 	if (container_id_parse(ref, ret_task_id) ||
 	    (dot != strchr(ref, '.') && sw_id_parse(dot + 1, ret_task_id)))

@@ -25,4 +25,4 @@ int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret,
  * Finds the task of a container, given the container's ID or name. Returns false if `ref` is not
  * recognized as an ID or a name. A short ID is recognized only if its container is on this host.
  */
-bool host_find_container_task(struct cli *cli, const char *ref, uint64_t *ret_task_id);
+bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret_task_id);

@@ -1,3 +1,4 @@
+/* Creates an operator's context: the addresses, certificates and key for reaching a cluster. */
 #include "cli/operator.h"
 
 #include "base/mem.h"

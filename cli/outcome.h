@@ -1,7 +1,8 @@
 /**
  * Decides whether a new or changed service has converged, has failed, or is still in progress. A
- * new task counts as ready once it is reachable, and either is healthy or has stayed up for its
- * service's monitor period (--update-monitor). This module does no I/O; wait.c supplies the data.
+ * new task counts as ready once it is reachable and healthy. A reachable task also counts as ready
+ * once it has stayed up for its service's monitor period (--update-monitor). This module does no
+ * I/O; wait.c supplies the data.
  */
 #pragma once
 
@@ -21,14 +22,14 @@ struct observed_state {
 
 /** The result of counting a service's tasks. */
 struct outcome_tally {
-	uint64_t running; /* for a job, the number of completed tasks */
+	uint64_t running; /* running tasks; for a job, completed tasks are counted instead */
 	uint64_t desired;
 	/*
 	 * The number of tasks that are reachable over the network and are either healthy or past
 	 * the monitor period.
 	 */
 	uint64_t ready;
-	const Pb__Task *problem_task; /* the task that most recently failed or was held up */
+	const Pb__Task *problem_task; /* the task that most recently failed or had to wait */
 };
 
 struct outcome_tally outcome_count_tasks(const struct observed_state *observed,

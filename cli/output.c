@@ -19,7 +19,7 @@ char *cli_format_id(const struct cli *cli, uint64_t id, char out[16])
 	return out;
 }
 
-char *cli_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16])
+char *cli_format_id_untruncated_if_quiet(const struct cli *cli, uint64_t id, char out[16])
 {
 	return cli_flag_is_on(cli, "quiet") ? strcpy(out, sw_id_format(id).text)
 					    : cli_format_id(cli, id, out);

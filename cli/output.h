@@ -28,7 +28,7 @@ char *cli_format_id(const struct cli *cli, uint64_t id, char out[16]);
  * Like cli_format_id, except that --quiet also selects the full ID. This is how Docker prints the
  * IDs of nodes, tasks, secrets and configs.
  */
-char *cli_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
+char *cli_format_id_untruncated_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
 /** Calls an RPC method, connecting first if necessary. `ret` receives the reply. */
 int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
 		 struct sw_error *err) SW_MUST_CHECK;

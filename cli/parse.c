@@ -72,7 +72,7 @@ static const struct cli_option *find_option(const struct command *c, const char 
 
 static void add_parsed_option(struct cli *cli, const char *name, const char *value)
 {
-	sw_grow(cli->options, cli->cap_options, cli->n_options + 1);
+	sw_grow(cli->options, cli->options_capacity, cli->n_options + 1);
 	cli->options[cli->n_options++] = (struct cli_parsed_option){name, value};
 }
 
@@ -81,10 +81,10 @@ static bool is_true_or_false(const char *s)
 	return sw_streq(s, "true") || sw_streq(s, "false");
 }
 
-/* Reports an unknown option, with advice if we have any. Frees `owned_option`. */
-static int fail_unknown_option(const struct command *c, char *owned_option, struct sw_error *err)
+/* Reports an unknown option, with advice if we have any. */
+static int unknown_option_error(const struct command *c, char *option_to_free, struct sw_error *err)
 {
-	sw_autofree char *option = owned_option;
+	sw_autofree char *option = option_to_free;
 	const char *advice =
 		synonyms_advice_for_unsupported_option(c != NULL ? c->name : "", option);
 
@@ -102,7 +102,7 @@ static int parse_long_option(struct cli *cli, const struct command *c, int argc,
 	const char *value = name[name_len] == '=' ? name + name_len + 1 : NULL;
 
 	if (o == NULL)
-		return fail_unknown_option(c, sw_asprintf("--%.*s", (int)name_len, name), err);
+		return unknown_option_error(c, sw_asprintf("--%.*s", (int)name_len, name), err);
 	if (o->placeholder == NULL) { /* a boolean option */
 		if (value != NULL && !is_true_or_false(value))
 			return sw_fail(err, SW_EINVAL, "--%s takes true or false, not \"%s\"",
@@ -126,7 +126,7 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 		const struct cli_option *o = find_option(c, NULL, 0, *p);
 
 		if (o == NULL)
-			return fail_unknown_option(c, sw_asprintf("-%c", *p), err);
+			return unknown_option_error(c, sw_asprintf("-%c", *p), err);
 		if (o->placeholder == NULL && p[1] == '=' && is_true_or_false(p + 2)) {
 			add_parsed_option(cli, o->name, p + 2);
 			return 0;
@@ -147,7 +147,7 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 }
 
 /* The wording of these messages matches Docker's. */
-static int fail_argument_count(const struct command *c, struct sw_error *err)
+static int argument_count_error(const struct command *c, struct sw_error *err)
 {
 	const char *qualifier = c->min_args == c->max_args ? "exactly" : "at least";
 
@@ -186,7 +186,7 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 	if (c == NULL || cli_flag_is_on(cli, "help"))
 		return 0;
 	if (cli->n_args < c->min_args || cli->n_args > c->max_args)
-		return fail_argument_count(c, err);
+		return argument_count_error(c, err);
 	return 0;
 }
 

@@ -24,8 +24,8 @@ enum format {
 };
 
 /*
- * A line of output: its label, which matches Docker's, and the JSON path of its value. A line
- * without a value is omitted.
+ * A line of output. `label` is the same as in Docker's output, and `path` is the JSON path of the
+ * value. A line without a value is omitted.
  */
 struct line {
 	const char *label, *path;

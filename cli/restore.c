@@ -1,5 +1,5 @@
 /*
- * Prepares a backup so that this host's agent can restore the cluster from it. A backup contains
+ * Reads a backup and hands it to this host's agent, which restores the cluster. A backup contains
  * the cluster's state and a "bootstrap" message, which holds what a new manager needs to start.
  */
 #include "cli/restore.h"

@@ -1,6 +1,6 @@
 /**
- * `init --from-backup`: prepares a backup so that this host's agent can restore the cluster from
- * it.
+ * `init --from-backup`: reads a backup and hands it to this host's agent, which restores the
+ * cluster.
  */
 #pragma once
 

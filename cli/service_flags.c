@@ -18,12 +18,12 @@ Pb__ServiceSpec *service_flags_new_spec(void)
 	return s;
 }
 
-int flag_fail_bad_value(const char *expected, const char *value, struct sw_error *err)
+int invalid_flag_value_error(const char *expected, const char *value, struct sw_error *err)
 {
 	return sw_fail(err, SW_EINVAL, "expected %s, not \"%s\"", expected, value);
 }
 
-void flag_clear_strings(char **strings, size_t *n)
+void clear_string_list(char **strings, size_t *n)
 {
 	while (*n > 0)
 		free(strings[--*n]);
@@ -48,7 +48,7 @@ static const struct option_handler handlers[] = {
 			SERVICE_SWITCHES(X)
 #undef X
 #define X(name, placeholder, setter, help) {name, flag_add_##setter, NULL},
-				SERVICE_REPEATABLE_OPTIONS(X)
+				SERVICE_CAP_AND_LOG_OPTIONS(X)
 #undef X
 #define X(name, letter, update_name, placeholder, rm_placeholder, setter, help)         \
 	{name, flag_add_##setter, NULL}, {update_name "-add", flag_add_##setter, NULL}, \
@@ -206,7 +206,7 @@ void service_flags_set_command(Pb__ServiceSpec *spec, char *const *words, size_t
 {
 	Pb__ContainerSpec *c = spec->task->container;
 
-	flag_clear_strings(c->command, &c->n_command);
+	clear_string_list(c->command, &c->n_command);
 	for (size_t i = 0; i < n_words; i++)
 		msg_add_str(&c->command, &c->n_command, words[i]);
 	c->command_set = n_words > 0;

@@ -101,7 +101,7 @@
 	X("tty", 't', tty, "Allocate a pseudo-TTY")
 
 /* Options that accumulate when repeated, and have the same name in `create` and `update`. */
-#define SERVICE_REPEATABLE_OPTIONS(X)                                                      \
+#define SERVICE_CAP_AND_LOG_OPTIONS(X)                                                     \
 	X("cap-add", "CAPABILITY", cap_add, "Add a Linux capability (can be repeated)")    \
 	X("cap-drop", "CAPABILITY", cap_drop, "Drop a Linux capability (can be repeated)") \
 	X("log-opt", "KEY=VALUE", log_opt, "Logging driver option (can be repeated)")
@@ -127,7 +127,7 @@
 	X("dns-search", 0, "dns-search", "DOMAIN", "DOMAIN", dns_search, "a DNS search domain") \
 	X("env", 'e', "env", "NAME=VALUE", "NAME", env, "an environment variable")              \
 	X("generic-resource", 0, "generic-resource", "KIND=N", "KIND", generic_resource,        \
-	  "a generic resource reservation")                                                      \
+	  "a generic resource reservation")                                                     \
 	X("group", 0, "group", "GROUP", "GROUP", group, "a supplementary user group")           \
 	X("host", 0, "host", "NAME:ADDRESS", "NAME", host, "a custom host-to-IP mapping")       \
 	X("label", 'l', "label", "KEY=VALUE", "KEY", label, "a service label")                  \

@@ -1,6 +1,6 @@
 /**
- * The functions that apply each service option to a spec. Internal to the service_*.c files. The
- * declarations are generated from the option tables in service_flags.h.
+ * Each service option has a function that applies it to a spec. This header generates their
+ * declarations from the option tables in service_flags.h. It is private to the service_*.c files.
  */
 #pragma once
 
@@ -19,12 +19,15 @@
 		}                                        \
 	} while (0)
 
-/** Returns SW_EINVAL with a message such as: expected a number, not "abc". */
-int flag_fail_bad_value(const char *expected, const char *value, struct sw_error *err);
+/** Returns SW_EINVAL with a message such as `expected a number, not "abc"`. */
+int invalid_flag_value_error(const char *expected, const char *value, struct sw_error *err);
 /** Frees the strings of a repeated field and sets *n to 0. */
-void flag_clear_strings(char **strings, size_t *n);
+void clear_string_list(char **strings, size_t *n);
 
-/* Defined in service_values.c: the setters of single-valued options and of switches. */
+/*
+ * The flag_set_* functions apply options that take one value, and the flag_switch_* functions apply
+ * on/off options. Both kinds are defined in service_values.c.
+ */
 #define X(name, placeholder, setter, help) \
 	int flag_set_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_VALUE_OPTIONS(X)
@@ -48,7 +51,7 @@ bool flag_capability_matches(const char *existing, const char *value);
  */
 #define X(name, placeholder, setter, help) \
 	int flag_add_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
-SERVICE_REPEATABLE_OPTIONS(X)
+SERVICE_CAP_AND_LOG_OPTIONS(X)
 #undef X
 #define X(name, letter, update_name, placeholder, rm_placeholder, setter, help)             \
 	int flag_add_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err); \

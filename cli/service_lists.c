@@ -110,7 +110,7 @@ static bool is_ip_address(const char *s)
 ADD(dns)
 {
 	if (!is_ip_address(value))
-		return flag_fail_bad_value("an IP address", value, err);
+		return invalid_flag_value_error("an IP address", value, err);
 	upsert_string(&s->task->container->dns, &s->task->container->n_dns, value, string_matches);
 	return 0;
 }
@@ -139,7 +139,7 @@ ADD(host)
 		address[address_len - 2] = 0;
 	}
 	if (name_len == 0 || (!is_ip_address(address) && !sw_streq(address, "host-gateway")))
-		return flag_fail_bad_value("NAME:ADDRESS", value, err);
+		return invalid_flag_value_error("NAME:ADDRESS", value, err);
 	entry = sw_asprintf("%.*s:%s", (int)name_len, value, address);
 	upsert_string(&s->task->container->extra_hosts, &s->task->container->n_extra_hosts, entry,
 		      string_matches);
@@ -160,7 +160,7 @@ static int add_capability(char ***list, size_t *n, char **opposite, size_t *n_op
 		if (flag_capability_matches((*list)[i], value))
 			return 0;
 	if (flag_capability_matches(value, "RESET"))
-		flag_clear_strings(*list, n);
+		clear_string_list(*list, n);
 	else if (remove_string(opposite, n_opposite, value, flag_capability_matches, &ignored) != 0)
 		upsert_string(list, n, value, flag_capability_matches);
 	return 0;
@@ -216,8 +216,9 @@ RM(constraint)
 static int parse_placement_pref(const char *value, const char **ret_key, struct sw_error *err)
 {
 	*ret_key = sw_skip_prefix(value, "spread=");
-	return *ret_key != NULL && **ret_key != 0 ? 0
-						  : flag_fail_bad_value("spread=KEY", value, err);
+	return *ret_key != NULL && **ret_key != 0
+		       ? 0
+		       : invalid_flag_value_error("spread=KEY", value, err);
 }
 
 ADD(placement_pref)
@@ -250,7 +251,7 @@ static int add_pair(Pb__KeyValue ***pairs, size_t *n, const char *value, struct 
 	sw_autofree char *key = sw_strndup(value, key_len);
 
 	if (key_len == 0)
-		return flag_fail_bad_value("KEY=VALUE", value, err);
+		return invalid_flag_value_error("KEY=VALUE", value, err);
 	msg_kv_set(pairs, n, key, value[key_len] == '=' ? value + key_len + 1 : "");
 	return 0;
 }
@@ -317,7 +318,7 @@ ADD(sysctl)
 	Pb__ContainerSpec *c = s->task->container;
 
 	return strchr(value, '=') != NULL ? add_pair(&c->sysctls, &c->n_sysctls, value, err)
-					  : flag_fail_bad_value("KEY=VALUE", value, err);
+					  : invalid_flag_value_error("KEY=VALUE", value, err);
 }
 
 RM(sysctl)
@@ -559,7 +560,7 @@ ADD(generic_resource)
 
 	if (kind_len == 0 || value[kind_len] == 0 ||
 	    !sw_parse_u64(value + kind_len + 1, INT64_MAX, &amount) || amount == 0)
-		return flag_fail_bad_value("KIND=N", value, err);
+		return invalid_flag_value_error("KIND=N", value, err);
 	ENSURE_MSG(s->task->reservations, Pb__Resources, resources);
 	g = sw_new(Pb__GenericResource);
 	pb__generic_resource__init(g);

@@ -8,8 +8,9 @@
 
 static int parse_u64(const char *value, uint64_t *ret, struct sw_error *err)
 {
-	return sw_parse_u64(value, INT64_MAX, ret) ? 0
-						   : flag_fail_bad_value("a number", value, err);
+	return sw_parse_u64(value, INT64_MAX, ret)
+		       ? 0
+		       : invalid_flag_value_error("a number", value, err);
 }
 
 static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *err)
@@ -17,7 +18,7 @@ static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *
 	int64_t ns;
 
 	if (!unit_parse_duration(value, &ns) || ns < 0)
-		return flag_fail_bad_value("a duration such as 10s or 1m30s", value, err);
+		return invalid_flag_value_error("a duration such as 10s or 1m30s", value, err);
 	*ret = unit_ns_to_ms(ns);
 	return 0;
 }
@@ -27,7 +28,7 @@ static int parse_nano_cpus(const char *value, uint64_t *ret, struct sw_error *er
 	int64_t nano_cpus;
 
 	if (!unit_parse_nano_cpus(value, &nano_cpus) || nano_cpus < 0)
-		return flag_fail_bad_value("a number of CPUs such as 0.5", value, err);
+		return invalid_flag_value_error("a number of CPUs such as 0.5", value, err);
 	*ret = (uint64_t)nano_cpus;
 	return 0;
 }
@@ -37,7 +38,7 @@ static int parse_bytes(const char *value, uint64_t *ret, struct sw_error *err)
 	int64_t n;
 
 	if (!unit_parse_bytes(value, 1024, &n) || n < 0)
-		return flag_fail_bad_value("a size such as 50M", value, err);
+		return invalid_flag_value_error("a size such as 50M", value, err);
 	*ret = (uint64_t)n;
 	return 0;
 }
@@ -47,7 +48,7 @@ static int parse_ratio(const char *value, double *ret, struct sw_error *err)
 	double ratio;
 
 	if (!unit_parse_float(value, &ratio) || ratio < 0 || ratio > 1)
-		return flag_fail_bad_value("a number from 0 to 1", value, err);
+		return invalid_flag_value_error("a number from 0 to 1", value, err);
 	*ret = ratio;
 	return 0;
 }
@@ -74,7 +75,7 @@ static int parse_enum(const char *const *enum_names, const char *value, int *ret
 							: " or ",
 			    enum_names[i]);
 	}
-	rc = flag_fail_bad_value(sw_buf_str(&choices), value, err);
+	rc = invalid_flag_value_error(sw_buf_str(&choices), value, err);
 	sw_buf_fini(&choices);
 	return rc;
 }
@@ -146,8 +147,8 @@ SETTER(entrypoint)
 	char **words = split_shell_words(value);
 
 	if (words == NULL)
-		return flag_fail_bad_value("a command line with balanced quotes", value, err);
-	flag_clear_strings(c->entrypoint, &c->n_entrypoint);
+		return invalid_flag_value_error("a command line with balanced quotes", value, err);
+	clear_string_list(c->entrypoint, &c->n_entrypoint);
 	for (size_t i = 0; i < sw_strv_len(words); i++)
 		msg_add_str(&c->entrypoint, &c->n_entrypoint, words[i]);
 	c->entrypoint_set = c->n_entrypoint > 0;
@@ -160,7 +161,7 @@ SETTER(oom_score_adj)
 	int64_t n;
 
 	if (!sw_parse_i64(value, -1000, 1000, &n))
-		return flag_fail_bad_value("a number from -1000 to 1000", value, err);
+		return invalid_flag_value_error("a number from -1000 to 1000", value, err);
 	s->task->container->oom_score_adj = (int32_t)n;
 	return 0;
 }
@@ -277,7 +278,7 @@ static Pb__Healthcheck *ensure_healthcheck(Pb__ServiceSpec *s)
 	ENSURE_MSG(s->task->container->healthcheck, Pb__Healthcheck, healthcheck);
 	h = s->task->container->healthcheck;
 	if (h->n_test > 0 && sw_streq(h->test[0], "NONE"))
-		flag_clear_strings(h->test, &h->n_test);
+		clear_string_list(h->test, &h->n_test);
 	return h;
 }
 
@@ -287,7 +288,7 @@ SETTER(health_cmd)
 	Pb__Healthcheck *h = ensure_healthcheck(s);
 
 	(void)err;
-	flag_clear_strings(h->test, &h->n_test);
+	clear_string_list(h->test, &h->n_test);
 	if (*value != 0) {
 		msg_add_str(&h->test, &h->n_test, "CMD-SHELL");
 		msg_add_str(&h->test, &h->n_test, value);
@@ -300,7 +301,7 @@ SETTER(health_retries)
 	uint64_t n;
 
 	if (!sw_parse_u64(value, 10000, &n))
-		return flag_fail_bad_value("a number from 0 to 10000", value, err);
+		return invalid_flag_value_error("a number from 0 to 10000", value, err);
 	ensure_healthcheck(s)->retries = (uint32_t)n;
 	return 0;
 }
@@ -368,7 +369,7 @@ SETTER(schedule_suspend)
 	bool suspend;
 
 	if (!unit_parse_bool(value, &suspend))
-		return flag_fail_bad_value("true or false", value, err);
+		return invalid_flag_value_error("true or false", value, err);
 	ensure_schedule(s)->suspend = suspend;
 	return 0;
 }

@@ -52,8 +52,8 @@ static const struct {
 	{"container prune", "old tasks are removed automatically; for containers created by docker "
 			    "run, use " DOCKER_CLI " container prune"},
 	{"container update", "use swarmctl service update"},
-	{"context create",
-	 "run swarmctl operator issue on a manager, then swarmctl context import on this machine"},
+	{"context create", "run `swarmctl operator issue` on a manager, "
+			   "then `swarmctl context import` on this machine"},
 	{"create", "use swarmctl service create, or " DOCKER_CLI " create"},
 	{"kill", "use " DOCKER_CLI " kill"},
 	{"network connect", "use swarmctl service update --network-add"},
@@ -65,7 +65,7 @@ static const struct {
 	{"stop", "use swarmctl service scale SERVICE=0, or " DOCKER_CLI " stop"},
 	{"system df", "use swarmctl image ls and swarmctl volume ls, or " DOCKER_CLI " system df"},
 	{"system prune",
-	 "nodes remove unused images when their disk fills up; "
+	 "a node removes unused images when its disk fills up; "
 	 "to free space now, use swarmctl image prune --all and swarmctl volume prune"},
 };
 
@@ -74,8 +74,8 @@ static const struct {
 	const char *command, *option, *short_option, *advice;
 } unsupported_options[] = {
 	{"", "--host", "-H",
-	 "for a remote cluster, run swarmctl operator issue on a manager, "
-	 "then swarmctl context import on this machine"},
+	 "for a remote cluster, run `swarmctl operator issue` on a manager, "
+	 "then `swarmctl context import` on this machine"},
 	{"init", "--force-new-cluster", "", "use swarmctl cluster recover"},
 	{"run", "--interactive", "-i",
 	 "use swarmctl exec -it TASK COMMAND, or " DOCKER_CLI " run -it"},

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Adds swarm's apt repository to this host, and installs swarm from it.
+# Adds this project's apt repository to the host, and installs packages from it.
 #
 #     curl -fsSL URL/install.sh | sh                # for a cluster host
 #     curl -fsSL URL/install.sh | sh -s swarmctl    # only the client, for a laptop

@@ -1,6 +1,7 @@
 /*
- * Sends batches of agents' reports to the leader and, on the leader, receives them. The leader acts
- * on the reports in its next pass (round of decisions).
+ * Each manager sends its agents' reports to the leader in batches. This file has both the sending
+ * and the receiving side. The leader works in rounds, called passes, and acts on the reports in its
+ * next pass.
  */
 #include "manager/internal.h"
 
@@ -13,7 +14,7 @@
  */
 enum { BATCH_TIMEOUT_MS = 1500 };
 
-/* Passes the reports to the leader module. Call this only on the leader. */
+/* Hands the reports to the leader module. Call this only on the leader. */
 static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 {
 	uint64_t now_ms = sw_mono_ms();
@@ -30,7 +31,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 	}
 	if (leader_has_work(m->leader))
 		sw_deferred_schedule(&m->next_pass);
-	else if (leader_is_holding_reports(m->leader))
+	else if (leader_has_delayed_reports(m->leader))
 		manager_schedule_next_pass(m);
 }
 
@@ -52,7 +53,7 @@ void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg
 	rpc_stream_reply(s, &reply.base);
 }
 
-/* A call to batches_send whose callback has not run yet. */
+/* A call to batches_send_to_leader whose callback has not run yet. */
 struct pending_batch {
 	struct manager *manager;
 	/* Set to NULL when the batch is abandoned. */
@@ -100,19 +101,20 @@ void batches_on_leader_changed(struct manager *m)
 	manager_defer(m, batch_finish_deferred, copy, SW_EUNAVAIL);
 }
 
-void batches_send(void *arg, const Pb__StatusBatch *batch,
-		  void (*cb)(void *cb_arg, int rc, uint64_t leader_raft_index), void *cb_arg)
+void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
+			    void (*cb)(void *cb_arg, int rc, uint64_t leader_raft_index),
+			    void *cb_arg)
 {
 	struct manager *m = arg;
 	struct sw_error err = {0};
-	const struct member_link *leader_link = links_find_leader(m, &err);
+	const struct member_link *leader_link = links_leader_link(m, &err);
 	struct pending_batch *p = sw_new(struct pending_batch);
 	Pb__StatusBatch with_digest = *batch;
 
 	*p = (struct pending_batch){m, cb, cb_arg};
 	if (m->is_leader)
 		apply_reports(m, batch);
-	/* There is no link if we are the leader (err.code is then 0), or no leader is known. */
+	/* Either we are the leader, and err.code is 0, or no leader is known. */
 	if (leader_link == NULL) {
 		manager_defer(m, batch_finish_deferred, p, err.code);
 		return;

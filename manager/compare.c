@@ -1,8 +1,8 @@
 /*
- * Compares the managers' states. Each manager sends the leader a digest of its state whenever it
- * forwards agents' heartbeats. The leader compares it with its own digest at the same Raft index.
- * If they differ, one of the two managers has applied the log incorrectly, and the leader records
- * an event to alert the operators.
+ * Compares the managers' states. When a manager forwards agents' heartbeats to the leader, it
+ * includes a digest of its own state. The leader compares that digest with its own at the same Raft
+ * index. If they differ, one of the two managers has applied the log incorrectly, and the leader
+ * records an event to alert the operators.
  */
 #include "manager/internal.h"
 

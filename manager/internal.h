@@ -147,8 +147,8 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
  * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL
  * and sets *err.
  */
-struct member_link *links_find_leader(const struct manager *m, struct sw_error *err);
-/** Like links_find_leader, but returns the channel for calls to the leader. */
+struct member_link *links_leader_link(const struct manager *m, struct sw_error *err);
+/** Like links_leader_link, but returns the channel for calls to the leader. */
 struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err);
 
 /* membership.c */
@@ -189,8 +189,8 @@ void recovery_delete_backup(const struct manager *m);
 
 /* hosts.c */
 /**
- * Checks whether the hosts of nodes that miss heartbeats are up. May be called at any time; does
- * nothing unless this manager is the leader.
+ * For each node that misses heartbeats, checks whether its host is up. May be called at any time;
+ * does nothing unless this manager is the leader.
  */
 void hosts_probe_overdue_nodes(struct manager *m);
 void hosts_cancel_probes(struct manager *m);
@@ -204,8 +204,8 @@ void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg
  */
 void batches_on_leader_changed(struct manager *m);
 /** Sends a batch to the leader. On success, cb gets the last Raft index that the leader applied. */
-void batches_send(void *arg, const Pb__StatusBatch *batch,
-		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);
+void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
+			    void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);
 
 /* compare.c */
 /** Compares the digest of another manager's state with our own. Only the leader calls this. */

@@ -47,7 +47,7 @@ static void outbound_on_end(struct rpc_stream *s, const struct sw_error *status,
 	(void)s;
 	l->stream = NULL;
 	if (status->code == SW_EREVOKED && !l->manager->refcount.closing)
-		consensus_membership_revoked(l->manager->consensus);
+		consensus_on_membership_revoked(l->manager->consensus);
 }
 
 static const struct rpc_stream_ops outbound_ops = {.on_end = outbound_on_end};
@@ -76,7 +76,7 @@ static void link_on_state_change(struct rpc_channel *c, bool up, const struct sw
 	(void)c;
 	if (!up && reason->code != SW_ECANCELED && !l->manager->refcount.closing &&
 	    l->manager->consensus != NULL)
-		consensus_peer_lost(l->manager->consensus, l->raft_id);
+		consensus_on_peer_lost(l->manager->consensus, l->raft_id);
 }
 
 /*
@@ -217,7 +217,7 @@ void links_update(struct manager *m)
 		link_remove(l);
 }
 
-struct member_link *links_find_leader(const struct manager *m, struct sw_error *err)
+struct member_link *links_leader_link(const struct manager *m, struct sw_error *err)
 {
 	const char *address;
 	uint64_t leader_id = consensus_leader_id(m->consensus, &address);
@@ -234,7 +234,7 @@ struct member_link *links_find_leader(const struct manager *m, struct sw_error *
 
 struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err)
 {
-	const struct member_link *l = links_find_leader(arg, err);
+	const struct member_link *l = links_leader_link(arg, err);
 
 	return l != NULL ? l->forwarding_channel : NULL;
 }
@@ -350,7 +350,7 @@ static void inbound_on_end(struct rpc_stream *s, const struct sw_error *status, 
 
 	(void)s;
 	if (in->raft_id != 0 && status->code != SW_ECANCELED && !in->manager->refcount.closing)
-		consensus_peer_lost(in->manager->consensus, in->raft_id);
+		consensus_on_peer_lost(in->manager->consensus, in->raft_id);
 	free(in);
 }
 

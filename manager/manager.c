@@ -336,7 +336,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 		restart_turns_on_elected(&m->restart_turns, sw_mono_ms());
 		forget_reported_divergences(m);
 		if (m->had_long_leaderless_period)
-			leader_allow_reconnect_time(m->leader);
+			leader_allow_time_to_reconnect(m->leader);
 	} else if (!is_leader && m->is_leader) {
 		leader_end_term(m->leader);
 		cluster_metrics_fini(&m->cluster_metrics);
@@ -563,7 +563,7 @@ static void create_components(struct manager *m)
 	const struct dispatcher_env dispatcher_env = {
 		.store = m->store,
 		.loop = m->loop,
-		.send_reports = batches_send,
+		.send_reports = batches_send_to_leader,
 		.get_manager_addresses = membership_addresses,
 		.arg = m,
 	};

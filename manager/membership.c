@@ -154,7 +154,7 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 		return sw_fail(
 			err, SW_EPRECOND,
 			"another manager is running with this node's identity: stop it first");
-	return level_check_compatible(req->level, store_cluster(m->store), err);
+	return level_check_program_not_too_old(req->level, store_cluster(m->store), err);
 }
 
 /*

@@ -69,7 +69,7 @@ static int recovery_restore_snapshot(void *arg, uint64_t index, const uint8_t *d
 	return store_restore(((struct recovery *)arg)->store, data, n, err);
 }
 
-/* Adds this manager's node to the state. `ca_number` counts how often the CA has been replaced. */
+/* Adds this manager's node to the state. */
 static void add_own_node(const struct manager *m, struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(store_tx_get_store(tx));

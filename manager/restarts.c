@@ -24,7 +24,7 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 	for (size_t i = 0; i < n; i++) {
 		bool is_other_manager = membership_node_id(m, members[i].raft_id) != req.node_id;
 
-		req.n_others += is_other_manager;
+		req.n_other_managers += is_other_manager;
 		req.n_caught_up += is_other_manager && members[i].reachable && members[i].caught_up;
 	}
 	reason_to_wait = restart_turns_request(&m->restart_turns, &req, sw_mono_ms());

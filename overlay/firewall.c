@@ -155,7 +155,7 @@ static bool find_jump_position(const struct firewall *f, const struct chain *c,
 	while (position < c->n_rules && (jumps_to_our_chain(&c->rules[position], config) ||
 					 !denies_all(f, c, &c->rules[position], 0)))
 		position++;
-	if (position == c->n_rules && !c->drops_by_policy)
+	if (position == c->n_rules && !c->has_drop_policy)
 		return false;
 	while (position > 0 && (jumps_to_our_chain(&c->rules[position - 1], config) ||
 				!can_accept_or_deny(f, c, &c->rules[position - 1], 0)))

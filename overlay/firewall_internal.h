@@ -1,6 +1,6 @@
 /**
- * The definition of struct firewall, private to firewall.c (decisions) and firewall_read.c
- * (parsing).
+ * The definition of struct firewall. It is private to firewall_read.c, which parses the host's
+ * rules, and firewall.c, which decides what to change.
  */
 #pragma once
 
@@ -29,7 +29,7 @@ struct rule {
 struct chain {
 	char family[8];
 	char *table, *name;
-	bool has_forward_hook, drops_by_policy;
+	bool has_forward_hook, has_drop_policy;
 	struct rule *rules;
 	size_t n_rules, cap_rules;
 };

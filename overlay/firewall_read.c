@@ -105,7 +105,7 @@ static void read_chain(struct firewall *f, const json_t *object)
 	c->has_forward_hook =
 		sw_streq(get_string(object, "hook"), "forward") &&
 		(sw_streq(family, "ip") || sw_streq(family, "ip6") || sw_streq(family, "inet"));
-	c->drops_by_policy = sw_streq(get_string(object, "policy"), "drop");
+	c->has_drop_policy = sw_streq(get_string(object, "policy"), "drop");
 }
 
 int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err)
@@ -195,7 +195,7 @@ void firewall_read_iptables(struct firewall *f, const char *family, const char *
 		c = firewall_ensure_chain(f, family, "filter", name);
 		if (sw_streq(command, "-P")) {
 			c->has_forward_hook = sw_streq(name, "FORWARD");
-			c->drops_by_policy = sw_streq(next_token(&cursor), "DROP");
+			c->has_drop_policy = sw_streq(next_token(&cursor), "DROP");
 		} else if (sw_streq(command, "-A")) {
 			read_options(firewall_add_rule(c), cursor);
 		}

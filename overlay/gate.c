@@ -57,7 +57,7 @@ void gate_forget_task(struct gate *g, uint64_t task_id)
 	omap_remove(&g->stopped_tasks, omap_id_key(task_id));
 }
 
-void gate_set_accepting(struct gate *g, uint64_t task_id, bool accepting)
+void gate_set_task_accepting(struct gate *g, uint64_t task_id, bool accepting)
 {
 	gate_forget_task(g, task_id);
 	omap_set(accepting ? &g->accepting_tasks : &g->stopped_tasks, omap_id_key(task_id), g);
@@ -124,13 +124,10 @@ static void record_removal(struct gate *g, struct gate_removal removal)
 
 /* ---- nodes ---- */
 
-/*
- * A node's address in the ingress network, called its identity address, is a fixed base address
- * plus the node's number.
- */
+/* A node's address in the ingress network is a fixed base address plus the node's number. */
 uint32_t gate_peer_node_number(const struct remote_endpoint *p)
 {
-	return p->address - node_identity_address(0);
+	return p->address - node_ingress_address(0);
 }
 
 static int compare_peers(const void *a, const void *b)
@@ -178,7 +175,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 			record_stale_node_flows(g, p->number);
 		else
 			omap_remove(&g->down_nodes, omap_id_key(p->number));
-		peers[n++] = (struct remote_endpoint){node_identity_address(p->number), p->address};
+		peers[n++] = (struct remote_endpoint){node_ingress_address(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
 	unchanged = g->node_number == number && n == g->n_peers &&
@@ -342,8 +339,8 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 
 /*
  * Other nodes may learn of a task's readiness earlier or later than this node does, so they may
- * send connections here when no local task is accepting any. Those connections go to the
- * best-ranked local tasks, even if these are draining or starting.
+ * send connections here while no local task is ready. Those connections go to the best-ranked local
+ * tasks, even if these are draining or starting.
  */
 static struct gate_service *build_service(const struct gate *g, const struct view *v,
 					  const Pb__ServiceView *service_view, uint64_t self_id)
@@ -544,15 +541,16 @@ bool gate_service_is_accepting(const struct gate *g, uint64_t service_id)
 	return s != NULL && s->n_marks > 0;
 }
 
-size_t gate_ports(const struct gate *g, bool include_non_accepting, struct ingress_port **ret)
+/* A port is closed while its service has no task that accepts connections. */
+size_t gate_ports(const struct gate *g, bool include_closed, struct ingress_port **ret)
 {
 	struct omap_iter it = omap_begin(&g->services);
 	struct ingress_port *ports = NULL;
 	size_t n = 0, cap = 0;
 
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
-		for (size_t i = 0; i < s->n_ports && g->node_number != 0 &&
-				   (include_non_accepting || s->n_marks > 0);
+		for (size_t i = 0;
+		     i < s->n_ports && g->node_number != 0 && (include_closed || s->n_marks > 0);
 		     i++) {
 			sw_grow(ports, cap, n + 1);
 			ports[n++] = (struct ingress_port){

@@ -1,14 +1,14 @@
 /**
- * Routes published ports in the gate, the network namespace that connects this node's containers to
- * the host and to other nodes. For each new connection, the gate's rules choose first a node and
- * then a task. Each version of those rules is called a generation. This module produces the
- * nftables commands that lead from an earlier generation to the current one. It does no I/O.
+ * The gate is the network namespace that connects this node's containers to the host and to other
+ * nodes. When a connection arrives on a published port, the gate's rules choose a node and then a
+ * task. Each version of those rules is called a generation. This module produces the nftables
+ * commands that update the rules from an earlier generation to the current one. It does no I/O.
  *
- * The gate that receives a connection chooses a node, favoring those with more tasks, and marks the
- * connection; the chosen node's gate then picks one of its own tasks and translates the destination
- * address. The client's address does not change: the chosen node's gate sets a mark of its own,
- * based on the sending gate's MAC address, and uses that mark to route replies back. For details
- * and pitfalls, see docs/protocols/ingress.md.
+ * The first gate that a connection reaches chooses a node, favoring those with more tasks, and
+ * marks the connection. The chosen node's gate then picks one of its own tasks and translates the
+ * destination address. The client's address does not change. To route replies back, the second gate
+ * sets a mark of its own, based on the first gate's MAC address. For details and pitfalls, see
+ * docs/protocols/ingress.md.
  */
 #pragma once
 
@@ -17,8 +17,8 @@
 #include "overlay/plan.h"
 
 /*
- * A connection's conntrack mark consists of the flags below and, in the low bits, a node's number.
- * That number identifies the node in the ingress network.
+ * A connection's conntrack mark consists of the flags below and a node number in the low bits. The
+ * node number identifies a node in the ingress network.
  */
 #define GATE_MARK_FROM_REMOTE 0x80000000U /* came from the node whose number is in the low bits */
 #define GATE_MARK_TO_LOCAL    0x40000000U /* goes to one of this node's tasks */
@@ -38,8 +38,8 @@ void gate_free(struct gate *g);
  * managers' description of the network; see view.h), but the view lags behind. The change takes
  * effect when the task's service is next refreshed.
  */
-void gate_set_accepting(struct gate *g, uint64_t task_id, bool accepting);
-/** Undoes gate_set_accepting, so that the task's state is again taken from the view alone. */
+void gate_set_task_accepting(struct gate *g, uint64_t task_id, bool accepting);
+/** Undoes gate_set_task_accepting, so that the task's state is again taken from the view alone. */
 void gate_forget_task(struct gate *g, uint64_t task_id);
 
 /**
@@ -54,7 +54,10 @@ uint32_t gate_node_number(const struct gate *g);
 const struct remote_endpoint *gate_peers(const struct gate *g, size_t *ret_n);
 /** Returns the number of the current generation. It starts at 0 and increases with each change. */
 uint64_t gate_generation(const struct gate *g);
-/** Returns the last generation in which the ports, the nodes or the open services changed. */
+/**
+ * Returns the last generation that changed the ports, the nodes, or the set of services that accept
+ * connections.
+ */
 uint64_t gate_layout_generation(const struct gate *g);
 
 /**
@@ -71,20 +74,20 @@ void gate_append_commands(const struct gate *g, uint64_t since, struct sw_buf *o
  */
 void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out);
 /**
- * Appends filters for the connections that became stale after `since_generation`. The caller must
- * end those connections after applying the commands. *filters is a dynamic array with length *n and
- * capacity *cap.
+ * Appends conntrack filters that match the connections that became stale after `since_generation`.
+ * The caller must terminate those connections after applying the nftables commands. *filters is a
+ * dynamic array with length *n and capacity *cap.
  */
 void gate_collect_stale_flows(const struct gate *g, uint64_t since_generation,
 			      struct flow_filter **filters, size_t *n, size_t *cap);
 /**
  * Discards the records of stale connections and of removed nodes and ports, up to and including
  * `generation`. Call it once the gate has reached that generation and the stale connections have
- * been ended.
+ * been terminated.
  */
 void gate_trim_history(struct gate *g, uint64_t generation);
 
-/** A port that this node accepts connections on. */
+/** A port on which this node accepts connections. */
 struct ingress_port {
 	Pb__Protocol protocol;
 	uint16_t published;
@@ -97,7 +100,7 @@ struct ingress_port {
 bool gate_service_is_accepting(const struct gate *g, uint64_t service_id);
 /**
  * Stores the sorted ports of all open services in *ret, which the caller frees, and returns how
- * many there are. With `include_non_accepting`, closed services are included too; the agent uses
- * this while it does not yet know which tasks exist.
+ * many there are. `include_closed` adds the ports of closed services; the agent sets it while it
+ * does not yet know which tasks exist.
  */
-size_t gate_ports(const struct gate *g, bool include_non_accepting, struct ingress_port **ret);
+size_t gate_ports(const struct gate *g, bool include_closed, struct ingress_port **ret);

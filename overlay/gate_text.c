@@ -157,7 +157,7 @@ static void append_node_elements(uint32_t node_number, const char *verb, struct 
 {
 	uint8_t mac[6];
 
-	plan_mac_from_ipv4(node_identity_address(node_number), mac);
+	plan_mac_from_ipv4(node_ingress_address(node_number), mac);
 	sw_buf_addf(out,
 		    "%s element inet gate entry { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
 		    "%s element netdev gate nodes { 0x%x : %02x:%02x:%02x:%02x:%02x:%02x }\n",
@@ -171,7 +171,7 @@ static void append_node_elements(uint32_t node_number, const char *verb, struct 
  * chains and elements already exist. The chains' names do not depend on the service, so a port that
  * moves to another service keeps its elements and chains.
  */
-static void append_port_creation(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
+static void append_port_creation(Pb__Protocol protocol, unsigned port, struct sw_buf *out)
 {
 	const char *proto = protocol_name(protocol);
 
@@ -180,11 +180,10 @@ static void append_port_creation(Pb__Protocol protocol, unsigned published, stru
 		    "add chain inet gate c_%s_%u\n"
 		    "add element inet gate loc { %s . %u : jump l_%s_%u }\n"
 		    "add element inet gate svc { %s . %u : jump c_%s_%u }\n",
-		    proto, published, proto, published, proto, published, proto, published, proto,
-		    published, proto, published);
+		    proto, port, proto, port, proto, port, proto, port, proto, port, proto, port);
 }
 
-static void append_port_deletion(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
+static void append_port_deletion(Pb__Protocol protocol, unsigned port, struct sw_buf *out)
 {
 	const char *proto = protocol_name(protocol);
 
@@ -195,16 +194,15 @@ static void append_port_deletion(Pb__Protocol protocol, unsigned published, stru
 		    "delete chain inet gate l_%s_%u\n"
 		    "flush chain inet gate c_%s_%u\n"
 		    "delete chain inet gate c_%s_%u\n",
-		    proto, published, proto, published, proto, published, proto, published, proto,
-		    published, proto, published);
+		    proto, port, proto, port, proto, port, proto, port, proto, port, proto, port);
 }
 
-static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t published)
+static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t port)
 {
 	struct omap_iter it = omap_begin(&g->services);
 
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
-		if (gate_service_publishes_port(s, protocol, published))
+		if (gate_service_publishes_port(s, protocol, port))
 			return true;
 	return false;
 }
@@ -252,13 +250,13 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 	sw_buf_addf(out,
 		    "add element inet gate identity { %s }\n"
 		    "add element inet gate identity6 { %s }\n",
-		    addr_format(ADDR_IPV4, node_identity_address(g->node_number)).text,
-		    addr_format(ADDR_IPV6, node_identity_address(g->node_number)).text);
+		    addr_format(ADDR_IPV4, node_ingress_address(g->node_number)).text,
+		    addr_format(ADDR_IPV6, node_ingress_address(g->node_number)).text);
 	return sw_hash_str(sw_buf_str(out) + start);
 }
 
 /*
- * The command that adds or flushes an empty chain whose name contains the hash returned by
+ * This command adds or flushes an empty chain. The chain's name contains the hash returned by
  * append_tables. When the agent takes over a gate from an earlier run, it begins by flushing this
  * chain, so the takeover fails if the existing tables differ from ours.
  */
@@ -266,6 +264,7 @@ static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n"
 
 /**
  * Appends commands for the nodes and services that were added or changed after generation `since`.
+ * A service's ports are created only if its layout, which includes its list of ports, has changed.
  */
 static void append_updates(const struct gate *g, uint64_t since, struct sw_buf *out)
 {

@@ -69,10 +69,10 @@ static const struct binding_kind {
 	const char *set_name;
 	bool has_interface, has_address; /* what the binding restricts the port to */
 } binding_kinds[] = {
-	{"ports", false, false},
-	{"bound", false, true},
-	{"at", true, false},
-	{"bound_at", true, true},
+	{"ports", false, false},  /* not bound */
+	{"bound", false, true},   /* bound to an address */
+	{"at", true, false},      /* bound to an interface */
+	{"bound_at", true, true}, /* bound to both */
 };
 
 static bool has_binding_kind(const struct ingress_port *port, const struct binding_kind *kind,
@@ -127,7 +127,7 @@ static void append_sets(enum addr_family f, struct sw_buf *out)
 			    kind->has_address ? " . " : "");
 }
 
-/* Forwards ingress ports to the node's identity address (its address in the ingress network). */
+/* Forwards ingress ports to the node's address in the ingress network. */
 static void append_ingress_rules(const char *name_prefix, const struct host_net_config *host,
 				 enum addr_family f, struct sw_buf *out)
 {
@@ -139,7 +139,7 @@ static void append_ingress_rules(const char *name_prefix, const struct host_net_
 			    families[f].name, name_prefix, kind->has_interface ? "iifname . " : "",
 			    kind->has_address ? families[f].name : "",
 			    kind->has_address ? " daddr . " : "", kind->set_name,
-			    addr_format(f, node_identity_address(host->node_number)).text);
+			    addr_format(f, node_ingress_address(host->node_number)).text);
 }
 
 /*
@@ -177,7 +177,7 @@ static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
 }
 
 /*
- * Clients must not connect directly to the node's identity address, because they would bypass an
+ * Clients must not connect directly to the node's ingress address, because they would bypass an
  * ingress port's binding to an address or interface.
  *
  * Containers must not reach the address of any node's gate (node_mesh_address). They must not send
@@ -195,8 +195,8 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
 		    host->interface_to_gate, host->wireguard_interface, families[f].name,
-		    addr_format(f, node_identity_address(0)).text,
-		    NODE_IDENTITY_PREFIX_LEN + extra_prefix_bits, host->interface_to_gate,
+		    addr_format(f, node_ingress_address(0)).text,
+		    INGRESS_AND_MESH_PREFIX_LEN + extra_prefix_bits, host->interface_to_gate,
 		    families[f].name, addr_format(f, node_mesh_address(0)).text,
 		    16 + extra_prefix_bits);
 	if (host->agent_port != 0)

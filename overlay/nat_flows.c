@@ -59,11 +59,10 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 		       is_local_address(m, &f->destination);
 	/*
 	 * A translated flow is stale if its port no longer leads to the same address. Ingress ports
-	 * lead to this node's identity address (its address in the ingress network), and host ports
-	 * lead to a local task.
+	 * lead to this node's address in the ingress network, and host ports lead to a local task.
 	 */
-	if (is_in_subnet(receiver, node_identity_address(0), NODE_IDENTITY_PREFIX_LEN))
-		return receiver != node_identity_address(m->host->node_number) ||
+	if (is_in_subnet(receiver, node_ingress_address(0), INGRESS_AND_MESH_PREFIX_LEN))
+		return receiver != node_ingress_address(m->host->node_number) ||
 		       !is_ingress_port(m, f->port);
 	return is_in_subnet(receiver, m->host->gateway, m->host->prefix_len) &&
 	       !task_publishes_port(m, f->port, receiver);

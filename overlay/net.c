@@ -87,8 +87,8 @@ static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind k
 
 /**
  * Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1).
- * `offset_or_vni` holds a network's VNI, or the position of a sandbox's address in the egress
- * subnet.
+ * `removal->offset_or_vni` holds a network's VNI, or the position of a sandbox's address in the
+ * egress subnet.
  */
 static void track_removal(struct net *n, const struct sync_removal *removal, intptr_t delta)
 {
@@ -161,11 +161,11 @@ static void queue_cleanup(struct net *n, const struct sync_batch *batch)
 	n->n_current_removals = 0;
 	if (count > 0)
 		batch_add_removals(get_cleanup_batch(n), take_ptr(&n->current_removals), count);
-	for (size_t i = 0; i < batch->to_close.n_fds; i++) {
-		struct sync_close_list *list = &get_cleanup_batch(n)->to_close;
+	for (size_t i = 0; i < batch->sockets_to_close.n_fds; i++) {
+		struct sync_close_list *list = &get_cleanup_batch(n)->sockets_to_close;
 
 		sw_grow(list->fds, list->cap, list->n_fds + 1);
-		list->fds[list->n_fds++] = batch->to_close.fds[i];
+		list->fds[list->n_fds++] = batch->sockets_to_close.fds[i];
 	}
 }
 
@@ -324,7 +324,7 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 		n->needs_host_check = true;
 	}
 	queue_cleanup(n, batch);
-	batch->to_close.n_fds = 0;
+	batch->sockets_to_close.n_fds = 0;
 	/*
 	 * Wait twice as long as this batch took before updating all sandboxes again, so that such
 	 * updates use at most a third of the applier's time.
@@ -381,7 +381,7 @@ static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
 	struct creation_failure *failure = sw_new(struct creation_failure);
 
 	failure->on_created = take_ptr(&sandbox->on_created);
-	failure->arg = sandbox->created_arg;
+	failure->arg = sandbox->on_created_arg;
 	(void)sw_fail(&failure->err, SW_ETIMEOUT,
 		      "the managers did not send the task's networks within 30 s");
 	sw_list_append(&n->creation_failures, &failure->link);
@@ -409,7 +409,7 @@ static void net_on_tick(struct sw_timer *t)
 	struct net *n = container_of(t, struct net, tick_timer);
 	bool full_check_due = ++n->n_ticks % TICKS_PER_FULL_CHECK == 0;
 	/* These values change whenever the host's nftables or iptables rules change. */
-	uint32_t generation = rules_read_generation(n->nft_generation_fd),
+	uint32_t generation = rules_read_nft_generation(n->nft_generation_fd),
 		 fingerprint = n->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
 	bool rules_changed =
 		generation != n->host_nft_generation || fingerprint != n->iptables_fingerprint;
@@ -532,14 +532,14 @@ static void net_free(struct net *n)
 }
 
 /* The suffix "up" stands for "uplink". */
-char *net_gateway_interface_name(const char *prefix)
+char *net_gate_interface_name(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);
 }
 
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
-	sw_autofree char *interface_to_gate = net_gateway_interface_name(n->name_prefix);
+	sw_autofree char *interface_to_gate = net_gate_interface_name(n->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
 		[MAIN_APPLIER] = net_on_batch_done,
 		[CLEANUP_APPLIER] = net_on_cleanup_done,
@@ -690,7 +690,7 @@ static void continue_closing(struct net *n)
 			struct creation_failure *failure = sw_new(struct creation_failure);
 
 			failure->on_created = take_ptr(&sandbox->on_created);
-			failure->arg = sandbox->created_arg;
+			failure->arg = sandbox->on_created_arg;
 			(void)sw_fail(&failure->err, SW_ECANCELED, "the agent is stopping");
 			sw_list_append(&n->creation_failures, &failure->link);
 		}

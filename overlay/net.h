@@ -69,7 +69,7 @@ void net_destroy(struct net *n, void (*cb)(void *), void *arg);
  * The name of the interface that links the host to the gate (the namespace that routes egress and
  * published ports). The caller frees the name.
  */
-char *net_gateway_interface_name(const char *prefix);
+char *net_gate_interface_name(const char *prefix);
 
 /* ---- networks ---- */
 

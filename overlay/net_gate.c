@@ -135,11 +135,11 @@ void gate_remove_saved_state(const struct net *n)
 
 /*
  * Adds the gate's pending changes to the batch. Four counters are involved:
- * - The generation increases with each change to the gate's rules.
+ * - `rules_generation` increases with each change to the gate's rules.
  * - The layout generation increases only when the ports or nodes change, or when a service starts
  *   or stops accepting connections.
  * - `nft_generation` is the kernel's own count of nftables changes.
- * - `version` is the version of the view.
+ * - `ingress_version` is the version of the ingress network's view.
  */
 void batch_add_gate(struct net *n, struct sync_batch *batch)
 {
@@ -166,7 +166,7 @@ void batch_add_gate(struct net *n, struct sync_batch *batch)
 	if (batch->gate.rules_generation == n->gate_applied_generation)
 		return;
 	gate_append_commands(n->gate, n->gate_applied_generation, &commands);
-	if (!n->gate_reuse_attempted) { /* try to reuse the rules of the agent's previous run */
+	if (!n->gate_takeover_attempted) { /* try to take over an earlier agent's rules */
 		gate_append_takeover_commands(n->gate, &takeover_commands);
 		batch->gate.takeover_commands = sw_buf_take(&takeover_commands);
 	}
@@ -183,7 +183,8 @@ void gate_record_result(struct net *n, const struct sync_batch *batch)
 
 	if (batch->gate.ingress_version == 0)
 		return;
-	n->gate_reuse_attempted = n->gate_reuse_attempted || batch->gate.takeover_commands != NULL;
+	n->gate_takeover_attempted =
+		n->gate_takeover_attempted || batch->gate.takeover_commands != NULL;
 	if (batch->gate.commands != NULL) {
 		n->gate_applied_generation =
 			batch->gate.err.code == 0 ? batch->gate.rules_generation : 0;

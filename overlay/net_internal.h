@@ -24,7 +24,7 @@ struct network {
 	struct lb *lb;     /* load-balancing rules */
 	struct view *view; /* empty for a leftover network, until its view arrives */
 	bool dirty;        /* must be included in the next batch */
-	bool is_leftover;  /* left by an earlier run, and not known to be needed yet */
+	bool is_leftover;  /* left by an earlier run, and not yet known to be needed */
 	/* a view version that has reached the namespace but not yet all sandboxes; 0 = none */
 	uint64_t partly_applied_version;
 	bool apply_failed;          /* the last attempt to apply the view failed */
@@ -57,9 +57,9 @@ struct sandbox {
 	char **dns_servers;   /* upstream DNS servers */
 	uint64_t deadline_ms; /* the views of its networks must arrive by this monotonic time */
 	void (*on_created)(void *arg, const char *netns, const struct sw_error *err);
-	void *created_arg;
+	void *on_created_arg;
 	void (*on_gate_updated)(void *arg); /* see net_sandbox_set_accepting */
-	void *gate_updated_arg;
+	void *on_gate_updated_arg;
 	struct dns_sandbox *resolver;
 };
 
@@ -94,8 +94,8 @@ struct net {
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_reuse_attempted;  /* we have already tried to reuse an earlier run's rules */
-	bool gate_uses_saved_state; /* the ingress view came from gate_load_saved_state */
+	bool gate_takeover_attempted; /* we have tried to take over an earlier agent's rules */
+	bool gate_uses_saved_state;   /* the ingress view came from gate_load_saved_state */
 	/* The gate's generation increases with each change to its rules. */
 	uint64_t gate_saved_layout_generation; /* generation of the saved port and node lists */
 	uint64_t gate_applied_generation;      /* generation of the rules in the kernel */

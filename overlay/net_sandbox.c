@@ -1,8 +1,10 @@
 /*
- * Tracks sandboxes (the network namespaces of containers) on the event loop: handles requests to
- * create and remove sandboxes, adds the sandboxes to batches, and records the results. A batch is a
- * set of changes for the thread that configures the kernel. A view is the managers' description of
- * a network, and the gate is the namespace that routes egress and published ports.
+ * Creates, tracks and removes sandboxes, which are the network namespaces of containers. This code
+ * runs on the event loop. It collects changes into batches, which another thread applies to the
+ * kernel, and then records the results.
+ *
+ * A view is the managers' description of a network. The gate is the namespace that routes outbound
+ * traffic (egress) and traffic to published ports.
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -57,7 +59,7 @@ static void fail_creation(struct net *n, struct sandbox *sandbox, const struct s
 	struct creation_failure *failure = sw_new(struct creation_failure);
 
 	failure->on_created = sandbox->on_created;
-	failure->arg = sandbox->created_arg;
+	failure->arg = sandbox->on_created_arg;
 	failure->err = *err;
 	sandbox->on_created = NULL;
 	sw_list_append(&n->creation_failures, &failure->link);
@@ -81,9 +83,9 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_
 
 /**
  * Allocates a sandbox's offset, which determines its address and the bridge that it joins. The gate
- * has one main bridge and may have overflow bridges, which add a hop and so are used only when the
- * main bridge is full. Offsets on the main bridge are assigned in rotation, to delay the reuse of
- * addresses.
+ * has one main bridge and may have overflow bridges. An overflow bridge adds a hop, so it is used
+ * only when the main bridge is full. Offsets on the main bridge are assigned in rotation, to delay
+ * the reuse of addresses.
  */
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 {
@@ -160,7 +162,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 			     sw_id_format(spec->task_id).text);
 	sandbox = sw_new(struct sandbox);
 	sandbox->on_created = on_created;
-	sandbox->created_arg = arg;
+	sandbox->on_created_arg = arg;
 	sandbox_copy_spec(sandbox, spec);
 	if (rc == 0)
 		rc = check_port_conflicts(n, spec, &err);
@@ -202,11 +204,11 @@ bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 
 	if (sandbox == NULL)
 		return false;
-	gate_set_accepting(n->gate, task_id, accepting);
+	gate_set_task_accepting(n->gate, task_id, accepting);
 	if (!gate_update_task(n, task_id) || gate_generation(n->gate) == n->gate_applied_generation)
 		return false;
 	sandbox->on_gate_updated = on_updated;
-	sandbox->gate_updated_arg = arg;
+	sandbox->on_gate_updated_arg = arg;
 	omap_set(&n->tasks_awaiting_next_batch, omap_id_key(task_id), n);
 	return true;
 }
@@ -228,7 +230,7 @@ void run_gate_callbacks(struct net *n)
 
 		if (sandbox != NULL && sandbox->on_gate_updated != NULL &&
 		    !omap_has(&n->tasks_awaiting_next_batch, it.key))
-			sandbox->on_gate_updated(sandbox->gate_updated_arg);
+			sandbox->on_gate_updated(sandbox->on_gate_updated_arg);
 	}
 }
 
@@ -327,7 +329,7 @@ void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 		interface->prefix_len =
 			(uint8_t)(v->network->prefix_len <= 32 ? v->network->prefix_len : 32);
 		interface->mtu = net_mtu_for_view(n, v);
-		snprintf(interface->outer_name, sizeof interface->outer_name, "v%s",
+		snprintf(interface->outer_veth_name, sizeof interface->outer_veth_name, "v%s",
 			 sw_id_format(sandbox->task_id).text);
 		snprintf(interface->bridge_name, sizeof interface->bridge_name, "br0");
 	}
@@ -337,7 +339,7 @@ void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 	interface->address = n->host.gateway - 1 + sandbox->offset;
 	interface->prefix_len = n->host.prefix_len;
 	interface->mtu = n->host.mtu;
-	plan_egress_veth_name(interface->outer_name, n->name_prefix, sandbox->offset);
+	plan_egress_veth_name(interface->outer_veth_name, n->name_prefix, sandbox->offset);
 	plan_egress_bridge_name(interface->bridge_name, sandbox->offset);
 	item->desired.gateway = n->host.gateway;
 	item->desired.has_ipv6 = n->host.has_ipv6;
@@ -377,7 +379,7 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 		sandbox->resolver = dns_sandbox_open(n->dns, sandbox->task_id, result->resolver_fd,
 						     sandbox->dns_servers, sandbox->has_egress);
 	on_created = sandbox->on_created;
-	arg = sandbox->created_arg;
+	arg = sandbox->on_created_arg;
 	sandbox->on_created = NULL;
 	if (sandbox->state == SANDBOX_CREATING && result->err.code != 0) {
 		sandbox_discard(n, sandbox);

@@ -29,7 +29,7 @@ void plan_fini(struct plan *p)
 	*p = (struct plan){0};
 }
 
-bool plan_invalidates_state(const struct plan *p)
+bool plan_invalidates_netns_state(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n_steps; i++)
 		if (p->steps[i].op != PLAN_PUT_ROUTE && p->steps[i].op != PLAN_PUT_MARK_RULE &&
@@ -94,6 +94,7 @@ const struct kernel_link *netns_state_find_link(const struct netns_state *s, con
 	return NULL;
 }
 
+/* A foreign bridge is one that another program, such as Docker, has created for its containers. */
 bool link_is_foreign_bridge(const struct netns_state *s, int index)
 {
 	bool is_bridge = false;
@@ -118,7 +119,7 @@ struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side 
 {
 	struct plan_step *s;
 
-	sw_grow(p->steps, p->cap, p->n_steps + 1);
+	sw_grow(p->steps, p->capacity, p->n_steps + 1);
 	s = &p->steps[p->n_steps++];
 	*s = (struct plan_step){.op = op, .side = side};
 	if (name != NULL)
@@ -351,8 +352,8 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 {
 	const struct desired_interface_state *desired = &sandbox->interfaces[i];
 	const struct kernel_link *bridge = netns_state_find_link(outer_state, desired->bridge_name);
-	const struct kernel_link *outer_link =
-					 netns_state_find_link(outer_state, desired->outer_name),
+	const struct kernel_link *outer_link = netns_state_find_link(outer_state,
+								     desired->outer_veth_name),
 				 *inner_link;
 	int index = PLAN_ETH0_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
 	bool isolated = desired->network_id == 0; /* network ID 0 means the egress interface */
@@ -369,9 +370,9 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 		if (inner_link != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER_NETNS, name);
 		else if (outer_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, desired->outer_name)
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, desired->outer_veth_name)
 				->network_id = desired->network_id;
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, desired->outer_name);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, desired->outer_veth_name);
 		s->network_id = desired->network_id;
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", name);
 		s->inner_index = index;
@@ -381,7 +382,7 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 	}
 	if (outer_link == NULL || outer_link->mtu != desired->mtu || !outer_link->up ||
 	    outer_link->master != master) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, desired->outer_name);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, desired->outer_veth_name);
 		s->network_id = desired->network_id;
 		s->mtu = desired->mtu;
 		s->master = master;
@@ -391,7 +392,7 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 	 * the interface has joined the bridge.
 	 */
 	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, desired->outer_name);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, desired->outer_veth_name);
 		s->network_id = desired->network_id;
 		s->isolated = isolated;
 	}

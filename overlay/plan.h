@@ -5,7 +5,7 @@
  * There are four kinds of namespace:
  * - the host's;
  * - one per container (its sandbox), with eth0, eth1, and so on;
- * - one per network, with bridge "br0", VXLAN device "vxlan0" and one veth end per container;
+ * - one per network, with bridge "br0", VXLAN device "vxlan0" and a veth link to each container;
  * - the gate, which routes outbound traffic (egress) and published ports (ingress).
  *
  * In the gate, the bridge "gw0" is the sandboxes' gateway, and "up0" leads to the host. The VXLAN
@@ -41,7 +41,7 @@ enum {
 	PLAN_SANDBOXES_PER_BRIDGE = 900,
 	PLAN_MESH_ROUTING_TABLE = 100, /* the routing table that leads to other nodes' gates */
 	/* prefix length of the subnet that contains all nodes' ingress and mesh addresses */
-	NODE_IDENTITY_PREFIX_LEN = 15,
+	INGRESS_AND_MESH_PREFIX_LEN = 15,
 };
 
 /* ---- actual state ---- */
@@ -126,8 +126,8 @@ struct desired_network_state {
 struct desired_interface_state {
 	uint64_t network_id; /* 0 = the egress bridge in the gate */
 	uint32_t address, mtu;
-	uint8_t prefix_len;              /* in bits */
-	char outer_name[PLAN_NAME_SIZE]; /* the veth end that is attached to the bridge */
+	uint8_t prefix_len;                   /* in bits */
+	char outer_veth_name[PLAN_NAME_SIZE]; /* the veth end that is attached to the bridge */
 	char bridge_name[PLAN_NAME_SIZE];
 };
 
@@ -155,9 +155,7 @@ struct host_net_config {
 	uint32_t node_number; /* this node's number in the ingress network; 0 = none yet */
 	uint32_t vni;         /* VXLAN network identifier of the mesh */
 	uint16_t vxlan_port;
-	/*
-	 * The other nodes' gates, sorted by `address`, which is the node's node_identity_address.
-	 */
+	/* The other nodes' gates, sorted by `address` (see node_ingress_address). */
 	struct remote_endpoint *peers;
 	size_t n_peers;
 };
@@ -171,10 +169,10 @@ void plan_egress_veth_name(char name[PLAN_NAME_SIZE], const char *name_prefix, u
 void plan_egress_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
 
 /**
- * A node's identity address: its address in the ingress network. It is routed into the node's gate,
- * but assigned to no interface.
+ * A node's address in the ingress network. It is routed into the node's gate, but assigned to no
+ * interface.
  */
-uint32_t node_identity_address(uint32_t node_number);
+uint32_t node_ingress_address(uint32_t node_number);
 /**
  * The address of a node's gate in the mesh. It is the source of ICMP errors that originate in the
  * gate.
@@ -216,8 +214,7 @@ enum plan_op {
 /**
  * The namespace in which a step runs. For a sandbox's interface, the sandbox is the inner namespace
  * and the bridge is in the outer one. For the link between host and gate, the gate is the inner
- * namespace. A plan that involves only one namespace (the host's, the gate or a network's) uses
- * PLAN_OUTER_NETNS.
+ * namespace. Plans for the host alone, the gate alone or a single network use PLAN_OUTER_NETNS.
  */
 enum plan_side { PLAN_OUTER_NETNS, PLAN_INNER_NETNS };
 
@@ -237,7 +234,7 @@ struct plan_step {
 
 struct plan {
 	struct plan_step *steps;
-	size_t n_steps, cap;
+	size_t n_steps, capacity;
 };
 
 void plan_fini(struct plan *p);
@@ -246,7 +243,7 @@ void plan_fini(struct plan *p);
  * rules and neighbours don't count, because the gate's plans include those steps even when nothing
  * has changed.
  */
-bool plan_invalidates_state(const struct plan *p);
+bool plan_invalidates_netns_state(const struct plan *p);
 const char *plan_op_name(enum plan_op op);
 
 /** Builds a MAC address: 02:42, followed by the IPv4 address. */
@@ -256,8 +253,8 @@ void plan_mac_from_ipv4(uint32_t address, uint8_t mac[6]);
 struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side side,
 				const char *name);
 /**
- * Plans to add the address unless it already exists. With `with_ipv6`, does the same for its IPv6
- * counterpart.
+ * Appends a step that adds the address, unless the address already exists. If `with_ipv6` is set,
+ * does the same for the corresponding IPv6 address.
  */
 void plan_ensure_addr(struct plan *p, enum plan_side side, const struct netns_state *actual,
 		      int index, uint32_t address, uint8_t prefix_len, bool with_ipv6);

@@ -29,20 +29,20 @@
 #include <string.h>
 
 /*
- * Each node has an identity address (its address in the ingress network) and a mesh address (the
+ * Each node has an ingress address (its address in the ingress network) and a mesh address (the
  * address of its vx). Both lie in 198.18.0.0/15, which is reserved for benchmarking networks (RFC
  * 2544), so no LAN uses it.
  */
-enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
+enum { INGRESS_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
 /* 169.254.101.1, a link-local address that no interface has */
 enum { DUMMY_NEXT_HOP = 0xa9fe6501 };
 
 /* Used in place of the actual state when a device is recreated: a new device has no addresses. */
 static const struct netns_state empty_state;
 
-uint32_t node_identity_address(uint32_t node_number)
+uint32_t node_ingress_address(uint32_t node_number)
 {
-	return (uint32_t)IDENTITY_SUBNET | node_number;
+	return (uint32_t)INGRESS_SUBNET | node_number;
 }
 
 uint32_t node_mesh_address(uint32_t node_number)
@@ -96,7 +96,7 @@ static bool diff_gate_vxlan(const struct host_net_config *h, const struct netns_
 	uint8_t mac[6];
 	struct plan_step *s;
 
-	plan_mac_from_ipv4(node_identity_address(h->node_number), mac);
+	plan_mac_from_ipv4(node_ingress_address(h->node_number), mac);
 	if (link != NULL && h->node_number != 0 && link->kind == LINK_KIND_VXLAN &&
 	    link->vni == h->vni && link->port == h->vxlan_port &&
 	    link->local_address == h->underlay_address && link->index == PLAN_GATE_VXLAN_INDEX &&
@@ -243,7 +243,7 @@ void plan_gate_changes(const struct host_net_config *h, const struct netns_state
 	if (h->node_number == 0)
 		return;
 	/*
-	 * The gate gets its own mesh address, distinct from the node's identity address. ICMP
+	 * The gate gets its own mesh address, distinct from the node's ingress address. ICMP
 	 * errors that originate here need this unique source address, because the gate's other
 	 * addresses are the same on every node.
 	 */
@@ -326,6 +326,6 @@ void plan_host_link_changes(const struct host_net_config *h, const struct netns_
 	add_route(h, p, PLAN_INNER_NETNS, 0, 0, uplink_host_address(h));
 	add_route(h, p, PLAN_OUTER_NETNS, subnet, h->prefix_len, uplink_gate_address(h));
 	if (h->node_number != 0)
-		add_route(h, p, PLAN_OUTER_NETNS, node_identity_address(h->node_number), 32,
+		add_route(h, p, PLAN_OUTER_NETNS, node_ingress_address(h->node_number), 32,
 			  uplink_gate_address(h));
 }

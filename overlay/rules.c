@@ -20,7 +20,7 @@ int rules_open_socket(void)
 	return socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
 }
 
-uint32_t rules_read_generation(int fd)
+uint32_t rules_read_nft_generation(int fd)
 {
 	struct {
 		struct nlmsghdr header;

@@ -4,7 +4,7 @@
 #include <stdint.h>
 
 /**
- * Opens a socket in the calling thread's network namespace, for use with rules_read_generation.
+ * Opens a socket in the calling thread's network namespace, for use with rules_read_nft_generation.
  * Returns -1 if that fails. Closing the socket can be slow, because the kernel first completes
  * pending rule deletions in that namespace.
  */
@@ -14,7 +14,7 @@ int rules_open_socket(void);
  * namespace. Returns 0 if the count is not available. See NFT_MSG_GETGEN in
  * linux/netfilter/nf_tables.h.
  */
-uint32_t rules_read_generation(int fd);
+uint32_t rules_read_nft_generation(int fd);
 /**
  * iptables-legacy has no generation counter, so this function returns a value that changes when
  * iptables-legacy rules are added or removed. Call it only if the thread's namespace already has

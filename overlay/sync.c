@@ -66,10 +66,10 @@ void sync_batch_free(struct sync_batch *batch)
 	}
 	free(batch->lb_updates);
 	/*
-	 * The descriptors in to_close are not closed here. The applier threads have their own
+	 * This does not close the sockets in sockets_to_close. The applier threads have their own
 	 * descriptor table, so on this thread the same numbers refer to unrelated files.
 	 */
-	free(batch->to_close.fds);
+	free(batch->sockets_to_close.fds);
 	free(batch->host.peers);
 	free(batch->gate.commands);
 	free(batch->gate.takeover_commands); /* for taking over a gate left by an earlier run */
@@ -264,7 +264,8 @@ static int read_outer_links(const struct netns *bridge_ns,
 {
 	int rc = rtnetlink_find_link(bridge_ns->rtnl, interface->bridge_name, ret, err);
 
-	return rc == 0 ? rtnetlink_find_link(bridge_ns->rtnl, interface->outer_name, ret, err) : rc;
+	return rc == 0 ? rtnetlink_find_link(bridge_ns->rtnl, interface->outer_veth_name, ret, err)
+		       : rc;
 }
 
 /**
@@ -333,36 +334,36 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
  * Adds `fd` to the list. A high descriptor number means that many sockets are already waiting to be
  * closed, in which case `fd` is closed at once.
  */
-static void defer_close(struct sync_close_list *to_close, int fd)
+static void defer_close(struct sync_close_list *sockets_to_close, int fd)
 {
 	if (fd > DEFERRED_FD_MAX) {
 		close(fd);
 		return;
 	}
-	sw_grow(to_close->fds, to_close->cap, to_close->n_fds + 1);
-	to_close->fds[to_close->n_fds++] = fd;
+	sw_grow(sockets_to_close->fds, sockets_to_close->cap, sockets_to_close->n_fds + 1);
+	sockets_to_close->fds[sockets_to_close->n_fds++] = fd;
 }
 
-uint32_t current_nft_generation(struct sync_close_list *to_close)
+uint32_t current_nft_generation(struct sync_close_list *sockets_to_close)
 {
 	int fd = rules_open_socket();
-	uint32_t generation = rules_read_generation(fd);
+	uint32_t generation = rules_read_nft_generation(fd);
 
-	if (fd >= 0 && to_close != NULL)
-		defer_close(to_close, fd);
+	if (fd >= 0 && sockets_to_close != NULL)
+		defer_close(sockets_to_close, fd);
 	else
 		sw_close_fd(&fd);
 	return generation;
 }
 
-bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *to_close, int ns_fd,
+bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *sockets_to_close, int ns_fd,
 		     uint32_t generation)
 {
 	uint32_t current;
 
 	if (generation == 0 || ns_enter(ns_fd, NULL) < 0)
 		return true;
-	current = current_nft_generation(to_close);
+	current = current_nft_generation(sockets_to_close);
 	ns_switch_back(ctx->original_ns_fd);
 	return current == 0 || current == generation;
 }
@@ -412,7 +413,7 @@ static bool is_nft_socket(int fd)
  * socket normally gets the lowest free descriptor; if another thread took that number first, we
  * can't find the socket, and nft_ctx_free closes it at once.
  */
-int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_error *err)
+int run_nft(struct sync_close_list *sockets_to_close, const char *commands, struct sw_error *err)
 {
 	int lowest_free_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0), duplicate_fd;
 	struct nft_ctx *ctx;
@@ -429,7 +430,7 @@ int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_er
 			       : -1;
 	nft_ctx_free(ctx);
 	if (duplicate_fd >= 0)
-		defer_close(to_close, duplicate_fd);
+		defer_close(sockets_to_close, duplicate_fd);
 	return rc;
 }
 
@@ -445,8 +446,8 @@ static int apply_lb_update(struct sync_context *ctx, struct sync_batch *batch,
 	rc = ns_enter(fd, err);
 	if (rc < 0)
 		return rc;
-	rc = run_nft(&batch->to_close, update->commands, err);
-	update->nft_generation = current_nft_generation(&batch->to_close);
+	rc = run_nft(&batch->sockets_to_close, update->commands, err);
+	update->nft_generation = current_nft_generation(&batch->sockets_to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_terminate(update->flow_filters, update->n_flow_filters, err);
@@ -538,9 +539,9 @@ static void remove_namespaces_and_close_sockets(struct sync_context *ctx, struct
 	remove_namespaces(ctx, batch, /* is_sandbox */ false);
 	remove_egress_links(ctx, batch);
 	remove_namespaces(ctx, batch, /* is_sandbox */ true);
-	for (size_t i = 0; i < batch->to_close.n_fds; i++)
-		close(batch->to_close.fds[i]);
-	batch->to_close.n_fds = 0;
+	for (size_t i = 0; i < batch->sockets_to_close.n_fds; i++)
+		close(batch->sockets_to_close.fds[i]);
+	batch->sockets_to_close.n_fds = 0;
 }
 
 void sync_run(struct sync_context *ctx, struct sync_batch *batch)

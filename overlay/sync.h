@@ -61,8 +61,8 @@ struct sync_wireguard { /* settings for the WireGuard interface, if any network 
 	struct sw_error err;
 };
 
-struct sync_gate {      /* an update of the gate's rules for published ports */
-	char *commands; /* nftables commands, or NULL if there are none; owned */
+struct sync_gate_update { /* an update of the gate's rules for published ports */
+	char *commands;   /* nftables commands, or NULL if there are none; owned */
 	/*
 	 * Commands that take over the rules left by the agent's previous run. If they fail, the
 	 * applier falls back to `commands`.
@@ -102,15 +102,16 @@ struct sync_close_list {
 /** A batch of work for an applier, and its results. */
 struct sync_batch {
 	struct host_net_config host; /* the batch owns host.peers */
-	struct sync_gate gate;
+	struct sync_gate_update gate;
 	struct sync_wireguard wireguard;
 	struct ingress_port *ingress_ports; /* owned: ports published on every node */
 	size_t n_ingress_ports;
 	const char *run_dir, *name_prefix; /* these outlive the batch */
 	struct sync_network *networks;
 	struct sync_sandbox *sandboxes;
-	struct sync_removal *removals;   /* what a cleanup or teardown batch removes */
-	struct sync_close_list to_close; /* filled by normal batches, closed by cleanup batches */
+	struct sync_removal *removals; /* what a cleanup or teardown batch removes */
+	/* filled by normal batches, closed by cleanup batches */
+	struct sync_close_list sockets_to_close;
 	struct sync_lb_update *lb_updates;
 	/* the host-mode published ports of all sandboxes, including sandboxes outside this batch */
 	struct nat_host_port *ports;

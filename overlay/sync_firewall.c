@@ -1,8 +1,8 @@
 /*
  * Lets our containers' traffic through the firewall chains of other programs. That traffic enters
- * and leaves the host's namespace on one interface, `interface_to_gate`. The kernel has two
- * separate firewalls, nftables and the older iptables-legacy, and a host may use both. This code
- * runs on the applier, the thread that configures the kernel.
+ * and leaves the host's namespace on one interface, which leads to our routing namespace (the
+ * "gate"). The kernel has two separate firewalls, nftables and the older iptables-legacy, and a
+ * host may use both. This code runs on the thread that configures the kernel.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -52,8 +52,9 @@ char **list_default_deny_chains(struct nft_ctx *nft)
 }
 
 /*
- * A table with the nftables flag "owner" can only be changed by the program that created it. Newer
- * releases of firewalld set this flag.
+ * Tells the user what to do about a table that we could not change. If a table has the nftables
+ * flag "owner", only the program that created it can change it. Newer releases of firewalld set
+ * this flag.
  */
 static int fail_with_advice(const struct firewall_table *table,
 			    const struct firewall_config *config, struct sw_error *err)
@@ -90,7 +91,7 @@ static int allow_traffic_in_table(struct sync_context *ctx, const struct firewal
 	return rc;
 }
 
-/** Adds our rules to the tables of other programs. If one table fails, the rest are still tried. */
+/** Adds our rules to the tables of other programs. Tries every table, even after an error. */
 static int allow_traffic_in_nftables(struct sync_context *ctx, const char *own_table_name,
 				     const struct firewall_config *config, struct sw_error *err)
 {
@@ -116,7 +117,7 @@ static int allow_traffic_in_nftables(struct sync_context *ctx, const char *own_t
 /* ---- iptables-legacy ---- */
 
 static const struct ip_family {
-	const char *name, *tables_path, *list_program, *restore_program;
+	const char *name, *table_names_path, *list_program, *restore_program;
 } families[] = {
 	{"ip", "/proc/self/net/ip_tables_names", "iptables-legacy", "iptables-legacy-restore"},
 	{"ip6", "/proc/self/net/ip6_tables_names", "ip6tables-legacy", "ip6tables-legacy-restore"},
@@ -131,7 +132,7 @@ static bool has_filter_table(const struct ip_family *family)
 	sw_autofree char *names = NULL;
 	sw_autostrv char **lines = NULL;
 
-	if (sw_read_file(family->tables_path, TABLE_NAMES_SIZE_MAX, &names, NULL, NULL) < 0)
+	if (sw_read_file(family->table_names_path, TABLE_NAMES_SIZE_MAX, &names, NULL, NULL) < 0)
 		return false;
 	lines = sw_strv_split(names, '\n');
 	return sw_strv_has(lines, "filter");

@@ -29,8 +29,9 @@ static void write_gate_settings(void)
 		{"/proc/sys/net/ipv4/ip_forward", "1"},
 		{"/proc/sys/net/ipv4/fwmark_reflect", "1"},
 		/*
-		 * Only gw0 may answer ARP requests for the gateway's address. If a branch (an
-		 * overflow bridge) answered, it would receive the packets but not forward them.
+		 * Only gw0 may answer ARP requests for the gateway's address. The gate adds more
+		 * bridges when gw0 is full. If one of them answered, it would receive the packets
+		 * but not forward them.
 		 */
 		{"/proc/sys/net/ipv4/conf/all/arp_ignore", "1"},
 		{"/proc/sys/net/ipv4/conf/all/rp_filter", "0"},
@@ -128,7 +129,7 @@ static int set_up_gate_devices(struct sync_context *ctx, const struct host_net_c
 
 	plan_gate_changes(h, &ctx->gate.state, &p);
 	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
-	if (rc == 0 && plan_invalidates_state(&p))
+	if (rc == 0 && plan_invalidates_netns_state(&p))
 		rc = netns_read_state(&ctx->gate, err);
 	plan_fini(&p);
 	return rc;
@@ -167,7 +168,7 @@ static int set_up_host_link(struct sync_context *ctx, const struct host_net_conf
 		write_host_settings(h);
 		plan_host_link_changes(h, &ctx->host.state, &ctx->gate.state, &p);
 		rc = execute_plan(ctx, &ctx->host, &ctx->gate, &p, err);
-		if (rc == 0 && plan_invalidates_state(&p)) {
+		if (rc == 0 && plan_invalidates_netns_state(&p)) {
 			rc = netns_read_state(&ctx->gate, err);
 			if (rc == 0)
 				rc = netns_read_state(&ctx->host, err);
@@ -199,14 +200,14 @@ int set_up_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_er
 		netns_fini(&ctx->gate); /* the next batch reopens or recreates it */
 		return rc;
 	}
-	batch->gate.rules_changed_externally =
-		!rules_unchanged(ctx, &batch->to_close, ctx->gate.fd, batch->gate.nft_generation);
+	batch->gate.rules_changed_externally = !rules_unchanged(
+		ctx, &batch->sockets_to_close, ctx->gate.fd, batch->gate.nft_generation);
 	return apply_gate_settings(ctx, err);
 }
 
 int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
 {
-	struct sync_gate *update = &batch->gate;
+	struct sync_gate_update *update = &batch->gate;
 	int rc;
 
 	if (ctx->gate.fd < 0)
@@ -216,10 +217,10 @@ int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, s
 		return rc;
 	/* First try to reuse the rules that the agent's previous run left behind. */
 	if (update->takeover_commands == NULL ||
-	    run_nft(&batch->to_close, update->takeover_commands, NULL) < 0)
-		rc = run_nft(&batch->to_close, update->commands, err);
+	    run_nft(&batch->sockets_to_close, update->takeover_commands, NULL) < 0)
+		rc = run_nft(&batch->sockets_to_close, update->commands, err);
 	/* Record the kernel's count of rule changes, to detect changes by other programs later. */
-	update->nft_generation = current_nft_generation(&batch->to_close);
+	update->nft_generation = current_nft_generation(&batch->sockets_to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_terminate(update->flow_filters, update->n_flow_filters, err);

@@ -74,19 +74,19 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
  * Whether the namespace's nftables generation (the kernel's count of rule changes) is still
  * `generation`. Also returns true if either value is unknown (0).
  */
-bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *to_close, int ns_fd,
+bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *sockets_to_close, int ns_fd,
 		     uint32_t generation);
 /**
  * Returns the nftables generation of the thread's namespace. The socket used for the query is added
- * to `to_close`. If `to_close` is NULL, the socket is closed at once, which is slow if rules were
- * recently deleted in the namespace.
+ * to `sockets_to_close`. If that list is NULL, the socket is closed at once, which is slow if rules
+ * were recently deleted in the namespace.
  */
-uint32_t current_nft_generation(struct sync_close_list *to_close);
+uint32_t current_nft_generation(struct sync_close_list *sockets_to_close);
 /**
  * Runs nftables commands in the thread's current namespace, and adds the socket that was used to
- * `to_close`.
+ * `sockets_to_close`.
  */
-int run_nft(struct sync_close_list *to_close, const char *commands,
+int run_nft(struct sync_close_list *sockets_to_close, const char *commands,
 	    struct sw_error *err) SW_MUST_CHECK;
 
 enum { CACHED_NAMESPACES_MAX = 32 }; /* each namespace uses two file descriptors */

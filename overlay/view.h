@@ -24,7 +24,7 @@ struct view {
 	struct omap services_by_name;     /* (name hash, service ID) → Pb__ServiceView */
 	struct omap services_by_vip;      /* (virtual address, service ID) → Pb__ServiceView */
 	struct omap peers;                /* node ID → Pb__NodePeer, owned */
-	/* address → the version that added it; removed when the kernel has that version */
+	/* Addresses not yet applied to the kernel: address → the view version that added it. */
 	struct omap pending_addresses;
 	/*
 	 * IDs of the services whose settings or endpoints have changed. The code that updates the
@@ -46,8 +46,8 @@ bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
 /**
- * Each address is added by some version of the view. The address becomes reachable when that
- * version is applied to the kernel.
+ * Returns false if the update that added this address has not been applied to the kernel yet, and
+ * true otherwise.
  */
 bool view_address_is_reachable(const struct view *v, uint32_t address);
 

@@ -69,7 +69,7 @@ static int expand_in_place(const struct expansion *e, char **text, const char *d
 
 	if (strstr(*text, "{{") == NULL)
 		return 0;
-	rc = template_expand(*text, e->options, e->data, &out, e->err);
+	rc = template_render_strict(*text, e->options, e->data, &out, e->err);
 	if (rc != 0)
 		sw_wrap(e->err, "%s%.80s", description, name);
 	else if (!e->options->check_only)
@@ -154,7 +154,7 @@ int expand_text(const char *text, const json_t *data, char **ret, struct sw_erro
 {
 	static const struct template_options options = {.check_only = false};
 	struct sw_buf out = SW_BUF_INIT(MAX_FIELD_BYTES);
-	int rc = template_expand(text, &options, data, &out, err);
+	int rc = template_render_strict(text, &options, data, &out, err);
 
 	if (rc == 0)
 		*ret = sw_strdup(sw_buf_str(&out));
@@ -240,7 +240,7 @@ static int render_content(const ProtobufCBinaryData *content,
 	if (memchr(content->data, 0, content->len) != NULL)
 		return sw_fail(err, SW_EINVAL, "a template may not contain a zero byte");
 	text = sw_strndup((const char *)content->data, content->len);
-	rc = template_expand(text, options, data, out, err);
+	rc = template_render_strict(text, options, data, out, err);
 	explicit_bzero(text, content->len);
 	free(text);
 	return rc;

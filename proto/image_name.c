@@ -43,6 +43,7 @@ char *image_full_name(const char *image)
 	return sw_asprintf("docker.io/%s%s", strchr(path, '/') != NULL ? "" : "library/", path);
 }
 
+/* "Familiar name" is Docker's term for the short form, such as "nginx:latest". */
 char *image_familiar_name(const char *full_name)
 {
 	const char *path = sw_skip_prefix(full_name, "docker.io/library/");
@@ -52,7 +53,7 @@ char *image_familiar_name(const char *full_name)
 	return sw_strdup(path != NULL ? path : full_name);
 }
 
-char *image_pin(const char *image, const char *digest)
+char *image_pin_to_digest(const char *image, const char *digest)
 {
 	sw_autofree char *name = name_with_tag(image);
 

@@ -23,7 +23,7 @@ char *image_familiar_name(const char *full_name);
  * Appends the digest to the name, as in "app:latest@sha256:…". A name without a tag gets ":latest".
  * Any digest already in the name is replaced. The caller frees the result.
  */
-char *image_pin(const char *image, const char *digest);
+char *image_pin_to_digest(const char *image, const char *digest);
 /** Whether the name includes a digest. */
 bool image_is_pinned(const char *image);
 /**

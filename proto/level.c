@@ -54,7 +54,8 @@ uint32_t level_of_node(const Pb__Node *n)
 	return lower_level != UINT32_MAX ? lower_level : 0;
 }
 
-int level_check_compatible(uint32_t program_level, const Pb__Cluster *cluster, struct sw_error *err)
+int level_check_program_not_too_old(uint32_t program_level, const Pb__Cluster *cluster,
+				    struct sw_error *err)
 {
 	uint32_t needed_level = level_of_cluster(cluster);
 

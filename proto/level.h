@@ -58,8 +58,8 @@ const struct level_requirement *level_find_unsupported(const struct level_requir
  * Returns SW_EPRECOND if a program is too old for the cluster. `program_level` is the highest level
  * that the program supports.
  */
-int level_check_compatible(uint32_t program_level, const Pb__Cluster *cluster,
-			   struct sw_error *err) SW_MUST_CHECK;
+int level_check_program_not_too_old(uint32_t program_level, const Pb__Cluster *cluster,
+				    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns SW_EPRECOND if the cluster is too old for a program. `lowest_level` is the lowest level
  * that the program supports.

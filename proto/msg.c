@@ -61,7 +61,7 @@ void msg_free(ProtobufCMessage *m)
 		protobuf_c_message_free_unpacked(m, NULL);
 }
 
-size_t msg_type_size(ProtobufCType t)
+size_t msg_field_type_size(ProtobufCType t)
 {
 	switch (t) {
 	case PROTOBUF_C_TYPE_INT64:
@@ -150,7 +150,7 @@ static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const voi
 		memcpy(dst, &copy, sizeof copy);
 		return;
 	default:
-		memcpy(dst, src, msg_type_size(f->type));
+		memcpy(dst, src, msg_field_type_size(f->type));
 	}
 }
 
@@ -184,7 +184,7 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown_fields)
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
 		char *dst = (char *)copy + f->offset;
 		const char *src = field_pointer(m, f);
-		size_t n, element_size = msg_type_size(f->type);
+		size_t n, element_size = msg_field_type_size(f->type);
 		const char *src_elements;
 		char *dst_elements = NULL;
 
@@ -268,9 +268,9 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 		n = element_count(m, f);
 		memcpy(&elements, field_pointer(m, f), sizeof elements);
 		if (n > 0)
-			total += n * msg_type_size(f->type) + MALLOC_OVERHEAD;
+			total += n * msg_field_type_size(f->type) + MALLOC_OVERHEAD;
 		for (size_t k = 0; k < n; k++)
-			total += element_heap_size(f, elements + k * msg_type_size(f->type));
+			total += element_heap_size(f, elements + k * msg_field_type_size(f->type));
 	}
 	return total;
 }
@@ -280,8 +280,9 @@ static bool is_zero_or_empty(const ProtobufCFieldDescriptor *f, const void *p)
 	static const char zero[sizeof(ProtobufCBinaryData)];
 	char *const *str = p;
 
-	return f->type == PROTOBUF_C_TYPE_STRING ? *str == NULL || **str == 0
-						 : memcmp(p, zero, msg_type_size(f->type)) == 0;
+	return f->type == PROTOBUF_C_TYPE_STRING
+		       ? *str == NULL || **str == 0
+		       : memcmp(p, zero, msg_field_type_size(f->type)) == 0;
 }
 
 bool msg_find(const ProtobufCMessage *m,

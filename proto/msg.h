@@ -12,7 +12,7 @@
 /** An empty message, which the caller frees with msg_free. */
 void *msg_new(const ProtobufCMessageDescriptor *d);
 /** The size in memory of one value of this type. */
-size_t msg_type_size(ProtobufCType t);
+size_t msg_field_type_size(ProtobufCType t);
 
 /** Packs a message and returns its size; the caller frees *ret. */
 size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);

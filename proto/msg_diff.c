@@ -161,7 +161,7 @@ static char *element_text(const ProtobufCFieldDescriptor *f, const void *element
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_COMPARED_LEN);
 
-	format_value(f, (const char *)elements + i * msg_type_size(f->type), &b);
+	format_value(f, (const char *)elements + i * msg_field_type_size(f->type), &b);
 	return sw_buf_take(&b);
 }
 
@@ -206,8 +206,8 @@ static void free_texts(char **texts, uint32_t n)
 }
 
 /*
- * Whether the first `n` messages in the repeated field `f` are equal. Always true if the elements
- * are not messages.
+ * Whether `a` and `b` have the same first `n` elements in the repeated field `f`. Always true if
+ * the elements are not messages.
  */
 static bool same_message_elements(const ProtobufCMessage *a, const ProtobufCMessage *b,
 				  const ProtobufCFieldDescriptor *f, uint32_t n)

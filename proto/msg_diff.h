@@ -10,8 +10,10 @@
  * Calls `on_line` for each difference, in field order. After `max_lines` differences, a final line
  * reads "… and N more". List elements are matched by content, not by position, and are reported as
  * added ("a.b: + x") or removed ("a.b: - y"). A KeyValue is shown as "key=value". For fields of
- * type `bytes`, only the length is shown. IDs (fixed64 fields) are never shown. If only the IDs
- * in a list have changed, the line says "same entries, new content". Either message may be NULL.
+ * type `bytes`, only the length is shown. Either message may be NULL.
+ *
+ * IDs (fixed64 fields) are never shown. A list may therefore look the same but refer to different
+ * objects, such as a new version of a secret. Its line then says "same entries, new content".
  */
 void msg_diff(const ProtobufCMessageDescriptor *descriptor, const ProtobufCMessage *a,
 	      const ProtobufCMessage *b, size_t max_lines,

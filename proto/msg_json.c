@@ -87,7 +87,7 @@ json_t *msg_to_json(const ProtobufCMessage *m)
 				json_array_append_new(
 					value,
 					value_to_json(f, *(char *const *)p +
-								 k * msg_type_size(f->type)));
+								 k * msg_field_type_size(f->type)));
 		} else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0 ||
 			   *(const uint32_t *)quantifier == f->id) {
 			value = value_to_json(f, p);
@@ -177,7 +177,7 @@ static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *
 			   const json_t *json, struct sw_error *err)
 {
 	void *p = (char *)m + f->offset, *quantifier = (char *)m + f->quantifier_offset;
-	size_t size = msg_type_size(f->type);
+	size_t size = msg_field_type_size(f->type);
 
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
 		if (*(uint32_t *)quantifier != 0)

@@ -61,7 +61,7 @@ static void assign_field(ProtobufCMessage *to, const ProtobufCMessage *from,
 	bool repeated = f->label == PROTOBUF_C_LABEL_REPEATED;
 
 	memcpy((char *)to + f->offset, (const char *)from + f->offset,
-	       repeated ? sizeof(void *) : msg_type_size(f->type));
+	       repeated ? sizeof(void *) : msg_field_type_size(f->type));
 	if (repeated)
 		FIELD_AT(size_t, to, f->quantifier_offset) =
 			FIELD_AT(size_t, from, f->quantifier_offset);

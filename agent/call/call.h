@@ -1,9 +1,9 @@
 /**
- * Handlers for the calls that access this node's tasks: exec, cp, port-forward, logs, resource
- * usage and network checks.
+ * Handlers for the RPCs that give access to this node's tasks: exec, cp, port-forward, logs,
+ * resource usage and network checks.
  *
- * Each handler's `arg` points to the struct call_env. Handlers run on the loop; blocking work runs
- * on threads.
+ * Each handler's `arg` points to the struct call_env. Handlers run on the event loop. Blocking work
+ * runs in jobs (struct sw_job) on other threads.
  */
 #pragma once
 
@@ -18,18 +18,18 @@ struct call_env {
 	struct tasks *tasks;
 	struct event_history *event_history;
 	struct vol_store *volumes;
-	struct net *const *net; /* *net is NULL while this node is in no cluster */
+	struct net *const *net; /* *net is NULL while this node is not in a cluster */
 	const char *state_dir, *hostname;
-	const uint64_t *node_id; /* 0 while this node is in no cluster */
+	const uint64_t *node_id; /* 0 while this node is not in a cluster */
 };
 
-/* Called by managers. All but net_check_on_call also serve programs on this host. */
+/* Called by managers. Programs on this host may also call the first three. */
 void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void net_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void probe_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-/* Called by operators, through a manager. Exec and copy also serve programs on this host. */
+/* Called by operators, through a manager. Programs on this host may also call exec and copy. */
 void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -45,7 +45,7 @@ void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 /** Limits the number of concurrent calls of one kind. */
 struct call_kind {
 	const char *plural_name;   /* the name in error messages, such as "copies" */
-	unsigned max_open, n_open; /* how many such calls may be open, and how many are */
+	unsigned max_open, n_open; /* the limit on open calls, and the current count */
 };
 
 /**

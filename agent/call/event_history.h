@@ -1,5 +1,5 @@
 /**
- * Keeps the latest events of this node's containers in memory, and notifies the calls that are
+ * Keeps the latest events of this node's containers in memory, and notifies the RPC calls that are
  * waiting for new events.
  */
 #pragma once
@@ -9,7 +9,7 @@
 
 /** Creates the history, which is never freed. */
 struct event_history *event_history_new(const struct tasks *tasks);
-/** Records an event, and passes it to the waiting calls. */
+/** Records an event, and passes it to the waiting RPC calls. */
 void event_history_add(struct event_history *history, uint64_t task_id, enum task_event event);
 
 /**

@@ -4,7 +4,8 @@
  *
  *	awaiting the start message → connecting (on a thread) → connected → closed
  *
- * The caller and the task each close their own side. The stream ends once both have done so.
+ * The caller and the task close their sides of the connection independently. The stream ends once
+ * both sides are closed.
  */
 #include "agent/call/call.h"
 
@@ -41,7 +42,7 @@ struct forward {
 	struct relay relay;
 };
 
-static void forward_maybe_close(struct forward *f)
+static void close_if_idle(struct forward *f)
 {
 	if (f->call.stream != NULL || f->connecting || f->call.refcount.closing)
 		return;
@@ -53,7 +54,7 @@ static void forward_maybe_close(struct forward *f)
 static void forward_finish(struct forward *f, const struct sw_error *err)
 {
 	call_finish(&f->call, err);
-	forward_maybe_close(f);
+	close_if_idle(f);
 }
 
 /* ---- connecting ---- */
@@ -96,7 +97,7 @@ static void connect_in_thread(struct sw_job *job)
 
 /* ---- relaying ---- */
 
-static void forward_maybe_finish(struct forward *f)
+static void finish_if_both_sides_closed(struct forward *f)
 {
 	if (f->call.stream != NULL && f->eof_sent && f->caller_closed)
 		forward_finish(f, NULL);
@@ -118,7 +119,7 @@ static void send_eof(struct forward *f)
 	m.eof = true;
 	if (f->call.stream != NULL && !f->eof_sent)
 		f->eof_sent = rpc_stream_send(f->call.stream, &m.base);
-	forward_maybe_finish(f);
+	finish_if_both_sides_closed(f);
 }
 
 static void relay_on_eof(struct relay *r, int errnum)
@@ -169,7 +170,7 @@ static void forward_on_connect_done(struct sw_job *job)
 	if (f->call.stream != NULL)
 		forward_finish(f, &f->err);
 	else
-		forward_maybe_close(f);
+		close_if_idle(f);
 }
 
 /* ---- the caller's stream ---- */
@@ -223,12 +224,12 @@ static void forward_on_half_close(struct rpc_stream *s, void *arg)
 	f->caller_closed = true;
 	if (f->task_id == 0) {
 		call_reject_missing_request(&f->call);
-		forward_maybe_close(f);
+		close_if_idle(f);
 		return;
 	}
 	if (f->connected)
 		relay_end_writing(&f->relay);
-	forward_maybe_finish(f);
+	finish_if_both_sides_closed(f);
 }
 
 static void forward_on_writable(struct rpc_stream *s, void *arg)
@@ -250,7 +251,7 @@ static void forward_on_stream_end(struct rpc_stream *s, const struct sw_error *s
 	(void)s;
 	(void)status;
 	f->call.stream = NULL;
-	forward_maybe_close(f);
+	close_if_idle(f);
 }
 
 void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -148,7 +148,7 @@ static int read_next_line(struct subscription *sub, struct task_log *log)
 	 */
 	bool stop_at_eof =
 		!sub->request->follow ||
-		(sub->request->until_end && tasks_has_finished_task(sub->env->tasks, log->task_id));
+		(sub->request->until_end && tasks_is_task_finished(sub->env->tasks, log->task_id));
 	struct log_record record;
 	struct sw_error err;
 	int result = log->reader != NULL ? log_reader_next(log->reader, &record, &err) : LOG_END;
@@ -156,7 +156,7 @@ static int read_next_line(struct subscription *sub, struct task_log *log)
 	if (result == LOG_RECORD) {
 		sub->unsent_line = new_log_line(sub, log, &record);
 	} else if (result == LOG_END && log->last_seen_scan != sub->n_scans &&
-		   tasks_has_finished_task(sub->env->tasks, log->task_id)) {
+		   tasks_is_task_finished(sub->env->tasks, log->task_id)) {
 		/* The container was removed. Close its log, so that the disk space is freed. */
 		task_log_free(omap_remove(&sub->task_logs, omap_id_key(log->task_id)));
 	} else if (result < 0 || (result == LOG_END && stop_at_eof)) {

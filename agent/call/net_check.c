@@ -1,7 +1,7 @@
 /*
- * Peer.Probe: runs this host's part of a network check. The check probes a list of published ports
- * to find out whether they can be reached from here. The probes run on a thread, and are cancelled
- * if the caller disconnects.
+ * Handles the Peer.Probe call, which is this host's part of a network check. The request lists
+ * published ports, and this host tests whether it can reach them. The probes run on a separate
+ * thread, and are cancelled if the caller disconnects.
  */
 #include "agent/call/call.h"
 #include "agent/call/port_probe.h"
@@ -74,7 +74,7 @@ static Pb__ProbeReply *new_reply(size_t n)
 }
 
 /* Returns how long probing may take, so that the reply still meets the call's deadline. */
-static uint64_t probe_duration_ms(const struct rpc_stream *s, uint64_t now_ms)
+static uint64_t probe_time_limit_ms(const struct rpc_stream *s, uint64_t now_ms)
 {
 	uint64_t call_deadline_ms = rpc_stream_deadline(s),
 		 now_plus_margin_ms = now_ms + REPLY_MARGIN_MS;
@@ -84,7 +84,7 @@ static uint64_t probe_duration_ms(const struct rpc_stream *s, uint64_t now_ms)
 	return call_deadline_ms > now_plus_margin_ms ? call_deadline_ms - now_plus_margin_ms : 0;
 }
 
-void net_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void probe_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = net_check_on_stream_end};
 	static struct call_kind kind = {.plural_name = "network checks", .max_open = 2};
@@ -102,7 +102,7 @@ void net_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	check = call_new(env, s, &ops, &kind, sizeof *check);
 	if (check == NULL)
 		return;
-	check->deadline_ms = sw_mono_ms() + probe_duration_ms(s, uv_now(env->loop));
+	check->deadline_ms = sw_mono_ms() + probe_time_limit_ms(s, uv_now(env->loop));
 	check->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	check->request = msg_clone_of(Pb__ProbeRequest, request);
 	check->reply = new_reply(request->n_targets);

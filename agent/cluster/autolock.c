@@ -29,7 +29,8 @@ struct autolock {
 	struct sw_timer retry_timer;
 };
 
-static int set_manager_group(const struct autolock *a, const char *path, struct sw_error *err)
+static int give_file_to_manager_group(const struct autolock *a, const char *path,
+				      struct sw_error *err)
 {
 	if (chown(path, (uid_t)-1, a->env.manager_gid) != 0)
 		return sw_fail_sys(err, errno, "failed to change the group of %s to %u", path,
@@ -37,7 +38,10 @@ static int set_manager_group(const struct autolock *a, const char *path, struct 
 	return 0;
 }
 
-/* Writes the decrypted disk key to `run_dir`. The file appears atomically, with its group set. */
+/*
+ * Writes the decrypted disk key to `run_dir`. The file is given to the manager's group first, and
+ * then renamed into place.
+ */
 static int write_decrypted_disk_key(const struct autolock *a, const char *disk_key,
 				    struct sw_error *err)
 {
@@ -49,7 +53,7 @@ static int write_decrypted_disk_key(const struct autolock *a, const char *disk_k
 		sw_err("autolock does not protect this node: its run-dir must be on a tmpfs",
 		       SW_STR("run-dir", a->env.run_dir));
 	if (rc == 0)
-		rc = set_manager_group(a, temporary, err);
+		rc = give_file_to_manager_group(a, temporary, err);
 	return rc != 0 ? rc : sw_rename(temporary, a->decrypted_disk_key_path, err);
 }
 
@@ -63,7 +67,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 		 * If the agent was killed while the node was leaving its cluster, a decrypted disk
 		 * key may still exist.
 		 */
-		autolock_forget(a);
+		autolock_discard_secrets(a);
 		return 0;
 	}
 	if (!sw_path_exists(a->decrypted_disk_key_path))
@@ -77,7 +81,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 	 * file's group.
 	 */
 	if (rc == 0 && sw_path_exists(a->private_key_path))
-		rc = set_manager_group(a, a->private_key_path, err);
+		rc = give_file_to_manager_group(a, a->private_key_path, err);
 	return rc;
 }
 
@@ -133,9 +137,9 @@ static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw
 	if ((rc = store_disk_key(a, unlock_key, err)) != 0 ||
 	    (rc = autolock_unlock(a, unlock_key, err)) != 0 ||
 	    (rc = keyfile_encrypt(a->private_key_path, KEY_MODE, err)) != 0 ||
-	    (rc = set_manager_group(a, a->private_key_path, err)) != 0)
+	    (rc = give_file_to_manager_group(a, a->private_key_path, err)) != 0)
 		return rc;
-	a->env.on_key_available(a->env.arg);
+	a->env.on_disk_key_available(a->env.arg);
 	return 0;
 }
 
@@ -152,7 +156,7 @@ static int discard_disk_key(struct autolock *a, struct sw_error *err)
 		return 0;
 	}
 	if ((rc = keyfile_disable_encryption(a->private_key_path, KEY_MODE, err)) != 0 ||
-	    (rc = set_manager_group(a, a->private_key_path, err)) != 0)
+	    (rc = give_file_to_manager_group(a, a->private_key_path, err)) != 0)
 		return rc;
 	return sw_remove_tree(a->stored_disk_key_path, err);
 }
@@ -198,7 +202,7 @@ void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting)
 	apply_setting(a);
 }
 
-void autolock_forget(struct autolock *a)
+void autolock_discard_secrets(struct autolock *a)
 {
 	drop_setting(a);
 	unlink(a->decrypted_disk_key_path);

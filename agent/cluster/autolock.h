@@ -25,7 +25,7 @@ struct autolock_env {
 	 * Called when the disk key is available. The manager must then use the disk key to encrypt
 	 * the key that protects its Raft log.
 	 */
-	void (*on_key_available)(void *arg);
+	void (*on_disk_key_available)(void *arg);
 	void *arg;
 };
 
@@ -41,4 +41,4 @@ void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting);
 /**
  * Discards the setting and the decrypted disk key. Call this after the node has left its cluster.
  */
-void autolock_forget(struct autolock *a);
+void autolock_discard_secrets(struct autolock *a);

@@ -17,7 +17,7 @@ struct restarter;
 struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
 				struct managerd *managerd);
 /**
- * Starts asking the leader for permission to restart if the manager is marked as outdated, which
- * means that it may still be running the previous release. Call this after starting the manager.
+ * If the manager is marked as outdated, starts asking the leader for permission to restart it. An
+ * outdated manager may still be running the previous release. Call this after starting the manager.
  */
 void restarter_schedule_if_outdated(struct restarter *r);

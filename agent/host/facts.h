@@ -5,7 +5,7 @@
 
 struct host_query {
 	const Pb__HostCheckRequest *request;
-	const char *advertise, *listen; /* defaults from agent.conf; may be NULL */
+	const char *advertise, *listen; /* default addresses from agent.conf; may be NULL */
 	const char *state_dir;
 	unsigned peer_port; /* the agent's port for calls from other nodes */
 };

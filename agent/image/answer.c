@@ -13,14 +13,14 @@ static unsigned n_removals;
 
 static void build_reply_in_thread(struct sw_job *j)
 {
-	struct answer *a = container_of(j, struct answer, job);
+	struct answer_job *a = container_of(j, struct answer_job, job);
 
 	a->build_reply(a);
 }
 
 static void send_reply(void *arg)
 {
-	struct answer *a = arg;
+	struct answer_job *a = arg;
 
 	if (a->stream != NULL) {
 		rpc_stream_set_ops(a->stream, NULL, NULL);
@@ -37,7 +37,7 @@ static void send_reply(void *arg)
 
 static void answer_on_reply_built(struct sw_job *j)
 {
-	struct answer *a = container_of(j, struct answer, job);
+	struct answer_job *a = container_of(j, struct answer_job, job);
 
 	/* If requested, report this node's images to the managers before replying. */
 	if (a->image_reporter != NULL)
@@ -50,14 +50,15 @@ static void answer_on_stream_end(struct rpc_stream *s, const struct sw_error *st
 {
 	(void)s;
 	(void)status;
-	((struct answer *)arg)->stream = NULL;
+	((struct answer_job *)arg)->stream = NULL;
 }
 
-static struct answer *answer_new(void *arg, struct rpc_stream *s, const ProtobufCMessage *request,
-				 void (*build_reply)(struct answer *))
+static struct answer_job *answer_new(void *arg, struct rpc_stream *s,
+				     const ProtobufCMessage *request,
+				     void (*build_reply)(struct answer_job *))
 {
 	static const struct rpc_stream_ops ops = {.on_end = answer_on_stream_end};
-	struct answer *a = sw_new(struct answer);
+	struct answer_job *a = sw_new(struct answer_job);
 
 	a->arg = arg;
 	a->stream = s;
@@ -68,16 +69,18 @@ static struct answer *answer_new(void *arg, struct rpc_stream *s, const Protobuf
 }
 
 void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			   const ProtobufCMessage *request, void (*build_reply)(struct answer *))
+			   const ProtobufCMessage *request,
+			   void (*build_reply)(struct answer_job *))
 {
 	sw_job_start(&answer_new(arg, s, request, build_reply)->job, loop, NULL,
 		     build_reply_in_thread, answer_on_reply_built);
 }
 
 void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			      const ProtobufCMessage *request, void (*build_reply)(struct answer *))
+			      const ProtobufCMessage *request,
+			      void (*build_reply)(struct answer_job *))
 {
-	struct answer *a;
+	struct answer_job *a;
 	struct sw_error err;
 
 	if (n_removals >= REMOVALS_MAX) {

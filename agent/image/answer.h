@@ -1,14 +1,14 @@
 /**
  * Answers RPC calls that need disk I/O. The `build_reply` function does the work on a separate
  * thread, and the event loop then sends the reply, unless the caller has disconnected. The state
- * of each call is kept in a `struct answer`, which is freed automatically when the call ends.
+ * of each call is kept in a `struct answer_job`, which is freed automatically when the call ends.
  */
 #pragma once
 
 #include "agent/image/peers.h"
 #include "base/loop.h"
 
-struct answer {
+struct answer_job {
 	void *arg;                 /* as passed to one of the functions below */
 	ProtobufCMessage *request; /* a copy of the caller's request */
 	ProtobufCMessage *reply;   /* set by `build_reply` on success; freed with msg_free */
@@ -22,17 +22,18 @@ struct answer {
 	/* for answer.c only */
 	struct sw_job job;
 	struct rpc_stream *stream;
-	void (*build_reply)(struct answer *);
+	void (*build_reply)(struct answer_job *);
 	bool is_removal; /* counts toward the limit on concurrent removals */
 };
 
 /** For lookups that take milliseconds: `build_reply` runs on the shared thread pool. */
 void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			   const ProtobufCMessage *request, void (*build_reply)(struct answer *));
+			   const ProtobufCMessage *request,
+			   void (*build_reply)(struct answer_job *));
 /**
  * For removals, which may delete gigabytes: `build_reply` runs on its own thread. The call is
  * refused if too many removals are running.
  */
 void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 			      const ProtobufCMessage *request,
-			      void (*build_reply)(struct answer *));
+			      void (*build_reply)(struct answer_job *));

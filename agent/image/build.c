@@ -2,9 +2,9 @@
  * Handles the ImageBuild call: receives the build contexts (receive.c), runs the builder
  * (runtime/builder) on threads, and reports progress.
  *
- * The build's threads never touch the event loop: they add events and requests to queues that a
- * lock protects, and wake the loop with an async handle. A thread that requests an image or a
- * network then waits on a condition variable for the answer.
+ * The build's threads never touch the event loop. They add events and requests to mutex-protected
+ * queues and wake the loop with an async handle. A thread that requests an image or a network then
+ * waits on a condition variable for the answer.
  */
 #include "agent/image/images.h"
 #include "agent/image/receive.h"
@@ -732,7 +732,7 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	rpc_stream_set_ops(s, &build_ops, call);
 }
 
-void build_remove_leftovers(const char *run_dir, const char *runtime)
+void images_remove_build_leftovers(const char *run_dir, const char *runtime)
 {
 	sw_autofree char *build_dir = sw_asprintf("%s/build", run_dir);
 

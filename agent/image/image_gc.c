@@ -62,7 +62,7 @@ struct image_gc {
 	uint64_t next_trim_at_ms;        /* time of the next trim, on the event loop's clock */
 	struct sw_strmap needed_images;  /* by fully qualified name */
 	struct sw_strmap kept_elsewhere; /* IDs of images that another node also keeps */
-	bool has_keep_list;              /* a manager has answered, so both sets are valid */
+	bool has_keep_list;              /* a manager has supplied the two sets above */
 	/* the results of a collection, written by its thread */
 	size_t n_images_removed, n_steps_removed, n_folders_removed;
 	unsigned percent_before, percent_after; /* disk usage */
@@ -91,7 +91,7 @@ static unsigned disk_used_percent(const struct image_gc_env *env)
 	return total > 0 ? (unsigned)(used * 100 / total) : 0;
 }
 
-static unsigned low_watermark(const struct image_gc_env *env)
+static unsigned target_usage_percent(const struct image_gc_env *env)
 {
 	return env->watermark_percent > HEADROOM_PERCENT ? env->watermark_percent - HEADROOM_PERCENT
 							 : 0;
@@ -100,8 +100,8 @@ static unsigned low_watermark(const struct image_gc_env *env)
 /* ---- the collection, which runs on a thread ---- */
 
 /*
- * An image must be kept if a service needs it, or if this may be the only copy. No registry has an
- * image that was built or loaded in the cluster.
+ * An image must be kept if a service needs it, or if this node may have the only copy. If the image
+ * was built or loaded in the cluster, we can't rely on pulling it again from a registry.
  */
 static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 {
@@ -126,11 +126,11 @@ static void remove_unused_images(struct image_gc *gc)
 
 	if (img_store_list(gc->env.store, &images, &n, &gc->err) != 0)
 		return;
-	for (size_t i = n; i-- > 0;) {   /* backwards, so that the oldest goes first */
+	for (size_t i = n; i-- > 0;) {   /* backwards, to remove the oldest image first */
 		struct sw_error ignored; /* removal fails if the image is in use */
 
 		if (!must_keep(gc, images[i]) &&
-		    disk_used_percent(&gc->env) > low_watermark(&gc->env) &&
+		    disk_used_percent(&gc->env) > target_usage_percent(&gc->env) &&
 		    img_store_remove(gc->env.store, images[i]->id, &ignored) == 0)
 			gc->n_images_removed++;
 		img_image_free(images[i]);
@@ -167,7 +167,7 @@ static void collect_in_thread(struct sw_job *j)
 		trim_build_cache(gc, gc->over_watermark ? &zero_limits : &normal_limits);
 	if (!gc->over_watermark)
 		return;
-	if (gc->has_keep_list && disk_used_percent(&gc->env) > low_watermark(&gc->env))
+	if (gc->has_keep_list && disk_used_percent(&gc->env) > target_usage_percent(&gc->env))
 		remove_unused_images(gc);
 	gc->percent_after = disk_used_percent(&gc->env);
 }

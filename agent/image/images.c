@@ -40,7 +40,7 @@ Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id)
 	return summary;
 }
 
-static const struct images_env *env_of(const struct answer *a)
+static const struct images_env *env_of(const struct answer_job *a)
 {
 	return a->arg;
 }
@@ -50,7 +50,7 @@ static uv_loop_t *loop_of(const struct images_env *env)
 	return env->loop;
 }
 
-static void list_images(struct answer *a)
+static void list_images(struct answer_job *a)
 {
 	struct img_image **images = NULL;
 	size_t n = 0;
@@ -73,12 +73,12 @@ void images_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	answer_in_thread_pool(loop_of(arg), arg, s, m, list_images);
 }
 
-static const char *ref_of(const struct answer *a)
+static const char *ref_of(const struct answer_job *a)
 {
 	return ((const Pb__ImageRef *)a->request)->ref;
 }
 
-static void set_json_reply(struct answer *a, char *owned_json)
+static void set_json_reply(struct answer_job *a, char *owned_json)
 {
 	Pb__ImageInspectReply *r = sw_new(Pb__ImageInspectReply);
 
@@ -87,7 +87,7 @@ static void set_json_reply(struct answer *a, char *owned_json)
 	a->reply = &r->base;
 }
 
-static void inspect_image(struct answer *a)
+static void inspect_image(struct answer_job *a)
 {
 	struct img_image *image = NULL;
 
@@ -101,7 +101,7 @@ void images_on_inspect(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	answer_in_thread_pool(loop_of(arg), arg, s, m, inspect_image);
 }
 
-static void read_history(struct answer *a)
+static void read_history(struct answer_job *a)
 {
 	char *json = NULL;
 
@@ -114,7 +114,7 @@ void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	answer_in_thread_pool(loop_of(arg), arg, s, m, read_history);
 }
 
-static void tag_image(struct answer *a)
+static void tag_image(struct answer_job *a)
 {
 	const Pb__ImageTagRequest *request = (const Pb__ImageTagRequest *)a->request;
 	Pb__ImageTagReply *r = sw_new(Pb__ImageTagReply);
@@ -148,7 +148,7 @@ static bool is_id_prefix(const char *ref, const char *id)
 		sw_skip_prefix(id + strlen("sha256:"), ref) != NULL);
 }
 
-static void remove_one_image(struct answer *a)
+static void remove_one_image(struct answer_job *a)
 {
 	struct img_image *image = NULL, *still_stored = NULL;
 	struct img_store *store = env_of(a)->store;
@@ -177,7 +177,7 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	answer_in_removal_thread(loop_of(arg), arg, s, m, remove_one_image);
 }
 
-static void prune_images(struct answer *a)
+static void prune_images(struct answer_job *a)
 {
 	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)a->request;
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(a)->state_dir);

@@ -20,7 +20,7 @@ struct images_env {
 	struct peers *peers;
 	struct image_gc *gc;
 	const char *state_dir, *run_dir;
-	/* only used by builds */
+	/* The remaining members are used only by builds. */
 	struct net *const *net;     /* *net is NULL while this node is not in a cluster */
 	const char *runtime, *shim; /* the executables of the OCI runtime and of swarm-shim */
 	const char *cgroup_parent;
@@ -47,7 +47,7 @@ void image_pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 void image_load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* resolve.c */
-/** Asks an image's registry which digest the tag currently points to. */
+/** Asks the registry which digest an image's tag currently points to. */
 void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Tests whether a registry accepts a login. */
 void registry_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -59,4 +59,4 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
  * Removes the leftovers of builds that were running when the agent was killed. Call this before
  * anything else uses the image store's folder.
  */
-void build_remove_leftovers(const char *run_dir, const char *runtime);
+void images_remove_build_leftovers(const char *run_dir, const char *runtime);

@@ -1,3 +1,7 @@
+/*
+ * Sets up image sharing between nodes. Each node sends reports that tell the managers which images
+ * it has.
+ */
 #include "agent/image/peers_internal.h"
 
 struct peers *peers_new(const struct peers_env *env)

@@ -12,7 +12,7 @@ enum {
 	AUTHORIZE_TIMEOUT_MS = 5000
 };
 
-static void read_image_metadata(struct answer *a)
+static void read_image_metadata(struct answer_job *a)
 {
 	const Pb__PeerImageRequest *request = (const Pb__PeerImageRequest *)a->request;
 	char *config = NULL, *manifest = NULL;

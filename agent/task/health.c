@@ -28,13 +28,13 @@ struct health health_resume(uint64_t now_ms, uint64_t delay_ms)
 bool health_record_probe(struct health *h, const struct rt_health_config *check, bool success,
 			 uint64_t probe_started_ms, uint64_t now_ms)
 {
-	bool result_counts = success || h->state != HEALTH_STARTING ||
-			     probe_started_ms >= h->count_failures_from_ms;
+	bool should_count_probe = success || h->state != HEALTH_STARTING ||
+				  probe_started_ms >= h->count_failures_from_ms;
 
 	if (success) {
 		h->state = HEALTH_HEALTHY;
 		h->failing_streak = 0;
-	} else if (result_counts) {
+	} else if (should_count_probe) {
 		h->failing_streak++;
 		h->count_failures_from_ms = probe_started_ms + check->interval_ms;
 		if (h->failing_streak >= check->retries)
@@ -42,5 +42,5 @@ bool health_record_probe(struct health *h, const struct rt_health_config *check,
 	}
 	h->next_probe_ms =
 		h->state == HEALTH_UNHEALTHY ? UINT64_MAX : now_ms + probe_interval_ms(h, check);
-	return result_counts;
+	return should_count_probe;
 }

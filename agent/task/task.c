@@ -16,7 +16,7 @@
  * Each callback records its result and calls task_advance again. A failure ends the task, which is
  * reported as REJECTED if no process had been started yet, and FAILED otherwise. In ENDED, the
  * container is kept so that its log can be read. When the task is removed from the node, it goes
- * through CLEANING to REMOVED.
+ * through CLEANING_UP to REMOVED.
  */
 #include "agent/task/task.h"
 

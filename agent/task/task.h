@@ -35,10 +35,10 @@ struct task {
 	const struct tasks_env *env;
 	uint64_t id;
 	Pb__TaskAssignment *assignment;
-	Pb__Revision *revision;
-	Pb__TaskStatus status; /* status.message is freed with the task */
+	Pb__Revision *revision; /* the version of the task spec and ports that this task uses */
+	Pb__TaskStatus status;  /* status.message is freed with the task */
 	enum task_step step;
-	enum task_step last_checked_step; /* its step at the last check for a stall */
+	enum task_step last_checked_step; /* `step` when task_check_for_stall last ran */
 	unsigned n_checks_in_step;        /* consecutive checks that found it in that step */
 	struct rt_container *container;
 	/* The path of its network namespace, or "" for the host's, or "none" for no network. */

@@ -22,7 +22,7 @@ enum { DUE_BATCH_MAX = 16 };
 
 /*
  * A task may have to wait for a permit, because only a few containers are created at a time. It may
- * also have to wait for its slot (replica number), which is taken until its predecessor stops.
+ * also have to wait until the previous task in its slot (replica number) has stopped.
  */
 struct tasks {
 	struct tasks_env env;
@@ -613,7 +613,7 @@ size_t tasks_count_running(const struct tasks *tasks)
 	return n;
 }
 
-bool tasks_has_finished_task(const struct tasks *tasks, uint64_t task_id)
+bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id)
 {
 	const struct task *t = omap_get(&tasks->tasks, omap_id_key(task_id));
 

@@ -90,7 +90,7 @@ size_t tasks_count_running(const struct tasks *tasks);
  * Whether the task has ended. Also returns true for an unknown task, and for a standalone container
  * (one that belongs to no service) that is stopped.
  */
-bool tasks_has_finished_task(const struct tasks *tasks, uint64_t task_id);
+bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */
 struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint64_t task_id,
 						 struct sw_error *err);

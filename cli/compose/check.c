@@ -381,7 +381,7 @@ static bool check_entry(struct schema_checker *c, const struct schema_level *lev
 	pair->value = n;
 	/* Some keys are ignored by `docker stack deploy`, but take effect under Compose's rules. */
 	if (k->support == SCHEMA_IGNORED &&
-	    (c->uses_stack_deploy_rules || !k->ignored_only_in_version_3))
+	    (c->uses_stack_deploy_rules || !k->ignored_only_by_stack_deploy))
 		diag_report(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);
 	return true;
 }

@@ -15,9 +15,9 @@
 #include <stdio.h>
 
 /*
- * In these four tables, each entry names a key and its schema level, which is the kind of mapping
- * that contains the key. The values of the keys in `absolute_paths` are printed as absolute paths.
- * Those in `sizes_as_strings` are printed as byte counts in quotes.
+ * This declaration defines four tables. Each entry names a key and its schema level, which is the
+ * kind of mapping that contains the key. A key in `absolute_paths` has its value printed as an
+ * absolute path. A key in `sizes_as_strings` has its value printed as a byte count in quotes.
  */
 static const struct {
 	const char *level, *key;

@@ -148,7 +148,7 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 
 		definition = source ? yaml_get(definitions, source) : NULL;
 		if (definition == NULL) {
-			/* Say nothing if an error that was already reported may be the cause. */
+			/* Do not report this if an earlier error may have caused it. */
 			if (!ref->had_errors && (definitions == NULL || !definitions->had_errors))
 				converter_report_error(c, ref, &item_path, NULL,
 						       "undefined %.*s \"%.60s\"; "
@@ -172,7 +172,7 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 	}
 }
 
-static int compare_by_name(const void *pa, const void *pb)
+static int compare_ulimit_names(const void *pa, const void *pb)
 {
 	Pb__Ulimit *const *a = pa, *const *b = pb;
 
@@ -200,7 +200,7 @@ static void convert_ulimits(struct converter *c, Pb__ContainerSpec *out,
 		msg_add(&out->ulimits, &out->n_ulimits, u);
 	}
 	if (out->n_ulimits > 1)
-		qsort(out->ulimits, out->n_ulimits, sizeof *out->ulimits, compare_by_name);
+		qsort(out->ulimits, out->n_ulimits, sizeof *out->ulimits, compare_ulimit_names);
 }
 
 static void convert_devices(struct converter *c, Pb__ContainerSpec *out,

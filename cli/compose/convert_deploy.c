@@ -229,17 +229,17 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
 /*
  * Sets *field to `value`. A resource can be given in two places: under the service (`key`, such as
  * "cpus") and under deploy.resources (`deploy_key`). If both are set, they must agree.
- * `deploy_value` is the text under `deploy_key`, or NULL if that key is not set.
+ * `deploy_text` is the text under `deploy_key`, or NULL if that key is not set.
  */
 static void set_resource_field(struct converter *c, const struct yaml_node *service,
-			       const char *key, uint64_t value, const char *deploy_value,
+			       const char *key, uint64_t value, const char *deploy_text,
 			       const char *deploy_key, uint64_t *field,
 			       const struct compose_path *path)
 {
-	if (deploy_value != NULL && *field != value)
+	if (deploy_text != NULL && *field != value)
 		converter_report_error(c, yaml_get(service, key), path, key,
 				       "differs from deploy.resources.%s, which is %.20s",
-				       deploy_key, deploy_value);
+				       deploy_key, deploy_text);
 	*field = value;
 }
 

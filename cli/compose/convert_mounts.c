@@ -72,9 +72,9 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 }
 
 /*
- * Records where the stack file has a bind mount with a relative source path. If a node lacks the
- * source folder, it creates an empty one. This is a problem only if the cluster has several nodes,
- * so the caller of compose_load decides whether to warn the user.
+ * Records the file position of a bind mount whose source path is relative. A cluster node that
+ * lacks the source folder creates an empty one. This is a problem only if the cluster has several
+ * nodes, so the caller of compose_load decides whether to warn the user.
  */
 static void record_relative_bind(struct compose_loader *l, const struct yaml_node *source,
 				 const struct compose_path *path)

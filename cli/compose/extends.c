@@ -13,9 +13,9 @@ struct base_file {
 	const char *path;                   /* NULL for the current document */
 
 	/*
-	 * A list of the file's YAML documents, with aliases and variables expanded. A service in
-	 * them is not validated until another service extends it. For the current document, the
-	 * list has just one item: the `services` mapping.
+	 * A list of the file's YAML documents, with aliases and variables expanded. Each service is
+	 * validated only when another service extends it. For the current document, the list has
+	 * just one item: the `services` mapping.
 	 */
 	struct yaml_node *docs;
 	struct sw_strmap resolved; /* name -> service, already merged with its base */
@@ -115,7 +115,7 @@ static struct yaml_node *find_definition(struct compose_loader *l,
 
 static size_t count_values_in_tree(const struct yaml_node *n)
 {
-	size_t sum = yaml_node_value_count(n);
+	size_t sum = yaml_node_weight(n);
 
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
 		sum += count_values_in_tree(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
@@ -224,7 +224,7 @@ void apply_extends(struct compose_loader *l, struct yaml_node *root)
 	sw_strmap_fini(&current_document.resolved, NULL);
 }
 
-void loader_free_base_files(struct compose_loader *l)
+void loader_free_extends_cache(struct compose_loader *l)
 {
 	for (struct base_file *base_file = l->base_files; base_file; base_file = base_file->next)
 		sw_strmap_fini(&base_file->resolved, NULL);

@@ -76,17 +76,17 @@ uint16_t loader_add_source(struct compose_loader *l, const struct scope *scope, 
 {
 	sw_autofree char *absolute = scope_resolve_path(l->scopes[0], path);
 	const char *relative = sw_skip_prefix(path, l->scopes[0]->dir);
-	uint16_t file = diag_add_source(l->diag,
-					sw_streq(path, "-")            ? "stdin"
-					: relative && *relative == '/' ? relative + 1
-								       : path,
-					text, len);
+	uint16_t file_index = diag_add_source(l->diag,
+					      sw_streq(path, "-")            ? "stdin"
+					      : relative && *relative == '/' ? relative + 1
+									     : path,
+					      text, len);
 
-	sw_grow(l->source_files, l->cap_source_files, (size_t)file + 1);
-	l->source_files[file] =
+	sw_grow(l->source_files, l->cap_source_files, (size_t)file_index + 1);
+	l->source_files[file_index] =
 		(struct source_file){scope, yaml_pool_strndup(l->pool, absolute, strlen(absolute))};
-	l->n_source_files = (size_t)file + 1;
-	return file;
+	l->n_source_files = (size_t)file_index + 1;
+	return file_index;
 }
 
 /* ---- merging files ---- */
@@ -112,7 +112,7 @@ static void choose_stack_name(struct compose_loader *l, const struct scope *scop
 {
 	const char *chosen = scope_get_var(scope, "COMPOSE_PROJECT_NAME"), *raw_name = NULL;
 	sw_autofree char *expanded_name = NULL;
-	struct sw_error ignored; /* the error is reported later, when the file is expanded */
+	struct sw_error ignored; /* document_expand reports the same error later */
 
 	for (size_t i = 0; i < docs->n_children; i++)
 		if (yaml_get_text(docs->items[i], "name"))
@@ -174,8 +174,8 @@ static char *project_folder(char *const *paths)
  * Finds, reads and merges the stack files. Also reads the project's .env file. If the user names no
  * stack file, the .env of the current folder is read as well, because it may set COMPOSE_FILE.
  *
- * This differs from `docker stack deploy`, which ignores .env and therefore turns "app:${TAG}" into
- * "app:" if TAG is set only there (moby/moby#29133).
+ * In contrast, `docker stack deploy` ignores .env. If TAG is set only in .env, Docker therefore
+ * turns "app:${TAG}" into "app:" (moby/moby#29133).
  */
 static struct yaml_node *load_project(struct compose_loader *l)
 {
@@ -224,7 +224,7 @@ static void produce_result(struct compose_loader *l, const struct yaml_node *roo
 	if (!l->options->skip_stack_spec && l->stack_name) {
 		loader_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
-		loader_collect_positions(l, l->stack_name, root, ret);
+		loader_collect_object_positions(l, l->stack_name, root, ret);
 		ret->relative_bind_mount_positions = l->relative_bind_mount_positions;
 	} else if (!l->options->skip_stack_spec) {
 		diag_report(l->diag, DIAG_ERROR, root, NULL,
@@ -258,7 +258,7 @@ int compose_load(const struct compose_options *options, struct compose_result *r
 		msg_free(&ret->spec->base);
 		ret->spec = NULL;
 	}
-	loader_free_base_files(&l);
+	loader_free_extends_cache(&l);
 	diag_free(l.diag);
 	yaml_pool_free(l.pool);
 	scope_free_all(&l);

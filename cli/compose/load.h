@@ -114,7 +114,7 @@ struct yaml_node *apply_includes(struct compose_loader *l, struct yaml_node *roo
 /** Merges the services of a normalized document with those that they extend. */
 void apply_extends(struct compose_loader *l, struct yaml_node *root);
 /** Frees the files that were read for `extends`. */
-void loader_free_base_files(struct compose_loader *l);
+void loader_free_extends_cache(struct compose_loader *l);
 /** Removes services whose profiles are not active. */
 void apply_profiles(struct compose_loader *l, struct yaml_node *root,
 		    const struct scope *project_scope);
@@ -144,8 +144,8 @@ char *loader_resolve_build_context(const struct compose_loader *l, const struct 
 /**
  * Adds the position of every service, network, volume, secret and config to ret->object_positions.
  */
-void loader_collect_positions(struct compose_loader *l, const char *stack_name,
-			      const struct yaml_node *root, struct compose_result *ret);
+void loader_collect_object_positions(struct compose_loader *l, const char *stack_name,
+				     const struct yaml_node *root, struct compose_result *ret);
 /** Converts a merged tree to a StackSpec. The result is incomplete if errors were reported. */
 Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
 			     const struct yaml_node *root);

@@ -27,8 +27,8 @@ static void record_position(struct compose_loader *l, const char *section_key, c
 	};
 }
 
-void loader_collect_positions(struct compose_loader *l, const char *stack_name,
-			      const struct yaml_node *root, struct compose_result *ret)
+void loader_collect_object_positions(struct compose_loader *l, const char *stack_name,
+				     const struct yaml_node *root, struct compose_result *ret)
 {
 	struct converter c = {.loader = l, .stack_name = stack_name};
 	size_t n = 0;

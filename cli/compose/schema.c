@@ -29,8 +29,8 @@
 #define SUBLEVEL(l)           .sublevel = &(l)
 #define NORMALIZE(f)          .normalize = (f)
 #define WARN(text)            .support = SCHEMA_IGNORED, .note = (text)
-#define WARN_IN_VERSION_3(text) \
-	.support = SCHEMA_IGNORED, .ignored_only_in_version_3 = true, .note = (text)
+#define WARN_IN_STACK_DEPLOY(text) \
+	.support = SCHEMA_IGNORED, .ignored_only_by_stack_deploy = true, .note = (text)
 #define REFUSE(text) .support = SCHEMA_REFUSED, .note = (text)
 #define NOTE(text)   .note = (text)
 #define REQUIRED     .required = true
@@ -217,14 +217,14 @@ EXTENSIBLE_LEVEL(
 	 NOTE("for `stack deploy --build`")},
 	{"credential_spec", TYPE_OBJECT, 3, SUBLEVEL(credential_spec), WARN(WINDOWS_ONLY)},
 	{"container_name", TYPE_TEXT, 0,
-	 WARN_IN_VERSION_3("containers are named after their service and task; "
-			   "in a file without `version`, this name becomes a DNS alias")},
+	 WARN_IN_STACK_DEPLOY("containers are named after their service and task; "
+			      "in a file without `version`, this name becomes a DNS alias")},
 	{"expose", TYPE_TEXT_LIST, 0,
 	 WARN("services on one network can reach all of each other's ports")},
 	{"external_links", TYPE_TEXT_LIST, 0,
 	 WARN("services reach each other by name on a network")},
 	{"links", TYPE_TEXT_LIST, 0,
-	 WARN_IN_VERSION_3("services reach each other by name on a network")},
+	 WARN_IN_STACK_DEPLOY("services reach each other by name on a network")},
 	{"annotations", TYPE_KEY_VALUES, SPEC, WARN("annotations are not supported")},
 	{"attach", TYPE_BOOL, SPEC, WARN("deploying never attaches to a service's output")},
 	{"blkio_config", TYPE_ANY, SPEC, WARN("disk I/O limits are not supported")},

@@ -65,7 +65,7 @@ struct schema_key {
 	 * follow the rules of `docker stack deploy`. Other files follow Compose's rules, under
 	 * which the key does have an effect.
 	 */
-	bool ignored_only_in_version_3;
+	bool ignored_only_by_stack_deploy;
 };
 
 struct schema_level {

@@ -17,9 +17,8 @@ enum {
 };
 
 /*
- * The limit on the total size of the answers cached for untrusted clients, which connect to a
- * separate, read-only socket. Without a limit, each of their connections could keep a list of all
- * tasks in memory.
+ * Untrusted clients connect to a separate, read-only socket. The total size of their cached answers
+ * is limited. Otherwise, each of their connections could keep a list of all tasks in memory.
  */
 enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
 
@@ -80,7 +79,7 @@ void request_poll_for(struct request *r, const char *awaited)
 		request_retry_in(r, delay_ms < POLL_DELAY_MAX_MS ? delay_ms : POLL_DELAY_MAX_MS);
 }
 
-static void answer_add_to_cache_size(struct rpc_answer *a, const ProtobufCMessage *m)
+static void count_cached_bytes(struct rpc_answer *a, const ProtobufCMessage *m)
 {
 	size_t bytes = a->request->read_only ? msg_heap_size(m) : 0;
 
@@ -103,13 +102,13 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	} else if (a->object_type == NULL) {
 		msg_free(a->reply);
 		a->reply = msg_clone(m);
-		answer_add_to_cache_size(a, m);
+		count_cached_bytes(a, m);
 	} else if (!object_list_add_page(&a->objects, &a->cap_objects, a->object_type,
 					 (const Pb__ListReply *)m)) {
 		sw_fail(&a->status, SW_ECORRUPT, "the manager's list can't be decoded");
 	}
 	for (size_t i = first_new; i < a->objects.n_items; i++)
-		answer_add_to_cache_size(a, a->objects.items[i]);
+		count_cached_bytes(a, a->objects.items[i]);
 }
 
 static void answer_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

@@ -2,8 +2,8 @@
  * Handles POST /build as Docker's classic builder does. The client sends the build context as a tar
  * archive, and reads progress messages, one per line.
  *
- * Each build has its own thread. The thread unpacks the archive into a folder with the helper
- * program swarm-tar, and then builds the image in the same way as `swarmctl image build`. The event
+ * Each build has its own thread. The thread runs the helper program swarm-tar to unpack the archive
+ * into a folder, and then builds the image in the same way as `swarmctl image build`. The event
  * loop sends the archive to the thread over a socket pair, and reads the thread's progress
  * messages. Closing the loop's end of the pair cancels the build.
  */

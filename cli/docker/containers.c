@@ -184,8 +184,8 @@ void containers_inspect(struct request *r)
 static bool filter_allows_either(const struct request *r, const char *key, const char *a,
 				 const char *b)
 {
-	return filters_allow(r->filters, key, FILTER_EQUAL, a) ||
-	       filters_allow(r->filters, key, FILTER_EQUAL, b);
+	return filters_match(r->filters, key, FILTER_EQUAL, a) ||
+	       filters_match(r->filters, key, FILTER_EQUAL, b);
 }
 
 static bool passes_filters(const struct request *r, const Pb__Container *c, const json_t *summary)
@@ -194,10 +194,10 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 		   *ancestor;
 	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	const Pb__TaskSpec *spec = c->revision->task;
-	bool matches_network = filters_allow(r->filters, "network", FILTER_EQUAL,
-					     text_at_path(summary, "HostConfig.NetworkMode"));
+	bool matches_network = filters_match(r->filters, "network", FILTER_EQUAL,
+					     json_text_at_path(summary, "HostConfig.NetworkMode"));
 	bool matches_volume = filters_value(r->filters, "volume", 0) == NULL;
-	bool matches_image = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
+	bool matches_image = filters_match(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 
 	for (size_t i = 0; i < spec->n_networks; i++)
 		matches_network |=
@@ -212,10 +212,10 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	return matches_network && matches_volume && matches_image &&
 	       request_filters_match(r, summary) &&
 	       filters_match_bool(r->filters, "is-task", spec->standalone == NULL) &&
-	       filters_allow(r->filters, "exited", FILTER_EQUAL,
+	       filters_match(r->filters, "exited", FILTER_EQUAL,
 			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? exit_code : "") &&
-	       (filters_allow(r->filters, "name", FILTER_PATTERN, name) ||
-		filters_allow(r->filters, "name", FILTER_PATTERN, name + 1 /* skip the "/" */));
+	       (filters_match(r->filters, "name", FILTER_PATTERN, name) ||
+		filters_match(r->filters, "name", FILTER_PATTERN, name + 1 /* skip the "/" */));
 }
 
 void containers_list(struct request *r)

@@ -44,27 +44,27 @@ static bool matches_actor(const struct request *r, const json_t *event)
 
 	for (size_t i = 0; i < SW_COUNT(types); i++)
 		if (filters_value(r->filters, types[i], 0) != NULL &&
-		    (!sw_streq(text_at_path(event, "Type"), types[i]) ||
-		     (!filters_allow(r->filters, types[i], FILTER_PREFIX,
-				     text_at_path(event, "Actor.ID")) &&
-		      !filters_allow(r->filters, types[i], FILTER_PREFIX,
-				     text_at_path(event, "Actor.Attributes.name")))))
+		    (!sw_streq(json_text_at_path(event, "Type"), types[i]) ||
+		     (!filters_match(r->filters, types[i], FILTER_PREFIX,
+				     json_text_at_path(event, "Actor.ID")) &&
+		      !filters_match(r->filters, types[i], FILTER_PREFIX,
+				     json_text_at_path(event, "Actor.Attributes.name")))))
 			return false;
 	return true;
 }
 
 static bool matches_filters(const struct request *r, const json_t *event)
 {
-	const char *action = text_at_path(event, "Action"), *image;
+	const char *action = json_text_at_path(event, "Action"), *image;
 	/* Drop suffixes such as ": healthy". */
 	sw_autofree char *base_action = sw_strndup(action, strcspn(action, ":"));
 	bool matches_image = filters_value(r->filters, "image", 0) == NULL;
 
 	for (size_t i = 0; (image = filters_value(r->filters, "image", i)) != NULL; i++)
-		matches_image |= image_matches(text_at_path(event, "from"), image);
+		matches_image |= image_matches(json_text_at_path(event, "from"), image);
 	return matches_image && request_filters_match(r, event) && matches_actor(r, event) &&
-	       (filters_allow(r->filters, "event", FILTER_EQUAL, action) ||
-		filters_allow(r->filters, "event", FILTER_EQUAL, base_action));
+	       (filters_match(r->filters, "event", FILTER_EQUAL, action) ||
+		filters_match(r->filters, "event", FILTER_EQUAL, base_action));
 }
 
 /* ---- the stream ---- */

@@ -63,7 +63,7 @@ void secret_or_config_create(struct request *r)
 	const Pb__IdReply *reply;
 
 	req->spec = msg_new(kind->spec_type);
-	if (docker_parse_spec(r->body, &req->spec->base, &r->err) == 0 &&
+	if (docker_parse_object_spec(r->body, &req->spec->base, &r->err) == 0 &&
 	    (reply = await_rpc(r, kind->create, req)) != NULL)
 		reply_json(r, 201, json_pack("{ss}", "ID", sw_id_format(reply->id).text));
 }
@@ -80,7 +80,7 @@ void secret_or_config_update(struct request *r)
 	const Pb__Secret *current = await_object(r, kind->object_kind, r->name_from_url);
 
 	req->spec = msg_new(kind->spec_type);
-	if (current == NULL || docker_parse_spec(r->body, &req->spec->base, &r->err) != 0)
+	if (current == NULL || docker_parse_object_spec(r->body, &req->spec->base, &r->err) != 0)
 		return;
 	if (version != current->version)
 		sw_fail(&r->err, SW_ECONFLICT, "%s has changed since it was read",

@@ -117,9 +117,10 @@ void images_history(struct request *r)
 		json_t *step = json_array_get(list, i);
 		int64_t created_ms = 0;
 
-		(void)!human_parse_time(text_at_path(step, "Created"), 0, &created_ms, NULL);
+		(void)!human_parse_time(json_text_at_path(step, "Created"), 0, &created_ms, NULL);
 		set_json_at_path(step, "Created", json_integer(created_ms / 1000));
-		set_text_at_path(step, "Id", i == 0 ? text_at_path(step, "ID") : "<missing>");
+		set_json_text_at_path(step, "Id",
+				      i == 0 ? json_text_at_path(step, "ID") : "<missing>");
 		set_json_at_path(step, "Tags", json_null());
 		json_object_del(step, "ID");
 	}

@@ -2,8 +2,8 @@
  * The /networks endpoints. A manager shows all the cluster's networks; a worker shows only the ones
  * in use on that node.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * An await_* call starts an RPC, and at first returns no result. When the answer arrives, the
+ * handler runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -39,7 +39,7 @@ static json_t *networks_by_name(struct request *r)
 /* A network's ID equals its name only if it is predefined, like "host" or "none". */
 static bool is_predefined(const json_t *network)
 {
-	return sw_streq(text_at_path(network, "Id"), text_at_path(network, "Name"));
+	return sw_streq(json_text_at_path(network, "Id"), json_text_at_path(network, "Name"));
 }
 
 static json_t *find_network(struct request *r)
@@ -55,7 +55,7 @@ static json_t *find_network(struct request *r)
 		return json_incref(found);
 	json_object_foreach (all, name, network) {
 		if (!is_predefined(network) &&
-		    sw_skip_prefix(text_at_path(network, "Id"), r->name_from_url) != NULL &&
+		    sw_skip_prefix(json_text_at_path(network, "Id"), r->name_from_url) != NULL &&
 		    n_matches++ == 0)
 			found = network;
 	}
@@ -76,7 +76,7 @@ void networks_list(struct request *r)
 
 	json_object_foreach (all, name, network) {
 		if (request_filters_match(r, network) &&
-		    filters_allow(r->filters, "type", FILTER_EQUAL,
+		    filters_match(r->filters, "type", FILTER_EQUAL,
 				  is_predefined(network) ? "builtin" : "custom"))
 			json_array_append(list, network);
 	}
@@ -100,7 +100,7 @@ void networks_create(struct request *r)
 	const Pb__IdReply *reply;
 
 	req->spec = msg_new(&pb__network_spec__descriptor);
-	if (docker_parse_spec(r->body, &req->spec->base, &r->err) == 0 &&
+	if (docker_parse_object_spec(r->body, &req->spec->base, &r->err) == 0 &&
 	    json_object_get(predefined, req->spec->name) != NULL)
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be created",
 			req->spec->name);
@@ -118,7 +118,7 @@ void networks_remove(struct request *r)
 	if (network != NULL && is_predefined(network))
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be removed",
 			r->name_from_url);
-	await_rpc_for_object(r, METHOD_NetworkRemove, text_at_path(network, "Id"));
+	await_rpc_for_object(r, METHOD_NetworkRemove, json_text_at_path(network, "Id"));
 	reply_empty(r, 204);
 }
 

@@ -12,7 +12,7 @@ static json_t *make_node_item(struct request *r, size_t i, const void *arg)
 	const struct object_list *nodes = arg;
 
 	/* Docker also has the membership state "pending", but our nodes are always "accepted". */
-	return filters_allow(r->filters, "membership", FILTER_EQUAL, "accepted")
+	return filters_match(r->filters, "membership", FILTER_EQUAL, "accepted")
 		       ? docker_object_json(nodes->items[i], &r->json_context)
 		       : NULL;
 }

@@ -119,7 +119,7 @@ static bool value_matches(enum filter_match match, const char *filter_value, con
 	return found;
 }
 
-bool filters_allow(const json_t *filters, const char *key, enum filter_match match,
+bool filters_match(const json_t *filters, const char *key, enum filter_match match,
 		   const char *text)
 {
 	size_t i = 0;
@@ -160,8 +160,8 @@ bool filters_allow_object(const json_t *filters, const struct query_filter *know
 		if (f->match == FILTER_LABEL
 			    ? !filters_allow_labels(filters, f->key,
 						    json_at_path(object, f->json_path))
-			    : !filters_allow(filters, f->key, f->match,
-					     text_at_path(object, f->json_path)))
+			    : !filters_match(filters, f->key, f->match,
+					     json_text_at_path(object, f->json_path)))
 			return false;
 	}
 	return true;
@@ -193,8 +193,8 @@ bool query_parse_time(const char *text, int64_t *ret_ms)
 
 int query_parse_credentials(const json_t *auth_config, char **ret, struct sw_error *err)
 {
-	sw_autofree char *pair = sw_asprintf("%s:%s", text_at_path(auth_config, "username"),
-					     text_at_path(auth_config, "password"));
+	sw_autofree char *pair = sw_asprintf("%s:%s", json_text_at_path(auth_config, "username"),
+					     json_text_at_path(auth_config, "password"));
 
 	if (is_set_at_path(auth_config, "identitytoken") ||
 	    is_set_at_path(auth_config, "registrytoken"))

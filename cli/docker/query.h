@@ -36,7 +36,7 @@ int filters_parse(const char *text, const struct query_filter *known_filters, js
 /** The i-th value for a key, or NULL. */
 const char *filters_value(const json_t *filters, const char *key, size_t i);
 /** True if `filters` lacks the key, or if one of the key's values matches `text`. */
-bool filters_allow(const json_t *filters, const char *key, enum filter_match match,
+bool filters_match(const json_t *filters, const char *key, enum filter_match match,
 		   const char *text);
 /**
  * True if `filters` lacks the key, or if the key's first value, read as a boolean, equals `value`.

@@ -1,8 +1,8 @@
 /*
  * Requests that involve a registry: login, pull, push, and resolving a tag to a digest.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * An await_* call starts an RPC, and at first returns no result. When the answer arrives, the
+ * handler runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "cli/docker/find.h"
 #include "proto/image_name.h"
@@ -20,7 +20,7 @@ static void check_login(struct request *r, char *host, char *auth)
 void registry_login(struct request *r)
 {
 	sw_autofree char *host = image_host_from_registry_url(
-				 text_at_path(r->body, "serveraddress")),
+				 json_text_at_path(r->body, "serveraddress")),
 			 *auth = NULL;
 
 	if (query_parse_credentials(r->body, &auth, &r->err) == 0)
@@ -137,7 +137,7 @@ static void pull_image(struct request *r)
 	req.reference = name;
 	req.auth = auth;
 	req.progress = true;
-	r->state = sw_strdup(text_at_path(previous, "Id"));
+	r->state = sw_strdup(json_text_at_path(previous, "Id"));
 	stream_open(r, &callbacks, METHOD_ImagePull, &req);
 }
 

@@ -4,8 +4,8 @@
  * (StandaloneContainer in proto/types.proto). The managers create and remove the container, and the
  * agent starts and stops it.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * An await_* call starts an RPC, and at first returns no result. When the answer arrives, the
+ * handler runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -60,7 +60,7 @@ void containers_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
 	const char *requested_name = request_param(r, "name"),
-		   *image_name = text_at_path(r->body, "Image");
+		   *image_name = json_text_at_path(r->body, "Image");
 	sw_autofree char *name = *requested_name != 0
 					 ? sw_strdup(requested_name + (*requested_name == '/'))
 					 : cli_generate_name(image_name);

@@ -3,8 +3,9 @@
  * endpoints must be cheap: a client polls them five times a second while it waits for a service to
  * converge.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and this time the await_* call returns the answer (see request.h).
+ * An await_* call starts an RPC, and at first returns no result. When the answer arrives, the
+ * handler runs again from the top, and this time the await_* call returns the answer (see
+ * request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -43,9 +44,9 @@ static bool passes_common_filters(const struct request *r, const Pb__Service *s,
 			: NULL;
 
 	return filters_allow_labels(r->filters, "label", labels) &&
-	       filters_allow(r->filters, "id", FILTER_PREFIX, sw_id_format(id).text) &&
-	       filters_allow(r->filters, "name", FILTER_PREFIX, name) &&
-	       filters_allow(r->filters, "runtime", FILTER_EQUAL, "container");
+	       filters_match(r->filters, "id", FILTER_PREFIX, sw_id_format(id).text) &&
+	       filters_match(r->filters, "name", FILTER_PREFIX, name) &&
+	       filters_match(r->filters, "runtime", FILTER_EQUAL, "container");
 }
 
 /* ---- services ---- */
@@ -98,7 +99,7 @@ static json_t *make_service_item(struct request *r, size_t i, const void *arg)
 	json_t *j;
 
 	if (!service_is_visible(s) || !passes_common_filters(r, s, s->id, s->spec->name) ||
-	    !filters_allow(r->filters, "mode", FILTER_EQUAL,
+	    !filters_match(r->filters, "mode", FILTER_EQUAL,
 			   docker_enum_name(modes, s->spec->mode)))
 		return NULL;
 	j = docker_service_json(s, &r->json_context);
@@ -236,7 +237,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 	    !matches_ref_filter(r, "node", t->node_id,
 				n != NULL && n->description != NULL ? n->description->hostname
 								    : "") ||
-	    !filters_allow(r->filters, "desired-state", FILTER_EQUAL,
+	    !filters_match(r->filters, "desired-state", FILTER_EQUAL,
 			   task_state_info(t->desired)->name) ||
 	    !filters_match_bool(r->filters, "_up-to-date",
 				revision_family_id(r, t->revision_id) ==

@@ -232,7 +232,7 @@ void swarm_join(struct request *r)
 	if (map_from_json(&join_request_map, r->body, req, &r->err) != 0)
 		return;
 	if (is_set_at_path(r->body, "Availability") &&
-	    !sw_streq(text_at_path(r->body, "Availability"), "active"))
+	    !sw_streq(json_text_at_path(r->body, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"a node always joins with availability \"active\": "
 			"change it afterwards with docker node update --availability");

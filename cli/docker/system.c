@@ -1,7 +1,7 @@
 /*
  * System requests: ping, version, info, disk usage and plugins.
  *
- * At first, an await_* function only starts its RPC and returns an empty result. When the answer
+ * The first call to an await_* function starts its RPC and returns an empty result. When the answer
  * arrives, the handler runs again from the top, and this time the function returns the answer (see
  * request.h).
  */
@@ -52,7 +52,7 @@ void system_info(struct request *r)
 	j = docker_info_json(host, images->n_images, nodes.n_items, &r->json_context);
 	set_json_at_path(j, "SystemTime", time_to_json(sw_wall_ms()));
 	if (request_ignore_error(r, 0 /* any error */))
-		set_text_at_path(j, "Swarm.Error", r->err.msg);
+		set_json_text_at_path(j, "Swarm.Error", r->err.msg);
 	reply_json(r, 200, j);
 }
 

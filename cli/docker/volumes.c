@@ -1,8 +1,9 @@
 /*
  * The /volumes endpoints. As in Docker, they never delete data on another node.
  *
- * The await_* functions start an RPC and return no result. When the answer arrives, the handler
- * runs again from the top, and the same call then returns the answer (see request.h).
+ * The await_* functions never block. At first, each one only starts its RPC and returns no result.
+ * When the answer arrives, the handler runs again from the top, and this time the function returns
+ * the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -35,14 +36,14 @@ static void add_volume(json_t *all, const Pb__Volume *cluster_volume,
 	set_json_at_path(j, "UsageData",
 			 json_pack("{sisI}", "Size", -1, "RefCount",
 				   (json_int_t)(local_usage != NULL ? local_usage->n_users : 0)));
-	json_object_set_new(all, text_at_path(j, "Name"), j);
+	json_object_set_new(all, json_text_at_path(j, "Name"), j);
 }
 
 json_t *list_all_volumes(struct request *r)
 {
-	struct object_list cluster_volumes = await_is_manager(r)
-						     ? await_list(r, PB__KIND__KIND_VOLUME, 0)
-						     : (struct object_list){0};
+	struct object_list cluster_volumes =
+		await_is_manager(r) ? await_list(r, PB__KIND__KIND_VOLUME, 0 /* service_id */)
+				    : (struct object_list){0};
 	const Pb__NodeUsage *node_usage = await_local_volumes(r, NULL);
 	json_t *all;
 
@@ -100,9 +101,9 @@ void volumes_create(struct request *r)
 	/* A generated name is saved in the request body, so the handler's next run reuses it. */
 	if (json_at_path(r->body, "Name") == NULL ||
 	    (json_is_string(json_at_path(r->body, "Name")) && !is_set_at_path(r->body, "Name")))
-		set_text_at_path(r->body, "Name", sw_id_format(sw_rand_new_seed()).text);
+		set_json_text_at_path(r->body, "Name", sw_id_format(sw_rand_new_seed()).text);
 	req->spec = msg_new(&pb__volume_spec__descriptor);
-	if (docker_parse_spec(r->body, &req->spec->base, &r->err) == 0)
+	if (docker_parse_object_spec(r->body, &req->spec->base, &r->err) == 0)
 		await_rpc(r, METHOD_VolumeCreate, req);
 	request_ignore_error(r, SW_EEXIST);
 	reply_json(r, 201, find_volume(r, req->spec->name));
@@ -115,7 +116,7 @@ void volumes_create(struct request *r)
  */
 static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
 {
-	struct object_list copies = await_list(r, PB__KIND__KIND_VOLUME_COPY, 0);
+	struct object_list copies = await_list(r, PB__KIND__KIND_VOLUME_COPY, 0 /* service_id */);
 
 	for (size_t i = 0; i < copies.n_items; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies.items[i];
@@ -133,7 +134,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 static void remove_volume(struct request *r, const json_t *volume)
 {
 	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
-	const char *name = text_at_path(volume, "Name");
+	const char *name = json_text_at_path(volume, "Name");
 	const Pb__VolumeUsage *result;
 
 	if (host == NULL)

@@ -1,6 +1,6 @@
 /*
  * Builds the JSON for a task's container: the complete object that `docker inspect` shows, and the
- * summary that `docker ps` shows. The map_* functions (map.h) get and set JSON values by path, and
+ * summary that `docker ps` shows. The *_at_path functions (map.h) get and set JSON values, and
  * map_to_json converts a protobuf message to JSON.
  */
 #include "proto/container.h"
@@ -67,7 +67,7 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
 	set_json_at_path(config, "Labels",
 			 cli_labels_to_json(label_holder->labels, label_holder->n_labels));
-	set_text_at_path(config, "Image", container_image_name(c));
+	set_json_text_at_path(config, "Image", container_image_name(c));
 	if (*spec->container->hostname == 0)
 		set_json_at_path(config, "Hostname",
 				 json_sprintf("%.12s", sw_id_format(c->assignment->task->id).text));
@@ -88,7 +88,7 @@ static void write_path_and_args(json_t *j)
 
 	json_array_extend(args, json_at_path(j, "Config.Entrypoint"));
 	json_array_extend(args, json_at_path(j, "Config.Cmd"));
-	set_text_at_path(j, "Path", json_string_value(json_array_get(args, 0)) ?: "");
+	set_json_text_at_path(j, "Path", json_string_value(json_array_get(args, 0)) ?: "");
 	json_array_remove(args, 0);
 	set_json_at_path(j, "Args", args);
 }
@@ -102,19 +102,20 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 	json_object_update_new(host_config,
 			       map_to_json(&container_limits_map, spec->limits ?: &unlimited,
 					   &(struct docker_json_context){0}));
-	set_text_at_path(host_config, "NetworkMode",
-			 *spec->network_mode != 0 ? spec->network_mode
-			 : spec->n_networks > 0   ? spec->networks[0]->name
-						  : "bridge");
-	set_text_at_path(host_config, "RestartPolicy.Name",
-			 restart != NULL ? docker_enum_name(policies, restart->condition) : "no");
+	set_json_text_at_path(host_config, "NetworkMode",
+			      *spec->network_mode != 0 ? spec->network_mode
+			      : spec->n_networks > 0   ? spec->networks[0]->name
+						       : "bridge");
+	set_json_text_at_path(host_config, "RestartPolicy.Name",
+			      restart != NULL ? docker_enum_name(policies, restart->condition)
+					      : "no");
 	set_json_at_path(host_config, "RestartPolicy.MaximumRetryCount",
 			 json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
 	set_json_at_path(host_config, "AutoRemove",
 			 json_boolean(spec->standalone != NULL && spec->standalone->auto_remove));
-	set_text_at_path(host_config, "LogConfig.Type",
-			 spec->log != NULL && sw_streq(spec->log->name, "none") ? "none"
-										: "json-file");
+	set_json_text_at_path(host_config, "LogConfig.Type",
+			      spec->log != NULL && sw_streq(spec->log->name, "none") ? "none"
+										     : "json-file");
 	set_json_at_path(host_config, "LogConfig.Config",
 			 spec->log != NULL
 				 ? cli_labels_to_json(spec->log->options, spec->log->n_options)
@@ -208,7 +209,7 @@ static json_t *endpoint_json(const Pb__NetworkAttachment *attachment, const Pb__
 		json_array_append_new(aliases, json_string(attachment->aliases[i]));
 	/*
 	 * docker-compose expects the container's short ID among the aliases. If that alias is
-	 * missing, docker-compose disconnects the container in order to add the alias.
+	 * missing, docker-compose disconnects the container and reconnects it with the alias.
 	 */
 	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).text));
 	set_json_at_path(j, "Aliases", aliases);
@@ -242,8 +243,8 @@ static json_t *state_json(const Pb__Container *c, const struct docker_json_conte
 
 	set_json_at_path(j, "Pid", json_integer(c->pid));
 	set_json_at_path(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));
-	set_text_at_path(j, "Error",
-			 task_state_info(c->status->state)->failed ? c->status->message : "");
+	set_json_text_at_path(j, "Error",
+			      task_state_info(c->status->state)->failed ? c->status->message : "");
 	set_json_at_path(j, "StartedAt", time_to_json(c->started_ms));
 	set_json_at_path(j, "FinishedAt", time_to_json(c->finished_ms));
 	if (c->status->health != PB__TASK_HEALTH__HEALTH_NONE)
@@ -262,21 +263,21 @@ json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_object();
 
-	set_text_at_path(j, "Id", container_id(c->assignment->task->id).text);
+	set_json_text_at_path(j, "Id", container_id(c->assignment->task->id).text);
 	set_json_at_path(j, "Name", json_sprintf("/%s", name));
 	set_json_at_path(j, "Created", time_to_json(c->assignment->task->created_ms));
 	set_json_at_path(j, "State", state_json(c, json_context));
-	set_text_at_path(j, "Image", c->image_id);
+	set_json_text_at_path(j, "Image", c->image_id);
 	set_json_at_path(j, "RestartCount", json_integer(c->status->restarts));
-	set_text_at_path(j, "Driver", "overlay2");
-	set_text_at_path(j, "Platform", "linux");
-	set_text_at_path(j, "LogPath", ""); /* our log files are not in Docker's format */
+	set_json_text_at_path(j, "Driver", "overlay2");
+	set_json_text_at_path(j, "Platform", "linux");
+	set_json_text_at_path(j, "LogPath", ""); /* our log files are not in Docker's format */
 	write_config(j, c, image);
 	write_path_and_args(j);
 	write_host_config(json_at_path(j, "HostConfig"), c->revision->task);
 	set_json_at_path(j, "Mounts", mounts_json(c->revision->task->container));
 	write_ports(j, c);
-	set_text_at_path(j, "NetworkSettings.IPAddress", "");
+	set_json_text_at_path(j, "NetworkSettings.IPAddress", "");
 	set_json_at_path(j, "NetworkSettings.Networks", networks_json(c, json_context));
 	return j;
 }
@@ -308,12 +309,12 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 	}
 }
 
-static json_t *command_text(const json_t *complete_json)
+static json_t *command_text(const json_t *full_json)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(64 * 1024);
-	const json_t *args = json_at_path(complete_json, "Args");
+	const json_t *args = json_at_path(full_json, "Args");
 
-	sw_buf_add_str(&text, text_at_path(complete_json, "Path"));
+	sw_buf_add_str(&text, json_text_at_path(full_json, "Path"));
 	for (size_t i = 0; i < json_array_size(args); i++) {
 		const char *arg = json_string_value(json_array_get(args, i)) ?: "";
 
@@ -337,9 +338,10 @@ static json_t *port_summaries_json(json_t *ports)
 			const json_t *b = json_array_get(bindings, i);
 
 			json_array_append_new(
-				list, json_pack("{sssisiss}", "IP", text_at_path(b, "HostIp"),
-						"PrivatePort", atoi(key), "PublicPort",
-						atoi(text_at_path(b, "HostPort")), "Type", type));
+				list,
+				json_pack("{sssisiss}", "IP", json_text_at_path(b, "HostIp"),
+					  "PrivatePort", atoi(key), "PublicPort",
+					  atoi(json_text_at_path(b, "HostPort")), "Type", type));
 		}
 	}
 	return list;
@@ -359,19 +361,20 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 		{"HostConfig.NetworkMode", "HostConfig.NetworkMode"},
 		{"NetworkSettings.Networks", "NetworkSettings.Networks"},
 	};
-	sw_autojson json_t *complete_json = docker_container_json(c, image, json_context);
+	sw_autojson json_t *full_json = docker_container_json(c, image, json_context);
 	json_t *j = json_object();
 
 	for (size_t i = 0; i < SW_COUNT(copied_fields); i++)
 		set_json_at_path(j, copied_fields[i][0],
-				 json_incref(json_at_path(complete_json, copied_fields[i][1])));
-	set_json_at_path(j, "Names", json_pack("[s]", text_at_path(complete_json, "Name")));
-	set_json_at_path(j, "Command", command_text(complete_json));
+				 json_incref(json_at_path(full_json, copied_fields[i][1])));
+	set_json_at_path(j, "Names", json_pack("[s]", json_text_at_path(full_json, "Name")));
+	set_json_at_path(j, "Command", command_text(full_json));
 	set_json_at_path(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
 	set_json_at_path(j, "Ports",
-			 port_summaries_json(json_at_path(complete_json, "NetworkSettings.Ports")));
+			 port_summaries_json(json_at_path(full_json, "NetworkSettings.Ports")));
 	set_json_at_path(j, "Status", status_text(c, now_ms));
-	set_text_at_path(j, "Health.Status", docker_enum_name(health_names, c->status->health));
+	set_json_text_at_path(j, "Health.Status",
+			      docker_enum_name(health_names, c->status->health));
 	return j;
 }
 
@@ -380,13 +383,13 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 {
 	sw_autojson json_t *endpoints = networks_json(c, json_context);
 	sw_autofree char *name = container_name(c);
-	const json_t *endpoint = json_object_get(endpoints, text_at_path(network, "Name"));
+	const json_t *endpoint = json_object_get(endpoints, json_text_at_path(network, "Name"));
 	json_t *address;
 
 	if (endpoint == NULL || c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return;
 	address = is_set_at_path(endpoint, "IPAddress")
-			  ? json_sprintf("%s/%lld", text_at_path(endpoint, "IPAddress"),
+			  ? json_sprintf("%s/%lld", json_text_at_path(endpoint, "IPAddress"),
 					 json_integer_value(json_at_path(endpoint, "IPPrefixLen")))
 			  : json_string("");
 	set_json_at_path(json_at_path(network, "Containers"),

@@ -46,11 +46,11 @@ json_t *docker_network_json(const Pb__Network *n, const struct docker_json_conte
 json_t *docker_object_json(const ProtobufCMessage *o,
 			   const struct docker_json_context *json_context);
 json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_json_context *json_context);
-/** The networks that every Docker host has, keyed by name. */
+/** Returns Docker's built-in networks, keyed by name. "ingress" exists only in a cluster. */
 json_t *docker_predefined_networks(bool in_cluster);
 /**
- * Converts a volume, given the cluster's record of it and this node's data about it. One of the two
- * may be NULL.
+ * Converts a volume by combining the cluster's record with this node's usage data. Either argument
+ * may be NULL, but not both.
  */
 json_t *docker_volume_json(const Pb__Volume *cluster_volume, const Pb__VolumeUsage *local_usage);
 /** Returns NULL if Docker has no such event. */
@@ -66,8 +66,9 @@ int docker_parse_service(const json_t *j, const Pb__ServiceSpec *stored,
 int docker_parse_node_spec(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
 			   struct sw_error *err) SW_MUST_CHECK;
 /** Fills a NetworkSpec, SecretSpec, ConfigSpec or VolumeSpec. */
-int docker_parse_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err) SW_MUST_CHECK;
-/** Applies the settings in Docker's swarm spec. */
+int docker_parse_object_spec(const json_t *j, ProtobufCMessage *spec,
+			     struct sw_error *err) SW_MUST_CHECK;
+/** Updates `cluster` with the settings in `j`, which is a Docker swarm spec. */
 int docker_parse_cluster_spec(const json_t *j, Pb__Cluster *cluster,
 			      struct sw_error *err) SW_MUST_CHECK;
 
@@ -101,7 +102,7 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 void docker_network_add_container(json_t *network, const Pb__Container *c,
 				  const struct docker_json_context *json_context);
 
-/** What docker_parse_container needs besides the request body. */
+/** The input to docker_parse_container, apart from the request body. */
 struct docker_create_context {
 	const char *name;
 	const json_t *image; /* from docker_image_json */

@@ -52,7 +52,7 @@ json_t *json_at_path(const json_t *j, const char *path)
 	return json_is_null(value) ? NULL : value;
 }
 
-const char *text_at_path(const json_t *j, const char *path)
+const char *json_text_at_path(const json_t *j, const char *path)
 {
 	return json_string_value(json_at_path(j, path)) ?: "";
 }
@@ -114,7 +114,7 @@ void set_json_at_path(json_t *j, const char *path, json_t *owned_value)
 	set_json_at_path(json_object_getn(j, path, n), path + n + 1, owned_value);
 }
 
-void set_text_at_path(json_t *j, const char *path, const char *text)
+void set_json_text_at_path(json_t *j, const char *path, const char *text)
 {
 	set_json_at_path(j, path, sanitized_json_string(text));
 }
@@ -240,8 +240,9 @@ static json_t *write_list(const struct map_row *row, const ProtobufCFieldDescrip
 
 	for (size_t i = 0; !is_key_value_list(f) && i < n; i++)
 		json_array_append_new(
-			j, write_value(row, f, (const char *)list + i * msg_type_size(f->type),
-				       json_context));
+			j,
+			write_value(row, f, (const char *)list + i * msg_field_type_size(f->type),
+				    json_context));
 	return j;
 }
 
@@ -352,7 +353,7 @@ static int read_text(const struct map_row *row, const ProtobufCFieldDescriptor *
 static int read_integer(const ProtobufCFieldDescriptor *f, json_int_t n, void *p,
 			struct sw_error *err)
 {
-	bool is_64_bit = msg_type_size(f->type) == sizeof(int64_t);
+	bool is_64_bit = msg_field_type_size(f->type) == sizeof(int64_t);
 	bool is_unsigned = f->type == PROTOBUF_C_TYPE_UINT64 || f->type == PROTOBUF_C_TYPE_UINT32;
 	json_int_t maximum = is_64_bit     ? INT64_MAX
 			     : is_unsigned ? UINT32_MAX

@@ -70,7 +70,7 @@ int map_merge_from_json(const struct map *map, const json_t *j, const void *stor
 /** Returns NULL if the value is absent or null. */
 json_t *json_at_path(const json_t *j, const char *path);
 /** Returns "" if the value is not a string. */
-const char *text_at_path(const json_t *j, const char *path);
+const char *json_text_at_path(const json_t *j, const char *path);
 /** Whether the value is present and is neither false, zero nor empty. */
 bool is_set_at_path(const json_t *j, const char *path);
 /** Fails with SW_EINVAL if the value is present but is not of type `type`. */
@@ -78,7 +78,7 @@ int check_type_at_path(const json_t *j, const char *path, json_type type,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Sets the value, creating any missing parent objects. */
 void set_json_at_path(json_t *j, const char *path, json_t *owned_value);
-void set_text_at_path(json_t *j, const char *path, const char *text);
+void set_json_text_at_path(json_t *j, const char *path, const char *text);
 /**
  * Marks a value as absent: writes null if json_context->include_unset is set, and otherwise does
  * nothing.

@@ -53,9 +53,9 @@ static void write_description(json_t *j, const void *message,
 			json_array_append_new(list, json_pack("{sssO}", "Type", type, "Name",
 							      json_array_get(names, i)));
 	}
-	set_text_at_path(j, "Platform.Architecture", p != NULL ? kernel_arch(p->arch) : "");
-	set_text_at_path(j, "Platform.OS", p != NULL ? p->os : "");
-	set_text_at_path(j, "Engine.EngineVersion", DOCKER_ENGINE_VERSION);
+	set_json_text_at_path(j, "Platform.Architecture", p != NULL ? kernel_arch(p->arch) : "");
+	set_json_text_at_path(j, "Platform.OS", p != NULL ? p->os : "");
+	set_json_text_at_path(j, "Engine.EngineVersion", DOCKER_ENGINE_VERSION);
 	set_json_at_path(j, "Engine.Plugins", list);
 }
 
@@ -90,8 +90,8 @@ static void write_node(json_t *j, const void *message,
 	const Pb__Cluster *c =
 		json_context->cluster != NULL ? json_context->cluster->cluster : NULL;
 
-	set_text_at_path(j, "Status.Addr",
-			 n->description != NULL ? n->description->address : "0.0.0.0");
+	set_json_text_at_path(j, "Status.Addr",
+			      n->description != NULL ? n->description->address : "0.0.0.0");
 	/*
 	 * During a CA rotation, a node's certificate may still come from the former CA. `ca_number`
 	 * counts the rotations.
@@ -220,9 +220,9 @@ json_t *docker_version_json(const Pb__InfoReply *host)
 			  "KernelVersion", desc->kernel, "GitCommit", "", "GoVersion", "");
 	json_t *j = json_copy(details);
 
-	set_text_at_path(details, "Experimental", "false");
-	set_text_at_path(details, "BuildTime", "");
-	set_text_at_path(j, "Version", DOCKER_ENGINE_VERSION);
+	set_json_text_at_path(details, "Experimental", "false");
+	set_json_text_at_path(details, "BuildTime", "");
+	set_json_text_at_path(j, "Version", DOCKER_ENGINE_VERSION);
 	set_json_at_path(j, "Platform.Name", json_sprintf("swarm %s", host->version));
 	set_json_at_path(j, "Components",
 			 json_pack("[{ssssso}{ssss}{ssss}]", "Name", "Engine", "Version",
@@ -256,12 +256,13 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes,
 {
 	json_t *j = json_object();
 
-	set_text_at_path(j, "NodeID", host->in_cluster ? sw_id_format(host->node_id).text : "");
-	set_text_at_path(j, "NodeAddr", host_description(host)->address);
-	set_text_at_path(j, "LocalNodeState", docker_local_node_state(host));
+	set_json_text_at_path(j, "NodeID",
+			      host->in_cluster ? sw_id_format(host->node_id).text : "");
+	set_json_text_at_path(j, "NodeAddr", host_description(host)->address);
+	set_json_text_at_path(j, "LocalNodeState", docker_local_node_state(host));
 	set_json_at_path(j, "ControlAvailable",
 			 json_boolean(host->in_cluster && host->role == PB__NODE_ROLE__MANAGER));
-	set_text_at_path(j, "Error", "");
+	set_json_text_at_path(j, "Error", "");
 	set_json_at_path(j, "RemoteManagers", remote_managers(host, json_context->cluster));
 	set_json_at_path(j, "Nodes", json_integer((json_int_t)n_nodes));
 	set_json_at_path(j, "Managers",
@@ -303,14 +304,14 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 	for (size_t i = 0; i < SW_COUNT(supported_features); i++)
 		set_json_at_path(j, supported_features[i], json_true());
 	for (size_t i = 0; i < SW_COUNT(constant_info_fields); i++)
-		set_text_at_path(j, constant_info_fields[i][0], constant_info_fields[i][1]);
+		set_json_text_at_path(j, constant_info_fields[i][0], constant_info_fields[i][1]);
 	for (size_t i = 0; i < desc->n_engine_labels; i++)
 		json_array_append_new(labels, json_sprintf("%s=%s", desc->engine_labels[i]->key,
 							   desc->engine_labels[i]->value));
-	set_text_at_path(
+	set_json_text_at_path(
 		j, "ID",
 		sw_id_format(host->in_cluster ? host->node_id : sw_hash_str(desc->hostname)).text);
-	set_text_at_path(j, "Name", desc->hostname);
+	set_json_text_at_path(j, "Name", desc->hostname);
 	set_json_at_path(j, "Labels", labels);
 	set_json_at_path(j, "Containers", json_integer(host->containers));
 	set_json_at_path(j, "ContainersRunning", json_integer(host->running_tasks));
@@ -322,13 +323,13 @@ json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_no
 		j, "NCPU",
 		json_integer((json_int_t)((desc->resources->nano_cpus + 999999999) / 1000000000)));
 	set_json_at_path(j, "MemTotal", json_integer((json_int_t)desc->resources->memory));
-	set_text_at_path(j, "Architecture", kernel_arch(desc->platform->arch));
-	set_text_at_path(j, "KernelVersion", desc->kernel);
-	set_text_at_path(j, "CgroupVersion", sw_streq(desc->cgroup, "v2") ? "2" : "1");
+	set_json_text_at_path(j, "Architecture", kernel_arch(desc->platform->arch));
+	set_json_text_at_path(j, "KernelVersion", desc->kernel);
+	set_json_text_at_path(j, "CgroupVersion", sw_streq(desc->cgroup, "v2") ? "2" : "1");
 	set_json_at_path(j, "DriverStatus", json_array());
 	set_json_at_path(j, "Plugins", plugins_json());
 	set_json_at_path(j, "Runtimes", json_pack("{s{ss}}", runtime, "path", runtime));
-	set_text_at_path(j, "DefaultRuntime", runtime);
+	set_json_text_at_path(j, "DefaultRuntime", runtime);
 	set_json_at_path(j, "SecurityOptions", json_pack("[s]", "name=seccomp,profile=builtin"));
 	set_json_at_path(
 		j, "RegistryConfig",

@@ -1,7 +1,7 @@
 /*
  * Maps networks, secrets, configs, volumes, images and events to Docker's JSON.
  *
- * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
+ * Each row of the tables below pairs a path in Docker's JSON with a field of our protobuf message.
  * "Write" means converting to JSON, and "read" means converting from JSON. A row whose path is NULL
  * names a field that is either omitted or handled by the table's hook functions. See map.h.
  */
@@ -67,10 +67,10 @@ static void write_network(json_t *j, const void *message,
 	const char *driver = *n->spec->driver != 0 ? n->spec->driver : "overlay";
 
 	json_object_update_new(j, map_to_json(&network_spec_map, n->spec, json_context));
-	set_text_at_path(j, "Driver", driver);
-	set_text_at_path(j, "Scope", sw_streq(driver, "overlay") ? "swarm" : "local");
+	set_json_text_at_path(j, "Driver", driver);
+	set_json_text_at_path(j, "Scope", sw_streq(driver, "overlay") ? "swarm" : "local");
 	set_json_at_path(j, "EnableIPv4", json_true());
-	set_text_at_path(j, "IPAM.Driver", "default");
+	set_json_text_at_path(j, "IPAM.Driver", "default");
 	set_json_at_path(j, "IPAM.Options", json_object());
 	if (n->prefix_len != 0)
 		set_json_at_path(j, "IPAM.Config",
@@ -78,8 +78,8 @@ static void write_network(json_t *j, const void *message,
 					   address_to_json(n->subnet, n->prefix_len), "Gateway",
 					   address_to_json(n->gateway, 0)));
 	set_json_at_path(j, "Containers", json_object());
-	if (json_context->include_unset) /* --format templates may use Go's name, .ID */
-		set_text_at_path(j, "ID", sw_id_format(n->id).text);
+	if (json_context->include_unset) /* --format templates may spell "Id" as .ID */
+		set_json_text_at_path(j, "ID", sw_id_format(n->id).text);
 }
 
 static const struct map_row network_rows[] = {
@@ -117,7 +117,7 @@ json_t *docker_predefined_networks(bool in_cluster)
 		if (spec.ingress && !in_cluster)
 			continue;
 		j = docker_network_json(&n, &(struct docker_json_context){0});
-		set_text_at_path(j, "Id", spec.name);
+		set_json_text_at_path(j, "Id", spec.name);
 		set_json_at_path(by_name, spec.name, j);
 	}
 	return by_name;
@@ -169,7 +169,7 @@ json_t *docker_volume_json(const Pb__Volume *cluster_volume, const Pb__VolumeUsa
 			 cli_labels_to_json(s->driver_opts, s->n_driver_opts));
 }
 
-int docker_parse_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err)
+int docker_parse_object_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err)
 {
 	if (spec->descriptor == &pb__network_spec__descriptor)
 		return map_from_json(&network_spec_map, j, spec, err);
@@ -274,16 +274,16 @@ json_t *docker_event_json(const Pb__Event *e)
 	j = json_pack("{sssssssIsI}", "Type", e->kind, "Action", action, "scope",
 		      is_container ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
 		      "timeNano", (json_int_t)e->created_ms * 1000000);
-	set_text_at_path(j, "Actor.ID",
-			 is_container                  ? container_id(e->object_id).text
-			 : sw_streq(e->kind, "volume") ? e->name
-						       : sw_id_format(e->object_id).text);
+	set_json_text_at_path(j, "Actor.ID",
+			      is_container                  ? container_id(e->object_id).text
+			      : sw_streq(e->kind, "volume") ? e->name
+							    : sw_id_format(e->object_id).text);
 	set_json_at_path(j, "Actor.Attributes", cli_labels_to_json(e->attributes, e->n_attributes));
-	set_text_at_path(j, "Actor.Attributes.name", e->name);
+	set_json_text_at_path(j, "Actor.Attributes.name", e->name);
 	if (is_container) { /* for clients older than API 1.22 */
-		set_text_at_path(j, "status", action);
-		set_text_at_path(j, "id", text_at_path(j, "Actor.ID"));
-		set_text_at_path(j, "from", text_at_path(j, "Actor.Attributes.image"));
+		set_json_text_at_path(j, "status", action);
+		set_json_text_at_path(j, "id", json_text_at_path(j, "Actor.ID"));
+		set_json_text_at_path(j, "from", json_text_at_path(j, "Actor.Attributes.image"));
 	}
 	return j;
 }
@@ -320,7 +320,7 @@ void docker_redact(json_t *j)
 	for (size_t i = 0; i < json_array_size(j); i++)
 		docker_redact(json_array_get(j, i));
 	json_object_foreach (j, key, value) {
-		if (strcasecmp(key, "Env") == 0) /* in images, its capitalization varies */
+		if (strcasecmp(key, "Env") == 0) /* images vary in how they capitalize it */
 			redact_environment(value);
 		else if (sw_streq(key, "Options") && json_object_get(j, "IPAM") == NULL)
 			redact_options(value);

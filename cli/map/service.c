@@ -81,7 +81,7 @@ static void write_spec(json_t *j, const void *message,
 		if (i != s->mode)
 			mark_absent_at_path(j, modes[i].json_path, json_context);
 		else if (json_context->include_unset && modes[i].map == &global_mode_map)
-			set_text_at_path(j, modes[i].json_path, "{}");
+			set_json_text_at_path(j, modes[i].json_path, "{}");
 		else
 			set_json_at_path(
 				j, modes[i].json_path,
@@ -153,16 +153,18 @@ static void normalize_networks(json_t *j, const struct docker_json_context *json
 		for (size_t k = 0; k < json_context->networks.n_items; k++) {
 			const Pb__Network *n = (const Pb__Network *)json_context->networks.items[k];
 
-			if (sw_streq(n->spec->name, text_at_path(attachment, "Target")))
-				set_text_at_path(attachment, "Target", sw_id_format(n->id).text);
+			if (sw_streq(n->spec->name, json_text_at_path(attachment, "Target")))
+				set_json_text_at_path(attachment, "Target",
+						      sw_id_format(n->id).text);
 		}
 	}
 }
 
 /*
- * UpdateConfig and RollbackConfig also hold the progress deadline, a field that Docker lacks. Such
- * a section may therefore remain in the merged spec after the client removes it. Its parallelism
- * would then be 0, which means "all at once", so this function restores the default.
+ * A client's changes are merged into the stored spec. If the client removes UpdateConfig or
+ * RollbackConfig, that section may still survive the merge, because it also holds the progress
+ * deadline, a field that Docker lacks. Its parallelism would then be 0, which means "all at once",
+ * so this function restores the default.
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
@@ -291,13 +293,13 @@ static void write_status(json_t *j, const Pb__Task *t,
 
 	set_json_at_path(j, "Status.Timestamp",
 			 time_to_json(t->state_ms != 0 ? t->state_ms : t->created_ms));
-	set_text_at_path(j, "Status.State", state);
-	set_text_at_path(j, "Status.Message",
-			 *t->message != 0 && !has_error ? t->message
-			 : sw_streq(state, "running")   ? "started"
-							: state);
+	set_json_text_at_path(j, "Status.State", state);
+	set_json_text_at_path(j, "Status.Message",
+			      *t->message != 0 && !has_error ? t->message
+			      : sw_streq(state, "running")   ? "started"
+							     : state);
 	if (json_context->include_unset || (has_error && *t->message != 0))
-		set_text_at_path(j, "Status.Err", has_error ? t->message : "");
+		set_json_text_at_path(j, "Status.Err", has_error ? t->message : "");
 	if (t->node_id != 0)
 		set_json_at_path(j, "Status.ContainerStatus",
 				 json_pack("{sssIsi}", "ContainerID", container_id(t->id).text,
@@ -358,7 +360,7 @@ static void write_task(json_t *j, const void *message,
 		set_json_at_path(j, "Slot", json_integer(t->slot - 1));
 	write_status(j, t, json_context);
 	set_json_at_path(j, "Status.PortStatus.Ports", host_ports_json(t, revision, json_context));
-	set_text_at_path(j, "DesiredState", task_state_info(t->desired)->name);
+	set_json_text_at_path(j, "DesiredState", task_state_info(t->desired)->name);
 	set_json_at_path(j, "NetworksAttachments", attachments_json(t, json_context));
 }
 

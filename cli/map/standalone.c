@@ -1,7 +1,7 @@
 /*
  * Converts a `docker run` request to a service with one task on this node.
  *
- * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
+ * Each map_row pairs a path in Docker's JSON with a field of our protobuf message.
  * "Write" means converting to JSON, and "read" means converting from JSON. See map.h.
  */
 #include "base/id.h"
@@ -119,7 +119,7 @@ static const struct map_row endpoint_rows[] = {
 };
 static const struct map endpoint_map = {endpoint_rows};
 
-/* Some fields are read directly, without a mapping table. These are their expected types. */
+/* The expected JSON types of the fields that are read directly, without a mapping table. */
 static const struct {
 	const char *json_path;
 	json_type type;
@@ -159,7 +159,7 @@ static const char *const ignored_fields[] = {"BlkioDeviceReadBps",
 
 static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 {
-	static const char *const namespaces[] = {"NetworkMode", "PidMode", "IpcMode"};
+	static const char *const namespace_fields[] = {"NetworkMode", "PidMode", "IpcMode"};
 	const json_t *host_config = json_at_path(j, "HostConfig");
 
 	for (size_t i = 0; i < SW_COUNT(directly_read_fields); i++) {
@@ -172,12 +172,13 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 			return sw_fail(err, SW_EINVAL, "%s: expected at most %d entries",
 				       directly_read_fields[i].json_path, LIST_ENTRIES_MAX);
 	}
-	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
-		if (sw_skip_prefix(text_at_path(host_config, namespaces[i]), "container:") != NULL)
+	for (size_t i = 0; i < SW_COUNT(namespace_fields); i++)
+		if (sw_skip_prefix(json_text_at_path(host_config, namespace_fields[i]),
+				   "container:") != NULL)
 			return sw_fail(err, SW_EUNSUPP,
 				       "%s: containers can't share a namespace; use docker exec, "
 				       "or put them on the same network",
-				       namespaces[i]);
+				       namespace_fields[i]);
 	for (size_t i = 0; i < SW_COUNT(ignored_fields); i++)
 		if (is_set_at_path(host_config, ignored_fields[i]))
 			json_array_append_new(warnings,
@@ -248,7 +249,7 @@ static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct s
 
 static int read_restart_policy(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *name = text_at_path(j, "HostConfig.RestartPolicy.Name");
+	const char *name = json_text_at_path(j, "HostConfig.RestartPolicy.Name");
 	Pb__RestartPolicy *p = s->task->restart = msg_new(&pb__restart_policy__descriptor);
 
 	if (*name == 0 || sw_streq(name, "no"))
@@ -358,7 +359,7 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	json_t *endpoints = json_at_path(j, "NetworkingConfig.EndpointsConfig"), *settings;
-	const char *name, *mode = text_at_path(j, "HostConfig.NetworkMode");
+	const char *name, *mode = json_text_at_path(j, "HostConfig.NetworkMode");
 
 	if (is_set_at_path(j, "NetworkDisabled"))
 		return add_network(s, "none", NULL, err);
@@ -376,7 +377,8 @@ static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *e
 static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 		    struct sw_error *err)
 {
-	const char *slash = strchrnul(key, '/'), *host_port = text_at_path(binding, "HostPort");
+	const char *slash = strchrnul(key, '/'),
+		   *host_port = json_text_at_path(binding, "HostPort");
 	sw_autofree char *target_text = sw_strndup(key, (size_t)(slash - key));
 	Pb__PortConfig *p = msg_new(&pb__port_config__descriptor);
 	uint64_t target, published = 0;
@@ -393,7 +395,7 @@ static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 	p->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
 	p->target = (uint32_t)target;
 	p->published = (uint32_t)published;
-	msg_set_str(&p->host_ip, text_at_path(binding, "HostIp"));
+	msg_set_str(&p->host_ip, json_text_at_path(binding, "HostIp"));
 	return 0;
 }
 
@@ -435,7 +437,7 @@ int docker_parse_container(const json_t *j, const struct docker_create_context *
 	 * The image is pinned by ID, because the container's files depend on this exact image, and
 	 * the tag may point to a different image by the time the container restarts.
 	 */
-	msg_set_str(&t->container->image, text_at_path(context->image, "Id"));
+	msg_set_str(&t->container->image, json_text_at_path(context->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
 	if (map_from_json(&standalone_map, j, t->standalone, err) != 0 ||
 	    check_fields(j, context->warnings, err) != 0 || read_name(context->name, s, err) != 0 ||

@@ -169,7 +169,7 @@ static int read_container(const json_t *j, void *message, struct sw_error *err)
 		msg_set_str(&c->isolation, "");
 	for (size_t i = 0; i < SW_COUNT(privilege_options); i++)
 		if (privilege_options[i].mode != NULL
-			    ? sw_streq(text_at_path(j, privilege_options[i].json_path),
+			    ? sw_streq(json_text_at_path(j, privilege_options[i].json_path),
 				       privilege_options[i].mode)
 			    : is_set_at_path(j, privilege_options[i].json_path))
 			msg_add_str(&c->security_opt, &c->n_security_opt,
@@ -269,7 +269,7 @@ static int read_placement(const json_t *j, void *message, struct sw_error *err)
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		const char *label =
-			text_at_path(json_array_get(list, i), "Spread.SpreadDescriptor");
+			json_text_at_path(json_array_get(list, i), "Spread.SpreadDescriptor");
 
 		if (*label == 0)
 			return sw_fail(err, SW_EINVAL,
@@ -319,7 +319,7 @@ static const struct map log_driver_map = {log_driver_rows};
  */
 static int read_network_attachment(const json_t *j, void *message, struct sw_error *err)
 {
-	msg_set_str(&((Pb__NetworkAttachment *)message)->name, text_at_path(j, "Target"));
+	msg_set_str(&((Pb__NetworkAttachment *)message)->name, json_text_at_path(j, "Target"));
 	return check_type_at_path(j, "Target", JSON_STRING, err);
 }
 
@@ -341,10 +341,10 @@ static void write_task_spec(json_t *j, const void *message,
 		set_json_at_path(j, "Networks", json_pack("[{ss}]", "Target", t->network_mode));
 	/* Clients read these two objects without checking that they exist. */
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
-	set_text_at_path(j, "Runtime", "container");
+	set_json_text_at_path(j, "Runtime", "container");
 	/* "OciRuntime" is our extension to Docker's API. */
 	if (json_context->include_extensions && (json_context->include_unset || *t->runtime != 0))
-		set_text_at_path(j, "OciRuntime", t->runtime);
+		set_json_text_at_path(j, "OciRuntime", t->runtime);
 }
 
 /* Docker lists "host" and "none" as networks, whereas we store them as the network mode. */

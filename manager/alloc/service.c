@@ -1,7 +1,7 @@
 /*
  * Allocates a service's resources: its published ports, a virtual IP in each of its networks, and
  * its claims. A claim is a fixed address that the service requests (with ipv4_address) for one of
- * its slots, that is, its numbered replicas.
+ * its replicas. A replica is identified by its slot number.
  */
 #include "manager/alloc/internal.h"
 
@@ -46,9 +46,9 @@ bool allocator_needs_vip(const Pb__Service *s, uint64_t network_id)
 }
 
 /*
- * Returns the number of ports in the spec, or 0 if the service is being removed, so that its ports
- * are released. Such a service accepts no new connections, so another service may publish the ports
- * immediately, as Docker allows.
+ * Returns the number of ports in the spec, or 0 if the service is being removed. Such a service
+ * accepts no new connections, so its ports are released at once. As in Docker, another service may
+ * then publish them.
  */
 static size_t n_requested_ports(const Pb__Service *s)
 {
@@ -72,8 +72,8 @@ static bool ports_need_update(const Pb__Service *s)
 }
 
 /*
- * Whether the service lacks a virtual IP, or has one that it no longer needs. It needs none in the
- * "host" and "none" networks, which have no subnet.
+ * Whether the service lacks a virtual IP, or has one that it no longer needs. Networks without a
+ * subnet ("host" and "none") have no virtual IPs.
  */
 static bool vips_need_update(const struct store *store, const struct store_tx *tx,
 			     const Pb__Service *s)
@@ -453,8 +453,8 @@ int allocator_check_ports(const struct allocator *a, const struct store_tx *tx, 
 }
 
 /*
- * Adds the spec's ports to the two maps, which hold the ports of the earlier specs. On a conflict,
- * returns the earlier spec and sets *ret_port; otherwise returns NULL.
+ * Adds the spec's ports to the two maps, which hold the ports of the specs checked so far. On a
+ * conflict, returns the conflicting spec and sets *ret_port; otherwise returns NULL.
  */
 static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
 						 struct omap *host_mode_ports,

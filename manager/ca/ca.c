@@ -65,7 +65,7 @@ static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {
 	const Pb__Node *n = store_node(store, peer->node_id);
 
-	if (n != NULL && access_role(n) == PB__NODE_ROLE__MANAGER)
+	if (n != NULL && access_node_role(n) == PB__NODE_ROLE__MANAGER)
 		return;
 	if (n == NULL || peer->issued_ms > n->manager_cert_signed_ms)
 		peer->is_unconfirmed_manager = true;
@@ -235,7 +235,8 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 		rc = check_token(c, req->token, ret_role, err);
 		/* The node must support the cluster's level (the version of its data format). */
 		if (rc == 0)
-			rc = level_check_compatible(req->level, store_cluster(c->env.store), err);
+			rc = level_check_program_not_too_old(req->level,
+							     store_cluster(c->env.store), err);
 		if (rc != 0)
 			return rc;
 		new_node = sw_new(Pb__Node);
@@ -274,6 +275,7 @@ static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t 
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	sw_autofree char *cert = NULL;
+	/* node_cert_ms is the lifetime of a node's certificate. */
 	int rc = pki_sign(ca_cert, ca_key, csr, sw_id_format(node_id).text,
 			  role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
 			  sw_id_format(cluster->id).text, (int64_t)cluster->node_cert_ms, &cert,
@@ -317,6 +319,8 @@ static void issuance_on_stream_end(struct rpc_stream *s, const struct sw_error *
 static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_stream_end};
 
 /*
+ * `ca_number` is the number of CA rotations that took place before `cert` was signed.
+ *
  * The node's manager_cert_signed_ms field lets admit_manager tell a newly promoted manager from a
  * demoted one, even when this manager's state is stale.
  */

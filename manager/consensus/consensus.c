@@ -679,13 +679,13 @@ void consensus_receive(struct consensus *c, uint64_t sender_id, const char *addr
 	event_push(c, EV_FRAME, sender_id, address, p, n);
 }
 
-void consensus_peer_lost(struct consensus *c, uint64_t raft_id)
+void consensus_on_peer_lost(struct consensus *c, uint64_t raft_id)
 {
 	if (!c->closing && !c->had_fatal_error)
 		event_push(c, EV_PEER_LOST, raft_id, NULL, NULL, 0);
 }
 
-void consensus_membership_revoked(struct consensus *c)
+void consensus_on_membership_revoked(struct consensus *c)
 {
 	if (!c->closing && !c->had_fatal_error)
 		event_push(c, EV_MEMBERSHIP_REVOKED, 0, NULL, NULL, 0);

@@ -132,9 +132,9 @@ void consensus_receive(struct consensus *c, uint64_t sender_id, const char *addr
  * Reports that the connection to a member broke. If that member was the leader, a quick fail-over
  * follows: the voters start an election without waiting for the timeout (timing.c).
  */
-void consensus_peer_lost(struct consensus *c, uint64_t raft_id);
+void consensus_on_peer_lost(struct consensus *c, uint64_t raft_id);
 /** Reports that the leader no longer considers us a member. This leads to `on_fatal`. */
-void consensus_membership_revoked(struct consensus *c);
+void consensus_on_membership_revoked(struct consensus *c);
 
 /**
  * Proposes an entry; the data is copied. All proposals made in one turn of the event loop are sent

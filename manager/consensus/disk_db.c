@@ -30,7 +30,14 @@ enum { RECORD_ENTRY = 1, RECORD_TERM = 2, RECORD_SNAPSHOT_META = 4 };
 /* Stored snapshot metadata: index, term and configuration index, followed by the configuration. */
 enum { META_HEADER_BYTES = 3 * 8 };
 
-enum { Q_INSERT_ENTRY, Q_DELETE_FROM, Q_DELETE_BELOW, Q_SET_STATE, Q_SET_COUNT, N_QUERIES };
+enum {
+	Q_INSERT_ENTRY,
+	Q_DELETE_AT_OR_ABOVE,
+	Q_DELETE_BELOW,
+	Q_SET_STATE,
+	Q_SET_COMMIT_COUNT,
+	N_QUERIES
+};
 
 /*
  * The columns (docs/formats/raft-log.md): i is an entry's index, t is its term * 4 + its type, k is
@@ -38,10 +45,10 @@ enum { Q_INSERT_ENTRY, Q_DELETE_FROM, Q_DELETE_BELOW, Q_SET_STATE, Q_SET_COUNT, 
  */
 static const char *const query_texts[N_QUERIES] = {
 	[Q_INSERT_ENTRY] = "INSERT INTO log (i, t, b) VALUES (?1, ?2, ?3)",
-	[Q_DELETE_FROM] = "DELETE FROM log WHERE i >= ?1",
+	[Q_DELETE_AT_OR_ABOVE] = "DELETE FROM log WHERE i >= ?1",
 	[Q_DELETE_BELOW] = "DELETE FROM log WHERE i < ?1",
 	[Q_SET_STATE] = "INSERT OR REPLACE INTO state (k, b) VALUES (?1, ?2)",
-	[Q_SET_COUNT] = "UPDATE count SET n = ?1",
+	[Q_SET_COMMIT_COUNT] = "UPDATE count SET n = ?1",
 };
 
 /*
@@ -195,8 +202,8 @@ static int commit_transaction(struct disk_db *d, struct sw_error *err)
 {
 	int rc;
 
-	sqlite3_bind_int64(d->queries[Q_SET_COUNT], 1, (sqlite3_int64)(d->n_commits + 1));
-	rc = run_query(d, Q_SET_COUNT, err);
+	sqlite3_bind_int64(d->queries[Q_SET_COMMIT_COUNT], 1, (sqlite3_int64)(d->n_commits + 1));
+	rc = run_query(d, Q_SET_COMMIT_COUNT, err);
 	if (rc == 0)
 		rc = run_sql(d, "COMMIT", err);
 	if (rc != 0) {
@@ -259,7 +266,7 @@ static int delete_entries(struct disk_db *d, int query, uint64_t index, struct s
 	return run_query(d, query, err);
 }
 
-/* The part of a received snapshot that snapshot_write has not read yet. */
+/* Feeds a received snapshot to snapshot_write. `p` and `n` describe the remaining bytes. */
 struct byte_reader {
 	const uint8_t *p;
 	size_t n;
@@ -283,7 +290,7 @@ static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_erro
 
 	switch (j->kind) {
 	case DISK_WRITE:
-		rc = delete_entries(d, Q_DELETE_FROM, j->from_index, err);
+		rc = delete_entries(d, Q_DELETE_AT_OR_ABOVE, j->from_index, err);
 		for (size_t i = 0; i < j->n_entries && rc == 0; i++)
 			rc = put_entry(d, j->from_index + i, j->entries[i], err);
 		break;
@@ -295,7 +302,7 @@ static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_erro
 	case DISK_INSTALL_SNAPSHOT:
 		rc = put_snapshot_meta(d, &j->meta, err);
 		if (rc == 0)
-			rc = delete_entries(d, Q_DELETE_FROM, 0, err);
+			rc = delete_entries(d, Q_DELETE_AT_OR_ABOVE, 0, err);
 		break;
 	}
 	return rc;
@@ -326,13 +333,13 @@ int disk_db_write_batch(struct disk_db *d, struct disk_job *first, struct sw_err
 	return commit_transaction(d, err);
 }
 
-int disk_db_set_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_error *err)
+int disk_db_set_term(struct disk_db *d, uint64_t term, uint64_t voted_for, struct sw_error *err)
 {
 	int rc = run_sql(d, "BEGIN IMMEDIATE", err);
 
 	if (rc != 0)
 		return rc;
-	rc = put_term(d, term, vote, err);
+	rc = put_term(d, term, voted_for, err);
 	if (rc != 0) {
 		sqlite3_exec(d->db, "ROLLBACK", NULL, NULL, NULL);
 		return rc;

@@ -1,5 +1,6 @@
 /**
- * Opens, checks and loads the database in a Raft member's folder, and writes batches of jobs to it.
+ * Opens, checks and loads the database in a Raft member's folder. Each write to the log or to the
+ * snapshot is described by a job, and jobs are executed in batches.
  */
 #pragma once
 
@@ -11,8 +12,8 @@ enum disk_job_kind { DISK_WRITE, DISK_COMMIT_SNAPSHOT, DISK_INSTALL_SNAPSHOT };
 struct disk_job {
 	enum disk_job_kind kind;
 	struct disk_job *next;
-	uint64_t seq;
-	/* the first index to overwrite (DISK_WRITE) or to keep (DISK_COMMIT_SNAPSHOT) */
+	uint64_t seq; /* the job's sequence number */
+	/* the first log index to overwrite (DISK_WRITE) or to keep (DISK_COMMIT_SNAPSHOT) */
 	uint64_t from_index;
 	struct consensus_entry **entries; /* the job holds a reference to each entry */
 	size_t n_entries;
@@ -32,5 +33,5 @@ int disk_db_load(struct disk_db *db, struct consensus_disk_state *ret, uint8_t *
 /** Executes the list of jobs that begins at `first`, in one transaction. */
 int disk_db_write_batch(struct disk_db *db, struct disk_job *first,
 			struct sw_error *err) SW_MUST_CHECK;
-int disk_db_set_term(struct disk_db *db, uint64_t term, uint64_t vote,
+int disk_db_set_term(struct disk_db *db, uint64_t term, uint64_t voted_for,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -258,7 +258,7 @@ bool consensus_core_is_elected(const struct consensus_core *c)
 	return c->started && !c->failed && !c->restarting && !c->stalled && c->is_elected;
 }
 
-/* A new leader is ready once it has applied the barrier, which is the first entry of its term. */
+/* A new leader is established once it has applied the barrier, the first entry of its term. */
 bool consensus_core_is_established_leader(const struct consensus_core *c)
 {
 	return consensus_core_is_elected(c) && c->barrier_index != 0 &&

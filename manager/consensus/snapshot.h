@@ -2,6 +2,8 @@
  * Reads and writes snapshot files. They live in a Raft member's folder, and consist of encrypted
  * chunks of 1 MiB (docs/formats/raft-log.md). Each is named snap-INDEX, after the index of the last
  * log entry that it covers.
+ *
+ * The `seal` argument encrypts and decrypts the chunks. Threads must not share a seal.
  */
 #pragma once
 
@@ -12,8 +14,8 @@
 #include <stdint.h>
 
 /**
- * Writes a snapshot, calling `read_data` for more data until it returns 0. The file is created
- * atomically and durably. Threads must not share `seal`, which encrypts the data.
+ * Writes a snapshot. `read_data` supplies the data, and returns 0 when there is no more. The file
+ * is created atomically and durably.
  */
 int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 		   size_t (*read_data)(void *arg, uint8_t *buf, size_t cap), void *arg,
@@ -31,7 +33,7 @@ uint64_t snapshot_size(const struct snapshot_file *f);
 size_t snapshot_read(struct snapshot_file *f, uint64_t offset, uint8_t *buf, size_t cap,
 		     struct sw_error *err);
 void snapshot_close(struct snapshot_file *f);
-/** Reads the whole snapshot, of at most `max_bytes` bytes. The caller frees *ret. */
+/** Reads the whole snapshot. Fails if it is larger than `max_bytes`. The caller frees *ret. */
 int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t max_bytes,
 		  uint8_t **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 void snapshot_remove(const char *dir, uint64_t index);

@@ -1,7 +1,7 @@
 /*
- * Refuses changes that enlarge the state when too many managers have a full disk. The error names
- * one of those managers. A manager whose disk is full can write only to the space that it reserved
- * in advance (consensus/disk_db.c), and that space is kept for changes that remove objects.
+ * When too many managers have a full disk, calls that add data to the store are refused. The error
+ * names one of those managers. A manager whose disk is full can write only to the space that it
+ * reserved in advance (manager/consensus/disk_db.c). That space is kept for removing objects.
  */
 #include "manager/control/internal.h"
 
@@ -9,7 +9,7 @@
 #include "base/str.h"
 #include "proto/methods.h"
 
-static const char *const state_growing_methods[] = {
+static const char *const methods_that_add_data[] = {
 	CONTROL_PATH "StackApply",   CONTROL_PATH "ServiceCreate", CONTROL_PATH "ServiceRun",
 	CONTROL_PATH "SecretCreate", CONTROL_PATH "SecretUpdate",  CONTROL_PATH "ConfigCreate",
 	CONTROL_PATH "ConfigUpdate",
@@ -44,8 +44,8 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m, stru
 {
 	const char *reason;
 
-	for (size_t i = 0; i < SW_COUNT(state_growing_methods); i++)
-		if (sw_streq(m->path, state_growing_methods[i]) &&
+	for (size_t i = 0; i < SW_COUNT(methods_that_add_data); i++)
+		if (sw_streq(m->path, methods_that_add_data[i]) &&
 		    (reason = disk_full_reason(s)) != NULL)
 			return sw_fail(err, SW_EPRECOND, "%s. Free up space on that node first",
 				       reason);

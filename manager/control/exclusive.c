@@ -1,15 +1,14 @@
 /*
  * Serializes writes that could conflict even though they touch different objects.
  *
- * A service refers to secrets, configs, networks and volumes. Before a write removes or replaces
- * such an object, it checks that nothing uses the object. But a concurrent write could create a
- * service that uses it, and the store would see no conflict between the two writes. Similarly, two
- * writes could claim a resource that can have only one owner: a published port, a subnet or an
- * address.
+ * A service refers to secrets, configs, networks and volumes. Before such an object is removed or
+ * replaced, the manager checks that nothing uses it. But a concurrent write could create a service
+ * that uses it, and the store would see no conflict between the two writes. Similarly, two writes
+ * could claim a resource that can have only one owner: a published port, a subnet or an address.
  *
- * Writes that remove or replace such objects, or claim such resources, are "exclusive": writes.c
- * proposes an exclusive write only when no other write is in flight, and holds back later writes
- * until it has completed.
+ * A write is "exclusive" if it removes or replaces such an object, or claims such a resource. The
+ * code in writes.c proposes an exclusive write only when no other write is in flight. Later writes
+ * wait until the exclusive write has completed.
  */
 #include "manager/control/internal.h"
 
@@ -85,7 +84,7 @@ static bool claims_resources(const struct store_tx *tx)
 	return false;
 }
 
-bool ctl_is_exclusive(const struct store_tx *tx)
+bool ctl_write_is_exclusive(const struct store_tx *tx)
 {
 	static const Pb__Kind referenced_kinds[] = {PB__KIND__KIND_SECRET, PB__KIND__KIND_CONFIG,
 						    PB__KIND__KIND_NETWORK, PB__KIND__KIND_VOLUME};

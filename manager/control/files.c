@@ -92,9 +92,9 @@ static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 }
 
 /* Creates the object named in the spec. If it already exists, updates or replaces it instead. */
-enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
-					      const ProtobufCMessage *spec, uint64_t stack_id,
-					      uint64_t *ret_id)
+enum ctl_put_result ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
+					     const ProtobufCMessage *spec, uint64_t stack_id,
+					     uint64_t *ret_id)
 {
 	const Pb__SecretSpec *s = (const Pb__SecretSpec *)spec;
 	const Pb__Secret *old;
@@ -102,20 +102,20 @@ enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx
 
 	if (ctl_find_by_name(tx, kind, s->name, &id) != 0) {
 		*ret_id = create_file_object(c, tx, kind, spec, stack_id);
-		return CTL_FILE_CREATED;
+		return CTL_PUT_CREATED;
 	}
 	*ret_id = id;
 	old = store_tx_get(tx, kind, id);
 	if (msg_equal(&old->spec->base, spec))
-		return CTL_FILE_UNCHANGED;
+		return CTL_PUT_UNCHANGED;
 	if (same_content(old->spec, s)) {
 		update_labels(tx, kind, id, spec);
-		return CTL_FILE_RELABELED;
+		return CTL_PUT_RELABELED;
 	}
 	stack_id = old->stack_id;
 	ctl_retire_secret_or_config(tx, kind, id);
 	*ret_id = create_file_object(c, tx, kind, spec, stack_id);
-	return CTL_FILE_REPLACED;
+	return CTL_PUT_REPLACED;
 }
 
 /* ---- RPC methods: each builds a transaction from a request ---- */
@@ -166,7 +166,7 @@ static int build_update_tx(struct control *c, struct store_tx *tx, Pb__Kind kind
 	rc = ctl_check_secret_or_config(kind, &new_spec->base, err);
 	if (rc == 0) {
 		if (ctl_put_secret_or_config(c, tx, kind, &new_spec->base, old->stack_id, &id) ==
-		    CTL_FILE_REPLACED)
+		    CTL_PUT_REPLACED)
 			ctl_update_dependent_services(c, tx, kind, id);
 		((Pb__IdReply *)reply)->id = id;
 	}

@@ -15,17 +15,17 @@ struct assignment {
 };
 
 /* A batch of assignments, which are applied together. */
-struct image_names {
+struct image_name_batch {
 	struct omap assignments; /* (hash, serial) -> struct assignment */
 	uint64_t serial;         /* distinguishes names with the same hash */
 };
 
-struct image_names *image_names_new(void)
+struct image_name_batch *image_name_batch_new(void)
 {
-	return sw_new(struct image_names);
+	return sw_new(struct image_name_batch);
 }
 
-void image_names_free(struct image_names *batch)
+void image_name_batch_free(struct image_name_batch *batch)
 {
 	struct omap_iter it = omap_begin(&batch->assignments);
 
@@ -35,7 +35,7 @@ void image_names_free(struct image_names *batch)
 	free(batch);
 }
 
-static struct assignment *find_assignment(const struct image_names *batch, const char *name)
+static struct assignment *find_assignment(const struct image_name_batch *batch, const char *name)
 {
 	uint64_t hash = sw_hash_str(name);
 	struct omap_iter it = omap_seek(&batch->assignments, omap_id_key(hash));
@@ -47,7 +47,7 @@ static struct assignment *find_assignment(const struct image_names *batch, const
 	return NULL;
 }
 
-void image_names_add(struct image_names *batch, const char *name, uint64_t image_id)
+void image_name_batch_add(struct image_name_batch *batch, const char *name, uint64_t image_id)
 {
 	struct assignment *assignment = find_assignment(batch, name);
 
@@ -65,8 +65,8 @@ void image_names_add(struct image_names *batch, const char *name, uint64_t image
  * the batch assigns it to another image and `keep_existing` is false. If the name is kept, any
  * assignment of it is marked to be skipped.
  */
-static bool decide_to_keep_name(const struct image_names *batch, const char *name,
-				uint64_t image_id, bool keep_existing)
+static bool decide_whether_to_keep_name(const struct image_name_batch *batch, const char *name,
+					uint64_t image_id, bool keep_existing)
 {
 	struct assignment *assignment = find_assignment(batch, name);
 
@@ -76,20 +76,20 @@ static bool decide_to_keep_name(const struct image_names *batch, const char *nam
 	return assignment->skip;
 }
 
-static void remove_reassigned_names(const struct image_names *batch, struct store_tx *tx,
+static void remove_reassigned_names(const struct image_name_batch *batch, struct store_tx *tx,
 				    const Pb__Image *old, bool keep_existing)
 {
 	size_t n_kept = 0;
 	Pb__Image *image;
 
 	for (size_t i = 0; i < old->n_names; i++)
-		n_kept += decide_to_keep_name(batch, old->names[i], old->id, keep_existing);
+		n_kept += decide_whether_to_keep_name(batch, old->names[i], old->id, keep_existing);
 	if (n_kept == old->n_names)
 		return;
 	image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
 	n_kept = 0;
 	for (size_t i = 0; i < image->n_names; i++) {
-		if (decide_to_keep_name(batch, image->names[i], image->id, keep_existing))
+		if (decide_whether_to_keep_name(batch, image->names[i], image->id, keep_existing))
 			image->names[n_kept++] = image->names[i];
 		else
 			free(image->names[i]);
@@ -97,7 +97,7 @@ static void remove_reassigned_names(const struct image_names *batch, struct stor
 	image->n_names = n_kept;
 }
 
-void image_names_apply(struct image_names *batch, struct store_tx *tx, bool keep_existing)
+void image_name_batch_apply(struct image_name_batch *batch, struct store_tx *tx, bool keep_existing)
 {
 	struct omap_iter assignment_it = omap_begin(&batch->assignments);
 	struct store_iter it = {0};

@@ -169,7 +169,7 @@ int ctl_tx_for_image_name(struct control *c, struct store_tx *tx, const Protobuf
 	const Pb__ImageNameRequest *r = (const Pb__ImageNameRequest *)m;
 	uint64_t id = image_row_id(r->image_id);
 	const Pb__Image *image = id != 0 ? store_tx_get(tx, PB__KIND__KIND_IMAGE, id) : NULL;
-	struct image_names *names;
+	struct image_name_batch *names;
 
 	(void)c;
 	if (r->n_names > NAMES_PER_IMAGE_MAX)
@@ -185,11 +185,11 @@ int ctl_tx_for_image_name(struct control *c, struct store_tx *tx, const Protobuf
 		set_digest(store_tx_edit(tx, PB__KIND__KIND_IMAGE, id), r->digest,
 			   /* trusted */ true);
 	((Pb__IdReply *)reply)->id = id;
-	names = image_names_new();
+	names = image_name_batch_new();
 	for (size_t i = 0; i < r->n_names; i++)
-		image_names_add(names, r->names[i], id);
-	image_names_apply(names, tx, /* keep_existing */ false);
-	image_names_free(names);
+		image_name_batch_add(names, r->names[i], id);
+	image_name_batch_apply(names, tx, /* keep_existing */ false);
+	image_name_batch_free(names);
 	return 0;
 }
 
@@ -250,7 +250,7 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
  */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 {
-	struct image_names *names = image_names_new();
+	struct image_name_batch *names = image_name_batch_new();
 
 	for (size_t i = 0; i < r->n_images; i++) {
 		const Pb__ImageChange *change = r->images[i];
@@ -260,10 +260,10 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 		for (size_t j = 0; image != NULL && sw_streq(image->image_id, change->image_id) &&
 				   !change->removed && j < change->n_names;
 		     j++)
-			image_names_add(names, change->names[j], id);
+			image_name_batch_add(names, change->names[j], id);
 	}
-	image_names_apply(names, tx, /* keep_existing */ r->full);
-	image_names_free(names);
+	image_name_batch_apply(names, tx, /* keep_existing */ r->full);
+	image_name_batch_free(names);
 }
 
 int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -415,7 +415,7 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 
 	if (image == NULL || n == NULL || !sw_streq(image->image_id, image_id))
 		return false;
-	return image->local || access_role(n) == PB__NODE_ROLE__MANAGER ||
+	return image->local || access_node_role(n) == PB__NODE_ROLE__MANAGER ||
 	       node_has_task_using_image(s, node_id, image);
 }
 

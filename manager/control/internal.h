@@ -65,7 +65,7 @@ void ctl_logs_close(struct control *c);
  * Whether the write must not overlap with others: it removes something that a service may refer to,
  * or claims something that can have only one owner, such as a port or a subnet.
  */
-bool ctl_is_exclusive(const struct store_tx *tx);
+bool ctl_write_is_exclusive(const struct store_tx *tx);
 
 /* disk_space.c */
 /** If at least half of the managers have a full disk, refuses writes that enlarge the state. */
@@ -84,18 +84,19 @@ const Pb__Image *ctl_find_image(const struct store *s, const char *name);
 bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *image_id);
 
 /* image_names.c */
-struct image_names;
+struct image_name_batch;
 /** Creates a batch, which collects image names so that they can all be assigned at once. */
-struct image_names *image_names_new(void);
-void image_names_free(struct image_names *batch);
+struct image_name_batch *image_name_batch_new(void);
+void image_name_batch_free(struct image_name_batch *batch);
 /** Records that `name` should refer to the image. `name` must outlive `batch`. */
-void image_names_add(struct image_names *batch, const char *name, uint64_t image_id);
+void image_name_batch_add(struct image_name_batch *batch, const char *name, uint64_t image_id);
 /**
  * Assigns the collected names to their images in `tx`, removing them from any other image. If
  * `keep_existing` is set, a name that another image already has stays with that image. Scans the
  * images only once, regardless of the number of names.
  */
-void image_names_apply(struct image_names *batch, struct store_tx *tx, bool keep_existing);
+void image_name_batch_apply(struct image_name_batch *batch, struct store_tx *tx,
+			    bool keep_existing);
 
 /* resolve.c */
 void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -217,11 +218,11 @@ int ctl_remove_object_if_unused(struct control *c, struct store_tx *tx, Pb__Kind
  * files.c: secrets and configs, which are collectively called files. `spec` is a SecretSpec or a
  * ConfigSpec, depending on `kind`.
  */
-enum ctl_file_change {
-	CTL_FILE_UNCHANGED,
-	CTL_FILE_CREATED,
-	CTL_FILE_RELABELED, /* only the labels changed, so no service is affected */
-	CTL_FILE_REPLACED,  /* a new object under the old name */
+enum ctl_put_result {
+	CTL_PUT_UNCHANGED,
+	CTL_PUT_CREATED,
+	CTL_PUT_RELABELED, /* only the labels changed, so no service is affected */
+	CTL_PUT_REPLACED,  /* a new object under the old name */
 };
 int ctl_check_secret_or_config(Pb__Kind kind, const ProtobufCMessage *spec,
 			       struct sw_error *err) SW_MUST_CHECK;
@@ -229,9 +230,9 @@ int ctl_check_secret_or_config(Pb__Kind kind, const ProtobufCMessage *spec,
  * Creates, updates or replaces the object that the spec names. Sets *ret_id to the ID of the
  * resulting object.
  */
-enum ctl_file_change ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
-					      const ProtobufCMessage *spec, uint64_t stack_id,
-					      uint64_t *ret_id);
+enum ctl_put_result ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
+					     const ProtobufCMessage *spec, uint64_t stack_id,
+					     uint64_t *ret_id);
 /**
  * Retires the object: it will be removed once nothing uses it, but its name can be reused
  * immediately.
@@ -298,8 +299,8 @@ enum { CTL_SERVICE_UNCHANGED, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
 void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,
 		     uint64_t stack_id, int *ret_change);
 /** Adds a warning if the service's new constraints exclude the node that stores its data. */
-void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx,
-			       uint64_t service_id, char ***warnings, size_t *n);
+void ctl_warn_if_volume_left_behind(const struct control *c, const struct store_tx *tx,
+				    uint64_t service_id, char ***warnings, size_t *n);
 int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *new_spec,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Makes every service that uses the secret or config switch to its new version, `id`. */

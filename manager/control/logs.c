@@ -60,7 +60,7 @@ struct position {
 	int64_t time_ms;     /* the timestamp of the last line */
 	size_t n_lines;      /* how many of the received lines have that timestamp */
 	bool catching_up;    /* the stream was reopened, and has not yet delivered a new line */
-	size_t n_duplicates; /* how many of those lines the reopened stream has repeated */
+	size_t n_duplicates; /* lines at `time_ms` that the reopened stream has repeated */
 };
 
 struct queued_line {
@@ -378,7 +378,7 @@ static void track_tasks(struct log_reader *r)
 }
 
 /*
- * Gives up on a node that is down. Otherwise its connection could stay open without ever delivering
+ * Gives up on a node that is down, because its connection could stay open without ever delivering
  * anything.
  */
 static void source_abandon_stream(struct source *src)
@@ -465,9 +465,9 @@ static void refresh_all_readers(struct control *c)
 		(void)refresh_sources(sw_list_entry(l, struct log_reader, link));
 }
 
-static void logs_on_refresh(struct sw_deferred *l)
+static void logs_on_refresh(struct sw_deferred *deferred)
 {
-	refresh_all_readers(container_of(l, struct control, deferred_logs_refresh));
+	refresh_all_readers(container_of(deferred, struct control, deferred_logs_refresh));
 }
 
 static void logs_on_retry(struct sw_timer *t)

@@ -52,8 +52,9 @@ int ctl_tx_for_node_update(struct control *c, struct store_tx *tx, const Protobu
 			       "node %s is the last manager: promote another node first",
 			       store_object_name(PB__KIND__KIND_NODE, object));
 	/*
-	 * `spec->role` is the desired role. The demotion is complete once the node has left the
-	 * Raft group and the role in its certificate (`role`) has changed.
+	 * A node can't be promoted while it is still being demoted. `spec->role` is only the
+	 * desired role: a demotion is complete once the node has left the Raft group and the role
+	 * in its certificate (`role`) has changed.
 	 */
 	if (r->spec->role == PB__NODE_ROLE__MANAGER && old->spec->role == PB__NODE_ROLE__WORKER &&
 	    (old->raft_id != 0 || old->role == PB__NODE_ROLE__MANAGER))

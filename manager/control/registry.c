@@ -1,6 +1,6 @@
 /*
  * Stores and removes registry credentials. New credentials for a registry replace the old ones.
- * Each ctl_tx_for_ function builds the transaction for one RPC method.
+ * Each ctl_tx_for_* function builds the transaction for one RPC method.
  */
 #include "manager/control/internal.h"
 

@@ -4,8 +4,8 @@
  * later.
  *
  * A local image is one that was built or loaded in the cluster. If it was never pushed, it takes
- * precedence over a registry's image of the same name, because anyone could have published that
- * one. The reply includes a warning if both exist.
+ * precedence over a registry's image of the same name, because anyone could have published an image
+ * under that name. The reply includes a warning if both images exist.
  */
 #include "manager/control/internal.h"
 
@@ -15,7 +15,7 @@
 #include "proto/peer.pb-c.h"
 
 enum {
-	LOOKUPS_MAX = 8,   /* the most lookups that may be in flight at once */
+	LOOKUPS_MAX = 8,   /* the limit on concurrent lookups per request */
 	IMAGES_MAX = 1000, /* per request; enough for any stack */
 	REGISTRY_TIMEOUT_MS = 10000,
 	/* used instead of REGISTRY_TIMEOUT_MS if a local image takes precedence anyway */
@@ -47,7 +47,7 @@ struct lookup {
 /*
  * Returns the digest by which all nodes identify the image's content. This is normally the digest
  * of its manifest. The image ID is used instead if the image was loaded without a manifest. It is
- * also used if only a worker has reported the digest, since a hostile worker could report the
+ * also used when the digest was reported only by a worker, since a hostile worker could report the
  * digest of a different image.
  */
 static const char *digest_of(const Pb__Image *image)
@@ -130,7 +130,7 @@ static void set_result(struct resolve_call *r, size_t index, const char *digest,
 		msg_set_str(&result->error, status->msg);
 		return;
 	}
-	pinned_name = image_pin(name, digest);
+	pinned_name = image_pin_to_digest(name, digest);
 	msg_set_str(&result->pinned_name, pinned_name);
 	repo_digest = sw_asprintf("%.*s@%s", (int)(strrchr(full_name, ':') - full_name), full_name,
 				  digest);
@@ -167,7 +167,7 @@ static void resolve_image(struct resolve_call *r, size_t index)
 	const Pb__Image *known_image = ctl_find_image(r->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;
-	struct sw_error err = {0}, reason;
+	struct sw_error err = {0}, reason; /* reason.msg is a phrase such as "is down" */
 	struct lookup *l;
 
 	if (image_is_pinned(image->name)) {
@@ -175,8 +175,8 @@ static void resolve_image(struct resolve_call *r, size_t index)
 		return;
 	}
 	/*
-	 * Our own node's agent contacts the registry, unless it has already failed to get an
-	 * answer.
+	 * The agent on this node contacts the registry for us. A registry that has already failed
+	 * to answer is not asked again.
 	 */
 	if (sw_strmap_get(&r->unresponsive_hosts, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);

@@ -474,8 +474,8 @@ int ctl_check_and_copy_spec(struct control *c, struct store_tx *tx, uint64_t ser
 	return rc;
 }
 
-void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx,
-			       uint64_t service_id, char ***warnings, size_t *n)
+void ctl_warn_if_volume_left_behind(const struct control *c, const struct store_tx *tx,
+				    uint64_t service_id, char ***warnings, size_t *n)
 {
 	sw_autofree char *text =
 		sched_stranded_data_warning(leader_get_scheduler(c->env.leader), tx, service_id);
@@ -503,7 +503,8 @@ int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const Prot
 		return rc;
 	}
 	id_reply->id = ctl_create_service(c, tx, spec, stack_id);
-	ctl_warn_of_stranded_data(c, tx, id_reply->id, &id_reply->warnings, &id_reply->n_warnings);
+	ctl_warn_if_volume_left_behind(c, tx, id_reply->id, &id_reply->warnings,
+				       &id_reply->n_warnings);
 	return 0;
 }
 
@@ -572,7 +573,8 @@ int ctl_tx_for_service_update(struct control *c, struct store_tx *tx, const Prot
 	}
 	ctl_undo_cosmetic_changes(old->spec, spec);
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
-	ctl_warn_of_stranded_data(c, tx, id_reply->id, &id_reply->warnings, &id_reply->n_warnings);
+	ctl_warn_if_volume_left_behind(c, tx, id_reply->id, &id_reply->warnings,
+				       &id_reply->n_warnings);
 	return 0;
 }
 

@@ -85,13 +85,12 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 	return 0;
 }
 
-/* In names such as CTL_FILE_CREATED, "file" means a secret or a config. */
 static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const ProtobufCMessage *spec,
 				  struct sw_error *err)
 {
 	const char *name = ((const Pb__SecretSpec *)spec)->name;
 	const struct store_object *old;
-	enum ctl_file_change change;
+	enum ctl_put_result change;
 	struct replacement r = {.kind = kind};
 	uint64_t id;
 	int rc = ctl_check_secret_or_config(kind, spec, err);
@@ -103,13 +102,13 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 	if (rc != 0)
 		return rc;
 	change = ctl_put_secret_or_config(d->control, d->tx, kind, spec, d->stack_id, &r.id);
-	if (change == CTL_FILE_REPLACED) {
+	if (change == CTL_PUT_REPLACED) {
 		sw_grow(d->replacements, d->cap_replacements, d->n_replacements + 1);
 		d->replacements[d->n_replacements++] = r;
 	}
-	if (change == CTL_FILE_CREATED)
+	if (change == CTL_PUT_CREATED)
 		report_created(d, kind, name);
-	else if (change != CTL_FILE_UNCHANGED)
+	else if (change != CTL_PUT_UNCHANGED)
 		add_reply_line(&d->reply->updated, &d->reply->n_updated, store_kinds[kind].name,
 			       name);
 	return 0;
@@ -162,10 +161,10 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 		return rc;
 	}
 	ctl_put_service(d->control, d->tx, copy, d->stack_id, &change);
-	/* Data is stranded if the new constraints exclude the node that stores it. */
+	/* Warn if the new constraints exclude the node that stores the service's data. */
 	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0)
-		ctl_warn_of_stranded_data(d->control, d->tx, id, &d->reply->warnings,
-					  &d->reply->n_warnings);
+		ctl_warn_if_volume_left_behind(d->control, d->tx, id, &d->reply->warnings,
+					       &d->reply->n_warnings);
 	if (change == CTL_SERVICE_CREATED)
 		report_created(d, PB__KIND__KIND_SERVICE, spec->name);
 	else if (change == CTL_SERVICE_UPDATED)

@@ -146,7 +146,7 @@ static void op_attempt(struct write_op *op)
 		rc = op->write->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
 		rc = store_tx_check_level(tx, &err); /* does the cluster's data format allow it? */
-	is_exclusive = rc == 0 && ctl_is_exclusive(tx);
+	is_exclusive = rc == 0 && ctl_write_is_exclusive(tx);
 	if (is_exclusive)
 		c->exclusive_write = op;
 	else if (c->exclusive_write == op)

@@ -1,7 +1,7 @@
 /*
  * Keeps a session for each attached agent, and builds the messages that tell the agent which tasks
- * to run (assigner.h). Anything that has yet to be sent to the agent is called dirty. views.c
- * builds the network views, which tell a node what it needs to know about each network.
+ * to run (assigner.h). Anything that has yet to be sent to the agent is called dirty. The network
+ * views, which tell a node what it needs to know about each network, are built in views.c.
  */
 #include "manager/dispatch/assigner_internal.h"
 
@@ -19,9 +19,9 @@ enum { MESSAGE_MAX_TASKS = 500, MESSAGE_MAX_ENDPOINTS = 5000 };
 
 void session_wake(struct agent_session *s)
 {
-	if (s->is_awake)
+	if (s->wake_is_pending)
 		return;
-	s->is_awake = true;
+	s->wake_is_pending = true;
 	if (s->owner->on_wake != NULL)
 		s->owner->on_wake(s->owner->arg, s->node_id);
 }
@@ -98,7 +98,7 @@ static void unref_networks(struct agent_session *s, const Pb__Task *t)
 		session_unref_network(s, t->networks[i]->network_id);
 }
 
-void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index)
+void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t agent_raft_index)
 {
 	struct agent_session *s;
 	struct store_iter it = {0};
@@ -107,8 +107,8 @@ void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index)
 	s = sw_new(struct agent_session);
 	s->owner = a;
 	s->node_id = node_id;
-	s->seen_index = seen_index;
-	s->needs_snapshot = true;
+	s->agent_raft_index = agent_raft_index;
+	s->needs_full_state = true;
 	omap_set(&a->sessions, omap_id_key(node_id), s);
 	for (const Pb__Task *t; (t = store_next_node_task(a->store, node_id, &it)) != NULL;) {
 		if (!is_assigned(t))
@@ -267,9 +267,9 @@ static void assigner_on_reset(void *arg)
 {
 	struct assigner *a = arg;
 
-	views_rebuild_indexes(a);
+	views_rebuild_from_store(a);
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(a, node_id)) != 0;)
-		assigner_attach(a, node_id, session_of(a, node_id)->seen_index);
+		assigner_attach(a, node_id, session_of(a, node_id)->agent_raft_index);
 }
 
 struct assigner *assigner_new(struct store *s)
@@ -280,7 +280,7 @@ struct assigner *assigner_new(struct store *s)
 	a->watcher = (struct store_watcher){
 		.on_change = assigner_on_change, .on_reset = assigner_on_reset, .arg = a};
 	store_watch(s, &a->watcher);
-	views_rebuild_indexes(a);
+	views_rebuild_from_store(a);
 	return a;
 }
 
@@ -358,7 +358,7 @@ static void flush_registries(struct agent_session *s, Pb__Assignments *m)
  * and configs, as long as any task on the node uses it. The session counts the tasks that use each
  * revision, and sends the revision only with the first of them.
  */
-static void revision_ref(struct agent_session *s, Pb__Assignments *m, uint64_t id)
+static void ref_revision(struct agent_session *s, Pb__Assignments *m, uint64_t id)
 {
 	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id_key(id));
 	const Pb__Revision *r = store_revision(s->owner->store, id);
@@ -371,7 +371,7 @@ static void revision_ref(struct agent_session *s, Pb__Assignments *m, uint64_t i
 	mark_registries_dirty(s, r);
 }
 
-static void revision_unref(struct agent_session *s, uint64_t id)
+static void unref_revision(struct agent_session *s, uint64_t id)
 {
 	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id_key(id));
 
@@ -408,11 +408,12 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	if (omap_has(&s->sent_tasks, omap_id_key(t->id)))
 		return;
 	if (task_has_ended(t)) {
-		omap_set(&s->sent_tasks, omap_id_key(t->id), s); /* `s` stands for "no revision" */
+		/* `s` is a placeholder value, which means that the task holds no reference. */
+		omap_set(&s->sent_tasks, omap_id_key(t->id), s);
 		return;
 	}
 	omap_set(&s->sent_tasks, omap_id_key(t->id), (void *)(uintptr_t)t->revision_id);
-	revision_ref(s, m, t->revision_id);
+	ref_revision(s, m, t->revision_id);
 }
 
 void append_id(uint64_t **ids, size_t *n, uint64_t id)
@@ -428,13 +429,13 @@ static void add_removed_task(struct agent_session *s, Pb__Assignments *m, uint64
 	if (revision_id == NULL)
 		return;
 	if (revision_id != s) /* add_task stores `s` if the task holds no reference */
-		revision_unref(s, (uint64_t)(uintptr_t)revision_id);
+		unref_revision(s, (uint64_t)(uintptr_t)revision_id);
 	append_id(&m->removed_tasks, &m->n_removed_tasks, id);
 }
 
 static void flush_tasks(struct agent_session *s, Pb__Assignments *m)
 {
-	while (m->n_tasks + m->n_removed_tasks < MESSAGE_MAX_TASKS || s->needs_snapshot) {
+	while (m->n_tasks + m->n_removed_tasks < MESSAGE_MAX_TASKS || s->needs_full_state) {
 		struct omap_iter it = omap_begin(&s->dirty_tasks);
 		const Pb__Task *t;
 
@@ -474,18 +475,20 @@ void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
 {
 	struct agent_session *s = session_of(a, node_id);
 
-	if (s == NULL || s->seen_index != ASSIGNER_INDEX_UNKNOWN)
+	if (s == NULL || s->agent_raft_index != ASSIGNER_INDEX_UNKNOWN)
 		return;
-	s->seen_index = leader_raft_index;
-	s->is_awake = false;
+	/* The agent can't be ahead of the leader, so the leader's index is a safe substitute. */
+	s->agent_raft_index = leader_raft_index;
+	s->wake_is_pending = false;
 	session_wake(s);
 }
 
-bool assigner_session_is_held_back(const struct assigner *a, uint64_t node_id)
+bool assigner_is_waiting_for_index(const struct assigner *a, uint64_t node_id)
 {
 	const struct agent_session *s = session_of(a, node_id);
 
-	return s != NULL && s->needs_snapshot && store_applied_index(a->store) < s->seen_index;
+	return s != NULL && s->needs_full_state &&
+	       store_applied_index(a->store) < s->agent_raft_index;
 }
 
 Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
@@ -493,11 +496,11 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 	struct agent_session *s = session_of(a, node_id);
 	Pb__Assignments *m;
 
-	if (s == NULL || assigner_session_is_held_back(a, node_id))
+	if (s == NULL || assigner_is_waiting_for_index(a, node_id))
 		return NULL;
 	m = sw_new(Pb__Assignments);
 	pb__assignments__init(m);
-	m->snapshot = s->needs_snapshot;
+	m->snapshot = s->needs_full_state;
 	m->version = store_applied_index(a->store);
 	flush_tasks(s, m);
 	flush_registries(s, m);
@@ -506,10 +509,10 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 					    m->n_removed_networks + m->n_registries ==
 				    0) {
 		msg_free(&m->base);
-		s->is_awake = false;
+		s->wake_is_pending = false;
 		return NULL;
 	}
-	s->needs_snapshot = false;
+	s->needs_full_state = false;
 	return m;
 }
 
@@ -529,7 +532,7 @@ uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id)
 	uint64_t index = store_applied_index(a->store);
 	struct omap_iter it;
 
-	if (s == NULL || s->needs_snapshot)
+	if (s == NULL || s->needs_full_state)
 		return 0;
 	it = omap_begin(&s->networks);
 	for (const struct network_use *use; (use = omap_next(&it)) != NULL;)

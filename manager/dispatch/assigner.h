@@ -32,17 +32,17 @@ void assigner_set_wake_callback(struct assigner *a, void (*on_wake)(void *arg, u
 
 #define ASSIGNER_INDEX_UNKNOWN UINT64_MAX /* see assigner_attach */
 /**
- * Starts a session for a node's agent, beginning with a snapshot. `seen_index` is the Raft index of
- * the newest state that the agent has received (Assignments.version). The agent is sent nothing
- * until this manager's store has reached that index. If the agent were sent an older state, it
- * would stop the tasks that are missing from that state, and would send connections to tasks that
- * have been released.
+ * Starts a session for a node's agent, beginning with a snapshot. `agent_raft_index` is the Raft
+ * index of the newest state that the agent has received (Assignments.version). The agent is sent
+ * nothing until this manager's store has reached that index. If the agent were sent an older state,
+ * it would stop the tasks that are missing from that state, and would send connections to tasks
+ * that have been released.
  *
  * An agent that does not know this index (because the agent has just started) passes
  * ASSIGNER_INDEX_UNKNOWN. Such an agent is sent nothing until assigner_set_leader_raft_index has
  * supplied the leader's index.
  */
-void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t seen_index);
+void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t agent_raft_index);
 /**
  * Supplies the Raft index of the leader's store. The index must have been read after the session
  * began.
@@ -53,7 +53,7 @@ void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
  * Whether the session is waiting for the store to catch up, or for
  * assigner_set_leader_raft_index.
  */
-bool assigner_session_is_held_back(const struct assigner *a, uint64_t node_id);
+bool assigner_is_waiting_for_index(const struct assigner *a, uint64_t node_id);
 void assigner_detach(struct assigner *a, uint64_t node_id);
 bool assigner_is_attached(const struct assigner *a, uint64_t node_id);
 /**
@@ -65,7 +65,7 @@ uint64_t assigner_next_node(const struct assigner *a, uint64_t after);
 /**
  * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
  * msg_free. A message's size is limited, so keep calling this function until it returns NULL. Also
- * call it periodically while assigner_session_is_held_back is true, as `on_wake` does not run
+ * call it periodically while assigner_is_waiting_for_index is true, as `on_wake` does not run
  * when the store catches up.
  */
 Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);

@@ -2,15 +2,15 @@
  * Shared by assigner.c, which handles sessions and tasks, and views.c, which builds network views
  * (what a node needs to know about a network).
  *
- * An omap's key is a pair of IDs, written as (first, second) below. A map with no "->" in its
- * comment is used as a set.
+ * An omap is an ordered map whose keys are pairs of IDs. The comments below describe each map as
+ * "(first ID, second ID) -> value". If no value is shown, the map is used as a set.
  */
 #pragma once
 
 #include "base/omap.h"
 #include "manager/dispatch/assigner.h"
 
-/* A session's use of one network, and the parts of the network's view that must be sent. */
+/* The state that a session keeps for each network it uses, including what remains to be sent. */
 struct network_use {
 	uint64_t n_tasks;            /* number of tasks on this node that use the network */
 	uint64_t sent_version;       /* version of the last view that was sent */
@@ -25,10 +25,11 @@ struct network_use {
 struct agent_session {
 	struct assigner *owner;
 	uint64_t node_id;
-	uint64_t seen_index; /* no snapshot is sent until the store reaches this index */
-	bool needs_snapshot; /* the initial snapshot is still to be sent */
+	/* The newest Raft index that the agent has seen. The snapshot must be at least this new. */
+	uint64_t agent_raft_index;
+	bool needs_full_state; /* the first message, with all assignments, is yet to be sent */
 	/* `on_wake` has been called, and assigner_next_message has not returned NULL since then */
-	bool is_awake;
+	bool wake_is_pending;
 	struct omap dirty_tasks; /* (task, 0): tasks to be sent or removed */
 	/*
 	 * (task, 0) -> the task's revision ID. If the task ended before it was first sent, the
@@ -54,13 +55,14 @@ struct assigner {
 	/* (network, service): services with a virtual IP or a published port */
 	struct omap services;
 	struct omap member_counts; /* (network, node) -> number of members on that node */
-	bool ingress_enabled; /* set once an ingress port exists; all sessions then use ingress */
+	/* Set once an ingress port exists. From then on, all sessions use the ingress network. */
+	bool ingress_enabled;
 	void (*on_wake)(void *arg, uint64_t node_id);
 	void *arg;
 };
 
 /* assigner.c */
-/** Calls `on_wake`, unless the session is already awake. */
+/** Calls `on_wake`, unless `wake_is_pending` is already set. */
 void session_wake(struct agent_session *s);
 void session_ref_network(struct agent_session *s, uint64_t network_id);
 void session_unref_network(struct agent_session *s, uint64_t network_id);
@@ -70,7 +72,7 @@ void append_id(uint64_t **ids, size_t *n, uint64_t id);
 
 /* views.c */
 /** Rebuilds `members`, `services` and `member_counts` from the store. */
-void views_rebuild_indexes(struct assigner *a);
+void views_rebuild_from_store(struct assigner *a);
 void views_fini(struct assigner *a);
 void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Task *updated);
 void views_on_service_changed(struct assigner *a, const Pb__Service *old,

@@ -101,7 +101,7 @@ static bool send_role(struct session_stream *s)
 	m.removed = n == NULL;
 	m.role_set = n != NULL;
 	if (n != NULL)
-		m.role = access_role(n);
+		m.role = access_node_role(n);
 	m.managers = managers;
 	while (managers != NULL && managers[m.n_managers] != NULL)
 		m.n_managers++;
@@ -134,7 +134,7 @@ static bool send_roster(const struct session_stream *s)
 
 	for (const struct store_object *object;
 	     (object = store_next(st, PB__KIND__KIND_NODE, &nodes)) != NULL;)
-		if (access_role((const Pb__Node *)object) == PB__NODE_ROLE__MANAGER)
+		if (access_node_role((const Pb__Node *)object) == PB__NODE_ROLE__MANAGER)
 			managers[roster.n_managers++] = object->id;
 	for (const struct store_object *object;
 	     (object = store_next(st, PB__KIND__KIND_REVOCATION, &revocations)) != NULL;)
@@ -148,7 +148,7 @@ static bool send_roster(const struct session_stream *s)
 	}
 	if (cluster != NULL && node != NULL) {
 		autolock.enabled = cluster->autolock;
-		if (access_role(node) == PB__NODE_ROLE__MANAGER)
+		if (access_node_role(node) == PB__NODE_ROLE__MANAGER)
 			autolock.key = cluster->unlock_key;
 		m.autolock = &autolock;
 	}
@@ -207,7 +207,8 @@ static void send_assignments(struct session_stream *s)
 			 * The changes in the unsent message would be lost, so the next message must
 			 * be a full snapshot.
 			 */
-			assigner_attach(s->dispatcher->assigner, s->node_id, /* seen_index */ 0);
+			assigner_attach(s->dispatcher->assigner, s->node_id,
+					/* agent_raft_index */ 0);
 		}
 		msg_free(&m.assignments->base);
 	}
@@ -415,14 +416,14 @@ static void end_session(struct session_stream *s, int code, const char *reason);
  * node has already received. The node's assignments are then held back. This function keeps trying
  * to send them, and ends the session if the manager has not caught up within MAX_BEHIND_MS.
  */
-static void check_held_back_sessions(struct dispatcher *d)
+static void check_sessions_waiting_for_index(struct dispatcher *d)
 {
 	uint64_t now_ms = sw_mono_ms();
 
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
 		struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
 
-		if (!assigner_session_is_held_back(d->assigner, node_id) || s == NULL)
+		if (!assigner_is_waiting_for_index(d->assigner, node_id) || s == NULL)
 			continue;
 		if (now_ms - s->started_at_ms < MAX_BEHIND_MS)
 			sw_deferred_schedule(&d->flush);
@@ -459,7 +460,7 @@ static void dispatcher_on_heartbeat_timer(struct sw_timer *t)
 	struct dispatcher *d = container_of(t, struct dispatcher, heartbeat_timer);
 
 	send_report(d, /* with_heartbeats */ true);
-	check_held_back_sessions(d);
+	check_sessions_waiting_for_index(d);
 	end_sessions_if_isolated(d);
 	sw_timer_set(t, HEARTBEAT_FORWARD_MS);
 }
@@ -532,8 +533,8 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	/* An agent's `level` is the newest version of the data format that it supports. */
 	if (message->hello != NULL && message->hello->description != NULL &&
 	    (check_description_limits(message->hello->description, &err) != 0 ||
-	     level_check_compatible(message->hello->description->level,
-				    store_cluster(s->dispatcher->env.store), &err) != 0)) {
+	     level_check_program_not_too_old(message->hello->description->level,
+					     store_cluster(s->dispatcher->env.store), &err) != 0)) {
 		end_session(s, err.code, err.msg);
 		return;
 	}
@@ -683,7 +684,8 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 	    (s = omap_get(&d->sessions, omap_id_key(c->id))) != NULL) {
 		const Pb__Node *old = (const Pb__Node *)c->old, *updated = (const Pb__Node *)c->new;
 
-		if (updated == NULL || (old != NULL && access_role(old) != access_role(updated))) {
+		if (updated == NULL ||
+		    (old != NULL && access_node_role(old) != access_node_role(updated))) {
 			s->must_send_role = true;
 			sw_deferred_schedule(&d->flush);
 		}

@@ -1,6 +1,6 @@
 /**
- * Checks agents' reports before they are stored, because an agent's host may be under an attacker's
- * control. Reports must be limited in size and must match the cluster's state.
+ * Checks the reports from agents before they are stored, because an attacker may control an agent's
+ * host. Reports must be limited in size and must match the cluster's state.
  */
 #pragma once
 
@@ -16,8 +16,8 @@ enum {
 
 /**
  * Returns a copy of the status, with its text truncated to AGENT_STATUS_TEXT_MAX bytes. Returns
- * NULL if the task belongs to another node; a task that is not in this manager's store yet is
- * accepted.
+ * NULL if the task belongs to another node. The status is accepted if this manager's store does not
+ * have the task yet.
  */
 Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);

@@ -325,7 +325,7 @@ void views_fini(struct assigner *a)
 	omap_fini(&a->member_counts);
 }
 
-void views_rebuild_indexes(struct assigner *a)
+void views_rebuild_from_store(struct assigner *a)
 {
 	struct store_iter it = {0};
 	const struct store_object *object;

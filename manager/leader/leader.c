@@ -22,19 +22,19 @@
 
 /*
  * The leader works in passes, each of which produces one transaction. A pass changes at most
- * MAX_ROWS rows (stored objects). They fill about a quarter of the largest Raft entry, so the
- * transaction is quick to write and read.
+ * MAX_ROWS rows (stored objects). That many rows take about a quarter of the maximum size of a Raft
+ * entry, so the transaction is quick to write and read.
  */
 enum { MAX_ROWS = 2000 };
 /*
- * Reports of container restarts within a running task are batched, so that even many
- * crash-looping tasks cause only a few Raft entries per second.
+ * The agent sends a report each time it restarts the container of a running task. These reports are
+ * batched, so that even many crash-looping tasks cause only a few Raft entries per second.
  */
 enum { MAX_BATCH_DELAY_MS = 250 };
 /*
  * Whenever a service changes, a pass reads all of the service's tasks. That is costly for a large
- * service, so reports about its tasks are batched while they start. The delay grows in proportion
- * to the number of replicas.
+ * service, so the reports about its starting tasks are batched. The delay grows in proportion to
+ * the number of replicas.
  */
 enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS_OF_DELAY = 10 };
 /* After a pass fails, the leader pauses, because an immediate retry would most likely fail too. */
@@ -44,7 +44,7 @@ struct leader {
 	struct store *store;
 	struct store_watcher watcher;
 	struct orch *orch;
-	struct allocator *alloc;
+	struct allocator *allocator;
 	struct sched *sched;
 	struct propagation *propagation;
 	struct liveness *liveness;
@@ -75,7 +75,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 
 	propagation_on_change(l->propagation, c, index);
 	sched_on_change(l->sched, c);
-	allocator_on_change(l->alloc, c);
+	allocator_on_change(l->allocator, c);
 	if (c->kind == PB__KIND__KIND_NODE)
 		addresses_invalidate(l->addresses);
 	if (!l->is_leader)
@@ -86,17 +86,17 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 	l->needs_pass = true;
 }
 
-static void rebuild_indexes(struct leader *l)
+static void rebuild_scheduler_and_allocator(struct leader *l)
 {
 	sched_reset(l->sched);
-	allocator_rebuild(l->alloc);
+	allocator_rebuild(l->allocator);
 }
 
 /* Discards the state derived from a pass that was refused or whose outcome is unknown. */
 static void abandon_pass(struct leader *l)
 {
 	if (l->pass_in_flight)
-		rebuild_indexes(l);
+		rebuild_scheduler_and_allocator(l);
 	l->pass_in_flight = false;
 }
 
@@ -110,7 +110,7 @@ static void leader_on_reset(void *arg)
 {
 	struct leader *l = arg;
 
-	rebuild_indexes(l);
+	rebuild_scheduler_and_allocator(l);
 	propagation_reset(l->propagation);
 	addresses_invalidate(l->addresses);
 	if (l->is_leader)
@@ -120,7 +120,7 @@ static void leader_on_reset(void *arg)
 static struct orch_placement placement_callbacks(const struct leader *l)
 {
 	return (struct orch_placement){
-		.may_stay = sched_task_may_stay_on_node,
+		.task_may_stay = sched_task_may_stay_on_node,
 		.is_node_eligible = sched_node_is_eligible_for_spec,
 		.can_move_to = sched_can_move_to_node,
 		.uses_binpack = sched_uses_binpack,
@@ -135,7 +135,7 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 
 	l->store = s;
 	sw_rand_init(&l->rand, seed);
-	l->alloc = allocator_new(s);
+	l->allocator = allocator_new(s);
 	l->sched = sched_new(s);
 	placement = placement_callbacks(l);
 	l->orch = orch_new(s, &placement);
@@ -152,10 +152,10 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 }
 
 void leader_set_time_zone_source(struct leader *l,
-				 const struct sw_zone *(*zone)(void *arg, const char *name),
+				 const struct sw_zone *(*find_zone)(void *arg, const char *name),
 				 void *arg)
 {
-	orch_set_time_zone_source(l->orch, zone, arg);
+	orch_set_time_zone_source(l->orch, find_zone, arg);
 }
 
 static void forget_reports_and_heartbeats(struct leader *l)
@@ -171,7 +171,7 @@ void leader_free(struct leader *l)
 	store_unwatch(l->store, &l->watcher);
 	forget_reports_and_heartbeats(l);
 	orch_free(l->orch);
-	allocator_free(l->alloc);
+	allocator_free(l->allocator);
 	sched_free(l->sched);
 	propagation_free(l->propagation);
 	liveness_free(l->liveness);
@@ -193,11 +193,11 @@ void leader_begin_term(struct leader *l, uint64_t mono_ms)
 	liveness_start_tracking(l->liveness, mono_ms);
 	propagation_on_elected(l->propagation);
 	sched_retry_waiting_tasks(l->sched);
-	allocator_schedule_retry(l->alloc);
+	allocator_schedule_retry(l->allocator);
 	rescan_all(l);
 }
 
-void leader_allow_reconnect_time(struct leader *l)
+void leader_allow_time_to_reconnect(struct leader *l)
 {
 	liveness_allow_time_to_reconnect(l->liveness);
 }
@@ -276,7 +276,7 @@ void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64
 	if (!l->is_leader)
 		return;
 	set_clock(l, mono_ms);
-	liveness_record_refusal(l->liveness, node_id);
+	liveness_record_connection_refused(l->liveness, node_id);
 }
 
 void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d)
@@ -366,10 +366,10 @@ static bool must_wait(const struct leader *l, uint64_t mono_ms)
 }
 
 /*
- * Records in l->violation which rule the pass breaks, if any. A pass that breaks a rule is dropped,
- * and the next one starts from rebuilt state.
+ * Records in l->violation which invariant the pass violates, if any. Such a pass is dropped, and
+ * the next one starts from rebuilt state.
  */
-static bool breaks_rule(struct leader *l, const struct store_tx *tx)
+static bool violates_invariant(struct leader *l, const struct store_tx *tx)
 {
 	l->violation = (struct leader_violation){0};
 	l->violation.rule = invariants_check_tx(tx, &l->violation.id);
@@ -386,14 +386,14 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
 	l->has_urgent_reports = !reports_apply(l->reports, tx, l->max_rows);
-	upgrade_raise_level_when_due(tx);
+	upgrade_raise_format_level_when_due(tx);
 	if (!l->has_urgent_reports)
 		l->batch_due_ms = UINT64_MAX;
 	more_work = update_liveness_of_all_nodes(l, tx);
-	rotation_try_finish(l->store, tx);
+	rotation_try_retire_former_ca(l->store, tx);
 	more_work |= orch_run(l->orch, tx, &l->rand, l->max_rows);
 	propagation_run(l->propagation, tx, mono_ms, l->max_rows);
-	more_work |= allocator_run(l->alloc, tx, l->max_rows);
+	more_work |= allocator_run(l->allocator, tx, l->max_rows);
 	more_work |= sched_run(l->sched, tx, l->max_rows);
 	l->needs_pass = more_work || l->has_urgent_reports;
 	if (store_tx_is_empty(tx)) {
@@ -404,7 +404,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	events_record_changes(tx, &l->rand);
 	events_trim(tx);
 	l->pass_in_flight = true;
-	if (breaks_rule(l, tx)) {
+	if (violates_invariant(l, tx)) {
 		store_tx_free(tx);
 		leader_finish_pass(l, SW_EINTERNAL);
 		return NULL;
@@ -456,7 +456,7 @@ bool leader_has_work(const struct leader *l)
 	       (l->needs_pass || l->has_urgent_reports);
 }
 
-bool leader_is_holding_reports(const struct leader *l)
+bool leader_has_delayed_reports(const struct leader *l)
 {
 	return l->is_leader && l->batch_due_ms != UINT64_MAX;
 }
@@ -490,7 +490,7 @@ uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint
 
 const struct allocator *leader_get_allocator(const struct leader *l)
 {
-	return l->alloc;
+	return l->allocator;
 }
 
 size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t wall_ms,
@@ -499,7 +499,7 @@ size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t w
 	const struct orch_placement p = placement_callbacks(l);
 	int64_t unused_due_ms = INT64_MAX;
 
-	return orch_plan_moves(l->store, &p, s, wall_ms, /* min_run_ms */ 0, ret, max,
+	return orch_plan_moves(l->store, &p, s, wall_ms, /* min_uptime_ms */ 0, ret, max,
 			       &unused_due_ms);
 }
 

@@ -28,7 +28,7 @@ struct leader *leader_new(struct store *s, uint64_t seed);
 void leader_free(struct leader *l);
 /** Sets the source of time zones for job schedules (orch_set_time_zone_source). */
 void leader_set_time_zone_source(struct leader *l,
-				 const struct sw_zone *(*zone)(void *arg, const char *name),
+				 const struct sw_zone *(*find_zone)(void *arg, const char *name),
 				 void *arg);
 
 /**
@@ -40,7 +40,7 @@ void leader_begin_term(struct leader *l, uint64_t mono_ms);
  * Gives the agents extra time to reconnect. Call this after leader_begin_term if there has been no
  * leader for some time.
  */
-void leader_allow_reconnect_time(struct leader *l);
+void leader_allow_time_to_reconnect(struct leader *l);
 /** Call this when this manager stops being the leader. */
 void leader_end_term(struct leader *l);
 bool leader_is_leading(const struct leader *l);
@@ -89,7 +89,7 @@ bool leader_has_work(const struct leader *l);
  * Whether reports are being held back for batching. leader_ms_until_next_pass takes their deadline
  * into account.
  */
-bool leader_is_holding_reports(const struct leader *l);
+bool leader_has_delayed_reports(const struct leader *l);
 /**
  * Returns the time left until leader_compute_pass must be called. Returns UINT64_MAX if no pass is
  * scheduled or one is still in flight. If leader_compute_pass is called late, the leader assumes

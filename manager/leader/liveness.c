@@ -137,7 +137,7 @@ void liveness_record_heartbeat(struct liveness *l, uint64_t node_id)
 	c->was_heard = true;
 }
 
-void liveness_record_refusal(struct liveness *l, uint64_t node_id)
+void liveness_record_connection_refused(struct liveness *l, uint64_t node_id)
 {
 	struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
 

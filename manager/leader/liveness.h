@@ -25,7 +25,7 @@ enum {
 	/* how long a new leader waits for nodes while others are still reconnecting */
 	LIVENESS_NEW_LEADER_WAIT_MS = 60000,
 	LIVENESS_AGENT_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
-	/* how long agents may need to reconnect: they back off, and may try dead managers first */
+	/* time allowed for agents to reconnect; they back off, and may try dead managers first */
 	LIVENESS_RECONNECT_MS = 30000,
 };
 
@@ -49,19 +49,19 @@ void liveness_set_time(struct liveness *l, uint64_t mono_ms);
 void liveness_record_heartbeat(struct liveness *l, uint64_t node_id);
 /**
  * Fills `ret` with the IDs of the ready nodes that have been silent for half the grace period, and
- * returns their number.
+ * returns the number of IDs.
  */
 size_t liveness_list_overdue_nodes(const struct liveness *l, uint64_t *ret, size_t max);
 /** Records that the node's host refused a connection to its agent. */
-void liveness_record_refusal(struct liveness *l, uint64_t node_id);
+void liveness_record_connection_refused(struct liveness *l, uint64_t node_id);
 /** Whether a refusal has been recorded since the node's last heartbeat. */
 bool liveness_host_refuses_connections(const struct liveness *l, uint64_t node_id);
 void liveness_forget_node(struct liveness *l, uint64_t node_id);
 
-/** Whether the node was alive at the last liveness_set_time. */
+/** Whether the node was alive at the last call to liveness_set_time. */
 bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id);
 /**
- * Returns the time from `mono_ms` until the next call to liveness_set_time is due, which is no
- * later than the end of any ready node's grace period. Returns UINT64_MAX if there are no nodes.
+ * Returns how long the caller may wait, from `mono_ms`, before calling liveness_set_time again. The
+ * wait never outlasts the grace period of a ready node. Returns UINT64_MAX if there are no nodes.
  */
 uint64_t liveness_ms_until_next_tick(const struct liveness *l, uint64_t mono_ms);

@@ -17,7 +17,7 @@ enum report_kind { REPORT_STATUS, REPORT_DESCRIPTION };
 /* The leader writes reports to the store in passes. Each pass is one transaction. */
 struct reports {
 	struct omap waiting;   /* (task or node ID, enum report_kind) -> struct report */
-	struct omap in_flight; /* reports in the pass that is in flight, with the same keys */
+	struct omap in_flight; /* the reports in the current pass, keyed like `waiting` */
 };
 
 static void report_free(struct report *report)
@@ -107,7 +107,7 @@ static void apply_status(struct store_tx *tx, const struct report *report)
 		return;
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, s->task_id);
 	if (t->state < PB__TASK_STATE__TASK_STARTING && task_state_info(s->state)->started)
-		sched_record_data_location(tx, t);
+		sched_record_volume_locations(tx, t);
 	if (s->state > t->state)
 		t->state_ms = store_tx_now(tx);
 	t->state = s->state;

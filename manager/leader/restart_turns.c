@@ -8,25 +8,27 @@ void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms)
 }
 
 /*
- * A manager may restart if all the other managers are caught up, or if enough of them are caught up
- * to form a majority on their own. Otherwise the manager stays on the old release, because the
- * cluster would lose its quorum if the new release failed to start.
+ * A manager restarts in order to run a new release. It may do so if all the other managers have
+ * caught up with the Raft log, or if those that have caught up form a majority. Otherwise it must
+ * wait, because the cluster would lose its quorum if the new release failed to start.
  */
 static bool is_safe_to_restart(const struct turn_request *r)
 {
-	return r->n_caught_up == r->n_others || r->n_caught_up > (r->n_others + 1) / 2;
+	return r->n_caught_up == r->n_other_managers ||
+	       r->n_caught_up > (r->n_other_managers + 1) / 2;
 }
 
 const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
 				  uint64_t mono_ms)
 {
-	if (!r->is_leader || t->asked_at_ms == 0)
-		t->asked_at_ms = mono_ms;
+	if (!r->is_leader || t->leader_wait_start_ms == 0)
+		t->leader_wait_start_ms = mono_ms;
 	if (!is_safe_to_restart(r))
 		return "too few of the other managers are running and up to date";
-	if (r->n_others > 0 && r->node_id != t->node_id && mono_ms < t->reserved_until_ms)
+	if (r->n_other_managers > 0 && r->node_id != t->node_id && mono_ms < t->reserved_until_ms)
 		return "another manager is restarting";
-	if (r->n_others > 0 && r->is_leader && mono_ms < t->asked_at_ms + TURN_LEADER_WAIT_MS)
+	if (r->n_other_managers > 0 && r->is_leader &&
+	    mono_ms < t->leader_wait_start_ms + TURN_LEADER_WAIT_MS)
 		return "the leader restarts last";
 	t->node_id = r->node_id;
 	t->reserved_until_ms = mono_ms + TURN_MAX_MS;

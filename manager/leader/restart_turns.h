@@ -23,14 +23,14 @@ struct restart_turns {
 	uint64_t node_id;           /* the node whose turn it is, or 0 */
 	uint64_t reserved_until_ms; /* no other node gets a turn before this time */
 	/* The time of the latest request from a follower, or else of the leader's first request. */
-	uint64_t asked_at_ms;
+	uint64_t leader_wait_start_ms;
 };
 
 struct turn_request {
 	uint64_t node_id;
-	bool is_leader;       /* the requesting manager is the leader */
-	unsigned n_others;    /* number of other managers */
-	unsigned n_caught_up; /* how many of the others are up and have the whole Raft log */
+	bool is_leader;            /* the requesting manager is the leader */
+	unsigned n_other_managers; /* number of other managers */
+	unsigned n_caught_up;      /* how many of the others are up and have the whole Raft log */
 };
 
 /** Call this when this manager becomes the leader. */

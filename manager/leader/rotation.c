@@ -20,7 +20,7 @@ static bool any_ready_node_uses_former_ca(const struct store *s, const Pb__Clust
 	return false;
 }
 
-void rotation_try_finish(const struct store *s, struct store_tx *tx)
+void rotation_try_retire_former_ca(const struct store *s, struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(s);
 	Pb__Cluster *edited;

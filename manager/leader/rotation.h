@@ -8,4 +8,4 @@
 #include "manager/store/tx.h"
 
 /** Removes the former CA, as part of `tx`, if all online nodes have a new certificate. */
-void rotation_try_finish(const struct store *s, struct store_tx *tx);
+void rotation_try_retire_former_ca(const struct store *s, struct store_tx *tx);

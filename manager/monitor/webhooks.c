@@ -13,8 +13,8 @@
 enum { BATCH_DELAY_MS = 2000, MAX_RETRY_DELAY_MS = 60000, POST_TIMEOUT_S = 30 };
 
 /*
- * Delivers one webhook's events in HTTP POST requests ("posts"). senders[i] serves webhooks[i] in
- * the stored Cluster object.
+ * A sender delivers one webhook's events in HTTP POST requests ("posts"). Sender i handles
+ * webhook i in the Cluster object's list.
  */
 struct sender {
 	struct webhooks *owner;
@@ -75,8 +75,8 @@ static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
 }
 
 /*
- * Stores the webhook's progress. The webhook is looked up by URL, because it may have been removed
- * from the list, or moved within it, during the post.
+ * Records which events have been delivered. The webhook is looked up by URL, because it may have
+ * been removed from the list, or moved within it, during the post.
  */
 static void record_delivery(struct sender *s)
 {
@@ -144,7 +144,7 @@ static void post_on_done(struct sw_job *j)
 	free(take_ptr(&s->body));
 	s->failing = s->err.code != 0;
 	if (s->failing) {
-		/* The URL is not logged: for chat services, it serves as the password. */
+		/* The URL is not logged, because it may contain a secret token. */
 		sw_warn("webhook failed, retrying", SW_INT("webhook", s - s->owner->senders + 1),
 			SW_ERR(&s->err));
 		sender_reschedule(s, sw_backoff_next(&s->backoff, s->owner->proposer.rand));

@@ -24,7 +24,7 @@ unsigned webhooks_count_failing(const struct webhooks *w);
 /** Cancels the requests in flight, and stops proposing changes to the store. */
 void webhooks_close(struct webhooks *w);
 /**
- * Call this after webhooks_close. First wait until `refcount` has reached zero and every change
- * that `w` proposed has either been applied or failed.
+ * Frees `w`. The caller must first call webhooks_close, and then wait until `refcount` is zero and
+ * all of the changes that `w` proposed have succeeded or failed.
  */
 void webhooks_free(struct webhooks *w);

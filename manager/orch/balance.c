@@ -1,8 +1,8 @@
 /*
- * Rebalancing: moves tasks from the fullest nodes to the emptiest ones, as long as their loads
- * differ by at least two tasks. A task that is marked as `moving` is replaced as if its node were
- * being drained, except that its successor starts first. Automatic rebalancing must be enabled in
- * the service's spec, and moves one task at a time.
+ * Rebalancing moves tasks from the fullest nodes to the emptiest ones, until the nodes' loads
+ * differ by at most one task. A task that is marked as `moving` is replaced as if its node were
+ * being drained, except that its successor starts first. Automatic rebalancing runs only if the
+ * service's spec enables it. It moves one task at a time.
  */
 #include "manager/orch/internal.h"
 
@@ -10,7 +10,7 @@
 #include "proto/local_data.h"
 #include "proto/task_state.h"
 
-enum { MIN_RUN_MS = 30 * 1000 }; /* younger tasks are not moved automatically */
+enum { MIN_UPTIME_MS = 30 * 1000 }; /* younger tasks are not moved automatically */
 
 /* The service's load on one node. */
 struct node_load {
@@ -57,8 +57,8 @@ static void measure_loads(struct load_table *table, const struct store *s,
 }
 
 /*
- * Finds the fullest node, and the emptiest node that can take one more task. Ties go to the first
- * node.
+ * Finds the fullest node, and the emptiest node that can take one more task. In a tie, the node
+ * that comes first in the table is chosen.
  */
 static void find_extremes(const struct load_table *table, struct node_load **ret_fullest,
 			  struct node_load **ret_emptiest)
@@ -90,7 +90,7 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
  */
 static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node_id,
 				   int64_t latest_start_ms, const uint64_t *chosen, size_t n_chosen,
-				   int64_t *ret_due_ms, int64_t min_run_ms)
+				   int64_t *ret_due_ms, int64_t min_uptime_ms)
 {
 	const Pb__Task *best = NULL;
 	struct store_iter it = {0};
@@ -100,8 +100,8 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 		    t->state != PB__TASK_STATE__TASK_RUNNING || is_chosen(chosen, n_chosen, t->id))
 			continue;
 		if (t->running_ms > latest_start_ms) {
-			*ret_due_ms = t->running_ms + min_run_ms < *ret_due_ms
-					      ? t->running_ms + min_run_ms
+			*ret_due_ms = t->running_ms + min_uptime_ms < *ret_due_ms
+					      ? t->running_ms + min_uptime_ms
 					      : *ret_due_ms;
 			continue;
 		}
@@ -113,8 +113,8 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 }
 
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
-		       const Pb__Service *svc, int64_t now_ms, int64_t min_run_ms, uint64_t *ret,
-		       size_t max, int64_t *ret_due_ms)
+		       const Pb__Service *svc, int64_t now_ms, int64_t min_uptime_ms,
+		       uint64_t *ret_task_ids, size_t max, int64_t *ret_due_ms)
 {
 	const Pb__Revision *r = store_revision(s, svc->revision_id);
 	struct load_table table = {0};
@@ -133,11 +133,11 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		find_extremes(&table, &fullest, &emptiest);
 		if (fullest == NULL || emptiest == NULL || fullest->n_tasks < emptiest->n_tasks + 2)
 			break;
-		t = choose_task(s, svc, fullest->node_id, now_ms - min_run_ms, ret, n, ret_due_ms,
-				min_run_ms);
+		t = choose_task(s, svc, fullest->node_id, now_ms - min_uptime_ms, ret_task_ids, n,
+				ret_due_ms, min_uptime_ms);
 		if (t == NULL)
 			break;
-		ret[n++] = t->id;
+		ret_task_ids[n++] = t->id;
 		fullest->n_tasks--;
 		emptiest->n_tasks++;
 	}
@@ -160,8 +160,8 @@ void rebalancer_reconcile(struct service_view *v)
 		if (task_counts_as_replica(v->tasks[i]) &&
 		    (v->tasks[i]->moving || v->tasks[i]->state < PB__TASK_STATE__TASK_RUNNING))
 			return;
-	if (orch_plan_moves(v->orch->store, &v->orch->placement, v->service, v->now_ms, MIN_RUN_MS,
-			    &task_id, 1, &due_ms) == 1) {
+	if (orch_plan_moves(v->orch->store, &v->orch->placement, v->service, v->now_ms,
+			    MIN_UPTIME_MS, &task_id, 1, &due_ms) == 1) {
 		const Pb__Task *t = store_tx_get(v->tx, PB__KIND__KIND_TASK, task_id);
 
 		if (t != NULL && task_counts_as_replica(t))

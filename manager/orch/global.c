@@ -1,6 +1,6 @@
 /*
  * Reconciles a global service, which has a slot (a task and its predecessors) on each node that it
- * may run on. A struct service_view holds the service and its slots.
+ * may run on. A slot's key is its node's ID. A struct service_view holds the service and its slots.
  */
 #include "manager/orch/internal.h"
 
@@ -37,13 +37,13 @@ static bool is_being_removed(const struct slot *s)
 static void reconcile_node(struct service_view *v, const Pb__Node *n, const struct slot *s)
 {
 	bool eligible = v->orch->placement.is_node_eligible(v->revision->task, n);
-	bool may_stay = n->state == PB__NODE_STATE__NODE_READY &&
-			v->orch->placement.may_stay(v->revision->task, n);
+	bool task_may_stay = n->state == PB__NODE_STATE__NODE_READY &&
+			     v->orch->placement.task_may_stay(v->revision->task, n);
 
 	if (s != NULL && !is_being_removed(s)) {
 		/* A paused node is not eligible, but keeps its live task, even an outdated one. */
-		if (may_stay && (eligible || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
-				 slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
+		if (task_may_stay && (eligible || slot_live_task(v, s, WANT_CURRENT_TASK) != NULL ||
+				      slot_live_task(v, s, WANT_OUTDATED_TASK) != NULL))
 			slot_reconcile(v, s);
 		else
 			for (size_t i = 0; i < s->n_tasks; i++)

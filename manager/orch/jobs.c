@@ -125,7 +125,7 @@ static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zo
 }
 
 /*
- * Starts at the tick `tick_ms`, and returns the most recent tick that is due. The earlier ticks get
+ * Returns the most recent tick that is due, searching forward from `tick_ms`. The earlier ticks get
  * no run, and are recorded as missed. Sets *ret_next_ms to the first tick in the future.
  */
 static int64_t skip_to_last_due_tick(struct service_view *v, const struct sw_cron *cron,

@@ -25,7 +25,7 @@ struct orch;
 /** Placement predicates, which the scheduler provides. */
 struct orch_placement {
 	/** Whether a task of this spec may stay on the node. */
-	bool (*may_stay)(const Pb__TaskSpec *spec, const Pb__Node *n);
+	bool (*task_may_stay)(const Pb__TaskSpec *spec, const Pb__Node *n);
 	/** Whether a global service with this spec should have a task on the node. */
 	bool (*is_node_eligible)(const Pb__TaskSpec *spec, const Pb__Node *n);
 	/** Whether a task of the revision could move to the node. */
@@ -38,14 +38,14 @@ struct orch_placement {
 
 /**
  * Plans how to spread a replicated service evenly over the nodes. Selects up to `max` running tasks
- * to move, and writes their IDs to `ret`. A task is not moved until it has run for `min_run_ms`. If
- * a task will reach that age before *ret_due_ms, *ret_due_ms is set to that earlier time. Returns
- * the number of tasks selected. Selects nothing if the service is bin-packed, has placement
- * preferences, or stores data on its nodes.
+ * to move, and writes their IDs to `ret_task_ids`. A task is not moved until it has run for
+ * `min_uptime_ms`. If a task is still too young, *ret_due_ms is lowered to the time at which it
+ * will be old enough. Returns the number of tasks selected. Selects nothing if the service is
+ * bin-packed, has placement preferences, or stores data on its nodes.
  */
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
-		       const Pb__Service *svc, int64_t now_ms, int64_t min_run_ms, uint64_t *ret,
-		       size_t max, int64_t *ret_due_ms);
+		       const Pb__Service *svc, int64_t now_ms, int64_t min_uptime_ms,
+		       uint64_t *ret_task_ids, size_t max, int64_t *ret_due_ms);
 
 struct orch *orch_new(struct store *s, const struct orch_placement *p);
 void orch_free(struct orch *o);

@@ -53,14 +53,16 @@ static uint64_t restart_delay_ms(const Pb__RestartPolicy *p, uint32_t streak)
 	return delay_ms < MAX_DELAY_MS ? delay_ms : MAX_DELAY_MS;
 }
 
+/* `state_ms` is the time of the last state change, and `running_ms` is when the task first ran. */
 static int64_t lifetime_ms(const Pb__Task *t)
 {
 	return t->state_ms - (t->running_ms != 0 ? t->running_ms : t->created_ms);
 }
 
 /*
- * Counts how many of the slot's latest tasks in a row died within STABLE_LIFETIME_MS. Returns one
- * less than that count (but at least 0), so that the first failure gets the shortest delay.
+ * Counts the consecutive tasks that died within STABLE_LIFETIME_MS, going back from the slot's
+ * newest task. Returns one less than that count (but at least 0), so that the first failure gets
+ * the shortest delay.
  */
 static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 {

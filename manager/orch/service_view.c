@@ -161,7 +161,7 @@ static bool is_task_excluded_from_node(const struct service_view *v, const Pb__T
 			? v->revision
 			: store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
 
-	return r != NULL && r->task != NULL && !v->orch->placement.may_stay(r->task, n);
+	return r != NULL && r->task != NULL && !v->orch->placement.task_may_stay(r->task, n);
 }
 
 bool service_view_is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t)

@@ -101,7 +101,7 @@ void slot_retire_dead_tasks(struct service_view *v, const struct slot *s)
 	}
 }
 
-/* Lets a task that is being held in the READY state start once its restart delay is over. */
+/* If the task is being held in the READY state, lets it start once its restart delay is over. */
 void slot_start_task_when_due(struct service_view *v, const Pb__Task *t)
 {
 	if (t->desired != PB__TASK_STATE__TASK_READY)

@@ -211,9 +211,12 @@ static bool is_on_draining_node(const struct service_view *v, const Pb__Task *t)
 
 /*
  * With start-first, the old task stops once the new one is running. With stop-first, it stops once
- * the new one is prepared. If the new task can't be placed, an old task on a draining node keeps
- * running. On any other node, the old task then stops only if the order is stop-first (the old task
- * may be in the way) or if the constraints exclude that node.
+ * the new one is prepared.
+ *
+ * If the new task can't be placed:
+ * - an old task on a draining node keeps running;
+ * - with stop-first, any other old task stops, because it may be in the way;
+ * - with start-first, it stops only if the constraints exclude its node.
  */
 static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)

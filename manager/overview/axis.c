@@ -97,7 +97,8 @@ static bool *choose_unfolded_items(const struct axis *a, struct span span, size_
 {
 	bool *has_own_line = sw_new_n(bool, a->n_items);
 
-	for (enum axis_priority priority = AXIS_SEARCH_MATCH; priority > AXIS_HEALTHY; priority--)
+	for (enum axis_priority priority = AXIS_PRIORITY_SEARCH_MATCH;
+	     priority > AXIS_PRIORITY_HEALTHY; priority--)
 		for (size_t i = span.from; i < span.to && n_spare_lines > 0; i++)
 			if (a->items[i].priority == priority) {
 				has_own_line[i] = true;

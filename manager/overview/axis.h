@@ -14,11 +14,11 @@ enum { AXIS_LINES_MIN = 8, AXIS_LINES_MAX = 64, AXIS_HIDDEN = -1 };
 
 /** When lines are scarce, items with a higher priority are the first to get a separate line. */
 enum axis_priority {
-	AXIS_HEALTHY,
+	AXIS_PRIORITY_HEALTHY,
 	/* a service being updated, or a node that is drained or has a failing task */
-	AXIS_NOTEWORTHY,
-	AXIS_PROBLEM,
-	AXIS_SEARCH_MATCH
+	AXIS_PRIORITY_NOTEWORTHY,
+	AXIS_PRIORITY_PROBLEM,
+	AXIS_PRIORITY_SEARCH_MATCH
 };
 
 struct axis_item {

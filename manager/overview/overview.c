@@ -143,8 +143,10 @@ static enum axis_priority priority_of(const struct overview *o, const struct axi
 				      bool has_problem, bool noteworthy)
 {
 	if (o->request->search[0] != 0 && strcasestr(item->name, o->request->search) != NULL)
-		return AXIS_SEARCH_MATCH;
-	return has_problem ? AXIS_PROBLEM : noteworthy ? AXIS_NOTEWORTHY : AXIS_HEALTHY;
+		return AXIS_PRIORITY_SEARCH_MATCH;
+	return has_problem  ? AXIS_PRIORITY_PROBLEM
+	       : noteworthy ? AXIS_PRIORITY_NOTEWORTHY
+			    : AXIS_PRIORITY_HEALTHY;
 }
 
 /*

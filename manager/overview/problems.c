@@ -1,7 +1,7 @@
 /*
- * Lists the problems that need an operator's attention, and writes the summary above the grid. Each
- * cause is listed once, however many tasks it affects. The problems of a service are derived from
- * its verdict, which is a summary of the state of its tasks.
+ * Writes two parts of the cluster overview: the summary at the top, and the list of problems that
+ * need an operator's attention. Each cause is listed once, however many tasks it affects. The
+ * problems of a service are derived from its verdict, which describes the state of its tasks.
  */
 #include "base/buf.h"
 #include "base/id.h"
@@ -17,9 +17,9 @@
 
 enum {
 	PROBLEMS_MAX = 24,
-	NAMES_MAX = 5,              /* node names listed in one problem */
+	NAMES_MAX = 5,              /* the most node names that one problem lists */
 	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
-	NEAR_MISS_TTL_MS = 10000,   /* how long a waiting task's closest-fitting node is cached */
+	NEAR_MISS_TTL_MS = 10000,   /* how long the result of describe_near_miss is cached */
 	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
 };
 
@@ -196,8 +196,8 @@ static const char *describe_near_miss(struct reply_builder *b, const Pb__Task *t
 		else if (cache[i].task_id == t->id)
 			return cache[i].text;
 	/*
-	 * A task that is waiting for addresses, or for the node with its data, already has a more
-	 * specific message.
+	 * A task already has a more specific message if it is waiting for an address or for the
+	 * node that holds its volumes.
 	 */
 	if (free_entry == NULL || b->context->sched == NULL || t->node_id != 0 ||
 	    sw_skip_prefix(t->message, "no suitable node") == NULL)
@@ -300,7 +300,8 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	for (size_t i = 0; i < o->nodes.n_items; i++) {
 		const struct axis_item *item = &o->nodes.items[i];
 
-		if (item->priority < AXIS_PROBLEM || !is_affected(store_node(o->store, item->id)))
+		if (item->priority < AXIS_PRIORITY_PROBLEM ||
+		    !is_affected(store_node(o->store, item->id)))
 			continue;
 		first = first ?: item;
 		if (count++ < NAMES_MAX)

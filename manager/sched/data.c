@@ -111,7 +111,7 @@ static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 	return false;
 }
 
-void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
+void sched_record_volume_locations(struct store_tx *tx, const Pb__Task *t)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id);
@@ -344,7 +344,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 		return NULL;
 	t.service_id = service->id;
 	t.revision_id = service->revision_id;
-	group_init(&g, s, tx, &t);
+	task_group_init(&g, s, tx, &t);
 	for (t.slot = 1; warning == NULL && t.slot <= service->spec->replicas; t.slot++) {
 		struct home_node home;
 		const struct node_info *n = sched_find_home_node(s, tx, &g, &t, NULL, 0, &home)
@@ -359,7 +359,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 				service->spec->name, hostname_of(n), home.volume);
 		free(home.volume);
 	}
-	group_fini(&g);
+	task_group_fini(&g);
 	return warning;
 }
 

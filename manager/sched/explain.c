@@ -1,7 +1,7 @@
 /*
- * Explains for each node whether a task can be placed there and, if not, which filter refuses the
- * node and why. Throughout this file, `g` holds the task's service, its revision (the version of
- * the service's task spec) and its constraints.
+ * Explains whether a task can be placed on each node. If a filter refuses a node, the explanation
+ * says why. Throughout this file, `g` is the task's group: the waiting tasks that share its
+ * revision. A revision is one version of a service's task spec.
  */
 #include "manager/sched/internal.h"
 
@@ -86,6 +86,7 @@ void explain_constraints(const struct task_group *g, const struct node_info *n, 
 void explain_privileges(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__NodeDescription *d = n->node->description;
+	/* A "grant" is a privilege that a node allows its containers to have. */
 	const char *missing_privilege =
 		find_missing_grant(g->revision->task->container, d->privileges, d->n_privileges);
 
@@ -148,7 +149,7 @@ find_refusing_filter(const struct sched *s, const struct task_group *g, const st
 	return found;
 }
 
-/* Scores how close a node comes to having enough free CPU and memory. 1 or more is enough. */
+/* Scores a node's free CPU and memory against the request. The task fits if the score is >= 1. */
 double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 		       uint64_t free_memory)
 {
@@ -164,10 +165,10 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 		   void (*on_result)(void *arg, const struct sched_node_result *result), void *arg)
 {
 	struct omap_iter it = omap_begin(&s->nodes);
-	struct home_node home;
+	struct home_node home; /* the node that has the task's local volumes */
 	struct task_group g;
 
-	group_init(&g, s, NULL, t);
+	task_group_init(&g, s, NULL, t);
 	sched_find_home_node(s, NULL, &g, t, NULL, 0, &home);
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		const Pb__Resources *capacity =
@@ -197,5 +198,5 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 		on_result(arg, &result);
 	}
 	free(home.volume);
-	group_fini(&g);
+	task_group_fini(&g);
 }

@@ -18,8 +18,8 @@
  * Initializes the group that `t` belongs to. Waiting tasks are grouped by revision, which is a
  * version of a service's task spec. The group holds the data that its tasks share.
  */
-void group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
-		const Pb__Task *t)
+void task_group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
+		     const Pb__Task *t)
 {
 	const Pb__Placement *p;
 
@@ -41,7 +41,7 @@ void group_init(struct task_group *g, const struct sched *s, const struct store_
 			g->n_constraints++;
 }
 
-void group_fini(struct task_group *g)
+void task_group_fini(struct task_group *g)
 {
 	for (size_t i = 0; i < g->n_constraints; i++)
 		constraint_fini(&g->constraints[i]);
@@ -55,7 +55,8 @@ static bool node_accepts_tasks(const Pb__Node *n)
 	       (n->spec == NULL || n->spec->availability == PB__AVAILABILITY__ACTIVE);
 }
 
-bool availability_ok(const struct sched *s, const struct task_group *g, const struct node_info *n)
+bool passes_availability_filter(const struct sched *s, const struct task_group *g,
+				const struct node_info *n)
 {
 	(void)s;
 	(void)g;
@@ -200,7 +201,7 @@ static bool privileges_ok(const struct sched *s, const struct task_group *g,
  * %s is replaced with a phrase such as "on 2 nodes".
  */
 const struct sched_filter sched_filters[] = {
-	{"availability", availability_ok, "not available for new tasks", true,
+	{"availability", passes_availability_filter, "not available for new tasks", true,
 	 explain_availability},
 	{"encryption", encryption_ok, "cannot encrypt the task's traffic: install wireguard-go",
 	 true, NULL},
@@ -222,12 +223,12 @@ _Static_assert(REASON_OTHER + 1 == SCHED_N_REASONS,
 
 /*
  * Returns the main reason why the task is waiting: a filter's index, REASON_VOLUME or REASON_OTHER.
- * Only the first reason in the task's message is examined, because filter_describe_refusals starts
+ * Only the first reason in the task's message is examined, because describe_filter_refusals starts
  * with the filter that refused the most nodes.
  */
 size_t sched_wait_reason(const Pb__Task *t)
 {
-	/* A task's home node is an unavailable node that holds the task's volumes. */
+	/* home_node_id is set while the node that holds the task's volumes is unavailable. */
 	if (t->home_node_id != 0)
 		return REASON_VOLUME;
 	for (size_t i = 0; i < sched_n_filters; i++) {
@@ -273,7 +274,7 @@ static void add_reason(struct sw_buf *b, const struct sched_filter *f, unsigned 
 			    noun);
 }
 
-char *filter_describe_refusals(const unsigned *refusal_counts)
+char *describe_filter_refusals(const unsigned *refusal_counts)
 {
 	struct sw_buf b = SW_BUF_INIT(1024);
 	bool listed[SCHED_FILTERS_MAX] = {false};

@@ -50,8 +50,8 @@ struct recent_failures {
 };
 
 /*
- * What the waiting tasks of one revision have in common. The tasks are alike, so filters and
- * ranking are computed once for the whole group.
+ * A group consists of the waiting tasks that share a revision. These tasks are alike, so nodes are
+ * filtered and ranked only once for the whole group.
  */
 struct task_group {
 	uint64_t service_id;
@@ -62,9 +62,9 @@ struct task_group {
 	bool binpack; /* the tasks are bin-packed rather than spread */
 };
 
-void group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
-		const Pb__Task *t);
-void group_fini(struct task_group *g);
+void task_group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
+		     const Pb__Task *t);
+void task_group_fini(struct task_group *g);
 
 /** A condition that a node must meet to be given a task. */
 struct sched_filter {
@@ -96,7 +96,8 @@ void explain_ports(const struct task_group *g, const struct node_info *n, struct
 void explain_max_replicas(const struct task_group *g, const struct node_info *n, struct sw_buf *b);
 
 /** The first filter: whether the node is up and accepts tasks. */
-bool availability_ok(const struct sched *s, const struct task_group *g, const struct node_info *n);
+bool passes_availability_filter(const struct sched *s, const struct task_group *g,
+				const struct node_info *n);
 /** The index of the first filter that refuses the node, or -1. */
 int first_failing_filter(const struct sched *s, const struct task_group *g,
 			 const struct node_info *n);
@@ -104,13 +105,13 @@ int first_failing_filter(const struct sched *s, const struct task_group *g,
 bool is_excluded_by_constraints(const struct sched *s, const struct task_group *g,
 				const struct node_info *n);
 /** Builds the message "no suitable node (…)" from the number of nodes that each filter refused. */
-char *filter_describe_refusals(const unsigned *refusal_counts);
+char *describe_filter_refusals(const unsigned *refusal_counts);
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id);
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id);
 /**
- * Counts the node's tasks that belong to the revision's family, except those that are to be stopped
- * or moved.
+ * Counts the node's tasks that belong to the revision's family. Tasks that are marked to be stopped
+ * or moved do not count.
  */
 uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id);
 /**
@@ -128,7 +129,7 @@ uint64_t sched_dominant_share(const struct node_info *n);
 void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 			    const Pb__Revision *r, int sign);
 
-/** A task's home: the node that has the data of its local volumes (data.c). */
+/** A task's home node is the node that stores its local volumes (data.c). */
 struct home_node {
 	uint64_t node_id;
 	char *volume; /* the volume's name, which the caller frees */
@@ -157,8 +158,8 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
 				   Pb__Task *t);
 /**
- * For each of the revision's host-mode ports without a published port number, chooses and reserves
- * a free port on the node.
+ * Gives a published number to each of the revision's host-mode ports that lacks one. The number is
+ * chosen from those that are free on the node, and is then reserved.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**

@@ -270,9 +270,9 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 }
 
 /*
- * Leaves the task waiting because a filter has refused its home node (the one with its data). If
- * that node is not accepting any tasks, `unavailable_node_id` is its ID, which is stored as the
- * task's `home_node_id`. Otherwise it is 0.
+ * Leaves the task waiting because a filter has refused its home node (the one with its data).
+ * `unavailable_node_id` is stored as the task's `home_node_id`. Pass the home node's ID if that
+ * node is not accepting any tasks, and 0 otherwise.
  */
 static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
 			       const char *reason)
@@ -293,7 +293,7 @@ static void place_preassigned(struct pass *p, const struct task_group *g, const 
 
 	if (refusing_filter >= 0) {
 		refusal_counts[refusing_filter]++;
-		sw_autofree char *reason = filter_describe_refusals(refusal_counts);
+		sw_autofree char *reason = describe_filter_refusals(refusal_counts);
 		set_wait_reason(p, t->id, reason);
 		return;
 	}
@@ -321,7 +321,8 @@ static bool place_on_home_node(struct pass *p, const struct task_group *g, const
 			sched_explain_wait_for_home_node(p->sched, &home, refusing_filter);
 
 		wait_for_home_node(p, t,
-				   sched_filters[refusing_filter].accepts == availability_ok
+				   sched_filters[refusing_filter].accepts ==
+						   passes_availability_filter
 					   ? home.node_id
 					   : 0,
 				   reason);
@@ -361,7 +362,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 	struct task_group g;
 	bool colocate;
 
-	group_init(&g, p->sched, p->tx, first);
+	task_group_init(&g, p->sched, p->tx, first);
 	n = place_pinned_tasks(p, &g, ids, n);
 	colocate = n > 1 && sched_must_colocate(p->sched, p->tx, &g, first);
 	for (size_t i = 0; i < n; i++) {
@@ -388,7 +389,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		 */
 		unsigned final_counts[SCHED_FILTERS_MAX] = {0};
 		struct branch *empty_tree = tree_build(p, &g, final_counts);
-		sw_autofree char *reason = filter_describe_refusals(final_counts);
+		sw_autofree char *reason = describe_filter_refusals(final_counts);
 
 		branch_free(empty_tree);
 		for (; i < n; i++)
@@ -396,7 +397,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 	}
 	if (root != NULL)
 		branch_free(root);
-	group_fini(&g);
+	task_group_fini(&g);
 }
 
 /* ---- the pass ---- */
@@ -494,8 +495,8 @@ bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_
 
 	if (n == NULL || sched_node_is_faulty(s, revision_id, node_id, now_ms))
 		return false;
-	group_init(&g, s, NULL, &t);
+	task_group_init(&g, s, NULL, &t);
 	fits = first_failing_filter(s, &g, n) < 0;
-	group_fini(&g);
+	task_group_fini(&g);
 	return fits;
 }

@@ -67,7 +67,7 @@ bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_
  * Records that the data in the task's local volumes is now on the task's node. Call this when the
  * task starts.
  */
-void sched_record_data_location(struct store_tx *tx, const Pb__Task *t);
+void sched_record_volume_locations(struct store_tx *tx, const Pb__Task *t);
 
 /**
  * Returns a warning for the operator if the service's constraints exclude the node that holds its

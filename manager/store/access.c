@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-Pb__NodeRole access_role(const Pb__Node *n)
+Pb__NodeRole access_node_role(const Pb__Node *n)
 {
 	return n->spec->role == PB__NODE_ROLE__MANAGER || n->raft_id != 0 ? PB__NODE_ROLE__MANAGER
 									  : PB__NODE_ROLE__WORKER;
@@ -26,7 +26,7 @@ static bool same_bytes(const ProtobufCBinaryData *a, const ProtobufCBinaryData *
 	return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
 }
 
-static bool same_roots_and_unlock_key(const Pb__Cluster *a, const Pb__Cluster *b)
+static bool same_ca_certs_and_unlock_key(const Pb__Cluster *a, const Pb__Cluster *b)
 {
 	return a != NULL && b != NULL && same_bytes(&a->ca_cert, &b->ca_cert) &&
 	       same_bytes(&a->former_ca, &b->former_ca) && sw_streq(a->unlock_key, b->unlock_key);
@@ -39,10 +39,10 @@ bool access_is_affected_by(const struct store_change *c)
 	if (c->kind == PB__KIND__KIND_REVOCATION || c->kind == PB__KIND__KIND_OPERATOR)
 		return true;
 	if (c->kind == PB__KIND__KIND_CLUSTER)
-		return !same_roots_and_unlock_key((const Pb__Cluster *)c->old,
-						  (const Pb__Cluster *)c->new);
+		return !same_ca_certs_and_unlock_key((const Pb__Cluster *)c->old,
+						     (const Pb__Cluster *)c->new);
 	if (c->kind != PB__KIND__KIND_NODE)
 		return false;
-	return (before != NULL && access_role(before) == PB__NODE_ROLE__MANAGER) !=
-	       (after != NULL && access_role(after) == PB__NODE_ROLE__MANAGER);
+	return (before != NULL && access_node_role(before) == PB__NODE_ROLE__MANAGER) !=
+	       (after != NULL && access_node_role(after) == PB__NODE_ROLE__MANAGER);
 }

@@ -10,10 +10,10 @@
  * Returns the node's role. A demoted manager still counts as a manager until it has left the Raft
  * group.
  */
-Pb__NodeRole access_role(const Pb__Node *n);
+Pb__NodeRole access_node_role(const Pb__Node *n);
 /**
- * Whether the certificate issued to `cert_name` is revoked. This happens when a node or operator is
- * removed.
+ * Whether the certificate issued to `cert_name` is revoked. Removing a node or an operator revokes
+ * its certificate.
  */
 bool access_is_revoked(const struct store *s, const char *cert_name);
 /**

@@ -55,7 +55,7 @@ static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
 	add_enum_change(e, "updatestate", docker_update_state_names,
 			before->update != NULL ? before->update->state : 0,
 			after->update != NULL ? after->update->state : 0);
-	/* A service that stands for a `docker run` container also reports the container's name. */
+	/* If the service represents a `docker run` container, add the container's name. */
 	if (after->spec->task != NULL && after->spec->task->standalone != NULL)
 		msg_kv_set(&e->attributes, &e->n_attributes, "container",
 			   after->spec->task->standalone->name);

@@ -85,8 +85,8 @@ static uint64_t volume_copy_name_hash(const struct store_object *object)
 }
 
 /*
- * The iterators in store.c rely on tasks being indexed by service in index[0], and by node in
- * index[1].
+ * The iterators in store.c rely on the order of the secondary indexes for tasks: the first is by
+ * service, and the second is by node.
  */
 const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_CLUSTER] = {"cluster", &pb__cluster__descriptor, cluster_name},

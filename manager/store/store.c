@@ -124,8 +124,8 @@ static void update_indexes(struct store *s, struct store_item *item, bool add)
 		else
 			omap_remove(&t->by_name, name_key(item));
 	}
-	for (int i = 0; i < 2 && k->index[i].key != NULL; i++) {
-		struct omap_key key = {k->index[i].key(item->object), item->object->id};
+	for (int i = 0; i < 2 && k->secondary_indexes[i].key != NULL; i++) {
+		struct omap_key key = {k->secondary_indexes[i].key(item->object), item->object->id};
 
 		if (add)
 			omap_set(&t->by_key[i], key, item);

@@ -1,10 +1,10 @@
 /**
  * The cluster's state in memory: for each kind of object, an indexed table of immutable objects.
  *
- * Objects are the messages of proto/types.proto. A committed object never changes: a transaction
- * (manager/store/tx.h) holds new versions of objects and is packed into a command, with one row per
- * object. Applying the command replaces the old versions. The store uses no clock, randomness or
- * I/O, and iterates in the order of IDs.
+ * Objects are the messages of proto/types.proto. A committed object never changes. Instead, a
+ * transaction (manager/store/tx.h) collects new versions of objects. The transaction is packed into
+ * a command, with one row per object. Applying the command replaces the old versions. The store
+ * uses no clock, randomness or I/O, and iterates in the order of IDs.
  *
  * A pointer to an object in the store is valid until the next store_apply.
  */
@@ -19,7 +19,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* X(KIND, name, message type). There is only one Cluster; other objects are looked up by ID. */
+/*
+ * These macros call X(KIND, name, type) for each kind of object. There is only one Cluster; other
+ * objects are looked up by ID.
+ */
 #define STORE_KINDS(X) X(CLUSTER, cluster, Pb__Cluster) STORE_KINDS_BY_ID(X)
 #define STORE_KINDS_BY_ID(X)                                       \
 	X(NODE, node, Pb__Node)                                    \
@@ -103,13 +106,13 @@ void store_unwatch(struct store *s, struct store_watcher *w);
  * SW_ECONFLICT if an object is not at the version that the command expects, or SW_EEXIST if a name
  * is taken. The outcome is the same on every manager, unless it is SW_EUNSUPP, which means that
  * this release is too old to apply the entry. The manager must then stop, so that its state does
- * not diverge from the others'.
+ * not diverge from that of the other managers.
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
 
 /**
- * Replaces the state with a snapshot (store_snapshot_*). An unusable header leaves the state
- * unchanged; after any other error, the store is empty.
+ * Replaces the state with a snapshot (store_snapshot_*). If the snapshot's header is rejected, the
+ * state is unchanged. After any other error, the store is empty.
  */
 int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
@@ -129,8 +132,9 @@ uint64_t store_applied_index(const struct store *s);
 /** A hash of the state. Equal states have equal digests, regardless of their history. */
 uint64_t store_digest(const struct store *s);
 /**
- * Whether another store's `digest` at `index` differs from this store's digest at the same index.
- * Returns false if this store's digest at that index is not known.
+ * Compares `digest`, which comes from another store, with the digest that this store had at Raft
+ * index `index`. Returns false if they are equal, or if this store does not know its digest for
+ * that index.
  */
 bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest);
 size_t store_count(const struct store *s, Pb__Kind kind);
@@ -153,7 +157,7 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
  */
 struct store_iter {
 	struct omap_iter map_iter;
-	int n_calls;
+	int n_calls; /* the first call positions map_iter */
 };
 /** Iterates over the objects of one kind. */
 const struct store_object *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it);
@@ -207,7 +211,7 @@ struct store_kind {
 	/** Secondary indexes. Each is ordered by the result of `key`, then by ID. */
 	struct {
 		uint64_t (*key)(const struct store_object *object);
-	} index[2];
+	} secondary_indexes[2];
 };
 extern const struct store_kind store_kinds[STORE_KIND_COUNT];
 const char *store_object_name(Pb__Kind kind,

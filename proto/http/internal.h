@@ -27,8 +27,8 @@ struct http_connection {
 	struct sw_list link;
 	int fd;
 	uv_poll_t poll;
-	struct sw_deferred
-		step; /* defers connection_on_step, which invokes all request callbacks */
+	/* schedules the state machine's next step; all request callbacks run during a step */
+	struct sw_deferred step;
 	struct sw_timer timeout_timer;
 	struct sw_refcount refcount;
 	struct sw_buf in, out;
@@ -38,7 +38,7 @@ struct http_connection {
 	bool over_connection_limit; /* max_connections was exceeded, so requests are refused */
 	bool eof;                   /* the client has closed its side */
 	bool timed_out;             /* `timeout_timer` has fired */
-	bool no_more_requests;      /* no further request is read */
+	bool no_more_requests;      /* do not read any more requests */
 	bool write_shut_down;       /* we have closed our side */
 	bool must_close;            /* the next step closes the connection */
 };
@@ -48,8 +48,8 @@ enum http_input {
 	HTTP_INPUT_HEAD,             /* reading the request line and headers */
 	HTTP_INPUT_AWAITING_HANDLER, /* the handler has not asked for the body yet */
 	HTTP_INPUT_WHOLE_BODY,       /* buffering the whole body (http_read_body) */
-	HTTP_INPUT_STREAM,           /* passing the body on as it arrives (http_stream_body) */
-	HTTP_INPUT_RAW,              /* passing on unparsed bytes (http_hijack) */
+	HTTP_INPUT_STREAM,           /* delivering the body as it arrives (http_stream_body) */
+	HTTP_INPUT_RAW,              /* delivering unparsed bytes (http_hijack) */
 	HTTP_INPUT_DONE,
 };
 

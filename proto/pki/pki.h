@@ -54,9 +54,9 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 int pki_extend_validity(const char *ca_cert, const char *ca_key, const char *cert,
 			int64_t lifetime_ms, char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cross-signs a new root certificate with the previous root's key. A node whose certificate is
- * signed by the new root also presents the cross-signed certificate, so that peers that trust only
- * the previous root can still verify the node.
+ * Cross-signs a new root certificate with the previous root's key. If a node's certificate is
+ * signed by the new root, the node presents the cross-signed certificate along with it. A peer can
+ * then verify the node even if the peer trusts only the previous root.
  */
 int pki_cross_sign(const char *new_ca_cert, const char *old_ca_cert, const char *old_ca_key,
 		   char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
@@ -64,9 +64,9 @@ int pki_cert_info_from_pem(const char *cert, struct pki_cert_info *ret,
 			   struct sw_error *err) SW_MUST_CHECK;
 /** Whether `cert` was signed directly by the first certificate in `ca`. */
 bool pki_is_signed_by(const char *cert, const char *ca);
-static inline bool pki_is_valid_at(const struct pki_cert_info *s, int64_t wall_ms)
+static inline bool pki_is_valid_at(const struct pki_cert_info *info, int64_t wall_ms)
 {
-	return s->not_before_ms <= wall_ms && wall_ms < s->not_after_ms;
+	return info->not_before_ms <= wall_ms && wall_ms < info->not_after_ms;
 }
 /**
  * Checks that `cert` is signed by one of the certificates in `ca`, is currently valid, and matches

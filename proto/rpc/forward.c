@@ -69,17 +69,17 @@ struct rpc_peer *identify_original_caller(const struct rpc_stream *s)
  */
 enum { LEADER_POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
 /*
- * Requests are kept in memory in case they must be retried. These limits are needed because even an
- * anonymous caller's request for a certificate is forwarded.
+ * Requests are kept in memory in case they must be retried. That memory must be limited, because
+ * anyone can send a certificate request without authenticating, and those are forwarded too.
  */
-enum { MAX_FORWARDS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
+enum { MAX_FORWARDED_CALLS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
 /*
  * The connection to the leader carries at most RPC_MAX_STREAMS calls at a time. No single worker or
  * anonymous host may take up all of that capacity.
  */
 enum { MAX_CALLS_PER_ANONYMOUS_HOST = 16, MAX_CALLS_PER_WORKER = 128 };
 
-struct forward {
+struct forwarded_call {
 	struct rpc_stream *caller_stream;   /* NULL once it has ended */
 	struct rpc_stream *upstream_stream; /* NULL before it starts, and once it has ended */
 	bool half_closed;                   /* the caller has sent everything */
@@ -109,11 +109,11 @@ static size_t max_calls(const struct rpc_peer *p)
 {
 	if (p->role == RPC_ROLE_NONE)
 		return MAX_CALLS_PER_ANONYMOUS_HOST;
-	return p->role == RPC_ROLE_WORKER ? MAX_CALLS_PER_WORKER : MAX_FORWARDS;
+	return p->role == RPC_ROLE_WORKER ? MAX_CALLS_PER_WORKER : MAX_FORWARDED_CALLS;
 }
 
 /* Adds `delta` to the number of this caller's open calls, and returns the new count. */
-static size_t adjust_call_count(struct forward *f, int delta)
+static size_t adjust_call_count(struct forwarded_call *f, int delta)
 {
 	struct sw_strmap *counts = &f->server->calls_per_caller;
 	uintptr_t n = (uintptr_t)sw_strmap_get(counts, f->caller_key) + (uintptr_t)delta;
@@ -125,7 +125,7 @@ static size_t adjust_call_count(struct forward *f, int delta)
 	return n;
 }
 
-static void free_forward_if_done(struct forward *f)
+static void free_call_if_done(struct forwarded_call *f)
 {
 	if (f->caller_stream != NULL || f->upstream_stream != NULL)
 		return;
@@ -140,40 +140,40 @@ static void free_forward_if_done(struct forward *f)
 	free(f);
 }
 
-static void finish_forward(struct forward *f, const struct sw_error *status)
+static void finish_forwarded_call(struct forwarded_call *f, const struct sw_error *status)
 {
 	rpc_stream_finish(f->caller_stream, status);
 }
 
 /* ---- the caller's side ---- */
 
-static void recheck_leader(struct forward *f);
+static void recheck_leader(struct forwarded_call *f);
 
 static void relay_bytes(struct rpc_stream *from, struct rpc_stream *to, const void *p, size_t n)
 {
 	if (to == NULL)
 		return;
-	stream_force_send(to, p, n);
+	stream_send_ignoring_queue_limit(to, p, n);
 	if (to->queue_full)
 		rpc_stream_pause(from, true);
 }
 
 static void caller_on_raw_message(struct rpc_stream *s, const void *p, size_t n, void *arg)
 {
-	struct forward *f = arg;
+	struct forwarded_call *f = arg;
 	struct sw_error err;
 
 	if (f->server != NULL && f->request != NULL) {
 		sw_fail(&err, SW_EINVAL, "%s takes one message, but got a second one",
 			s->method->path);
-		finish_forward(f, &err);
+		finish_forwarded_call(f, &err);
 		return;
 	}
 	if (f->server != NULL && f->server->buffered_request_bytes + n > MAX_BUFFERED_BYTES) {
 		sw_fail(&err, SW_EFULL,
 			"this manager has already buffered %zu MiB of requests for the leader",
 			f->server->buffered_request_bytes >> 20);
-		finish_forward(f, &err);
+		finish_forwarded_call(f, &err);
 		return;
 	}
 	if (f->server != NULL) {
@@ -187,7 +187,7 @@ static void caller_on_raw_message(struct rpc_stream *s, const void *p, size_t n,
 
 static void caller_on_half_close(struct rpc_stream *s, void *arg)
 {
-	struct forward *f = arg;
+	struct forwarded_call *f = arg;
 
 	(void)s;
 	f->half_closed = true;
@@ -199,7 +199,7 @@ static void caller_on_half_close(struct rpc_stream *s, void *arg)
 
 static void caller_on_writable(struct rpc_stream *s, void *arg)
 {
-	struct forward *f = arg;
+	struct forwarded_call *f = arg;
 
 	(void)s;
 	if (f->upstream_stream != NULL)
@@ -208,13 +208,13 @@ static void caller_on_writable(struct rpc_stream *s, void *arg)
 
 static void caller_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct forward *f = arg;
+	struct forwarded_call *f = arg;
 
 	(void)s, (void)status;
 	f->caller_stream = NULL;
 	if (f->upstream_stream != NULL)
 		rpc_stream_cancel(f->upstream_stream);
-	free_forward_if_done(f);
+	free_call_if_done(f);
 }
 
 static const struct rpc_stream_ops caller_ops = {
@@ -227,7 +227,7 @@ static const struct rpc_stream_ops caller_ops = {
 
 static void upstream_on_raw_message(struct rpc_stream *s, const void *p, size_t n, void *arg)
 {
-	struct forward *f = arg;
+	struct forwarded_call *f = arg;
 
 	f->answered = true;
 	relay_bytes(s, f->caller_stream, p, n);
@@ -235,7 +235,7 @@ static void upstream_on_raw_message(struct rpc_stream *s, const void *p, size_t 
 
 static void upstream_on_writable(struct rpc_stream *s, void *arg)
 {
-	struct forward *f = arg;
+	struct forwarded_call *f = arg;
 
 	(void)s;
 	if (f->caller_stream != NULL)
@@ -259,14 +259,14 @@ static bool was_not_processed(const struct rpc_stream *upstream, const struct sw
 
 static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct forward *f = arg;
+	struct forwarded_call *f = arg;
 	bool can_retry =
 		was_not_processed(s, status) || s->method->routing == RPC_TO_LEADER_WITH_RETRY;
 	struct sw_error err, outcome_unknown;
 
 	f->upstream_stream = NULL;
 	if (f->caller_stream == NULL) {
-		free_forward_if_done(f);
+		free_call_if_done(f);
 		return;
 	}
 	if (status->code == SW_ECANCELED && !s->got_trailers) {
@@ -275,19 +275,19 @@ static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status,
 		status = &err;
 	}
 	if (f->server == NULL || (has_final_status(s, status) && status->code != SW_ENOTLEADER)) {
-		finish_forward(f, status);
+		finish_forwarded_call(f, status);
 	} else if (can_retry && !f->answered) {
 		f->wait_reason = *status;
 		rpc_stream_pause(f->caller_stream, false);
 		sw_timer_set(&f->server->leader_poll_timer, LEADER_POLL_MS);
 	} else if (can_retry) {
-		finish_forward(f, status);
+		finish_forwarded_call(f, status);
 	} else {
 		sw_fail(&outcome_unknown, SW_EUNKNOWN,
 			"the leader was lost while the request was under way (%s), so the request "
 			"may or may not have taken effect; check, and try again if necessary",
 			status->msg);
-		finish_forward(f, &outcome_unknown);
+		finish_forwarded_call(f, &outcome_unknown);
 	}
 }
 
@@ -307,7 +307,7 @@ static struct rpc_peer *copy_peer(const struct rpc_peer *p)
 	return copy;
 }
 
-static void start_upstream_call(struct forward *f, struct rpc_channel *to)
+static void start_upstream_call(struct forwarded_call *f, struct rpc_channel *to)
 {
 	struct rpc_stream *s = f->caller_stream;
 	uint64_t now = uv_now(s->hub->loop), timeout_ms = 0;
@@ -320,14 +320,14 @@ static void start_upstream_call(struct forward *f, struct rpc_channel *to)
 	f->upstream_stream->on_raw_message = upstream_on_raw_message;
 	f->upstream_stream->fail_fast = true;
 	if (f->request != NULL)
-		stream_force_send(f->upstream_stream, f->request, f->request_size);
+		stream_send_ignoring_queue_limit(f->upstream_stream, f->request, f->request_size);
 	if (f->half_closed)
 		rpc_stream_half_close(f->upstream_stream);
 }
 
-static struct forward *forward_new(struct rpc_stream *s)
+static struct forwarded_call *forwarded_call_new(struct rpc_stream *s)
 {
-	struct forward *f = sw_new(struct forward);
+	struct forwarded_call *f = sw_new(struct forwarded_call);
 
 	f->caller_stream = s;
 	rpc_stream_set_ops(s, &caller_ops, f);
@@ -341,20 +341,20 @@ void rpc_forward(struct rpc_stream *s, struct rpc_channel *to,
 {
 	size_t n = first_message != NULL ? protobuf_c_message_get_packed_size(first_message) : 0;
 	sw_autofree uint8_t *packed = sw_alloc(n + 1);
-	struct forward *f = forward_new(s);
+	struct forwarded_call *f = forwarded_call_new(s);
 
 	start_upstream_call(f, to);
 	stream_schedule_delivery(s); /* the request may be complete already */
 	if (first_message == NULL)
 		return;
 	protobuf_c_message_pack(first_message, packed);
-	stream_force_send(f->upstream_stream, packed, n);
+	stream_send_ignoring_queue_limit(f->upstream_stream, packed, n);
 }
 
 /* ---- forwarding to the leader ---- */
 
 /* This manager has become the leader: handle the call as if it had just arrived. */
-static void handle_locally(struct forward *f)
+static void handle_locally(struct forwarded_call *f)
 {
 	struct rpc_stream *s = f->caller_stream;
 	struct sw_error err;
@@ -363,7 +363,7 @@ static void handle_locally(struct forward *f)
 		s->request = msg_unpack(s->method->request_type, f->request, f->request_size);
 	if (f->request != NULL && s->request == NULL) {
 		sw_fail(&err, SW_EINVAL, "%s: the message can't be decoded", s->method->path);
-		finish_forward(f, &err);
+		finish_forwarded_call(f, &err);
 		return;
 	}
 	rpc_stream_set_ops(s, NULL, NULL);
@@ -371,14 +371,14 @@ static void handle_locally(struct forward *f)
 	s->dispatched = false;
 	stream_schedule_delivery(s);
 	f->caller_stream = NULL;
-	free_forward_if_done(f);
+	free_call_if_done(f);
 }
 
 /*
  * Forwards the call, retries it, handles it locally or fails it, depending on who the leader is
  * now.
  */
-static void recheck_leader(struct forward *f)
+static void recheck_leader(struct forwarded_call *f)
 {
 	struct rpc_server *server = f->server;
 	struct sw_error err = {0};
@@ -401,20 +401,20 @@ static void recheck_leader(struct forward *f)
 	} else if (leader != NULL && !timed_out) {
 		start_upstream_call(f, leader);
 	} else if (timed_out) {
-		finish_forward(f, &f->wait_reason);
+		finish_forwarded_call(f, &f->wait_reason);
 	} else {
 		f->wait_reason = err;
 		sw_timer_set(&server->leader_poll_timer, LEADER_POLL_MS);
 	}
 }
 
-static int check_limits(struct forward *f, struct sw_error *err)
+static int check_limits(struct forwarded_call *f, struct sw_error *err)
 {
 	size_t n = adjust_call_count(f, 1), max = max_calls(rpc_stream_peer(f->caller_stream));
 
-	if (f->server->n_forwarded_calls > MAX_FORWARDS)
+	if (f->server->n_forwarded_calls > MAX_FORWARDED_CALLS)
 		return sw_fail(err, SW_EFULL, "already forwarding %d calls to the leader",
-			       MAX_FORWARDS);
+			       MAX_FORWARDED_CALLS);
 	if (n > max)
 		return sw_fail(err, SW_EFULL,
 			       "%zu calls from %s to the leader are already in progress", max,
@@ -425,7 +425,7 @@ static int check_limits(struct forward *f, struct sw_error *err)
 void forward_to_leader(struct rpc_stream *s)
 {
 	uint64_t now = uv_now(s->hub->loop);
-	struct forward *f = forward_new(s);
+	struct forwarded_call *f = forwarded_call_new(s);
 	struct sw_error err;
 
 	f->server = s->server;
@@ -433,7 +433,7 @@ void forward_to_leader(struct rpc_stream *s)
 	f->server->n_forwarded_calls++;
 	sw_list_append(&s->server->forwarded_calls, &f->link);
 	if (check_limits(f, &err) != 0) {
-		finish_forward(f, &err);
+		finish_forwarded_call(f, &err);
 		return;
 	}
 	f->give_up_at_ms = now + f->server->leader_wait_ms;
@@ -451,7 +451,7 @@ void forward_to_leader(struct rpc_stream *s)
 void forwarding_recheck_leader(struct rpc_server *s)
 {
 	sw_list_each_safe (l, &s->forwarded_calls)
-		recheck_leader(sw_list_entry(l, struct forward, link));
+		recheck_leader(sw_list_entry(l, struct forwarded_call, link));
 }
 
 void forwarding_abort_waiting_calls(struct rpc_server *s)
@@ -460,9 +460,9 @@ void forwarding_abort_waiting_calls(struct rpc_server *s)
 
 	sw_fail(&err, SW_EUNAVAIL, "this manager is stopping: try another manager");
 	sw_list_each_safe (l, &s->forwarded_calls) {
-		struct forward *f = sw_list_entry(l, struct forward, link);
+		struct forwarded_call *f = sw_list_entry(l, struct forwarded_call, link);
 
 		if (f->upstream_stream == NULL && f->caller_stream != NULL)
-			finish_forward(f, &err);
+			finish_forwarded_call(f, &err);
 	}
 }

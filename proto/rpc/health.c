@@ -56,7 +56,7 @@ static void handle_check(struct rpc_stream *s, const ProtobufCMessage *m, void *
 static void watch_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)status, (void)arg;
-	sw_list_remove(&s->watch_link);
+	sw_list_remove(&s->health_watch_link);
 }
 
 static const struct rpc_stream_ops watch_ops = {.on_end = watch_on_end};
@@ -76,7 +76,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	 * protocol still requires the stream to stay open.
 	 */
 	if (status != SERVICE_UNKNOWN)
-		sw_list_append(&server->health_watchers, &s->watch_link);
+		sw_list_append(&server->health_watchers, &s->health_watch_link);
 	if (!send_status(s, status))
 		rpc_stream_cancel(s);
 }
@@ -84,7 +84,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 void health_notify_watchers(struct rpc_server *s)
 {
 	sw_list_each_safe (l, &s->health_watchers) {
-		struct rpc_stream *watcher = sw_list_entry(l, struct rpc_stream, watch_link);
+		struct rpc_stream *watcher = sw_list_entry(l, struct rpc_stream, health_watch_link);
 
 		/* Drop a client that has let its queue fill up with unread updates. */
 		if (!send_status(watcher, s->serving ? SERVING : NOT_SERVING))

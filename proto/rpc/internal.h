@@ -28,8 +28,8 @@ enum {
 	RPC_CONN_WINDOW_BYTES = 4 << 20,
 	RPC_MAX_STREAMS = 1000, /* concurrent calls per connection */
 	/*
-	 * The same limit for a peer without a certificate. A joining node makes only one call at a
-	 * time.
+	 * A peer without a certificate has a lower limit, because a joining node makes only one
+	 * call at a time.
 	 */
 	RPC_MAX_STREAMS_ANONYMOUS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
@@ -237,9 +237,9 @@ enum direction_state {
 };
 
 struct rpc_stream {
-	struct sw_list link;       /* in conn->streams or channel->waiting */
-	struct sw_list ready_link; /* in the hub's list of ready streams */
-	struct sw_list watch_link; /* in server->health_watchers, for a health watch */
+	struct sw_list link;              /* in conn->streams or channel->waiting */
+	struct sw_list ready_link;        /* in the hub's list of ready streams */
+	struct sw_list health_watch_link; /* in server->health_watchers, for a health watch */
 	struct hub *hub;
 	struct conn *conn; /* NULL while waiting for a connection, and after the call ends */
 	struct rpc_server *server;
@@ -316,7 +316,7 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms);
 void stream_attach(struct rpc_stream *s, struct conn *c);
 void stream_detach(struct rpc_stream *s);
 /** Like rpc_stream_send_packed, but ignores how much is queued. */
-void stream_force_send(struct rpc_stream *s, const void *p, size_t n);
+void stream_send_ignoring_queue_limit(struct rpc_stream *s, const void *p, size_t n);
 /** Client: submits the request's headers on s->conn. Returns the stream ID (< 0 on failure). */
 int stream_start_request(struct rpc_stream *s);
 /** nghttp2's callbacks use the next two functions to fill `in` and to drain `out`. */

@@ -156,7 +156,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 		conn_drain(sw_list_entry(l, struct conn, link));
 	/* End the health service's Watch calls, which would otherwise keep connections open. */
 	sw_list_each_safe (l, &s->health_watchers)
-		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, watch_link), NULL);
+		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, health_watch_link), NULL);
 	forwarding_abort_waiting_calls(s);
 	sw_timer_set(&s->shutdown_grace_timer, grace_ms);
 	sw_refcount_call_when_zero(&s->refcount, server_on_closed);

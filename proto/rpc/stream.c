@@ -8,7 +8,7 @@
  * - WAITING: a client's stream has no connection yet, or a server has not examined the request yet.
  * - CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
  * - ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
- * - NOTIFIED: on_end was called. The stream is freed now, or after a later rpc_stream_finish.
+ * - NOTIFIED: on_end was called. The stream is freed at once, or when rpc_stream_finish is called.
  *
  * A server's stream goes straight from WAITING to CLOSED if it is refused before
  * stream_deliver_events has run for it.
@@ -20,7 +20,7 @@
  *
  * nghttp2's callbacks and the rpc_stream_* functions only record events. At the end of the loop
  * iteration, stream_deliver_events delivers them to the stream's owner (the code that set its
- * callbacks).
+ * callbacks). The hub (hub.c) keeps the list of streams that have events to deliver.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -69,7 +69,7 @@ static void stream_free(struct rpc_stream *s)
 	stream_set_deadline(s, 0);
 	sw_list_remove(&s->link);
 	sw_list_remove(&s->ready_link);
-	sw_list_remove(&s->watch_link);
+	sw_list_remove(&s->health_watch_link);
 	sw_buf_fini(&s->in);
 	sw_buf_fini(&s->out);
 	sw_strmap_fini(&s->headers, free);
@@ -334,7 +334,7 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n)
 	return true;
 }
 
-void stream_force_send(struct rpc_stream *s, const void *p, size_t n)
+void stream_send_ignoring_queue_limit(struct rpc_stream *s, const void *p, size_t n)
 {
 	if (!stream_can_send(s))
 		return;
@@ -457,9 +457,9 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 }
 
 /*
- * Credits received bytes to the stream's flow-control window, so that the peer can send more. The
- * bytes that are still in s->in are credited only if `include_buffered` is true. While the stream
- * is paused, those bytes are not credited, which holds the sender back.
+ * Credits received bytes to the stream's flow-control window, so that the peer can send more. Bytes
+ * that are still in s->in are credited only if `include_buffered` is true. A paused stream passes
+ * false, so that the peer has to wait.
  */
 static void replenish_window(struct rpc_stream *s, bool include_buffered)
 {
@@ -645,7 +645,7 @@ static void notify_half_close(struct rpc_stream *s)
 		s->ops->on_half_close(s, s->arg);
 }
 
-/* For a method that takes a single message: calls the handler once the request is complete. */
+/* Calls the handler of a single-message method once the request is complete. */
 static void dispatch_single_request(struct rpc_stream *s)
 {
 	ProtobufCMessage *m = s->request;

@@ -555,8 +555,8 @@ static int make_tree(const struct bld_context *c, const char *dir, struct sw_err
 	return rc;
 }
 
-int bld_context_ensure_tree(struct bld_context *c, struct img_store *store, const char **ret,
-			    struct sw_error *err)
+int bld_context_get_or_create_dir(struct bld_context *c, struct img_store *store, const char **ret,
+				  struct sw_error *err)
 {
 	sw_autofree char *tmp = NULL;
 	int rc = 0;

@@ -9,7 +9,8 @@
  * of "..". The contexts in this process share a quota of BLD_CONTEXT_ENTRIES_MAX entries and
  * BLD_CONTEXT_PATH_BYTES_QUOTA bytes of paths.
  *
- * Several threads may call bld_context_ensure_tree at once. The other functions do no locking.
+ * Several threads may call bld_context_get_or_create_dir at once. The other functions do no
+ * locking.
  */
 #pragma once
 
@@ -63,7 +64,7 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
  * Computes a digest of everything that matches the pattern and is not excluded, and writes the
  * digest to `hex` (65 bytes). Returns SW_ENOTFOUND if the pattern matches nothing. Returns
  * SW_EUNSUPP if a path passes through a symbolic link; the caller must then hash the files in the
- * folder that bld_context_ensure_tree returns.
+ * folder that bld_context_get_or_create_dir returns.
  */
 int bld_context_digest(const struct bld_context *c, const char *pattern,
 		       const struct bld_ignore *exclude, char *hex,
@@ -72,8 +73,8 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
  * Returns the path of a folder that holds the context's files. The folder is created on first use
  * and removed with the context.
  */
-int bld_context_ensure_tree(struct bld_context *c, struct img_store *store, const char **ret,
-			    struct sw_error *err) SW_MUST_CHECK;
+int bld_context_get_or_create_dir(struct bld_context *c, struct img_store *store, const char **ret,
+				  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes the least recently used files until the pool is no larger than `keep_bytes`. Files used
  * in the last few minutes are kept, because a build may be about to read them.

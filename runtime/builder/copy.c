@@ -148,14 +148,14 @@ static void copy_xattr(const char *name, const void *value, size_t len, void *ar
 }
 
 /*
- * Returns the file's modification time from the build context (o->mtime_source), or else from
+ * Returns the file's modification time from the build context (o->mtime_context), or else from
  * `st`. `rel_path` is the file's path relative to o->source.
  */
 static int64_t source_mtime(const struct bld_copy_options *o, const char *rel_path,
 			    const struct stat *st)
 {
-	sw_autofree char *path = o->mtime_source != NULL ? join_path(o->source, rel_path) : NULL;
-	int64_t mtime = path != NULL ? bld_context_mtime(o->mtime_source, path) : -1;
+	sw_autofree char *path = o->mtime_context != NULL ? join_path(o->source, rel_path) : NULL;
+	int64_t mtime = path != NULL ? bld_context_mtime(o->mtime_context, path) : -1;
 
 	return mtime >= 0 ? mtime : st->st_mtime;
 }
@@ -590,8 +590,8 @@ static int hash_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel
 	return rc;
 }
 
-int bld_hash_copy_source(const struct bld_root *from, const char *source,
-			 const struct bld_ignore *exclude, char *hex, struct sw_error *err)
+int bld_hash_files_to_copy(const struct bld_root *from, const char *source,
+			   const struct bld_ignore *exclude, char *hex, struct sw_error *err)
 {
 	sw_autoclose int fd = bld_root_openat(from, source, O_PATH);
 	struct sw_sha256 *h = sw_sha256_new();

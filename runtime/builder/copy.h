@@ -18,7 +18,7 @@ struct bld_copy_options {
 	struct bld_mode mode; /* --chmod */
 	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
 	/* Supplies the modification times. If this is NULL, the times on disk are used. */
-	const struct bld_context *mtime_source;
+	const struct bld_context *mtime_context;
 	const char *source;               /* the path being copied; set by bld_copy_path */
 	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */
 	const atomic_bool *cancel;        /* copying stops when *cancel is set; may be NULL */
@@ -46,6 +46,6 @@ int bld_copy_find_matches(const struct bld_root *from, const char *pattern, char
  * Hashes the names, types, modes, owners and contents of the files that bld_copy_path would copy.
  * Writes the digest to `hex`, which must have room for 65 bytes.
  */
-int bld_hash_copy_source(const struct bld_root *from, const char *source,
-			 const struct bld_ignore *exclude, char *hex,
-			 struct sw_error *err) SW_MUST_CHECK;
+int bld_hash_files_to_copy(const struct bld_root *from, const char *source,
+			   const struct bld_ignore *exclude, char *hex,
+			   struct sw_error *err) SW_MUST_CHECK;

@@ -44,7 +44,7 @@ const char *bld_env_get(char *const *list, const char *name);
 char **bld_image_env(const struct bld_image *image);
 /** Returns the shell set by SHELL, or the default shell; the caller frees the result. */
 char **bld_image_shell(const struct bld_image *image);
-/** Returns the working folder, or "/" if none is set. */
+/** Returns the working directory, or "/" if none is set. */
 const char *bld_image_workdir(const struct bld_image *image);
 
 /**

@@ -22,7 +22,7 @@ struct run {
 	struct step *step;
 	char **argv, **env;
 	const char *network;   /* "default", "none" or "host" */
-	char *script;          /* the text of a heredoc that starts with #!, or NULL */
+	char *script;          /* the text of a heredoc that starts with "#!", or NULL */
 	char *id, *bundle_dir; /* the container's ID, and the path of its OCI bundle */
 	struct run_mount *mounts;
 	size_t n_mounts;
@@ -31,8 +31,8 @@ struct run {
 	size_t n_binds, cap_binds;
 	struct bld_root *source_roots; /* the file systems that type=bind mounts come from */
 	size_t n_source_roots;
-	struct run_stub *stubs; /* temporary mount points for paths that the image lacks */
-	size_t n_stubs, cap_stubs;
+	struct run_temp_mount_point *temp_mount_points; /* for targets that the image lacks */
+	size_t n_temp_mount_points, cap_temp_mount_points;
 	struct run_cache *caches; /* the open folders of the type=cache mounts */
 	size_t n_caches;
 };
@@ -44,7 +44,7 @@ int run_mounts_parse(struct run *r) SW_MUST_CHECK;
  * mount contributes a digest of its content; a type=cache or type=secret mount contributes its ID,
  * but not its content.
  */
-int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
+int run_mounts_add_to_cache_key(struct run *r) SW_MUST_CHECK;
 /**
  * Fills in r->binds. Waits if another step has locked the folder of a type=cache mount.
  * `has_resolv_conf` says whether /etc/resolv.conf will be mounted too.
@@ -58,7 +58,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root,
 void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned_source,
 			 const char *target, bool read_only);
 /**
- * Undoes run_mounts_prepare: removes the mount points in r->stubs, and releases r->caches and
+ * Undoes run_mounts_prepare: removes the temporary mount points, and releases r->caches and
  * r->source_roots.
  */
 void run_mounts_release(struct run *r, const struct bld_root *root);

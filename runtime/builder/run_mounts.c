@@ -1,7 +1,7 @@
 /*
  * Implements a Dockerfile's RUN --mount. If the image lacks a mount point, the OCI runtime creates
- * it as an empty file or folder, called a stub. Stubs are removed once the command has run, so that
- * they don't become part of the layer.
+ * it as an empty file or folder. These temporary mount points are removed once the command has run,
+ * so that they don't become part of the layer.
  */
 #include "runtime/builder/run.h"
 
@@ -25,7 +25,7 @@
 
 enum { CACHE_RETRY_MS = 20 };
 
-struct run_stub {
+struct run_temp_mount_point {
 	char *path;
 	bool is_folder;
 };
@@ -264,27 +264,27 @@ static int add_mount_to_key(struct run *r, const struct run_mount *m)
 
 	snprintf(options, sizeof options, "%d %d %u:%u %d %o %llu", m->read_only, m->required,
 		 m->uid, m->gid, m->mode_given, m->mode, (unsigned long long)m->size);
-	step_key_add(r->step, "mount", types[m->type]);
-	step_key_add(r->step, "how", options);
-	step_key_add(r->step, "target", m->target != NULL ? m->target : "");
-	step_key_add(r->step, "env", m->env_name != NULL ? m->env_name : "");
+	step_cache_key_add(r->step, "mount", types[m->type]);
+	step_cache_key_add(r->step, "how", options);
+	step_cache_key_add(r->step, "target", m->target != NULL ? m->target : "");
+	step_cache_key_add(r->step, "env", m->env_name != NULL ? m->env_name : "");
 	if (m->type == MOUNT_SECRET)
-		step_key_add(r->step, "secret", m->id);
+		step_cache_key_add(r->step, "secret", m->id);
 	if (m->type == MOUNT_CACHE)
-		step_key_add(r->step, "cache", cache_id(m));
+		step_cache_key_add(r->step, "cache", cache_id(m));
 	if (m->type != MOUNT_BIND)
 		return 0;
 	rc = source_find(r->step, m->from != NULL ? m->from : "", &src);
 	if (rc < 0)
 		return rc;
-	rc = source_digest(r->step, &src, m->source != NULL ? m->source : "/", NULL, hex);
-	step_key_add(r->step, "source", m->source != NULL ? m->source : "/");
-	step_key_add(r->step, "content", hex);
+	rc = source_compute_digest(r->step, &src, m->source != NULL ? m->source : "/", NULL, hex);
+	step_cache_key_add(r->step, "source", m->source != NULL ? m->source : "/");
+	step_cache_key_add(r->step, "content", hex);
 	source_fini(&src);
 	return rc;
 }
 
-int run_mounts_add_to_key(struct run *r)
+int run_mounts_add_to_cache_key(struct run *r)
 {
 	int rc = 0;
 
@@ -295,9 +295,9 @@ int run_mounts_add_to_key(struct run *r)
 
 /* ---- mount points ---- */
 
-/* Records a stub for each component of `path` that the image lacks. */
-static void record_stubs(struct run *r, const struct bld_root *root, const char *path,
-			 bool is_folder)
+/* Records a temporary mount point for each component of `path` that the image lacks. */
+static void record_temp_mount_points(struct run *r, const struct bld_root *root, const char *path,
+				     bool is_folder)
 {
 	sw_autofree char *prefix = sw_strdup(path);
 
@@ -309,9 +309,11 @@ static void record_stubs(struct run *r, const struct bld_root *root, const char 
 			continue;
 		*s = 0;
 		if (!bld_root_stat(root, prefix, &st)) {
-			sw_grow(r->stubs, r->cap_stubs, r->n_stubs + 1);
-			r->stubs[r->n_stubs++] = (struct run_stub){sw_strdup(prefix),
-								   saved_char == '/' || is_folder};
+			sw_grow(r->temp_mount_points, r->cap_temp_mount_points,
+				r->n_temp_mount_points + 1);
+			r->temp_mount_points[r->n_temp_mount_points++] =
+				(struct run_temp_mount_point){sw_strdup(prefix),
+							      saved_char == '/' || is_folder};
 		}
 		*s = saved_char;
 		if (saved_char == 0)
@@ -320,29 +322,30 @@ static void record_stubs(struct run *r, const struct bld_root *root, const char 
 }
 
 /* Records the mount points that the runtime creates in every container. */
-static void record_standard_stubs(struct run *r, const struct bld_root *root, bool has_resolv_conf)
+static void record_standard_mount_points(struct run *r, const struct bld_root *root,
+					 bool has_resolv_conf)
 {
 	static const char *const folders[] = {"/proc", "/dev", "/sys"};
 
 	for (size_t k = 0; k < SW_COUNT(folders); k++)
-		record_stubs(r, root, folders[k], true);
-	record_stubs(r, root, "/etc/hostname", false);
-	record_stubs(r, root, "/etc/hosts", false);
+		record_temp_mount_points(r, root, folders[k], true);
+	record_temp_mount_points(r, root, "/etc/hostname", false);
+	record_temp_mount_points(r, root, "/etc/hosts", false);
 	if (has_resolv_conf)
-		record_stubs(r, root, "/etc/resolv.conf", false);
-	record_stubs(r, root, bld_image_workdir(r->step->image), true);
+		record_temp_mount_points(r, root, "/etc/resolv.conf", false);
+	record_temp_mount_points(r, root, bld_image_workdir(r->step->image), true);
 }
 
 /*
- * Removes the stubs, deepest first. Keeps the WORKDIR folder and its parents, and any stub that is
- * no longer empty.
+ * Removes the temporary mount points, deepest first. Keeps the WORKDIR folder and its parents, and
+ * any mount point that is no longer empty.
  */
-static void remove_stubs(struct run *r, const struct bld_root *root)
+static void remove_temp_mount_points(struct run *r, const struct bld_root *root)
 {
 	const char *workdir = bld_image_workdir(r->step->image);
 
-	for (size_t k = r->n_stubs; k-- > 0;) {
-		const char *path = r->stubs[k].path, *slash = strrchr(path, '/');
+	for (size_t k = r->n_temp_mount_points; k-- > 0;) {
+		const char *path = r->temp_mount_points[k].path, *slash = strrchr(path, '/');
 		sw_autofree char *dir = sw_strndup(path, (size_t)(slash - path));
 		sw_autoclose int dir_fd = bld_root_openat(root, dir, O_PATH | O_DIRECTORY);
 		const char *workdir_suffix = sw_skip_prefix(workdir, path);
@@ -351,7 +354,7 @@ static void remove_stubs(struct run *r, const struct bld_root *root)
 		if (dir_fd < 0 ||
 		    (workdir_suffix != NULL && (*workdir_suffix == 0 || *workdir_suffix == '/')))
 			continue;
-		if (r->stubs[k].is_folder)
+		if (r->temp_mount_points[k].is_folder)
 			unlinkat(dir_fd, slash + 1, AT_REMOVEDIR);
 		else if (fstatat(dir_fd, slash + 1, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
 			 S_ISREG(st.st_mode) && st.st_size == 0)
@@ -367,7 +370,7 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned
 	struct stat st;
 	bool is_folder = stat(owned_source, &st) == 0 && S_ISDIR(st.st_mode);
 
-	record_stubs(r, root, target, is_folder);
+	record_temp_mount_points(r, root, target, is_folder);
 	sw_grow(r->binds, r->cap_binds, r->n_binds + 1);
 	r->binds[r->n_binds++] =
 		(struct rt_mount){owned_source, sw_strdup(target), read_only, NULL};
@@ -531,7 +534,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 {
 	int rc;
 
-	record_standard_stubs(r, root, has_resolv_conf);
+	record_standard_mount_points(r, root, has_resolv_conf);
 	rc = open_caches(r);
 	for (size_t k = 0; rc == 0 && k < r->n_mounts; k++) {
 		const struct run_mount *m = &r->mounts[k];
@@ -547,7 +550,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 			rc = bind_secret(r, root, m);
 			break;
 		case MOUNT_TMPFS:
-			record_stubs(r, root, m->target, true);
+			record_temp_mount_points(r, root, m->target, true);
 			break;
 		}
 	}
@@ -556,7 +559,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 
 void run_mounts_release(struct run *r, const struct bld_root *root)
 {
-	remove_stubs(r, root);
+	remove_temp_mount_points(r, root);
 	for (size_t k = 0; k < r->n_caches; k++) {
 		bld_cache_close(r->caches[k].lock_fd);
 		free(r->caches[k].dir);
@@ -573,11 +576,11 @@ void run_mounts_fini(struct run *r)
 		free(r->binds[k].source);
 		free(r->binds[k].target);
 	}
-	for (size_t k = 0; k < r->n_stubs; k++)
-		free(r->stubs[k].path);
+	for (size_t k = 0; k < r->n_temp_mount_points; k++)
+		free(r->temp_mount_points[k].path);
 	free(r->caches);
 	free(r->mounts);
 	free(r->binds);
 	free(r->source_roots);
-	free(r->stubs);
+	free(r->temp_mount_points);
 }

@@ -61,21 +61,22 @@ void source_fini(struct source *src)
 
 int source_open(struct step *s, const struct source *src, bool writable, struct bld_root *ret)
 {
-	const char *tree_dir = NULL;
+	const char *context_dir = NULL;
 	int rc;
 
 	if (src->context == NULL)
 		return bld_root_open(s->build->host->store, s->build->mounts_dir, src->layers,
 				     writable, ret, s->err);
-	rc = bld_context_ensure_tree(src->context, s->build->host->store, &tree_dir, s->err);
+	rc = bld_context_get_or_create_dir(src->context, s->build->host->store, &context_dir,
+					   s->err);
 	if (rc == 0 && writable)
 		return bld_root_open_dir_writable(s->build->host->store, s->build->mounts_dir,
-						  tree_dir, ret, s->err);
-	return rc == 0 ? bld_root_open_dir(tree_dir, ret, s->err) : rc;
+						  context_dir, ret, s->err);
+	return rc == 0 ? bld_root_open_dir(context_dir, ret, s->err) : rc;
 }
 
-static int digest_in_root(struct step *s, const struct bld_root *root, const char *pattern,
-			  const struct bld_ignore *exclude, char hex[65])
+static int hash_matching_files(struct step *s, const struct bld_root *root, const char *pattern,
+			       const struct bld_ignore *exclude, char hex[65])
 {
 	char **matches = NULL;
 	struct sw_buf listing = SW_BUF_INIT(STEP_CACHE_KEY_INPUT_MAX_BYTES);
@@ -84,7 +85,7 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 	for (char **path = matches; rc == 0 && path != NULL && *path != NULL; path++) {
 		char digest[65];
 
-		rc = bld_hash_copy_source(root, *path, exclude, digest, s->err);
+		rc = bld_hash_files_to_copy(root, *path, exclude, digest, s->err);
 		if (rc == 0)
 			sw_buf_addf(&listing, "%s %s\n", digest, *path);
 	}
@@ -100,8 +101,8 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
  * read the files. That function returns SW_EUNSUPP if a path passes through a symbolic link. In
  * that case, and for layers, the files are read and hashed here.
  */
-int source_digest(struct step *s, const struct source *src, const char *pattern,
-		  const struct bld_ignore *exclude, char hex[65])
+int source_compute_digest(struct step *s, const struct source *src, const char *pattern,
+			  const struct bld_ignore *exclude, char hex[65])
 {
 	struct bld_root root;
 	int rc = src->context != NULL
@@ -112,7 +113,7 @@ int source_digest(struct step *s, const struct source *src, const char *pattern,
 		return rc;
 	rc = source_open(s, src, false, &root);
 	if (rc == 0) {
-		rc = digest_in_root(s, &root, pattern, exclude, hex);
+		rc = hash_matching_files(s, &root, pattern, exclude, hex);
 		bld_root_close(&root, NULL);
 	}
 	return rc;

@@ -1,6 +1,6 @@
 /**
  * A stage of a build is a FROM line and the instructions that follow it. Each stage runs on its own
- * thread, and waits for the stages it builds on or copies from.
+ * thread and waits for its dependencies: the stages that it is based on or copies files from.
  */
 #pragma once
 
@@ -27,10 +27,7 @@ struct stage {
  * first FROM. Call this before any stage starts.
  */
 int stage_resolve_global_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
-/**
- * Starts the stage and all stages that it builds on or copies from, so that they all run in
- * parallel.
- */
+/** Starts the stage and all of its dependencies, so that they run in parallel. */
 void stage_start(struct build *b, size_t index);
 /**
  * Starts the stage if it has not been started, and waits for it to finish. Returns an error if the

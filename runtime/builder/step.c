@@ -58,17 +58,17 @@ bool step_is_cancelled(const struct step *s)
 	return atomic_load(s->build->host->cancel) || s->build->failed;
 }
 
-void step_key_add(struct step *s, const char *name, const char *value)
+void step_cache_key_add(struct step *s, const char *name, const char *value)
 {
 	sw_buf_add(&s->cache_key_input, name, strlen(name) + 1);
 	sw_buf_add(&s->cache_key_input, value, strlen(value) + 1);
 }
 
-void step_key_add_list(struct step *s, const char *name, char *const *list)
+void step_cache_key_add_list(struct step *s, const char *name, char *const *list)
 {
 	for (; list != NULL && *list != NULL; list++)
-		step_key_add(s, name, *list);
-	step_key_add(s, name, "");
+		step_cache_key_add(s, name, *list);
+	step_cache_key_add(s, name, "");
 }
 
 int step_expand_word(struct step *s, const char *text, char **ret)
@@ -205,7 +205,7 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	int rc;
 
 	if (!from_scratch)
-		step_key_add_list(s, "layers", s->image->layers);
+		step_cache_key_add_list(s, "layers", s->image->layers);
 	if (s->cache_key_input.overflow)
 		return sw_fail(s->err, SW_ETOOBIG, "the instruction is too large");
 	sw_sha256_hex(s->cache_key_input.data, s->cache_key_input.len, key);

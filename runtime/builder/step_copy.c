@@ -161,7 +161,7 @@ static int parse_excludes(struct step *s, struct copy_instr *c)
 		if (rc == 0)
 			patterns = sw_strv_add(patterns, word);
 	}
-	step_key_add_list(s, "exclude", patterns);
+	step_cache_key_add_list(s, "exclude", patterns);
 	if (rc == 0 && patterns != NULL)
 		rc = bld_ignore_new(patterns, &c->exclude, s->err);
 	sw_strv_free(patterns);
@@ -254,8 +254,8 @@ static int fetch_urls(struct step *s, struct copy_instr *c)
 			rc = verify_checksum(s, &download, *url);
 		if (rc == 0) {
 			sw_sha256_hex(download.data, download.size, hex);
-			step_key_add(s, "url", hex);
-			step_key_add(s, "name", download.name ?: "");
+			step_cache_key_add(s, "url", hex);
+			step_cache_key_add(s, "name", download.name ?: "");
 		}
 		c->downloads = sw_realloc(c->downloads, sizeof download * (c->n_downloads + 1));
 		c->downloads[c->n_downloads++] = download;
@@ -316,7 +316,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 	rc = bld_root_mkdir(options->to, dest, 0, 0, &dest_fd, s->err);
 	if (rc < 0)
 		return rc;
-	/* img_unpack_fd takes a path, because it runs a child process that can't use dest_fd. */
+	/* Pass the destination as a path: img_unpack_fd's child process can't use dest_fd. */
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", dest_fd);
 	n = readlink(fd_path, path, sizeof path - 1);
 	if (n < 0)
@@ -333,8 +333,8 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 }
 
 /*
- * For --parents: appends the source's path to dest. If the pattern contains "/./", only the part of
- * the path after that marker is appended.
+ * Implements --parents by appending the matched path to `dest`. If the pattern contains "/./", only
+ * the part of the path after that marker is appended.
  */
 static char *dest_with_parents(const char *pattern, const char *match, const char *dest)
 {
@@ -407,7 +407,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 					   .set_owner = c->owner != NULL,
 					   .mode = c->mode,
 					   .max_mtime = s->build->options->source_date_epoch,
-					   .mtime_source = c->from_tree.context,
+					   .mtime_context = c->from_tree.context,
 					   .exclude = c->exclude,
 					   .cancel = s->build->host->cancel};
 	int rc = 0;
@@ -415,7 +415,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 	if (c->owner != NULL)
 		rc = resolve_owner(s, root, c->owner, &options.uid, &options.gid);
 	if (rc == 0 && c->patterns != NULL)
-		rc = source_open(s, &c->from_tree, false, &from);
+		rc = source_open(s, &c->from_tree, /* writable */ false, &from);
 	if (rc == 0)
 		rc = copy_all_matches(s, c, &options);
 	for (char **h = c->heredocs; rc == 0 && h != NULL && *h != NULL; h += 2)
@@ -434,20 +434,20 @@ static int fill_cache_key(struct step *s, struct copy_instr *c)
 	char flags[16];
 	int rc = 0;
 
-	step_key_add(s, "kind", bld_instr_kind_name(s->instr->kind));
-	step_key_add(s, "dest", c->dest);
-	step_key_add(s, "owner", c->owner != NULL ? c->owner : "");
-	step_key_add(s, "mode", c->mode_text != NULL ? c->mode_text : "");
+	step_cache_key_add(s, "kind", bld_instr_kind_name(s->instr->kind));
+	step_cache_key_add(s, "dest", c->dest);
+	step_cache_key_add(s, "owner", c->owner != NULL ? c->owner : "");
+	step_cache_key_add(s, "mode", c->mode_text != NULL ? c->mode_text : "");
 	snprintf(flags, sizeof flags, "%d %d", c->keep_parents, c->unpack_archives);
-	step_key_add(s, "how", flags);
-	step_key_add_list(s, "heredocs", c->heredocs);
+	step_cache_key_add(s, "how", flags);
+	step_cache_key_add_list(s, "heredocs", c->heredocs);
 	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
 	     pattern++) {
 		char hex[65] = "";
 
-		rc = source_digest(s, &c->from_tree, *pattern, c->exclude, hex);
-		step_key_add(s, "source", *pattern);
-		step_key_add(s, "content", hex);
+		rc = source_compute_digest(s, &c->from_tree, *pattern, c->exclude, hex);
+		step_cache_key_add(s, "source", *pattern);
+		step_cache_key_add(s, "content", hex);
 	}
 	return rc;
 }
@@ -459,7 +459,7 @@ int step_execute_copy(struct step *s)
 	int rc = parse_instruction(s, &c);
 
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
-	step_key_add(s, "epoch", epoch);
+	step_cache_key_add(s, "epoch", epoch);
 	if (rc == 0)
 		rc = fetch_urls(s, &c);
 	if (rc == 0)
@@ -511,10 +511,11 @@ int step_execute_workdir(struct step *s)
 		return rc;
 	path = bld_path_join(bld_image_workdir(s->image), word);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
-	step_key_add(s, "kind", "WORKDIR");
-	step_key_add(s, "path", path);
-	step_key_add(s, "user", bld_image_config_string(s->image, "User"));
-	step_key_add(s, "epoch", epoch);
+	step_cache_key_add(s, "kind", "WORKDIR");
+	step_cache_key_add(s, "path", path);
+	step_cache_key_add(s, "user", bld_image_config_string(s->image, "User"));
+	step_cache_key_add(s, "epoch", epoch);
 	json_object_set_new(bld_image_config(s->image), "WorkingDir", json_string(path));
-	return step_add_layer(s, false, s->instr->node->original, create_workdir, path);
+	return step_add_layer(s, /* from_scratch */ false, s->instr->node->original, create_workdir,
+			      path);
 }

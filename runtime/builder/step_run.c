@@ -120,16 +120,16 @@ static int compute_cache_key(struct run *r)
 	struct step *s = r->step;
 	char epoch[64];
 
-	step_key_add(s, "kind", "RUN");
-	step_key_add_list(s, "argv", r->argv);
-	step_key_add_list(s, "environment", r->env);
-	step_key_add(s, "script", r->script != NULL ? r->script : "");
-	step_key_add(s, "folder", bld_image_workdir(s->image));
-	step_key_add(s, "user", bld_image_config_string(s->image, "User"));
-	step_key_add(s, "network", r->network);
+	step_cache_key_add(s, "kind", "RUN");
+	step_cache_key_add_list(s, "argv", r->argv);
+	step_cache_key_add_list(s, "environment", r->env);
+	step_cache_key_add(s, "script", r->script != NULL ? r->script : "");
+	step_cache_key_add(s, "folder", bld_image_workdir(s->image));
+	step_cache_key_add(s, "user", bld_image_config_string(s->image, "User"));
+	step_cache_key_add(s, "network", r->network);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
-	step_key_add(s, "epoch", epoch);
-	return run_mounts_add_to_key(r);
+	step_cache_key_add(s, "epoch", epoch);
+	return run_mounts_add_to_cache_key(r);
 }
 
 /* ---- running ---- */

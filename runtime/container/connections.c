@@ -8,9 +8,9 @@
 enum { LINE_MAX_LEN = 512, STATE_LISTEN = 0x0a /* the kernel's TCP_LISTEN */ };
 
 /*
- * Lines in /proc/net/tcp have the form "SLOT: LOCAL:PORT REMOTE:PORT STATE TXQUEUE:RXQUEUE ..." in
- * hexadecimal. The kernel lists listening sockets first; for those, RXQUEUE is the length of the
- * accept queue.
+ * Lines in /proc/net/tcp have the form "SLOT: LOCAL:PORT REMOTE:PORT STATE TXQUEUE:RXQUEUE ...".
+ * The fields shown after SLOT are hexadecimal. The kernel lists listening sockets first; for those,
+ * RXQUEUE is the length of the accept queue.
  */
 unsigned rt_parse_accept_queue_length(FILE *tcp)
 {

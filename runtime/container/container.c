@@ -122,7 +122,7 @@ static void container_on_closed(struct sw_refcount *refcount)
 	sw_close_fd(&c->pid_fd);
 	rt_record_fini(&c->record);
 	free(c->dir);
-	free(c->files_dir);
+	free(c->secrets_dir);
 	free(c->log_path);
 	free(c);
 }
@@ -201,7 +201,7 @@ static struct rt_container *container_new(struct rt *rt, const char *id)
 	c->rt = rt;
 	c->record.id = sw_strdup(id);
 	c->dir = sw_asprintf("%s/containers/%s", rt->state_dir, id);
-	c->files_dir = sw_asprintf("%s/%s", rt->files_dir, id);
+	c->secrets_dir = sw_asprintf("%s/%s", rt->secrets_dir, id);
 	c->log_path = sw_asprintf("%s/log/log", c->dir);
 	c->pid_fd = c->lock_fd = -1;
 	sw_timer_init(&c->stop_timer, rt->loop, &c->refcount, container_on_stop_timer);
@@ -274,6 +274,7 @@ int rt_remove(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_erro
 	return 0;
 }
 
+/* Cleans up the container, but keeps its writable layer and its log for the next rt_create. */
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx, struct sw_error *err)
 {
 	if (c->state != RT_EXITED)
@@ -430,8 +431,8 @@ static void take_over_container(struct rt *rt, const char *id)
 }
 
 /*
- * A container's record lists only its named volumes. For an anonymous volume, the volume's name
- * identifies the container.
+ * A container's record lists only its named volumes. Anonymous volumes are found by their names,
+ * which contain the container's ID.
  */
 static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 {
@@ -443,9 +444,9 @@ static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 	}
 }
 
-static void report_pending_exits(struct sw_deferred *later)
+static void report_pending_exits(struct sw_deferred *deferred)
 {
-	struct rt *rt = container_of(later, struct rt, exit_reporter);
+	struct rt *rt = container_of(deferred, struct rt, exit_reporter);
 
 	for (struct rt_container *c = rt_next_container(rt, NULL), *next; c != NULL; c = next) {
 		next = rt_next_container(rt, c);
@@ -477,7 +478,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->run_dir = sw_strdup(options->run_dir);
 	rt->runtime = sw_strdup(options->runtime != NULL ? options->runtime : "crun");
 	rt->runtime_root = sw_asprintf("%s/runtime", options->run_dir);
-	rt->files_dir = sw_asprintf("%s/files", options->run_dir);
+	rt->secrets_dir = sw_asprintf("%s/files", options->run_dir);
 	if (accepts_compiled_seccomp(rt->runtime))
 		rt->seccomp_cache = rt_seccomp_cache_new();
 	rt->shim = sw_strdup(options->shim);
@@ -497,13 +498,14 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	if (rc == 0)
 		rc = sw_mkdir_p(rt->runtime_root, 0700, err);
 	if (rc == 0)
-		rc = rt_ensure_tmpfs(rt->files_dir, err);
+		rc = rt_ensure_tmpfs(rt->secrets_dir, err);
 	if (rc == 0)
 		rc = vol_list(volumes, &volume_names, err);
 	if (rc == 0)
 		rc = rt_record_list(containers_dir, &ids, err);
 	if (rc < 0)
 		return rc; /* no cleanup: the agent exits on this error */
+	/* Run the OCI runtime from an unmodifiable copy in memory; sealed.h explains why. */
 	rt->runtime_copy = rt_sealed_copy_new(rt->runtime, rt->run_dir);
 	if (rt->runtime_copy != NULL) {
 		free(rt->runtime);

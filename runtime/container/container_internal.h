@@ -25,7 +25,7 @@ struct rt {
 	uv_loop_t *loop;
 	char *state_dir, *run_dir, *runtime, *shim, *cgroup_parent; /* as in struct rt_options */
 	char *runtime_root; /* the OCI runtime's state folder (--root) */
-	char *files_dir;    /* on tmpfs; holds the secrets and configs of all containers */
+	char *secrets_dir;  /* on tmpfs; holds the secrets and configs of all containers */
 	int64_t log_max_size;
 	int log_max_files;
 	void *ctx;
@@ -49,7 +49,7 @@ struct rt_container {
 	struct rt *rt;
 	struct rt_record record; /* the part that is also stored on disk */
 	char *dir, *log_path;    /* its folder and its log file */
-	char *files_dir;         /* the folder of its secrets and configs */
+	char *secrets_dir;       /* the folder of its secrets and configs */
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
@@ -83,7 +83,12 @@ bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd);
 
 /* ---- ops.c ---- */
 
-enum rt_op_kind { RT_OP_CREATE, RT_OP_START, RT_OP_RESET, RT_OP_REMOVE };
+enum rt_op_kind {
+	RT_OP_CREATE,
+	RT_OP_START,
+	RT_OP_RESET, /* cleans up an exited container, but keeps its writable layer and its log */
+	RT_OP_REMOVE
+};
 
 /** A blocking operation on a container. */
 struct rt_op {

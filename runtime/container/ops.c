@@ -120,7 +120,7 @@ static int create_container(struct rt_op *op)
 			 *memory_cgroup = NULL;
 	struct rt_bundle_args bundle_args = {.spec = &op->spec,
 					     .dir = c->dir,
-					     .files_dir = c->files_dir,
+					     .secrets_dir = c->secrets_dir,
 					     .shim = rt->shim,
 					     .cgroup_parent = rt->cgroup_parent,
 					     .images = rt->images,
@@ -210,7 +210,7 @@ static int clean_up_last_run(struct rt_op *op)
 static int reset_container(struct rt_op *op)
 {
 	static const char *const leftovers[] = {"exit", "shim.pid"};
-	int rc = sw_remove_tree(op->container->files_dir, &op->err);
+	int rc = sw_remove_tree(op->container->secrets_dir, &op->err);
 
 	vol_release(op->container->rt->volumes, op->container->record.id);
 	for (size_t i = 0; rc == 0 && i < SW_COUNT(leftovers); i++) {

@@ -134,7 +134,7 @@ static int apply_spec(json_t *process, const struct rt_container *c,
 	int rc = sw_utf8_check_args(spec->argv, n_args, "the command", err);
 
 	if (rc == 0 && spec->cwd != NULL)
-		rc = sw_utf8_check(spec->cwd, "the working folder", err);
+		rc = sw_utf8_check(spec->cwd, "the working directory", err);
 	if (rc < 0)
 		return rc;
 	json_object_set_new(process, "args",

@@ -18,7 +18,7 @@ struct rt_process_spec {
 	char *const *argv;
 	char *const *env; /* extra NAME=value pairs, NULL-terminated; may be NULL */
 	/*
-	 * The user (as USER[:GROUP]) and the working folder. If either is NULL or empty, the
+	 * The user (as USER[:GROUP]) and the working directory. If either is NULL or empty, the
 	 * container's setting applies.
 	 */
 	const char *user, *cwd;

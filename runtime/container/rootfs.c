@@ -181,11 +181,11 @@ static int write_etc_files(const struct rt_bundle_args *args, const char *etc_di
 static int write_secrets_and_configs(const struct rt_bundle_args *args, struct binds *binds,
 				     struct sw_error *err)
 {
-	int rc = args->spec->n_files > 0 ? sw_mkdir_p(args->files_dir, 0700, err) : 0;
+	int rc = args->spec->n_files > 0 ? sw_mkdir_p(args->secrets_dir, 0700, err) : 0;
 
 	for (size_t i = 0; rc == 0 && i < args->spec->n_files; i++) {
 		const struct rt_file *f = &args->spec->files[i];
-		char *path = sw_asprintf("%s/%zu", args->files_dir, i);
+		char *path = sw_asprintf("%s/%zu", args->secrets_dir, i);
 
 		add_bind(binds, path, f->path, true, NULL);
 		if (f->path[0] != '/')

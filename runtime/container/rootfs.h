@@ -7,13 +7,13 @@
 #include "runtime/container/container.h"
 
 /**
- * The input to rt_prepare_bundle. A bundle is the folder that the OCI runtime creates a container
- * from.
+ * The input to rt_prepare_bundle. A bundle is the folder from which the OCI runtime creates a
+ * container.
  */
 struct rt_bundle_args {
 	const struct rt_spec *spec;
-	const char *dir;       /* the container's folder; created if it is missing */
-	const char *files_dir; /* a folder on tmpfs; created if there are secrets or configs */
+	const char *dir;         /* the container's folder; created if it is missing */
+	const char *secrets_dir; /* on tmpfs; holds secrets and configs; created if needed */
 	const char *shim, *cgroup_parent; /* `shim` is the path of the swarm-shim helper program */
 	struct img_store *images;
 	struct vol_store *volumes;

@@ -2,10 +2,10 @@
  * Keeps a sealed (unmodifiable) copy of the OCI runtime in memory. The copy is made once and then
  * reused.
  *
- * crun and runc must keep containers from overwriting the installed binary. Each time that binary
- * is run, it therefore makes a sealed copy of itself and executes the copy. That doubles the cost
- * of the `start` and `exec` commands, and thus of every health check. Running our own sealed copy
- * avoids the extra cost.
+ * On every run, the OCI runtime (crun or runc) normally makes a sealed copy of itself and executes
+ * the copy, so that containers can't overwrite the installed binary. That doubles the cost of the
+ * `start` and `exec` commands, and thus of every health check. Running our own sealed copy avoids
+ * the extra cost.
  */
 #pragma once
 

@@ -355,8 +355,8 @@ static int add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
  * d->spec, and the bind mounts from d->input. The volumes and bind mounts in d->spec are skipped,
- * because d->input already includes them. `n_remaining` counts them too, so the first pass
- * subtracts them.
+ * because d->input already includes them. The skipped mounts are subtracted from `n_remaining` at
+ * depth 0.
  */
 static void add_requested_mounts(const struct config_draft *d)
 {
@@ -618,7 +618,7 @@ static int check_encoding(const struct config_draft *d, struct sw_error *err)
 	sw_autojson json_t *env = build_environment(d);
 	int rc = sw_utf8_check_args(c->entrypoint, c->n_entrypoint, "the entrypoint", err)
 		?: sw_utf8_check_args(c->command, c->n_command, "the command", err)
-		?: sw_utf8_check(c->workdir, "the working folder", err)
+		?: sw_utf8_check(c->workdir, "the working directory", err)
 		?: sw_utf8_check(c->domainname, "the domain name", err);
 
 	for (size_t i = 0; rc == 0 && i < json_array_size(env); i++)

@@ -2,9 +2,9 @@
  * Turns a file or folder into a tar stream, and a tar stream into files. The `cp` command uses this
  * module to copy files between a container and the user's machine.
  *
- * These functions block and may change the process's working folder. On a node, the helper program
- * swarm-tar runs them after a chroot into the container, so that no path or symbolic link can
- * escape from the container. The command-line client has no chroot; it is protected because
+ * These functions block and may change the process's working directory. On a node, the helper
+ * program swarm-tar runs them after a chroot into the container, so that no path or symbolic link
+ * can escape from the container. The command-line client has no chroot; it is protected because
  * copy_from_tar does not follow symbolic links inside the destination.
  */
 #pragma once
@@ -51,4 +51,4 @@ int copy_from_arbitrary_archive(int fd, const char *dest, struct sw_error *err) 
  * file. The numbers are decimal; TARGET is the resolved path of a symbolic link, and empty for
  * other files.
  */
-int copy_stat(const char *path, int fd, struct sw_error *err) SW_MUST_CHECK;
+int copy_describe_path(const char *path, int fd, struct sw_error *err) SW_MUST_CHECK;

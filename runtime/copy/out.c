@@ -193,7 +193,7 @@ int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err
 	return rc;
 }
 
-int copy_stat(const char *path, int fd, struct sw_error *err)
+int copy_describe_path(const char *path, int fd, struct sw_error *err)
 {
 	sw_autofree char *target = NULL;
 	struct stat st;

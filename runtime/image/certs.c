@@ -67,7 +67,7 @@ static int add_ca_file(struct img_certs *c, const char *path, struct sw_error *e
 	return 0;
 }
 
-/* Checks that the other half of a certificate/key pair exists, and optionally returns its path. */
+/* Finds the key file for a certificate file, or vice versa. `ret_other` may be NULL. */
 static int find_matching_file(const char *path, const char *suffix, const char *other_suffix,
 			      char **ret_other, struct sw_error *err)
 {
@@ -90,15 +90,15 @@ static int refuse_passphrase(char *buf, int size, int for_writing, void *arg)
 }
 
 /* Reads the file into *ret_text, and opens a BIO on that text. The caller frees both. */
-static int open_pem(const char *path, BIO **ret, char **ret_text, struct sw_error *err)
+static int open_pem(const char *path, BIO **ret_bio, char **ret_text, struct sw_error *err)
 {
 	size_t n;
 	int rc = sw_read_file(path, PEM_FILE_MAX_BYTES, ret_text, &n, err);
 
 	if (rc < 0)
 		return rc;
-	*ret = BIO_new_mem_buf(*ret_text, (int)n);
-	return *ret != NULL ? 0 : sw_fail(err, SW_EINTERNAL, "%s: out of memory", path);
+	*ret_bio = BIO_new_mem_buf(*ret_text, (int)n);
+	return *ret_bio != NULL ? 0 : sw_fail(err, SW_EINTERNAL, "%s: out of memory", path);
 }
 
 static int load_cert(struct img_client_cert *cert, const char *path, struct sw_error *err)

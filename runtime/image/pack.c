@@ -134,11 +134,11 @@ static const char *find_or_record_hard_link(struct packer *packer, const struct 
 {
 	if (st->st_nlink < 2 || S_ISDIR(st->st_mode))
 		return NULL;
-	const struct omap_key file = {st->st_dev, st->st_ino};
-	const char *first = omap_get(&packer->hard_links, file);
+	const struct omap_key inode_key = {st->st_dev, st->st_ino};
+	const char *first = omap_get(&packer->hard_links, inode_key);
 
 	if (first == NULL)
-		omap_set(&packer->hard_links, file, sw_strdup(sw_buf_str(&packer->path)));
+		omap_set(&packer->hard_links, inode_key, sw_strdup(sw_buf_str(&packer->path)));
 	return first;
 }
 

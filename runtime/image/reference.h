@@ -12,7 +12,7 @@
  * if the name does not include them.
  */
 struct img_ref {
-	/* "docker.io", "host:5000"; only img_ref_parse_without_defaults leaves it empty */
+	/* "docker.io" or "host:5000". It can be empty only after img_ref_parse_without_defaults. */
 	char *domain;
 	char *path; /* "library/redis" */
 	char *tag;
@@ -21,7 +21,7 @@ struct img_ref {
 
 void img_ref_fini(struct img_ref *r);
 
-/** Parses a name as users write it: "redis" means docker.io/library/redis. Adds no tag. */
+/** Parses a name as users write it: "redis" means docker.io/library/redis. No tag is added. */
 int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**

@@ -1,8 +1,10 @@
 /**
- * Decides how long to keep retrying when a registry refuses a request or a node is unreachable. The
- * deadline is IMG_RETRY_TIMEOUT_MS after the transfer last made progress. A Retry-After delay is
- * honored if it ends before the deadline; a longer delay ends the retries. Without Retry-After, the
- * request is retried a few times with exponential backoff. Only img_sleep blocks.
+ * Decides how long to keep retrying when a registry refuses a request or a node is unreachable.
+ * Retrying has a deadline: it stops after IMG_RETRY_TIMEOUT_MS without progress. A Retry-After
+ * delay is honored if it ends before the deadline; a longer delay causes the request to fail at
+ * once. Without Retry-After, the request is retried a few times with exponential backoff.
+ *
+ * img_sleep is the only function here that blocks.
  */
 #pragma once
 

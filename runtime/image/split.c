@@ -74,7 +74,7 @@ enum {
 	TAR_PREFIX_LEN = 155,
 };
 
-/* What the next bytes of the archive are. */
+/* The part of the archive that the parser expects next. */
 enum parse_state {
 	HEADER,
 	RAW_PAYLOAD,  /* the payload of an entry other than a regular file */
@@ -96,8 +96,8 @@ struct img_split {
 	uint64_t padding;           /* bytes of padding after the current payload */
 	char metadata_type;         /* the tar type of the METADATA payload, such as 'x' or 'L' */
 	struct sw_buf metadata;     /* the bytes of that payload received so far */
-	char *next_path;            /* the next entry's path from a METADATA payload, or NULL */
-	int64_t next_size;          /* the next entry's size from a pax header, or -1 */
+	char *next_path;            /* overrides the path of the next entry, unless NULL */
+	int64_t next_size;          /* overrides the size of the next entry, unless -1 */
 	bool next_is_sparse;        /* the next entry is a sparse file, which is not supported */
 	bool cannot_rebuild;        /* the archive uses an unsupported feature, or is invalid */
 	int write_errno;            /* errno of a failed write */
@@ -205,7 +205,7 @@ static int64_t parse_tar_number(const unsigned char *p, size_t n)
 	return v;
 }
 
-static char *header_path(const unsigned char *h)
+static char *path_from_header(const unsigned char *h)
 {
 	bool ustar = memcmp(h + TAR_MAGIC_OFFSET, "ustar\0", 6) == 0;
 	sw_autofree char *name = sw_strndup((const char *)h, TAR_NAME_LEN);
@@ -268,7 +268,7 @@ static void begin_payload(struct img_split *s, enum parse_state state, uint64_t 
 static void handle_file(struct img_split *s, int64_t size)
 {
 	sw_autofree char *path =
-		s->next_path != NULL ? take_ptr(&s->next_path) : header_path(s->header);
+		s->next_path != NULL ? take_ptr(&s->next_path) : path_from_header(s->header);
 	char normalized[PATH_MAX_LEN];
 
 	if (s->next_is_sparse || !tar_normalize_name(path, normalized) ||
@@ -429,7 +429,7 @@ void img_split_abort(struct img_split *s)
 
 /* ---- rebuilding the archive from a split file ---- */
 
-struct rebuild {
+struct rebuilder {
 	int dir_fd; /* the layer's folder */
 	FILE *in;
 	ZSTD_DStream *zstd;
@@ -445,7 +445,7 @@ struct rebuild {
  * Decompresses more of the split file if `decompressed` is used up. Returns 1 if there are bytes to
  * read, 0 at the end of the file, or an error.
  */
-static int refill(struct rebuild *r)
+static int refill(struct rebuilder *r)
 {
 	while (r->read_offset == r->decompressed_len) {
 		ZSTD_outBuffer out = {r->decompressed, sizeof r->decompressed, 0};
@@ -468,12 +468,12 @@ static int refill(struct rebuild *r)
 	return 1;
 }
 
-static int fail_malformed(const struct rebuild *r)
+static int fail_malformed(const struct rebuilder *r)
 {
 	return sw_fail(r->err, SW_ECORRUPT, "split file is truncated or malformed");
 }
 
-static int read_varint(struct rebuild *r, uint64_t *ret)
+static int read_varint(struct rebuilder *r, uint64_t *ret)
 {
 	uint64_t v = 0;
 
@@ -491,7 +491,7 @@ static int read_varint(struct rebuild *r, uint64_t *ret)
 	return fail_malformed(r);
 }
 
-static int copy_raw_record(struct rebuild *r, uint64_t n)
+static int copy_raw_record(struct rebuilder *r, uint64_t n)
 {
 	while (n > 0) {
 		int rc = refill(r);
@@ -510,7 +510,7 @@ static int copy_raw_record(struct rebuild *r, uint64_t n)
 	return 0;
 }
 
-static int read_path(struct rebuild *r, char path[PATH_MAX_LEN])
+static int read_path(struct rebuilder *r, char path[PATH_MAX_LEN])
 {
 	uint64_t n;
 	int rc = read_varint(r, &n);
@@ -531,7 +531,7 @@ static int read_path(struct rebuild *r, char path[PATH_MAX_LEN])
 	return rc;
 }
 
-static int copy_file_record(struct rebuild *r, uint64_t size)
+static int copy_file_record(struct rebuilder *r, uint64_t size)
 {
 	sw_autoclose int fd = -1;
 	char block[64 << 10];
@@ -562,7 +562,7 @@ static int copy_file_record(struct rebuild *r, uint64_t size)
 	return 0;
 }
 
-static int copy_records(struct rebuild *r)
+static int copy_records(struct rebuilder *r)
 {
 	int rc;
 
@@ -590,7 +590,7 @@ static int copy_records(struct rebuild *r)
 int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ctx,
 		      struct sw_error *err)
 {
-	struct rebuild *r = sw_new(struct rebuild);
+	struct rebuilder *r = sw_new(struct rebuilder);
 	int rc = 0;
 
 	r->sink = sink;

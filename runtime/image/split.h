@@ -6,7 +6,7 @@
  *
  * The file is one zstd stream of records, each with a type letter, a varint `size` and a payload:
  *	R  `size` raw bytes of the archive
- *	F  the path (varint length, then bytes) of a file whose `size` bytes of content go here
+ *	F  a file's path (varint length, then bytes); stands for the `size` bytes in that file
  *	X  no payload; marks an archive that can't be rebuilt (duplicate names, sparse files)
  */
 #pragma once

@@ -241,8 +241,8 @@ static int64_t query_number(sqlite3_stmt *stmt)
  * all unused layers. The files of those layers may be incomplete. The table `life` holds the last
  * boot ID, and the number of the last layer that was synced.
  */
-static int drop_incomplete_after_reboot(struct img_db *db, const char *boot_id,
-					struct sw_error *err)
+static int drop_unsynced_layers_after_reboot(struct img_db *db, const char *boot_id,
+					     struct sw_error *err)
 {
 	int rc;
 
@@ -274,7 +274,7 @@ uint64_t img_db_total_layer_bytes(struct img_db *db)
 int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const char *boot_id,
 			    struct sw_error *err)
 {
-	int rc = drop_incomplete_after_reboot(db, boot_id, err);
+	int rc = drop_unsynced_layers_after_reboot(db, boot_id, err);
 	DIR *d = rc == 0 ? opendir(layers_dir) : NULL;
 
 	if (rc == 0 && d == NULL)

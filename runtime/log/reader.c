@@ -14,15 +14,15 @@ enum {
 	TIMESTAMP_LEN = 30,
 	LINE_MAX_LEN = 16384 + 64,
 	FILES_MAX = 1000,
-	/* the most that one call to log_reader_next reads, so as not to stall the event loop */
+	/* limits each call to log_reader_next, so that it does not stall the event loop */
 	READ_BUDGET_BYTES = 512 << 10,
 	CHUNK_BYTES = 64 << 10, /* more than twice the longest line */
 };
 
 /*
  * The reader first searches for the starting point, going from the newest file to the oldest. It
- * finds the time `options.since_ns` by binary search, and the last `options.tail` lines by counting
- * backwards. Then it reads forwards from that point.
+ * uses binary search for `options.since_ns`, and counts lines backwards for `options.tail`. Then it
+ * reads forwards from the starting point.
  */
 struct log_reader {
 	char *path;
@@ -33,7 +33,7 @@ struct log_reader {
 	size_t budget_bytes; /* how much more the current call to log_reader_next may read */
 	/* searching for the start */
 	bool searching;
-	bool search_ends_here; /* no older file needs to be searched */
+	bool skip_older_files; /* all of their records are too old */
 	off_t min_offset;      /* in this file, the records before this offset are too old */
 	int64_t n_lines;       /* lines counted so far, for `tail` */
 	/* where reading ends, unless `follow` is set */
@@ -80,7 +80,7 @@ static char *log_file_path(const char *path, int i)
 	return i == 0 ? sw_strdup(path) : sw_asprintf("%s.%d", path, i);
 }
 
-/* Returns the index of the file with this inode, or -1. Pass 0 to find the oldest file. */
+/* Returns the index of the file with this inode, or -1. If `inode` is 0, finds the oldest file. */
 static int find_file_index(const char *path, ino_t inode)
 {
 	int oldest = -1;
@@ -206,7 +206,7 @@ static bool find_tail_start(struct log_reader *r, char *chunk)
 static void begin_search(struct log_reader *r, char *chunk, off_t end)
 {
 	r->min_offset = find_since_offset(r, chunk, end);
-	r->search_ends_here = r->min_offset > 0;
+	r->skip_older_files = r->min_offset > 0;
 	r->read_offset = end;
 }
 
@@ -241,7 +241,7 @@ static int search_for_start(struct log_reader *r)
 		if (r->budget_bytes == 0)
 			return LOG_AGAIN;
 		r->read_offset = r->min_offset;
-		if (r->search_ends_here || !open_file(r, find_file_index(r->path, r->inode) + 1))
+		if (r->skip_older_files || !open_file(r, find_file_index(r->path, r->inode) + 1))
 			break;
 		begin_search(r, chunk, fstat(r->fd, &st) == 0 ? st.st_size : 0);
 	}
@@ -254,7 +254,7 @@ static int search_for_start(struct log_reader *r)
 
 /* ---- reading ---- */
 
-/* Opens the next newer file. Returns false if there is none. */
+/* Opens the file that follows the one being read. Returns false if there is none. */
 static bool open_next_file(struct log_reader *r)
 {
 	int i = find_file_index(r->path, r->inode);

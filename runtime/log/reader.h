@@ -37,7 +37,7 @@ void log_reader_close(struct log_reader *r);
 enum log_result {
 	LOG_END,    /* no more records for now; to follow the log, call again later */
 	LOG_RECORD, /* a record was stored in *ret */
-	LOG_AGAIN,  /* no record in the part of the log that this call read: call again */
+	LOG_AGAIN,  /* no record yet, but there may be more to read; call again */
 };
 
 /** Returns an enum log_result or an error. Each call reads a limited part of the log. */

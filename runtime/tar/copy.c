@@ -24,7 +24,7 @@ static int run_command(const char *command, const char *path, struct sw_error *e
 	if (sw_streq(command, "out") || sw_streq(command, "follow"))
 		return copy_to_tar(path, sw_streq(command, "follow"), STDOUT_FILENO, err);
 	if (sw_streq(command, "stat"))
-		return copy_stat(path, STDOUT_FILENO, err);
+		return copy_describe_path(path, STDOUT_FILENO, err);
 	return sw_fail(err, SW_EINVAL,
 		       "unknown command \"%s\": expected in, extract, out, follow or stat",
 		       command);

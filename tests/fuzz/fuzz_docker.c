@@ -102,8 +102,8 @@ static void try_other_objects(json_t *body, const char *name)
 	sw_autojson json_t *warnings = json_array();
 	struct sw_error err;
 
-	(void)!docker_parse_spec(body, network, &err);
-	(void)!docker_parse_spec(body, secret, &err);
+	(void)!docker_parse_object_spec(body, network, &err);
+	(void)!docker_parse_object_spec(body, secret, &err);
 	(void)!docker_parse_container(
 		body, &(struct docker_create_context){name, NULL, 1, warnings}, &container, &err);
 	docker_redact(body);
@@ -123,7 +123,7 @@ static void try_as_path_filter_and_header(const char *text)
 	(void)!query_parse_registry_auth(text, &auth, &err);
 	(void)!filters_parse(text, known_filters, &raw_filters, &err);
 	if (filters_parse(filter_json, known_filters, &name_filters, &err) == 0)
-		filters_allow(name_filters, "name", FILTER_PATTERN, "shop_web.1");
+		filters_match(name_filters, "name", FILTER_PATTERN, "shop_web.1");
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
@@ -136,6 +136,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	sw_autojson json_t *body = mutated_body(text);
 
 	try_service(body);
-	try_other_objects(body, text_at_path(body, "Name"));
+	try_other_objects(body, json_text_at_path(body, "Name"));
 	return 0;
 }

@@ -1,7 +1,7 @@
 // links: proto
 /*
- * Fuzzes JSON requests to the operator's API. Random bytes would rarely form valid field names, so
- * the input is used to choose fields and values. Any accepted request must survive a round trip.
+ * Fuzzes JSON requests to the Control API. Random bytes would rarely form valid field names, so the
+ * input bytes select fields and values instead. Any accepted request must survive a round trip.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -11,7 +11,7 @@ LAB=${LAB:-address}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start_lab 2 1
 
-deploy() { # NAME: deploys the stack file on standard input
+deploy() { # NAME: reads a stack file from standard input and deploys it
 	cat >"$work_dir/$1.yml"
 	ctl n1 stack deploy -c "$work_dir/$1.yml" "$1"
 }
@@ -67,7 +67,7 @@ check "an overlap with another network is refused" \
 check "an overlap with a node's routes is refused" \
 	output_matches 'overlaps the route to 192.168.77.0/24 on node n' \
 	ctl n1 network create --subnet 192.168.0.0/16 invalid
-check "an overlap with the subnet for outgoing traffic is refused" \
+check "an overlap with the egress subnet is refused" \
 	output_matches 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 invalid
 check "an invalid subnet is refused" output_matches 'host bits' ctl n1 network create --subnet 10.79.0.1/24 invalid
 stack_with_option 'ipv4_address: 10.99.0.1' >"$work_dir/r1.yml"

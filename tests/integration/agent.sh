@@ -11,11 +11,12 @@ state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
 agent_pid() { cat "$run_dir/$1/agent.pid"; }
 is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
 has_exited() { ! is_alive "$1" 2>/dev/null; }
+# The runtime keeps its state in containers/. Inside that, each container has the folder containers/TASK.
 container_pid() { cat "$state_root/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
 task_id_of() { # SERVICE: prints the ID of its running task
 	ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | head -n 1
 }
-failed_tasks() { # SERVICE: prints the state and the error of each failed or rejected task
+list_failed_tasks() { # SERVICE: prints the state and the error of each failed or rejected task
 	ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}' | grep -iE '^(rejected|failed)'
 }
 
@@ -30,8 +31,8 @@ for round in 1 2 3; do
 	check "the agent exits promptly" within 1 has_exited "$pid"
 	"$lab_script" kill n2 agent
 	"$lab_script" start n2 >/dev/null 2>&1
-	check "all tasks run" within 20 has_running_tasks n1 "burst$round" 20
-	check "no task was reported as failed" output_is "" failed_tasks "burst$round"
+	check "all the tasks are running" within 20 has_running_tasks n1 "burst$round" 20
+	check "no task was reported as failed" output_is "" list_failed_tasks "burst$round"
 	ctl n1 service rm "burst$round" >/dev/null
 done
 
@@ -72,7 +73,7 @@ check "other tasks start in the meantime" within 5 has_running_tasks n1 other 1
 on_node n2 umount /etc/resolv.conf
 ctl n1 service rm hung other >/dev/null
 
-echo "== an image with many files is removed while a task ends"
+echo "== an image with many files is removed while a task is stopping"
 cat >"$work_dir/Dockerfile" <<'DOCKER'
 FROM busybox
 RUN for d in $(seq 100); do mkdir -p /many/$d; for f in $(seq 100); do echo $f >/many/$d/$f; done; done
@@ -90,17 +91,17 @@ check "the image is removed" output_matches 'removed [1-9]' cat "$work_dir/prune
 check "the node was never marked as down" not output_matches 'node down' ctl n1 events --since 1h --until 0s
 
 echo "== a container that can't be removed yet"
-ctl n1 service create -q -d --stop-grace-period 100ms --name pinned --constraint node.hostname==n2 \
+ctl n1 service create -q -d --stop-grace-period 100ms --name stuck --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
-check "a task runs" within 10 has_running_tasks n1 pinned 1
-container_dir=$state_root/n2/containers/containers/$(task_id_of pinned)
+check "a task runs" within 10 has_running_tasks n1 stuck 1
+container_dir=$state_root/n2/containers/containers/$(task_id_of stuck)
 # A mount inside the container's folder prevents its removal.
-on_node n2 mkdir "$container_dir/log/pinned"
-on_node n2 mount -t tmpfs pinned "$container_dir/log/pinned"
-ctl n1 service rm pinned >/dev/null
+on_node n2 mkdir "$container_dir/log/stuck"
+on_node n2 mount -t tmpfs stuck "$container_dir/log/stuck"
+ctl n1 service rm stuck >/dev/null
 check "the log says why the container is not removed" \
 	within 10 grep -q 'container not removed.*busy' "$run_dir/n2/agent.log"
-on_node n2 umount "$container_dir/log/pinned"
+on_node n2 umount "$container_dir/log/stuck"
 check "the container is removed once it is no longer busy" within 15 not ls -d "$container_dir"
 
 echo "== the node leaves while a build is running a command"
@@ -113,7 +114,7 @@ pid=$(agent_pid n2)
 check "the node leaves the cluster" ctl n2 leave --force
 kill "$(pgrep -xf "sleep 9999$$")" # the build continues after the node has left
 wait $build_pid
-check "the agent survives the end of the build" is_alive "$pid"
+check "the agent is still running after the build ends" is_alive "$pid"
 
 echo "== joining while the node is still leaving"
 join_n2() { ctl n2 join --token "$(ctl n1 join-token -q worker)" --advertise-addr "$1" 192.168.77.1:2377; } # ADDRESS

@@ -162,8 +162,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.respond(200, b"{}")
         if self.path.startswith("/token"):
             return self.respond_with_error(500, "UNKNOWN", "no tokens today")
-        # `section` is normally "manifests" or "blobs". For the four special repository names, it is the REPOSITORY
-        # in the paths shown below.
+        # `section` is normally "manifests" or "blobs". In a special path such as /v2/sent/REPOSITORY/, it is the
+        # name of the repository that the test is asking about.
         _, _, repo, section, digest = self.path.split("/", 4)
         REQUEST_COUNTS[repo] += 1
         if repo == "locked":

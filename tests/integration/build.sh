@@ -1,6 +1,6 @@
 #!/bin/bash
-# Builds images on real nodes: Dockerfile features, errors, and cleanup after kill -9. All base images are made
-# locally. KILLS (default: 8) sets how many times the agent is killed.
+# Builds images on real nodes to test Dockerfile features, error messages, and cleanup after kill -9. All base images
+# are made locally. KILLS (default: 8) sets how many times the agent is killed.
 set -uo pipefail
 LAB=${LAB:-tbuild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -23,7 +23,7 @@ build() { # NODE ARGS...: builds an image on the node
 }
 build_inline() { printf '%b' "$1" | build n1 "${@:2}" -; } # DOCKERFILE ARGS...: builds without a context
 output_has() { grep -qE "$1" "$work_dir/out"; } # PATTERN: searches the output of the last check
-image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; } # NODE IMAGE
+image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; } # NODE IMAGE: prints the image's OCI index
 # The number 4711 is arbitrary. It makes this test's sleep process and secret easy to search for.
 has_no_build_leftovers() { # NODE: succeeds if builds left no processes, mounts, bundles or secrets
 	local build_dir=/run/swarm-lab/$LAB/$1/run/build
@@ -82,7 +82,7 @@ echo "== a build"
 check "a multi-stage build succeeds" build n1 "${app_args[@]}"
 cp "$work_dir/out" "$work_dir/first-build.log"
 check "an unused stage is not built" sh -c "! grep -q unused '$work_dir/first-build.log'"
-check "both of the stages that are needed are built" \
+check "both required stages are built" \
 	sh -c "grep -q 'front 3/3' '$work_dir/first-build.log' && grep -q 'back 3/5' '$work_dir/first-build.log'"
 start_ns=$(date +%s%N)
 check "the second build uses the cache" build n1 "${app_args[@]}"
@@ -253,7 +253,7 @@ done
 check "the next build works" build n1 "${app_args[@]}"
 [ "$(image_index n1 app:1)" = "$original_index" ] && record_pass "the next build has the original digests" ||
 	record_failure "the digests have changed"
-[ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && record_pass "no partial results are on the disk" ||
+[ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && record_pass "no partial results remain on disk" ||
 	record_failure "partial results remain: $(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp | head -3)"
 
 finish_test

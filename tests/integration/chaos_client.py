@@ -30,13 +30,13 @@ def enter_netns(namespace):
 
 
 def is_container_init(pid):
-    """Whether a process is PID 1 of its container. Its host PID need not be the lowest, because PIDs wrap around."""
+    """Whether a process is PID 1 in its container. It may not have the lowest host PID, since PIDs wrap around."""
     with open(f"/proc/{pid}/status") as f:
         return any(line.startswith("NSpid:") and line.split()[-1] == "1" for line in f)
 
 
 def container_pids():
-    """Returns the host PID of the init process of each container in the lab."""
+    """Returns the host PID of the init process of each container in the test cluster."""
     pids = []
     for path in glob.glob(run_dir + "/n*/run/cgroup"):
         with open(path) as f:

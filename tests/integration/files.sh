@@ -26,7 +26,7 @@ task_env_value() { # SERVICE NAME [SLOT]: prints the value of the task's environ
 	path=$(task_root "$1" "${3:-1}")
 	tr '\0' '\n' <"${path%/root}/environ" | sed -n "s/^$2=//p"
 }
-write_task_file() { # SERVICE FILE
+write_task_file() { # SERVICE FILE: tries to overwrite the file from inside the container
 	local path
 	path=$(task_root "$1")
 	path=${path#/proc/}
@@ -47,7 +47,7 @@ services:
       WHERE: '{{.Node.Hostname}} {{.Node.Platform.OS}} {{.Node.Platform.Architecture}}'
       WHO: '{{.Task.Name}}'
       TIER: '{{index .Service.Labels "tier"}}'
-      PLAIN: '{ not one }'
+      PLAIN: '{ not one }' # single braces do not make a placeholder
     volumes:
       - { type: volume, source: data, target: '/data/{{.Task.Slot}}' }
     configs:
@@ -129,7 +129,7 @@ check "a service is created with -e HOSTNAME, which is unset on the client" \
 check "the task has no HOSTNAME, not even from the node or the image" output_is "" task_env_value bare HOSTNAME
 check "other variables are set" output_is 1 task_env_value bare B
 printf '{{.Service.Labels.none}}' | ctl n1 config create --template-driver golang late - >/dev/null
-check "service create accepts a template whose error appears only on expansion" \
+check "a service can be created with a template that fails only when it is expanded" \
 	ctl n1 service create -d --name late --restart-condition none --config source=late,target=/late \
 	busybox sleep 100000
 check "the node rejects the task and gives the reason" \

@@ -1,6 +1,6 @@
 #!/bin/bash
-# The commands in docs/operate work as written. firewall.sh covers firewall.md, and tests/machines/run covers the
-# commands that need apt, ssh or systemd.
+# Tests that the commands in docs/operate work as written. firewall.sh covers firewall.md, and tests/machines/run covers
+# the commands that need apt, ssh or systemd.
 set -uo pipefail
 LAB=${LAB:-pages}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -45,7 +45,7 @@ check_doc_example n1 'swarmctl init --advertise-addr eth0'
 token=$(ctl n1 join-token -q worker)
 for n in n2 n3; do check_doc_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
 check_doc_example n1 'swarmctl net check'
-check_doc_example n1 'swarmctl operator issue --read-only -o wall.ctx wall'
+check_doc_example n1 'swarmctl operator issue --read-only -o wall.ctx wall' # for a wall display
 check_doc_example n1 'swarmctl cluster inspect'
 check_doc_example n1 'swarmctl update --level hold'
 check "'update --level now' fails, because the cluster is already at the highest level" \
@@ -57,14 +57,14 @@ check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only node.
 check_doc_example n1 'swarmctl update --webhook-rm WEBHOOK'
 
 echo "== backup.md"
-check_doc_example n1 'swarmctl cluster backup cluster.backup' horse # "horse" is the passphrase
-check_doc_example n2 'swarmctl cluster backup --check cluster.backup' horse
+check_doc_example n1 'swarmctl cluster backup cluster.backup' my-passphrase
+check_doc_example n2 'swarmctl cluster backup --check cluster.backup' my-passphrase
 mkdir daily && touch daily/daily-200001{10..29}.backup
 check "the backup timer's script succeeds" run_doc_example n1 "$repo_dir/deploy/systemd/swarm-backup agent.conf daily"
 check "the script keeps the last 14 backups" \
 	output_is "14 daily-20000117.backup" eval 'echo $(ls daily | wc -l) $(ls daily | head -n 1)'
 check_doc_example n1 'swarmctl leave --force'
-check_doc_example n1 'swarmctl init --from-backup cluster.backup --advertise-addr ADDRESS' horse
+check_doc_example n1 'swarmctl init --from-backup cluster.backup --advertise-addr ADDRESS' my-passphrase
 check_doc_example n2 'swarmctl rejoin ADDRESS'
 
 echo "== lost-quorum.md"
@@ -78,7 +78,7 @@ echo "== autolock.md"
 check_doc_example n1 'swarmctl update --autolock'
 check_doc_example n1 'swarmctl ca rotate'
 key=$(ctl n1 unlock-key -q)
-check "the manager has a disk key" within 120 test -e "$run_dir/n1/run/disk-key"
+check "the manager has a key to encrypt its data on disk" within 120 test -e "$run_dir/n1/run/disk-key"
 "$lab_script" reboot n1
 check_doc_example n1 'swarmctl unlock' "$key"
 check_doc_example n1 'swarmctl unlock-key'

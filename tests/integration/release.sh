@@ -1,5 +1,6 @@
 #!/bin/bash
-# apt accepts the repository that deploy/release writes, unless it has been tampered with. See also tests/machines/run.
+# Tests that apt accepts the repository that deploy/release writes, and rejects a repository that has been tampered
+# with. See also tests/machines/run.
 set -uo pipefail
 LAB=${LAB:-release}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -19,7 +20,8 @@ with_apt_config() { APT_CONFIG=$work_dir/apt.conf "$@"; }
 apt_update() { rm -rf apt/var/lib/apt/lists/* && with_apt_config apt-get update --error-on=any; }
 
 check "a release is published" publish_release 1 first
-cp www/swarm.sources other-key.sources # holds the first release's key; the second release is signed with another
+# Each release is signed with a new key. This copy keeps the key of the first release.
+cp www/swarm.sources old-key.sources
 check "a second release is published" publish_release 2 second
 check "a version can't be released again with different content" \
 	output_matches "different content" not publish_release 2 changed
@@ -30,6 +32,6 @@ check "install.sh refuses to run while it is still a template" \
 	output_matches template not sh "$repo_dir/deploy/install.sh"
 sed -i s/second/hacked/ www/Packages
 check "a modified package index is refused" output_matches "Hash Sum mismatch" not apt_update
-cp other-key.sources apt/etc/apt/sources.list.d/swarm.sources
+cp old-key.sources apt/etc/apt/sources.list.d/swarm.sources
 check "a signature by another key is refused" output_matches NO_PUBKEY not apt_update
 finish_test

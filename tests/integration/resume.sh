@@ -1,7 +1,7 @@
 #!/bin/bash
 # If the agent is killed during a pull, the next pull resumes where the first one stopped. The registry,
 # bad_registry.py, has the repositories "resumable", "norange" and "twolayers". Each of them stalls halfway through an
-# 8 MiB layer the first time that layer is requested. That layer holds one file, named "noise". "norange" also ignores
+# 8 MiB layer, but only on the first request. The layer holds one file, named "noise". In addition, "norange" ignores
 # Range headers, and "twolayers" has a small layer before the large one.
 set -uo pipefail
 LAB=${LAB:-tres}

@@ -20,7 +20,7 @@ services:
     deploy: { replicas: 2, placement: { constraints: [node.hostname != n3] } }
   biglog:
     image: busybox
-    command: sh -c 'i=0; while [ $$i -lt 60000 ]; do i=$$((i+1)); echo "line $$i of a log that is larger than every queue on its way"; done; sleep 100000'
+    command: sh -c 'i=0; while [ $$i -lt 60000 ]; do i=$$((i+1)); echo "line $$i of a log that is too large to fit in any of the queues"; done; sleep 100000'
     init: true
     deploy: { placement: { constraints: [node.hostname == n4] } }
   server:
@@ -51,7 +51,7 @@ exits_with() {
 	status=$?
 	[ $status = "$expected" ] || { echo "expected status $expected, got $status"; return 1; }
 }
-in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in its own terminal, where typist.py types SCRIPT
+in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in a terminal; typist.py plays the user and follows SCRIPT
 	local script=$1
 	shift
 	timeout "$(scaled_time_limit 60)" python3 "$integration_dir/typist.py" "$script" "$lab_script" ctl "$@"
@@ -85,11 +85,11 @@ check "stderr is separate from stdout" \
 check "-e, -u and -w are applied" \
 	output_is "blue 65534 /tmp" ctl n3 exec -e COLOR=blue -u 65534 -w /tmp s_web.1 sh -c 'echo $COLOR $(id -u) $(pwd)'
 head -c 3000000 /dev/urandom >"$work_dir/data"
-check "3 MB pass through stdin and stdout intact" \
+check "3 MB of data passes through stdin and stdout intact" \
 	output_is "$(sha256sum <"$work_dir/data")" sh -c "LAB=$LAB $lab_script ctl n2 exec -i s_web.2 cat <$work_dir/data | sha256sum"
 # Runs exec -i, and then prints True if standard input is still in blocking mode.
-stdin_mode_after_exec() { ctl n2 exec -i s_web.2 true && python3 -c 'import os; print(os.get_blocking(0))'; }
-check "exec leaves standard input in blocking mode" output_is True eval 'echo | stdin_mode_after_exec'
+stdin_is_blocking_after_exec() { ctl n2 exec -i s_web.2 true && python3 -c 'import os; print(os.get_blocking(0))'; }
+check "exec leaves standard input in blocking mode" output_is True eval 'echo | stdin_is_blocking_after_exec'
 check "input from a file reaches EOF" \
 	output_is "3000000" sh -c "LAB=$LAB $lab_script ctl n2 exec -i s_web.2 wc -c <$work_dir/data"
 check "input is ignored without -i" output_is "" sh -c "echo no | LAB=$LAB $lab_script ctl n2 exec s_web.2 cat"
@@ -131,12 +131,12 @@ ctl n1 exec s_web.1 sleep 7261 &
 check "a command runs" within 30 output_is 1 count_processes "sleep 7261 $"
 kill $(find_pids ".*swarmctl --run-dir $run_dir/n1/run exec s_web.1 sleep 7261")
 check "the command ends when swarmctl exec is killed" within 10 output_is 0 count_processes "sleep 7261 $"
-ctl n1 exec s_web.2 sleep 7263 >"$work_dir/ended" 2>&1 &
+ctl n1 exec s_web.2 sleep 7263 >"$work_dir/exec_output" 2>&1 &
 caller_pid=$!
 check "a command runs in a task" within 30 output_is 1 count_processes "sleep 7263 $"
 ctl n1 service scale -d s_web=1 >/dev/null
 check "exec returns when the task ends" within 20 not kill -0 $caller_pid
-check "exec reports that the task has ended" grep -q "task .* ended on node n4" "$work_dir/ended"
+check "exec reports that the task has ended" grep -q "task .* ended on node n4" "$work_dir/exec_output"
 check "exec is refused for a task that has ended" \
 	output_matches "has no task s_web.2|has ended" ctl n1 exec s_web.2 true
 
@@ -152,12 +152,12 @@ check "a folder is copied into a task" ctl n2 cp "$work_dir/tree" s_web.1:/tmp
 check "contents, links and modes are preserved" \
 	output_is "$(cd "$work_dir/tree" && echo $(sha256sum deep/inner/data one)) ../one 751 4755" ctl n1 exec -w /tmp/tree s_web.1 sh -c 'echo $(sha256sum deep/inner/data one) $(readlink deep/link) $(stat -c %a deep) $(stat -c %a one)'
 check "the folder is copied back out through another manager" ctl n3 cp s_web.1:/tmp/tree "$work_dir/local"
-check "the content is unchanged" diff -r --no-dereference "$work_dir/tree" "$work_dir/local/tree"
+check "the contents are unchanged" diff -r --no-dereference "$work_dir/tree" "$work_dir/local/tree"
 check "modes are preserved" output_is "751" stat -c %a "$work_dir/local/tree/deep"
 check "a folder is copied under a new name" ctl n1 cp s_web.1:/tmp/tree "$work_dir/local/new"
 check "the copy matches the original" diff -r --no-dereference "$work_dir/tree" "$work_dir/local/new"
-check "a trailing /. copies only a folder's content" ctl n1 cp s_web.1:/tmp/tree/deep/. "$work_dir/local"
-check "the content has arrived in the destination folder" \
+check "a trailing /. copies only a folder's contents" ctl n1 cp s_web.1:/tmp/tree/deep/. "$work_dir/local"
+check "the contents have arrived in the destination folder" \
 	diff -r --no-dereference "$work_dir/tree/deep/inner" "$work_dir/local/inner"
 check "a file is copied under another name" ctl n1 cp "$work_dir/data" s_web.1:/tmp/other
 check "the copy matches the original" \
@@ -197,7 +197,7 @@ check "a file is copied into the server's task" within 10 ctl n1 cp "$work_dir/d
 ctl n2 port-forward s_server 18080:80 127.0.0.1:18081:81 18082:9 >"$work_dir/forward" 2>&1 &
 check "port-forward listens" within 10 grep -q "127.0.0.1:18082 -> port 9" "$work_dir/forward"
 fetch() { on_node n2 python3 -c 'import sys, urllib.request; sys.stdout.buffer.write(urllib.request.urlopen(sys.argv[1], timeout=20).read())' "$1"; }
-check "3 MB pass through intact" \
+check "3 MB of data passes through intact" \
 	output_is "$(sha256sum <"$work_dir/data")" sh -c "$(declare -f fetch on_node); lab_script=$lab_script LAB=$LAB; fetch http://127.0.0.1:18080/data | sha256sum"
 # send_bytes PORT BYTES: sends that many bytes, half-closes the connection, and prints the reply
 send_bytes() {
@@ -252,9 +252,10 @@ check "--tail applies to each task separately" \
 check "--timestamps adds the time" output_matches "^20..-..-..T.*begin" ctl n1 logs -t s_chatty
 check "--since omits older lines" not output_matches "begin" ctl n1 logs --since 1s s_chatty
 check "a 4 MB log arrives complete" \
-	output_is "60000" sh -c "LAB=$LAB $lab_script ctl n3 logs --raw s_biglog | grep -c '^line .* way$'"
+	output_is "60000" sh -c "LAB=$LAB $lab_script ctl n3 logs --raw s_biglog | grep -c '^line .* queues$'"
 check "a slow reader gets the whole log" \
-	output_is "60000" sh -c "LAB=$LAB $lab_script ctl n3 logs --raw s_biglog | { sleep 2; grep -c '^line .* way$'; }"
+	output_is "60000" \
+	sh -c "LAB=$LAB $lab_script ctl n3 logs --raw s_biglog | { sleep 2; grep -c '^line .* queues$'; }"
 ctl n2 stack logs -f --tail 0 s >"$work_dir/follow" 2>&1 &
 check "-f shows new output" within 10 grep -q tick "$work_dir/follow"
 ctl n1 service scale -d s_chatty=3 >/dev/null
@@ -284,13 +285,13 @@ check "logs -f shows the node's new tasks" within 30 grep -q "s_biglog.*@n4.*lin
 kill $(find_pids ".*swarmctl --run-dir $run_dir/n2/run stack logs -f")
 
 echo "== who may call an agent"
-state_dirs=/var/lib/swarm-lab/$LAB
-for n in n3 n4; do mkdir "$work_dir/$n" && cp "$state_dirs/$n"/identity/*.pem "$work_dir/$n/"; done
-printf '\0\0\0\0\0' >"$work_dir/empty" # a message without fields
-printf '\0\0\0\0\06\012\04none' >"$work_dir/none" # a request for the image "none"
+state_root=/var/lib/swarm-lab/$LAB
+for n in n3 n4; do mkdir "$work_dir/$n" && cp "$state_root/$n"/identity/*.pem "$work_dir/$n/"; done
+printf '\0\0\0\0\0' >"$work_dir/empty_request" # a message without fields
+printf '\0\0\0\0\06\012\04none' >"$work_dir/image_request" # a request for the image "none"
 # call_method NODE METHOD MESSAGE [HEADER...]: calls n1's agent from n2 with NODE's certificate, and prints the gRPC
 # status. 7 (PERMISSION_DENIED) means that the caller was rejected; 3 (INVALID_ARGUMENT) and 5 (NOT_FOUND) mean that it
-# was let in. curl exits with 92 if the answer arrives before the request is complete, so that case is retried.
+# was accepted. curl exits with 92 if the answer arrives before the request is complete, so that case is retried.
 call_method() {
 	local node=$1 method=$2 message=$3 headers=() try rc
 	shift 3
@@ -308,30 +309,32 @@ call_method() {
 	: >"$work_dir/headers"
 }
 operator_headers=('swarm-forwarded: 1' 'swarm-role: operator' 'swarm-caller: joe')
-check "a node may ask for an image" output_is 5 call_method n4 Peer/Image none
-check "a worker may not ask for logs" output_is 7 call_method n4 Peer/Logs empty
-check "a worker may not ask for resource usage" output_is 7 call_method n4 Peer/Usage empty
-check "a worker may not run commands" output_is 7 call_method n4 Control/Exec empty
+check "a node may ask for an image" output_is 5 call_method n4 Peer/Image image_request
+check "a worker may not ask for logs" output_is 7 call_method n4 Peer/Logs empty_request
+check "a worker may not ask for resource usage" output_is 7 call_method n4 Peer/Usage empty_request
+check "a worker may not run commands" output_is 7 call_method n4 Control/Exec empty_request
 check "a worker may not run commands on behalf of an operator" \
-	output_is 7 call_method n4 Control/Exec empty "${operator_headers[@]}"
-check "a manager may not run commands on its own behalf" output_is 7 call_method n3 Control/Exec empty
+	output_is 7 call_method n4 Control/Exec empty_request "${operator_headers[@]}"
+check "a manager may not run commands on its own behalf" output_is 7 call_method n3 Control/Exec empty_request
 check "a manager may forward an operator's command" \
-	output_is 3 call_method n3 Control/Exec empty "${operator_headers[@]}"
+	output_is 3 call_method n3 Control/Exec empty_request "${operator_headers[@]}"
 check "a manager is demoted" ctl n1 node demote n3
 check "the demoted manager's old certificate can't forward calls" \
-	within 10 output_is 7 call_method n3 Control/Exec empty "${operator_headers[@]}"
-check "the demoted manager's old certificate can't request logs" output_is 7 call_method n3 Peer/Logs empty
-check "the demoted manager is still accepted as a node" output_is 5 call_method n3 Peer/Image none
+	within 10 output_is 7 call_method n3 Control/Exec empty_request "${operator_headers[@]}"
+check "the demoted manager's old certificate can't request logs" \
+	output_is 7 call_method n3 Peer/Logs empty_request
+check "the demoted manager is still accepted as a node" output_is 5 call_method n3 Peer/Image image_request
 check "exec still reaches tasks on that node" \
 	output_matches "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
 	awk '$1 == "n3" { print $2 }' | cut -c1-6)" ctl n2 exec s_all.n3 hostname
 "$lab_script" kill n4 all
 check "a node is removed" ctl n1 node rm --force n4
-check "the removed node's certificate is refused" within 10 output_matches ^refused call_method n4 Peer/Image none
+check "the removed node's certificate is refused" \
+	within 10 output_matches ^refused call_method n4 Peer/Image image_request
 "$lab_script" kill n1 agent
 "$lab_script" start n1
 check "the certificate is still refused after the agent restarts" \
-	within 15 output_matches ^refused call_method n4 Peer/Image none
-check "other nodes' calls are answered again" within 15 output_is 5 call_method n3 Peer/Image none
+	within 15 output_matches ^refused call_method n4 Peer/Image image_request
+check "other nodes' calls are answered again" within 15 output_is 5 call_method n3 Peer/Image image_request
 check "exec works again" within 15 output_matches . ctl n2 exec s_all.n1 hostname
 finish_test

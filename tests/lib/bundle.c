@@ -147,7 +147,7 @@ char **bundle_describe(const Pb__Revision *revision)
 				     .resolv_conf = resolv_conf};
 	const struct rt_bundle_args bundle_args = {.spec = &spec,
 						   .dir = "bundle",
-						   .files_dir = "files",
+						   .secrets_dir = "files",
 						   .shim = "/shim",
 						   .cgroup_parent = "/swarm",
 						   .volumes = volumes,

@@ -65,16 +65,16 @@ bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_e
 static void send_answers(struct rpc_stream *s, const struct canned_method *canned_method)
 {
 	const struct rpc_method *m = canned_method->method;
-	const char *cursor = canned_method->canned->lines, *name = method_name(m);
+	const char *cursor = canned_method->state->lines, *name = method_name(m);
 	char *text = NULL;
 	struct sw_error err;
 	bool sent_any = false;
 
-	if (canned_take_refusal(canned_method->canned, name, &err)) {
+	if (canned_take_refusal(canned_method->state, name, &err)) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	for (cursor = canned_method->canned->lines; !sent_any || text != NULL; sent_any = true) {
+	for (cursor = canned_method->state->lines; !sent_any || text != NULL; sent_any = true) {
 		text = canned_next_line(&cursor, "answer", name);
 		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;
@@ -93,7 +93,7 @@ static void canned_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 {
 	const struct canned_method *canned_method = arg;
 
-	canned_record(canned_method->canned, method_name(canned_method->method), m);
+	canned_record(canned_method->state, method_name(canned_method->method), m);
 	if (canned_method->should_answer_early != NULL && canned_method->should_answer_early(s, m))
 		send_answers(s, canned_method);
 }
@@ -119,6 +119,6 @@ void canned_handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		rpc_stream_set_ops(s, &ops, arg);
 		return;
 	}
-	canned_record(canned_method->canned, method_name(canned_method->method), m);
+	canned_record(canned_method->state, method_name(canned_method->method), m);
 	send_answers(s, canned_method);
 }

@@ -22,7 +22,7 @@ struct canned_state {
 
 /** The state of one canned method. */
 struct canned_method {
-	struct canned_state *canned;
+	struct canned_state *state;
 	const struct rpc_method *method;
 	/**
 	 * For client streams: returns true to answer right after this message, without waiting for

@@ -8,7 +8,7 @@
 
 struct fixture {
 	const char *const *files;    /* alternating names and contents; NULL-terminated */
-	const char *const *env;      /* variables, in the same format as `files` */
+	const char *const *env;      /* alternating variable names and values; NULL-terminated */
 	const char *const *profiles; /* values of --profile; NULL-terminated */
 };
 
@@ -20,7 +20,7 @@ int fixture_load(const struct fixture *fixture, const char *first_file, const ch
 		 struct compose_result *ret);
 /** Loads `text` as the only file, a.yml. Fails the test if the loader refuses the file. */
 void fixture_load_text(const char *text, struct compose_result *ret);
-/** Loads a.yml, which must be refused with a message that begins with `expected_prefix`. */
+/** Loads the fixture's a.yml, and expects an error message that begins with `expected_prefix`. */
 void fixture_expect_refused(const struct fixture *fixture, const char *expected_prefix);
 /** Like fixture_expect_refused, with `text` as the only file. */
 void fixture_expect_text_refused(const char *text, const char *expected_prefix);

@@ -165,8 +165,9 @@ static void print_body(const struct http_request *r, const char *p, size_t n)
 	sw_autojson json_t *j = json_loadb(p + comma_len, n - comma_len, 0, NULL);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
-	if (*text_at_path(j, "Id") != 0)
-		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", text_at_path(j, "Id"));
+	if (*json_text_at_path(j, "Id") != 0)
+		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s",
+			 json_text_at_path(j, "Id"));
 	if (r->selected_fields != NULL) {
 		print_fields(r, j);
 		return;

@@ -113,25 +113,25 @@ void mock_loop_advance_time(char *args)
 
 /* ---- base/loop.h ---- */
 
-/* A refcount counts an object's open handles, and calls `cb` once the object can be freed. */
-void sw_refcount_acquire(struct sw_refcount *c)
+/* A refcount tracks an object's open handles, and calls `cb` once the object can be freed. */
+void sw_refcount_acquire(struct sw_refcount *refcount)
 {
-	c->n_open++;
+	refcount->n_open++;
 }
 
-void sw_refcount_release(struct sw_refcount *c)
+void sw_refcount_release(struct sw_refcount *refcount)
 {
-	SW_ASSERT(c->n_open > 0);
-	if (--c->n_open == 0 && c->closing)
-		c->cb(c);
+	SW_ASSERT(refcount->n_open > 0);
+	if (--refcount->n_open == 0 && refcount->closing)
+		refcount->cb(refcount);
 }
 
-void sw_refcount_call_when_zero(struct sw_refcount *c, void (*cb)(struct sw_refcount *))
+void sw_refcount_call_when_zero(struct sw_refcount *refcount, void (*cb)(struct sw_refcount *))
 {
-	c->closing = true;
-	c->cb = cb;
-	if (c->n_open == 0)
-		cb(c);
+	refcount->closing = true;
+	refcount->cb = cb;
+	if (refcount->n_open == 0)
+		cb(refcount);
 }
 
 static void on_handle_closed(void *refcount)
@@ -175,31 +175,31 @@ void sw_timer_close(struct sw_timer *t)
 	mock_loop_defer(on_handle_closed, t->refcount);
 }
 
-/* A struct sw_deferred is a deferred callback. It runs once, however often it was scheduled. */
-static void later_on_due(void *l)
+/* A deferred callback runs only once, even if it is scheduled several times before it runs. */
+static void deferred_on_due(void *d)
 {
-	((struct sw_deferred *)l)->cb(l);
+	((struct sw_deferred *)d)->cb(d);
 }
 
-void sw_deferred_init(struct sw_deferred *l, uv_loop_t *loop, struct sw_refcount *refcount,
+void sw_deferred_init(struct sw_deferred *d, uv_loop_t *loop, struct sw_refcount *refcount,
 		      void (*cb)(struct sw_deferred *))
 {
-	*l = (struct sw_deferred){.cb = cb, .refcount = refcount};
+	*d = (struct sw_deferred){.cb = cb, .refcount = refcount};
 	sw_refcount_acquire(refcount);
 }
 
-void sw_deferred_schedule(struct sw_deferred *l)
+void sw_deferred_schedule(struct sw_deferred *d)
 {
-	SW_ASSERT(l->cb != NULL);
-	if (find_callback(later_on_due, l) == NULL)
-		mock_loop_defer(later_on_due, l);
+	SW_ASSERT(d->cb != NULL);
+	if (find_callback(deferred_on_due, d) == NULL)
+		mock_loop_defer(deferred_on_due, d);
 }
 
-void sw_deferred_close(struct sw_deferred *l)
+void sw_deferred_close(struct sw_deferred *d)
 {
-	callback_cancel(find_callback(later_on_due, l));
-	l->cb = NULL;
-	mock_loop_defer(on_handle_closed, l->refcount);
+	callback_cancel(find_callback(deferred_on_due, d));
+	d->cb = NULL;
+	mock_loop_defer(on_handle_closed, d->refcount);
 }
 
 static void job_on_due(void *arg)
@@ -244,7 +244,7 @@ int uv_is_closing(const uv_handle_t *h)
 	return h->close_cb != NULL;
 }
 
-static void tcp_on_failed(void *tcp)
+static void tcp_on_connect_failed(void *tcp)
 {
 	uv_connect_t *request = ((uv_tcp_t *)tcp)->connect_req;
 
@@ -261,13 +261,13 @@ int uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *
 	mock_print("tcp: connect to %s port %s", host, port);
 	request->cb = cb;
 	tcp->connect_req = request;
-	schedule(NEVER_DUE, tcp_on_failed, tcp);
+	schedule(NEVER_DUE, tcp_on_connect_failed, tcp);
 	return 0;
 }
 
 static void tcp_on_closed(void *tcp)
 {
-	struct callback *pending_connect = find_callback(tcp_on_failed, tcp);
+	struct callback *pending_connect = find_callback(tcp_on_connect_failed, tcp);
 
 	if (pending_connect != NULL) {
 		mock_print("tcp: stop connecting");
@@ -284,6 +284,6 @@ void uv_close(uv_handle_t *h, uv_close_cb cb)
 
 void mock_loop_refuse_connections(char *args)
 {
-	for (struct callback *c; (c = find_callback(tcp_on_failed, NULL)) != NULL;)
+	for (struct callback *c; (c = find_callback(tcp_on_connect_failed, NULL)) != NULL;)
 		callback_run(c);
 }

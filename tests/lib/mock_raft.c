@@ -1,7 +1,7 @@
 /*
- * Replaces manager/consensus. Proposals and barriers succeed at once unless the transcript (the
- * test's script) has run the "hold" command. In that case they stay pending until it runs "commit".
- * Membership changes always wait for "commit".
+ * A mock of manager/consensus, controlled by commands in the test's script (its "transcript").
+ * Proposals and barriers normally succeed at once. After the "hold" command, each one stays pending
+ * until a "commit" command. Membership changes always wait for "commit".
  */
 #include "base/assert.h"
 #include "base/fs.h"
@@ -34,7 +34,7 @@ static struct consensus {
 	struct consensus_member members[32];
 	size_t n_members;
 	uint64_t applied_index;
-	uint64_t members_index, leader_id;
+	uint64_t configuration_index, leader_id;
 	struct sw_list pending; /* requests that wait for "commit" */
 	bool holding_requests, has_disk_error;
 } raft;
@@ -144,7 +144,7 @@ void mock_raft_apply(const uint8_t *entry, size_t n)
 	raft.options.fsm.apply(raft.options.fsm.arg, ++raft.applied_index, entry, n);
 }
 
-static void request_on_due(void *arg)
+static void complete_request(void *arg)
 {
 	struct request *r = arg;
 
@@ -164,7 +164,7 @@ static struct request *request_new(bool wait_for_commit, request_cb cb, void *ar
 	if (wait_for_commit)
 		sw_list_append(&raft.pending, &r->link);
 	else
-		mock_loop_defer(request_on_due, r);
+		mock_loop_defer(complete_request, r);
 	return r;
 }
 
@@ -176,7 +176,7 @@ static void finish_oldest_request(int status)
 	SW_ASSERT(l != NULL);
 	r = sw_list_entry(l, struct request, link);
 	r->status = status;
-	mock_loop_defer(request_on_due, r);
+	mock_loop_defer(complete_request, r);
 }
 
 void consensus_propose(struct consensus *c, const uint8_t *p, size_t n, request_cb cb, void *arg)
@@ -265,7 +265,7 @@ void mock_raft_set_members(char *args)
 		if (m->leader)
 			raft.leader_id = m->raft_id;
 	}
-	raft.members_index = ++raft.applied_index;
+	raft.configuration_index = ++raft.applied_index;
 	raft.options.fsm.on_members_changed(raft.options.fsm.arg);
 }
 
@@ -295,7 +295,7 @@ size_t consensus_members(const struct consensus *c, struct consensus_member *out
 /* Returns the log index of the latest membership change. */
 uint64_t consensus_configuration_index(const struct consensus *c)
 {
-	return c->members_index;
+	return c->configuration_index;
 }
 
 void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *address, request_cb cb,
@@ -323,12 +323,12 @@ void consensus_receive(struct consensus *c, uint64_t from_id, const char *addres
 		   from_id, address);
 }
 
-void consensus_peer_lost(struct consensus *c, uint64_t raft_id)
+void consensus_on_peer_lost(struct consensus *c, uint64_t raft_id)
 {
 	mock_print("raft: peer %" PRIu64 " is lost", raft_id);
 }
 
-void consensus_membership_revoked(struct consensus *c)
+void consensus_on_membership_revoked(struct consensus *c)
 {
 	mock_print("raft: we are no longer a member");
 }

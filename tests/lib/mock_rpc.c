@@ -262,7 +262,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 		mock_loop_defer(cb, arg);
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	struct rpc_stream *s = stream_new(m);
@@ -270,18 +270,18 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	s->channel = c;
 	snprintf(s->label, sizeof s->label, "%s%s", c->address, strrchr(m->path, '/'));
 	rpc_stream_set_ops(s, ops, arg);
-	if (deadline_ms != 0)
-		mock_print("%s has a deadline of %d ms", s->label, (int)deadline_ms);
+	if (timeout_ms != 0)
+		mock_print("%s has a deadline of %d ms", s->label, (int)timeout_ms);
 	return s;
 }
 
 void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
-		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
 		    void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status,
 			       void *arg),
 		    void *arg)
 {
-	struct rpc_stream *s = rpc_call(c, m, deadline_ms, NULL, arg);
+	struct rpc_stream *s = rpc_call(c, m, timeout_ms, NULL, arg);
 
 	s->on_reply = cb;
 	mock_print_message(s->label, request);

@@ -16,11 +16,11 @@
 #include <sys/stat.h>
 
 #define HEX_DIGITS "0123456789abcdef"
-enum { MAX_TEXT = 1 << 20, SHORT_HASH_LEN = 12, TIME_LIMIT_S = 300 };
+enum { MAX_TEXT_BYTES = 1 << 20, SHORT_HASH_LEN = 12, TIME_LIMIT_S = 300 };
 
 static char temp_dir[] = "/tmp/sandbox.XXXXXX";
 static const struct sandbox *sandbox;
-static struct sw_buf result = SW_BUF_INIT(MAX_TEXT); /* the current command's output */
+static struct sw_buf result = SW_BUF_INIT(MAX_TEXT_BYTES); /* the current command's output */
 
 void sandbox_print(const char *fmt, ...)
 {
@@ -60,8 +60,9 @@ static const char *hash_blob(const char *name, char hex[SW_SHA256_HEX_SIZE])
 	sw_autofree char *path = sw_asprintf("blobs/%s", name), *data = NULL;
 	size_t n;
 
-	return sw_read_file(path, MAX_TEXT, &data, &n, NULL) == 0 ? sw_sha256_hex(data, n, hex)
-								  : NULL;
+	return sw_read_file(path, MAX_TEXT_BYTES, &data, &n, NULL) == 0
+		       ? sw_sha256_hex(data, n, hex)
+		       : NULL;
 }
 
 char *sandbox_blob_name(const char *hex)
@@ -79,7 +80,7 @@ char *sandbox_blob_name(const char *hex)
 /* Replaces each {NAME} with the hash of blobs/NAME. The caller frees the result. */
 static char *expand_hashes(const char *s)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 	char hex[SW_SHA256_HEX_SIZE];
 
 	for (; *s != 0; s++) {
@@ -98,7 +99,7 @@ static char *expand_hashes(const char *s)
 /* Moves the result to the transcript, with paths made relative and hashes replaced by {NAME}. */
 static void flush_result(struct transcript *t)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 	for (const char *s = sw_buf_str(&result); *s != 0;) {
 		if (sw_skip_prefix(s, temp_dir) != NULL) {
@@ -123,7 +124,7 @@ static void run_line(struct transcript *t, const char *text)
 	if (*line == '$')
 		sandbox_shell(line + 1);
 	else
-		transcript_run(line, sandbox->commands, sandbox->n_commands);
+		transcript_run_commands(line, sandbox->commands, sandbox->n_commands);
 	flush_result(t);
 }
 

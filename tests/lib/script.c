@@ -397,7 +397,7 @@ static void run_command(const char *text)
 			c->run(args);
 			return;
 		}
-	transcript_run(text, commands, SW_COUNT(commands));
+	transcript_run_commands(text, commands, SW_COUNT(commands));
 }
 
 static void run_line(struct transcript *t, const char *line)

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #define INDENT "    "
-enum { MAX_TEXT = 4 << 20, MAX_RESULT_LINES = 60 };
+enum { MAX_TEXT_BYTES = 4 << 20, MAX_RESULT_LINES = 60 };
 
 struct transcript {
 	struct sw_buf out;
@@ -37,15 +37,16 @@ void transcript_add_result(struct transcript *t, const char *prefix, const char 
  */
 static char *replay(const char *text, const struct transcript_ops *ops)
 {
-	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT)};
+	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT_BYTES)};
 
 	while (*text != 0) {
 		/*
-		 * Indented lines are results, except after these two commands, which they continue.
+		 * Indented lines normally hold results. After "object" or "answer", they are part
+		 * of the command instead.
 		 */
 		bool is_multiline = sw_skip_prefix(text, "object ") != NULL ||
 				    sw_skip_prefix(text, "answer ") != NULL;
-		struct sw_buf command = SW_BUF_INIT(MAX_TEXT);
+		struct sw_buf command = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 		do {
 			size_t n = strcspn(text, "\n");
@@ -87,7 +88,7 @@ static bool replay_and_compare(const char *path, const struct transcript_ops *op
 	struct sw_error err;
 	sw_autofree char *text = NULL, *actual = NULL;
 
-	if (sw_read_file(path, MAX_TEXT, &text, NULL, &err) != 0) {
+	if (sw_read_file(path, MAX_TEXT_BYTES, &text, NULL, &err) != 0) {
 		printf("%s\n", err.msg);
 		return false;
 	}
@@ -146,7 +147,7 @@ char *transcript_next_word(char **args)
 	return word;
 }
 
-void transcript_run(const char *line, const struct transcript_command *commands, size_t n)
+void transcript_run_commands(const char *line, const struct transcript_command *commands, size_t n)
 {
 	sw_autofree char *copy = sw_strdup(line);
 

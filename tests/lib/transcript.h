@@ -1,8 +1,8 @@
 /**
  * A transcript is a text file in which each unindented line is a command for a test to run, and the
  * indented lines below it are the expected results. Empty lines and comments (#) are not run. In a
- * result, "~" stands for an empty line. Below a command that starts with "object" or "answer",
- * indented text is not a result, but continues the command.
+ * result, "~" stands for an empty line. The commands "object" and "answer" have no results: the
+ * indented lines below them are continuation lines.
  *
  * Two environment variables control a run. SW_ACCEPT=1 writes the actual results into the files;
  * review the diff before committing it. SW_TRANSCRIPT=FILE replays only that file.
@@ -34,6 +34,6 @@ struct transcript_command {
 	void (*run)(char *args);
 };
 /** Runs the commands of a line; an unknown command aborts the program. */
-void transcript_run(const char *line, const struct transcript_command *commands, size_t n);
+void transcript_run_commands(const char *line, const struct transcript_command *commands, size_t n);
 /** Splits off and returns the next word. Returns an empty string if none is left. */
 char *transcript_next_word(char **args);

@@ -4,7 +4,7 @@ const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const http = require('node:http');
-const { problems, screenshotAndAudit, main, newPage, step, swarmctl, repoRoot, waitUntil, workDir } =
+const { pageErrors, screenshotAndCheckAccessibility, main, newPage, step, swarmctl, repoRoot, waitUntil, workDir } =
 	require('./lib.js');
 
 const MARKUP = '<img src=x onerror=document.title=1>';
@@ -46,7 +46,7 @@ async function confirmDialog(page, verb) {
 }
 
 async function testChanges(page) {
-	await step('dropping a stack file deploys it once its variable and config are supplied', async () => {
+	await step('a stack file dragged onto the page is deployed once its variable and config are supplied', async () => {
 		await page.waitForVisible('h1', 'Nothing is running.');
 		await dropStackFile(page, 'http://pay');
 		await confirmDialog(page, 'Deploy');
@@ -59,7 +59,7 @@ async function testChanges(page) {
 		await page.clickService('shop_web');
 		await page.keyboard.press('l');
 		await waitUntil(async () => await page.countElements('.lines > div') === 6);
-		await screenshotAndAudit(page, 'logs');
+		await screenshotAndCheckAccessibility(page, 'logs');
 		await page.getByLabel('Filter lines').fill('ready');
 		assert.equal(await page.countElements('.lines > div:visible'), 3);
 	});
@@ -68,7 +68,7 @@ async function testChanges(page) {
 		await page.fill('input.command-line', 'echo "pays at $PAYMENT_URL"; exit 3');
 		await page.clickButton('Run');
 		await page.waitForVisible('pre', /pays at http:\/\/pay\s\[exit status 3\]/);
-		await screenshotAndAudit(page, 'command');
+		await screenshotAndCheckAccessibility(page, 'command');
 	});
 	await step('a failed update raises an alert with the last log line, and is rolled back', async () => {
 		await dropStackFile(page, '');
@@ -77,7 +77,7 @@ async function testChanges(page) {
 		assert.match(runStatusCommand().stdout, /shop_web cannot update/);
 		await page.clickButton('Why');
 		await page.waitForVisible('.reason', 'config: PAYMENT_URL is not set');
-		await screenshotAndAudit(page, 'failed');
+		await screenshotAndCheckAccessibility(page, 'failed');
 		await page.clickButton('Roll back…');
 		await page.waitForVisible('dialog ins', 'PAYMENT_URL=http://pay');
 		await confirmDialog(page, 'Roll back');
@@ -126,7 +126,7 @@ async function testAccess(page, server) {
 
 		await wrongKeyPage.waitForVisible('#outage', 'This link no longer works.');
 		await waitUntil(() => server.log.includes('wrong key'));
-		await screenshotAndAudit(wrongKeyPage, 'wrong-key');
+		await screenshotAndCheckAccessibility(wrongKeyPage, 'wrong-key');
 		await wrongKeyPage.close();
 	});
 	await step('in read-only mode, a dialog shows the swarmctl command instead of a confirm button', async () => {
@@ -163,15 +163,15 @@ async function testAccess(page, server) {
 		}, origin);
 
 		assert.deepEqual(outcomes, Array(4).fill('refused'));
-		await waitUntil(() => problems.length > 0);
-		assert.match(problems.pop(), /frame-ancestors/);
+		await waitUntil(() => pageErrors.length > 0);
+		assert.match(pageErrors.pop(), /frame-ancestors/);
 		assert.equal((await attackerPage.goto(`http://evil.example:${port}/${hash}`)).status(), 421);
 		await attackerPage.close();
 		site.close();
 	});
 	await step('the content security policy blocks markup even if the page itself inserts it', async () => {
 		await assert.rejects(page.evaluate(markup => { document.body.innerHTML = markup; }, MARKUP), /TrustedHTML/);
-		await waitUntil(() => problems.pop());
+		await waitUntil(() => pageErrors.pop());
 	});
 }
 
@@ -187,7 +187,7 @@ async function testHostileText(page) {
 			({ image: 'busybox', command, deploy: { restart_policy: { condition: 'none' } } });
 
 		assert.throws(() => ctl('service', 'create', '-d', '--name', MARKUP, 'busybox'));
-		// "loud" writes hostile text to its log. "odd" can't start, and the error quotes its hostile command.
+		// "loud" writes hostile text to its log. "odd" can't start, so its hostile command appears in an error.
 		deploy('evil', {
 			services: { loud: runOnce(['sh', '-c', script]), odd: runOnce([`\u202e${MARKUP}`]) },
 		});
@@ -204,7 +204,7 @@ async function testHostileText(page) {
 		await page.keyboard.press('l');
 		await page.waitForVisible('.lines [data-colour="1"]', 'red');
 		await assertHarmless();
-		await screenshotAndAudit(page, 'hostile');
+		await screenshotAndCheckAccessibility(page, 'hostile');
 		assert.doesNotMatch(runStatusCommand().stdout, /[\x07\x1b]/);
 		ctl('stack', 'rm', 'evil');
 		for (const node of ['n2', 'n3'])
@@ -222,7 +222,7 @@ async function testHostileText(page) {
 		await page.click('.node[aria-label*="onerror"]');
 		await page.waitForVisible('body', `<U+202E>${MARKUP}`);
 		await assertHarmless();
-		await screenshotAndAudit(page, 'hostile-node');
+		await screenshotAndCheckAccessibility(page, 'hostile-node');
 		rename('n3', 'n3');
 		await page.waitForVisible('.node[aria-label^=n3]');
 		await page.keyboard.press('Escape');
@@ -230,7 +230,7 @@ async function testHostileText(page) {
 }
 
 async function testFailures(page, server) {
-	// Both lists have one entry per connection, oldest first: the manager's node name, and the WebSocket.
+	// Each list has one entry per connection, oldest first. managerHistory holds the managers' node names.
 	const managerHistory = [], sockets = [];
 
 	page.on('websocket', socket => {
@@ -239,7 +239,7 @@ async function testFailures(page, server) {
 			managerHistory.push(`n${/(\d+):/.exec(JSON.parse(payload).hello.manager)[1]}`));
 	});
 	await page.reload();
-	await step('swarmctl does not buffer a log flood for a suspended page; the page catches up later', async () => {
+	await step('logs do not pile up in swarmctl while the page is suspended; the page catches up later', async () => {
 		const devtools = await page.context().newCDPSession(page);
 
 		ctl('service', 'create', '-d', '--name', 'flood', '--init', 'busybox', 'sleep', '100000');
@@ -284,7 +284,7 @@ async function testFailures(page, server) {
 		await page.waitForVisible('.alert-box', '1 of 3 managers is unreachable');
 		await page.waitForVisible('.hatched .block.lost');
 		await waitUntil(async () => await page.countElements('.cell:not(.hatched) .block.running') === 3);
-		await screenshotAndAudit(page, 'down');
+		await screenshotAndCheckAccessibility(page, 'down');
 		lab('start', victim);
 		await page.waitForVisible('h1', 'All 3 tasks are running.');
 		return `the alert appeared after ${(tookMs / 1000).toFixed(1)} s`;

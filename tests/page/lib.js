@@ -14,7 +14,7 @@ const repoRoot = path.join(__dirname, '../..'), screenshotDir = `${repoRoot}/bui
 const workDir = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: workDir, XDG_CONFIG_HOME: workDir };
 const programPath = name => `${process.env.SWARM_BIN}/${name}`;
 const children = [];
-const problems = []; // errors seen in the page during the current step
+const pageErrors = []; // errors seen in the page during the current step
 let browser, stepsPassed = 0;
 
 process.on('exit', () => {
@@ -81,8 +81,8 @@ async function newPage(link) {
 	const page = await (await browser.newContext({ viewport: VIEWPORTS.wide, reducedMotion: 'reduce' })).newPage();
 
 	page.setDefaultTimeout(TIMEOUT_MS);
-	page.on('pageerror', error => problems.push(error.stack));
-	page.on('console', message => /Content Security|Trusted/.test(message.text()) && problems.push(message.text()));
+	page.on('pageerror', error => pageErrors.push(error.stack));
+	page.on('console', message => /Content Security|Trusted/.test(message.text()) && pageErrors.push(message.text()));
 	page.waitForVisible = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
 	page.clickButton = name => page.getByRole('button', { name, exact: true }).last().click();
 	page.countElements = selector => page.locator(selector).count();
@@ -99,7 +99,7 @@ async function newPage(link) {
 }
 
 /** For each width and theme, saves a screenshot and checks for accessibility issues and horizontal scrolling. */
-async function screenshotAndAudit(page, name) {
+async function screenshotAndCheckAccessibility(page, name) {
 	await page.mouse.move(0, 0);
 	if (!await page.evaluate('!!window.axe'))
 		await page.evaluate(axe.source);
@@ -117,24 +117,25 @@ async function screenshotAndAudit(page, name) {
 				{ path: `${screenshotDir}/${screenshotName}.png`, fullPage: true, caret: 'initial' });
 			const { violations } = await page.evaluate(() => axe.run({ preload: false, resultTypes: ['violations'] }));
 
-			problems.push(...violations.map(({ id, nodes }) =>
+			pageErrors.push(...violations.map(({ id, nodes }) =>
 				`${screenshotName}: ${id}: ${nodes[0].target}: ${nodes[0].failureSummary}`));
 			if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth))
-				problems.push(`${screenshotName}: the page scrolls sideways`);
+				pageErrors.push(`${screenshotName}: the page scrolls sideways`);
 		}
 }
 
 /**
- * Runs one test step, which fails if it adds to `problems`. If `body` returns a string, the string is printed after the
- * description.
+ * Runs one test step, which fails if it adds to `pageErrors`. If `body` returns a string, the string is printed after
+ * the description.
  */
 async function step(description, body) {
 	const remark = await body();
 
-	console.log(`${problems.length > 0 ? 'FAIL' : 'ok  '} ${description}${typeof remark === 'string' ? ` (${remark})` : ''}`);
-	stepsPassed += problems.length === 0;
-	for (const problem of problems.splice(0)) {
-		console.log(`     ${problem}`);
+	console.log(`${pageErrors.length > 0 ? 'FAIL' : 'ok  '} ${description}` +
+		(typeof remark === 'string' ? ` (${remark})` : ''));
+	stepsPassed += pageErrors.length === 0;
+	for (const pageError of pageErrors.splice(0)) {
+		console.log(`     ${pageError}`);
 		process.exitCode = 1;
 	}
 }
@@ -150,7 +151,7 @@ async function main(body) {
 		if (stepsPassed > 0)
 			console.log(`steps passed: ${stepsPassed}`);
 	} catch (error) {
-		console.log('FAIL', error, ...problems);
+		console.log('FAIL', error, ...pageErrors);
 		process.exitCode = 1;
 		await browser.contexts().flatMap(context => context.pages()).at(-1)
 			?.screenshot({ path: `${screenshotDir}/failure.png` });
@@ -160,6 +161,6 @@ async function main(body) {
 }
 
 module.exports = {
-	main, newPage, problems, screenshotAndAudit, stackOfIdenticalServices, startSimulatedCluster, step, swarmctl,
-	repoRoot, waitUntil, workDir,
+	main, newPage, pageErrors, screenshotAndCheckAccessibility, stackOfIdenticalServices, startSimulatedCluster,
+	step, swarmctl, repoRoot, waitUntil, workDir,
 };

@@ -3,7 +3,7 @@
 // set BROKEN=1 in a service's environment, which makes its tasks fail.
 const assert = require('node:assert/strict');
 const {
-	main, newPage, screenshotAndAudit, stackOfIdenticalServices, startSimulatedCluster, step, waitUntil,
+	main, newPage, screenshotAndCheckAccessibility, stackOfIdenticalServices, startSimulatedCluster, step, waitUntil,
 } = require('./lib.js');
 
 const replicatedService = (image, replicas, networks, deploy) =>
@@ -51,12 +51,12 @@ async function testFortyNodes() {
 		manager.kill('SIGSTOP');
 		await page.goto(server.link);
 		await page.waitForVisible('h1', 'Loading…');
-		await screenshotAndAudit(page, 'loading');
+		await screenshotAndCheckAccessibility(page, 'loading');
 		manager.kill('SIGCONT');
 	});
 	await step('on an empty cluster, the page shows how to get started', async () => {
 		await page.waitForVisible('#board', 'Begin with a stack file');
-		await screenshotAndAudit(page, 'empty');
+		await screenshotAndCheckAccessibility(page, 'empty');
 	});
 	await step('a healthy cluster shows a block for each task, and no alert', async () => {
 		Object.entries({ shop, media, ops }).forEach(([name, stack]) => deploy(name, stack));
@@ -64,7 +64,7 @@ async function testFortyNodes() {
 		assert.equal(await page.countElements('.cell .block.running'), 379);
 		assert.equal(await page.countElements('.alert-box'), 0);
 		assert.equal(runStatusCommand().status, 0);
-		await screenshotAndAudit(page, 'healthy');
+		await screenshotAndCheckAccessibility(page, 'healthy');
 	});
 	await step('the page and swarmctl status describe three problems in the same words', async () => {
 		manager.kill('SIGUSR1');
@@ -82,14 +82,14 @@ async function testFortyNodes() {
 		assert.deepEqual(runStatusCommand().stdout.match(/^\S.*/gm),
 			await page.locator('h1, #summary, .alert-box h2 span').allTextContents());
 		assert.match(await page.textContent('#announcer'), /shop_web cannot update/);
-		await screenshotAndAudit(page, 'problems');
+		await screenshotAndCheckAccessibility(page, 'problems');
 	});
 	await step('the "n" key steps through the problems and shows the cause of each', async () => {
 		for (const [name, text] of [['update', 'exited with code 1'], ['node', /now on fra-/],
 			['pending', '16 GiB requested']]) {
 			await pressKeys(page, 'n');
 			await page.waitForVisible('.pane', text);
-			await screenshotAndAudit(page, `why-${name}`);
+			await screenshotAndCheckAccessibility(page, `why-${name}`);
 		}
 		await page.waitForVisible('.pane', /31 nodes.*node.labels.disk==ssd/);
 	});
@@ -109,7 +109,7 @@ async function testFortyNodes() {
 		await page.waitForVisible('#details h2', 'shop_web');
 		await pressKeys(page, 'v');
 		await page.waitForVisible('.generations tr', /by root.*web: image shop\/web:4.12.0 → shop\/web:4.13.0/);
-		await screenshotAndAudit(page, 'versions');
+		await screenshotAndCheckAccessibility(page, 'versions');
 	});
 	await step('dropping a stack file on the page shows the deployment plan', async () => {
 		Object.assign(shop.services.web, { image: 'shop/web:4.13.1', environment: ['PAYMENT_URL=http://pay:9000'] });
@@ -118,7 +118,7 @@ async function testFortyNodes() {
 		await page.dropFiles({ 'stack.yml': JSON.stringify({ name: 'shop', ...shop }) });
 		await page.waitForVisible('dialog h2', 'This file changes 3 services in shop');
 		await page.waitForVisible('.plan-item', /tasks replaced, 3 at a time/);
-		await screenshotAndAudit(page, 'plan');
+		await screenshotAndCheckAccessibility(page, 'plan');
 		await pressKeys(page, 'Escape');
 	});
 	await step('the chosen theme overrides the system setting and survives a reload', async () => {
@@ -132,7 +132,7 @@ async function testFortyNodes() {
 		manager.kill('SIGSTOP');
 		await page.waitForVisible('#outage', /No answer from .*Last updated at/);
 		assert.equal(await page.countElements('.service'), 10);
-		await screenshotAndAudit(page, 'outage');
+		await screenshotAndCheckAccessibility(page, 'outage');
 	});
 	await step('the link stops working when swarmctl exits', async () => {
 		server.kill('SIGINT');
@@ -155,7 +155,7 @@ async function testTenThousandNodes() {
 		deploy('team3', { services: { s4: { image: 'app:2', network_mode: 'none', environment: ['BROKEN=1'], deploy: { replicas: 100 } } } });
 		await page.waitForVisible('.node[aria-label="mad-e-01, down"]');
 		await page.waitForVisible('.service.has-problem[data-name=team3_s4]');
-		await screenshotAndAudit(page, 'huge');
+		await screenshotAndCheckAccessibility(page, 'huge');
 	});
 	await step('groups can be expanded to show single nodes and services, and Escape goes back', async () => {
 		await page.click('.node[aria-label^="lon-b,"]');
@@ -163,7 +163,7 @@ async function testTenThousandNodes() {
 		await page.waitForVisible('.node[aria-label="lon-b-02"]');
 		await page.clickService('team7');
 		await page.waitForVisible('.service[data-name=team7_s10]');
-		await screenshotAndAudit(page, 'expanded');
+		await screenshotAndCheckAccessibility(page, 'expanded');
 		await pressKeys(page, 'Escape', 'Escape', 'Escape');
 		await waitUntil(async () => await page.countElements('.breadcrumbs') === 0);
 	});

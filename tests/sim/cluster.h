@@ -108,7 +108,7 @@ struct expected_service { /* what operators expect of a service after their ackn
 	bool outcome_unknown;   /* a write may or may not have been applied */
 	bool had_failing_image; /* it had a failing image when the calm phase began */
 	uint64_t min_running;   /* the fewest running tasks allowed in the calm phase */
-	uint64_t tasks_digest;  /* identifies its live tasks before a calm-phase step */
+	uint64_t tasks_digest;  /* a saved hash of its live tasks, to detect replacements */
 	bool task_failed; /* the calm phase has made one of its tasks crash or turn unhealthy */
 };
 
@@ -288,8 +288,8 @@ void finish_pending_joins(struct world *w, const struct store *s);
 /* cluster_releases.c */
 void upgrades_init(struct world *w);
 void upgrades_tick(struct world *w, bool inject_faults);
-/** Tells the leader which level the agent supports. */
-void report_agent_level(const struct agent *a, struct manager *leader);
+/** Tells the leader the highest level (data format version) that the agent supports. */
+void report_supported_format_level(const struct agent *a, struct manager *leader);
 /** After the faults, upgrades all hosts so that the level rises. */
 void upgrade_all_hosts(struct world *w);
 

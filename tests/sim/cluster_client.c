@@ -44,7 +44,7 @@ static void write_on_done(void *arg, int rc)
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg)
 {
-	bool is_exclusive = ctl_is_exclusive(tx);
+	bool is_exclusive = ctl_write_is_exclusive(tx);
 	struct write *write;
 
 	if (store_tx_is_empty(tx)) {

@@ -42,12 +42,12 @@ static Pb__SecretSpec *new_file_spec(struct world *w, const struct expected_file
 	return s;
 }
 
-static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx,
-				     struct expected_file *f, uint64_t *ret_id)
+static enum ctl_put_result put_file(struct manager *m, struct store_tx *tx, struct expected_file *f,
+				    uint64_t *ret_id)
 {
 	struct control c = control_context_of(m);
 	Pb__SecretSpec *spec = new_file_spec(m->world, f);
-	enum ctl_file_change change =
+	enum ctl_put_result change =
 		ctl_put_secret_or_config(&c, tx, f->kind, &spec->base, 0, ret_id);
 
 	msg_free(&spec->base);
@@ -161,7 +161,7 @@ void rewrite_secret_or_config(struct manager *m, struct expected_file *f)
 	struct control c = control_context_of(m);
 
 	*r = (struct pending_rewrite){.manager = m, .file = f};
-	if (put_file(m, tx, f, &r->version_id) != CTL_FILE_REPLACED)
+	if (put_file(m, tx, f, &r->version_id) != CTL_PUT_REPLACED)
 		world_fail(m->world, "new content did not create a version", r->version_id, 0);
 	ctl_update_dependent_services(&c, tx, f->kind, r->version_id);
 	check_updated_services(m, tx, f, r->version_id);

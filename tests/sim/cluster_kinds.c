@@ -1,5 +1,5 @@
 /*
- * One service of each special kind:
+ * Creates and checks three services that use special features:
  *
  *	"global"     runs on every node, and is on the second of the cluster's two networks
  *	"device"     needs one device per task (each node has one); its image is in a
@@ -87,7 +87,7 @@ void create_special_services(struct world *w, struct store_tx *tx, struct contro
 void change_registry_credentials(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct expected_service unused_expectation;
+	static struct expected_service unused_callback_arg;
 	Pb__Registry *r;
 	char auth[24];
 
@@ -104,7 +104,7 @@ void change_registry_credentials(struct world *w, struct manager *leader)
 	}
 	snprintf(auth, sizeof auth, "%llu", (unsigned long long)++w->n_credential_changes);
 	msg_set_str(&r->spec->auth, auth);
-	client_propose(leader, tx, client_on_write_done, &unused_expectation);
+	client_propose(leader, tx, client_on_write_done, &unused_callback_arg);
 	store_tx_free(tx);
 }
 
@@ -157,7 +157,7 @@ void check_special_service_task(struct manager *m, const Pb__Task *before, const
 	if (after->service_id != w->dependent_service_id || before != NULL)
 		return;
 	if (s == NULL || !s->dependencies_met)
-		world_fail(w, "a task was created while its service awaited a dependency",
+		world_fail(w, "a task was created while its service was waiting for a dependency",
 			   after->id, 0);
 	for (unsigned slot = 1; slot <= DEVICE_REPLICAS; slot++)
 		if ((w->started_device_slots >> slot & 1) == 0)

@@ -67,7 +67,7 @@ static void record_manager_levels(struct world *w, struct manager *leader)
 	}
 }
 
-void report_agent_level(const struct agent *a, struct manager *leader)
+void report_supported_format_level(const struct agent *a, struct manager *leader)
 {
 	const Pb__Node *n = store_node(leader->store, a->node_id);
 	Pb__NodeDescription *d;

@@ -29,10 +29,10 @@ struct sent_frame {
 
 static struct core_world {
 	struct consensus_core *core;
-	uint64_t now_ms, id;              /* `id` is the core's Raft ID */
-	uint64_t term, vote;              /* as stored on disk */
-	uint64_t queued_seq, durable_seq; /* sequence numbers of disk operations */
-	bool slow_disk;                   /* writes wait for complete_disk_writes() */
+	uint64_t now_ms, id;                          /* `id` is the core's Raft ID */
+	uint64_t term, vote;                          /* as stored on disk */
+	uint64_t queued_write_seq, durable_write_seq; /* sequence numbers of disk operations */
+	bool slow_disk;                               /* writes wait for complete_disk_writes() */
 	size_t n_entries_written;
 	uint64_t last_written_index;
 	struct sent_frame sent[MAX_SENT_FRAMES];
@@ -73,7 +73,7 @@ static void fake_write(void *arg, uint64_t seq, uint64_t first_index,
 {
 	(void)arg;
 	(void)e;
-	fixture.queued_seq = seq;
+	fixture.queued_write_seq = seq;
 	fixture.n_entries_written += n;
 	fixture.last_written_index = first_index + n - 1;
 }
@@ -84,7 +84,7 @@ static void fake_commit_snapshot(void *arg, uint64_t seq, const struct consensus
 	(void)arg;
 	(void)m;
 	fixture.first_kept_entry_index = first_kept_index;
-	fixture.queued_seq = seq;
+	fixture.queued_write_seq = seq;
 }
 
 static void fake_install_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *m,
@@ -94,7 +94,7 @@ static void fake_install_snapshot(void *arg, uint64_t seq, const struct consensu
 	(void)m;
 	(void)p;
 	(void)n;
-	fixture.queued_seq = seq;
+	fixture.queued_write_seq = seq;
 }
 
 static void fake_take_snapshot(void *arg, const struct consensus_snapshot_meta *m)
@@ -207,9 +207,9 @@ static inline void clear_sent_frames(void)
 
 static inline void complete_disk_writes(void)
 {
-	while (fixture.durable_seq < fixture.queued_seq) {
-		fixture.durable_seq = fixture.queued_seq;
-		consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_seq);
+	while (fixture.durable_write_seq < fixture.queued_write_seq) {
+		fixture.durable_write_seq = fixture.queued_write_seq;
+		consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_write_seq);
 	}
 }
 

@@ -85,8 +85,8 @@ static inline void put_service(struct view_fixture *fixture, uint64_t service_id
 /**
  * Gives the published port to the service `owner_id`, updating both WEB and OTHER in one message.
  */
-static inline void put_port_owner_for_protocol(struct view_fixture *fixture, Pb__Protocol protocol,
-					       uint64_t owner_id)
+static inline void give_port_to_service(struct view_fixture *fixture, Pb__Protocol protocol,
+					uint64_t owner_id)
 {
 	Pb__ServiceView view[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
 	Pb__ServiceView *both[] = {&view[0], &view[1]};
@@ -105,9 +105,9 @@ static inline void put_port_owner_for_protocol(struct view_fixture *fixture, Pb_
 	feed_services(fixture, both, 2);
 }
 
-static inline void put_tcp_port_owner(struct view_fixture *fixture, uint64_t owner_id)
+static inline void give_tcp_port_to_service(struct view_fixture *fixture, uint64_t owner_id)
 {
-	put_port_owner_for_protocol(fixture, PB__PROTOCOL__TCP, owner_id);
+	give_port_to_service(fixture, PB__PROTOCOL__TCP, owner_id);
 }
 
 /** Creates this node's gate, with no rules applied yet. */
@@ -142,7 +142,7 @@ static inline void gate_world_setup_with_web(struct gate_world *g, struct sw_buf
 {
 	*text = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	gate_world_init(g);
-	put_tcp_port_owner(&g->ingress, WEB);
+	give_tcp_port_to_service(&g->ingress, WEB);
 	put_task(&g->ingress, WEB, 1, 0, false);
 	put_task(&g->ingress, WEB, 2, 0, false);
 	gate_world_append_commands(g, 0, text);

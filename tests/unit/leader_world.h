@@ -32,7 +32,7 @@ struct world {
 	uint64_t now_ms;                  /* monotonic time; see also wall_ms */
 	bool node_is_silent[N_NODES + 1]; /* indexed by node ID, from 1 to N_NODES */
 	const char *failing_image;        /* tasks with this image fail to start */
-	bool image_fails_early;           /* tasks with `failing_image` fail while preparing */
+	bool fails_while_preparing;       /* tasks with `failing_image` fail while preparing */
 	const char *hanging_image;        /* tasks with this image remain in preparation */
 	const char *short_lived_image;    /* tasks with this image end after `short_lifetime_ms` */
 	uint64_t short_lifetime_ms;
@@ -114,7 +114,7 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return w->tasks_never_stop ? t->state : PB__TASK_STATE__TASK_SHUTDOWN;
-	if (w->failing_image != NULL && w->image_fails_early &&
+	if (w->failing_image != NULL && w->fails_while_preparing &&
 	    t->state == PB__TASK_STATE__TASK_PREPARING &&
 	    strcmp(r->task->container->image, w->failing_image) == 0)
 		return PB__TASK_STATE__TASK_REJECTED;

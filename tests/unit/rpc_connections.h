@@ -64,8 +64,8 @@ static inline bool is_closed_by_peer(int fd)
 static inline struct rpc_stream *start_held_call(struct world *w)
 {
 	struct rpc_stream *s = start_call(w, &methods[SLOW]);
-	unsigned n_dispatched_before = w->calls_dispatched;
+	unsigned n_dispatched_before = w->n_dispatched_calls;
 
-	UNTIL(w->calls_dispatched > n_dispatched_before);
+	RUN_UNTIL(w->n_dispatched_calls > n_dispatched_before);
 	return s;
 }

@@ -5,7 +5,7 @@
 #include "tests/unit/rpc_world.h"
 
 /* Runs the loop of the fixture `w` until the condition holds. */
-#define UNTIL(condition) LOOP_UNTIL(&w->loop, condition)
+#define RUN_UNTIL(condition) LOOP_UNTIL(&w->loop, condition)
 
 static inline int setup_frozen_clock(void **state)
 {
@@ -35,7 +35,7 @@ static inline void advance_clock(struct world *w, int64_t ms)
  */
 static inline void expect_calls_ended(struct world *w, unsigned n_calls, int code, const char *text)
 {
-	UNTIL(w->n_ended_client_calls >= n_calls);
+	RUN_UNTIL(w->n_ended_client_calls >= n_calls);
 	if (w->n_ended_client_calls != n_calls || w->client_status.code != code ||
 	    strstr(w->client_status.msg, text) == NULL)
 		fail_msg("call %u ended with %s: %s", w->n_ended_client_calls,
@@ -43,7 +43,7 @@ static inline void expect_calls_ended(struct world *w, unsigned n_calls, int cod
 }
 
 /** Calls methods[method], and checks the result with expect_calls_ended. */
-static inline void expect_call(struct world *w, int method, int code, const char *text)
+static inline void call_and_expect(struct world *w, int method, int code, const char *text)
 {
 	start_unary_call(w, &methods[method], "hello", 0);
 	expect_calls_ended(w, w->n_ended_client_calls + 1, code, text);

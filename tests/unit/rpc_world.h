@@ -48,7 +48,7 @@ struct world {
 	/* Recorded by the server's handlers. */
 	struct rpc_stream *held_stream; /* a call that its handler has left unanswered */
 	struct sw_error server_status;
-	unsigned server_calls_ended, server_messages, calls_dispatched;
+	unsigned n_ended_server_calls, n_server_messages, n_dispatched_calls;
 	size_t flood_messages_sent, refused_sends;
 	enum rpc_role caller_role;
 	char caller_name[65];
@@ -63,7 +63,8 @@ struct world {
 		follower_became_leader, /* second_server, a follower, now leads */
 		refuse_all;             /* admit() refuses every caller */
 	enum rpc_role role_override;    /* the role that admit() assigns, or 0 for no change */
-	bool managers_are_unconfirmed;  /* admit() sets is_unconfirmed_manager */
+	/* admit() marks callers as not yet listed as managers in the cluster's state */
+	bool managers_are_unconfirmed;
 	unsigned leader_lookups;
 };
 
@@ -177,7 +178,7 @@ static inline void handler_on_end(struct rpc_stream *s, const struct sw_error *s
 
 	if (w->held_stream == s)
 		w->held_stream = NULL;
-	w->server_calls_ended++;
+	w->n_ended_server_calls++;
 	w->server_status = *status;
 }
 
@@ -186,7 +187,7 @@ static inline void echo_on_message(struct rpc_stream *s, const ProtobufCMessage 
 	struct world *w = arg;
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)m;
 
-	w->server_messages++;
+	w->n_server_messages++;
 	assert_true(send_reply(s, request->csr.len));
 }
 
@@ -207,7 +208,7 @@ static inline void counter_on_message(struct rpc_stream *s, const ProtobufCMessa
 	struct world *w = arg;
 
 	(void)s, (void)m;
-	w->server_messages++;
+	w->n_server_messages++;
 }
 
 static inline void counter_on_half_close(struct rpc_stream *s, void *arg)
@@ -215,7 +216,7 @@ static inline void counter_on_half_close(struct rpc_stream *s, void *arg)
 	struct world *w = arg;
 	char text[32];
 
-	snprintf(text, sizeof text, "%u", w->server_messages);
+	snprintf(text, sizeof text, "%u", w->n_server_messages);
 	reply_with_text(s, text);
 }
 
@@ -227,7 +228,7 @@ static const struct rpc_stream_ops counter_ops = {
 
 static inline void record_caller(struct world *w, struct rpc_stream *s)
 {
-	w->calls_dispatched++;
+	w->n_dispatched_calls++;
 	w->caller_role = rpc_stream_peer(s)->role;
 	snprintf(w->caller_name, sizeof w->caller_name, "%s", rpc_stream_peer(s)->name);
 }
@@ -257,7 +258,7 @@ static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void
 	struct world *w = arg;
 
 	(void)m;
-	w->calls_dispatched++;
+	w->n_dispatched_calls++;
 	w->held_stream = s;
 	rpc_stream_set_ops(s, &hold_ops, w);
 }
@@ -267,7 +268,7 @@ static inline void do_answer_only_retry(struct rpc_stream *s, const ProtobufCMes
 {
 	struct world *w = arg;
 
-	if (w->calls_dispatched == 0)
+	if (w->n_dispatched_calls == 0)
 		do_hold(s, m, arg);
 	else
 		do_unary(s, m, arg);
@@ -279,7 +280,7 @@ static inline void do_hold_without_ops(struct rpc_stream *s, const ProtobufCMess
 	struct world *w = arg;
 
 	(void)m;
-	w->calls_dispatched++;
+	w->n_dispatched_calls++;
 	w->held_stream = s;
 }
 

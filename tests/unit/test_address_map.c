@@ -16,7 +16,7 @@
 enum { NETWORK_ID = 1, SUBNET = 0x0a000100, MAX_SUBNET_SIZE = 256, N_STEPS = 20000 };
 
 struct model {
-	/* A claimed address is set aside: it is allocated only to a caller that asks for it. */
+	/* A claimed address is set aside: only a request for that specific address can get it. */
 	bool used[MAX_SUBNET_SIZE], claimed[MAX_SUBNET_SIZE];
 	uint32_t size, search_start;
 };

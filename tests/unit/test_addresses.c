@@ -1,10 +1,11 @@
 // links: leader
 /*
  * Tests the allocator. Addresses, VXLAN IDs (VNIs), ports and node numbers must stay unique, even
- * when the leader changes or a subnet is full. A pass is one round of the leader's loop.
+ * when the leader changes or a subnet is full. The allocator runs once per iteration of the
+ * leader's loop; each iteration is called a pass.
  *
  * In most tests, network IDs start at 1 and service IDs at 100. The last argument of allocator_run
- * is not an ID: it limits the size of the transaction.
+ * is often 100 too, but it is a limit on the size of the transaction.
  */
 #include "base/cidr.h"
 #include "tests/unit/leader_world.h"
@@ -44,8 +45,8 @@ static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *addres
 /*
  * Adds a service without a virtual IP. `second_network_id` may be 0. `address` is the address that
  * the service requests for its first replica (slot 1), or "" for any. Further replicas get the
- * addresses that follow. To keep the service from getting tasks, set `depends_on` to the name of a
- * service that does not exist.
+ * addresses that follow. If `depends_on` names a service that does not exist, the new service gets
+ * no tasks.
  */
 static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network_id,
 			uint64_t second_network_id, const char *address, const char *depends_on)
@@ -105,7 +106,7 @@ static void switch_leader(struct world *w, struct leader *next_leader)
 	leader_begin_term(next_leader, w->now_ms);
 }
 
-static void a_new_leader_assigns_no_vni_twice(void **state)
+static void a_new_leader_does_not_assign_a_vni_that_is_in_use(void **state)
 {
 	struct world *w = world_new();
 
@@ -132,10 +133,10 @@ static void enable_vip(struct world *w, uint64_t service_id)
 }
 
 /*
- * One pass assigns the addresses of a stack's network, its services and its tasks. A later leader,
- * which saw that pass only as a follower, must not assign them again.
+ * The first leader assigns addresses to a network, its services and their tasks in a single pass.
+ * The next leader saw that pass only as a follower, and must not assign those addresses again.
  */
-static void a_new_leader_assigns_no_address_twice(void **state)
+static void a_new_leader_does_not_assign_an_address_that_is_in_use(void **state)
 {
 	struct world *w = world_new();
 	struct leader *next_leader = leader_new(w->store, 2);
@@ -269,7 +270,7 @@ static const Pb__Task *allocate_new_task(struct world *w, struct allocator *a, s
 	return store_tx_get(tx, PB__KIND__KIND_TASK, id);
 }
 
-static void a_task_without_an_address_says_why_it_waits(void **state)
+static void a_task_without_an_address_reports_why_it_is_waiting(void **state)
 {
 	struct world *w = world_new();
 	const Pb__Task *waiting;
@@ -419,7 +420,7 @@ static void the_gateway_is_at_the_configured_address(void **state)
 	world_free(w);
 }
 
-/* If a subnet overlapped a node's route, containers could not reach the hosts on that route. */
+/* If a subnet overlapped a node's route, containers could not reach the hosts behind that route. */
 static void an_automatic_subnet_avoids_node_routes(void **state)
 {
 	struct world *w = world_new();
@@ -682,13 +683,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_highest_automatic_port_is_32767),
-		cmocka_unit_test(a_new_leader_assigns_no_vni_twice),
-		cmocka_unit_test(a_new_leader_assigns_no_address_twice),
+		cmocka_unit_test(a_new_leader_does_not_assign_a_vni_that_is_in_use),
+		cmocka_unit_test(a_new_leader_does_not_assign_an_address_that_is_in_use),
 		cmocka_unit_test(a_new_leader_does_not_reuse_an_address_immediately),
 		cmocka_unit_test(the_number_of_a_removed_node_is_not_reused),
 		cmocka_unit_test(a_task_gets_all_its_addresses_or_none),
 		cmocka_unit_test(a_waiting_task_gets_an_address_when_one_is_freed),
-		cmocka_unit_test(a_task_without_an_address_says_why_it_waits),
+		cmocka_unit_test(a_task_without_an_address_reports_why_it_is_waiting),
 		cmocka_unit_test(
 			a_requested_address_is_reserved_as_soon_as_its_network_has_a_subnet),
 		cmocka_unit_test(

@@ -56,7 +56,7 @@ static void a_server_can_require_a_certificate(void **state)
 	start_unary_call(w, &methods[PUBLIC], "x", 500);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
-	assert_int_equal(w->calls_dispatched, 0);
+	assert_int_equal(w->n_dispatched_calls, 0);
 }
 
 static struct rpc_tls *make_tls_for_another_worker(const struct world *w)
@@ -131,7 +131,8 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		conn_receive(c, raw_call, sizeof raw_call - 1);
 		hub_run(c->hub); /* delivers the pending events */
 		hub_run(c->hub);
-		assert_int_equal(w->calls_dispatched, 1); /* only the admitted peer's call counts */
+		assert_int_equal(w->n_dispatched_calls,
+				 1); /* only the admitted peer's call counts */
 	}
 }
 
@@ -140,7 +141,7 @@ static void a_peer_is_disconnected_when_it_is_revoked(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	rpc_server_recheck_admission(w->server);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
@@ -157,7 +158,7 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 
 	rpc_call(w->channel, &methods[MANAGER_BIDI], 0, &client_ops, w);
 	start_unary_call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls_dispatched, 2);
+	run_until(w, &w->n_dispatched_calls, 2);
 	w->role_override = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
 	run_until(w, &w->n_ended_client_calls, 1);
@@ -206,7 +207,7 @@ static void a_call_is_not_delivered_to_the_wrong_node(void **state)
 	expect_call_on_new_channel(w, id, 0);
 	expect_call_on_new_channel(w, id + 1, SW_EUNAVAIL);
 	assert_non_null(strstr(w->client_status.msg, "expected"));
-	assert_int_equal(w->calls_dispatched, 1);
+	assert_int_equal(w->n_dispatched_calls, 1);
 }
 
 static void a_channel_refuses_a_former_manager(void **state)
@@ -221,7 +222,7 @@ static void a_channel_refuses_a_former_manager(void **state)
 	w->role_override = 0;
 	w->refuse_all = true;
 	expect_call_on_new_channel(w, 0, SW_EUNAVAIL);
-	assert_int_equal(w->calls_dispatched, 1);
+	assert_int_equal(w->n_dispatched_calls, 1);
 }
 
 static void a_connection_whose_root_ca_is_retired_is_closed_after_a_delay(void **state)

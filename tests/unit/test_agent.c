@@ -33,9 +33,9 @@
 static struct agent *agents[32], **agent = agents;
 static bool is_locked, is_disk_full;
 /* The options and callbacks that the agent passed to some of its parts. */
-static struct net_options net;
-static struct img_puller_options puller;
-static struct rt_options runtime;
+static struct net_options net_options;
+static struct img_puller_options puller_options;
+static struct rt_options rt_options;
 static const struct local_env *local_env;
 static void (*on_runtime_found)(void *arg);
 /* Placeholders for objects. Only their addresses are used. */
@@ -89,8 +89,8 @@ FAKE_PART(server)
 FAKE_PART(session)
 FAKE_PART(tasks)
 FAKE_RECORDING(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
-FAKE_RECORDING(autolock_forget, struct autolock *a)
-FAKE_RECORDING(build_remove_leftovers, const char *run_dir, const char *program)
+FAKE_RECORDING(autolock_discard_secrets, struct autolock *a)
+FAKE_RECORDING(images_remove_build_leftovers, const char *run_dir, const char *program)
 FAKE_RECORDING(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
 FAKE_RECORDING(image_gc_run_now, struct image_gc *gc)
 FAKE_RECORDING(event_history_add, struct event_history *h, uint64_t task, enum task_event event)
@@ -122,7 +122,7 @@ FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
 FAKE_RETURNING(is_disk_full ? "disk full" : NULL,
 	       const char *disk_full_message(const struct disk_monitor *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
-FAKE_RETURNING(NULL, char *net_gateway_interface_name(const char *prefix))
+FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
 FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci_finder *oci))
 FAKE_RETURNING("crun 1", const char *oci_version(const struct oci_finder *oci))
 FAKE_RETURNING((const void *)p,
@@ -212,8 +212,8 @@ void restarter_schedule_if_outdated(struct restarter *r)
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 				  const struct img_puller_options *options)
 {
-	puller = *options;
-	return (void *)&puller;
+	puller_options = *options;
+	return (void *)&puller_options;
 }
 
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
@@ -232,9 +232,10 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	/* The prefix must be a valid nftables name, and short enough for interface names. */
 	SW_ASSERT(strlen(options->name_prefix) == 5 &&
 		  islower((unsigned char)options->name_prefix[0]));
-	SW_ASSERT(sw_streq(sw_skip_prefix(runtime.cgroup_parent, "/swarm-"), options->name_prefix));
-	net = *options;
-	*ret = (struct net *)&net;
+	SW_ASSERT(sw_streq(sw_skip_prefix(rt_options.cgroup_parent, "/swarm-"),
+			   options->name_prefix));
+	net_options = *options;
+	*ret = (struct net *)&net_options;
 	return script_injected_error("net", err);
 }
 
@@ -281,7 +282,7 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err)
 {
-	runtime = *options;
+	rt_options = *options;
 	*ret = (void *)&container_runtime;
 	script_print("rt_open %s %s %s %s", options->state_dir, options->run_dir, options->runtime,
 		     options->shim);
@@ -402,10 +403,10 @@ static void do_print_settings(char *args)
 		     server.call_env->state_dir, server.call_env->hostname);
 	script_print("images: %s %s %s %s %s", images->state_dir, images->run_dir, images->runtime,
 		     images->shim, *images->registries->cert_dirs);
-	SW_ASSERT(puller.peer_ops != NULL &&
-		  sw_streq(images->cgroup_parent, runtime.cgroup_parent));
-	for (size_t k = 0; k < puller.registries.n_hosts; k++) {
-		const struct img_registry_host *h = &puller.registries.hosts[k];
+	SW_ASSERT(puller_options.peer_ops != NULL &&
+		  sw_streq(images->cgroup_parent, rt_options.cgroup_parent));
+	for (size_t k = 0; k < puller_options.registries.n_hosts; k++) {
+		const struct img_registry_host *h = &puller_options.registries.hosts[k];
 
 		script_print("registry %s insecure=%d", h->host, h->insecure);
 		print_list("mirror", h->mirrors);
@@ -428,7 +429,7 @@ static void do_check_wiring(char *args)
 		{&image_store, {image_gc.store, peers.store, images->store, tasks.images}, 4},
 		{&volume_store, {disk_monitor.volumes, calls->volumes, local_env->volumes}, 3},
 		{&tasks, {disk_monitor.tasks, calls->tasks, local_env->tasks}, 3},
-		{&puller, {images->puller, tasks.puller}, 2},
+		{&puller_options, {images->puller, tasks.puller}, 2},
 		{&peers, {images->peers, server.peers}, 2},
 		{&managerd, {renewer.managerd}, 1},
 		{&image_gc, {images->gc}, 1},
@@ -518,15 +519,15 @@ static void do_invoke_callbacks(char *args)
 	TRACE_CALL(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
 	TRACE_CALL(session.on_cert_rejected(session.arg));
 	TRACE_CALL(renewer.on_root_certs_changed(renewer.arg));
-	TRACE_CALL(autolock.on_key_available(autolock.arg));
+	TRACE_CALL(autolock.on_disk_key_available(autolock.arg));
 	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
 	TRACE_CALL(tasks.on_pulled(tasks.arg));
 	TRACE_CALL(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));
 	TRACE_CALL(tasks.on_docker_socket_mount(tasks.arg, NULL));
-	TRACE_CALL(runtime.on_exit(NULL, NULL, runtime.ctx));
+	TRACE_CALL(rt_options.on_exit(NULL, NULL, rt_options.ctx));
 	TRACE_CALL(on_runtime_found(*agent));
-	TRACE_CALL(net.on_mtu_change(net.arg));
-	TRACE_CALL(net.on_applied(net.arg, 3, 4, &broken));
+	TRACE_CALL(net_options.on_mtu_change(net_options.arg));
+	TRACE_CALL(net_options.on_applied(net_options.arg, 3, 4, &broken));
 }
 
 /* Delivers a roster, which lists the managers and the revoked certificates. */
@@ -589,7 +590,7 @@ static const struct transcript_command commands[] = {
 	{"disk", do_report_disk},
 	/* invokes the callbacks that the parts were given */
 	{"callbacks", do_invoke_callbacks},
-	/* FIELDS: delivers a roster, written as a ManagerMessage; index 0 means outdated */
+	/* FIELDS: delivers a ManagerMessage with a roster, which is outdated if its index is 0 */
 	{"deliver", do_deliver_roster},
 	{0},
 };

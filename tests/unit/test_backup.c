@@ -1,9 +1,9 @@
 // links: cli
 /*
- * Tests backup files. A file that is damaged, truncated or not a backup is refused, and so is a
- * wrong passphrase. A backup starts with an unencrypted header. Its content follows in encrypted
- * chunks of 1 MiB: first a length-prefixed bootstrap record, then the cluster's state. These tests
- * use an arbitrary 4-byte string as the bootstrap record.
+ * Tests how backups are written and read. A file is refused if it is damaged, truncated or not a
+ * backup, or if the passphrase is wrong. A backup starts with an unencrypted header. The content
+ * follows in encrypted chunks of 1 MiB: first a length-prefixed bootstrap message, then the
+ * cluster's state. These tests use an arbitrary 4-byte string as the bootstrap message.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -106,8 +106,8 @@ static void damage_is_detected(void **state)
 	write_damaged(intact, n - 1, n);
 	expect_refused("right", SW_ECORRUPT, "truncated");
 	/*
-	 * The state is a whole number of MiB, and the bootstrap record and its prefix add 4 + 4
-	 * bytes, so the final chunk holds 4 + 4 bytes. Cut off that chunk, including its 4-byte
+	 * The content is 3 MiB of state, plus 4 bytes for the bootstrap message and 4 for its
+	 * prefix. The final chunk therefore holds 8 bytes. Cut off that chunk, including its 4-byte
 	 * length and its authentication tag. The remaining chunks are intact, but none of them is
 	 * marked as the last.
 	 */
@@ -137,7 +137,7 @@ static void chunks_cannot_be_swapped(void **state)
 	passphrase_key_free(k);
 }
 
-static void the_description_counts_the_objects_of_each_kind(void **state)
+static void the_description_of_a_backup_counts_the_objects_of_each_kind(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf snapshot = SW_BUF_INIT(10000);
 	Pb__BackupHeader header = PB__BACKUP_HEADER__INIT;
@@ -166,7 +166,7 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 			    ": 2 nodes, 3 stacks, 4 services, 8 secrets, 9 configs, 10 volumes");
 }
 
-static void an_incomplete_bootstrap_record_is_refused(void **state)
+static void an_incomplete_bootstrap_message_is_refused(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(100);
 	Pb__BackupHeader header = PB__BACKUP_HEADER__INIT;
@@ -186,8 +186,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_wrong_passphrase_is_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(damage_is_detected, setup, teardown),
 		cmocka_unit_test(chunks_cannot_be_swapped),
-		cmocka_unit_test(the_description_counts_the_objects_of_each_kind),
-		cmocka_unit_test_teardown(an_incomplete_bootstrap_record_is_refused, teardown),
+		cmocka_unit_test(the_description_of_a_backup_counts_the_objects_of_each_kind),
+		cmocka_unit_test_teardown(an_incomplete_bootstrap_message_is_refused, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -359,11 +359,11 @@ static void a_blocking_call_is_reported_only_on_an_event_loop_thread(void **stat
 {
 	(void)state;
 	assert_string_equal(capture_stderr(call_blocking_function), "");
-	sw_mark_loop_thread(true);
+	sw_set_loop_thread_flag(true);
 	assert_string_equal(capture_stderr(allow_and_call_blocking_function), "");
 	assert_non_null(
 		strstr(capture_stderr(call_blocking_function), "blocking call on the event loop"));
-	assert_true(sw_mark_loop_thread(false)); /* returns the previous value */
+	assert_true(sw_set_loop_thread_flag(false)); /* returns the previous value */
 }
 
 /* Logs a sample warning, and expects a single line that contains `expected`. */
@@ -462,8 +462,8 @@ static void random_values_cover_their_range(void **state)
 }
 
 /*
- * The number of upcoming getrandom calls that will misbehave. Every other one fails with EINTR, and
- * the rest return a single byte. The byte is this variable's current value, as an ASCII digit.
+ * The number of upcoming getrandom calls that will misbehave. They alternate between failing with
+ * EINTR and returning a single byte. The byte is this variable's current value, as an ASCII digit.
  */
 static int n_faulty_getrandom_calls;
 

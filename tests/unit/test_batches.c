@@ -24,7 +24,7 @@ static struct {
 
 /* ---- stubs for the functions that batches.c calls ---- */
 
-struct member_link *links_find_leader(const struct manager *m, struct sw_error *err)
+struct member_link *links_leader_link(const struct manager *m, struct sw_error *err)
 {
 	(void)m, (void)err;
 	return &fake.leader_link;
@@ -107,7 +107,7 @@ static void a_batch_is_abandoned_when_the_leader_changes(void **state)
 	struct outcome outcome = {0};
 
 	(void)state;
-	batches_send(&m, &b, batch_on_done, &outcome);
+	batches_send_to_leader(&m, &b, batch_on_done, &outcome);
 	batches_on_leader_changed(&m);
 	assert_int_equal(outcome.n_calls, 0); /* the callback is deferred */
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
@@ -127,11 +127,11 @@ static void a_late_reply_does_not_affect_the_next_batch(void **state)
 	void *first_reply_arg;
 
 	(void)state;
-	batches_send(&m, &b, batch_on_done, &first);
+	batches_send_to_leader(&m, &b, batch_on_done, &first);
 	first_reply_arg = fake.reply_arg;
 	batches_on_leader_changed(&m);
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
-	batches_send(&m, &b, batch_on_done, &second);
+	batches_send_to_leader(&m, &b, batch_on_done, &second);
 	fake.reply_cb(NULL, &timeout, first_reply_arg);
 	fake.deferred_cb = NULL;
 	batches_on_leader_changed(&m);

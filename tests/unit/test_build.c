@@ -61,17 +61,17 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 static int setup(void **state)
 {
 	struct fixture *f = sw_new(struct fixture);
-	sw_autofree char *store_dir = NULL, *context_pool_dir = NULL;
+	sw_autofree char *store_dir = NULL, *uploaded_files_dir = NULL;
 
 	*state = f;
 	strcpy(f->dir, "/tmp/test_build.XXXXXX");
 	if (mkdtemp(f->dir) == NULL)
 		return -1;
 	store_dir = sw_asprintf("%s/store", f->dir);
-	context_pool_dir = sw_asprintf("%s/pool", store_dir);
+	uploaded_files_dir = sw_asprintf("%s/pool", store_dir);
 	if (img_store_open(store_dir, &f->store, &f->err) != 0)
 		return -1;
-	f->context = bld_context_new(context_pool_dir);
+	f->context = bld_context_new(uploaded_files_dir);
 	return 0;
 }
 

@@ -241,7 +241,7 @@ static void do_finish_operation(char *args)
 
 static void do_remove_leftovers(char *args)
 {
-	build_remove_leftovers(args, env.runtime);
+	images_remove_build_leftovers(args, env.runtime);
 }
 
 static void do_set_state_dir(char *args)

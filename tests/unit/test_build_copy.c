@@ -174,7 +174,7 @@ static void mtimes_from_the_build_context_override_those_on_disk(void **state)
 	assert_int_equal(bld_context_add(context, "d/file", S_IFREG, 4, 77, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(context, "d/link", S_IFLNK, 0, 0, "", "file", &err), 0);
 	assert_int_equal(bld_context_finalize(context, &err), 0);
-	copy_options.mtime_source = context;
+	copy_options.mtime_context = context;
 	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
 	assert_attributes("to/file", "100640 1:2", 77);
 	assert_attributes("to/link", "120777 3:4", 200);
@@ -270,9 +270,9 @@ static void the_depth_of_folders_is_limited(void **state)
 	(void)state;
 	for (int i = 0; i < DEPTH_MAX; i++)
 		assert_int_equal(mkdir(strcat(path, "/d"), 0755), 0);
-	assert_int_equal(bld_hash_copy_source(&src_root, "d", NULL, hex, &err), 0);
+	assert_int_equal(bld_hash_files_to_copy(&src_root, "d", NULL, hex, &err), 0);
 	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
-	assert_int_equal(bld_hash_copy_source(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
+	assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
 	assert_int_equal(bld_copy_path(&copy_options, ".", "/", &err), SW_ETOOBIG);
 }
 
@@ -285,7 +285,7 @@ static void a_folder_with_too_many_entries_is_an_error(void **state)
 	n_fake_entries = FOLDER_ENTRIES_MAX;
 	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "more than 4194304 entries");
 	n_fake_entries = FOLDER_ENTRIES_MAX;
-	assert_int_equal(bld_hash_copy_source(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
+	assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
 	n_fake_entries = FOLDER_ENTRIES_MAX;
 	assert_int_equal(bld_copy_find_matches(&src_root, "d*", &found, &err), SW_ETOOBIG);
 }
@@ -333,17 +333,17 @@ static void a_digest_covers_everything_except_timestamps(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		assert_int_equal(bld_hash_copy_source(&src_root, "d/file", NULL, before[0], &err),
+		assert_int_equal(bld_hash_files_to_copy(&src_root, "d/file", NULL, before[0], &err),
 				 0);
-		assert_int_equal(bld_hash_copy_source(&src_root, ".", NULL, before[1], &err), 0);
+		assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, before[1], &err), 0);
 		assert_int_equal(system(cases[i].command), 0);
-		assert_int_equal(bld_hash_copy_source(&src_root, "d/file", NULL, after[0], &err),
+		assert_int_equal(bld_hash_files_to_copy(&src_root, "d/file", NULL, after[0], &err),
 				 0);
-		assert_int_equal(bld_hash_copy_source(&src_root, ".", NULL, after[1], &err), 0);
+		assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, after[1], &err), 0);
 		assert_int_equal(!sw_streq(before[0], after[0]), cases[i].file_digest_changes);
 		assert_int_equal(!sw_streq(before[1], after[1]), cases[i].folder_digest_changes);
 	}
-	assert_int_equal(bld_hash_copy_source(&src_root, "none", NULL, after[0], &err),
+	assert_int_equal(bld_hash_files_to_copy(&src_root, "none", NULL, after[0], &err),
 			 SW_ENOTFOUND);
 }
 
@@ -355,12 +355,13 @@ static void a_digest_covers_file_capabilities(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(paths); i++) {
-		assert_int_equal(bld_hash_copy_source(&src_root, paths[i], NULL, before, &err), 0);
+		assert_int_equal(bld_hash_files_to_copy(&src_root, paths[i], NULL, before, &err),
+				 0);
 		capability[4]++; /* the set of permitted capabilities */
 		if (setxattr("from/d/file", "security.capability", capability, sizeof capability,
 			     0) < 0)
 			skip();
-		assert_int_equal(bld_hash_copy_source(&src_root, paths[i], NULL, after, &err), 0);
+		assert_int_equal(bld_hash_files_to_copy(&src_root, paths[i], NULL, after, &err), 0);
 		assert_string_not_equal(before, after);
 	}
 }

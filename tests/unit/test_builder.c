@@ -86,7 +86,7 @@ static void apply_mount(const json_t *m)
 /*
  * Sets up the container's mounts, and runs the last argument of the container's command in the
  * host's shell. The shell starts in the container's root. The environment variable CONFIG holds the
- * container's configuration, and TOP is the path of the transcript's working folder.
+ * container's configuration, and TOP is the path of the transcript's working directory.
  */
 static void run_container(const char *bundle)
 {

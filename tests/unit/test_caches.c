@@ -40,15 +40,15 @@ static int teardown(void **state)
 }
 
 /*
- * Creates a cache that contains a 64 KiB file and was last used `seconds_ago` seconds ago.
- * Returns its path.
+ * Creates a cache that contains a 64 KiB file, and returns its path. `idle_seconds` is the time
+ * since the cache was last used.
  */
-static char *make_cache(const char *id, int64_t seconds_ago)
+static char *make_cache(const char *id, int64_t idle_seconds)
 {
 	static char data[64 << 10];
 	char *dir;
 	struct sw_error err;
-	int64_t last_used_s = sw_wall_ms() / 1000 - seconds_ago;
+	int64_t last_used_s = sw_wall_ms() / 1000 - idle_seconds;
 	const struct timespec times[2] = {{.tv_sec = last_used_s}, {.tv_sec = last_used_s}};
 	int fd;
 
@@ -224,8 +224,8 @@ static void a_symlink_in_place_of_a_cache_is_neither_followed_nor_pruned(void **
 }
 
 /*
- * The cache can't be renamed for removal: the name with the leading dot is still taken by an
- * earlier cache with the same ID.
+ * Pruning must first add a leading dot to the cache's name. Here that fails, because an earlier
+ * cache with the same ID still has the dotted name.
  */
 static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **state)
 {
@@ -285,7 +285,7 @@ static void a_cache_in_use_is_not_removed(void **state)
 	assert_int_equal(count_cache_folders(), 0);
 }
 
-/* Opens the cache "a", after freeing the old string in *dir. Returns 1 if the cache is busy. */
+/* Opens the cache "a" and replaces *dir with its path. Returns 1 if the cache is busy. */
 static int open_cache(enum bld_sharing sharing, char **dir, int *fd)
 {
 	struct sw_error err;

@@ -1,8 +1,8 @@
 // links: manager
 /*
- * Tests how a manager loads its certificate. If the certificate has expired, the manager extends
- * its validity by signing a copy with the root CA's key. That key is stored in the Raft log. Raft
- * (the consensus_* functions, short for "consensus") is simulated.
+ * Tests how a manager loads its certificate. If the certificate has expired, the manager makes a
+ * copy with a later expiry date, and signs it with the root CA's key. That key is stored in the
+ * Raft log. This file simulates Raft by defining its own consensus_* functions.
  */
 #include "base/clock.h"
 #include "tests/unit/manager_world.h"
@@ -122,7 +122,7 @@ static void a_missing_or_damaged_identity_is_refused(void **state)
 	}
 }
 
-static void a_certificate_that_names_no_node_is_refused(void **state)
+static void a_certificate_without_a_node_id_is_refused(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *csr = NULL, *cert = NULL;
@@ -147,7 +147,7 @@ int main(void)
 		TEST(an_expired_certificate_is_extended_with_a_ca_from_an_unapplied_entry),
 		TEST(a_certificate_is_not_extended_before_the_raft_log_is_open),
 		TEST(a_missing_or_damaged_identity_is_refused),
-		TEST(a_certificate_that_names_no_node_is_refused),
+		TEST(a_certificate_without_a_node_id_is_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

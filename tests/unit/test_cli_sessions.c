@@ -122,7 +122,7 @@ static void login_asks_for_a_missing_user_name(void **state)
 	(void)state;
 	start_command("swarmctl login -p word", "");
 	read_until("username: ");
-	/* The prompt discards pending input while it sets up the terminal, so keep sending. */
+	/* Send the name repeatedly, because setting up the terminal discards pending input. */
 	do
 		send_text(terminal_fd, "ann\n");
 	while (usleep(1000) == 0 && strstr(manager->canned.requests, "RegistryCheck") == NULL);
@@ -147,7 +147,7 @@ static void exec_forwards_every_keystroke_and_the_size_of_the_terminal(void **st
 
 /*
  * `exec` makes the terminal non-blocking in order to poll for input. This also affects writes, so
- * `exec` must wait and retry when the terminal is full.
+ * `exec` must wait and retry when the terminal's output buffer is full.
  */
 static void exec_waits_for_a_slow_terminal(void **state)
 {

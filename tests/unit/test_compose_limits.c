@@ -49,7 +49,7 @@ static void expect_load(struct compose_loader loader, const char *text, const ch
 	if (diag_error_count(loader.diag) != (message != NULL) ||
 	    strstr(report, message ?: "") == NULL)
 		fail_msg("%s\nexpected %s\ngot %s", text, message ?: "no error", report);
-	loader_free_base_files(&loader);
+	loader_free_extends_cache(&loader);
 	diag_free(loader.diag);
 	yaml_pool_free(loader.pool);
 	scope_free_all(&loader);

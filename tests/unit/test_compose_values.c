@@ -89,8 +89,8 @@ static void a_config_has_exactly_one_source(void **state)
 }
 
 /*
- * A line of an env file may have a name but no value. This env file also starts with a byte order
- * mark. The stack file has a `version` key, so the rules of `docker stack deploy` apply.
+ * A bare name is a name without a value. The stack file has a `version` key, so the rules of
+ * `docker stack deploy` apply. The test also checks that a leading byte order mark is ignored.
  */
 static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)
 {

@@ -102,7 +102,7 @@ static int write_file(void)
 	return open("/written", O_WRONLY | O_CREAT, 0600) >= 0 ? 0 : -1;
 }
 
-static void the_unpack_and_copy_in_jobs_can_write_files(void **state)
+static void files_can_be_written_when_unpacking_or_copying_into_a_container(void **state)
 {
 	(void)state;
 	assert_int_equal(run_confined(TAR_JOB_UNPACK, write_layer_entries), 0);
@@ -172,7 +172,7 @@ static void each_job_has_only_the_privileges_that_it_needs(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_unpack_and_copy_in_jobs_can_write_files),
+		cmocka_unit_test(files_can_be_written_when_unpacking_or_copying_into_a_container),
 		cmocka_unit_test(no_job_can_make_dangerous_system_calls),
 		cmocka_unit_test(the_unpack_job_can_create_devices_but_not_open_them),
 		cmocka_unit_test(each_job_has_only_the_privileges_that_it_needs),

@@ -26,8 +26,8 @@
 enum { MAX_MEMBERS = 4, WAIT_MS = 20000 };
 
 /*
- * The state of a member's state machine (FSM): a count and an order-dependent digest of the entries
- * that have been applied.
+ * Each member's state machine (FSM) keeps a count and an order-dependent digest of the entries that
+ * it has applied.
  */
 struct fsm_state {
 	uint64_t count, digest;
@@ -119,8 +119,8 @@ static void member_on_fatal(void *arg, const struct sw_error *err)
 }
 
 /*
- * Frames are normally delivered immediately. If a test opens this queue, they wait here until the
- * loop polls for input, as they would in a socket.
+ * Frames are normally delivered immediately. After a test calls queue_open, frames wait in this
+ * queue until the loop polls for input, as they would in a socket.
  */
 static struct {
 	uv_poll_t poll;
@@ -251,7 +251,7 @@ static void stop_member(int id)
 		uv_run(&loop, UV_RUN_ONCE);
 	for (int i = 1; i <= MAX_MEMBERS; i++)
 		if (members[i].consensus != NULL)
-			consensus_peer_lost(members[i].consensus, (uint64_t)id);
+			consensus_on_peer_lost(members[i].consensus, (uint64_t)id);
 }
 
 /* The timer only wakes the loop, so that run_until checks its condition regularly. */
@@ -547,8 +547,8 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 
 /*
  * For a corrupt log, the error message tells the operator to discard the log and rejoin the
- * cluster. A log from a later release needs different advice: if every member had been downgraded,
- * discarding their logs would destroy the cluster's state.
+ * cluster. The message must not say that about a log from a later release. If every member had been
+ * downgraded, discarding their logs would destroy the cluster's state.
  */
 static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 {
@@ -559,7 +559,7 @@ static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 	expect_start_refused(SW_EUNSUPP, "install that release again");
 }
 
-static void three_members_replicate_and_replace_their_leader(void **state)
+static void three_members_replicate_entries_and_elect_a_new_leader(void **state)
 {
 	int old_leader;
 	uint64_t start_ms;
@@ -577,7 +577,8 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	assert_int_equal(answers.last_status, 0);
 
 	/*
-	 * The leader stops: the others notice the broken connection and do not wait for a timeout.
+	 * When the leader stops, the other members notice the broken connection. They start an
+	 * election without waiting for a timeout.
 	 */
 	old_leader = find_leader();
 	start_ms = sw_mono_ms();
@@ -651,8 +652,8 @@ static void a_replaced_proposal_is_not_reported_as_committed(void **state)
 	members[1].partitioned = true;
 	consensus_propose(members[1].consensus, (const uint8_t *)"lost", 4, request_on_done,
 			  &answers);
-	consensus_peer_lost(members[2].consensus, 1);
-	consensus_peer_lost(members[3].consensus, 1);
+	consensus_on_peer_lost(members[2].consensus, 1);
+	consensus_on_peer_lost(members[3].consensus, 1);
 	assert_true(run_until(has_leader, NULL));
 	propose(find_leader(), 10, 10);
 	members[1].partitioned = false;
@@ -804,8 +805,8 @@ static void a_log_smaller_than_the_last_snapshot_is_not_compacted(void **state)
 }
 
 /*
- * Called when recovery has formed a new Raft group, which advances the log index by 2^32. Applies
- * one extra entry, so that the test can tell that the callback ran.
+ * Called when recovery has formed a new Raft group and advanced the log index by 2^32. Applies one
+ * extra entry, so that the test can tell that the callback ran.
  */
 static void recovery_on_new_group(void *arg, uint64_t index)
 {
@@ -922,8 +923,8 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_log_written_by_a_later_release_is_refused_but_kept, setup, teardown),
-		cmocka_unit_test_setup_teardown(three_members_replicate_and_replace_their_leader,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			three_members_replicate_entries_and_elect_a_new_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stalled_host_does_not_cause_an_election, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_replaced_proposal_is_not_reported_as_committed,

@@ -384,9 +384,9 @@ static void do_exec(char *args)
 }
 
 /*
- * "exec-with ARGUMENT VARIABLE FOLDER" starts a process with the given argument, environment
- * variable and working folder. One of the three must contain "%", which is replaced by a byte that
- * is not valid UTF-8.
+ * "exec-with ARGUMENT VARIABLE DIR" starts a process with the given argument, environment
+ * variable and working directory. One of the three must contain "%", which is replaced by a byte
+ * that is not valid UTF-8.
  */
 static void do_exec_with(char *args)
 {

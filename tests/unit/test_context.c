@@ -256,12 +256,12 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_int_equal(bld_context_mtime(c, "a/b/c/file"), -1);
 	assert_int_equal(bld_context_read_file(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "the context has no file a/b");
-	assert_true(bld_context_ensure_tree(c, store, &tree, &err) < 0);
+	assert_true(bld_context_get_or_create_dir(c, store, &tree, &err) < 0);
 	assert_non_null(strstr(err.msg, "create a hard link for a/b/c/file"));
 	assert_int_equal(bld_context_store_chunk(c, 0, "x", 1, true, &err), 0);
 	set_age(pooled_file, 1000);
-	assert_int_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
-	assert_int_equal(bld_context_ensure_tree(c, store, &tree_again, &err), 0);
+	assert_int_equal(bld_context_get_or_create_dir(c, store, &tree, &err), 0);
+	assert_int_equal(bld_context_get_or_create_dir(c, store, &tree_again, &err), 0);
 	assert_ptr_equal(tree, tree_again);
 	folder = sw_asprintf("%s/a/b", tree);
 	assert_int_equal(stat(folder, &st), 0);
@@ -376,7 +376,7 @@ static void a_symlink_cannot_be_created_through_another_symlink(void **state)
 	assert_int_equal(bld_context_add(c, "a", S_IFLNK | 0777, 0, 0, "", pool_dir, &err), 0);
 	assert_int_equal(bld_context_add(c, "a/x", S_IFLNK | 0777, 0, 0, "", "/", &err), 0);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
-	assert_int_not_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
+	assert_int_not_equal(bld_context_get_or_create_dir(c, store, &tree, &err), 0);
 	assert_false(sw_path_exists(outside_path));
 	bld_context_free(c);
 	img_store_close(store);

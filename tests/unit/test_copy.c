@@ -1,7 +1,7 @@
 // links: copy
 /*
  * Tests copy_to_tar, which packs files into a tar stream, and copy_from_tar, which unpacks a stream
- * that may be malicious. Both functions may change the working folder, so the tests restore it
+ * that may be malicious. Both functions may change the working directory, so the tests restore it
  * after each call.
  */
 #include "base/fs.h"
@@ -31,8 +31,8 @@ struct entry {
 };
 
 /*
- * Creates the test's folder and makes it the working folder. Sets *state to the folder's path. The
- * folder has two subfolders: "in" is the destination of every copy, and "outside" holds source
+ * Creates the test's folder and makes it the working directory. Sets *state to the folder's path.
+ * The folder has two subfolders: "in" is the destination of every copy, and "outside" holds source
  * files. No copy may write to "outside".
  */
 static int setup(void **state)
@@ -237,7 +237,7 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(system("seq 9 >f && seq 99999 >large && ln -s missing l"), 0);
 	assert_int_equal(copy_to_tar("missing", false, fd, &err), SW_ENOTFOUND);
 	assert_int_equal(copy_to_tar("l", true, fd, &err), SW_ENOTFOUND);
-	assert_int_equal(copy_stat("missing", fd, &err), 0);
+	assert_int_equal(copy_describe_path("missing", fd, &err), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	assert_int_equal(copy_to_tar("f", false, -1, &err), SW_EIO);
 	assert_non_null(sw_skip_prefix(err.msg, "open the stream: "));

@@ -79,7 +79,7 @@ static void files_are_copied_to_the_same_place_as_with_docker_cp(void **state)
 
 /*
  * Each row is a shell command that must succeed. Later rows depend on earlier ones. The shell
- * functions `from` and `to` run swarm-tar with "a" and "b", respectively, as its root.
+ * function `from` runs swarm-tar with "a" as its root, and `to` runs it with "b" as its root.
  */
 static void metadata_is_preserved_and_failures_are_reported(void **state)
 {

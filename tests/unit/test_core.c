@@ -173,9 +173,9 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	fixture.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, NULL}));
-	first_write_seq = fixture.queued_seq;
+	first_write_seq = fixture.queued_write_seq;
 	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, NULL}));
-	assert_true(fixture.queued_seq > first_write_seq);
+	assert_true(fixture.queued_write_seq > first_write_seq);
 	clear_sent_frames();
 	consensus_core_mark_durable(fixture.core, fixture.now_ms, first_write_seq);
 	assert_false(find_sent_frame(3, CONSENSUS_FRAME_APPEND_RESULT, &f) &&

@@ -4,8 +4,9 @@
  * no disk or network I/O. Each test stands in for the other members, and exchanges Raft messages
  * (frames) with the core.
  *
- * A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter, and "s" is a
- * standby (a member without a vote). See core_roles.h for the helpers and their arguments.
+ * A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter, "s" is a standby
+ * (a member without a vote), and "-" is an unused ID. See core_roles.h for the helpers and their
+ * arguments.
  *
  * fixture.membership_change_status is the result of the last membership change, or -1 if no result
  * has arrived.

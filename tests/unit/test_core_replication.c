@@ -105,7 +105,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 	for (uint64_t prev_index = 1; prev_index <= 3; prev_index++)
 		receive_append(2, 5, prev_index, prev_index > 1 ? 5 : 1, 1, ENTRIES({5, NULL}));
 	clear_sent_frames();
-	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_seq - 1);
+	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_write_seq - 1);
 	assert_int_equal(fixture.n_sent, 1);
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 3);
@@ -124,7 +124,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 	receive_append(3, 6, 4, 6, 1, ENTRIES({6, NULL}));
 	receive_append(2, 7, 4, 6, 1, ENTRIES({7, NULL}));
 	clear_sent_frames();
-	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_seq - 1);
+	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_write_seq - 1);
 	assert_int_equal(fixture.n_sent, 0);
 }
 
@@ -134,7 +134,7 @@ static void the_entries_in_a_frame_are_written_together(void **state)
 	start_as_follower();
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, NULL}, {5, NULL}));
 	assert_int_equal(fixture.n_entries_written, 3);
-	assert_int_equal(fixture.queued_seq, 1);
+	assert_int_equal(fixture.queued_write_seq, 1);
 }
 
 static void committed_entries_that_are_sent_again_are_skipped(void **state)

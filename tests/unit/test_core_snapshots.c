@@ -200,7 +200,7 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 	fixture.requested_snapshot_index = 0;
 	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);
 	assert_int_equal(fixture.discarded_snapshot_index, 12);
-	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_seq - 1);
+	consensus_core_mark_durable(fixture.core, fixture.now_ms, fixture.queued_write_seq - 1);
 	assert_int_equal(fixture.n_sent, 0);
 	complete_disk_writes();
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,

@@ -75,7 +75,7 @@ static void start_task(struct world *w, uint64_t task_id)
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms++);
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, task_id);
 
-	sched_record_data_location(tx, t);
+	sched_record_volume_locations(tx, t);
 	t->state = PB__TASK_STATE__TASK_RUNNING;
 	commit(w, tx);
 	store_tx_free(tx);

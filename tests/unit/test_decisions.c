@@ -391,7 +391,7 @@ static void do_elect(char *args)
 	fixture.now_ms += strtoull(args, NULL, 10);
 	leader_begin_term(fixture.leader, fixture.now_ms);
 	if (*args != 0)
-		leader_allow_reconnect_time(fixture.leader);
+		leader_allow_time_to_reconnect(fixture.leader);
 }
 
 static void do_restore(char *args)
@@ -868,7 +868,7 @@ static const struct transcript_command commands[] = {
 static void run_line(struct transcript *t, const char *line)
 {
 	current_transcript = t;
-	transcript_run(line, commands, SW_COUNT(commands));
+	transcript_run_commands(line, commands, SW_COUNT(commands));
 }
 
 static void decisions_match_their_transcripts(void **state)

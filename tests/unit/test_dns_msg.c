@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-/* Asks for the A record of WeB.x, in class IN. */
+/* Asks for the A record of WeB.x, in class IN. The mixed case is deliberate. */
 #define QUESTION     \
 	"\3WeB\1x\0" \
 	"\0\1\0\1"
@@ -93,7 +93,7 @@ static void nothing_is_read_beyond_the_end_of_a_message(void **state)
 	munmap(pages, 2 * page_size);
 }
 
-static void a_query_is_refused_if_it_is_too_large_or_a_record_has_an_oversized_label(void **state)
+static void oversized_queries_and_oversized_labels_in_records_are_refused(void **state)
 {
 	static uint8_t packet[DNS_MESSAGE_MAX + 1];
 	struct dns_query q;
@@ -127,7 +127,7 @@ static void an_answer_repeats_the_question(void **state)
 	assert_memory_equal(out, "\1\2\201\201\0\0\0\0\0\0\0\0", DNS_HEADER_SIZE);
 }
 
-static void a_query_without_recursion_or_edns_gets_an_answer_without_them(void **state)
+static void an_answer_omits_the_recursion_desired_flag_and_edns_if_the_query_does(void **state)
 {
 	static const uint8_t packet[] =
 		"\1\2\0\0\0\1\0\0\0\1\0\1" QUESTION "\0\0\20\0\1\0\0\0\0\0\0"
@@ -278,12 +278,12 @@ int main(void)
 		cmocka_unit_test(the_name_in_a_query_is_converted_to_lower_case),
 		cmocka_unit_test(truncated_and_malformed_queries_are_refused),
 		cmocka_unit_test(nothing_is_read_beyond_the_end_of_a_message),
-		cmocka_unit_test(
-			a_query_is_refused_if_it_is_too_large_or_a_record_has_an_oversized_label),
+		cmocka_unit_test(oversized_queries_and_oversized_labels_in_records_are_refused),
 		cmocka_unit_test(oversized_names_and_labels_in_the_question_are_refused),
 		cmocka_unit_test(unrelated_records_are_skipped_but_a_second_opt_record_is_refused),
 		cmocka_unit_test(an_answer_repeats_the_question),
-		cmocka_unit_test(a_query_without_recursion_or_edns_gets_an_answer_without_them),
+		cmocka_unit_test(
+			an_answer_omits_the_recursion_desired_flag_and_edns_if_the_query_does),
 		cmocka_unit_test(a_record_is_written_only_if_it_is_valid_and_fits),
 		cmocka_unit_test(an_answer_that_does_not_fit_is_marked_as_truncated),
 		cmocka_unit_test(an_upstream_answer_must_match_its_query),

@@ -31,8 +31,7 @@ static void refcount_on_zero(struct sw_refcount *c)
 	all_handles_closed = true;
 }
 
-static size_t get_views_returning_none(void *arg, uint64_t task_id, const struct view **ret,
-				       size_t max)
+static size_t get_no_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	(void)arg;
 	(void)task_id;
@@ -55,7 +54,7 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	server = dns_server_new(&loop, &refcount, upstreams, get_views_returning_none, NULL);
+	server = dns_server_new(&loop, &refcount, upstreams, get_no_views, NULL);
 	for (size_t i = 0; i < SW_COUNT(sandboxes); i++) {
 		int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
@@ -80,8 +79,7 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
  */
 static struct view_fixture network_view;
 
-static size_t get_views_returning_one(void *arg, uint64_t task_id, const struct view **ret,
-				      size_t max)
+static size_t get_single_view(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	(void)arg, (void)task_id, (void)max;
 	*ret = network_view.view;
@@ -145,7 +143,7 @@ static void a_query_is_deferred_until_the_rules_are_applied_or_it_times_out(void
 
 		create_view_with_web_task();
 		assert_int_equal(uv_loop_init(&loop), 0);
-		server = dns_server_new(&loop, &refcount, upstreams, get_views_returning_one, NULL);
+		server = dns_server_new(&loop, &refcount, upstreams, get_single_view, NULL);
 		assert_int_equal(
 			bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 		sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
@@ -183,8 +181,8 @@ static void a_sandbox_can_have_at_most_512_deferred_queries(void **state)
 	(void)state;
 	create_view_with_web_task();
 	assert_int_equal(uv_loop_init(&loop), 0);
-	server = dns_server_new(&loop, &refcount, (char *[]){"192.0.2.1", NULL},
-				get_views_returning_one, NULL);
+	server = dns_server_new(&loop, &refcount, (char *[]){"192.0.2.1", NULL}, get_single_view,
+				NULL);
 	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 	sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
 	for (int i = 0; i <= 512; i++) {

@@ -210,7 +210,7 @@ static ProtobufCMessage *convert_request(const char *type, const json_t *json, j
 		m = msg_new(sw_streq(type, "network")  ? &pb__network_spec__descriptor
 			    : sw_streq(type, "volume") ? &pb__volume_spec__descriptor
 						       : &pb__secret_spec__descriptor);
-		rc = docker_parse_spec(json, m, err);
+		rc = docker_parse_object_spec(json, m, err);
 	}
 	SW_ASSERT(rc == err->code);
 	return m ?: spec;
@@ -247,7 +247,7 @@ static void run_line(struct transcript *t, const char *line)
 	};
 
 	current_transcript = t;
-	transcript_run(line, commands, SW_COUNT(commands));
+	transcript_run_commands(line, commands, SW_COUNT(commands));
 }
 
 static void free_objects(void)

@@ -94,8 +94,8 @@ static bool is_still_mounted(const char *path)
 }
 
 /*
- * The agent takes the sockets from the old server and kills it with SIGKILL, so the test's SIGTERM
- * comes too late.
+ * The agent must take the sockets from the old server and then kill that server with SIGKILL. The
+ * test sends SIGTERM only to avoid waiting forever if the agent fails to do so.
  */
 static void the_sockets_are_taken_over_from_the_old_server(void **state)
 {

@@ -18,7 +18,7 @@ static bool is_exclusive(struct world *w, build_tx_fn build_tx, const void *requ
 	bool exclusive;
 
 	assert_int_equal(build_tx(&w->control, tx, request, reply, &w->err), 0);
-	exclusive = ctl_is_exclusive(tx);
+	exclusive = ctl_write_is_exclusive(tx);
 	store_tx_free(tx);
 	return exclusive;
 }
@@ -248,7 +248,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 		network = store_tx_edit(tx, PB__KIND__KIND_NETWORK, reply.id);
 		network->retired = step > 0;
 		network->spec->attachable = !network->spec->attachable;
-		assert_int_equal(ctl_is_exclusive(tx), step == 1);
+		assert_int_equal(ctl_write_is_exclusive(tx), step == 1);
 		commit(w, tx);
 		store_tx_free(tx);
 	}
@@ -292,10 +292,10 @@ static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(
 	deploy_successfully(w, new_stack("web:1", "one"));
 	tx = store_tx_new(w->store, ++w->now_ms);
 	assert_non_null(store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id));
-	assert_false(ctl_is_exclusive(tx));
+	assert_false(ctl_write_is_exclusive(tx));
 	store_tx_remove(tx, PB__KIND__KIND_STACK, stack_id);
 	store_tx_remove(tx, PB__KIND__KIND_SERVICE, find_service(w, "shop_db")->id);
-	assert_false(ctl_is_exclusive(tx));
+	assert_false(ctl_write_is_exclusive(tx));
 	store_tx_free(tx);
 	world_free(w);
 }

@@ -261,13 +261,13 @@ static void tables_do_not_affect_each_other(void **state)
 		firewall_ensure_chain(firewall, "ip", "t", "c")->has_forward_hook = true;
 		other_chain = firewall_ensure_chain(firewall, other_tables[i][0],
 						    other_tables[i][1], "c");
-		other_chain->has_forward_hook = other_chain->drops_by_policy = true;
+		other_chain->has_forward_hook = other_chain->has_drop_policy = true;
 		firewall_append_nft_commands(firewall, &our_config, &text);
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
 		/* A packet that one table accepts can still be dropped by another. */
 		*firewall_add_rule(other_chain) =
 			(struct rule){.verdict = VERDICT_ACCEPT, .in_interface = "abcup"};
-		firewall_ensure_chain(firewall, "ip", "t", "c")->drops_by_policy = true;
+		firewall_ensure_chain(firewall, "ip", "t", "c")->has_drop_policy = true;
 		sw_buf_reset(&text);
 		firewall_append_nft_commands(firewall, &our_config, &text);
 		assert_non_null(

@@ -62,7 +62,7 @@ static char *spec_json_after_flags(const char *create_flags, const char *update_
 
 	if (rc == 0 && update_flags != NULL)
 		rc = apply_flags("service update", update_flags, "name", spec, &err);
-	json = describe_object(&spec->base, false);
+	json = describe_object(&spec->base, /* include_unset */ false);
 	text = rc == 0 ? json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS) : sw_strdup(err.msg);
 	json_decref(json);
 	msg_free(&spec->base);
@@ -335,7 +335,7 @@ static void timestamp_keys_follow_the_docker_naming_convention(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_automsg ProtobufCMessage *m = msg_new(rows[i].type);
-		json_t *json = describe_object(m, true);
+		json_t *json = describe_object(m, /* include_unset */ true);
 
 		if (json_object_get(json, rows[i].name) == NULL)
 			fail_msg("%s has no %s", rows[i].type->name, rows[i].name);
@@ -393,7 +393,7 @@ static void lists_keep_their_empty_strings(void **state)
 }
 
 /* In JSON keys, "id" becomes "ID" only where it is a separate word, so "uid" becomes "Uid". */
-static void the_key_uid_keeps_its_lowercase_ending(void **state)
+static void the_id_in_uid_is_not_capitalized(void **state)
 {
 	Pb__FileRef ref = PB__FILE_REF__INIT;
 
@@ -408,7 +408,7 @@ static void negative_numbers_keep_their_sign(void **state)
 
 	(void)state;
 	task.exit_code = -1;
-	json = describe_object(&task.base, false);
+	json = describe_object(&task.base, /* include_unset */ false);
 	assert_true(json_integer_value(json_object_get(json, "ExitCode")) == -1);
 	json_decref(json);
 }
@@ -422,7 +422,7 @@ int main(void)
 		cmocka_unit_test(timestamp_keys_follow_the_docker_naming_convention),
 		cmocka_unit_test(values_are_converted_to_json_according_to_their_type),
 		cmocka_unit_test(lists_keep_their_empty_strings),
-		cmocka_unit_test(the_key_uid_keeps_its_lowercase_ending),
+		cmocka_unit_test(the_id_in_uid_is_not_capitalized),
 		cmocka_unit_test(negative_numbers_keep_their_sign),
 	};
 

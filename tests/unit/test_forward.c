@@ -4,9 +4,9 @@
  * and retries them. The follower also tells the client when the outcome of a call is unknown.
  *
  * The fixture (struct world) is in rpc_world.h and rpc_frozen.h. The SLOW methods leave a call
- * unanswered, and store it in w->held_stream. UNTIL runs the loop until a condition holds.
+ * unanswered, and store it in w->held_stream. RUN_UNTIL runs the loop until a condition holds.
  * expect_calls_ended(w, n, code, text) waits until n client calls have ended, and checks the status
- * of the last one. expect_call makes a call and checks its status in the same way.
+ * of the last one. call_and_expect makes a call and checks its status in the same way.
  *
  * The follower answers the UNARY method itself. Once a UNARY call has ended, a test knows that all
  * earlier calls have reached the follower.
@@ -99,11 +99,11 @@ static void a_follower_forwards_calls_to_the_leader(void **state)
 	assert_int_equal(w->bytes_received, 5);
 
 	start_unary_call(w, &methods[LEADER_SLOW], "x", 100);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	advance_clock(w, 100);
 	run_until(w, &w->n_ended_client_calls, 4);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
-	run_until(w, &w->server_calls_ended, 2);
+	run_until(w, &w->n_ended_server_calls, 2);
 }
 
 static void a_follower_reports_that_there_is_no_leader(void **state)
@@ -148,7 +148,7 @@ static void a_call_waits_for_a_leader(void **state)
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_dispatched, 2);
+	assert_int_equal(w->n_dispatched_calls, 2);
 
 	/*
 	 * Waiting callers receive an error when the server closes, unless they have cancelled
@@ -167,7 +167,7 @@ static void a_call_waits_for_a_leader(void **state)
 	run_until(w, &w->n_ended_client_calls, 4);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_string_equal(w->client_status.msg, "this manager is stopping: try another manager");
-	assert_int_equal(w->calls_dispatched, 2);
+	assert_int_equal(w->n_dispatched_calls, 2);
 }
 
 /*
@@ -198,7 +198,7 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->n_ended_client_calls, N_CALLS);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_dispatched, MAX_WAITING);
+	assert_int_equal(w->n_dispatched_calls, MAX_WAITING);
 	call_and_wait(w, &methods[LEADER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 }
@@ -223,7 +223,7 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	rpc_stream_half_close(streams[0]);
 	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_dispatched, 2);
+	assert_int_equal(w->n_dispatched_calls, 2);
 }
 
 /* Calls beyond a client's quota are refused, but other clients are still served. */
@@ -246,7 +246,7 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->n_ended_client_calls, N_CALLS + 1);
-	assert_int_equal(w->calls_dispatched, 129);
+	assert_int_equal(w->n_dispatched_calls, 129);
 	rpc_channel_close(worker_channel, NULL, NULL);
 }
 
@@ -256,12 +256,12 @@ static void the_outcome_of_a_write_is_unknown_when_the_leader_is_lost(void **sta
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_unary_call(w, &methods[LEADER_SLOW], "hello", 5000);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EUNKNOWN);
-	assert_int_equal(w->calls_dispatched, 1);
+	assert_int_equal(w->n_dispatched_calls, 1);
 }
 
 static void idempotent_calls_are_retried(void **state)
@@ -269,13 +269,13 @@ static void idempotent_calls_are_retried(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 5000);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	w->follower_became_leader = true;
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_dispatched, 2);
+	assert_int_equal(w->n_dispatched_calls, 2);
 	assert_int_equal(w->bytes_received, 5);
 }
 
@@ -285,12 +285,12 @@ static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_dispatched, 2);
+	assert_int_equal(w->n_dispatched_calls, 2);
 }
 
 /* The old leader is silent, and a third manager has been elected. */
@@ -304,13 +304,13 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 
 	snprintf(address, sizeof address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls_dispatched, 2);
+	assert_int_equal(w->n_dispatched_calls, 2);
 	rpc_channel_close(old_leader_channel, NULL, NULL);
 }
 
@@ -339,7 +339,7 @@ static void a_missing_leader_is_reported_before_a_short_deadline_expires(void **
 
 	w->no_leader = true;
 	start_unary_call(w, &methods[LEADER_UNARY], "x", 1000);
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	advance_clock(w, 800);
 	assert_int_equal(w->second_server->n_forwarded_calls, 1);
 	advance_clock(w, 150);
@@ -351,7 +351,7 @@ static void the_leader_knows_the_caller_and_its_deadline_and_sees_it_disconnect(
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[LEADER_SLOW], "x", 7000);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 7000);
 	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_WORKER);
 	assert_string_equal(sw_id_format(rpc_stream_peer(w->held_stream)->node_id).text,
@@ -359,7 +359,7 @@ static void the_leader_knows_the_caller_and_its_deadline_and_sees_it_disconnect(
 	assert_string_equal(rpc_stream_peer(w->held_stream)->address,
 			    w->held_stream->conn->address);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
-	UNTIL(w->held_stream == NULL && w->second_server->n_forwarded_calls == 0);
+	RUN_UNTIL(w->held_stream == NULL && w->second_server->n_forwarded_calls == 0);
 	assert_int_equal(w->second_server->buffered_request_bytes, 0);
 	assert_int_equal(w->second_server->calls_per_caller.n_entries, 0);
 }
@@ -370,14 +370,14 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 
 	w->no_leader = true;
 	start_unary_call(w, &methods[LEADER_UNARY], "x", 60000);
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	advance_clock(w, 4950);
 	assert_int_equal(w->second_server->n_forwarded_calls, 1);
 	advance_clock(w, 50);
 	expect_calls_ended(w, 2, SW_EUNAVAIL, "no leader now");
 	start_unary_call(w, &methods[LEADER_UNARY], "x", 90);
-	UNTIL(w->n_ended_client_calls == 3 ||
-	      sw_timer_is_set(&w->second_server->leader_poll_timer));
+	RUN_UNTIL(w->n_ended_client_calls == 3 ||
+		  sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	expect_calls_ended(w, 3, SW_EUNAVAIL, "no leader now");
 }
@@ -393,13 +393,13 @@ static void a_follower_that_becomes_the_leader_validates_the_queued_requests(voi
 		w->no_leader = true;
 		assert_true(n_messages == 0 || rpc_stream_send_packed(s, "\xff", 1));
 		rpc_stream_half_close(s);
-		expect_call(w, UNARY, 0, "");
+		call_and_expect(w, UNARY, 0, "");
 		w->no_leader = false;
 		w->follower_became_leader = true;
 		advance_clock(w, 50);
 		expect_calls_ended(w, 2 * n_messages + 2, SW_EINVAL,
 				   n_messages == 0 ? "but got none" : "can't be decoded");
-		UNTIL(w->second_server->n_forwarded_calls == 0);
+		RUN_UNTIL(w->second_server->n_forwarded_calls == 0);
 	}
 }
 
@@ -409,15 +409,15 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 
 	for (unsigned over_limit = 0; over_limit < 2; over_limit++) {
 		w->second_server->n_forwarded_calls = 19999 + over_limit;
-		expect_call(w, LEADER_UNARY, over_limit ? SW_EFULL : 0,
-			    over_limit ? "forwarding 20000 calls" : "");
-		UNTIL(sw_list_is_empty(&w->second_server->forwarded_calls));
+		call_and_expect(w, LEADER_UNARY, over_limit ? SW_EFULL : 0,
+				over_limit ? "forwarding 20000 calls" : "");
+		RUN_UNTIL(sw_list_is_empty(&w->second_server->forwarded_calls));
 		w->second_server->n_forwarded_calls = 0;
 		/* The request is 7 bytes long. */
 		w->second_server->buffered_request_bytes = (64 << 20) - 7 + over_limit;
-		expect_call(w, LEADER_UNARY, over_limit ? SW_EFULL : 0,
-			    over_limit ? "MiB of requests" : "");
-		UNTIL(sw_list_is_empty(&w->second_server->forwarded_calls));
+		call_and_expect(w, LEADER_UNARY, over_limit ? SW_EFULL : 0,
+				over_limit ? "MiB of requests" : "");
+		RUN_UNTIL(sw_list_is_empty(&w->second_server->forwarded_calls));
 		w->second_server->buffered_request_bytes = 0;
 	}
 }
@@ -429,7 +429,7 @@ static void operators_may_have_more_calls_in_progress_than_workers(void **state)
 	w->no_leader = true;
 	for (int i = 0; i < 129; i++)
 		start_call(w, &methods[LEADER_UNARY]);
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	assert_int_equal(
 		(uintptr_t)sw_strmap_get(&w->second_server->calls_per_caller, "operator alice"),
 		129);
@@ -441,17 +441,17 @@ static void a_call_forwarded_to_a_specific_server_is_never_retried(void **state)
 
 	follower_methods[SLOW].handle = forward_call;
 	start_call(w, &methods[SLOW]);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	rpc_stream_finish(w->held_stream,
 			  &(struct sw_error){.code = SW_ECANCELED, .msg = "by the handler"});
 	expect_calls_ended(w, 1, SW_ECANCELED, "by the handler");
 	start_call(w, &methods[SLOW]);
-	UNTIL(w->calls_dispatched == 2);
+	RUN_UNTIL(w->n_dispatched_calls == 2);
 	rpc_stream_cancel(w->held_stream);
 	expect_calls_ended(w, 2, SW_EUNAVAIL, "the connection was closed");
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
-	UNTIL(!rpc_channel_is_up(w->leader_channel));
-	expect_call(w, SLOW, SW_EUNAVAIL, "no connection to");
+	RUN_UNTIL(!rpc_channel_is_up(w->leader_channel));
+	call_and_expect(w, SLOW, SW_EUNAVAIL, "no connection to");
 }
 
 static void a_follower_whose_certificate_is_revoked_reports_the_reason_at_once(void **state)
@@ -459,7 +459,7 @@ static void a_follower_whose_certificate_is_revoked_reports_the_reason_at_once(v
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->refuse_all = true;
-	expect_call(w, LEADER_UNARY, SW_EREVOKED, "revoked yesterday");
+	call_and_expect(w, LEADER_UNARY, SW_EREVOKED, "revoked yesterday");
 }
 
 static void a_call_that_cannot_be_retried_in_time_ends_with_the_last_error(void **state)
@@ -467,10 +467,10 @@ static void a_call_that_cannot_be_retried_in_time_ends_with_the_last_error(void 
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	rpc_stream_finish(w->held_stream,
 			  &(struct sw_error){.code = SW_ENOTLEADER, .msg = "deposed"});
-	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
+	RUN_UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 5000);
 	expect_calls_ended(w, 1, SW_ENOTLEADER, "deposed");
 }
@@ -484,17 +484,17 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	newest_conn(w->server)->peer.is_unconfirmed_manager = true;
-	expect_call(w, LEADER_UNARY, 0, "");
+	call_and_expect(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_MANAGER);
 	admission_recheck_now(w->server);
-	expect_call(w, LEADER_UNARY, 0, "");
+	call_and_expect(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
 	w->role_override = RPC_ROLE_WORKER; /* the next recheck demotes the follower */
 	rpc_server_recheck_admission(w->server);
 	expect_calls_ended(w, 3, SW_EDENIED, "no longer a manager");
-	expect_call(w, LEADER_UNARY, 0, "");
+	call_and_expect(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
 
@@ -503,7 +503,7 @@ static void a_forwarded_call_does_not_gain_the_role_of_the_follower(void **state
 	struct world *w = setup_follower(state, PKI_OU_VIEWER);
 
 	follower_methods[LEADER_UNARY].roles |= RPC_ROLE_VIEWER;
-	expect_call(w, LEADER_UNARY, SW_EDENIED, "is read-only");
+	call_and_expect(w, LEADER_UNARY, SW_EDENIED, "is read-only");
 }
 
 static void a_write_is_retried_only_if_the_leader_has_not_started_to_process_it(void **state)
@@ -512,20 +512,20 @@ static void a_write_is_retried_only_if_the_leader_has_not_started_to_process_it(
 	const struct sw_error deposed = {.code = SW_ENOTLEADER};
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->calls_dispatched == 1);
+	RUN_UNTIL(w->n_dispatched_calls == 1);
 	rpc_stream_finish(w->held_stream, &deposed);
-	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
+	RUN_UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
-	UNTIL(w->calls_dispatched == 2);
+	RUN_UNTIL(w->n_dispatched_calls == 2);
 	stream_abort(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
-	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
+	RUN_UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
-	UNTIL(w->calls_dispatched == 3);
+	RUN_UNTIL(w->n_dispatched_calls == 3);
 	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	advance_clock(w, 1);
 	expect_calls_ended(w, 1, SW_EUNKNOWN, "the leader has changed");
-	assert_int_equal(w->calls_dispatched, 3);
+	assert_int_equal(w->n_dispatched_calls, 3);
 }
 
 static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
@@ -533,14 +533,14 @@ static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	for (int election_in_progress = 1; election_in_progress >= 0; election_in_progress--) {
 		w->no_leader = election_in_progress;
 		rpc_server_leader_changed(w->second_server);
 		advance_clock(w, 1);
 	}
-	expect_call(w, LEADER_UNARY, 0, "");
-	assert_int_equal(w->calls_dispatched, 2);
+	call_and_expect(w, LEADER_UNARY, 0, "");
+	assert_int_equal(w->n_dispatched_calls, 2);
 	reply_with_text(w->held_stream, "done");
 	expect_calls_ended(w, 2, 0, "");
 }
@@ -550,7 +550,7 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	admission_recheck_now(w->server);
 	w->held_stream->conn->peer.role = RPC_ROLE_WORKER; /* restored by the next recheck */
 	admission_recheck_now(w->server);
@@ -578,7 +578,7 @@ static void a_follower_that_is_shutting_down_lets_forwarded_calls_finish(void **
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	rpc_server_close(take_ptr(&w->second_server), 1000, NULL, NULL);
 	reply_with_text(w->held_stream, "done");
 	expect_calls_ended(w, 1, 0, "");
@@ -589,9 +589,9 @@ static void a_partly_answered_call_is_not_retried(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_IDEMPOTENT]);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	assert_true(send_reply(w->held_stream, 1));
-	UNTIL(w->n_client_messages == 1);
+	RUN_UNTIL(w->n_client_messages == 1);
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_calls_ended(w, 1, SW_EUNAVAIL, "lost");
 }
@@ -604,9 +604,9 @@ static void a_follower_refuses_an_extra_or_oversized_request_message(void **stat
 	assert_true(send_request(s, 1) && send_request(s, 2));
 	expect_calls_ended(w, 1, SW_EINVAL, "a second one");
 	follower_methods[LEADER_UNARY].max_request_bytes = 7;
-	expect_call(w, LEADER_UNARY, 0, "");
+	call_and_expect(w, LEADER_UNARY, 0, "");
 	follower_methods[LEADER_UNARY].max_request_bytes = 6;
-	expect_call(w, LEADER_UNARY, SW_ETOOBIG, "at most 6");
+	call_and_expect(w, LEADER_UNARY, SW_ETOOBIG, "at most 6");
 }
 
 static void anonymous_callers_share_the_quota_of_their_address(void **state)
@@ -640,7 +640,8 @@ static void a_slow_caller_throttles_the_leader(void **state)
 
 	follower_methods[FLOOD_REPLIES].routing = RPC_TO_LEADER;
 	rpc_stream_pause(s, true);
-	UNTIL(s->in.len == RPC_STREAM_WINDOW_BYTES && sole_stream_of(w->second_server)->queue_full);
+	RUN_UNTIL(s->in.len == RPC_STREAM_WINDOW_BYTES &&
+		  sole_stream_of(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
 		advance_clock(w, 0);
 	assert_true(w->flood_messages_sent < FLOOD_COUNT);
@@ -657,7 +658,7 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 
 	follower_methods[COUNT_REQUESTS].handle = forward_call;
 	assert_true(send_request(s, 1));
-	UNTIL(w->server_messages == 1);
+	RUN_UNTIL(w->n_server_messages == 1);
 	rpc_stream_pause(sole_stream_of(w->server), true);
 	for (; !sole_stream_of(w->second_server)->paused; uv_run(&w->loop, UV_RUN_NOWAIT)) {
 		n_sent += send_request(s, FLOOD_BYTES);
@@ -666,7 +667,7 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 	rpc_stream_half_close(s);
 	rpc_stream_pause(sole_stream_of(w->server), false);
 	expect_calls_ended(w, 1, 0, "");
-	assert_int_equal(w->server_messages, n_sent);
+	assert_int_equal(w->n_server_messages, n_sent);
 }
 
 int main(void)

@@ -71,8 +71,8 @@ static void put_remote_task(struct view_fixture *ingress, uint64_t id)
 
 /*
  * After a node is marked as down, its tasks can stay in the view. The gate ends the connections to
- * that node when it learns of the failure, but not again afterwards. A connection that was routed
- * there later would therefore hang.
+ * that node only once, when the view first shows it as down. Any connection that was routed there
+ * later would therefore hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -82,7 +82,7 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 
 	(void)state;
 	gate_world_init(&g);
-	put_tcp_port_owner(&g.ingress, WEB);
+	give_tcp_port_to_service(&g.ingress, WEB);
 	put_task(&g.ingress, WEB, 1, 0, false);
 	put_remote_task(&g.ingress, 2);
 	peer.node_id = peer.number = SELF + 1;
@@ -112,7 +112,7 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		struct gate_world g;
 
 		gate_world_init(&g);
-		put_tcp_port_owner(&g.ingress, WEB);
+		give_tcp_port_to_service(&g.ingress, WEB);
 		put_task(&g.ingress, WEB, 1, 0, false);
 		put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 		put_remote_task(&g.ingress, 2);
@@ -226,19 +226,19 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	starting_task.service_id = WEB;
 	starting_task.node_id = SELF;
 	feed_endpoint(&g.ingress, &starting_task);
-	gate_set_accepting(g.gate, 1, false);
+	gate_set_task_accepting(g.gate, 1, false);
 	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.3:80"));
 	assert_false(contains(&commands, "172.18.0.2"));
 
-	gate_set_accepting(g.gate, 2, false);
+	gate_set_task_accepting(g.gate, 2, false);
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.4:80"));
 
 	starting_task.task_id = 4;
 	feed_endpoint(&g.ingress, &starting_task);
-	gate_set_accepting(g.gate, 4, true);
+	gate_set_task_accepting(g.gate, 4, true);
 	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.5:80"));
 	assert_false(contains(&commands, "172.18.0.4"));
@@ -276,7 +276,7 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
-	put_tcp_port_owner(&g.ingress, OTHER);
+	give_tcp_port_to_service(&g.ingress, OTHER);
 	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&commands, "delete"));
@@ -301,7 +301,7 @@ static void nodes_are_added_and_removed_as_map_elements(void **state)
 	gate_world_teardown(&g, &commands);
 }
 
-static void a_new_node_number_rebuilds_the_gate(void **state)
+static void the_gate_is_rebuilt_when_its_node_number_changes(void **state)
 {
 	struct gate_world g;
 	struct sw_buf commands;
@@ -353,7 +353,7 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 {
 	struct gate_world g, other;
 	struct sw_buf commands, fresh_rules, takeover = SW_BUF_INIT(TEXT_MAX);
-	sw_autofree char *add_hash_chain = NULL;
+	sw_autofree char *hash_chain_command = NULL;
 	size_t chain_text_len;
 
 	(void)state;
@@ -361,13 +361,13 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
 	chain_text_len = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
-	add_hash_chain = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
-	assert_true(contains(&fresh_rules, add_hash_chain));
+	hash_chain_command = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
+	assert_true(contains(&fresh_rules, hash_chain_command));
 	assert_false(contains(&takeover, "delete"));
 	gate_world_setup_with_web(&other, &commands);
 	put_node(&other.ingress, SELF + 50, NODE_ADDRESS);
 	gate_world_generate_commands(&other, &commands);
-	assert_false(contains(&commands, add_hash_chain));
+	assert_false(contains(&commands, hash_chain_command));
 	sw_buf_fini(&takeover);
 	gate_world_teardown(&other, &commands);
 	gate_world_teardown(&g, &fresh_rules);
@@ -377,7 +377,7 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
  * If an update of the gate fails, the next update creates all rules again, and also ends the
  * connections that the failed update should have ended.
  */
-static void ending_connections_is_retried_until_it_succeeds(void **state)
+static void stale_connections_are_remembered_until_an_update_succeeds(void **state)
 {
 	struct flow_filter *filters = NULL;
 	size_t n = 0, capacity = 0;
@@ -386,7 +386,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
-	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
+	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	gate_world_generate_commands(&g, &commands);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
@@ -455,7 +455,7 @@ static void udp_connections_end_when_their_task_starts_draining(void **state)
 
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
-	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
+	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	expect_stale_flows(&g, "");
 	put_task(&g.ingress, WEB, 1, 0, true);
 	expect_stale_flows(&g, "1/0/0/udp ");
@@ -514,9 +514,9 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
-	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
+	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
-	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__SCTP, WEB);
+	give_port_to_service(&g.ingress, PB__PROTOCOL__SCTP, WEB);
 	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&commands, "delete chain inet gate l_udp_8080"));
@@ -569,7 +569,7 @@ static void a_task_gets_connections_only_once_its_node_is_known(void **state)
 	gate_world_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "mod 3 map { 0 : 0x8, "));
 	assert_false(contains(&commands, "172.18.0.4"));
-	/* Draining tasks serve connections that other nodes still send here. */
+	/* A draining task still serves the connections that other nodes send here. */
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	gate_world_generate_commands(&g, &commands);
@@ -596,7 +596,7 @@ static void task_addresses_need_not_be_in_ascending_order(void **state)
 	gate_world_init(&g);
 	gate_free(g.gate);
 	g.gate = gate_new(task_address_in_reverse_order, NULL);
-	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
+	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	for (uint64_t id = 1; id <= 4; id++) {
 		put_task(&g.ingress, WEB, id, 0, false);
 		expect_stale_flows(&g, "");
@@ -647,7 +647,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 
 	(void)state;
 	gate_world_setup_with_web(&g, &commands);
-	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
+	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	put_service(&g.ingress, OTHER, 0, PUBLISHED_PORT);
 	put_service(&g.ingress, OTHER + 1, 0, PUBLISHED_PORT - 1);
 	gate_world_generate_commands(&g, &commands);
@@ -674,8 +674,7 @@ static void stale_connections_are_recorded_once(void **state)
 		uint64_t generation_before = gate_generation(g.gate);
 
 		put_task(&g.ingress, WEB, 1, 0, i % 2 == 0);
-		put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP,
-					    i % 2 == 0 ? OTHER : WEB);
+		give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, i % 2 == 0 ? OTHER : WEB);
 		gate_refresh(g.gate, g.ingress.view, SELF, 0);
 		assert_true(gate_generation(g.gate) > generation_before);
 	}
@@ -694,10 +693,10 @@ static void stale_connections_are_recorded_once(void **state)
 }
 
 /* A port is closed while no task can serve it. */
-static size_t count_ports(const struct gate *gate, bool include_non_accepting)
+static size_t count_ports(const struct gate *gate, bool include_closed)
 {
 	struct ingress_port *ports = NULL;
-	size_t n = gate_ports(gate, include_non_accepting, &ports);
+	size_t n = gate_ports(gate, include_closed, &ports);
 
 	free(ports);
 	return n;
@@ -715,7 +714,7 @@ static void a_port_is_claimed_only_while_a_task_can_serve_it(void **state)
 
 	(void)state;
 	gate_world_init(&g);
-	put_tcp_port_owner(&g.ingress, WEB);
+	give_tcp_port_to_service(&g.ingress, WEB);
 	gate_world_generate_commands(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
@@ -746,10 +745,10 @@ int main(void)
 		cmocka_unit_test(removing_a_port_removes_its_chains),
 		cmocka_unit_test(a_port_that_moves_to_another_service_keeps_its_chains),
 		cmocka_unit_test(nodes_are_added_and_removed_as_map_elements),
-		cmocka_unit_test(a_new_node_number_rebuilds_the_gate),
+		cmocka_unit_test(the_gate_is_rebuilt_when_its_node_number_changes),
 		cmocka_unit_test(an_old_node_with_our_address_is_ignored),
 		cmocka_unit_test(existing_rules_are_taken_over_only_if_their_structure_matches),
-		cmocka_unit_test(ending_connections_is_retried_until_it_succeeds),
+		cmocka_unit_test(stale_connections_are_remembered_until_an_update_succeeds),
 		cmocka_unit_test(tcp_connections_last_until_their_task_is_gone),
 		cmocka_unit_test(udp_connections_end_when_their_task_starts_draining),
 		cmocka_unit_test(connections_to_and_from_a_lost_node_are_ended_once),

@@ -117,7 +117,7 @@ static Pb__Resources *resources_from_json(const json_t *object)
 	return r;
 }
 
-/* In a case, "ask" holds the request and "got" holds the expected result. */
+/* The test case has the request under the key "ask", and the expected result under "got". */
 static void run_claim_case(const json_t *test_case)
 {
 	Pb__Resources *node_resources = resources_from_json(json_object_get(test_case, "node")),

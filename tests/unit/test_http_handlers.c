@@ -291,7 +291,7 @@ static void run_line(struct transcript *t, const char *line)
 						 mock_http_last_id, id + strlen("$ID"));
 
 		output = t;
-		transcript_run(expanded, commands, SW_COUNT(commands));
+		transcript_run_commands(expanded, commands, SW_COUNT(commands));
 		mock_loop_run_due_callbacks();
 	}
 	output = NULL;

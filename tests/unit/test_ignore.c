@@ -1,7 +1,8 @@
 // links: front
 /*
  * Tests .dockerignore files, globs and path cleaning. The first three tests read their cases from
- * JSON files outside the repository, and are skipped if those files are missing.
+ * JSON files in the folder SW_CASES, which is outside the repository. They are skipped if those
+ * files are missing.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -114,8 +115,8 @@ static bool array_contains(const json_t *array, const char *s)
 }
 
 /*
- * Cases marked legacy_walker describe Docker's legacy builder, and are skipped. We follow BuildKit
- * instead, where even a "!" pattern with a wildcard can re-include files in an excluded folder.
+ * We follow BuildKit: a "!" pattern can re-include files in an excluded folder, even if the pattern
+ * has a wildcard. Docker's legacy builder differs, so cases marked "legacy_walker" are skipped.
  */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
@@ -232,7 +233,7 @@ static void an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded(vo
 	bld_ignore_free(ignore);
 }
 
-static void an_absolute_path_is_not_appended_to_the_base(void **state)
+static void joining_with_an_absolute_path_returns_that_path(void **state)
 {
 	sw_autofree char *relative = bld_path_join("/a", "b"),
 			 *absolute = bld_path_join("/a", "/b");
@@ -305,7 +306,7 @@ int main(void)
 		cmocka_unit_test(globs_handle_multibyte_characters_and_double_stars),
 		cmocka_unit_test(malformed_and_overlong_globs_are_refused),
 		cmocka_unit_test(an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded),
-		cmocka_unit_test(an_absolute_path_is_not_appended_to_the_base),
+		cmocka_unit_test(joining_with_an_absolute_path_returns_that_path),
 		cmocka_unit_test(paths_are_cleaned),
 		cmocka_unit_test(a_pattern_with_many_stars_does_not_take_exponential_time),
 		cmocka_unit_test(the_number_of_patterns_is_limited),

@@ -74,7 +74,10 @@ static bool has_image(struct img_store *s, const char *id)
 	return found;
 }
 
-/* Counts this process's threads (plus "." and ".."). Garbage collection runs in an extra thread. */
+/*
+ * Counts the entries in /proc/self/task: one per thread, plus "." and "..". Garbage collection runs
+ * in an extra thread.
+ */
 static unsigned count_threads(void)
 {
 	DIR *d = opendir("/proc/self/task");

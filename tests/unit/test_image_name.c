@@ -38,9 +38,10 @@ static void full_names_have_a_host_a_namespace_and_a_tag(void **state)
 static void pinning_keeps_the_tag_and_replaces_the_digest(void **state)
 {
 	(void)state;
-	assert_equal_and_free(image_pin("app", DIGEST1), "app:latest@" DIGEST1);
-	assert_equal_and_free(image_pin("reg:5000/app", DIGEST1), "reg:5000/app:latest@" DIGEST1);
-	assert_equal_and_free(image_pin("app:1@" DIGEST1, DIGEST2), "app:1@" DIGEST2);
+	assert_equal_and_free(image_pin_to_digest("app", DIGEST1), "app:latest@" DIGEST1);
+	assert_equal_and_free(image_pin_to_digest("reg:5000/app", DIGEST1),
+			      "reg:5000/app:latest@" DIGEST1);
+	assert_equal_and_free(image_pin_to_digest("app:1@" DIGEST1, DIGEST2), "app:1@" DIGEST2);
 }
 
 static void names_are_shortened_for_display(void **state)

@@ -343,12 +343,12 @@ static void do_create_collector(char *args)
 
 /*
  * The next two functions implement the made-up RPC method "Slow". Like an image removal, it is
- * handled in its own thread. `a` holds the state of the call.
+ * handled in its own thread.
  */
-static void slow_call_work(struct answer *a)
+static void slow_call_work(struct answer_job *job)
 {
-	sw_fail(&a->err, SW_EIO, "done");
-	a->image_reporter = peers; /* report the node's images before replying */
+	sw_fail(&job->err, SW_EIO, "done");
+	job->image_reporter = peers; /* report the node's images before replying */
 }
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -91,7 +91,7 @@ void sw_warn_if_on_loop_thread(const char *function)
 	locks_taken += sw_streq(function, "lock_store");
 }
 
-bool sw_mark_loop_thread(bool enable)
+bool sw_set_loop_thread_flag(bool enable)
 {
 	return enable;
 }
@@ -228,7 +228,7 @@ static void do_prune(char *args)
 	sandbox_print("pruned %zu image%s, %ju bytes", n, n == 1 ? "" : "s", (uintmax_t)bytes);
 }
 
-static void do_prune_unfinished(char *args)
+static void do_prune_leftovers(char *args)
 {
 	(void)args;
 	succeeded(img_store_prune_leftovers(store, INT64_MAX, &error));
@@ -559,7 +559,7 @@ int main(void)
 		{"mark-local", do_mark_local},
 		{"remove", do_remove},
 		{"prune", do_prune},
-		{"tidy", do_prune_unfinished},
+		{"tidy", do_prune_leftovers},
 		{"changed", do_print_changed},
 		{"pin", do_pin},
 		{"unpin", do_unpin},

@@ -230,14 +230,14 @@ static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
 		assert_int_equal(leader_has_work(w->leader), rows[i].delay_ms == 0);
-		assert_int_equal(leader_is_holding_reports(w->leader), rows[i].delay_ms != 0);
+		assert_int_equal(leader_has_delayed_reports(w->leader), rows[i].delay_ms != 0);
 		if (rows[i].delay_ms != 0) {
 			assert_int_equal(ms_until_next_pass(w), rows[i].delay_ms);
 			w->now_ms += rows[i].delay_ms + 1;
 			assert_int_equal(ms_until_next_pass(w), 0);
 		}
 		run_passes_until_idle(w);
-		assert_false(leader_is_holding_reports(w->leader));
+		assert_false(leader_has_delayed_reports(w->leader));
 		/* A repeated report of a state other than RUNNING is batched in the same way. */
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
@@ -262,7 +262,7 @@ static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void 
 			assert_in_range(ms_until_next_pass(w), back_offs_ms[i] * 3 / 4,
 					back_offs_ms[i] * 5 / 4);
 		}
-		/* Being elected again resets the back-off, and so does a conflict. */
+		/* Re-election resets the back-off, and so does a conflict. */
 		if (round == 0) {
 			leader_end_term(w->leader);
 			leader_begin_term(w->leader, w->now_ms);
@@ -276,7 +276,7 @@ static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void 
 }
 
 /* Whenever a pass is too large to commit, the limit on the size of a pass is divided by four. */
-static void a_reduced_pass_size_limit_doubles_after_each_committed_pass(void **state)
+static void a_reduced_size_limit_doubles_after_each_successful_pass(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -312,10 +312,10 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	leader_end_term(w->leader);
 	leader_record_description(w->leader, 1, &d);
 	assert_false(leader_has_work(w->leader));
-	assert_false(leader_is_holding_reports(w->leader));
+	assert_false(leader_has_delayed_reports(w->leader));
 	assert_int_equal(ms_until_next_pass(w), UINT64_MAX);
 	leader_begin_term(w->leader, w->now_ms);
-	assert_false(leader_is_holding_reports(w->leader));
+	assert_false(leader_has_delayed_reports(w->leader));
 	leader_finish_pass(w->leader, SW_EUNKNOWN); /* the outcome of the dropped pass */
 	assert_true(leader_has_work(w->leader));
 	run_passes_until_idle(w);
@@ -347,7 +347,7 @@ static void removed_tasks_and_nodes_are_forgotten(void **state)
 	world_free(w);
 }
 
-static void marking_many_nodes_as_down_is_spread_over_passes(void **state)
+static void many_silent_nodes_are_marked_as_down_over_several_passes(void **state)
 {
 	enum { TOTAL_NODES = 100 };
 	struct world *w = world_new();
@@ -371,7 +371,7 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
-	size_t previous_row_count = SIZE_MAX;
+	size_t previous_tx_size = SIZE_MAX;
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
@@ -384,8 +384,8 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state
 		leader_record_heartbeat(w->leader, 1, w->now_ms);
 		tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 		assert_non_null(tx);
-		assert_true(i < 2 || store_tx_row_count(tx) < previous_row_count);
-		previous_row_count = store_tx_row_count(tx);
+		assert_true(i < 2 || store_tx_row_count(tx) < previous_tx_size);
+		previous_tx_size = store_tx_row_count(tx);
 		store_tx_free(tx);
 		leader_finish_pass(w->leader, SW_ETOOBIG);
 	}
@@ -458,7 +458,7 @@ static void tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns(voi
 }
 
 /* When a paused machine resumes, the leader's timer fires before any heartbeat has been read. */
-static void a_paused_leader_marks_no_node_as_down_when_it_resumes(void **state)
+static void a_leader_does_not_mark_nodes_as_down_after_being_paused(void **state)
 {
 	struct world *w = world_new();
 
@@ -688,7 +688,7 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 		w->failing_image = "v1";
 		new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 		run_for_ms(w, 60000);
-		/* 1 + 2 + 4 + 8 + 16 + 32 s: about six attempts in the first minute. */
+		/* The delay doubles from 1 s, so the first minute has about six attempts. */
 		index_before = w->log_index;
 		run_for_ms(w, 60000);
 		assert_true(w->log_index - index_before < 40);
@@ -745,7 +745,7 @@ static void an_update_counts_failures_even_without_task_history(void **state)
  * maximum restart delay. Each crash produces two reports: one when the container goes down, and one
  * when it is up again.
  */
-static void a_thousand_crash_loops_need_few_log_entries(void **state)
+static void a_thousand_crash_loops_produce_few_raft_entries(void **state)
 {
 	enum { N_TASKS = 1000, DURATION_S = 60 };
 	struct world *w = world_new();
@@ -806,7 +806,7 @@ static void rejected_tasks_are_retried_with_a_back_off(void **state)
 
 	(void)state;
 	w->failing_image = "v1";
-	w->image_fails_early = true;
+	w->fails_while_preparing = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	run_for_ms(w, 60000);
 	index_before = w->log_index;
@@ -977,7 +977,7 @@ static void a_new_leader_checks_all_services_in_small_passes(void **state)
 	world_free(w);
 }
 
-static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(void **state)
+static void many_pending_tasks_get_new_messages_over_several_passes(void **state)
 {
 	struct world *w = world_new();
 	struct store_iter it = {0};
@@ -1026,16 +1026,16 @@ int main(void)
 			progress_reports_of_a_large_service_are_batched_but_failures_are_not),
 		cmocka_unit_test(the_batching_delay_depends_on_the_number_of_replicas),
 		cmocka_unit_test(the_back_off_after_each_failed_pass_doubles_up_to_five_seconds),
-		cmocka_unit_test(a_reduced_pass_size_limit_doubles_after_each_committed_pass),
+		cmocka_unit_test(a_reduced_size_limit_doubles_after_each_successful_pass),
 		cmocka_unit_test(a_former_leader_drops_its_pass_and_its_reports),
 		cmocka_unit_test(removed_tasks_and_nodes_are_forgotten),
-		cmocka_unit_test(marking_many_nodes_as_down_is_spread_over_passes),
+		cmocka_unit_test(many_silent_nodes_are_marked_as_down_over_several_passes),
 		cmocka_unit_test(a_pass_that_is_too_large_is_repeated_with_fewer_changes),
 		cmocka_unit_test(an_update_of_all_tasks_at_once_is_spread_over_passes),
-		cmocka_unit_test(updating_the_messages_of_many_pending_tasks_is_spread_over_passes),
+		cmocka_unit_test(many_pending_tasks_get_new_messages_over_several_passes),
 		cmocka_unit_test(the_address_of_a_live_node_cannot_be_claimed),
 		cmocka_unit_test(tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns),
-		cmocka_unit_test(a_paused_leader_marks_no_node_as_down_when_it_resumes),
+		cmocka_unit_test(a_leader_does_not_mark_nodes_as_down_after_being_paused),
 		cmocka_unit_test(a_refused_connection_restarts_the_grace_period),
 		cmocka_unit_test(a_new_leader_waits_while_nodes_are_still_connecting),
 		cmocka_unit_test(the_former_ca_is_trusted_while_a_ready_node_needs_it),
@@ -1046,7 +1046,7 @@ int main(void)
 		cmocka_unit_test(a_crash_loop_backs_off_and_history_is_bounded),
 		cmocka_unit_test(a_task_that_runs_long_enough_resets_the_back_off),
 		cmocka_unit_test(an_update_counts_failures_even_without_task_history),
-		cmocka_unit_test(a_thousand_crash_loops_need_few_log_entries),
+		cmocka_unit_test(a_thousand_crash_loops_produce_few_raft_entries),
 		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
 		cmocka_unit_test(a_task_may_stop_even_if_a_node_never_confirms_the_routing_change),
 		cmocka_unit_test(the_leader_continues_from_a_restored_snapshot),

@@ -147,13 +147,13 @@ static void the_error_for_an_unsupported_level_names_the_required_release(void *
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(level_check_compatible(0, NULL, &err), 0);
+	assert_int_equal(level_check_program_not_too_old(0, NULL, &err), 0);
 	assert_int_equal(level_check_cluster_not_too_old(highest_supported_level + 1, NULL, &err),
 			 0);
-	assert_int_equal(level_check_compatible(0, &c, &err), 0);
+	assert_int_equal(level_check_program_not_too_old(0, &c, &err), 0);
 	c.level = LEVEL(1, 2);
-	assert_int_equal(level_check_compatible(LEVEL(1, 2), &c, &err), 0);
-	assert_int_equal(level_check_compatible(LEVEL(1, 1), &c, &err), SW_EPRECOND);
+	assert_int_equal(level_check_program_not_too_old(LEVEL(1, 2), &c, &err), 0);
+	assert_int_equal(level_check_program_not_too_old(LEVEL(1, 1), &c, &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "release 1.2 or later"));
 	assert_int_equal(level_check_cluster_not_too_old(LEVEL(1, 2), &c, &err), 0);
 	assert_int_equal(level_check_cluster_not_too_old(LEVEL(1, 3), &c, &err), SW_EPRECOND);

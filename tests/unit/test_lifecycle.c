@@ -653,9 +653,9 @@ static void do_docker_command(char *args)
 					   &pb__container_state__descriptor, c.state)
 					   ->name);
 		sw_buf_add_str(&line_results,
-			       tasks_has_finished_task(agent->tasks, id) ? "(logs end)" : "");
+			       tasks_is_task_finished(agent->tasks, id) ? "(logs end)" : "");
 	} else {
-		assert_true(tasks_has_finished_task(agent->tasks, id));
+		assert_true(tasks_is_task_finished(agent->tasks, id));
 	}
 	if (err.code != 0)
 		print_result(NULL, err.msg);
@@ -781,7 +781,7 @@ static void run_line(struct transcript *t, const char *line)
 	sw_autostrv char **parts = sw_strv_split(line, ';');
 
 	for (char **part = parts; *part != NULL; part++) {
-		transcript_run(*part, commands, SW_COUNT(commands));
+		transcript_run_commands(*part, commands, SW_COUNT(commands));
 		advance_time(STEP_MS);
 	}
 	transcript_add_result(t, "",

@@ -102,7 +102,7 @@ static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **s
 	assert_int_equal(overdue_node_ids[0], LAST_NODE);
 	for (uint64_t ms = GRACE_MS / 2; ms < LIVENESS_AGENT_RESTART_MS; ms += 500) {
 		assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
-		liveness_record_refusal(f.liveness, LAST_NODE);
+		liveness_record_connection_refused(f.liveness, LAST_NODE);
 		advance_time(&f, 500, LAST_NODE - 1);
 	}
 	assert_false(liveness_is_node_alive(f.liveness, LAST_NODE));
@@ -116,7 +116,7 @@ static void a_host_that_goes_silent_after_refusing_connections_is_dead(void **st
 	(void)state;
 	advance_time(&f, 1000, LAST_NODE);
 	advance_time(&f, 3000, LAST_NODE - 1);
-	liveness_record_refusal(f.liveness, LAST_NODE);
+	liveness_record_connection_refused(f.liveness, LAST_NODE);
 	advance_time(&f, GRACE_MS - 100, LAST_NODE - 1);
 	assert_true(liveness_is_node_alive(f.liveness, LAST_NODE));
 	advance_time(&f, 100, LAST_NODE - 1);
@@ -267,7 +267,7 @@ static void unknown_and_removed_nodes_are_not_alive(void **state)
 
 	(void)state;
 	assert_false(liveness_is_node_alive(f.liveness, 77));
-	liveness_record_refusal(f.liveness, 77);
+	liveness_record_connection_refused(f.liveness, 77);
 	assert_false(liveness_host_refuses_connections(f.liveness, 77));
 	liveness_record_heartbeat(f.liveness, 77);
 	assert_int_equal(liveness_ms_until_next_tick(f.liveness, f.now_ms),

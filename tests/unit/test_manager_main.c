@@ -54,8 +54,8 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	bool interrupted = sw_streq(m->options.state_dir, "interrupted");
 
-	/* sw_mark_loop_thread returns true if this thread was already marked as running a loop. */
-	SW_ASSERT(sw_mark_loop_thread(true));
+	/* sw_set_loop_thread_flag returns true if the flag was already set. */
+	SW_ASSERT(sw_set_loop_thread_flag(true));
 	dprintf(1, "reload\n");
 	raise(interrupted ? SIGINT : SIGTERM);
 	return interrupted ? sw_fail(err, SW_EIO, "no key") : 0;

@@ -475,7 +475,7 @@ static void do_report(char *args)
 {
 	sw_automsg Pb__StatusBatch *batch = msg_text_read(&pb__status_batch__descriptor, args);
 
-	batches_send(fixture.manager, batch, report_on_done, NULL);
+	batches_send_to_leader(fixture.manager, batch, report_on_done, NULL);
 }
 
 /* ---- files (paths are relative to the test's temporary folder) ---- */
@@ -730,7 +730,7 @@ static void run_line(struct transcript *t, const char *line)
 			 0);
 	sw_buf_reset(&fixture.out);
 	for (char *rest = text, *command; !sw_is_empty(command = strsep(&rest, ";"));) {
-		transcript_run(command, commands, SW_COUNT(commands));
+		transcript_run_commands(command, commands, SW_COUNT(commands));
 		mock_loop_run_due_callbacks();
 	}
 	results = abbreviate(sw_buf_str(&fixture.out));

@@ -26,7 +26,7 @@ static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
 	else if (f->type == PROTOBUF_C_TYPE_ENUM)
 		*(int *)p = e->values[e->n_values - 1].value;
 	else
-		memset(p, byte, msg_type_size(f->type));
+		memset(p, byte, msg_field_type_size(f->type));
 }
 
 /*
@@ -42,9 +42,10 @@ static void *make_filled_message(const ProtobufCMessageDescriptor *d, int byte)
 		void *p = m + f->offset, *count_or_case = m + f->quantifier_offset;
 
 		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-			*(char **)p = sw_alloc(2 * msg_type_size(f->type));
+			*(char **)p = sw_alloc(2 * msg_field_type_size(f->type));
 			for (size_t *n = count_or_case; *n < 2; ++*n)
-				fill_value(f, *(char **)p + *n * msg_type_size(f->type), byte);
+				fill_value(f, *(char **)p + *n * msg_field_type_size(f->type),
+					   byte);
 		} else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0) {
 			fill_value(f, p, byte);
 		} else if (*(uint32_t *)count_or_case == 0) {

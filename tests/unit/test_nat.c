@@ -123,6 +123,10 @@ static void an_interface_and_an_address_must_both_match(void **state)
 	sw_buf_fini(&b);
 }
 
+/*
+ * The set "ports" holds unrestricted ports. Ports in "bound" are restricted to an address, ports in
+ * "at" to an interface, and ports in "bound_at" to both.
+ */
 static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 {
 	const struct ingress_port ingress_ports[] = {

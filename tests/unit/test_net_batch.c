@@ -99,7 +99,7 @@ static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 		enum removal_kind kind;
 		bool waits;
 	} rows[] = {{VNI, REMOVAL_VNI, true},
-		    /* a network left by an earlier agent, which may have any VNI */
+		    /* A network left by an earlier agent may have any VNI. */
 		    {0, REMOVAL_VNI, true},
 		    {NETWORK_ID, REMOVAL_NETWORK, true},
 		    {VNI + 1, REMOVAL_VNI, false},
@@ -241,8 +241,8 @@ static void freeing_a_batch_closes_no_descriptors(void **state)
 	int fd = dup(STDERR_FILENO);
 
 	(void)state;
-	sw_grow(batch->to_close.fds, batch->to_close.cap, 1);
-	batch->to_close.fds[batch->to_close.n_fds++] = fd;
+	sw_grow(batch->sockets_to_close.fds, batch->sockets_to_close.cap, 1);
+	batch->sockets_to_close.fds[batch->sockets_to_close.n_fds++] = fd;
 	sync_batch_free(batch);
 	assert_int_equal(close(fd), 0);
 }
@@ -572,7 +572,7 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 		reported_result = 0;
 		gate_record_result(&f.net, batch);
 		assert_int_equal(reported_result, rounds[i].reported_result);
-		assert_true(f.net.gate_reuse_attempted);
+		assert_true(f.net.gate_takeover_attempted);
 		sync_batch_free(batch);
 	}
 	gate_free(f.net.gate);

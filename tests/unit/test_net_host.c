@@ -13,8 +13,9 @@
  * pending batches. In transcripts named kernel_*, the batches change the real kernel. In the
  * others, batches are simulated, and succeed unless the "fail" command makes them fail.
  *
- * Each command is described above its function, here or in lib/net_probe.h. A line of the form
- * "in NS COMMAND" runs a shell command in the network namespace NS.
+ * Each command is described above its function, here or in lib/net_probe.h. If the command takes
+ * arguments, the description lists them first. A line of the form "in NS COMMAND" runs a shell
+ * command in the network namespace NS.
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -107,7 +108,7 @@ static void print_sandbox(const struct sync_sandbox *sandbox)
 	for (const struct desired_interface_state *interface = sandbox->desired.interfaces;
 	     interface < sandbox->desired.interfaces + sandbox->desired.n_interfaces; interface++)
 		PRINT(", %s/%u mtu %u as %s on %s", IP_TEXT(interface->address),
-		      interface->prefix_len, interface->mtu, interface->outer_name,
+		      interface->prefix_len, interface->mtu, interface->outer_veth_name,
 		      interface->bridge_name);
 	if (sandbox->desired.gateway != 0)
 		PRINT(", via %s", IP_TEXT(sandbox->desired.gateway));
@@ -642,7 +643,7 @@ static void run_line(struct transcript *t, const char *line)
 	if (sw_skip_prefix(line, "in ") != NULL)
 		probe_run_shell(copy + strlen("in "));
 	else
-		transcript_run(line, commands, SW_COUNT(commands));
+		transcript_run_commands(line, commands, SW_COUNT(commands));
 	complete_batches();
 	result = sw_strdup(sw_buf_str(&fixture.out));
 	sw_buf_reset(&fixture.out);

@@ -100,7 +100,7 @@ static const struct rpc_method server_methods[] = {
 	{"/test.T/Events", &pb__container_events_request__descriptor, &pb__watch_event__descriptor,
 	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, container_events_on_call},
 	{"/test.T/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor, RPC_UNARY,
-	 AUTHENTICATED_ROLES, RPC_NOT_ROUTED, net_check_on_call},
+	 AUTHENTICATED_ROLES, RPC_NOT_ROUTED, probe_on_call},
 	{0},
 };
 

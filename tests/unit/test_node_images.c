@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/registry.c lib/transcript.c
 /*
  * Tests the calls on an agent's socket that manage the node's images, volumes and cluster
- * membership. The image registry is a fake (lib/registry.h). The test replays the transcripts (test
- * scripts with their expected results) in data/node. Their commands are:
+ * membership. The image registry is a fake (lib/registry.h). The test replays the transcripts in
+ * data/node. A transcript lists commands and their expected results. The commands are:
  *
  *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
  *   drop NAME          removes a file from the current archive
@@ -13,7 +13,7 @@
  *
  * The test keeps a "current" tar archive, which it sends with each ImageLoad call. Whenever a reply
  * contains an archive, that archive becomes the current one. The initial archive contains only the
- * file "a", whose content begins with "one". That file also serves as the build context.
+ * file "a", which begins with the word "one". Builds also use "a" as their context.
  *
  * In a transcript, HOST stands for the registry's address, AUTH for its credentials, and #N for the
  * Nth distinct digest that has appeared.
@@ -51,7 +51,7 @@ static char file_content[300000]; /* the content of "a"; too large for one messa
 static struct {
 	uv_loop_t loop;
 	uv_timer_t timeout; /* restarted for each call */
-	char top_dir[40], socket_address[80];
+	char tmp_dir[40], socket_address[80];
 	const char *registry_address;
 	struct rpc_server *server;
 	struct identity identity;
@@ -65,12 +65,12 @@ static struct {
 	struct img_registry_config registries;
 	char **digests; /* in the order in which they first appeared */
 	struct sw_buf archive, result;
-	bool call_ended, handle_closed;
+	bool call_ended, component_closed;
 } fixture;
 
 /* ---- placeholders for values that vary ---- */
 
-/* Returns the N of the digest's placeholder #N, and assigns one if the digest is new. */
+/* Returns the number in the digest's placeholder. A new digest gets the next free number. */
 static unsigned digest_number(const char *digest)
 {
 	unsigned n = 0;
@@ -171,7 +171,7 @@ static int append_to_archive(void *ctx, const void *p, size_t n, struct sw_error
 
 static void make_archive(void)
 {
-	sw_autofree char *dir = sw_asprintf("%s/files", fixture.top_dir),
+	sw_autofree char *dir = sw_asprintf("%s/files", fixture.tmp_dir),
 			 *path = sw_asprintf("%s/a", dir);
 	struct img_pack_result r;
 	struct sw_error err;
@@ -201,7 +201,7 @@ static void print_archive_contents(void)
 
 static void add_cache(const char *id)
 {
-	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", fixture.top_dir), *dir = NULL,
+	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", fixture.tmp_dir), *dir = NULL,
 			 *file = NULL;
 	int fd;
 
@@ -301,10 +301,10 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	fixture.call_ended = true;
 }
 
-static void handle_on_closed(void *arg)
+static void component_on_closed(void *arg)
 {
 	(void)arg;
-	fixture.handle_closed = true;
+	fixture.component_closed = true;
 }
 
 static void call_on_timeout(uv_timer_t *t)
@@ -375,7 +375,7 @@ static void fake_stop(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 static int fake_unlock(void *arg, const char *key, struct sw_error *err)
 {
 	(void)arg, (void)err;
-	fixture.identity.locked = !sw_streq(key, "right");
+	fixture.identity.locked = !sw_streq(key, "correct");
 	return 0;
 }
 
@@ -442,13 +442,13 @@ static void run_line(struct transcript *t, const char *line)
 	channel = rpc_channel_new(&fixture.loop, &o);
 	name = sw_strndup(call, strcspn(call, " "));
 	m = find_method(name);
-	fixture.call_ended = fixture.handle_closed = false;
+	fixture.call_ended = fixture.component_closed = false;
 	send_request(rpc_call(channel, m, TIMEOUT_MS / 2, &ops, &received_archive), m,
 		     call + strlen(name));
 	while (!fixture.call_ended)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	rpc_channel_close(channel, handle_on_closed, NULL);
-	while (!fixture.handle_closed)
+	rpc_channel_close(channel, component_on_closed, NULL);
+	while (!fixture.component_closed)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	masked = mask_varying_values(sw_buf_str(&fixture.result));
 	transcript_add_result(t, "", masked);
@@ -506,11 +506,11 @@ static int setup(void **state)
 	}
 	uv_loop_init(&fixture.loop);
 	uv_timer_init(&fixture.loop, &fixture.timeout);
-	strcpy(fixture.top_dir, "/tmp/test_node_images.XXXXXX");
-	if (mkdtemp(fixture.top_dir) == NULL)
+	strcpy(fixture.tmp_dir, "/tmp/test_node_images.XXXXXX");
+	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
 	snprintf(fixture.socket_address, sizeof fixture.socket_address, "unix:%s/sock",
-		 fixture.top_dir);
+		 fixture.tmp_dir);
 	fixture.archive.max = fixture.result.max = MAX_BYTES;
 	memset(file_content, '#', sizeof file_content - 1);
 	for (size_t i = 3; i < sizeof file_content - 1; i += 50)
@@ -522,12 +522,12 @@ static int setup(void **state)
 							   .auth = REGISTRY_AUTH};
 	fixture.registries =
 		(struct img_registry_config){.hosts = &fixture.registry_host, .n_hosts = 1};
-	store_dir = sw_asprintf("%s/images", fixture.top_dir);
-	volumes_dir = sw_asprintf("%s/volumes", fixture.top_dir);
+	store_dir = sw_asprintf("%s/images", fixture.tmp_dir);
+	volumes_dir = sw_asprintf("%s/volumes", fixture.tmp_dir);
 	fixture.images_env = (struct images_env){.loop = &fixture.loop,
 						 .registries = &fixture.registries,
-						 .state_dir = fixture.top_dir,
-						 .run_dir = fixture.top_dir,
+						 .state_dir = fixture.tmp_dir,
+						 .run_dir = fixture.tmp_dir,
 						 .net = &fixture.net,
 						 .runtime = "/bin/false",
 						 .shim = "/bin/false",
@@ -535,7 +535,7 @@ static int setup(void **state)
 	assert_int_equal(img_store_open(store_dir, &fixture.images_env.store, &err), 0);
 	gc_env.session = peers_env.session = fixture.session = session_new(&session_env);
 	gc_env.store = peers_env.store = fixture.images_env.store;
-	gc_env.state_dir = fixture.top_dir;
+	gc_env.state_dir = fixture.tmp_dir;
 	fixture.local_env = (struct local_env){.loop = &fixture.loop,
 					       .identity = &fixture.identity,
 					       .session = fixture.session,
@@ -565,17 +565,17 @@ static int setup(void **state)
  */
 static int teardown(void **state)
 {
-	sw_autofree char *secrets_dir = sw_asprintf("%s/build/secrets", fixture.top_dir);
+	sw_autofree char *secrets_dir = sw_asprintf("%s/build/secrets", fixture.tmp_dir);
 	struct sw_error err;
 
 	(void)state;
-	fixture.handle_closed = false;
-	rpc_server_close(fixture.server, 0, handle_on_closed, NULL);
-	while (!fixture.handle_closed)
+	fixture.component_closed = false;
+	rpc_server_close(fixture.server, 0, component_on_closed, NULL);
+	while (!fixture.component_closed)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	fixture.handle_closed = false;
-	img_puller_close(fixture.images_env.puller, handle_on_closed, NULL);
-	while (!fixture.handle_closed)
+	fixture.component_closed = false;
+	img_puller_close(fixture.images_env.puller, component_on_closed, NULL);
+	while (!fixture.component_closed)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	registry_stop();
 	/* The store stays open, as in the agent, because the garbage collector may be using it. */
@@ -583,7 +583,7 @@ static int teardown(void **state)
 	sw_buf_fini(&fixture.archive);
 	sw_buf_fini(&fixture.result);
 	umount2(secrets_dir, MNT_DETACH);
-	return sw_remove_tree(fixture.top_dir, &err);
+	return sw_remove_tree(fixture.tmp_dir, &err);
 }
 
 int main(void)

@@ -669,13 +669,13 @@ static void text_that_is_not_utf8_is_refused(void **state)
 {
 	/* The % in each spec is replaced by a byte that is not valid UTF-8. */
 	static const struct {
-		const char *spec, *field_in_error;
+		const char *spec, *invalid_field;
 	} rows[] = {
 		{"command: a command: \"b%\"", "argument 2 of the command"},
 		{"entrypoint: \"%\"", "argument 1 of the entrypoint"},
 		{"env: \"A=secret%\"", "variable A"},
 		{"env: \"%=secret\"", "a variable's name"},
-		{"workdir: \"/%\"", "the working folder"},
+		{"workdir: \"/%\"", "the working directory"},
 		{"domainname: \"%\"", "the domain name"},
 		{"mounts { type: MOUNT_TMPFS target: \"/%\" }", "a mount's target"},
 		{"devices { source: \"/%\" }", "a device's source"},
@@ -688,7 +688,7 @@ static void text_that_is_not_utf8_is_refused(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *spec = sw_strdup(rows[i].spec), *text = NULL;
 		sw_autofree char *expected =
-			sw_asprintf("%s is not valid UTF-8", rows[i].field_in_error);
+			sw_asprintf("%s is not valid UTF-8", rows[i].invalid_field);
 		struct sw_error err = {0};
 		struct fixture f;
 		int rc;

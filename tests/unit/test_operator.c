@@ -168,10 +168,10 @@ static void the_current_context_is_remembered(void **state)
 	struct sw_error err;
 
 	(void)state;
-	sw_autofree char *initial_name = context_read_saved_name();
+	sw_autofree char *initial_name = context_read_current_name();
 	assert_string_equal(initial_name, "");
 	assert_int_equal(context_use("lab", &err), 0);
-	sw_autofree char *name = context_read_saved_name();
+	sw_autofree char *name = context_read_current_name();
 	assert_string_equal(name, "lab");
 }
 

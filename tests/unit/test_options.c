@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 struct fixture {
-	char dir[40], path[60]; /* `path` holds the configuration, or the captured output */
+	char dir[40], path[60]; /* `path` is the file for the configuration or the output */
 	/* the values of the options */
 	char *name, *level, *listen, **labels;
 	bool quiet;
@@ -69,7 +69,7 @@ static int parse(struct fixture *f, const char *config, const char *const *args)
 	return sw_options_parse("program", table, argc, argv, &f->err);
 }
 
-static void the_command_line_overrides_the_file_which_overrides_the_defaults(void **state)
+static void the_command_line_overrides_the_file_and_both_override_the_defaults(void **state)
 {
 	struct fixture *f = *state;
 	const char *const args[] = {"--name=a", "--label", "x=1", NULL};
@@ -185,7 +185,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			the_command_line_overrides_the_file_which_overrides_the_defaults, setup,
+			the_command_line_overrides_the_file_and_both_override_the_defaults, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(unknown_and_malformed_options_are_refused, setup,
 						teardown),

@@ -1,9 +1,10 @@
 // links: leader
 /*
- * Tests the orchestrators against SwarmKit's scenarios, which are read from
- * SW_CASES/sched/orchestrator.json. A scenario creates one service, "web", and then runs a series
- * of steps, each with an action ("do") and its expected result ("expect"). `deviations` lists the
- * scenarios in which we deliberately differ from SwarmKit.
+ * Tests the orchestrators with scenarios from SwarmKit, Docker's implementation of swarm mode. The
+ * scenarios are read from sched/orchestrator.json in the folder SW_CASES. A scenario creates one
+ * service, "web", and then runs a series of steps, each with an action ("do") and its expected
+ * result ("expect"). `deviations` lists the scenarios in which we deliberately differ from
+ * SwarmKit.
  *
  * The fixture, struct world, runs the leader's logic with simulated agents. Its helpers
  * count_running and count_tasks take a node ID as their second argument; 0 means all nodes.
@@ -25,7 +26,7 @@ struct scenario_run {
 	struct world *world;
 	uint64_t old_task_ids[64]; /* the tasks that were running before the step */
 	size_t n_old_tasks;
-	uint64_t n_stored_tasks_before; /* this count includes dead tasks */
+	uint64_t n_stored_tasks_before; /* including tasks that have ended */
 	const json_t *step;
 };
 
@@ -131,8 +132,8 @@ static void update_image(struct scenario_run *r, const json_t *action)
 }
 
 /*
- * Adds a revision that differs from the current one only in placement. Revisions that differ only
- * in this way form a "family", and `family_id` points to the first of them.
+ * Adds a revision that differs from the current one only in placement. Such revisions form a
+ * "family". `family_id` is the ID of the family's first revision.
  */
 static void add_constraint(struct scenario_run *r)
 {
@@ -154,8 +155,8 @@ static void add_constraint(struct scenario_run *r)
 }
 
 /*
- * Reports the exit of one running task: the one in the slot that `exit_spec` names, or any task if
- * it names none.
+ * Reports the exit of one running task. If `exit_spec` specifies a slot, the task in that slot is
+ * chosen.
  */
 static void end_task(struct scenario_run *r, const json_t *exit_spec)
 {
@@ -308,7 +309,7 @@ static void expect_restart_delay(struct scenario_run *r)
 
 	if (delay_ms == 0)
 		return;
-	/* During the delay, the replacement task is prepared and then waits. */
+	/* During the delay, the replacement task is ready but has not been started. */
 	run_for_ms(r->world, 60);
 	assert_int_equal(count_tasks(r->world, 0, NULL, PB__TASK_STATE__TASK_READY), 1);
 	assert_int_equal(count_running(r->world, 0), r->n_old_tasks - 1);

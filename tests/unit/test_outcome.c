@@ -23,8 +23,8 @@ enum { START_MS = 1000000 };
 
 /* A service and its tasks. The service has two replicas, and its revision ID is 7. */
 struct fixture {
-	/* If `input.monitor_ms` is -1, the service's own monitor period applies. */
-	struct observed_state input;
+	/* If `observed.monitor_ms` is -1, the service's own monitor period applies. */
+	struct observed_state observed;
 	Pb__Service service;
 	Pb__ServiceSpec spec;
 	Pb__TaskSpec task_spec;
@@ -35,7 +35,7 @@ struct fixture {
 static void fixture_init(struct fixture *f)
 {
 	*f = (struct fixture){
-		.input = {.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1}};
+		.observed = {.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1}};
 	pb__service__init(&f->service);
 	pb__service_spec__init(&f->spec);
 	pb__task_spec__init(&f->task_spec);
@@ -45,7 +45,7 @@ static void fixture_init(struct fixture *f)
 	f->service.spec = &f->spec;
 	f->spec.task = &f->task_spec;
 	f->spec.replicas = 2;
-	omap_set(&f->input.services, omap_id_key(1), &f->service);
+	omap_set(&f->observed.services, omap_id_key(1), &f->service);
 	for (uint32_t i = 0; i < 3; i++) {
 		pb__task__init(&f->tasks[i]);
 		f->tasks[i].id = i + 1;
@@ -61,13 +61,13 @@ static void add_running_task(struct fixture *f, size_t i, int64_t since_ms)
 	f->tasks[i].state = PB__TASK_STATE__TASK_RUNNING;
 	f->tasks[i].running_ms = since_ms;
 	f->tasks[i].reachable = true;
-	omap_set(&f->input.tasks, omap_id_key(i + 1), &f->tasks[i]);
+	omap_set(&f->observed.tasks, omap_id_key(i + 1), &f->tasks[i]);
 }
 
 static void fixture_fini(struct fixture *f)
 {
-	omap_fini(&f->input.services);
-	omap_fini(&f->input.tasks);
+	omap_fini(&f->observed.services);
+	omap_fini(&f->observed.tasks);
 }
 
 static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
@@ -78,11 +78,11 @@ static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
 	fixture_init(&f);
 	add_running_task(&f, 0, START_MS + 100);
 	add_running_task(&f, 1, START_MS + 500);
-	f.input.now_ms = START_MS + 5499;
-	assert_false(outcome_has_converged(&f.input, &f.service));
-	assert_string_equal(outcome_state_text(&f.input, &f.service), "running");
-	f.input.now_ms++;
-	assert_true(outcome_has_converged(&f.input, &f.service));
+	f.observed.now_ms = START_MS + 5499;
+	assert_false(outcome_has_converged(&f.observed, &f.service));
+	assert_string_equal(outcome_state_text(&f.observed, &f.service), "running");
+	f.observed.now_ms++;
+	assert_true(outcome_has_converged(&f.observed, &f.service));
 	fixture_fini(&f);
 }
 
@@ -97,12 +97,12 @@ static void the_monitor_period_comes_from_the_spec_unless_it_is_overridden(void 
 	f.spec.update = &f.update;
 	f.update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	f.update.monitor_ms = 0;
-	assert_true(outcome_has_converged(&f.input, &f.service));
+	assert_true(outcome_has_converged(&f.observed, &f.service));
 	f.update.monitor_ms = 20000;
-	f.input.now_ms = START_MS + 19999;
-	assert_false(outcome_has_converged(&f.input, &f.service));
-	f.input.monitor_ms = 10;
-	assert_true(outcome_has_converged(&f.input, &f.service));
+	f.observed.now_ms = START_MS + 19999;
+	assert_false(outcome_has_converged(&f.observed, &f.service));
+	f.observed.monitor_ms = 10;
+	assert_true(outcome_has_converged(&f.observed, &f.service));
 	fixture_fini(&f);
 }
 
@@ -127,11 +127,11 @@ static void an_old_run_does_not_decide_the_outcome_of_a_changed_job(void **state
 	for (size_t i = 0; i < 2; i++) {
 		run.state = final_states[i];
 		run.revision_id = 6;
-		assert_false(outcome_has_converged(&f.input, &f.service) ||
-			     outcome_has_failed(&f.input, &f.service));
+		assert_false(outcome_has_converged(&f.observed, &f.service) ||
+			     outcome_has_failed(&f.observed, &f.service));
 		run.revision_id = 7;
-		assert_true(outcome_has_converged(&f.input, &f.service) ||
-			    outcome_has_failed(&f.input, &f.service));
+		assert_true(outcome_has_converged(&f.observed, &f.service) ||
+			    outcome_has_failed(&f.observed, &f.service));
 	}
 	fixture_fini(&f);
 }
@@ -145,9 +145,9 @@ static void healthy_tasks_need_no_monitor_period(void **state)
 	add_running_task(&f, 0, START_MS);
 	add_running_task(&f, 1, START_MS);
 	f.tasks[0].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_false(outcome_has_converged(&f.input, &f.service));
+	assert_false(outcome_has_converged(&f.observed, &f.service));
 	f.tasks[1].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_true(outcome_has_converged(&f.input, &f.service));
+	assert_true(outcome_has_converged(&f.observed, &f.service));
 	fixture_fini(&f);
 }
 
@@ -159,9 +159,9 @@ static void scaling_up_a_stable_service_needs_no_monitor_period(void **state)
 	fixture_init(&f);
 	add_running_task(&f, 0, START_MS - 5000);
 	add_running_task(&f, 1, START_MS);
-	assert_true(outcome_has_converged(&f.input, &f.service));
+	assert_true(outcome_has_converged(&f.observed, &f.service));
 	f.tasks[0].revision_id = 6; /* the task that has stayed up belongs to another revision */
-	assert_false(outcome_has_converged(&f.input, &f.service));
+	assert_false(outcome_has_converged(&f.observed, &f.service));
 	fixture_fini(&f);
 }
 
@@ -174,10 +174,10 @@ static void scaling_down_waits_for_the_tasks_to_stop(void **state)
 	add_running_task(&f, 0, START_MS - 9000);
 	add_running_task(&f, 1, START_MS - 9000);
 	f.spec.replicas = 0;
-	assert_false(outcome_has_converged(&f.input, &f.service));
-	assert_string_equal(outcome_state_text(&f.input, &f.service), "stopping");
+	assert_false(outcome_has_converged(&f.observed, &f.service));
+	assert_string_equal(outcome_state_text(&f.observed, &f.service), "stopping");
 	f.tasks[0].desired = f.tasks[1].desired = PB__TASK_STATE__TASK_REMOVE;
-	assert_true(outcome_has_converged(&f.input, &f.service));
+	assert_true(outcome_has_converged(&f.observed, &f.service));
 	fixture_fini(&f);
 }
 
@@ -190,20 +190,20 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	add_running_task(&f, 0, START_MS);
 	add_running_task(&f, 1, START_MS);
 	f.tasks[1].restarts = 2;
-	f.tasks[1].updated_ms = f.input.now_ms = START_MS + 6000;
-	assert_false(
-		outcome_has_failed(&f.input, &f.service)); /* too few restarts to count as failed */
+	f.tasks[1].updated_ms = f.observed.now_ms = START_MS + 6000;
+	assert_false(outcome_has_failed(&f.observed,
+					&f.service)); /* too few restarts to count as failed */
 	f.tasks[1].restarts = 3;
-	assert_true(outcome_has_failed(&f.input, &f.service));
-	assert_ptr_equal(outcome_find_crashing_task(&f.input, &f.service), &f.tasks[1]);
-	f.input.monitor_ms = 0; /* monitoring is turned off */
+	assert_true(outcome_has_failed(&f.observed, &f.service));
+	assert_ptr_equal(outcome_find_crashing_task(&f.observed, &f.service), &f.tasks[1]);
+	f.observed.monitor_ms = 0; /* monitoring is turned off */
 	f.tasks[1].restarting = true;
-	assert_null(outcome_find_crashing_task(&f.input, &f.service));
-	f.input.monitor_ms = -1;
+	assert_null(outcome_find_crashing_task(&f.observed, &f.service));
+	f.observed.monitor_ms = -1;
 	f.tasks[1].restarting = false;
-	f.input.now_ms += 5000; /* the task finally stays up */
-	assert_false(outcome_has_failed(&f.input, &f.service));
-	assert_true(outcome_has_converged(&f.input, &f.service));
+	f.observed.now_ms += 5000; /* the task finally stays up */
+	assert_false(outcome_has_failed(&f.observed, &f.service));
+	assert_true(outcome_has_converged(&f.observed, &f.service));
 	fixture_fini(&f);
 }
 

@@ -6,8 +6,8 @@
  * condensed.
  *
  * A "fold" is a single row or column that stands for several services or nodes. A request can
- * expand a fold by giving its range. Nodes form a "group" if they have the same zone label or,
- * without one, if their names differ only in a number.
+ * expand a fold by giving its range. Nodes with the same zone label form a "group". Nodes without
+ * that label form a group if their names differ only by a number.
  *
  * The fixture has three managers, n1 to n3, and the service "web" with two running tasks.
  */
@@ -121,10 +121,10 @@ static const char *problems_text(void)
 }
 
 /*
- * Describes each cell of the first row by its node ID, followed by one letter per task: r =
- * running, u = running and already updated, s = starting, f = failing, w = waiting, l = lost
- * because its node is down. For example, "1:rr 2:f" means two running tasks on node 1 and a failing
- * one on node 2.
+ * Describes each cell of the first row by its node ID, followed by one letter per task:
+ *	r = running, u = running and already updated, s = starting,
+ *	f = failing, w = waiting, l = lost because its node is down.
+ * For example, "1:rr 2:f" means two running tasks on node 1 and a failing one on node 2.
  */
 static const char *cells_text(void)
 {
@@ -246,7 +246,7 @@ static void a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_tas
 	assert_string_equal(cells_text(), "1:r 2:f");
 }
 
-static void a_service_being_removed_counts_only_running_tasks_as_desired(void **state)
+static void the_desired_count_includes_only_running_tasks_during_removal(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING");
@@ -433,7 +433,7 @@ static void nodes_are_folded_by_group_if_the_groups_need_few_enough_columns(void
 	assert_string_equal(fixture.reply->columns[3]->heading->group, "g");
 }
 
-static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state)
+static void nodes_without_zones_are_grouped_by_name_prefix(void **state)
 {
 	/* Each case has a host name and the expected group. */
 	static const char *const cases[][2] = {
@@ -487,7 +487,7 @@ static void an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored(
 static void the_requested_number_of_rows_is_limited(void **state)
 {
 	/*
-	 * The requested maximum is clamped to between 8 and 60; 0 means 60. There are too many
+	 * The requested maximum is clamped to the range 8-60, and 0 means 60. There are too many
 	 * services to fit, so they are folded, and the folds use half of the allowed rows. In each
 	 * case, the 120 services divide evenly among those rows.
 	 */
@@ -621,7 +621,7 @@ static void only_tasks_that_need_replacing_are_counted_when_a_node_is_down(void 
 	assert_non_null(strstr(details_text(), ": 1 of 2."));
 }
 
-static void at_most_five_of_the_nodes_that_are_down_are_named(void **state)
+static void a_problem_names_at_most_five_nodes_that_are_down(void **state)
 {
 	(void)state;
 	for (unsigned id = 2; id <= 6; id++)
@@ -665,7 +665,7 @@ static void a_single_restart_is_reported_in_the_singular(void **state)
 }
 
 /* The fixture has no scheduler, so the overview cannot work out why a task does not fit. */
-static void without_a_scheduler_waiting_tasks_show_their_own_message(void **state)
+static void waiting_tasks_show_their_own_message_if_there_is_no_scheduler(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 2; id++)
@@ -712,6 +712,7 @@ static void only_failures_of_tasks_that_are_still_needed_are_shown(void **state)
 		{job_mode, active_run, "", FAILED "job_run: 1", false},
 		{job_mode, "job { history { number: 2 revision_id: 2 state: JOB_SUCCEEDED } }", "",
 		 FAILED "job_run: 2", false},
+		/* "-slot" clears the slot field, because global tasks have no slot. */
 		{"mode: GLOBAL", "", "", FAILED "-slot", true},
 		{"mode: GLOBAL", "", "availability: PAUSE", FAILED "-slot", false},
 		{"", "", "availability: PAUSE", FAILED, true},
@@ -739,7 +740,7 @@ int main(void)
 		TEST(a_paused_update_shows_the_tasks_of_both_revisions),
 		TEST(only_a_pending_task_with_a_message_counts_as_waiting),
 		TEST(a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task),
-		TEST(a_service_being_removed_counts_only_running_tasks_as_desired),
+		TEST(the_desired_count_includes_only_running_tasks_during_removal),
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
 		TEST(a_row_shows_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),
@@ -750,7 +751,7 @@ int main(void)
 		TEST(healthy_nodes_are_folded),
 		TEST(nodes_are_folded_only_if_they_outnumber_the_columns),
 		TEST(nodes_are_folded_by_group_if_the_groups_need_few_enough_columns),
-		TEST(nodes_without_zones_are_grouped_by_their_numbered_names),
+		TEST(nodes_without_zones_are_grouped_by_name_prefix),
 		TEST(changing_the_zone_of_a_node_moves_its_column),
 		TEST(an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored),
 		TEST(the_requested_number_of_rows_is_limited),
@@ -761,11 +762,11 @@ int main(void)
 		TEST(a_fold_shows_a_generation_only_if_it_covers_a_single_stack),
 		TEST(only_changes_are_sent),
 		TEST(only_tasks_that_need_replacing_are_counted_when_a_node_is_down),
-		TEST(at_most_five_of_the_nodes_that_are_down_are_named),
+		TEST(a_problem_names_at_most_five_nodes_that_are_down),
 		TEST(no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
 		TEST(a_single_restart_is_reported_in_the_singular),
-		TEST(without_a_scheduler_waiting_tasks_show_their_own_message),
+		TEST(waiting_tasks_show_their_own_message_if_there_is_no_scheduler),
 		TEST(a_problem_states_its_cause_and_suggests_a_command),
 		TEST(only_failures_of_tasks_that_are_still_needed_are_shown),
 	};

@@ -1,7 +1,8 @@
 // links: leader
 /*
  * Tests which nodes receive tasks under the placement strategies "binpack" and "spread". The
- * fixture, struct world, runs the leader's logic with three simulated nodes.
+ * fixture, struct world, runs the leader's logic with three simulated nodes. The service
+ * under test is called "web".
  */
 #include "tests/unit/leader_world.h"
 
@@ -109,7 +110,10 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	world_free(w);
 }
 
-/* Node 1's resources shrink below what its tasks have reserved. */
+/*
+ * Node 1's CPU capacity drops below what its tasks have reserved. The new tasks reserve no CPU, so
+ * they still fit there.
+ */
 static void an_overcommitted_node_keeps_its_tasks_and_counts_as_the_fullest(void **state)
 {
 	const uint64_t node_memory[N_NODES] = {1000, 1000, 1000};

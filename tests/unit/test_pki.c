@@ -35,13 +35,13 @@ int clock_gettime(clockid_t id, struct timespec *t)
 }
 
 /* The root certificates and keys of two unrelated CAs that have the same cluster ID. */
-struct two_cas {
+struct ca_pair {
 	char *cert, *key, *other_cert, *other_key;
 };
 
 static int setup(void **state)
 {
-	struct two_cas *ca = sw_new(struct two_cas);
+	struct ca_pair *ca = sw_new(struct ca_pair);
 	struct sw_error err;
 
 	assert_int_equal(pki_new_root("cluster1", &ca->cert, &ca->key, &err), 0);
@@ -52,7 +52,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 
 	free(ca->cert);
 	pki_free_secret(ca->key);
@@ -64,7 +64,7 @@ static int teardown(void **state)
 
 static void a_signed_certificate_has_the_given_subject(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	struct pki_cert_info info;
@@ -99,7 +99,7 @@ static void a_signed_certificate_has_the_given_subject(void **state)
  */
 static void no_certificate_outlives_its_root(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	struct pki_cert_info root, info;
@@ -118,7 +118,7 @@ static void no_certificate_outlives_its_root(void **state)
 
 static void an_expired_certificate_is_rejected(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	struct sw_error err;
@@ -139,7 +139,7 @@ static void an_expired_certificate_is_rejected(void **state)
  */
 static void extending_a_certificate_changes_only_its_validity_period(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	sw_autofree char *extended = NULL;
@@ -173,7 +173,7 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 
 static void a_csr_proves_possession_of_the_key(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *same_key_csr = NULL;
 	sw_autofree char *other_csr = NULL;
@@ -203,7 +203,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 		int signer_ahead_minutes;
 		bool valid;
 	} rows[] = {{0, true}, {50, true}, {70, false}, {-30, true}, {-130, false}};
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *csr = NULL;
@@ -226,7 +226,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 
 static void an_invalid_csr_is_not_signed(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
 	char *key, *cert = NULL, *p;
 	struct sw_error err;
@@ -253,7 +253,7 @@ static void an_invalid_csr_is_not_signed(void **state)
 
 static void a_token_contains_the_root_digest_and_a_secret(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *secret = pki_token_new_secret();
 	sw_autofree char *other_secret = pki_token_new_secret();
 	sw_autofree char *token = NULL;
@@ -276,7 +276,7 @@ static void a_token_contains_the_root_digest_and_a_secret(void **state)
 /* An impostor sends the genuine root certificate, followed by its own. */
 static void a_root_matches_a_token_only_if_it_is_sent_alone(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *genuine_first = sw_asprintf("%s%s", ca->cert, ca->other_cert);
 	sw_autofree char *impostor_first = sw_asprintf("%s%s", ca->other_cert, ca->cert);
 	sw_autofree char *cert = NULL;
@@ -327,7 +327,7 @@ static void the_error_says_what_is_wrong_with_a_mistyped_token(void **state)
  */
 static void cross_signing_links_the_new_root_to_the_old_one(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *cross_signed = NULL;
 	sw_autofree char *csr = NULL;
 	sw_autofree char *new_cert = NULL;
@@ -469,7 +469,7 @@ static void an_ambiguous_role_is_refused(void **state)
 		bool replace_existing; /* the existing OU field is removed first */
 		int code;
 	} cases[] = {{"a", 1, true, 0}, {"a", 1, false, SW_EINVAL}, {"a\0b", 3, true, SW_EINVAL}};
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		X509 *x509 = decode_certificate(ca->cert);
@@ -498,7 +498,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 		{2, NID_commonName, 65, SW_EINVAL},       {2, NID_commonName, 0, SW_EINVAL},
 		{2, NID_commonName, -1, SW_EINVAL},
 	};
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	struct pki_cert_info info;
 	uint8_t text[65];
 
@@ -528,7 +528,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 static void a_subject_with_an_empty_field_is_not_signed(void **state)
 {
 	static const char *const subjects[][3] = {{"", "u", "c"}, {"n", "", "c"}, {"n", "u", ""}};
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *csr = NULL;
 	char *cert, *key;
 
@@ -542,7 +542,7 @@ static void a_subject_with_an_empty_field_is_not_signed(void **state)
 
 static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	struct pki_cert_info before, after;
 
 	assert_int_equal(pki_cert_info_from_pem(ca->cert, &before, NULL), 0);
@@ -562,7 +562,7 @@ static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **sta
 
 static void the_error_names_the_first_unreadable_argument(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *longest_allowed = sw_asprintf("%-65536s", ca->cert);
 	sw_autofree char *too_long = sw_asprintf("%s ", longest_allowed);
 	/*
@@ -599,7 +599,7 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 
 static void key_usage_and_key_digest_and_lifetime_are_as_expected(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL, *extended = NULL;
 	struct pki_cert_info root, leaf, extended_leaf;
 	X509 *x509;
@@ -624,7 +624,7 @@ static void key_usage_and_key_digest_and_lifetime_are_as_expected(void **state)
 
 static void a_cross_signed_root_expires_with_the_old_root(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *cross_signed = NULL;
 	struct pki_cert_info root, info;
 
@@ -636,7 +636,7 @@ static void a_cross_signed_root_expires_with_the_old_root(void **state)
 
 static void damaged_pem_never_passes_a_check(void **state)
 {
-	struct two_cas *ca = *state;
+	struct ca_pair *ca = *state;
 	sw_autofree char *too_long = sw_asprintf("%s%s%65536s", ca->cert, ca->key, "");
 	const char *const texts[] = {"", "damaged", too_long};
 	char digest[51] = "", *out;

@@ -255,7 +255,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 		bool has_outer_end;
 	} rows[] = {{PLAN_ETH0_INDEX, false}, {9, true}};
 	struct desired_interface_state interface = {
-		.network_id = 77, .address = ADDR_A, .prefix_len = 24, .outer_name = "va"};
+		.network_id = 77, .address = ADDR_A, .prefix_len = 24, .outer_veth_name = "va"};
 	struct kernel_addr address = {
 		.index = PLAN_ETH0_INDEX, .address = ADDR_A, .prefix_len = 24};
 	const struct desired_sandbox_state sandbox = {.interfaces = &interface, .n_interfaces = 1};

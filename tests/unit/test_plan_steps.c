@@ -157,9 +157,9 @@ static void remove_link_or_pair(struct netns_state *outer, struct netns_state *i
 
 		snprintf(inner_name, sizeof inner_name, "eth%zu", i);
 		if (sw_streq(name, inner_name) ||
-		    sw_streq(name, fixture.interfaces[i].outer_name)) {
+		    sw_streq(name, fixture.interfaces[i].outer_veth_name)) {
 			remove_link(inner, inner_name);
-			remove_link(outer, fixture.interfaces[i].outer_name);
+			remove_link(outer, fixture.interfaces[i].outer_veth_name);
 		}
 	}
 	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.interface_to_gate)) {
@@ -317,12 +317,12 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	/*
 	 * A second round is needed because the first does not assign an address to the host's end
 	 * of the veth pair. Every plan repeats the steps that add routes, rules and neighbours, so
-	 * those are not printed again. plan_invalidates_state is true for all other steps.
+	 * those are not printed again. plan_invalidates_netns_state is true for all other steps.
 	 */
 	for (size_t i = 0; i < remaining.n_steps; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};
 
-		if (plan_invalidates_state(&single_step)) {
+		if (plan_invalidates_netns_state(&single_step)) {
 			sw_buf_add_str(&b, "then: ");
 			append_step(&b, &remaining.steps[i]);
 		}
@@ -330,7 +330,7 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	}
 	plan_fini(&remaining);
 	plan_object(object, &remaining, &outer, &inner);
-	if (plan_invalidates_state(&remaining))
+	if (plan_invalidates_netns_state(&remaining))
 		sw_buf_add_str(&b, "the plan does not converge\n");
 	transcript_add_result(t, "", sw_buf_str(&b));
 	sw_buf_fini(&b);
@@ -382,7 +382,7 @@ static void set_field(const char *text)
 
 /*
  * For each number N in `text`, adds a node at 10.0.0.N and a task on it at 10.9.0.N. The node's
- * gate gets the node's address in the ingress network, which is node_identity_address(N).
+ * gate has the address node_ingress_address(N) in the ingress network.
  */
 static void set_peers(const char *text)
 {
@@ -391,8 +391,8 @@ static void set_peers(const char *text)
 
 	for (uint32_t number; n < MAX_PEERS && (number = (uint32_t)strtoul(text, &end, 10)) != 0;
 	     text = end, n++) {
-		fixture.peer_gates[n] = (struct remote_endpoint){node_identity_address(number),
-								 0x0a000000 + number};
+		fixture.peer_gates[n] =
+			(struct remote_endpoint){node_ingress_address(number), 0x0a000000 + number};
 		fixture.peer_tasks[n] =
 			(struct remote_endpoint){0x0a090000 + number, 0x0a000000 + number};
 	}
@@ -446,7 +446,7 @@ static void begin_file(const char *file)
 	fixture.interfaces[0] = (struct desired_interface_state){.address = 0xac120007,
 								 .mtu = 1450,
 								 .prefix_len = 16,
-								 .outer_name = "swe7",
+								 .outer_veth_name = "swe7",
 								 .bridge_name = "gw0"};
 	fixture.desired_sandbox = (struct desired_sandbox_state){.task_id = 7,
 								 .interfaces = fixture.interfaces,

@@ -58,7 +58,7 @@ static void add_probe(struct batch *b, const char *address, unsigned port, Pb__P
 	pb__probe_result__init(b->results[i]);
 }
 
-/* Returns a socket bound to 127.0.0.1, and its port in `ret_port`. */
+/* Returns a socket bound to 127.0.0.1, and stores its port in *ret_port. */
 static int bind_loopback(int type, unsigned *ret_port)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
@@ -96,7 +96,8 @@ static void each_kind_of_response_has_the_expected_outcome(void **state)
 	assert_in_range(b->results[0]->latency_us, 1, 1000000);
 	assert_int_equal(b->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_REFUSED);
 	assert_int_equal(b->results[2]->outcome, PB__PROBE_OUTCOME__PROBE_NO_REPLY);
-	assert_int_equal(recv(udp_fd, &byte, 1, MSG_DONTWAIT), 0); /* the empty datagram */
+	/* A UDP probe sends an empty datagram. */
+	assert_int_equal(recv(udp_fd, &byte, 1, MSG_DONTWAIT), 0);
 	assert_int_equal(b->results[3]->outcome, PB__PROBE_OUTCOME__PROBE_REFUSED);
 	close(not_listening_fd);
 	assert_int_equal(b->results[4]->outcome, PB__PROBE_OUTCOME__PROBE_FAILED);
@@ -106,7 +107,7 @@ static void each_kind_of_response_has_the_expected_outcome(void **state)
 	batch_free(b);
 }
 
-/* A listener whose queue is full, so that it drops new connections as a firewall would. */
+/* A listener with a full queue. It silently drops new connections, as a firewall would. */
 struct black_hole {
 	int fd, queued_fds[4];
 	unsigned port;
@@ -315,7 +316,7 @@ void freeifaddrs(struct ifaddrs *interfaces)
 static void the_address_of_any_interface_counts_as_local(void **state)
 {
 	/*
-	 * The first four addresses belong to this host: getifaddrs above returns three of them, and
+	 * The first four addresses belong to this host: three come from the fake getifaddrs, and
 	 * the fourth is the loopback address.
 	 */
 	static const char *const addresses[] = {"224.0.0.1", "ff05::1", "224.0.0.2", "::1",

@@ -107,7 +107,7 @@ static void bind_mounts_honour_the_read_only_flag(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/c", tmp_dir),
 			 *config_path = sw_asprintf("%s/config.json", dir);
-	sw_autofree char *files_dir = sw_asprintf("%s/f", tmp_dir), *overlay_options = NULL;
+	sw_autofree char *secrets_dir = sw_asprintf("%s/f", tmp_dir), *overlay_options = NULL;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__Mount mounts[2] = {PB__MOUNT__INIT, PB__MOUNT__INIT},
@@ -115,7 +115,7 @@ static void bind_mounts_honour_the_read_only_flag(void **state)
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
 	const struct rt_bundle_args args = {.spec = &spec,
 					    .dir = dir,
-					    .files_dir = files_dir,
+					    .secrets_dir = secrets_dir,
 					    .shim = "/shim",
 					    .cgroup_parent = "/swarm",
 					    .images = image_store,
@@ -200,7 +200,7 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
 	const struct rt_bundle_args args = {.spec = &spec,
 					    .dir = dir,
-					    .files_dir = dir,
+					    .secrets_dir = dir,
 					    .shim = "/shim",
 					    .cgroup_parent = "/swarm",
 					    .images = image_store,
@@ -252,7 +252,7 @@ static void a_new_volume_is_populated_unless_nocopy_is_set(void **state)
 	struct img_image image_copy = *image;
 	struct rt_bundle_args args = {.spec = &spec,
 				      .dir = dir,
-				      .files_dir = dir,
+				      .secrets_dir = dir,
 				      .shim = "/shim",
 				      .cgroup_parent = "/swarm",
 				      .images = image_store,
@@ -262,7 +262,7 @@ static void a_new_volume_is_populated_unless_nocopy_is_set(void **state)
 	struct sw_error err;
 
 	(void)state;
-	/* Use a tmpfs: /tmp may be an overlay, and an upper folder can't be on an overlay. */
+	/* Use a tmpfs, because /tmp may be an overlayfs, which can't serve as an upperdir. */
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
 	if (mount("tmpfs", dir, "tmpfs", 0, NULL) != 0)
 		skip();
@@ -314,7 +314,7 @@ static void secrets_are_read_only_and_have_the_requested_owner_and_mode(void **s
 {
 	sw_autofree char *dir = sw_asprintf("%s/s", tmp_dir),
 			 *config_path = sw_asprintf("%s/config.json", dir),
-			 *files_dir = sw_asprintf("%s/secrets", tmp_dir), *overlay_options = NULL;
+			 *secrets_dir = sw_asprintf("%s/secrets", tmp_dir), *overlay_options = NULL;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	struct rt_file secret = {.path = "/run/secrets/key",
@@ -327,7 +327,7 @@ static void secrets_are_read_only_and_have_the_requested_owner_and_mode(void **s
 		.id = "task", .task = &task, .netns = "", .files = &secret, .n_files = 1};
 	const struct rt_bundle_args args = {.spec = &spec,
 					    .dir = dir,
-					    .files_dir = files_dir,
+					    .secrets_dir = secrets_dir,
 					    .cgroup_parent = "/swarm",
 					    .image = image};
 	struct sw_error err;
@@ -337,9 +337,9 @@ static void secrets_are_read_only_and_have_the_requested_owner_and_mode(void **s
 	task.container = &container;
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
-	assert_owner_and_mode(files_dir, ".", 0, 0, S_IFDIR | 0700);
+	assert_owner_and_mode(secrets_dir, ".", 0, 0, S_IFDIR | 0700);
 	/* A secret's file is named after its index in the spec. */
-	assert_owner_and_mode(files_dir, "0", 5, 6, S_IFREG | 0440);
+	assert_owner_and_mode(secrets_dir, "0", 5, 6, S_IFREG | 0440);
 	config = json_load_file(config_path, 0, NULL);
 	assert_string_equal(mount_access(config, secret.path), "ro");
 	json_decref(config);
@@ -359,7 +359,7 @@ static void the_layer_paths_must_fit_in_the_overlay_mount_options(void **state)
 	struct img_image image_copy = *image;
 	const struct rt_bundle_args args = {.spec = &spec,
 					    .dir = dir,
-					    .files_dir = dir,
+					    .secrets_dir = dir,
 					    .cgroup_parent = "/swarm",
 					    .image = &image_copy};
 
@@ -452,7 +452,7 @@ static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void 
 					     .resolv_conf = mask & 2 ? "resolver" : NULL};
 		const struct rt_bundle_args args = {.spec = &spec,
 						    .dir = dir,
-						    .files_dir = dir,
+						    .secrets_dir = dir,
 						    .shim = "/shim",
 						    .cgroup_parent = "/swarm",
 						    .images = image_store,

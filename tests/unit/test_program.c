@@ -1,5 +1,5 @@
 // links: overlay
-/* Tests how external network tools are run: large input and output, and error messages. */
+/* Tests how program_run handles large input and output, and how it reports errors. */
 #include "base/mem.h"
 #include "overlay/program.h"
 

@@ -35,8 +35,9 @@ static struct {
 	int64_t last_offset; /* the offset in the last request to the registry */
 	int registry_rc;     /* if not 0, the registry fails with this code */
 	const char *script;  /* one letter per request to a node: see fake_get_layer */
-	char node_log[32];   /* the nodes asked; "!" marks one blamed for corrupt data */
-	int paused_ms;       /* the total time spent waiting between retries */
+	/* Records which node got each request. A "!" follows if it was blamed for corrupt data. */
+	char node_log[32];
+	int paused_ms; /* the total time spent waiting between retries */
 } fixture;
 
 /* ---- the registry ---- */

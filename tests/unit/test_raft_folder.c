@@ -825,7 +825,7 @@ static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **sta
 		consensus_receive(fixture.member, 2, "peer", junk, 4 * MIB);
 	receive_heartbeat(2, 5);
 	assert_int_equal(drain_queue_and_get_leader(), 2);
-	consensus_peer_lost(fixture.member, 2);
+	consensus_on_peer_lost(fixture.member, 2);
 	assert_int_equal(drain_queue_and_get_leader(), 0);
 }
 
@@ -926,7 +926,7 @@ static void a_member_stops_when_its_membership_is_revoked(void **state)
 	(void)state;
 	start_leader();
 	consensus_add_member(fixture.member, 2, "m2", request_on_answer, &membership_answer);
-	consensus_membership_revoked(fixture.member);
+	consensus_on_membership_revoked(fixture.member);
 	consensus_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	assert_int_equal(fixture.err.code, SW_EREVOKED);

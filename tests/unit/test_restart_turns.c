@@ -18,8 +18,10 @@
  */
 static struct turn_request request_from(uint64_t node_id)
 {
-	return (struct turn_request){
-		.node_id = node_id, .is_leader = node_id == 1, .n_others = 2, .n_caught_up = 2};
+	return (struct turn_request){.node_id = node_id,
+				     .is_leader = node_id == 1,
+				     .n_other_managers = 2,
+				     .n_caught_up = 2};
 }
 
 static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state)
@@ -76,7 +78,7 @@ static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
 
 static void a_manager_that_is_down_causes_no_delay_if_a_quorum_remains(void **state)
 {
-	struct turn_request r = {.node_id = 2, .n_others = 4, .n_caught_up = 3};
+	struct turn_request r = {.node_id = 2, .n_other_managers = 4, .n_caught_up = 3};
 	struct restart_turns t = {0};
 
 	(void)state;

@@ -47,14 +47,14 @@ static void streams_of_all_kinds_work(void **state)
 	assert_int_equal(w->bytes_received, 6000);
 	assert_int_equal(w->n_half_closes, 1);
 
-	w->server_messages = 0;
+	w->n_server_messages = 0;
 	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 5000, &client_ops, w);
 	for (unsigned i = 0; i < 50; i++)
 		assert_true(send_request(s, 10));
 	rpc_stream_half_close(s);
 	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->server_messages, 50);
+	assert_int_equal(w->n_server_messages, 50);
 	assert_int_equal(w->n_client_messages, 4);
 }
 
@@ -129,7 +129,7 @@ static void a_refusal_says_which_role_is_required(void **state)
 	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 	assert_non_null(strstr(w->client_status.msg, "requires the role manager"));
-	assert_int_equal(w->calls_dispatched, 0);
+	assert_int_equal(w->n_dispatched_calls, 0);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
@@ -156,13 +156,14 @@ static void expect_no_connection(struct world *w, struct rpc_tls *tls)
 {
 	start_channel(w, tls);
 	start_unary_call(w, &methods[UNARY], "x", 400);
-	UNTIL(w->n_connects > 0 || !sw_streq(channel_last_error(w->channel), "not connected yet"));
+	RUN_UNTIL(w->n_connects > 0 ||
+		  !sw_streq(channel_last_error(w->channel), "not connected yet"));
 	assert_int_equal(w->n_connects, 0);
 	advance_clock(w, 400);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "could not connect"));
-	assert_int_equal(w->calls_dispatched, 0);
+	assert_int_equal(w->n_dispatched_calls, 0);
 	assert_int_equal(w->n_connects, 0);
 }
 
@@ -240,12 +241,12 @@ static void a_refused_peer_receives_the_reason(void **state)
 
 	w->refuse_all = true; /* the server gives the reason "revoked yesterday" */
 	start_unary_call(w, &methods[UNARY], "x", 600);
-	UNTIL(!sw_streq(channel_last_error(w->channel), "not connected yet"));
+	RUN_UNTIL(!sw_streq(channel_last_error(w->channel), "not connected yet"));
 	advance_clock(w, 600);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "revoked yesterday"));
-	assert_int_equal(w->calls_dispatched, 0);
+	assert_int_equal(w->n_dispatched_calls, 0);
 	assert_int_equal(w->n_connects, 0);
 }
 
@@ -255,11 +256,11 @@ static void a_deadline_ends_a_call_on_both_sides(void **state)
 
 	call_and_wait(w, &methods[UNARY]); /* so that the deadline does not include the handshake */
 	start_unary_call(w, &methods[SLOW], "x", 50);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	advance_clock(w, 50);
 	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
-	run_until(w, &w->server_calls_ended, 1);
+	run_until(w, &w->n_ended_server_calls, 1);
 	assert_true(w->server_status.code == SW_ETIMEOUT || w->server_status.code == SW_ECANCELED);
 }
 
@@ -280,17 +281,17 @@ static void a_cancellation_reaches_the_other_side(void **state)
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	rpc_stream_cancel(s);
 	assert_int_equal(w->n_ended_client_calls,
 			 0); /* on_end never runs inside rpc_stream_cancel */
-	run_until(w, &w->server_calls_ended, 1);
+	run_until(w, &w->n_ended_server_calls, 1);
 	assert_int_equal(w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 	assert_int_equal(w->server_status.code, SW_ECANCELED);
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls_dispatched, 2);
+	run_until(w, &w->n_dispatched_calls, 2);
 	rpc_stream_cancel(w->held_stream);
 	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
@@ -304,7 +305,7 @@ static void a_late_reply_is_dropped(void **state)
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	rpc_stream_cancel(s);
 	run_until(w, &w->n_ended_client_calls, 1);
 	call_and_wait(w, &methods[UNARY]); /* ensures that the cancellation has arrived */
@@ -347,7 +348,7 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 
 	rpc_channel_keep_connected(w->channel, true);
 	start_unary_call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	start_ms = uv_now(&w->loop);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
@@ -414,7 +415,7 @@ static void a_closing_server_lets_calls_finish(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls_dispatched, 1);
+	run_until(w, &w->n_dispatched_calls, 1);
 	rpc_server_close(w->server, 5000, NULL, NULL);
 	w->server = NULL;
 	run_until(w, &w->n_disconnects, 1); /* the GOAWAY has arrived, and the call continues */
@@ -637,7 +638,7 @@ static void an_undecodable_request_is_refused_as_invalid(void **state)
 	rpc_call_unary(w->channel, &m, &wrong_message.base, TEST_TIMEOUT_MS, client_on_reply, w);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EINVAL);
-	assert_int_equal(w->calls_dispatched, 0);
+	assert_int_equal(w->n_dispatched_calls, 0);
 }
 
 static void a_unary_call_has_exactly_one_request(void **state)
@@ -655,7 +656,7 @@ static void a_unary_call_has_exactly_one_request(void **state)
 		run_until(w, &w->n_ended_client_calls, n_requests + 1);
 		assert_int_equal(w->client_status.code, n_requests == 1 ? 0 : SW_EINVAL);
 	}
-	assert_int_equal(w->calls_dispatched, 1);
+	assert_int_equal(w->n_dispatched_calls, 1);
 }
 
 static void another_user_cannot_call_through_the_unix_socket(void **state)

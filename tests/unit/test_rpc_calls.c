@@ -5,8 +5,8 @@
  *
  * The helpers come from rpc_connections.h. start_held_call starts a call that the server leaves
  * unanswered. It returns the client's stream, and stores the server's stream in w->held_stream.
- * UNTIL runs the loop until a condition holds. expect_calls_ended waits until the given number of
- * calls have ended, and checks the last call's error code and message.
+ * RUN_UNTIL runs the loop until a condition holds. expect_calls_ended waits until the given number
+ * of calls have ended, and checks the last call's error code and message.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -19,7 +19,7 @@ static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 
 	rpc_stream_pause(s, true);
 	reply_with_text(w->held_stream, "last words");
-	UNTIL(w->n_ended_client_calls > 0 || s->got_trailers);
+	RUN_UNTIL(w->n_ended_client_calls > 0 || s->got_trailers);
 	advance_clock(w, 0);
 	assert_int_equal(w->n_client_messages + w->n_half_closes + w->n_ended_client_calls, 0);
 	rpc_stream_pause(s, false);
@@ -39,7 +39,7 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		start_unary_call(w, &methods[SLOW], "", 0);
-		UNTIL(w->calls_dispatched > i);
+		RUN_UNTIL(w->n_dispatched_calls > i);
 		for (int k = 0; k < cases[i].n_replies; k++)
 			assert_true(rpc_stream_send_packed(w->held_stream, cases[i].bytes,
 							   strlen(cases[i].bytes)));
@@ -244,10 +244,10 @@ static void nothing_is_sent_after_a_call_has_finished(void **state)
 	assert_true(send_reply(w->held_stream, 7));
 	rpc_stream_finish(w->held_stream, &(struct sw_error){.msg = "not an error"});
 	assert_true(send_reply(w->held_stream, 1) && rpc_stream_send_packed(w->held_stream, "", 0));
-	stream_force_send(w->held_stream, "", 0);
+	stream_send_ignoring_queue_limit(w->held_stream, "", 0);
 	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
 	reply_with_text(w->held_stream, "again");
-	UNTIL(w->n_ended_client_calls == 1 && w->server_calls_ended == 1);
+	RUN_UNTIL(w->n_ended_client_calls == 1 && w->n_ended_server_calls == 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->n_client_messages, 1);
 	assert_int_equal(w->bytes_received, 7);
@@ -259,7 +259,7 @@ static void nothing_is_sent_after_a_call_has_finished(void **state)
 	stream_abort(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
 	expect_calls_ended(w, 2, SW_ECANCELED, "cancelled");
 	assert_int_equal(w->n_half_closes, 1);
-	UNTIL(w->server_calls_ended == 2);
+	RUN_UNTIL(w->n_ended_server_calls == 2);
 	assert_string_equal(w->server_status.msg, "the caller has cancelled the call");
 }
 
@@ -270,7 +270,7 @@ static void a_handler_learns_how_its_call_ended(void **state)
 	start_held_call(w);
 	rpc_stream_pause(w->held_stream, true);
 	reply_with_text(w->held_stream, "done");
-	UNTIL(w->server_calls_ended == 1 && w->n_ended_client_calls == 1);
+	RUN_UNTIL(w->n_ended_server_calls == 1 && w->n_ended_client_calls == 1);
 	start_held_call(w);
 	assert_true(send_reply(w->held_stream, 1));
 	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
@@ -279,7 +279,7 @@ static void a_handler_learns_how_its_call_ended(void **state)
 	start_held_call(w);
 	reply_with_text(w->held_stream, "done");
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
-	UNTIL(w->server_calls_ended == 3);
+	RUN_UNTIL(w->n_ended_server_calls == 3);
 	assert_int_equal(w->server_status.code, 0);
 }
 
@@ -290,18 +290,18 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 	stream_abort(start_held_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
 	expect_calls_ended(w, 1, SW_EIO, "");
 	reply_with_text(w->held_stream, "late");
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	assert_int_equal(w->n_client_messages, 0);
 }
 
-static void a_status_without_messages_is_a_complete_grpc_response(void **state)
+static void a_response_may_consist_of_only_a_status(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 
 	rpc_stream_pause(s, true);
 	rpc_stream_finish(w->held_stream, &(struct sw_error){0});
-	UNTIL(s->got_trailers);
+	RUN_UNTIL(s->got_trailers);
 	assert_non_null(s->content_type);
 	assert_string_equal(s->content_type, "application/grpc");
 	assert_null(s->grpc_message);
@@ -319,14 +319,14 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	rpc_call_unary(w->channel, &methods[UNARY], &request.base, 0, NULL, NULL);
 	rpc_stream_notify_when_empty(s);
 	rpc_stream_half_close(s);
-	UNTIL(w->server_calls_ended == 1 && w->calls_dispatched == 2);
+	RUN_UNTIL(w->n_ended_server_calls == 1 && w->n_dispatched_calls == 2);
 	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 0, &client_ops, w);
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	w->held_stream =
 		sw_list_entry(newest_conn(w->server)->streams.next, struct rpc_stream, link);
 	rpc_stream_set_ops(w->held_stream, &ops, w);
 	rpc_stream_half_close(s);
-	UNTIL(w->n_half_closes == 1);
+	RUN_UNTIL(w->n_half_closes == 1);
 	rpc_stream_notify_when_empty(w->held_stream);
 	advance_clock(w, 0);
 	assert_int_equal(w->n_half_closes, 1);
@@ -336,11 +336,11 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	 * only when the handler calls rpc_stream_finish.
 	 */
 	rpc_stream_cancel(s);
-	UNTIL(newest_conn(w->server)->n_streams == 0);
+	RUN_UNTIL(newest_conn(w->server)->n_streams == 0);
 	advance_clock(w, 0);
 	assert_int_equal(w->server->hub.n_streams, 1);
 	rpc_stream_finish(w->held_stream, NULL);
-	UNTIL(w->server->hub.n_streams == 0);
+	RUN_UNTIL(w->server->hub.n_streams == 0);
 }
 
 static void a_client_streaming_call_gets_only_one_reply(void **state)
@@ -350,7 +350,7 @@ static void a_client_streaming_call_gets_only_one_reply(void **state)
 
 	upload_method.kind = RPC_CLIENT_STREAM;
 	start_call(w, &upload_method);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	assert_true(send_reply(w->held_stream, 1));
 	reply_with_text(w->held_stream, "again");
 	expect_calls_ended(w, 1, SW_EINTERNAL, "a second one");
@@ -432,12 +432,12 @@ static void a_health_watch_reports_changes_from_either_initial_state(void **stat
 		rpc_stream_half_close(s);
 		for (int i = initially_serving; i < initially_serving + 3; i++) {
 			rpc_server_set_serving(w->server, i % 2);
-			UNTIL(status != 0);
+			RUN_UNTIL(status != 0);
 			assert_int_equal(status, check_health(w, ""));
 			status = 0;
 		}
 		rpc_stream_cancel(s);
-		UNTIL(status == SW_ECANCELED);
+		RUN_UNTIL(status == SW_ECANCELED);
 	}
 }
 
@@ -456,11 +456,11 @@ static struct rpc_stream *watch_health(struct world *w, const char *service, int
 	request.service = (char *)service;
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	UNTIL(*status != 0);
+	RUN_UNTIL(*status != 0);
 	return s;
 }
 
-static void a_health_watch_reports_only_changes_and_only_for_a_known_service(void **state)
+static void a_health_watch_is_updated_only_when_a_known_service_changes_state(void **state)
 {
 	static int known_status, unknown_status;
 	struct world *w = start_server_and_channel(state, PKI_OU_VIEWER);
@@ -479,12 +479,12 @@ static void a_health_watch_reports_only_changes_and_only_for_a_known_service(voi
 	/* A watcher that has fallen too far behind is cancelled. */
 	for (int i = 0; i < RPC_QUEUE_BYTES / RPC_FRAME_PREFIX_BYTES; i++)
 		rpc_server_set_serving(w->server, i % 2);
-	UNTIL(known_status == SW_ECANCELED);
+	RUN_UNTIL(known_status == SW_ECANCELED);
 	rpc_server_set_serving(w->server, true);
 	s = watch_health(w, "", &known_status);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, NULL, NULL);
 	rpc_stream_pause(s, true);
-	UNTIL(s->got_trailers);
+	RUN_UNTIL(s->got_trailers);
 	/* The watcher receives a final message when the server stops serving. */
 	assert_int_equal(s->in.len, RPC_FRAME_PREFIX_BYTES + 2);
 	rpc_stream_cancel(s);
@@ -506,13 +506,13 @@ int main(void)
 		TEST(nothing_is_sent_after_a_call_has_finished),
 		TEST(a_handler_learns_how_its_call_ended),
 		TEST(a_reply_to_an_abandoned_call_is_ignored),
-		TEST(a_status_without_messages_is_a_complete_grpc_response),
+		TEST(a_response_may_consist_of_only_a_status),
 		TEST(callbacks_are_optional_and_a_half_close_is_reported_once),
 		TEST(a_client_streaming_call_gets_only_one_reply),
 		TEST(every_error_code_arrives_unchanged),
 		TEST(a_health_check_reports_the_state_of_a_known_service),
 		TEST(a_health_watch_reports_changes_from_either_initial_state),
-		TEST(a_health_watch_reports_only_changes_and_only_for_a_known_service),
+		TEST(a_health_watch_is_updated_only_when_a_known_service_changes_state),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,8 +5,8 @@
  * advance_clock().
  *
  * The helpers come from rpc_connections.h. REOPEN_CHANNEL replaces the client's channel with one
- * that has the given options; REOPEN_CHANNEL(0) uses the defaults. expect_call makes a call, and
- * checks its error code and message. start_held_call starts a call that the server leaves
+ * that has the given options; REOPEN_CHANNEL(0) uses the defaults. call_and_expect makes a call,
+ * and checks its error code and message. start_held_call starts a call that the server leaves
  * unanswered, and stores the server's stream in w->held_stream.
  */
 #include "tests/unit/rpc_connections.h"
@@ -46,7 +46,7 @@ static void every_address_of_a_name_is_tried_eventually(void **state)
 
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "managers:%d", rpc_server_port(w->server));
-	while (w->calls_dispatched == 0) {
+	while (w->n_dispatched_calls == 0) {
 		assert_true(w->n_ended_client_calls < 100);
 		REOPEN_CHANNEL(0);
 		call_and_wait(w, &methods[UNARY]);
@@ -69,7 +69,7 @@ static void the_error_says_why_an_address_is_unusable(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		REOPEN_CHANNEL(.address = cases[i][0]);
-		expect_call(w, UNARY, SW_EUNAVAIL, cases[i][1]);
+		call_and_expect(w, UNARY, SW_EUNAVAIL, cases[i][1]);
 	}
 }
 
@@ -82,9 +82,9 @@ static void the_address_of_a_node_is_never_a_unix_socket(void **state)
 	struct world *w = *state;
 
 	REOPEN_CHANNEL(.address = "unix:/proc/none", .node_id = 1);
-	expect_call(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
+	call_and_expect(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
 	REOPEN_CHANNEL(.address = "unix:/proc/none", .allow_any_node = true);
-	expect_call(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
+	call_and_expect(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
 }
 
 static void an_overlong_host_name_is_refused(void **state)
@@ -95,7 +95,7 @@ static void an_overlong_host_name_is_refused(void **state)
 		sw_autofree char *address = sw_asprintf("%0*d:1", length, 0);
 
 		REOPEN_CHANNEL(.address = address);
-		expect_call(w, UNARY, SW_EUNAVAIL, "");
+		call_and_expect(w, UNARY, SW_EUNAVAIL, "");
 		assert_int_equal(sw_skip_prefix(channel_last_error(w->channel), "look up") != NULL,
 				 length == 255);
 	}
@@ -114,7 +114,7 @@ static void unix_socket_peers_have_the_local_role_and_no_connection_quota(void *
 	for (size_t i = 0; i < SW_COUNT(channels); i++) {
 		start_channel(w, NULL);
 		channels[i] = w->channel;
-		expect_call(w, UNARY, 0, "");
+		call_and_expect(w, UNARY, 0, "");
 	}
 	rpc_server_recheck_admission(w->server);
 	start_held_call(w);
@@ -230,7 +230,7 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 	assert_int_equal(rpc_tls_renew(tls, "damaged", key, w->ca, NULL), SW_EINVAL);
 	start_server(w);
 	REOPEN_CHANNEL(.tls = tls);
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
 
@@ -256,18 +256,18 @@ static void an_anonymous_client_that_has_a_root_verifies_the_server(void **state
 
 	start_server(w);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, NULL, NULL));
-	expect_call(w, PUBLIC, 0, "");
+	call_and_expect(w, PUBLIC, 0, "");
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
 	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, other_ca, NULL));
-	expect_call(w, PUBLIC, SW_EUNAVAIL, "cannot verify the other end's certificate: ");
+	call_and_expect(w, PUBLIC, SW_EUNAVAIL, "cannot verify the other end's certificate: ");
 	w->second_server = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
 	assert_int_equal(rpc_server_listen_tls(w->second_server, "127.0.0.1:0", tls, NULL), 0);
 	rpc_tls_unref(tls);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second_server));
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
-	expect_call(w, PUBLIC, SW_EUNAVAIL,
-		    "belongs to cluster cluster2; this is cluster cluster1");
+	call_and_expect(w, PUBLIC, SW_EUNAVAIL,
+			"belongs to cluster cluster2; this is cluster cluster1");
 }
 
 static void the_server_picks_h2_among_the_offered_protocols(void **state)
@@ -283,7 +283,7 @@ static void the_server_picks_h2_among_the_offered_protocols(void **state)
 		SSL_CTX_set_alpn_protos(rpc_tls_ctx(tls), (const uint8_t *)offers[i],
 					(unsigned)strlen(offers[i]));
 		REOPEN_CHANNEL(.tls = tls);
-		expect_call(w, UNARY, i < 3 ? 0 : SW_EUNAVAIL, i < 3 ? "" : "TLS handshake");
+		call_and_expect(w, UNARY, i < 3 ? 0 : SW_EUNAVAIL, i < 3 ? "" : "TLS handshake");
 	}
 }
 
@@ -298,7 +298,7 @@ static void a_node_certificate_must_contain_a_node_id(void **state)
 			 0);
 	start_server(w);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
-	expect_call(w, UNARY, SW_EUNAVAIL, "");
+	call_and_expect(w, UNARY, SW_EUNAVAIL, "");
 }
 
 /*
@@ -318,7 +318,7 @@ static void rechecking_admission_does_not_extend_the_grace_period(void **state)
 	assert_int_equal(rpc_tls_renew(w->held_stream->conn->tls, ca, ca_key, ca, NULL), 0);
 	/* This client connects from 127.0.0.1, but never starts a TLS handshake. */
 	idle_client_fd = connect_from(w, /* last_octet */ 1);
-	UNTIL(w->server->n_conns == 2);
+	RUN_UNTIL(w->server->n_conns == 2);
 	for (int i = 0; i < 2; i++) {
 		assert_non_null(w->held_stream);
 		rpc_server_recheck_admission(w->server);
@@ -337,15 +337,15 @@ static void each_kind_of_refusal_gives_the_expected_error(void **state)
 	start_server(w);
 	SSL_CTX_set_alpn_protos(rpc_tls_ctx(tls_without_h2), NULL, 0);
 	REOPEN_CHANNEL(.tls = tls_without_h2);
-	expect_call(w, PUBLIC, SW_EUNAVAIL, "does not speak HTTP/2");
+	call_and_expect(w, PUBLIC, SW_EUNAVAIL, "does not speak HTTP/2");
 	REOPEN_CHANNEL(.tls = make_tls(w, "visitor", "cluster1", DAY_MS));
-	expect_call(w, PUBLIC, SW_EUNAVAIL, "");
+	call_and_expect(w, PUBLIC, SW_EUNAVAIL, "");
 	REOPEN_CHANNEL(.tls = make_tls(w, PKI_OU_VIEWER, "cluster1", DAY_MS));
-	expect_call(w, UNARY, SW_EDENIED, "is read-only");
+	call_and_expect(w, UNARY, SW_EDENIED, "is read-only");
 	w->refuse_all = true;
 	REOPEN_CHANNEL(0);
-	expect_call(w, PUBLIC, SW_EREVOKED, "revoked yesterday");
-	assert_int_equal(w->calls_dispatched, 0);
+	call_and_expect(w, PUBLIC, SW_EREVOKED, "revoked yesterday");
+	assert_int_equal(w->n_dispatched_calls, 0);
 }
 
 static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections(void **state)
@@ -361,12 +361,12 @@ static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connect
 
 	start_server(w);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
-	expect_call(w, UNARY, SW_EAUTH, "does not trust our certificate");
+	call_and_expect(w, UNARY, SW_EAUTH, "does not trust our certificate");
 	REOPEN_CHANNEL(.tls = rpc_tls_new(chain, key, w->ca, NULL));
 	assert_int_equal(rpc_tls_renew(start_held_call(w)->conn->tls, cert, key, ca, NULL), 0);
 	advance_clock(w, 20000);
 	expect_calls_ended(w, 2, SW_ECANCELED, "the root CA was rotated");
-	UNTIL(w->server_calls_ended == 1);
+	RUN_UNTIL(w->n_ended_server_calls == 1);
 	assert_int_equal(w->server_status.code, SW_ECANCELED);
 	assert_false(rpc_channel_is_up(w->channel));
 }
@@ -380,7 +380,7 @@ static void a_worker_may_be_the_server_if_allow_any_node_is_set(void **state)
 	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, NULL), 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	REOPEN_CHANNEL(.tls = tls, .allow_any_node = true);
-	expect_call(w, UNARY, SW_EUNSUPP, "has no method");
+	call_and_expect(w, UNARY, SW_EUNSUPP, "has no method");
 }
 
 int main(void)

@@ -5,9 +5,9 @@
  * test calls advance_clock().
  *
  * The test fixture, `struct world`, and these helpers come from rpc_connections.h:
- * - UNTIL runs the event loop until a condition holds.
+ * - RUN_UNTIL runs the event loop until a condition holds.
  * - REOPEN_CHANNEL replaces the client's channel with one that has the given options.
- * - expect_call makes a call and checks its error code and message.
+ * - call_and_expect makes a call and checks its error code and message.
  * - expect_calls_ended waits until the given number of calls have ended, and checks the last
  *   call's error code and message.
  * - start_held_call starts a call that the server leaves unanswered. It stores the server's stream
@@ -26,12 +26,12 @@ static void an_address_over_its_limit_loses_its_oldest_silent_connection(void **
 	fds[0] = connect_from(w, 2);
 	fds[1] = connect_from(w, 3);
 	assert_int_equal(write(fds[1], "\x16", 1), 1); /* the first byte of a TLS handshake */
-	UNTIL(w->server->n_conns == 2 && newest_conn(w->server)->received_data);
+	RUN_UNTIL(w->server->n_conns == 2 && newest_conn(w->server)->received_data);
 	for (size_t i = 2; i < SW_COUNT(fds); i++) {
-		UNTIL(w->server->n_conns == i);
+		RUN_UNTIL(w->server->n_conns == i);
 		fds[i] = connect_from(w, 3);
 	}
-	UNTIL(is_closed_by_peer(fds[2]));
+	RUN_UNTIL(is_closed_by_peer(fds[2]));
 	for (size_t i = 0; i < SW_COUNT(fds); i++) {
 		assert_int_equal(is_closed_by_peer(fds[i]), i == 2);
 		close(fds[i]);
@@ -100,7 +100,7 @@ static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_ro
 		c->cert_role = i == 0 ? RPC_ROLE_MANAGER : RPC_ROLE_WORKER;
 		strcpy(c->name, i == 1 ? "0000000000xyz" : "0000000000abc");
 	}
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	c = add_conn(w, "10.0.0.1:1");
 	admission_remove_anonymous_conn(c);
 	c->peer.role = RPC_ROLE_WORKER;
@@ -116,7 +116,7 @@ static void cancelled_calls_do_not_count_against_the_limit_on_waiting_calls(void
 
 	for (int i = 0; i < RPC_MAX_WAITING_CALLS; i++)
 		rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 0, &ops, NULL));
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	for (int i = 0; i < RPC_MAX_WAITING_CALLS; i++) {
 		struct rpc_stream *s = rpc_call(w->channel, &methods[UNARY], 0, &ops, NULL);
 
@@ -152,7 +152,7 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 				rpc_call(w->channel, &methods[UNARY], 0, &client_ops, w);
 
 			if (force_send)
-				stream_force_send(s, packed, n);
+				stream_send_ignoring_queue_limit(s, packed, n);
 			else
 				assert_true(rpc_stream_send_packed(s, packed, n));
 			rpc_stream_half_close(s);
@@ -171,7 +171,7 @@ static void a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent(vo
 	strcpy(w->address, "no port"); /* an invalid address, so the channel never connects */
 	start_channel(w, NULL);
 	s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
-	stream_force_send(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_PREFIX_BYTES);
+	stream_send_ignoring_queue_limit(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_PREFIX_BYTES);
 	assert_true(s->queue_full);
 	assert_false(send_request(s, 1));
 	stream_dequeue_output(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
@@ -189,7 +189,7 @@ static void a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent(vo
 	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 2);
 	assert_int_equal(s->out.len, 0);
-	stream_force_send(s, bytes, 1);
+	stream_send_ignoring_queue_limit(s, bytes, 1);
 	assert_false(s->queue_full);
 }
 
@@ -203,7 +203,7 @@ static void a_full_socket_delays_messages_without_losing_them(void **state)
 	uv_read_stop(&s->conn->uv.stream);
 	assert_true(send_reply(w->held_stream, 1000000));
 	rpc_stream_finish(w->held_stream, NULL);
-	UNTIL(c->unwritten_bytes > 0);
+	RUN_UNTIL(c->unwritten_bytes > 0);
 	uv_read_start(&s->conn->uv.stream, c->uv.stream.alloc_cb, c->uv.stream.read_cb);
 	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, 1000000);
@@ -236,8 +236,8 @@ static void sending_resumes_when_the_socket_has_room_even_if_the_peer_sends_noth
 	uv_read_stop(&s->conn->uv.stream);
 	assert_true(send_reply(w->held_stream, 1000000));
 	rpc_stream_finish(w->held_stream, NULL);
-	UNTIL(c->unwritten_bytes > 0);
-	UNTIL((n_read += discard_input(s->conn)) >= 1000000);
+	RUN_UNTIL(c->unwritten_bytes > 0);
+	RUN_UNTIL((n_read += discard_input(s->conn)) >= 1000000);
 }
 
 static void both_ends_announce_their_limits(void **state)
@@ -279,9 +279,9 @@ static void connections_over_the_limit_are_closed(void **state)
 	sw_autoclose int surplus_fd = -1;
 
 	w->server->options.max_connections = 1;
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	surplus_fd = connect_from(w, 1);
-	UNTIL(is_closed_by_peer(surplus_fd));
+	RUN_UNTIL(is_closed_by_peer(surplus_fd));
 }
 
 static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void **state)
@@ -291,7 +291,7 @@ static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void *
 
 	start_server(w);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
-	expect_call(w, PUBLIC, 0, "");
+	call_and_expect(w, PUBLIC, 0, "");
 	s = rpc_call(w->channel, &methods[PUBLIC], 0, &client_ops, w);
 	assert_int_equal(nghttp2_session_get_remote_settings(
 				 s->conn->h2, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS),
@@ -314,7 +314,7 @@ static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 	long_path_method.path = text;
 	start_call(w, &long_path_method);
 	expect_calls_ended(w, 2, SW_EINTERNAL, "HTTP/2");
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 }
 
 static void unhandled_bytes_are_counted_and_limited(void **state)
@@ -325,21 +325,21 @@ static void unhandled_bytes_are_counted_and_limited(void **state)
 
 	rpc_stream_pause(s, true);
 	assert_true(send_reply(w->held_stream, 1000));
-	UNTIL(c->unhandled_bytes > 1000);
-	expect_call(w, UNARY, 0, "");
+	RUN_UNTIL(c->unhandled_bytes > 1000);
+	call_and_expect(w, UNARY, 0, "");
 	assert_int_equal(c->unhandled_bytes, s->in.len);
 	w->n_ended_client_calls = 0;
 	rpc_stream_cancel(s);
 	expect_calls_ended(w, 1, SW_ECANCELED, "");
 	assert_int_equal(c->unhandled_bytes, 0);
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	assert_int_equal(newest_conn(w->server)->unhandled_bytes, 0);
 	newest_conn(w->server)->unhandled_bytes = RPC_MAX_UNHANDLED_BYTES;
-	expect_call(w, UNARY, SW_ETOOBIG, "too much unprocessed data");
+	call_and_expect(w, UNARY, SW_ETOOBIG, "too much unprocessed data");
 	/* This leaves just enough room for the request, which packs to 7 bytes. */
 	newest_conn(w->server)->unhandled_bytes =
 		RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_PREFIX_BYTES - 7;
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	assert_int_equal(newest_conn(w->server)->unhandled_bytes,
 			 RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_PREFIX_BYTES - 7);
 }
@@ -351,7 +351,7 @@ static void packed_messages_respect_the_queue_limit(void **state)
 
 	assert_true(send_request(s, RPC_QUEUE_BYTES));
 	assert_false(rpc_stream_send_packed(s, "", 0));
-	UNTIL(w->writable_events == 1);
+	RUN_UNTIL(w->writable_events == 1);
 }
 
 /* ---- Frame size and unconfirmed peers ---- */
@@ -384,11 +384,11 @@ static void a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state(void 
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
 
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	for (int is_confirmed = 0; is_confirmed < 2; is_confirmed++) {
 		w->managers_are_unconfirmed = !is_confirmed;
 		rpc_server_recheck_admission(w->server);
-		UNTIL(newest_conn(w->server)->peer.is_unconfirmed_manager == !is_confirmed);
+		RUN_UNTIL(newest_conn(w->server)->peer.is_unconfirmed_manager == !is_confirmed);
 	}
 }
 

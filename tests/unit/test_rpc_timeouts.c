@@ -3,8 +3,8 @@
  * Tests how RPC connections and calls time out, and how channels and servers close. The clock moves
  * only when a test calls advance_clock().
  *
- * The helpers come from rpc_connections.h. UNTIL runs the event loop until a condition holds.
- * REOPEN_CHANNEL replaces the client's channel with one that has the given options. expect_call
+ * The helpers come from rpc_connections.h. RUN_UNTIL runs the event loop until a condition holds.
+ * REOPEN_CHANNEL replaces the client's channel with one that has the given options. call_and_expect
  * makes a call, and checks its error code and message. expect_calls_ended waits until the given
  * number of calls have ended, and checks the last of them in the same way. start_held_call starts a
  * call that the server leaves unanswered, and stores the server's stream in w->held_stream. Some
@@ -27,13 +27,13 @@ static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 
 		REOPEN_CHANNEL(.keepalive_ms = cases[i].keepalive_ms);
 		c = start_held_call(w)->conn;
-		expect_call(w, UNARY, 0, "");
+		call_and_expect(w, UNARY, 0, "");
 		for (int ping = 0; ping < 10; ping++) {
 			advance_clock(w, cases[i].idle_ms + cases[i].ping_timeout_ms);
-			UNTIL(c->last_received_ms == uv_now(&w->loop));
+			RUN_UNTIL(c->last_received_ms == uv_now(&w->loop));
 		}
 		advance_clock(w, cases[i].ping_timeout_ms - 1);
-		expect_call(w, UNARY, 0, ""); /* Traffic postpones the next ping. */
+		call_and_expect(w, UNARY, 0, ""); /* Traffic postpones the next ping. */
 		uv_read_stop(&newest_conn(w->server)->uv.stream);
 		advance_clock(w, cases[i].idle_ms - 1);
 		advance_clock(w, 1);
@@ -71,11 +71,11 @@ static void anonymous_connections_expire(void **state)
 	start_server(w);
 	silent_fd = connect_from(w, 1);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
-	expect_call(w, PUBLIC, 0, "");
+	call_and_expect(w, PUBLIC, 0, "");
 	advance_clock(w, RPC_HANDSHAKE_TIMEOUT_MS - 1);
 	assert_int_equal(w->server->n_anonymous_conns, 2);
 	advance_clock(w, 1);
-	UNTIL(is_closed_by_peer(silent_fd));
+	RUN_UNTIL(is_closed_by_peer(silent_fd));
 	advance_clock(w, RPC_ANONYMOUS_LIFETIME_MS - RPC_HANDSHAKE_TIMEOUT_MS - 1);
 	assert_int_equal(w->server->n_anonymous_conns, 1);
 	advance_clock(w, 1);
@@ -89,7 +89,7 @@ static void a_refused_peer_that_stays_connected_is_dropped(void **state)
 	uv_read_stop(&start_held_call(w)->conn->uv.stream);
 	w->refuse_all = true;
 	rpc_server_recheck_admission(w->server);
-	UNTIL(w->server_calls_ended == 1);
+	RUN_UNTIL(w->n_ended_server_calls == 1);
 	assert_int_equal(w->server_status.code, SW_EDENIED);
 	advance_clock(w, RPC_LINGER_MS);
 	assert_int_equal(w->server->n_conns, 0);
@@ -101,14 +101,14 @@ static void each_call_ends_at_its_own_deadline(void **state)
 
 	for (unsigned i = 3; i > 0; i--)
 		start_unary_call(w, &methods[SLOW], "", i * 1000);
-	UNTIL(w->calls_dispatched == 3);
+	RUN_UNTIL(w->n_dispatched_calls == 3);
 	uv_read_stop(&newest_conn(w->server)->uv.stream); /* The server sees no cancellation. */
 	for (unsigned i = 1; i <= 3; i++) {
 		advance_clock(w, 999);
 		assert_int_equal(w->n_ended_client_calls, i - 1);
 		advance_clock(w, 1);
 		expect_calls_ended(w, i, SW_ETIMEOUT, "/test.T/Slow");
-		UNTIL(w->server_calls_ended == i);
+		RUN_UNTIL(w->n_ended_server_calls == i);
 		assert_int_equal(w->server_status.code, SW_ETIMEOUT);
 	}
 	start_unary_call(w, &methods[SLOW], "", 1000);
@@ -143,7 +143,7 @@ static void a_deadline_of_several_days_reaches_the_server(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[SLOW], "", 3 * DAY_MS);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 3 * DAY_MS);
 }
 
@@ -158,10 +158,10 @@ static void deadlines_are_capped_and_are_unaffected_by_finished_calls(void **sta
 		expect_calls_ended(w, 2 * i + 1, 0, "");
 		advance_clock(w, 0);
 		start_unary_call(w, &methods[SLOW], "", 1000);
-		UNTIL(w->held_stream != NULL);
+		RUN_UNTIL(w->held_stream != NULL);
 		advance_clock(w, 1000);
 		expect_calls_ended(w, 2 * i + 2, SW_ETIMEOUT, "/test.T/Slow");
-		UNTIL(w->held_stream == NULL);
+		RUN_UNTIL(w->held_stream == NULL);
 	}
 }
 
@@ -208,16 +208,16 @@ static void a_channel_without_calls_does_not_reconnect(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	rpc_channel_keep_connected(w->channel, true);
-	UNTIL(w->n_connects == 1);
+	RUN_UNTIL(w->n_connects == 1);
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
-	UNTIL(w->n_disconnects == 1);
+	RUN_UNTIL(w->n_disconnects == 1);
 	rpc_channel_keep_connected(w->channel, false);
 	advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	assert_int_equal(w->server->n_conns, 0);
 	start_held_call(w);
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
-	UNTIL(w->n_disconnects == 2);
-	expect_call(w, UNARY, 0, ""); /* The next call connects without a backoff. */
+	RUN_UNTIL(w->n_disconnects == 2);
+	call_and_expect(w, UNARY, 0, ""); /* The next call connects without a backoff. */
 }
 
 static void a_successful_connection_resets_the_backoff(void **state)
@@ -226,9 +226,9 @@ static void a_successful_connection_resets_the_backoff(void **state)
 
 	rpc_channel_keep_connected(w->channel, true);
 	for (unsigned i = 1; i <= 4; i++) {
-		UNTIL(w->n_connects == i);
+		RUN_UNTIL(w->n_connects == i);
 		conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
-		UNTIL(w->n_disconnects == i);
+		RUN_UNTIL(w->n_disconnects == i);
 		advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	}
 }
@@ -249,19 +249,19 @@ static void idle_clients_and_health_watches_do_not_delay_closing(void **state)
 
 	assert_true(rpc_stream_send_packed(watch, "", 0));
 	rpc_stream_half_close(watch);
-	UNTIL(watch->n_received == 1);
+	RUN_UNTIL(watch->n_received == 1);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
-	UNTIL(w->server_closed && is_closed_by_peer(silent_fd) && w->n_ended_client_calls == 1);
+	RUN_UNTIL(w->server_closed && is_closed_by_peer(silent_fd) && w->n_ended_client_calls == 1);
 }
 
 static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	start_call(w, &methods[SLOW]);
 	rpc_server_close(take_ptr(&w->server), 3000, server_on_closed, w);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	advance_clock(w, 2999);
 	assert_false(w->server_closed);
 	advance_clock(w, 1);
@@ -280,13 +280,13 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 	assert_false(server_conn->going_away);
 	uv_read_start(&client_conn->uv.stream, server_conn->uv.stream.alloc_cb,
 		      server_conn->uv.stream.read_cb);
-	UNTIL(server_conn->going_away);
+	RUN_UNTIL(server_conn->going_away);
 	assert_false(nghttp2_session_check_request_allowed(client_conn->h2));
 	assert_false(rpc_channel_is_up(w->channel));
 	assert_string_equal(strchr(channel_last_error(w->channel), ' '), " is going away");
 	uv_read_stop(&client_conn->uv.stream);
 	rpc_stream_cancel(w->held_stream);
-	UNTIL(w->server_closed);
+	RUN_UNTIL(w->server_closed);
 }
 
 static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **state)
@@ -294,7 +294,7 @@ static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_call(w, &methods[SLOW_WITHOUT_OPS]);
-	UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->held_stream != NULL);
 	rpc_server_close(take_ptr(&w->server), 0, server_on_closed, w);
 	advance_clock(w, 1);
 	expect_calls_ended(w, 1, SW_EUNAVAIL, "lost");
@@ -302,7 +302,7 @@ static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **
 	assert_false(w->server_closed);
 	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_NONE);
 	rpc_stream_cancel(w->held_stream);
-	UNTIL(w->server_closed);
+	RUN_UNTIL(w->server_closed);
 }
 
 static void set_flag(void *arg)
@@ -317,7 +317,7 @@ static void closing_a_channel_runs_its_callback_and_reports_no_lost_connection(v
 	rpc_channel_keep_connected(w->channel, true);
 	start_held_call(w);
 	rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
-	UNTIL(w->channel_closed);
+	RUN_UNTIL(w->channel_closed);
 	assert_int_equal(w->n_ended_client_calls, 1);
 	assert_int_equal(w->n_disconnects, 0);
 }
@@ -335,7 +335,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 		/* Run the channel's event dispatcher (its hub), so that it starts connecting. */
 		hub_run(start_call(w, &methods[UNARY])->hub);
 		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
-		UNTIL(w->channel_closed);
+		RUN_UNTIL(w->channel_closed);
 		expect_calls_ended(w, i + 1, SW_ECANCELED, "was closed");
 	}
 }
@@ -403,7 +403,7 @@ static void closing_a_channel_cancels_current_and_future_calls(void **state)
 	start_call(w, &methods[UNARY]);
 	w->channel = NULL;
 	expect_calls_ended(w, 2, SW_ECANCELED, "was closed");
-	UNTIL(w->server_calls_ended == 1);
+	RUN_UNTIL(w->n_ended_server_calls == 1);
 }
 
 static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
@@ -411,15 +411,15 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	nghttp2_session_set_next_stream_id(start_held_call(w)->conn->h2, INT32_MAX);
-	expect_call(w, UNARY, 0, "");
+	call_and_expect(w, UNARY, 0, "");
 	start_call(w, &methods[UNARY]);
-	UNTIL(w->n_disconnects == 1);
+	RUN_UNTIL(w->n_disconnects == 1);
 	advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	expect_calls_ended(w, 2, 0, "");
 	assert_non_null(w->held_stream);
 	reply_with_text(w->held_stream, "done");
 	expect_calls_ended(w, 3, 0, "");
-	UNTIL(w->server->n_conns == 1);
+	RUN_UNTIL(w->server->n_conns == 1);
 	assert_true(rpc_channel_is_up(w->channel));
 	assert_int_equal(w->n_disconnects, 1);
 }

@@ -25,22 +25,22 @@ static void changes_are_counted_per_namespace(void **state)
 	rules_enter_namespace(&w);
 	fd = rules_open_socket();
 	load_commands(&w, "table ip a { }\n");
-	first_generation = rules_read_generation(fd);
+	first_generation = rules_read_nft_generation(fd);
 	assert_int_not_equal(first_generation, 0);
-	assert_int_equal(rules_read_generation(fd), first_generation);
+	assert_int_equal(rules_read_nft_generation(fd), first_generation);
 	load_commands(&w, "flush ruleset\n");
-	second_generation = rules_read_generation(fd);
+	second_generation = rules_read_nft_generation(fd);
 	assert_int_not_equal(second_generation, first_generation);
 	/* The socket keeps reporting on the namespace in which it was created. */
 	rules_leave_namespace(&w);
-	assert_int_equal(rules_read_generation(fd), second_generation);
+	assert_int_equal(rules_read_nft_generation(fd), second_generation);
 	close(fd);
 }
 
 static void the_generation_is_unknown_without_a_socket(void **state)
 {
 	(void)state;
-	assert_int_equal(rules_read_generation(-1), 0);
+	assert_int_equal(rules_read_nft_generation(-1), 0);
 }
 
 int main(void)

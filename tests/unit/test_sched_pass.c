@@ -7,8 +7,8 @@
  * lib/msg_text.h, in which "-field" clears a field.
  *
  * A revision is a version of a service's task spec. A slot is a replica's number; a replacement
- * task keeps the slot of the old task. A volume copy is a record that a node holds data for a local
- * volume. It also lists the slots that use the data.
+ * task keeps the slot of the old task. A volume copy represents a local volume's data on one node,
+ * and lists the slots that use that data.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -91,8 +91,8 @@ static void put_task(unsigned id, unsigned service_id, const char *extra_fields)
 
 static void record_task_start(unsigned task_id)
 {
-	sched_record_data_location(fixture.tx,
-				   store_tx_get(fixture.tx, PB__KIND__KIND_TASK, task_id));
+	sched_record_volume_locations(fixture.tx,
+				      store_tx_get(fixture.tx, PB__KIND__KIND_TASK, task_id));
 }
 
 /*

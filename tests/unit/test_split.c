@@ -1,8 +1,8 @@
 // links: image
 /*
- * Tests split files (runtime/image/split.h). When an image layer is unpacked, everything in its tar
- * archive except the file contents is saved as a series of records in a "split file". It must then
- * be possible to rebuild the archive byte for byte from the split file and the unpacked files,
+ * Tests for runtime/image/split.h. When an image layer is unpacked, everything in its tar archive
+ * except the file contents is saved as a series of records in a "split file". It must then be
+ * possible to rebuild the archive byte for byte from the split file and the unpacked files,
  * whatever the archive's format.
  */
 #include "base/buf.h"
@@ -128,7 +128,10 @@ static int rebuild_and_remove(struct sw_error *err)
 	return rc;
 }
 
-/* Each row gives the first entry of an archive. An empty file called "last" follows it. */
+/*
+ * Each row gives the first entry of an archive. An empty file called "last" follows it. Each row is
+ * also tried with "last" added twice, which always makes the archive impossible to rebuild.
+ */
 static void archives_that_cannot_be_rebuilt_are_recognized(void **state)
 {
 	static const struct {
@@ -238,9 +241,9 @@ static void an_unfinished_split_file_is_removed(void **state)
 }
 
 /*
- * A record in a split file starts with a type letter and a size. An 'R' record continues with that
- * many raw bytes of the archive. An 'F' record stands for a file of that size, and continues with
- * the length of the file's path and then the path itself.
+ * The rows use these two types of record:
+ * - 'R', a byte count, and that many raw bytes of the archive;
+ * - 'F', the size of a file, the length of its path, and the path itself.
  */
 static void damaged_split_files_and_changed_layers_are_reported(void **state)
 {

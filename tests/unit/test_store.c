@@ -157,7 +157,7 @@ static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state
 	store_free(s);
 }
 
-static void a_prefix_matches_the_last_id_in_its_range_and_ids_win_over_names(void **state)
+static void prefix_matching_includes_the_highest_id_and_ids_win_over_names(void **state)
 {
 	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
 	struct store *s = store_with_service(HIGHEST_ID, "web");
@@ -423,13 +423,13 @@ static void restoring_data_that_is_not_a_snapshot_leaves_the_state_alone(void **
 	static const struct {
 		uint8_t bytes[8];
 		size_t n;
-	} rows[] = {{{0}, 3}, {{0}, 4}, {{1, 0, 0, 0, 0xff}, 5}, {{0xff, 0xff, 0xff, 0x7f}, 8}};
+	} inputs[] = {{{0}, 3}, {{0}, 4}, {{1, 0, 0, 0, 0xff}, 5}, {{0xff, 0xff, 0xff, 0x7f}, 8}};
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		assert_int_equal(store_restore(s, rows[i].bytes, rows[i].n, &err), SW_ECORRUPT);
+	for (size_t i = 0; i < SW_COUNT(inputs); i++) {
+		assert_int_equal(store_restore(s, inputs[i].bytes, inputs[i].n, &err), SW_ECORRUPT);
 		assert_string_equal(err.msg, "this is not a snapshot of a cluster's state");
 		assert_non_null(store_service(s, 7));
 	}
@@ -681,7 +681,7 @@ static void a_restore_replaces_the_whole_state_and_needs_an_intact_snapshot(void
 	store_free(target);
 }
 
-static void a_restore_frees_the_name_of_an_object_that_is_still_in_use(void **state)
+static void a_restore_frees_a_name_even_if_an_open_snapshot_holds_the_object(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *empty_store = store_new();
 	struct store_snapshot *open_snapshot = store_snapshot_begin(s); /* keeps the object alive */
@@ -705,7 +705,7 @@ int main(void)
 		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
 		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
 		cmocka_unit_test(a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix),
-		cmocka_unit_test(a_prefix_matches_the_last_id_in_its_range_and_ids_win_over_names),
+		cmocka_unit_test(prefix_matching_includes_the_highest_id_and_ids_win_over_names),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
@@ -727,7 +727,7 @@ int main(void)
 		cmocka_unit_test(creating_and_removing_an_object_in_one_transaction_leaves_no_row),
 		cmocka_unit_test(a_name_is_not_freed_by_an_edit_that_keeps_it),
 		cmocka_unit_test(a_restore_replaces_the_whole_state_and_needs_an_intact_snapshot),
-		cmocka_unit_test(a_restore_frees_the_name_of_an_object_that_is_still_in_use),
+		cmocka_unit_test(a_restore_frees_a_name_even_if_an_open_snapshot_holds_the_object),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,10 +5,10 @@
  * as new rules take effect, the lookup may fail in both the old ruleset and the new one. That is
  * why each lookup has a fallback rule, and why maps are never recreated.
  *
- * The gate is the network namespace through which traffic for published ports passes.
+ * Traffic for published ports goes through a network namespace called the gate.
  *
  * The put_* and feed_* helpers send updates to this node's view of the network.
- * node_identity_address returns a node's address in the ingress network. WEB and OTHER are service
+ * node_ingress_address returns a node's address in the ingress network. WEB and OTHER are service
  * IDs, and SELF is this node's ID. The last argument of put_task says whether the task is draining.
  * A draining task gets no new connections.
  */
@@ -336,7 +336,7 @@ static void set_up_gate_network(struct fixture *f)
 		  "ip address add fd77::99/64 dev eth0 nodad && ip link set eth0 up && "
 		  "ip route add 198.18.0.0/15 via 192.168.77.1 && "
 		  "ip route add %s/111 via fd77::1'",
-		  f->client.pid, addr_format(ADDR_IPV6, node_identity_address(0)).text);
+		  f->client.pid, addr_format(ADDR_IPV6, node_ingress_address(0)).text);
 	for (uint32_t i = 1; i <= 6; i++)
 		run_shell("nsenter -t %d -n sh -c 'ip address add %s/16 dev eth0 && "
 			  "ip address add %s/112 dev eth0 nodad'",
@@ -393,7 +393,7 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
-	put_tcp_port_owner(&g->ingress, WEB + round % 2);
+	give_tcp_port_to_service(&g->ingress, WEB + round % 2);
 	put_task(&g->ingress, OTHER, 4, 0, false);
 	apply_gate_rules(f, g, round);
 }
@@ -403,7 +403,7 @@ static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
-	put_tcp_port_owner(&g->ingress, WEB + round % 2);
+	give_tcp_port_to_service(&g->ingress, WEB + round % 2);
 	feed_service_removal(&g->ingress, WEB + (round + 1) % 2);
 	for (uint64_t i = 1; i <= 4; i++)
 		put_task(&g->ingress, WEB + round % 2, i, 0, false);
@@ -448,9 +448,9 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 	for (uint64_t i = 1; i <= 3; i++)
 		put_task(&g.ingress, WEB, i, 0, false);
 	apply_gate_rules(f, &g, 0);
-	expect_no_failures(f, addr_to_v4_mapped(node_identity_address(SELF)), PUBLISHED_PORT,
+	expect_no_failures(f, addr_to_v4_mapped(node_ingress_address(SELF)), PUBLISHED_PORT,
 			   c->change, &g);
-	expect_no_failures(f, addr_to_ipv6(node_identity_address(SELF)), PUBLISHED_PORT, c->change,
+	expect_no_failures(f, addr_to_ipv6(node_ingress_address(SELF)), PUBLISHED_PORT, c->change,
 			   &g);
 	gate_world_fini(&g);
 }
@@ -498,7 +498,7 @@ static void no_connection_is_refused_while_host_ports_change(void **state)
 	run_shell("ip address add 10.9.1.1/32 dev lo");
 	run_shell("ip address add 198.18.0.%d/32 dev lo", SELF);
 	f->servers[f->n_servers++] = helper_start(false, serve);
-	start_serving_at(&f->servers[0], addr_to_v4_mapped(node_identity_address(SELF)),
+	start_serving_at(&f->servers[0], addr_to_v4_mapped(node_ingress_address(SELF)),
 			 PUBLISHED_PORT);
 	f->client = helper_start(false, connect_repeatedly);
 	change_host_ports(f, NULL, 0);

@@ -570,7 +570,7 @@ static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void *
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_no_requests();
 	assert_string_equal(fixture->reported_states, "preparing shutdown");
-	assert_true(tasks_has_finished_task(fixture->tasks, 5));
+	assert_true(tasks_is_task_finished(fixture->tasks, 5));
 }
 
 /*

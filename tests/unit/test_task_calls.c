@@ -91,7 +91,7 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_strdup(a->service_name);
 }
 
-bool tasks_has_finished_task(const struct tasks *t, uint64_t task_id)
+bool tasks_is_task_finished(const struct tasks *t, uint64_t task_id)
 {
 	(void)t, (void)task_id;
 	return container->state == PB__CONTAINER_STATE__CONTAINER_EXITED;
@@ -381,7 +381,7 @@ static const struct script_method methods[] = {
 	{"Forward", &pb__forward_request__descriptor, forward_on_call},
 	{"Logs", &pb__task_logs_request__descriptor, logs_on_call},
 	{"Events", &pb__container_events_request__descriptor, container_events_on_call},
-	{"Probe", &pb__probe_request__descriptor, net_check_on_call},
+	{"Probe", &pb__probe_request__descriptor, probe_on_call},
 	{0},
 };
 

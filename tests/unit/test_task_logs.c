@@ -22,7 +22,7 @@ static struct {
 	 * once per loop iteration.
 	 */
 	unsigned n_scans;
-	/* This is counted in tasks_has_finished_task, which the agent calls before each read. */
+	/* The agent calls tasks_is_task_finished before each read, so reads are counted there. */
 	unsigned n_reads_in_first_scan;
 } tasks;
 
@@ -56,7 +56,7 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_asprintf("%s.%u", a->service_name, a->task->slot);
 }
 
-bool tasks_has_finished_task(const struct tasks *unused, uint64_t task_id)
+bool tasks_is_task_finished(const struct tasks *unused, uint64_t task_id)
 {
 	(void)unused, (void)task_id;
 	tasks.n_reads_in_first_scan += tasks.n_scans == 1;

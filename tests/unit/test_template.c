@@ -50,7 +50,7 @@ static char *render_or_check(const char *text, bool check_only, unsigned *n_look
 	struct sw_buf out = SW_BUF_INIT(200);
 	struct sw_error err = {0};
 	json_t *data = sample_data();
-	int rc = template_expand(text, &options, data, &out, &err);
+	int rc = template_render_strict(text, &options, data, &out, &err);
 	char *s = sw_strdup(rc == 0 ? sw_buf_str(&out) : err.msg);
 
 	json_decref(data);

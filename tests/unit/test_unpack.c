@@ -1,9 +1,9 @@
 // links: image
 /*
- * Tests how tar archives are unpacked, especially hostile image layers. Such a layer may be
- * damaged, be a decompression bomb, have too many entries, or have paths or links that escape from
- * the target folder. The work is done by a child process, the unpacker. When it unpacks a layer
- * into FOLDER, it also writes the file FOLDER.split, which is needed to rebuild the archive.
+ * Tests how tar archives are unpacked, especially hostile image layers. These include damaged
+ * layers, decompression bombs, layers with too many entries, and layers whose paths or links escape
+ * from the target folder. A child process, the unpacker, does the unpacking. When it unpacks a
+ * layer into FOLDER, it also writes the file FOLDER.split, which is needed to rebuild the archive.
  *
  * A whiteout is an entry named ".wh.NAME" that hides NAME in the lower layers. An opaque folder
  * hides everything that the lower layers have in that folder.

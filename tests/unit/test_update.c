@@ -2,8 +2,8 @@
 /*
  * Tests how the leader updates a service, rolls it back, drains a node and rebalances tasks, and
  * how it deals with failures and deadlines. The fixture simulates three nodes and the service
- * "web", whose image is "v1" at first. run_for_ms advances the simulation. A node for which
- * node_is_silent is set sends no heartbeats, and is soon marked as down.
+ * "web", whose image is "v1" at first. run_for_ms advances the simulation. Setting
+ * node_is_silent stops a node's heartbeats, so the node is soon marked as down.
  *
  * A revision is a version of a service's task spec; each update creates a new one. A task's
  * successor is the task that replaces it.
@@ -221,10 +221,10 @@ static void a_paused_update_reports_the_reason_and_a_new_update_replaces_it(void
 	world_free(w);
 }
 
-static void new_tasks_start_at_least_the_update_delay_apart(void **state)
+static void the_update_delay_is_the_minimum_gap_between_task_starts(void **state)
 {
 	struct world *w = world_with_replicas(3);
-	/* Entry n is the time at which n updated tasks were first seen running, or 0 until then. */
+	/* first_seen_ms[n] records when the number of running "v2" tasks first reached n. */
 	size_t first_seen_ms[4] = {0};
 
 	(void)state;
@@ -277,8 +277,8 @@ static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **
 }
 
 /*
- * If the node's tasks fit nowhere else, a drain stops none of them until its deadline, and then
- * stops them all.
+ * If no other node has room for a drained node's tasks, they keep running until the drain's
+ * deadline. Then they are all stopped.
  */
 static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 {
@@ -441,13 +441,13 @@ static void rebalancing_ignores_full_nodes(void **state)
 	set_availability(w, 3, PB__AVAILABILITY__DRAIN);
 	tx = store_tx_new(w->store, wall_ms(w));
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		set_resources(tx, id, id == 3 ? 10 : 1000, 0);
+		set_resources(tx, id, /* memory */ id == 3 ? 10 : 1000, /* nano_cpus */ 0);
 	assert_int_equal(commit(w, tx), 0);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 4, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, web_service_id(w)))
 		->spec->rebalance = PB__REBALANCE__REBALANCE_ON_JOIN;
-	set_reservations(w, tx, 100, 0);
+	set_reservations(w, tx, /* memory */ 100, /* nano_cpus */ 0);
 	assert_int_equal(commit(w, tx), 0);
 	run_for_ms(w, 1000);
 	set_availability(w, 3, PB__AVAILABILITY__ACTIVE);
@@ -481,11 +481,12 @@ static void report_status_of_new_task(struct world *w, Pb__TaskState state, uint
 	w->now_ms += 300; /* the leader batches reports of restarts */
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		leader_record_heartbeat(w->leader, id, w->now_ms);
+	/* A pass is one round of the leader's decisions. */
 	while ((tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL)
 		leader_finish_pass(w->leader, commit(w, tx));
 }
 
-static void run_until_v2_task_count(struct world *w, size_t n_tasks)
+static void wait_for_running_v2_tasks(struct world *w, size_t n_tasks)
 {
 	for (int i = 0; i < 1000 && count_running_with_image(w, "v2") < n_tasks; i++)
 		run_for_ms(w, 10);
@@ -499,7 +500,7 @@ static void an_update_fails_if_the_container_of_a_new_task_is_restarted(void **s
 	(void)state;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run_until_v2_task_count(w, 1);
+	wait_for_running_v2_tasks(w, 1);
 	report_status_of_new_task(w, PB__TASK_STATE__TASK_RUNNING, 1);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
@@ -514,7 +515,7 @@ static void an_update_continues_at_exactly_the_max_failure_ratio(void **state)
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.25F);
-	run_until_v2_task_count(w, 1);
+	wait_for_running_v2_tasks(w, 1);
 	report_status_of_new_task(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	run_for_ms(w, 10000);
@@ -530,7 +531,7 @@ static void an_update_can_still_fail_after_its_last_task_has_started(void **stat
 	(void)state;
 	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run_until_v2_task_count(w, 3);
+	wait_for_running_v2_tasks(w, 3);
 	run_for_ms(w, 50);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	report_status_of_new_task(w, PB__TASK_STATE__TASK_FAILED, 0);
@@ -619,7 +620,7 @@ int main(void)
 		cmocka_unit_test(failures_up_to_the_max_failure_ratio_are_tolerated),
 		cmocka_unit_test(a_failure_after_the_monitor_period_does_not_fail_the_update),
 		cmocka_unit_test(a_paused_update_reports_the_reason_and_a_new_update_replaces_it),
-		cmocka_unit_test(new_tasks_start_at_least_the_update_delay_apart),
+		cmocka_unit_test(the_update_delay_is_the_minimum_gap_between_task_starts),
 		cmocka_unit_test(a_drain_keeps_the_replica_count_and_follows_the_update_order),
 		cmocka_unit_test(a_drain_without_spare_capacity_waits_for_its_deadline),
 		cmocka_unit_test(a_start_first_update_may_exceed_max_replicas_per_node),

@@ -5,7 +5,7 @@
  */
 #include "tests/unit/control_world.h"
 
-/* If a network that nodes cannot create were accepted, its tasks would wait for it forever. */
+/* If such a network were accepted, its tasks would wait forever for a node to create it. */
 static void networks_that_nodes_cannot_create_are_refused(void **state)
 {
 	static const struct {
@@ -81,7 +81,7 @@ static void expect_deploy_refused(struct world *w, Pb__StackSpec *s, const char 
 	Pb__StackApplyReply *r = new_stack_apply_reply();
 	uint64_t index_before = w->log_index;
 
-	assert_int_not_equal(try_deploy(w, s, false, false, r), 0);
+	assert_int_not_equal(try_deploy(w, s, /* prune */ false, /* dry_run */ false, r), 0);
 	if (strstr(w->err.msg, message) == NULL)
 		fail_msg("%s", w->err.msg);
 	assert_int_equal(w->log_index, index_before);

@@ -220,9 +220,9 @@ class RawClient:
 
 
 def quick_cancellations_are_tolerated(fixture, channel):
-    """The server tolerates many cancelled calls. The immediate cancellations use RawClient. A stock
-    client might reset the stream before sending the HEADERS frame, which is a protocol error and ends the
-    connection (grpc/grpc#19655)."""
+    """The server tolerates many cancelled calls. The test uses RawClient for the calls that it cancels at once,
+    because a stock client might reset the stream before sending the HEADERS frame. That is a protocol error, and
+    it ends the connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:
         assert raw.call_and_cancel(9000) is None
         raw.socket.sendall(raw.encode_call(20001, b"/wire.Echo/Unary", encode_msg(b"ok")))

@@ -99,7 +99,7 @@ function proposeDeploy(fileList) {
 	nameInput.focus();
 }
 
-export function chooseFiles() {
+export function chooseFilesToDeploy() {
 	const input = h('input', { type: 'file', multiple: true, onchange: () => proposeDeploy([...input.files]) });
 
 	showDialog('Deploy a stack file', [

@@ -1,7 +1,7 @@
-// Starts the page, and handles its keyboard shortcuts and the controls in its header.
+// Initializes the page, and handles its keyboard shortcuts and the controls in its header.
 import { matchesSearch, selectOrExpand } from './board.js';
 import { call, canMakeChanges, cluster, connect, getObject, select, setExpandedGroups, setSearch } from './cluster.js';
-import { chooseFiles } from './deploy.js';
+import { chooseFilesToDeploy } from './deploy.js';
 import { showTab } from './details.js';
 import { byId, copyableCommand, h } from './dom.js';
 import { focusBoard } from './grid.js';
@@ -80,7 +80,7 @@ const SHORTCUTS = {
 	c: ['run a command in a service', () => openServiceTab('command')],
 	v: ['show the versions of a service', () => openServiceTab('versions')],
 	n: ['open the next alert', openNextAlert],
-	d: ['deploy a stack file', chooseFiles],
+	d: ['deploy a stack file', chooseFilesToDeploy],
 	Escape: ['go back', goBack],
 	'?': ['show this list', showShortcuts],
 };
@@ -106,7 +106,7 @@ addEventListener('keydown', event => {
 
 // ---- buttons ----
 
-byId('deploy').onclick = chooseFiles;
+byId('deploy').onclick = chooseFilesToDeploy;
 byId('access-mode').onclick = () => canMakeChanges()
 	? showDialog('This page can make changes',
 		h('p', 'You will see the effect of each change, and be asked to confirm it.'))

@@ -50,7 +50,7 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
-	sw_grow(w->items, w->cap, w->n_items + 1);
+	sw_grow(w->items, w->capacity, w->n_items + 1);
 	w->items[w->n_items++] = (struct bld_warning){pos, rule, sw_strdup(text)};
 }
 

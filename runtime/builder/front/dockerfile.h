@@ -24,10 +24,10 @@ struct bld_pos {
 
 struct bld_heredoc {
 	char *name;       /* the terminator, such as EOF */
-	char *text;       /* as in the file, except that <<- removes leading tabs */
+	char *text;       /* the body; leading tabs are removed if `strip_tabs` is set */
 	bool expand_vars; /* true unless the terminator was quoted */
-	bool strip_tabs;  /* written as <<- */
-	int fd;           /* the 3 in 3<<EOF, or 0 if no number was given */
+	bool strip_tabs;  /* the heredoc starts with <<- instead of << */
+	int fd;           /* the file descriptor, such as 3 for 3<<EOF; 0 if none was given */
 };
 
 /** How an ENV or LABEL instruction separates names from values. */
@@ -58,7 +58,7 @@ struct bld_warning {
 
 struct bld_warnings {
 	struct bld_warning *items;
-	size_t n_items, cap;
+	size_t n_items, capacity;
 };
 
 void bld_warnings_fini(struct bld_warnings *w);

@@ -38,7 +38,7 @@ struct bld_glob {
 	/*
 	 * How the pattern is matched. GENERAL uses the tokens. Simple patterns are matched by
 	 * comparing strings (EXACT, PREFIX, SUFFIX). In rare cases this shortcut changes the
-	 * result, but Docker takes it too.
+	 * result, but Docker uses the same shortcut.
 	 */
 	enum { GENERAL, EXACT, PREFIX, SUFFIX } strategy;
 	char *pattern;

@@ -95,7 +95,7 @@ void bld_program_fini(struct bld_program *p);
  */
 int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_program *ret,
 				struct bld_pos *ret_pos, struct sw_error *err) SW_MUST_CHECK;
-/** Interprets one instruction, which may be a trigger (the instruction after ONBUILD). */
+/** Interprets one instruction, which may be a trigger: the argument of an ONBUILD instruction. */
 int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret,
 			struct sw_error *err) SW_MUST_CHECK;
 
@@ -103,7 +103,7 @@ int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret,
 const char *bld_instr_nth_flag_value(const struct bld_instr *instr, enum bld_flag flag, size_t k);
 /** Whether a boolean flag was given and is true. */
 bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag);
-/** The text of the instruction after ONBUILD, with its heredocs. The caller frees the result. */
+/** Returns the text of an ONBUILD instruction's trigger, with its heredocs. The caller frees it. */
 char *bld_instr_onbuild_trigger(const struct bld_instr *instr);
 const char *bld_instr_kind_name(enum bld_instr_kind k);
 /**

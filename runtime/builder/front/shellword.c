@@ -11,7 +11,7 @@
 #include "runtime/builder/front/shellpattern.h"
 
 struct lexer {
-	const struct bld_shell_options *shell;
+	const struct bld_shell_options *options;
 	const char *cursor;
 	bool keep_escapes; /* escape characters stay in the result */
 	unsigned depth;    /* nesting depth of ${…} */
@@ -104,7 +104,8 @@ static char *read_name(struct lexer *lex)
 
 static const char *lookup_variable(const struct lexer *lex, const char *name)
 {
-	return lex->shell->get_var != NULL ? lex->shell->get_var(lex->shell->ctx, name) : NULL;
+	return lex->options->get_var != NULL ? lex->options->get_var(lex->options->ctx, name)
+					     : NULL;
 }
 
 /* Expands the text up to `terminator` into one string. */
@@ -143,7 +144,7 @@ static int expand_with_modifier(struct lexer *lex, const char *name, char op, bo
 {
 	const char *value;
 	sw_autofree char *word = NULL;
-	bool is_set, longest;
+	bool is_set, match_longest;
 	int rc = expand_until(lex, '}', op == '#' || op == '%', &word);
 
 	if (rc < 0)
@@ -163,9 +164,9 @@ static int expand_with_modifier(struct lexer *lex, const char *name, char op, bo
 			*ret = sw_strdup(value);
 		return rc;
 	default: /* '#' or '%'; a doubled operator selects the longest match */
-		longest = *word == op;
-		return bld_pattern_trim(value != NULL ? value : "", word + longest, op == '%',
-					longest, ret, lex->err);
+		match_longest = *word == op;
+		return bld_pattern_trim(value != NULL ? value : "", word + match_longest, op == '%',
+					match_longest, ret, lex->err);
 	}
 }
 
@@ -184,7 +185,7 @@ static int expand_replacement(struct lexer *lex, const char *name, char **ret)
 	if (rc < 0)
 		return rc;
 	value = lookup_variable(lex, name);
-	if (value == NULL && lex->shell->keep_unset_vars) {
+	if (value == NULL && lex->options->keep_unset_vars) {
 		*ret = sw_asprintf("${%s/%s%s/%s}", name, replace_all ? "/" : "", pattern,
 				   replacement);
 		return 0;
@@ -199,7 +200,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	sw_autofree char *name = NULL;
 	const char *value;
 	bool has_colon;
-	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] is the "-" in both cases */
+	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] skips the colon, if any */
 
 	if (*lex->cursor == 0)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
@@ -209,7 +210,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	if (*lex->cursor == '}') {
 		lex->cursor++;
 		value = lookup_variable(lex, name);
-		*ret = value == NULL && lex->shell->keep_unset_vars
+		*ret = value == NULL && lex->options->keep_unset_vars
 			       ? sw_asprintf("${%s}", name)
 			       : sw_strdup(value != NULL ? value : "");
 		return 0;
@@ -248,7 +249,7 @@ static int expand_dollar(struct lexer *lex, char **ret)
 	value = *name != 0 ? lookup_variable(lex, name) : NULL;
 	if (*name == 0)
 		*ret = sw_strdup("$");
-	else if (value == NULL && lex->shell->keep_unset_vars)
+	else if (value == NULL && lex->options->keep_unset_vars)
 		*ret = sw_asprintf("$%s", name);
 	else
 		*ret = sw_strdup(value != NULL ? value : "");
@@ -261,9 +262,9 @@ static int expand_dollar(struct lexer *lex, char **ret)
  */
 static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 {
-	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
+	char escape = lex->options->escape != 0 ? lex->options->escape : '\\';
 
-	append_literal(o, lex->cursor, lex->shell->keep_quotes);
+	append_literal(o, lex->cursor, lex->options->keep_quotes);
 	lex->cursor++;
 	while (*lex->cursor != quote) {
 		if (*lex->cursor == 0)
@@ -298,7 +299,7 @@ static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 		append_literal(o, lex->cursor, 1);
 		lex->cursor++;
 	}
-	append_literal(o, lex->cursor, lex->shell->keep_quotes);
+	append_literal(o, lex->cursor, lex->options->keep_quotes);
 	lex->cursor++;
 	return 0;
 }
@@ -306,7 +307,7 @@ static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 /* Reads one substitution, quoted string, escape sequence or plain character. */
 static int lex_next(struct lexer *lex, struct output *o)
 {
-	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
+	char escape = lex->options->escape != 0 ? lex->options->escape : '\\';
 
 	if (*lex->cursor == '$') {
 		sw_autofree char *value = NULL;
@@ -316,7 +317,7 @@ static int lex_next(struct lexer *lex, struct output *o)
 			append_with_splitting(o, value, strlen(value));
 		return rc;
 	}
-	if (!lex->shell->disable_quoting && (*lex->cursor == '\'' || *lex->cursor == '"'))
+	if (!lex->options->disable_quoting && (*lex->cursor == '\'' || *lex->cursor == '"'))
 		return lex_quoted(lex, *lex->cursor, o);
 	if (*lex->cursor == escape) {
 		append_literal(o, lex->cursor, lex->keep_escapes);
@@ -354,7 +355,7 @@ static int lex_until(struct lexer *lex, char terminator, bool keep_escapes, stru
 static int lex_text(const struct bld_shell_options *s, const char *text, struct output *o,
 		    struct sw_error *err)
 {
-	struct lexer lex = {.shell = s, .cursor = text, .err = err};
+	struct lexer lex = {.options = s, .cursor = text, .err = err};
 	int rc;
 
 	output_init(o);
