@@ -175,5 +175,5 @@ void admission_recheck_now(struct rpc_server *s)
 void rpc_server_recheck_admission(struct rpc_server *s)
 {
 	s->needs_admission_recheck = true;
-	hub_wake(&s->hub); /* the recheck runs at the end of this event loop iteration */
+	reactor_wake(&s->reactor); /* the recheck runs at the end of this event loop iteration */
 }

@@ -24,7 +24,8 @@ enum {
 };
 
 struct rpc_channel {
-	struct hub hub; /* runs callbacks and flushes output at the end of a loop iteration */
+	struct reactor
+		reactor; /* runs callbacks and flushes output at the end of a loop iteration */
 	struct sw_refcount refcount; /* counts open handles; the channel is freed at zero */
 	struct rpc_channel_options options;
 	char *address;
@@ -34,7 +35,7 @@ struct rpc_channel {
 	struct sw_timer retry_timer;
 	struct sw_backoff backoff;
 	struct sw_rand rand;
-	bool keep_connected, closing, hub_closed;
+	bool keep_connected, closing, reactor_closed;
 	bool reported_up;           /* the last state reported by on_state_change */
 	struct sw_error last_error; /* why the last connection failed */
 	void (*close_cb)(void *);
@@ -50,7 +51,7 @@ static void channel_on_conn_ready(struct conn *conn)
 	/* The handshake is complete, so the timer is now used for keepalives. */
 	conn->keepalive_ms = conn->channel->options.keepalive_ms;
 	sw_timer_set(&conn->timer, conn->keepalive_ms);
-	hub_wake(conn->hub);
+	reactor_wake(conn->reactor);
 }
 
 int channel_admit_server(struct conn *conn, struct sw_error *err)
@@ -108,7 +109,7 @@ static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reaso
 static void channel_on_conn_free(struct conn *conn)
 {
 	conn->channel->n_conns--;
-	hub_wake(&conn->channel->hub);
+	reactor_wake(&conn->channel->reactor);
 }
 
 static const struct conn_ops conn_ops = {
@@ -236,7 +237,7 @@ static void resolve_and_connect(struct conn *conn)
 	snprintf(port_text, sizeof port_text, "%d", port);
 	lookup = sw_new(struct dns_lookup);
 	lookup->conn = conn;
-	rc = uv_getaddrinfo(conn->hub->loop, &lookup->uv, dns_lookup_on_done, host, port_text,
+	rc = uv_getaddrinfo(conn->reactor->loop, &lookup->uv, dns_lookup_on_done, host, port_text,
 			    &hints);
 	if (rc == 0) {
 		sw_refcount_acquire(&conn->refcount);
@@ -255,7 +256,7 @@ static void connect_now(struct rpc_channel *c)
 	 */
 	bool address_is_from_node = c->options.allow_any_node || c->options.node_id != 0;
 	const char *path = address_is_from_node ? NULL : sw_skip_prefix(c->address, "unix:");
-	struct conn *conn = conn_new(&c->hub, &conn_ops);
+	struct conn *conn = conn_new(&c->reactor, &conn_ops);
 	int rc;
 
 	sw_timer_stop(&c->retry_timer);
@@ -267,8 +268,8 @@ static void connect_now(struct rpc_channel *c)
 	sw_list_append(&c->conns, &conn->link);
 	c->n_conns++;
 	c->current = conn;
-	rc = conn->is_unix ? uv_pipe_init(c->hub.loop, &conn->uv.pipe, 0)
-			   : uv_tcp_init(c->hub.loop, &conn->uv.tcp);
+	rc = conn->is_unix ? uv_pipe_init(c->reactor.loop, &conn->uv.pipe, 0)
+			   : uv_tcp_init(c->reactor.loop, &conn->uv.tcp);
 	SW_ASSERT(rc == 0);
 	conn->uv.handle.data = conn;
 	sw_timer_set(&conn->timer, c->options.connect_timeout_ms);
@@ -348,9 +349,9 @@ static void report_state_change(struct rpc_channel *c)
 		c->options.on_state_change(c, up, up ? NULL : &c->last_error, c->options.arg);
 }
 
-static void channel_on_iteration_end(struct hub *h)
+static void channel_on_iteration_end(struct reactor *h)
 {
-	struct rpc_channel *c = container_of(h, struct rpc_channel, hub);
+	struct rpc_channel *c = container_of(h, struct rpc_channel, reactor);
 
 	retire_conn_after_goaway(c);
 	if (!c->closing)
@@ -358,11 +359,11 @@ static void channel_on_iteration_end(struct hub *h)
 	if (c->current == NULL && needs_connection(c) && !sw_timer_is_set(&c->retry_timer))
 		connect_now(c);
 	start_waiting_calls(c);
-	if (!c->closing || c->hub_closed || c->n_conns > 0 || h->n_streams > 0)
+	if (!c->closing || c->reactor_closed || c->n_conns > 0 || h->n_streams > 0)
 		return;
-	c->hub_closed = true;
+	c->reactor_closed = true;
 	sw_timer_close(&c->retry_timer);
-	hub_close(h);
+	reactor_close(h);
 }
 
 /* ---- Lifecycle ---- */
@@ -386,7 +387,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	sw_list_init(&c->conns);
 	sw_list_init(&c->waiting);
 	sw_fail(&c->last_error, SW_EUNAVAIL, "not connected yet");
-	hub_init(&c->hub, loop, &c->refcount, channel_on_iteration_end);
+	reactor_init(&c->reactor, loop, &c->refcount, channel_on_iteration_end);
 	sw_timer_init(&c->retry_timer, loop, &c->refcount, channel_on_retry);
 	return c;
 }
@@ -395,7 +396,7 @@ void rpc_channel_keep_connected(struct rpc_channel *c, bool keep)
 {
 	c->keep_connected = keep;
 	if (keep)
-		hub_wake(&c->hub);
+		reactor_wake(&c->reactor);
 }
 
 bool rpc_channel_is_up(const struct rpc_channel *c)
@@ -414,7 +415,7 @@ static void channel_on_closed(struct sw_refcount *refcount)
 	void (*cb)(void *) = c->close_cb;
 	void *arg = c->close_arg;
 
-	hub_fini(&c->hub);
+	reactor_fini(&c->reactor);
 	rpc_tls_unref(c->options.tls);
 	free(c->address);
 	free(c);
@@ -444,7 +445,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 	}
 	sw_timer_stop(&c->retry_timer);
 	sw_refcount_call_when_zero(&c->refcount, channel_on_closed);
-	hub_wake(&c->hub);
+	reactor_wake(&c->reactor);
 }
 
 /* ---- Calls ---- */
@@ -453,7 +454,7 @@ struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_me
 				      uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
 				      const struct rpc_stream_ops *ops, void *arg)
 {
-	struct rpc_stream *s = stream_new(&c->hub, c->options.max_message_bytes);
+	struct rpc_stream *s = stream_new(&c->reactor, c->options.max_message_bytes);
 	struct sw_error err;
 
 	s->channel = c;
@@ -471,7 +472,7 @@ struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_me
 		uint64_t capped_ms =
 			timeout_ms < RPC_MAX_TIMEOUT_MS ? timeout_ms : RPC_MAX_TIMEOUT_MS;
 
-		stream_set_deadline(s, uv_now(c->hub.loop) + capped_ms);
+		stream_set_deadline(s, uv_now(c->reactor.loop) + capped_ms);
 	}
 	if (c->n_waiting >= RPC_MAX_WAITING_CALLS) {
 		sw_fail(&err, SW_EFULL, "%zu calls are already waiting for %s", c->n_waiting,
@@ -482,7 +483,7 @@ struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_me
 	sw_list_append(&c->waiting, &s->link);
 	c->n_waiting++;
 	start_waiting_calls(c);
-	hub_wake(&c->hub);
+	reactor_wake(&c->reactor);
 	return s;
 }
 

@@ -1,6 +1,7 @@
 /*
  * Implements one RPC connection. Its layers are: libuv stream <-> TLS (memory BIOs) <-> nghttp2.
- * Each connection belongs to a "hub", which runs deferred work for one server or client channel.
+ * Each connection belongs to a "reactor", which runs deferred work for one server or client
+ * channel.
  *
  * Input: uv read -> conn_receive -> SSL_read -> nghttp2_session_mem_recv.
  *
@@ -52,11 +53,11 @@ static void conn_on_socket_closed(uv_handle_t *h)
 	sw_refcount_release(&c->refcount);
 }
 
-struct conn *conn_new(struct hub *h, const struct conn_ops *ops)
+struct conn *conn_new(struct reactor *h, const struct conn_ops *ops)
 {
 	struct conn *c = sw_new(struct conn);
 
-	c->hub = h;
+	c->reactor = h;
 	c->ops = ops;
 	c->peer = (struct rpc_peer){
 		.role = RPC_ROLE_NONE, .name = c->name, .address = c->address, .serial = c->serial};
@@ -86,7 +87,7 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 		uv_close(&c->uv.handle, conn_on_socket_closed);
 	}
 	sw_refcount_call_when_zero(&c->refcount, conn_on_all_handles_closed);
-	hub_wake(c->hub);
+	reactor_wake(c->reactor);
 }
 
 static void fail_with_ssl_error(struct conn *c, const char *operation)
@@ -283,8 +284,8 @@ void conn_schedule_flush(struct conn *c)
 	if (c->dead)
 		return;
 	if (!sw_list_is_linked(&c->dirty_link))
-		sw_list_append(&c->hub->dirty, &c->dirty_link);
-	hub_wake(c->hub);
+		sw_list_append(&c->reactor->dirty, &c->dirty_link);
+	reactor_wake(c->reactor);
 }
 
 void conn_refuse(struct conn *c, const struct sw_error *reason)
@@ -416,7 +417,7 @@ void conn_receive(struct conn *c, const void *p, size_t n)
 {
 	if (c->dead || c->refused)
 		return;
-	c->last_received_ms = uv_now(c->hub->loop);
+	c->last_received_ms = uv_now(c->reactor->loop);
 	c->ping_pending = false;
 	c->received_data = true;
 	if (c->ssl == NULL) {
@@ -434,7 +435,7 @@ static void conn_on_alloc(uv_handle_t *h, size_t hint, uv_buf_t *buf)
 	struct conn *c = h->data;
 
 	(void)hint;
-	*buf = uv_buf_init(c->hub->read_buf, READ_BUF_SIZE);
+	*buf = uv_buf_init(c->reactor->read_buf, READ_BUF_SIZE);
 }
 
 static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
@@ -473,7 +474,7 @@ static void disconnect_from_untrusted_server(struct conn *c)
 
 static void check_keepalive(struct conn *c)
 {
-	uint64_t idle_ms = uv_now(c->hub->loop) - c->last_received_ms;
+	uint64_t idle_ms = uv_now(c->reactor->loop) - c->last_received_ms;
 
 	if (!rpc_tls_trusts_peer(c)) {
 		disconnect_from_untrusted_server(c);
@@ -530,7 +531,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx)
 	int rc;
 
 	set_tcp_options(c);
-	c->last_received_ms = uv_now(c->hub->loop);
+	c->last_received_ms = uv_now(c->reactor->loop);
 	if (ctx == NULL) {
 		c->out = BIO_new(BIO_s_mem());
 		SW_ASSERT(c->out != NULL);

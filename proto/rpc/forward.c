@@ -310,7 +310,7 @@ static struct rpc_peer *copy_peer(const struct rpc_peer *p)
 static void start_upstream_call(struct forwarded_call *f, struct rpc_channel *to)
 {
 	struct rpc_stream *s = f->caller_stream;
-	uint64_t now = uv_now(s->hub->loop), timeout_ms = 0;
+	uint64_t now = uv_now(s->reactor->loop), timeout_ms = 0;
 
 	if (s->deadline_ms != 0)
 		timeout_ms = s->deadline_ms > now ? s->deadline_ms - now : 1;
@@ -393,7 +393,7 @@ static void recheck_leader(struct forwarded_call *f)
 			rpc_stream_cancel(f->upstream_stream);
 		return;
 	}
-	timed_out = f->wait_reason.code != 0 && uv_now(server->hub.loop) >= f->give_up_at_ms;
+	timed_out = f->wait_reason.code != 0 && uv_now(server->reactor.loop) >= f->give_up_at_ms;
 	if (we_are_leader) {
 		handle_locally(f);
 	} else if (!f->half_closed) {
@@ -424,7 +424,7 @@ static int check_limits(struct forwarded_call *f, struct sw_error *err)
 
 void forward_to_leader(struct rpc_stream *s)
 {
-	uint64_t now = uv_now(s->hub->loop);
+	uint64_t now = uv_now(s->reactor->loop);
 	struct forwarded_call *f = forwarded_call_new(s);
 	struct sw_error err;
 

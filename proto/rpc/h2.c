@@ -1,6 +1,6 @@
 /*
  * nghttp2's callbacks. They only record events; they never free anything or call the application.
- * A scheduler called the hub (hub.c) delivers the events at the end of the loop iteration.
+ * A scheduler called the reactor (reactor.c) delivers the events at the end of the loop iteration.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -23,7 +23,7 @@ static int h2_on_begin_headers(nghttp2_session *h2, const nghttp2_frame *f, void
 
 	if (c->server == NULL || f->headers.cat != NGHTTP2_HCAT_REQUEST)
 		return 0;
-	s = stream_new(c->hub, c->max_message_bytes);
+	s = stream_new(c->reactor, c->max_message_bytes);
 	s->server_side = true;
 	s->server = c->server;
 	s->id = f->hd.stream_id;
@@ -52,7 +52,7 @@ static void handle_headers(struct conn *c, struct rpc_stream *s, const nghttp2_f
 
 	if (s->server_side) {
 		if (f->headers.cat == NGHTTP2_HCAT_REQUEST && s->timeout_ms != 0)
-			stream_set_deadline(s, uv_now(c->hub->loop) + s->timeout_ms);
+			stream_set_deadline(s, uv_now(c->reactor->loop) + s->timeout_ms);
 	} else {
 		s->got_trailers |= ends_stream;
 	}
@@ -76,7 +76,7 @@ static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
 			n > 0 ? (int)n : (int)strlen(nghttp2_http2_strerror(goaway->error_code)),
 			n > 0 ? (const char *)goaway->opaque_data
 			      : nghttp2_http2_strerror(goaway->error_code));
-	hub_wake(c->hub);
+	reactor_wake(c->reactor);
 }
 
 static int h2_on_frame_recv(nghttp2_session *h2, const nghttp2_frame *f, void *arg)

@@ -1,13 +1,13 @@
 /**
  * Internal declarations shared by the files of proto/rpc.
  *
- * Each server or channel has a scheduler, called its hub. The hub runs at the end of a loop
+ * Each server or channel has a scheduler, called its reactor. The reactor runs at the end of a loop
  * iteration, to deliver the streams' events and flush the connections. A `struct conn` holds a
  * connection's socket, TLS state and nghttp2 session. A stream represents one call, and its owner
- * is the code that set its callbacks. Those callbacks always run from the hub, never from inside a
- * function that the owner has called.
+ * is the code that set its callbacks. Those callbacks always run from the reactor, never from
+ * inside a function that the owner has called.
  *
- * nghttp2's callbacks only record events and put the stream on the hub's list of ready streams.
+ * nghttp2's callbacks only record events and put the stream on the reactor's list of ready streams.
  */
 #pragma once
 
@@ -53,12 +53,12 @@ enum {
 
 #define RPC_MAX_TIMEOUT_MS (100ULL * 24 * 3600 * 1000)
 
-/* ---- hub.c ---- */
+/* ---- reactor.c ---- */
 
-struct hub {
+struct reactor {
 	uv_loop_t *loop;
 	struct sw_refcount *refcount;    /* counts open handles for the server or channel */
-	struct sw_deferred deferred_run; /* defers hub_run to the end of the loop iteration */
+	struct sw_deferred deferred_run; /* defers reactor_run to the end of the loop iteration */
 	struct sw_timer timer;           /* fires at the earliest of the `deadlines` */
 	uint64_t timer_due_ms;           /* when `timer` fires, on uv_now's clock; 0 = not set */
 	struct omap deadlines;           /* (time, deadline ID) -> stream */
@@ -66,22 +66,22 @@ struct hub {
 	struct sw_list ready;            /* streams with events to deliver */
 	struct sw_list dirty;            /* connections with data to send */
 	size_t n_streams;
-	void (*after_run)(struct hub *); /* called after each run */
-	char *read_buf;                  /* shared by all connections */
+	void (*after_run)(struct reactor *); /* called after each run */
+	char *read_buf;                      /* shared by all connections */
 };
 
-void hub_init(struct hub *h, uv_loop_t *loop, struct sw_refcount *refcount,
-	      void (*after_run)(struct hub *));
-/** Schedules the hub to run at the end of the loop iteration. */
-void hub_wake(struct hub *h);
-/** Runs the hub at once. Outside hub.c, only tests call this. */
-void hub_run(struct hub *h);
+void reactor_init(struct reactor *r, uv_loop_t *loop, struct sw_refcount *refcount,
+		  void (*after_run)(struct reactor *));
+/** Schedules the reactor to run at the end of the loop iteration. */
+void reactor_wake(struct reactor *r);
+/** Runs the reactor at once. Outside reactor.c, only tests call this. */
+void reactor_run(struct reactor *r);
 /**
- * Starts closing the hub; h->refcount reports when that is done. No streams or connections may be
- * left.
+ * Starts closing the reactor; r->refcount reports when that is done. No streams or connections may
+ * be left.
  */
-void hub_close(struct hub *h);
-void hub_fini(struct hub *h);
+void reactor_close(struct reactor *r);
+void reactor_fini(struct reactor *r);
 
 /* ---- conn.c ---- */
 
@@ -96,9 +96,9 @@ struct conn_ops {
 
 struct conn {
 	struct sw_list link;           /* in the server's or channel's list */
-	struct sw_list dirty_link;     /* in the hub's list of connections to flush */
+	struct sw_list dirty_link;     /* in the reactor's list of connections to flush */
 	struct sw_list anonymous_link; /* in server->anonymous_conns */
-	struct hub *hub;
+	struct reactor *reactor;
 	struct rpc_server *server; /* exactly one of `server` and `channel` is set */
 	struct rpc_channel *channel;
 	const struct conn_ops *ops;
@@ -154,7 +154,7 @@ struct conn {
 	struct sw_error rejection_error;
 };
 
-struct conn *conn_new(struct hub *h, const struct conn_ops *ops);
+struct conn *conn_new(struct reactor *r, const struct conn_ops *ops);
 /**
  * Starts TLS and begins reading, after accept or connect. If `ctx` is NULL, the connection does not
  * use TLS.
@@ -164,7 +164,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx);
 void conn_handshake(struct conn *c);
 /** Processes bytes received from the socket. */
 void conn_receive(struct conn *c, const void *p, size_t n);
-/** Schedules conn_flush for the hub's next run. */
+/** Schedules conn_flush for the reactor's next run. */
 void conn_schedule_flush(struct conn *c);
 void conn_flush(struct conn *c);
 /** Ends the connection: its streams end with SW_EUNAVAIL. Does nothing if it has already ended. */
@@ -238,9 +238,9 @@ enum direction_state {
 
 struct rpc_stream {
 	struct sw_list link;              /* in conn->streams or channel->waiting */
-	struct sw_list ready_link;        /* in the hub's list of ready streams */
+	struct sw_list ready_link;        /* in the reactor's list of ready streams */
 	struct sw_list health_watch_link; /* in server->health_watchers, for a health watch */
-	struct hub *hub;
+	struct reactor *reactor;
 	struct conn *conn; /* NULL while waiting for a connection, and after the call ends */
 	struct rpc_server *server;
 	struct rpc_channel *channel;
@@ -274,7 +274,7 @@ struct rpc_stream {
 
 	struct sw_error *status;           /* how the call ended; NULL = OK */
 	struct sw_error *trailer_status;   /* server: what to put in the trailers; NULL = OK */
-	uint64_t deadline_ms, deadline_id; /* the stream's key in hub->deadlines */
+	uint64_t deadline_ms, deadline_id; /* the stream's key in reactor->deadlines */
 	/* size limits for outgoing and incoming messages, respectively */
 	size_t max_message_bytes, max_incoming_bytes;
 
@@ -290,7 +290,7 @@ struct rpc_stream {
 	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
 };
 
-struct rpc_stream *stream_new(struct hub *h, size_t max_message_bytes);
+struct rpc_stream *stream_new(struct reactor *r, size_t max_message_bytes);
 /** Schedules stream_deliver_events, which delivers the stream's pending events to its owner. */
 void stream_schedule_delivery(struct rpc_stream *s);
 /** Whether the call is still open, and we have not finished sending. */
@@ -354,7 +354,7 @@ struct method_entry {
 };
 
 struct rpc_server {
-	struct hub hub;
+	struct reactor reactor;
 	struct sw_refcount refcount;
 	struct rpc_server_options options;
 	struct sw_strmap methods; /* path -> struct method_entry */
@@ -362,7 +362,7 @@ struct rpc_server {
 	struct sw_list health_watchers; /* streams that watch the health service */
 	struct sw_list anonymous_conns; /* connections without a certificate, oldest first */
 	unsigned n_anonymous_conns;
-	bool needs_admission_recheck;   /* call admission_recheck_now after the hub's next run */
+	bool needs_admission_recheck; /* call admission_recheck_now after the reactor's next run */
 	struct sw_list forwarded_calls; /* calls being forwarded to the leader */
 	uint64_t leader_wait_ms;        /* how long a call waits for a leader */
 	/* the length of `forwarded_calls`, and the total size of those calls' requests */
@@ -370,7 +370,7 @@ struct rpc_server {
 	struct sw_strmap calls_per_caller; /* caller -> number of calls in `forwarded_calls` */
 	struct sw_timer leader_poll_timer; /* retries the calls waiting for a leader */
 	size_t n_conns;
-	bool serving, closing, hub_closed;
+	bool serving, closing, reactor_closed;
 	struct sw_timer shutdown_grace_timer;
 	void (*close_cb)(void *);
 	void *close_arg;

@@ -1,6 +1,7 @@
 /*
  * The gRPC server. It listens, accepts connections, and dispatches calls to their handlers. Its
- * deferred work runs at the end of each loop iteration, in a scheduler called the hub (hub.c).
+ * deferred work runs at the end of each loop iteration, in a scheduler called the reactor
+ * (reactor.c).
  */
 #include "base/assert.h"
 #include "base/listen.h"
@@ -45,21 +46,21 @@ static void register_methods(struct rpc_server *s, const struct rpc_method *m, v
 
 /*
  * Checks that the connected peers are still allowed in, if such a check is pending. During
- * shutdown, it also closes the hub once no listeners, connections or streams are left.
+ * shutdown, it also closes the reactor once no listeners, connections or streams are left.
  */
-static void server_after_hub_run(struct hub *h)
+static void server_after_reactor_run(struct reactor *h)
 {
-	struct rpc_server *s = container_of(h, struct rpc_server, hub);
+	struct rpc_server *s = container_of(h, struct rpc_server, reactor);
 
 	if (s->needs_admission_recheck)
 		admission_recheck_now(s);
-	if (!s->closing || s->hub_closed || s->n_conns > 0 || h->n_streams > 0 ||
+	if (!s->closing || s->reactor_closed || s->n_conns > 0 || h->n_streams > 0 ||
 	    !sw_list_is_empty(&s->listeners))
 		return;
-	s->hub_closed = true;
+	s->reactor_closed = true;
 	sw_timer_close(&s->shutdown_grace_timer);
 	sw_timer_close(&s->leader_poll_timer);
-	hub_close(h);
+	reactor_close(h);
 }
 
 static void server_on_grace_expired(struct sw_timer *t)
@@ -70,7 +71,7 @@ static void server_on_grace_expired(struct sw_timer *t)
 	sw_fail(&err, SW_EUNAVAIL, "the server has shut down");
 	sw_list_each_safe (l, &s->conns)
 		conn_fail(sw_list_entry(l, struct conn, link), &err);
-	hub_wake(&s->hub);
+	reactor_wake(&s->reactor);
 }
 
 static void server_on_leader_poll(struct sw_timer *t)
@@ -100,7 +101,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	sw_list_init(&s->listeners);
 	sw_list_init(&s->health_watchers);
 	sw_list_init(&s->forwarded_calls);
-	hub_init(&s->hub, loop, &s->refcount, server_after_hub_run);
+	reactor_init(&s->reactor, loop, &s->refcount, server_after_reactor_run);
 	sw_timer_init(&s->shutdown_grace_timer, loop, &s->refcount, server_on_grace_expired);
 	sw_timer_init(&s->leader_poll_timer, loop, &s->refcount, server_on_leader_poll);
 	register_methods(s, health_methods, s);
@@ -116,7 +117,7 @@ static void server_on_closed(struct sw_refcount *refcount)
 	void (*cb)(void *) = s->close_cb;
 	void *arg = s->close_arg;
 
-	hub_fini(&s->hub);
+	reactor_fini(&s->reactor);
 	sw_strmap_fini(&s->methods, free);
 	sw_strmap_fini(&s->calls_per_caller, NULL);
 	free(s);
@@ -133,7 +134,7 @@ static void listener_on_close(uv_handle_t *h)
 	rpc_tls_unref(l->tls);
 	free(l->path);
 	free(l);
-	hub_wake(&s->hub);
+	reactor_wake(&s->reactor);
 }
 
 static void listener_close(struct listener *l)
@@ -160,7 +161,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 	forwarding_abort_waiting_calls(s);
 	sw_timer_set(&s->shutdown_grace_timer, grace_ms);
 	sw_refcount_call_when_zero(&s->refcount, server_on_closed);
-	hub_wake(&s->hub);
+	reactor_wake(&s->reactor);
 }
 
 /* ---- Connections ---- */
@@ -181,7 +182,7 @@ static void server_on_conn_gone(struct conn *c, const struct sw_error *reason)
 static void server_on_conn_free(struct conn *c)
 {
 	c->server->n_conns--;
-	hub_wake(&c->server->hub);
+	reactor_wake(&c->server->reactor);
 }
 
 static const struct conn_ops conn_ops = {
@@ -192,7 +193,7 @@ static const struct conn_ops conn_ops = {
 
 struct conn *server_new_conn(struct rpc_server *s)
 {
-	struct conn *c = conn_new(&s->hub, &conn_ops);
+	struct conn *c = conn_new(&s->reactor, &conn_ops);
 
 	c->server = s;
 	c->max_message_bytes = s->options.max_message_bytes;
@@ -274,8 +275,8 @@ static void listener_on_connection(uv_stream_t *stream, int status)
 		return;
 	c = server_new_conn(s);
 	c->is_unix = l->tls == NULL;
-	rc = c->is_unix ? uv_pipe_init(s->hub.loop, &c->uv.pipe, 0)
-			: uv_tcp_init(s->hub.loop, &c->uv.tcp);
+	rc = c->is_unix ? uv_pipe_init(s->reactor.loop, &c->uv.pipe, 0)
+			: uv_tcp_init(s->reactor.loop, &c->uv.tcp);
 	SW_ASSERT(rc == 0);
 	c->uv.handle.data = c;
 	rc = uv_accept(stream, &c->uv.stream);
@@ -315,7 +316,7 @@ int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_
 	if (rc != 0)
 		return rc;
 	l = listener_new(s);
-	SW_ASSERT(uv_tcp_init(s->hub.loop, &l->uv.tcp) == 0);
+	SW_ASSERT(uv_tcp_init(s->reactor.loop, &l->uv.tcp) == 0);
 	l->uv.handle.data = l;
 	l->tls = rpc_tls_ref(tls);
 	rc = uv_tcp_bind(&l->uv.tcp, (struct sockaddr *)&addr, 0);
@@ -336,7 +337,7 @@ int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode
 	if (rc != 0)
 		return rc;
 	l = listener_new(s);
-	SW_ASSERT(uv_pipe_init(s->hub.loop, &l->uv.pipe, 0) == 0);
+	SW_ASSERT(uv_pipe_init(s->reactor.loop, &l->uv.pipe, 0) == 0);
 	SW_ASSERT(uv_pipe_open(&l->uv.pipe, fd) == 0);
 	l->uv.handle.data = l;
 	l->path = sw_strdup(path);

@@ -20,7 +20,7 @@
  *
  * nghttp2's callbacks and the rpc_stream_* functions only record events. At the end of the loop
  * iteration, stream_deliver_events delivers them to the stream's owner (the code that set its
- * callbacks). The hub (hub.c) keeps the list of streams that have events to deliver.
+ * callbacks). The reactor (reactor.c) keeps the list of streams that have events to deliver.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -34,11 +34,11 @@
 #define HEADER(k, v) \
 	((nghttp2_nv){(uint8_t *)(k), (uint8_t *)(v), strlen(k), strlen(v), NGHTTP2_NV_FLAG_NONE})
 
-struct rpc_stream *stream_new(struct hub *h, size_t max_message_bytes)
+struct rpc_stream *stream_new(struct reactor *h, size_t max_message_bytes)
 {
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
-	s->hub = h;
+	s->reactor = h;
 	s->max_message_bytes = s->max_incoming_bytes = max_message_bytes;
 	s->in.max = max_message_bytes + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW_BYTES;
 	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_PREFIX_BYTES + max_message_bytes);
@@ -63,7 +63,7 @@ static void stream_set_phase(struct rpc_stream *s, enum phase phase)
 
 static void stream_free(struct rpc_stream *s)
 {
-	struct hub *h = s->hub;
+	struct reactor *h = s->reactor;
 
 	SW_ASSERT(s->conn == NULL);
 	stream_set_deadline(s, 0);
@@ -87,8 +87,8 @@ static void stream_free(struct rpc_stream *s)
 void stream_schedule_delivery(struct rpc_stream *s)
 {
 	if (!sw_list_is_linked(&s->ready_link))
-		sw_list_append(&s->hub->ready, &s->ready_link);
-	hub_wake(s->hub);
+		sw_list_append(&s->reactor->ready, &s->ready_link);
+	reactor_wake(s->reactor);
 }
 
 void stream_attach(struct rpc_stream *s, struct conn *c)
@@ -249,7 +249,7 @@ static void schedule_send(struct rpc_stream *s)
 int stream_start_request(struct rpc_stream *s)
 {
 	nghttp2_data_provider data = {.read_callback = stream_on_data_request};
-	uint64_t now_ms = uv_now(s->hub->loop);
+	uint64_t now_ms = uv_now(s->reactor->loop);
 	nghttp2_nv nv[12];
 	char timeout[16];
 	size_t n = 0;

@@ -118,7 +118,7 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 static void send_headers(struct world *w, struct conn *c, const char *method,
 			 const char *const *extra_headers)
 {
-	struct rpc_stream *s = stream_new(c->hub, RPC_MAX_MESSAGE_BYTES);
+	struct rpc_stream *s = stream_new(c->reactor, RPC_MAX_MESSAGE_BYTES);
 	nghttp2_nv nv[10];
 	size_t n = make_headers(nv, (const char *[]){":method", method, ":scheme", "https",
 						     ":authority", "swarm", ":path",
@@ -338,9 +338,9 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	rpc_stream_cancel(s);
 	RUN_UNTIL(newest_conn(w->server)->n_streams == 0);
 	advance_clock(w, 0);
-	assert_int_equal(w->server->hub.n_streams, 1);
+	assert_int_equal(w->server->reactor.n_streams, 1);
 	rpc_stream_finish(w->held_stream, NULL);
-	RUN_UNTIL(w->server->hub.n_streams == 0);
+	RUN_UNTIL(w->server->reactor.n_streams == 0);
 }
 
 static void a_client_streaming_call_gets_only_one_reply(void **state)

@@ -332,8 +332,10 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 	for (unsigned i = 0; i < SW_COUNT(addresses); i++) {
 		w->channel_closed = false;
 		REOPEN_CHANNEL(.address = addresses[i]);
-		/* Run the channel's event dispatcher (its hub), so that it starts connecting. */
-		hub_run(start_call(w, &methods[UNARY])->hub);
+		/*
+		 * Run the channel's event dispatcher (its reactor), so that it starts connecting.
+		 */
+		reactor_run(start_call(w, &methods[UNARY])->reactor);
 		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
 		RUN_UNTIL(w->channel_closed);
 		expect_calls_ended(w, i + 1, SW_ECANCELED, "was closed");
