@@ -129,8 +129,8 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		c->has_no_socket = true; /* the output is discarded */
 		conn_start(c, NULL);
 		conn_receive(c, raw_call, sizeof raw_call - 1);
-		hub_run(c->hub); /* delivers the pending events */
-		hub_run(c->hub);
+		reactor_run(c->reactor); /* delivers the pending events */
+		reactor_run(c->reactor);
 		assert_int_equal(w->n_dispatched_calls,
 				 1); /* only the admitted peer's call counts */
 	}

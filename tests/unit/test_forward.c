@@ -219,7 +219,7 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	call_and_wait(w, &methods[LEADER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->second_server->n_forwarded_calls, N_CALLS);
-	assert_int_equal(w->server->hub.n_streams, 0);
+	assert_int_equal(w->server->reactor.n_streams, 0);
 	rpc_stream_half_close(streams[0]);
 	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, 0);
