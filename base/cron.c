@@ -21,7 +21,7 @@ static const struct field {
 	const char *const *value_names; /* the first one stands for `min` */
 	unsigned n_value_names;
 } fields[] = {
-	{"second", 0, 59, NULL, 0},   {"minute", 0, 59, NULL, 0},
+	{"seconds", 0, 59, NULL, 0},  {"minute", 0, 59, NULL, 0},
 	{"hour", 0, 23, NULL, 0},     {"day of the month", 1, 31, NULL, 0},
 	{"month", 1, 12, months, 12}, {"day of the week", 0, 7, weekdays, 7},
 };
@@ -84,11 +84,11 @@ static int parse_field(const struct field *f, const char *text, uint64_t *ret, s
 		valid = parse_element(f, elements[i], &bits);
 	sw_strv_free(elements);
 	if (!valid)
-		return sw_fail(
-			err, SW_EINVAL,
-			"the %s is \"%.40s\": expected *, numbers from %u to %u%s, ranges (A-B), "
-			"steps (/N) or a list of them",
-			f->name, text, f->min, f->max, f->value_names != NULL ? " or names" : "");
+		return sw_fail(err, SW_EINVAL,
+			       "the %s field is \"%.40s\": expected *, numbers from %u to %u%s, "
+			       "ranges (A-B), steps (/N) or a list of them",
+			       f->name, text, f->min, f->max,
+			       f->value_names != NULL ? " or names" : "");
 	*ret = bits;
 	return 0;
 }

@@ -151,7 +151,7 @@ static json_t *fn_print(json_t *const *args, size_t n)
 static const char *append_printf_arg(const char *p, const json_t *v, struct sw_buf *b)
 {
 	char c_format[16] = "%";
-	/* `len` is the number of bytes parsed so far. Parsing starts with the % and any flags. */
+	/* At first, `len` covers only the % and any flags. */
 	size_t len = 1 + strspn(p + 1, "-+ 0"), width_digits = strspn(p + len, "0123456789");
 	size_t precision_len = p[len + width_digits] == '.'
 				       ? 1 + strspn(p + len + width_digits + 1, "0123456789")

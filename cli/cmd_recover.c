@@ -76,7 +76,7 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	lost_managers = format_lost_managers(preview);
-	/* With --dry-run, show how recent this manager's Raft log is, and change nothing. */
+	/* With --dry-run (alias --look), only show how recent this manager's Raft log is. */
 	if (cli_flag_is_on(cli, "dry-run") || cli_flag_is_on(cli, "look")) {
 		printf("Last log entry: %" PRIu64 " (term %" PRIu64 ")\nNot answering: %s\n\n"
 		       "Run the recovery on the manager with the highest term. If the terms "

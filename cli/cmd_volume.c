@@ -54,7 +54,7 @@ static int send_volumes_request(struct cli *cli, char **to_remove, Pb__UsageRepl
 	request.n_remove = sw_strv_len(to_remove);
 	if (rc == 0)
 		rc = client_call(c, METHOD_Volumes, &request.base, ret, err);
-	/* Report the nodes that failed. "node NAME" plus the error text forms a sentence. */
+	/* Report the nodes that failed. Each error is a phrase such as "is down". */
 	for (size_t i = 0; rc == 0 && i < (*ret)->n_nodes; i++)
 		if (*(*ret)->nodes[i]->error != 0)
 			fprintf(stderr, "node %s %s\n", (*ret)->nodes[i]->node,

@@ -72,9 +72,9 @@ bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret
 	struct sw_error ignored;
 
 	/*
-	 * A container's name, such as SERVICE.SLOT.TASK_ID, ends with the task's ID. `ref` counts
-	 * as such a name only if it has at least two dots. Otherwise the task name SERVICE.NODE_ID
-	 * would be mistaken for one.
+	 * A container's name, such as SERVICE.SLOT.TASK_ID, ends with the task's ID. At least two
+	 * dots are required, so that the task name SERVICE.NODE_ID is not mistaken for a container
+	 * name.
 	 */
 	if (container_id_parse(ref, ret_task_id) ||
 	    (dot != strchr(ref, '.') && sw_id_parse(dot + 1, ret_task_id)))

@@ -107,7 +107,7 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 {
 	struct manager *m = arg;
 	struct sw_error err = {0};
-	const struct member_link *leader_link = links_leader_link(m, &err);
+	const struct member_link *leader_link = links_find_leader(m, &err);
 	struct pending_batch *p = sw_new(struct pending_batch);
 	Pb__StatusBatch with_digest = *batch;
 

@@ -147,8 +147,8 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
  * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL
  * and sets *err.
  */
-struct member_link *links_leader_link(const struct manager *m, struct sw_error *err);
-/** Like links_leader_link, but returns the channel for calls to the leader. */
+struct member_link *links_find_leader(const struct manager *m, struct sw_error *err);
+/** Like links_find_leader, but returns the channel for calls to the leader. */
 struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err);
 
 /* membership.c */
@@ -211,7 +211,7 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 /** Compares the digest of another manager's state with our own. Only the leader calls this. */
 void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
 /** Forgets which managers had a different state, so that they can be reported again. */
-void forget_reported_divergences(struct manager *m);
+void forget_reported_state_mismatches(struct manager *m);
 
 /* restarts.c */
 extern const struct rpc_method restart_methods[]; /* the handlers take a struct manager */

@@ -217,7 +217,7 @@ void links_update(struct manager *m)
 		link_remove(l);
 }
 
-struct member_link *links_leader_link(const struct manager *m, struct sw_error *err)
+struct member_link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	const char *address;
 	uint64_t leader_id = consensus_leader_id(m->consensus, &address);
@@ -234,7 +234,7 @@ struct member_link *links_leader_link(const struct manager *m, struct sw_error *
 
 struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err)
 {
-	const struct member_link *l = links_leader_link(arg, err);
+	const struct member_link *l = links_find_leader(arg, err);
 
 	return l != NULL ? l->forwarding_channel : NULL;
 }

@@ -2,8 +2,8 @@
  * Opens other programs' firewalls to the traffic that we forward. A firewall configured by ufw,
  * dockerd or an administrator often drops all traffic that it doesn't explicitly permit. A packet
  * must be accepted by every forward chain, so accepting it in our own table is not enough: we have
- * to add a rule to the other programs' chains. This module only computes the commands: it does no
- * I/O.
+ * to add a rule to the other programs' chains. This module only generates the nft and iptables
+ * commands; it does no I/O.
  *
  * If a chain drops packets by default (through its policy or a catch-all rule), we add a single
  * jump to our own chain, after all of the specific rules. Whatever the administrator explicitly

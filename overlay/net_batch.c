@@ -89,9 +89,9 @@ void batch_add_networks(struct net *n, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The ingress network is an exception if this node already has a node number. In
-		 * that case it needs rules for published ports, and gate_record_result reports when
-		 * they have been applied.
+		 * The ingress network is an exception once this node has been assigned a number in
+		 * that network. The node then needs rules for published ports, so net_gate.c
+		 * reports the result after those rules have been applied.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||

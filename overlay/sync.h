@@ -37,7 +37,7 @@ struct sync_sandbox {
 	bool is_new;             /* the sandbox is new, so check that its host ports are free */
 	bool needs_resolver;     /* open a socket for its DNS resolver */
 	int resolver_fd;         /* result: the resolver's socket, or -1 */
-	uint32_t nft_generation; /* its value after our last update; 0 = unknown */
+	uint32_t nft_generation; /* the generation after our last update; 0 = unknown */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -72,7 +72,7 @@ struct sync_gate_update { /* an update of the gate's rules for published ports *
 	size_t n_flow_filters, cap_flow_filters;
 	/* version numbers of the new rules (gate.h) and of the ingress network */
 	uint64_t rules_generation, ingress_version;
-	/* its value after our last update; the applier replaces it with the new value */
+	/* the generation after our last update; the applier replaces it with the new one */
 	uint32_t nft_generation;
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;

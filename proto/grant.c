@@ -7,7 +7,10 @@
 #include <fnmatch.h>
 #include <string.h>
 
-/* A grant gives containers a privilege. Each needs_* function checks whether one is needed. */
+/*
+ * A grant gives containers a privilege. Each needs_* function checks whether a container needs a
+ * particular grant.
+ */
 static bool needs_privileged(const Pb__ContainerSpec *c)
 {
 	return c->privileged;

@@ -135,6 +135,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 				identity.managers = sw_strv_add(identity.managers, lines[i]);
 		sw_strv_free(lines);
 	}
+	/* `advertise` is the address or interface that the user gave; it resolves to `address`. */
 	identity.advertise = read_first_line(dir, "advertise");
 	identity.address = read_first_line(dir, "address");
 	if (identity.address == NULL)

@@ -134,9 +134,9 @@ static bool send_updates(struct session *s, bool is_heartbeat)
 
 static bool send_hello(struct session *s);
 
-static void session_on_flush(struct sw_deferred *l)
+static void session_on_flush(struct sw_deferred *deferred)
 {
-	struct session *s = container_of(l, struct session, deferred_flush);
+	struct session *s = container_of(deferred, struct session, deferred_flush);
 
 	if (s->attached && s->description_changed && !send_hello(s))
 		return;

@@ -13,8 +13,8 @@ struct trust *trust_new(void);
 void trust_free(struct trust *t);
 /**
  * Replaces the stored roster with `roster`. Returns false and ignores `roster` if it is older than
- * the stored one. Otherwise, the peers connected to `server` (may be NULL) are checked against the
- * new roster.
+ * the stored one. Otherwise, the peers connected to `server` are checked against the new roster.
+ * `server` may be NULL.
  */
 bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_server *server);
 /**

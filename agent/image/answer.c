@@ -40,8 +40,8 @@ static void answer_on_reply_built(struct sw_job *j)
 	struct answer_job *a = container_of(j, struct answer_job, job);
 
 	/* If requested, report this node's images to the managers before replying. */
-	if (a->image_reporter != NULL)
-		peers_report_images(a->image_reporter, send_reply, a);
+	if (a->report_images_via != NULL)
+		peers_report_images(a->report_images_via, send_reply, a);
 	else
 		send_reply(a);
 }

@@ -18,7 +18,7 @@ struct answer_job {
 	 * the images are reported before the reply is sent, because the caller's next request may
 	 * depend on that report.
 	 */
-	struct peers *image_reporter;
+	struct peers *report_images_via;
 	/* for answer.c only */
 	struct sw_job job;
 	struct rpc_stream *stream;

@@ -130,7 +130,7 @@ static void tag_image(struct answer_job *a)
 	if (rc == 0)
 		(void)!img_store_tag(env_of(a)->store, image->id, request->target, &a->err);
 	img_image_free(image);
-	a->image_reporter = a->err.code == 0 ? env_of(a)->peers : NULL;
+	a->report_images_via = a->err.code == 0 ? env_of(a)->peers : NULL;
 }
 
 void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -166,7 +166,7 @@ static void remove_one_image(struct answer_job *a)
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
 	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
-	a->image_reporter = env_of(a)->peers;
+	a->report_images_via = env_of(a)->peers;
 	a->reply = &r->base;
 	img_image_free(image);
 	img_image_free(still_stored);

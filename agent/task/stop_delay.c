@@ -2,8 +2,8 @@
 
 /*
  * Returns how long the task has gone without a new connection. `n_accepted` is the number of
- * connections so far. If a poll runs late, the host is busy, and connections may be delayed too.
- * So each poll adds at most two poll intervals to the idle time.
+ * connections so far. A late poll means that the host is busy and may be delaying connections too,
+ * so each poll adds at most two poll intervals to the idle time.
  */
 static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
 {

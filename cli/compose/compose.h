@@ -86,8 +86,8 @@ struct compose_result {
 	size_t n_object_positions;
 	/*
 	 * A NULL-terminated list with one position for each bind mount whose source is a relative
-	 * path. The caller warns about these mounts, because the folder may exist only on this
-	 * host.
+	 * path. The caller warns about these mounts, because the folder might not exist on other
+	 * hosts.
 	 */
 	char **relative_bind_mount_positions;
 };

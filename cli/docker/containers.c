@@ -1,8 +1,9 @@
 /*
  * Finds, lists and inspects containers for the Docker API.
  *
- * At first, an await_* call just starts an RPC and returns no result. When the answer arrives, the
- * handler runs again from the top, and this time the call returns the answer (see request.h).
+ * The first time a handler calls an await_* function, the function only starts an RPC. When the
+ * reply arrives, the handler runs again from the top. This time, the function returns the reply
+ * (see request.h).
  */
 #include "base/clock.h"
 #include "base/id.h"

@@ -184,7 +184,7 @@ bool query_parse_time(const char *text, int64_t *ret_ms)
 	char *end;
 	double seconds = strtod(text ?: "", &end);
 
-	/* A time beyond the limit could overflow a 64-bit count of nanoseconds. */
+	/* The upper bound keeps the time within a 64-bit count of nanoseconds. */
 	if (*end != 0 || !(seconds >= 0 && seconds < 9e9))
 		return false;
 	*ret_ms = (int64_t)(seconds * 1000);

@@ -118,7 +118,10 @@ char *request_param(const struct request *r, const char *name);
 bool request_bool_param(const struct request *r, const char *name);
 /** Returns a numeric query parameter. An invalid value fails the request. */
 int64_t request_int_param(struct request *r, const char *name, int64_t fallback);
-/** Like request_int_param, for a time. Returns milliseconds since 1970; 0 if it is absent. */
+/**
+ * Returns a timestamp parameter in milliseconds since 1970, or 0 if it is absent. An invalid value
+ * fails the request.
+ */
 int64_t request_time_param(struct request *r, const char *name);
 /**
  * Returns the required parameter `version`: the version of the object that the client has read

@@ -2,8 +2,9 @@
  * The /swarm endpoints: create, join, leave or unlock a cluster (a "swarm" to Docker), and change
  * its settings.
  *
- * A handler may run several times. On one run, an await_* call only starts an RPC. When the answer
- * arrives, the handler runs again from the top, and that call returns the answer (see request.h).
+ * A handler may run several times. The first time it reaches an await_* call, the call only starts
+ * an RPC. When the answer arrives, the handler runs again from the top, and the same call returns
+ * the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"

@@ -1,5 +1,5 @@
 /*
- * Converts between protobuf messages and Docker's JSON. A struct map is a table in which each row
+ * Converts between protobuf messages and Docker's JSON. A `struct map` is a table in which each row
  * pairs a JSON path with a field of the message. "Write" means converting to JSON, and "read" means
  * converting from JSON.
  */
@@ -292,10 +292,11 @@ json_t *map_to_json(const struct map *map, const void *message,
 			write_row(j, row, m, json_context);
 	if (map->write != NULL)
 		map->write(j, m, json_context);
+	/* Extensions are our own fields, which Docker lacks. They have no row in the map. */
 	for (unsigned i = 0; json_context->include_extensions && i < m->descriptor->n_fields; i++)
 		if (!has_row(map, m->descriptor->fields[i].name))
-			describe_field(j, m, &m->descriptor->fields[i],
-				       json_context->include_unset);
+			add_field_to_json(j, m, &m->descriptor->fields[i],
+					  json_context->include_unset);
 	return j;
 }
 

@@ -78,7 +78,8 @@ static void write_network(json_t *j, const void *message,
 					   address_to_json(n->subnet, n->prefix_len), "Gateway",
 					   address_to_json(n->gateway, 0)));
 	set_json_at_path(j, "Containers", json_object());
-	if (json_context->include_unset) /* --format templates may spell "Id" as .ID */
+	/* include_unset is true for --format templates, which may spell "Id" as .ID. */
+	if (json_context->include_unset)
 		set_json_text_at_path(j, "ID", sw_id_format(n->id).text);
 }
 

@@ -58,7 +58,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The cluster has not been backed up for two days. Run "swarmctl cluster backup".
-      # A node renews its certificate before the last 20% of the certificate's lifetime.
+      # A node renews its certificate while at least 20% of the certificate's lifetime remains.
       # Lower the 14-day threshold if --cert-expiry is under 70 days.
       - alert: SwarmCertificateExpiring
         expr: swarm_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -12,8 +12,8 @@ enum {
 	VNI_FIRST = 1 << 23,
 	VNI_LAST = (1 << 24) - 1,
 	/* the range from which a published port is chosen if the spec does not specify one */
-	PORT_FIRST = 30000,
-	PORT_LAST = 32767,
+	DYNAMIC_PORT_FIRST = 30000,
+	DYNAMIC_PORT_LAST = 32767,
 	/* a node's number identifies it in the ingress network, a /16 with one address per node */
 	NODE_NUMBER_MAX = 65534,
 };

@@ -227,7 +227,7 @@ void allocator_on_service_change(struct allocator *a, const Pb__Service *old,
 static uint32_t allocate_dynamic_port(struct allocator *a, Pb__Protocol protocol,
 				      uint64_t service_id)
 {
-	for (uint32_t port = PORT_FIRST; port <= PORT_LAST; port++) {
+	for (uint32_t port = DYNAMIC_PORT_FIRST; port <= DYNAMIC_PORT_LAST; port++) {
 		if (omap_has(&a->port_owners, omap_id_key(port_key(protocol, port))))
 			continue;
 		omap_set(&a->port_owners, omap_id_key(port_key(protocol, port)),
@@ -247,8 +247,8 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 
 /*
  * Returns the published port that this service already has for the same target, or 0. Reusing it
- * keeps the port stable across updates. Skips ports that the spec names explicitly, and those
- * already assigned to earlier entries of the spec (`assigned`).
+ * keeps the port stable across updates. A port is not reused if the spec names it explicitly, or if
+ * it is already assigned to an earlier entry of the spec (`assigned`).
  */
 static uint32_t find_previous_port(const Pb__Service *s, const Pb__PortConfig *requested,
 				   Pb__PortConfig *const *assigned, size_t n_assigned)

@@ -7,7 +7,7 @@
 enum {
 	FRAME_VERSION = 1,
 	ENTRY_HEADER_BYTES = 13, /* term, type and length */
-	FLAG_DISRUPT_LEADER = 1, /* in CONSENSUS_FRAME_VOTE */
+	FLAG_DISRUPT_LEADER = 1, /* in CONSENSUS_FRAME_VOTE: vote even if there is a leader */
 	FLAG_GRANTED = 1,        /* in CONSENSUS_FRAME_VOTE_RESULT */
 	FLAG_PRE_VOTE = 2,       /* in both */
 	CONF_FORMAT = 1,         /* the first byte of a configuration that libraft has encoded */

@@ -521,9 +521,9 @@ static void consensus_on_timer(struct sw_timer *t)
 	run_turn(container_of(t, struct consensus, timer));
 }
 
-static void consensus_on_turn_scheduled(struct sw_deferred *l)
+static void consensus_on_turn_scheduled(struct sw_deferred *deferred)
 {
-	run_turn(container_of(l, struct consensus, next_turn));
+	run_turn(container_of(deferred, struct consensus, next_turn));
 }
 
 static void consensus_on_disk_signal(uv_async_t *a)

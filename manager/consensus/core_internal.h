@@ -141,9 +141,7 @@ struct consensus_core {
 	 */
 	uint64_t postponed_timer_start_ms;
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
-	/*
-	 * After the connection to the leader is lost: when to try the next election. Otherwise 0.
-	 */
+	/* When to try the next election. It is 0 unless the connection to the leader was lost. */
 	uint64_t failover_due_ms;
 	unsigned failover_tries;
 
@@ -243,7 +241,7 @@ void snapshot_transfer_stop_all(struct consensus_core *c);
  * Returns the index of the peer's lost snapshot, or 0 if there is none. A snapshot is lost if it
  * will never arrive, although libraft believes that it is being sent. Each loss is reported once.
  */
-uint64_t snapshot_transfer_take_lost_index(struct consensus_core *c, uint64_t peer_id);
+uint64_t snapshot_transfer_take_lost_snapshot_index(struct consensus_core *c, uint64_t peer_id);
 /** Records that the peer has all entries up to `index`. */
 void snapshot_transfer_on_match_index(struct consensus_core *c, uint64_t peer_id, uint64_t index);
 void incoming_snapshot_on_chunk(struct consensus_core *c, uint64_t sender_id, const char *address,

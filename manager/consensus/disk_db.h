@@ -17,7 +17,7 @@ struct disk_job {
 	uint64_t from_index;
 	struct consensus_entry **entries; /* the job holds a reference to each entry */
 	size_t n_entries;
-	struct consensus_snapshot_meta meta; /* of the snapshot to commit or install */
+	struct consensus_snapshot_meta meta; /* describes the snapshot to commit or install */
 	const uint8_t *snapshot_data;        /* for DISK_INSTALL_SNAPSHOT; not owned */
 	size_t snapshot_len;
 };

@@ -107,7 +107,7 @@ void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_
 		snapshot_transfer_on_match_index(c, sender_id, f->append_result.last_index);
 		return;
 	}
-	lost_index = snapshot_transfer_take_lost_index(c, sender_id);
+	lost_index = snapshot_transfer_take_lost_snapshot_index(c, sender_id);
 	if (lost_index != 0)
 		f->append_result.rejected_index = lost_index;
 }

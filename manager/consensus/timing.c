@@ -124,8 +124,8 @@ static void tick_failover(struct consensus_core *c)
 }
 
 /*
- * A leader steps down when no majority has answered for an election timeout. A leader that is
- * starved of CPU time sends nothing, so the timeout is extended by the time that was lost.
+ * A leader steps down if it does not hear from a majority within an election timeout. A leader that
+ * is starved of CPU time sends nothing, so the timeout is extended by the time that was lost.
  */
 static void extend_step_down_deadline(struct consensus_core *c)
 {

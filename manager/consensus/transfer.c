@@ -81,7 +81,7 @@ void snapshot_transfer_stop_all(struct consensus_core *c)
  * Returns the index of a requested snapshot that never reached the peer, or 0. Each loss is
  * reported once.
  */
-uint64_t snapshot_transfer_take_lost_index(struct consensus_core *c, uint64_t peer_id)
+uint64_t snapshot_transfer_take_lost_snapshot_index(struct consensus_core *c, uint64_t peer_id)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
 	uint64_t index;

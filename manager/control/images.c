@@ -114,9 +114,9 @@ static bool would_change_image(const Pb__Image *old, const Pb__ImageChange *chan
 }
 
 /*
- * Whether the node's reports may set image names and digests. That right is reserved for operators.
- * The root user of a manager node counts as an operator. A name assigned on a worker is valid only
- * on that node.
+ * Whether the node's reports may set image names and digests. Only managers are trusted with this,
+ * because a manager's root user is an operator. A name assigned on a worker is valid only on that
+ * node.
  */
 static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 {

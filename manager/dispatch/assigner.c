@@ -35,9 +35,9 @@ static void session_free(struct agent_session *s)
 {
 	struct omap_iter it = omap_begin(&s->networks);
 
-	for (struct network_use *use; (use = omap_next(&it)) != NULL;) {
+	for (struct session_network *net; (net = omap_next(&it)) != NULL;) {
 		omap_remove(&s->owner->network_users, omap_pair_key(it.key.first, s->node_id));
-		network_use_free(use);
+		session_network_free(net);
 	}
 	omap_fini(&s->networks);
 	omap_fini(&s->dirty_tasks);
@@ -61,29 +61,29 @@ bool task_uses_networks(const Pb__Task *t)
 
 void session_ref_network(struct agent_session *s, uint64_t network_id)
 {
-	struct network_use *use = omap_get(&s->networks, omap_id_key(network_id));
+	struct session_network *net = omap_get(&s->networks, omap_id_key(network_id));
 
-	if (use == NULL) {
-		use = sw_new(struct network_use);
-		use->needs_full_view = true;
-		omap_set(&s->networks, omap_id_key(network_id), use);
+	if (net == NULL) {
+		net = sw_new(struct session_network);
+		net->needs_full_view = true;
+		omap_set(&s->networks, omap_id_key(network_id), net);
 		omap_set(&s->owner->network_users, omap_pair_key(network_id, s->node_id), s);
 		omap_remove(&s->networks_to_remove, omap_id_key(network_id));
 		session_wake(s);
 	}
-	use->n_tasks++;
+	net->n_tasks++;
 }
 
 void session_unref_network(struct agent_session *s, uint64_t network_id)
 {
-	struct network_use *use = omap_get(&s->networks, omap_id_key(network_id));
+	struct session_network *net = omap_get(&s->networks, omap_id_key(network_id));
 
-	if (use == NULL || --use->n_tasks > 0)
+	if (net == NULL || --net->n_tasks > 0)
 		return;
 	omap_remove(&s->networks, omap_id_key(network_id));
 	omap_remove(&s->owner->network_users, omap_pair_key(network_id, s->node_id));
 	omap_set(&s->networks_to_remove, omap_id_key(network_id), s);
-	network_use_free(use);
+	session_network_free(net);
 }
 
 static void ref_networks(struct agent_session *s, const Pb__Task *t)
@@ -455,11 +455,11 @@ static void flush_networks(struct agent_session *s, Pb__Assignments *m)
 	struct omap_iter it = omap_begin(&s->networks);
 	size_t n_endpoints = 0;
 
-	for (struct network_use *use;
-	     n_endpoints < MESSAGE_MAX_ENDPOINTS && (use = omap_next(&it)) != NULL;) {
-		if (!network_use_is_dirty(use))
+	for (struct session_network *net;
+	     n_endpoints < MESSAGE_MAX_ENDPOINTS && (net = omap_next(&it)) != NULL;) {
+		if (!session_network_is_dirty(net))
 			continue;
-		Pb__NetworkView *v = build_network_view(s, it.key.first, use);
+		Pb__NetworkView *v = build_network_view(s, it.key.first, net);
 
 		n_endpoints += v->n_endpoints;
 		msg_add(&m->networks, &m->n_networks, v);
@@ -483,7 +483,7 @@ void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
 	session_wake(s);
 }
 
-bool assigner_is_waiting_for_index(const struct assigner *a, uint64_t node_id)
+bool assigner_is_waiting_to_catch_up(const struct assigner *a, uint64_t node_id)
 {
 	const struct agent_session *s = session_of(a, node_id);
 
@@ -496,7 +496,7 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 	struct agent_session *s = session_of(a, node_id);
 	Pb__Assignments *m;
 
-	if (s == NULL || assigner_is_waiting_for_index(a, node_id))
+	if (s == NULL || assigner_is_waiting_to_catch_up(a, node_id))
 		return NULL;
 	m = sw_new(Pb__Assignments);
 	pb__assignments__init(m);
@@ -516,14 +516,15 @@ Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id)
 	return m;
 }
 
-void assigner_ack_view(struct assigner *a, uint64_t node_id, uint64_t network_id, uint64_t version)
+void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t network_id,
+			       uint64_t version)
 {
 	struct agent_session *s = session_of(a, node_id);
-	struct network_use *use =
+	struct session_network *net =
 		s != NULL ? omap_get(&s->networks, omap_id_key(network_id)) : NULL;
 
-	if (use != NULL && version > use->acked_version)
-		use->acked_version = version;
+	if (net != NULL && version > net->acked_version)
+		net->acked_version = version;
 }
 
 uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id)
@@ -535,9 +536,9 @@ uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id)
 	if (s == NULL || s->needs_full_state)
 		return 0;
 	it = omap_begin(&s->networks);
-	for (const struct network_use *use; (use = omap_next(&it)) != NULL;)
-		if ((network_use_is_dirty(use) || use->acked_version < use->sent_version) &&
-		    use->acked_version < index)
-			index = use->acked_version;
+	for (const struct session_network *net; (net = omap_next(&it)) != NULL;)
+		if ((session_network_is_dirty(net) || net->acked_version < net->sent_version) &&
+		    net->acked_version < index)
+			index = net->acked_version;
 	return index;
 }

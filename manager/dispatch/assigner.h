@@ -53,7 +53,7 @@ void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
  * Whether the session is waiting for the store to catch up, or for
  * assigner_set_leader_raft_index.
  */
-bool assigner_is_waiting_for_index(const struct assigner *a, uint64_t node_id);
+bool assigner_is_waiting_to_catch_up(const struct assigner *a, uint64_t node_id);
 void assigner_detach(struct assigner *a, uint64_t node_id);
 bool assigner_is_attached(const struct assigner *a, uint64_t node_id);
 /**
@@ -65,13 +65,14 @@ uint64_t assigner_next_node(const struct assigner *a, uint64_t after);
 /**
  * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
  * msg_free. A message's size is limited, so keep calling this function until it returns NULL. Also
- * call it periodically while assigner_is_waiting_for_index is true, as `on_wake` does not run
+ * call it periodically while assigner_is_waiting_to_catch_up is true, as `on_wake` does not run
  * when the store catches up.
  */
 Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);
 
 /** Records that the node has applied this version of the network's view to its kernel. */
-void assigner_ack_view(struct assigner *a, uint64_t node_id, uint64_t network_id, uint64_t version);
+void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t network_id,
+			       uint64_t version);
 /**
  * Returns the Raft index up to which the node has acknowledged all its network views. If the node
  * has acknowledged everything, the result is the store's index. The node sends no new connections

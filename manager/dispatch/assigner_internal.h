@@ -11,7 +11,7 @@
 #include "manager/dispatch/assigner.h"
 
 /* The state that a session keeps for each network it uses, including what remains to be sent. */
-struct network_use {
+struct session_network {
 	uint64_t n_tasks;            /* number of tasks on this node that use the network */
 	uint64_t sent_version;       /* version of the last view that was sent */
 	uint64_t acked_version;      /* version of the last view that the node has applied */
@@ -38,7 +38,7 @@ struct agent_session {
 	struct omap sent_tasks;
 	struct omap revision_refs;      /* (revision, 0) -> how many sent tasks use it */
 	struct omap dirty_registries;   /* (registry, 0): credentials to be sent */
-	struct omap networks;           /* (network, 0) -> struct network_use */
+	struct omap networks;           /* (network, 0) -> struct session_network */
 	struct omap networks_to_remove; /* (network, 0): networks to be removed */
 };
 
@@ -79,10 +79,11 @@ void views_on_service_changed(struct assigner *a, const Pb__Service *old,
 			      const Pb__Service *updated);
 void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__Node *updated);
 void views_on_network_changed(struct assigner *a, uint64_t id);
-bool network_use_is_dirty(const struct network_use *use);
-void network_use_free(struct network_use *use);
+bool session_network_is_dirty(const struct session_network *net);
+void session_network_free(struct session_network *net);
 /**
  * Builds the view of network `id` (whole, or only its changes) for the session's node, and marks
- * `use` as clean.
+ * `net` as clean.
  */
-Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id, struct network_use *use);
+Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id,
+				    struct session_network *net);

@@ -35,7 +35,8 @@ enum { EMPTY_REPORT_INTERVAL_MS = 5000 };
  */
 enum { PART_BYTES = 1 << 20 };
 /*
- * The maximum number of statuses kept for one node: enough for 1,000 tasks and their predecessors.
+ * The maximum number of task statuses kept for one node. It is enough for 1,000 running tasks plus
+ * the older tasks that they have replaced.
  */
 enum { MAX_STATUSES = 20000 };
 /*
@@ -416,14 +417,14 @@ static void end_session(struct session_stream *s, int code, const char *reason);
  * node has already received. The node's assignments are then held back. This function keeps trying
  * to send them, and ends the session if the manager has not caught up within MAX_BEHIND_MS.
  */
-static void check_sessions_waiting_for_index(struct dispatcher *d)
+static void check_held_back_sessions(struct dispatcher *d)
 {
 	uint64_t now_ms = sw_mono_ms();
 
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
 		struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
 
-		if (!assigner_is_waiting_for_index(d->assigner, node_id) || s == NULL)
+		if (!assigner_is_waiting_to_catch_up(d->assigner, node_id) || s == NULL)
 			continue;
 		if (now_ms - s->started_at_ms < MAX_BEHIND_MS)
 			sw_deferred_schedule(&d->flush);
@@ -460,7 +461,7 @@ static void dispatcher_on_heartbeat_timer(struct sw_timer *t)
 	struct dispatcher *d = container_of(t, struct dispatcher, heartbeat_timer);
 
 	send_report(d, /* with_heartbeats */ true);
-	check_sessions_waiting_for_index(d);
+	check_held_back_sessions(d);
 	end_sessions_if_isolated(d);
 	sw_timer_set(t, HEARTBEAT_FORWARD_MS);
 }
@@ -546,8 +547,8 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	for (size_t i = 0; i < message->n_statuses; i++)
 		record_status(s, message->statuses[i]);
 	for (size_t i = 0; i < message->n_acks; i++)
-		assigner_ack_view(s->dispatcher->assigner, s->node_id, message->acks[i]->network_id,
-				  message->acks[i]->version);
+		assigner_ack_network_view(s->dispatcher->assigner, s->node_id,
+					  message->acks[i]->network_id, message->acks[i]->version);
 	/* The leader may be waiting for these acknowledgements before it lets a task stop. */
 	s->has_unsent_data = s->has_unsent_data || message->n_acks > 0;
 	sw_deferred_schedule(&s->dispatcher->flush);

@@ -16,8 +16,8 @@ enum {
 
 /**
  * Returns a copy of the status, with its text truncated to AGENT_STATUS_TEXT_MAX bytes. Returns
- * NULL if the task belongs to another node. The status is accepted if this manager's store does not
- * have the task yet.
+ * NULL if the task belongs to another node. If this manager's store does not have the task yet, the
+ * status is accepted from any node.
  */
 Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);

@@ -20,24 +20,24 @@ enum { INGRESS = PB__NETWORK_ID__NETWORK_INGRESS, INGRESS_VNI = 4095 };
 
 /* ---- pending changes ---- */
 
-bool network_use_is_dirty(const struct network_use *use)
+bool session_network_is_dirty(const struct session_network *net)
 {
-	return use->needs_full_view || omap_count(&use->dirty_endpoints) > 0 ||
-	       omap_count(&use->dirty_services) > 0 || omap_count(&use->dirty_peers) > 0;
+	return net->needs_full_view || omap_count(&net->dirty_endpoints) > 0 ||
+	       omap_count(&net->dirty_services) > 0 || omap_count(&net->dirty_peers) > 0;
 }
 
-static void network_use_mark_clean(struct network_use *use)
+static void session_network_mark_clean(struct session_network *net)
 {
-	omap_fini(&use->dirty_endpoints);
-	omap_fini(&use->dirty_services);
-	omap_fini(&use->dirty_peers);
-	use->needs_full_view = false;
+	omap_fini(&net->dirty_endpoints);
+	omap_fini(&net->dirty_services);
+	omap_fini(&net->dirty_peers);
+	net->needs_full_view = false;
 }
 
-void network_use_free(struct network_use *use)
+void session_network_free(struct session_network *net)
 {
-	network_use_mark_clean(use);
-	free(use);
+	session_network_mark_clean(net);
+	free(net);
 }
 
 enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_dirty */
@@ -48,11 +48,11 @@ static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind k
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair_key(network_id, 0));
 
 	for (struct agent_session *s; (s = omap_next_with_prefix(&it, network_id)) != NULL;) {
-		struct network_use *use = omap_get(&s->networks, omap_id_key(network_id));
-		struct omap *const sets[] = {&use->dirty_endpoints, &use->dirty_services,
-					     &use->dirty_peers};
+		struct session_network *net = omap_get(&s->networks, omap_id_key(network_id));
+		struct omap *const sets[] = {&net->dirty_endpoints, &net->dirty_services,
+					     &net->dirty_peers};
 
-		if (use->needs_full_view)
+		if (net->needs_full_view)
 			continue;
 		omap_set(sets[kind], omap_id_key(id), s);
 		session_wake(s);
@@ -64,10 +64,10 @@ void views_on_network_changed(struct assigner *a, uint64_t id)
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair_key(id, 0));
 
 	for (struct agent_session *s; (s = omap_next_with_prefix(&it, id)) != NULL;) {
-		struct network_use *use = omap_get(&s->networks, omap_id_key(id));
+		struct session_network *net = omap_get(&s->networks, omap_id_key(id));
 
-		network_use_mark_clean(use);
-		use->needs_full_view = true;
+		session_network_mark_clean(net);
+		net->needs_full_view = true;
 		session_wake(s);
 	}
 }
@@ -270,7 +270,7 @@ static const Pb__Node *next_node_with_address(const struct store *s, const char 
 
 /*
  * A reinstalled host appears as two nodes with the same address. Views include only the node that
- * is up. If both are down, they include the newer one.
+ * is up. If both nodes are down, the newer one is included.
  */
 static bool is_superseded(const struct store *s, const Pb__Node *n)
 {
@@ -504,16 +504,16 @@ static void add_full_view(const struct assigner *a, Pb__NetworkView *view)
 }
 
 static void add_changes(const struct assigner *a, Pb__NetworkView *view,
-			const struct network_use *use)
+			const struct session_network *net)
 {
-	struct omap_iter it = omap_begin(&use->dirty_endpoints);
+	struct omap_iter it = omap_begin(&net->dirty_endpoints);
 
 	while (omap_next(&it) != NULL)
 		view_update_endpoint(a, view, it.key.first);
-	it = omap_begin(&use->dirty_services);
+	it = omap_begin(&net->dirty_services);
 	while (omap_next(&it) != NULL)
 		view_update_service(a, view, it.key.first);
-	it = omap_begin(&use->dirty_peers);
+	it = omap_begin(&net->dirty_peers);
 	while (omap_next(&it) != NULL)
 		view_update_peer(a, view, it.key.first);
 }
@@ -533,7 +533,8 @@ static Pb__Network *new_ingress_network(void)
 	return n;
 }
 
-Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id, struct network_use *use)
+Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id,
+				    struct session_network *net)
 {
 	const struct assigner *a = s->owner;
 	const Pb__Cluster *c = store_cluster(a->store);
@@ -543,17 +544,17 @@ Pb__NetworkView *build_network_view(struct agent_session *s, uint64_t id, struct
 	pb__network_view__init(view);
 	view->network_id = id;
 	view->version = store_applied_index(a->store);
-	view->snapshot = use->needs_full_view;
+	view->snapshot = net->needs_full_view;
 	view->vxlan_port = c != NULL ? c->vxlan_port : 0;
 	if (id == INGRESS)
 		view->network = new_ingress_network();
 	else if (n != NULL)
 		view->network = msg_clone(&n->base);
-	if (use->needs_full_view)
+	if (net->needs_full_view)
 		add_full_view(a, view);
 	else
-		add_changes(a, view, use);
-	network_use_mark_clean(use);
-	use->sent_version = view->version;
+		add_changes(a, view, net);
+	session_network_mark_clean(net);
+	net->sent_version = view->version;
 	return view;
 }

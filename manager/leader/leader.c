@@ -46,9 +46,9 @@ struct leader {
 	struct orch *orch;
 	struct allocator *allocator;
 	struct sched *sched;
-	struct propagation *propagation;
+	struct propagation *propagation; /* makes tasks wait until the nodes know about them */
 	struct liveness *liveness;
-	struct addresses *addresses;
+	struct addresses *addresses; /* resolves conflicts between node addresses */
 	struct sw_rand rand;
 	struct reports *reports;
 	size_t max_rows; /* limit for the next pass; lowered after a pass that was too large */

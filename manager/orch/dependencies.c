@@ -136,8 +136,8 @@ bool dependencies_check_if_met(struct service_view *v)
 	return true;
 }
 
-void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
-				  void (*mark)(struct orch *o, uint64_t service_id))
+void dependencies_for_each_dependent(struct orch *o, const Pb__Service *s,
+				     void (*visit)(struct orch *o, uint64_t service_id))
 {
 	uint64_t hash;
 	struct omap_iter it;
@@ -147,5 +147,5 @@ void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
 	hash = dependents_key(s->spec->name, 0).first;
 	it = omap_seek(&o->dependents, omap_id_key(hash));
 	while (omap_next_with_prefix(&it, hash) != NULL)
-		mark(o, it.key.second);
+		visit(o, it.key.second);
 }

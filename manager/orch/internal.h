@@ -133,9 +133,9 @@ void global_reconcile(struct service_view *v);
  * then, the reason for waiting is recorded in the service's `blocked_reason` field.
  */
 bool dependencies_check_if_met(struct service_view *v);
-/** Calls `mark` for each service that is waiting for this one. */
-void dependencies_mark_dependents(struct orch *o, const Pb__Service *s,
-				  void (*mark)(struct orch *o, uint64_t service_id));
+/** Calls `visit` for each service that is waiting for this one. */
+void dependencies_for_each_dependent(struct orch *o, const Pb__Service *s,
+				     void (*visit)(struct orch *o, uint64_t service_id));
 
 /* jobs.c */
 void job_reconcile(struct service_view *v);

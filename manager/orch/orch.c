@@ -109,14 +109,14 @@ static void mark_services_affected_by_task(struct orch *o, const Pb__Task *t)
 
 	mark_service_dirty(o, t->service_id);
 	if (s != NULL)
-		dependencies_mark_dependents(o, s, mark_service_dirty);
+		dependencies_for_each_dependent(o, s, mark_service_dirty);
 }
 
 void orch_on_change(struct orch *o, const struct store_change *c)
 {
 	switch (c->kind) {
 	case PB__KIND__KIND_SERVICE:
-		dependencies_mark_dependents(
+		dependencies_for_each_dependent(
 			o, (const Pb__Service *)(c->new != NULL ? c->new : c->old),
 			mark_service_dirty);
 		if (c->new != NULL)

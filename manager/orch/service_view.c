@@ -150,11 +150,12 @@ bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t)
 }
 
 /*
- * Tasks are not replaced when only the placement changes, so all tasks of the current family are
- * checked against the current revision's constraints.
+ * Whether the node is being drained, or is excluded by the task's placement constraints. Tasks are
+ * not replaced when only the placement changes, so all tasks of the current family are checked
+ * against the current revision's constraints.
  */
-static bool is_task_excluded_from_node(const struct service_view *v, const Pb__Task *t,
-				       const Pb__Node *n)
+static bool is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t,
+					const Pb__Node *n)
 {
 	const Pb__Revision *r =
 		service_view_task_in_current_family(v, t)
@@ -168,7 +169,7 @@ bool service_view_is_node_drained_or_excluded(const struct service_view *v, cons
 {
 	const Pb__Node *n = node_of_task(v, t);
 
-	return n != NULL && is_task_excluded_from_node(v, t, n);
+	return n != NULL && is_node_drained_or_excluded(v, t, n);
 }
 
 bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t)
@@ -190,7 +191,7 @@ bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t)
 	if (is_node_lost(v, n))
 		return false;
 	return t->state == PB__TASK_STATE__TASK_RUNNING ||
-	       !(t->moving || is_task_excluded_from_node(v, t, n));
+	       !(t->moving || is_node_drained_or_excluded(v, t, n));
 }
 
 bool service_view_task_in_current_family(const struct service_view *v, const Pb__Task *t)

@@ -288,7 +288,10 @@ static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tal
 				   format_number(replaced).text, format_number(lost).text);
 }
 
-/* Adds a single problem for all nodes that satisfy `is_affected`, if there are any. */
+/*
+ * Adds a single problem for all nodes that satisfy `is_affected`, if there are any. The overview
+ * lists the nodes along one axis of its grid (axis.h), so each axis_item here is a node.
+ */
 static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const Pb__Node *),
 			     const char *singular_phrase, const char *plural_phrase)
 {

@@ -349,9 +349,9 @@ static void report_state_change(struct rpc_channel *c)
 		c->options.on_state_change(c, up, up ? NULL : &c->last_error, c->options.arg);
 }
 
-static void channel_on_iteration_end(struct reactor *h)
+static void channel_on_iteration_end(struct reactor *reactor)
 {
-	struct rpc_channel *c = container_of(h, struct rpc_channel, reactor);
+	struct rpc_channel *c = container_of(reactor, struct rpc_channel, reactor);
 
 	retire_conn_after_goaway(c);
 	if (!c->closing)
@@ -359,11 +359,11 @@ static void channel_on_iteration_end(struct reactor *h)
 	if (c->current == NULL && needs_connection(c) && !sw_timer_is_set(&c->retry_timer))
 		connect_now(c);
 	start_waiting_calls(c);
-	if (!c->closing || c->reactor_closed || c->n_conns > 0 || h->n_streams > 0)
+	if (!c->closing || c->reactor_closed || c->n_conns > 0 || reactor->n_streams > 0)
 		return;
 	c->reactor_closed = true;
 	sw_timer_close(&c->retry_timer);
-	reactor_close(h);
+	reactor_close(reactor);
 }
 
 /* ---- Lifecycle ---- */

@@ -53,16 +53,16 @@ static void conn_on_socket_closed(uv_handle_t *h)
 	sw_refcount_release(&c->refcount);
 }
 
-struct conn *conn_new(struct reactor *h, const struct conn_ops *ops)
+struct conn *conn_new(struct reactor *reactor, const struct conn_ops *ops)
 {
 	struct conn *c = sw_new(struct conn);
 
-	c->reactor = h;
+	c->reactor = reactor;
 	c->ops = ops;
 	c->peer = (struct rpc_peer){
 		.role = RPC_ROLE_NONE, .name = c->name, .address = c->address, .serial = c->serial};
 	sw_list_init(&c->streams);
-	sw_timer_init(&c->timer, h->loop, &c->refcount, conn_on_timer);
+	sw_timer_init(&c->timer, reactor->loop, &c->refcount, conn_on_timer);
 	return c;
 }
 

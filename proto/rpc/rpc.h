@@ -94,7 +94,7 @@ struct rpc_stream_ops {
  */
 enum rpc_routing {
 	RPC_NOT_ROUTED, /* the server that receives the call handles it */
-	RPC_TO_LEADER,  /* the call ends with SW_EUNKNOWN if the leader is lost meanwhile */
+	RPC_TO_LEADER,  /* if the leader is lost, the call's outcome is unknown (SW_EUNKNOWN) */
 	RPC_TO_LEADER_WITH_RETRY, /* the call is idempotent, so it is retried on the next leader */
 };
 

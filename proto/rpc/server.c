@@ -48,19 +48,19 @@ static void register_methods(struct rpc_server *s, const struct rpc_method *m, v
  * Checks that the connected peers are still allowed in, if such a check is pending. During
  * shutdown, it also closes the reactor once no listeners, connections or streams are left.
  */
-static void server_after_reactor_run(struct reactor *h)
+static void server_after_reactor_run(struct reactor *reactor)
 {
-	struct rpc_server *s = container_of(h, struct rpc_server, reactor);
+	struct rpc_server *s = container_of(reactor, struct rpc_server, reactor);
 
 	if (s->needs_admission_recheck)
 		admission_recheck_now(s);
-	if (!s->closing || s->reactor_closed || s->n_conns > 0 || h->n_streams > 0 ||
+	if (!s->closing || s->reactor_closed || s->n_conns > 0 || reactor->n_streams > 0 ||
 	    !sw_list_is_empty(&s->listeners))
 		return;
 	s->reactor_closed = true;
 	sw_timer_close(&s->shutdown_grace_timer);
 	sw_timer_close(&s->leader_poll_timer);
-	reactor_close(h);
+	reactor_close(reactor);
 }
 
 static void server_on_grace_expired(struct sw_timer *t)

@@ -34,16 +34,16 @@
 #define HEADER(k, v) \
 	((nghttp2_nv){(uint8_t *)(k), (uint8_t *)(v), strlen(k), strlen(v), NGHTTP2_NV_FLAG_NONE})
 
-struct rpc_stream *stream_new(struct reactor *h, size_t max_message_bytes)
+struct rpc_stream *stream_new(struct reactor *reactor, size_t max_message_bytes)
 {
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
-	s->reactor = h;
+	s->reactor = reactor;
 	s->max_message_bytes = s->max_incoming_bytes = max_message_bytes;
 	s->in.max = max_message_bytes + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW_BYTES;
 	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_PREFIX_BYTES + max_message_bytes);
 	s->grpc_status = -1;
-	h->n_streams++;
+	reactor->n_streams++;
 	return s;
 }
 
@@ -63,7 +63,7 @@ static void stream_set_phase(struct rpc_stream *s, enum phase phase)
 
 static void stream_free(struct rpc_stream *s)
 {
-	struct reactor *h = s->reactor;
+	struct reactor *reactor = s->reactor;
 
 	SW_ASSERT(s->conn == NULL);
 	stream_set_deadline(s, 0);
@@ -81,7 +81,7 @@ static void stream_free(struct rpc_stream *s)
 	free(s->trailer_status);
 	free(s->on_behalf_of);
 	free(s);
-	h->n_streams--;
+	reactor->n_streams--;
 }
 
 void stream_schedule_delivery(struct rpc_stream *s)

@@ -141,6 +141,7 @@ static int build_context(struct rpc_tls *t, const char *cert, const char *key, c
 	t->version++;
 	t->has_cert = cert != NULL;
 	t->has_ca = ca != NULL;
+	/* The certificate's O (organization) field holds the cluster ID. */
 	memcpy(t->cluster_id, subject.o, sizeof t->cluster_id);
 	return 0;
 }

@@ -128,6 +128,7 @@ static int create_container(struct rt_op *op)
 					     .seccomp_cache = rt->seccomp_cache};
 	int rc = img_store_get_and_pin(rt->images, op->spec.image, &op->image, &op->err);
 
+	/* We run an in-memory copy of the OCI runtime. Update it if the runtime was upgraded. */
 	if (rt->runtime_copy != NULL)
 		rt_sealed_copy_refresh(rt->runtime_copy);
 	if (rc == 0) {

@@ -1,7 +1,7 @@
 /*
- * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. For security, the runtime
- * would otherwise make such a copy itself each time it runs. Our copy is executed through a
- * symbolic link to /proc/PID/fd/N.
+ * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. The runtime needs such a copy
+ * for security, and would otherwise make a new one each time it runs. Our copy is executed through
+ * a symbolic link to /proc/PID/fd/N.
  */
 #include "runtime/container/sealed.h"
 

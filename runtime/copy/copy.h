@@ -28,10 +28,10 @@ int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err
 char *copy_get_top_level_name(const char *path);
 
 /**
- * Reads a stream written by copy_to_tar from `fd`. As with cp, the copy goes inside `dest` if that
- * is a folder; otherwise the copy itself is named `dest`. If the stream holds only a folder's
- * contents, they go into `dest`, which is created if necessary. If `keep_owners` is set, the owners
- * recorded in the stream are kept; otherwise files belong to the caller.
+ * Reads a tar stream from `fd`, in the format that copy_to_tar writes. As with cp, the copy goes
+ * inside `dest` if that is a folder; otherwise the copy itself is named `dest`. If the stream holds
+ * only a folder's contents, they go into `dest`, which is created if necessary. If `keep_owners` is
+ * set, the owners recorded in the stream are kept; otherwise files belong to the caller.
  *
  * `source` is the path that was requested from the sender. It determines the name of the copy
  * inside `dest`, and whether a whole folder or only its contents are copied. If `source` is NULL,

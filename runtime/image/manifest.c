@@ -236,8 +236,8 @@ static int check_annotations(const struct parse_ctx *c, const json_t *object)
 }
 
 /*
- * Accepts any algorithm name that the OCI specification allows. Callers that fetch a blob check
- * separately that its digest is sha256.
+ * Accepts any algorithm name that the OCI specification allows. Before a blob is fetched, a
+ * separate check ensures that its digest is sha256.
  */
 static bool is_valid_digest(const char *s)
 {

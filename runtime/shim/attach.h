@@ -1,6 +1,6 @@
 /**
- * The agent uses this protocol to attach a client to a container's input and output. It talks to
- * the shim, which is the container's parent process.
+ * The protocol for attaching a client to a container's input and output. The agent talks to the
+ * shim, which is the container's parent process.
  *
  * To attach to the input, the agent uses pidfd_getfd to copy the shim's descriptor ATTACH_INPUT_FD
  * (a pipe or the terminal). To attach to the output, it sends a one-byte datagram to ATTACH_SOCKET

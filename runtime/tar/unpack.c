@@ -300,6 +300,7 @@ int tar_unpack(enum tar_mode mode, const struct tar_limits *limits)
 	u.out = archive_write_disk_new();
 	archive_read_support_format_tar(u.in);
 	if (mode == TAR_MODE_NO_WHITEOUTS) {
+		/* A Dockerfile's ADD uses this mode, and must also accept these formats. */
 		archive_read_support_filter_bzip2(u.in);
 		archive_read_support_filter_xz(u.in);
 	} else {

@@ -168,7 +168,7 @@ static bool is_mounted(const char *path)
 	if (real_parent == NULL && errno == ENOENT)
 		return false;
 	if (real_parent == NULL || (f = setmntent("/proc/self/mounts", "r")) == NULL)
-		return true; /* assume so, to avoid mounting it twice or deleting its files */
+		return true; /* assume it is mounted, so that we never remount or delete it */
 	real_path = sw_asprintf("%s%s", real_parent, last_slash);
 	while (!found && getmntent_r(f, &entry, line, sizeof line) != NULL)
 		found = sw_streq(entry.mnt_dir, real_path);

@@ -25,7 +25,8 @@ median_ms() { # COMMAND...
 	done | sort -n | sed -n 3p
 }
 swarm_dockerd_memory() { # FIELD: prints a memory figure from /proc, such as VmRSS
-	awk -v key="$1:" '$1 == key { printf "%.1f MiB", $2 / 1024 }' "/proc/$(dockerd_pid n1)/"{status,smaps_rollup}
+	awk -v key="$1:" '$1 == key { printf "%.1f MiB", $2 / 1024 }' \
+		"/proc/$(swarm_dockerd_pid n1)/"{status,smaps_rollup}
 }
 measure_service_ls() { # DAEMON-NAME: creates the services, and measures how long it takes to list them
 	api "/services/create?n=[1-$services]" -H 'Content-Type: application/json' \

@@ -11,6 +11,7 @@
 set -uo pipefail
 LAB=${LAB:-bnet}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
+# "lab" and "peer" are sections of deploy/packages.list.
 "$repo_dir/deploy/install-deps" lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
 duration_s=${SECONDS_EACH:-3}
 

@@ -25,7 +25,7 @@ in_task_netns() {
 task_address() { in_task_netns "$1" "$2" ip -o -4 addr show dev eth0 | awk '{ print $4 }'; } # NODE SERVICE
 
 echo "== subnets"
-check "a stack with its own subnet is deployed" deploy a <<'YML'
+check "a stack with its own subnet is deployed" deploy subnet <<'YML'
 services:
   fixed:
     image: busybox
@@ -40,14 +40,16 @@ services:
 networks:
   net: { ipam: { config: [ { subnet: 10.77.0.0/24, gateway: 10.77.0.254 } ] }, driver_opts: { com.docker.network.driver.mtu: "1300" } }
 YML
-fixed_addresses() { for n in n1 n2; do task_address $n a_fixed; done | sort | tr '\n' ' '; }
+fixed_addresses() { for n in n1 n2; do task_address $n subnet_fixed; done | sort | tr '\n' ' '; }
 check "the two replicas get the requested address and the next one" \
 	output_is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
-check "a task without a fixed address gets one in the subnet" output_matches '^10\.77\.0\.' task_address n1 a_dynamic
-check "the network has the requested MTU" output_matches 'mtu 1300 ' in_task_netns n1 a_dynamic ip -o link show eth0
+check "a task without a fixed address gets one in the subnet" \
+	output_matches '^10\.77\.0\.' task_address n1 subnet_dynamic
+check "the network has the requested MTU" \
+	output_matches 'mtu 1300 ' in_task_netns n1 subnet_dynamic ip -o link show eth0
 check "scaling to more tasks than the subnet can hold is refused" \
-	output_matches "10.77.0" not ctl n1 service scale -d a_fixed=300
-check "the service is updated" ctl n1 service update --force a_fixed
+	output_matches "10.77.0" not ctl n1 service scale -d subnet_fixed=300
+check "the service is updated" ctl n1 service update --force subnet_fixed
 check "the addresses are unchanged" within 10 output_is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
 
 echo "== invalid settings"
@@ -63,26 +65,26 @@ networks:
 YML
 }
 check "an overlap with another network is refused" \
-	output_matches 'overlaps that of network a_net' ctl n1 network create --subnet 10.77.0.128/25 invalid
+	output_matches 'overlaps that of network subnet_net' ctl n1 network create --subnet 10.77.0.128/25 invalid
 check "an overlap with a node's routes is refused" \
 	output_matches 'overlaps the route to 192.168.77.0/24 on node n' \
 	ctl n1 network create --subnet 192.168.0.0/16 invalid
 check "an overlap with the egress subnet is refused" \
 	output_matches 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 invalid
 check "an invalid subnet is refused" output_matches 'host bits' ctl n1 network create --subnet 10.79.0.1/24 invalid
-stack_with_option 'ipv4_address: 10.99.0.1' >"$work_dir/r1.yml"
+stack_with_option 'ipv4_address: 10.99.0.1' >"$work_dir/bad1.yml"
 check "an address outside the subnet is refused" \
-	output_matches 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work_dir/r1.yml" r
-stack_with_option 'ipv4_address: 10.78.0.1' >"$work_dir/r2.yml"
+	output_matches 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work_dir/bad1.yml" bad
+stack_with_option 'ipv4_address: 10.78.0.1' >"$work_dir/bad2.yml"
 check "giving a task the gateway's address is refused" \
-	output_matches 'gateway' ctl n1 stack deploy -c "$work_dir/r2.yml" r
-stack_with_option 'ipv6_address: "fd00::5"' >"$work_dir/r3.yml"
+	output_matches 'gateway' ctl n1 stack deploy -c "$work_dir/bad2.yml" bad
+stack_with_option 'ipv6_address: "fd00::5"' >"$work_dir/bad3.yml"
 check "an IPv6 address causes a warning with its line and column" \
-	output_matches 'r3.yml:5:[0-9]+.*ipv6_address' ctl n1 stack deploy -c "$work_dir/r3.yml" r
-ctl n1 stack rm r >/dev/null 2>&1
+	output_matches 'bad3.yml:5:[0-9]+.*ipv6_address' ctl n1 stack deploy -c "$work_dir/bad3.yml" bad
+ctl n1 stack rm bad >/dev/null 2>&1
 
 echo "== kinds of networks: internal, bridge, host and none"
-check "a stack that uses all four kinds is deployed" deploy k <<'YML'
+check "a stack that uses all four kinds is deployed" deploy kinds <<'YML'
 services:
   internal: { image: busybox, command: sleep 100000, networks: [internal_net], deploy: { mode: global } }
   bridged: { image: busybox, command: sleep 100000, networks: [bridge_net], deploy: { mode: global } }
@@ -92,9 +94,9 @@ networks:
   internal_net: { internal: true }
   bridge_net: { driver: bridge }
 YML
-check "internal: there is no egress" not in_task_netns n1 k_internal ip route get 192.168.77.254
+check "internal: there is no egress" not in_task_netns n1 kinds_internal ip route get 192.168.77.254
 check "internal: the other node's task is reachable" \
-	in_task_netns n1 k_internal python3 - "$(task_address n2 k_internal | cut -d/ -f1)" <<'PY'
+	in_task_netns n1 kinds_internal python3 - "$(task_address n2 kinds_internal | cut -d/ -f1)" <<'PY'
 import socket, sys
 s = socket.socket()
 s.settimeout(3)
@@ -105,7 +107,7 @@ except ConnectionRefusedError:
 sys.exit(1)
 PY
 check "bridge: the other node's task is unreachable" \
-	not in_task_netns n1 k_bridged python3 - "$(task_address n2 k_bridged | cut -d/ -f1)" <<'PY'
+	not in_task_netns n1 kinds_bridged python3 - "$(task_address n2 kinds_bridged | cut -d/ -f1)" <<'PY'
 import socket, sys
 s = socket.socket()
 s.settimeout(2)
@@ -116,10 +118,10 @@ except ConnectionRefusedError:
 except OSError:
     sys.exit(1)
 PY
-check "bridge: egress works" in_task_netns n1 k_bridged ip route get 192.168.77.254
+check "bridge: egress works" in_task_netns n1 kinds_bridged ip route get 192.168.77.254
 task_pid() { list_containers "$1" | awk -v c="$2" 'index($1, c) { print $2; exit }'; } # NODE TASK-ID
-host_task=$(ctl n1 service ps k_host --no-trunc -q | head -n 1)
-none_task=$(ctl n1 service ps k_none --no-trunc -q | head -n 1)
+host_task=$(ctl n1 service ps kinds_host --no-trunc -q | head -n 1)
+none_task=$(ctl n1 service ps kinds_none --no-trunc -q | head -n 1)
 check "host: the task shares the node's network" \
 	test "$(stat -Lc %i "/proc/$(task_pid n1 "$host_task")/ns/net")" = "$(stat -Lc %i "/run/netns/swl-$LAB-n1")"
 check "none: the task has only a loopback interface" \

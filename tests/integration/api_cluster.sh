@@ -19,7 +19,7 @@ registry=192.168.77.250:5001
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 start_lab 5 3 --empty
 echo "== a host without a cluster"
-check "swarm-dockerd does not start until a client connects" not dockerd_pid n1
+check "swarm-dockerd does not start until a client connects" not swarm_dockerd_pid n1
 check "info reports an inactive node" \
 	output_is "inactive false" docker_cli info -f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}'
 check "the host has no containers" output_is "" docker_cli ps -q

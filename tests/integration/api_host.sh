@@ -15,8 +15,8 @@ docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE;
 	"$docker" "${@:2}" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
 }
-# typist.py types into a terminal. This script for it resizes the terminal, waits until the shell sees the new size,
-# and types "exit 3".
+# typist.py types into a terminal. This script tells it to resize the terminal, wait until the shell sees the new size,
+# and type "exit 3".
 resize_script='expect / #
 size 31 101
 type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n
@@ -291,7 +291,7 @@ check "the event stream continues without duplicates" \
 
 echo "== swarm-dockerd exits"
 check_dockerd_never_crashed
-kill -9 "$(dockerd_pid n4)"
+kill -9 "$(swarm_dockerd_pid n4)"
 check "if swarm-dockerd is killed, the next client starts it again" within 60 output_is OK via_node n4 api /_ping
 run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running after that time
 	timeout "$1" python3 "$integration_dir/api/faults.py" run_with_sockets "$work_dir/idle$1" \

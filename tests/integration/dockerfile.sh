@@ -13,15 +13,15 @@ build_produces() {
 	shift
 	while [ $# -gt 0 ] && [ "$1" != -- ]; do expectations+=("$1") && shift; done
 	shift
-	rm -rf "$work_dir/o"
-	if ! ctl n1 image build --progress plain -f - -o "$work_dir/o" "$@" >"$work_dir/out" 2>&1; then
+	rm -rf "$work_dir/exported"
+	if ! ctl n1 image build --progress plain -f - -o "$work_dir/exported" "$@" >"$work_dir/out" 2>&1; then
 		record_failure "$title: $(tail -n 2 "$work_dir/out" | tr '\n' ' ')"
 		return
 	fi
 	for e in "${expectations[@]}"; do
-		actual=$(cat "$work_dir/o/${e%%=*}" 2>&1)
+		actual=$(cat "$work_dir/exported/${e%%=*}" 2>&1)
 		case $e in
-		*!) [ -e "$work_dir/o/${e%!}" ] && { record_failure "$title: ${e%!} should not exist"; return; } ;;
+		*!) [ -e "$work_dir/exported/${e%!}" ] && { record_failure "$title: ${e%!} should not exist"; return; } ;;
 		*) [ "$actual" = "${e#*=}" ] ||
 			{ record_failure "$title: ${e%%=*} contains '$actual', expected '${e#*=}'"; return; } ;;
 		esac
@@ -126,7 +126,7 @@ find_marker_file() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
 hold_cache() {
 	ctl n1 image build --no-cache --progress plain -f - "$work_dir/other" >"$work_dir/hold.log" 2>&1 <<D &
 FROM base
-RUN --mount=type=cache,id=of-$1,sharing=$1,target=/c touch /c/in; i=0; until [ -e /c/go ] || [ \$i = 3000 ]; do sleep 0.1; i=\$((i + 1)); done; rm /c/in /c/go
+RUN --mount=type=cache,id=test-$1,sharing=$1,target=/c touch /c/in; i=0; until [ -e /c/go ] || [ \$i = 3000 ]; do sleep 0.1; i=\$((i + 1)); done; rm /c/in /c/go
 D
 	holder_pid=$!
 	check "a step holds a $1 cache" within 20 find_marker_file
@@ -134,34 +134,34 @@ D
 hold_cache shared
 build_produces "cache: two builds use a shared cache at once" out=in -- "$ctx" <<'D'
 FROM base
-RUN --mount=type=cache,id=of-shared,target=/c ls /c > /out; touch /c/go
+RUN --mount=type=cache,id=test-shared,target=/c ls /c > /out; touch /c/go
 D
 check "the build that held the cache succeeds" wait $holder_pid
 hold_cache private
 build_produces "cache: a second build gets its own private cache" out= -- "$ctx" <<'D'
 FROM base
-RUN --mount=type=cache,id=of-private,sharing=private,target=/c ls /c > /out; touch /c/other
+RUN --mount=type=cache,id=test-private,sharing=private,target=/c ls /c > /out; touch /c/other
 D
 touch "$(dirname "$(find_marker_file)")/go"
 check "the build that held the cache succeeds" wait $holder_pid
 hold_cache locked
 ctl n1 image build --progress plain -f - "$ctx" >"$work_dir/second.log" 2>&1 <<'D' &
 FROM base
-RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c [ -z "$(ls /c)" ]
+RUN --mount=type=cache,id=test-locked,sharing=locked,target=/c [ -z "$(ls /c)" ]
 D
 second_pid=$!
 check "cache: a second build waits for a locked cache, and says so" \
-	within 60 grep -q 'waiting for the cache of-locked' "$work_dir/second.log"
+	within 60 grep -q 'waiting for the cache test-locked' "$work_dir/second.log"
 touch "$(dirname "$(find_marker_file)")/go"
 check "the build that held the cache succeeds" wait $holder_pid
 check "then the second build succeeds" wait $second_pid
 hold_cache locked
 "$lab_script" ctl n1 image build --progress plain -f - "$ctx" >"$work_dir/waiter.log" 2>&1 <<'D' &
 FROM base
-RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c echo never
+RUN --mount=type=cache,id=test-locked,sharing=locked,target=/c echo never
 D
 waiter_pid=$!
-check "another build waits for the cache" within 60 grep -q 'waiting for the cache of-locked' "$work_dir/waiter.log"
+check "another build waits for the cache" within 60 grep -q 'waiting for the cache test-locked' "$work_dir/waiter.log"
 kill -TERM $(ps -o pid= --ppid $waiter_pid)
 check "a waiting build can be cancelled" within 30 grep -q cancelled "$work_dir/waiter.log"
 touch "$(dirname "$(find_marker_file)")/go"

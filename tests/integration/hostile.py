@@ -3,7 +3,7 @@ because our own client would refuse to send such traffic. hostile.sh checks the 
 
     hostile.py idle ADDRESS COUNT              opens silent connections, and reopens those that are closed
     hostile.py unfinished ADDRESS COUNT        starts COUNT certificate requests, and never completes them
-    hostile.py early DIR ADDRESS PATH HEX      poses as a manager that forwards an operator's call; the call is
+    hostile.py forward DIR ADDRESS PATH HEX    poses as a manager that forwards an operator's call; the call is
                                                sent early, in the last packet of the TLS handshake
     hostile.py node DIR ADDRESS PAYLOAD [ARG]  opens a session with the key in DIR, and sends one of PAYLOADS
     hostile.py images DIR ADDRESS...           reports a million image names
@@ -197,7 +197,7 @@ def begin_unfinished_calls(address, count):
     keep_open(connect, int(count) // 16)  # each connection carries 16 requests
 
 
-def send_early_call(identity_dir, address, path, body):
+def forward_operator_call(identity_dir, address, path, body):
     forwarded = [(b"swarm-forwarded", b"1"), (b"swarm-role", b"operator"), (b"swarm-caller", b"joe")]
     call = encode_call_headers(1, path.encode(), forwarded) + \
         encode_frame(DATA, END_STREAM, 1, grpc_message(bytes.fromhex(body)))
@@ -222,7 +222,7 @@ def encode_task_status(task_id, state, text=""):
 TASK_FAILED = 704
 # Each payload is a list of AgentMessages.
 PAYLOADS = {
-    "nothing": lambda: [],
+    "no-payload": lambda: [],
     "huge-status": lambda: [encode_task_status("1", TASK_FAILED, "x" * (16 << 20))],
     "many-statuses": lambda: [b"".join(encode_task_status(str(i * 1000 + k), TASK_FAILED, "x" * 1000)
                                        for k in range(1000))
@@ -288,5 +288,5 @@ def pose_as_manager(address, root, cert):
 
 
 if __name__ == "__main__":
-    {"idle": open_idle_connections, "unfinished": begin_unfinished_calls, "early": send_early_call,
+    {"idle": open_idle_connections, "unfinished": begin_unfinished_calls, "forward": forward_operator_call,
      "node": pose_as_node, "images": report_many_images, "impostor": pose_as_manager}[sys.argv[1]](*sys.argv[2:])

@@ -103,7 +103,7 @@ config_request() { # NAME: prints a ConfigCreate request, in hex
 	printf '0a%02x0a%02x%s1a0178' $((${#1} + 5)) ${#1} "$(printf '%s' "$1" | od -An -tx1 | tr -d ' \n')"
 }
 create_config_as() { # NODE MANAGER-NUMBER NAME: calls that manager with the node's key, on behalf of an operator
-	"${run_outside_cluster[@]}" "${hostile_py[@]}" early "$work_dir/$1" "$(node_ip "$2"):2377" \
+	"${run_outside_cluster[@]}" "${hostile_py[@]}" forward "$work_dir/$1" "$(node_ip "$2"):2377" \
 		/swarm.v1.Control/ConfigCreate "$(config_request "$3")"
 }
 config_exists() { output_matches "^$1\$" ctl n1 config ls --format '{{.Name}}'; }
@@ -123,7 +123,7 @@ echo "== a key stolen from a worker"
 "$lab_script" kill n5 agent
 task_ids=$(ctl n1 service ps web --no-trunc -q --filter desired-state=running)
 pose_as_n5=("$lab_script" exec n5 "${hostile_py[@]}" node "$work_dir/n5" "$(node_ip 2):2377")
-start_attack "${pose_as_n5[@]}" nothing # opens a session under the hostname "stolen", with no harmful payload
+start_attack "${pose_as_n5[@]}" no-payload # only opens a session, under the hostname "stolen"
 check "the attacker opens a session as n5" \
 	within 10 output_matches '^stolen Ready' ctl n1 node ls --format '{{.Hostname}} {{.Status}}'
 stop_attack

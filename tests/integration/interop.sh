@@ -11,13 +11,13 @@ registry=192.168.77.250:5000
 podman_ulimits="--ulimit nofile=1000:1000 --ulimit nproc=1000:1000"
 on_registry_host() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 run_podman() {
-	on_registry_host podman --root "$work_dir/pod/root" --runroot "$work_dir/pod/run" \
+	on_registry_host podman --root "$work_dir/podman/root" --runroot "$work_dir/podman/run" \
 		--storage-driver vfs --cgroup-manager cgroupfs "$@"
 }
-run_docker() { DOCKER_CONFIG=$work_dir/dock/config docker -H "unix://$work_dir/dock/sock" "$@"; }
+run_docker() { DOCKER_CONFIG=$work_dir/docker/config docker -H "unix://$work_dir/docker/sock" "$@"; }
 stop_docker() {
 	local p
-	for p in $(cat "$work_dir/dock/pid" 2>/dev/null); do
+	for p in $(cat "$work_dir/docker/pid" 2>/dev/null); do
 		kill "$p" && within 20 not kill -0 "$p" 2>/dev/null
 	done
 	grep -F " $work_dir/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r | while read -r p; do umount -l "$p"; done
@@ -25,12 +25,12 @@ stop_docker() {
 trap 'stop_docker; clean_up' EXIT
 
 start_docker() {
-	mkdir -p "$work_dir/dock"
-	on_registry_host setsid dockerd --data-root "$work_dir/dock/data" --exec-root "$work_dir/dock/exec" \
-		--pidfile "$work_dir/dock/pid" \
-		-H "unix://$work_dir/dock/sock" --iptables=false --ip6tables=false --bridge=none \
+	mkdir -p "$work_dir/docker"
+	on_registry_host setsid dockerd --data-root "$work_dir/docker/data" --exec-root "$work_dir/docker/exec" \
+		--pidfile "$work_dir/docker/pid" \
+		-H "unix://$work_dir/docker/sock" --iptables=false --ip6tables=false --bridge=none \
 		--insecure-registry "$registry" \
-		>"$work_dir/dock/log" 2>&1 </dev/null &
+		>"$work_dir/docker/log" 2>&1 </dev/null &
 	within 30 run_docker version
 }
 # Lists the type, mode, owner, name and link target of everything in a folder, followed by each file's checksum.
@@ -71,7 +71,7 @@ ENV PATH=/bin V="one two"
 RUN rm /etc/gone && rm -r /etc/emptied && mkdir /etc/emptied && touch /etc/emptied/c
 RUN mkdir /odd && cd /odd && echo hard > a && ln a b && ln -s ../etc/passwd link && touch $long_name "with space" && chmod 4755 a && mkdir -m 1777 sticky && mknod null c 1 3 && mkfifo fifo && chown -h 3:4 link
 COPY --chown=5:6 start /start
-LABEL of=interop
+LABEL test=interop
 EXPOSE 80/tcp 53/udp
 VOLUME /data
 STOPSIGNAL SIGINT
@@ -94,7 +94,7 @@ check "the image is pushed" ctl n1 image push "$registry/team/ours:1"
 check "skopeo inspects the image" on_registry_host skopeo inspect --tls-verify=false "docker://$registry/team/ours:1"
 on_registry_host skopeo inspect --config --tls-verify=false "docker://$registry/team/ours:1" >"$work_dir/config.json"
 check "skopeo reads the configuration" \
-	output_is '{"User":"7:8","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Entrypoint":["/start"],"Cmd":["x","y"],"Volumes":{"/data":{}},"WorkingDir":"/work","Labels":{"of":"interop"},"StopSignal":"SIGINT"}' \
+	output_is '{"User":"7:8","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Entrypoint":["/start"],"Cmd":["x","y"],"Volumes":{"/data":{}},"WorkingDir":"/work","Labels":{"test":"interop"},"StopSignal":"SIGINT"}' \
 	jq -c '.config | { User, ExposedPorts, Entrypoint, Cmd, Volumes, WorkingDir, Labels, StopSignal }' "$work_dir/config.json"
 check "skopeo copies the image" \
 	on_registry_host skopeo copy -q --src-tls-verify=false "docker://$registry/team/ours:1" "oci:$work_dir/layout:1"
@@ -155,7 +155,7 @@ done
 
 echo "== images from Docker"
 check "Docker builds the image" \
-	env DOCKER_BUILDKIT=0 DOCKER_CONFIG="$work_dir/dock/config" docker -H "unix://$work_dir/dock/sock" build -q --network none -t "$registry/docker/app:1" "$work_dir/ctx"
+	env DOCKER_BUILDKIT=0 DOCKER_CONFIG="$work_dir/docker/config" docker -H "unix://$work_dir/docker/sock" build -q --network none -t "$registry/docker/app:1" "$work_dir/ctx"
 check "Docker pushes the image" run_docker push -q "$registry/docker/app:1"
 check_pull_and_run "Docker's image" "$registry/docker/app:1"
 check "the files of Docker's image are exported" \

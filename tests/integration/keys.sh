@@ -21,8 +21,8 @@ is_refused() {
 	output_matches "r\.yml:$pattern" ctl n1 stack deploy -c "$work_dir/r.yml" r && not output_matches . ctl n1 stack ls --format '{{.Name}}' --filter name=r
 }
 start_lab 2 1
-mkdir -p "$work_dir/shared/node-mount" "$work_dir/both/task-mount"
-for f in shared both; do
+mkdir -p "$work_dir/shared/node-mount" "$work_dir/two-way/task-mount"
+for f in shared two-way; do
 	on_node n1 mount --bind "$work_dir/$f" "$work_dir/$f"
 	on_node n1 mount --make-shared "$work_dir/$f"
 done
@@ -42,7 +42,7 @@ services:
     volumes:
       - { type: bind, source: $work_dir/made/here, target: /made, bind: { create_host_path: true } }
       - { type: bind, source: $work_dir/shared, target: /slave, bind: { propagation: rslave } }
-      - { type: bind, source: $work_dir/both, target: /both, bind: { propagation: rshared } }
+      - { type: bind, source: $work_dir/two-way, target: /two-way, bind: { propagation: rshared } }
       - { type: tmpfs, target: /t, tmpfs: { size: 2m, mode: 0750 } }
     deploy: { placement: { constraints: [node.hostname == n1] } }
   web:
@@ -77,8 +77,9 @@ check "create_host_path creates the folder" test -d "$work_dir/made/here"
 check "the node mounts a tmpfs under the source of the rslave mount" \
 	on_node n1 mount -t tmpfs -o size=77k tmpfs "$work_dir/shared/node-mount"
 check "the running task sees the new mount" task_output_matches box 'df -k /slave/node-mount' '^tmpfs +80 '
-check "the task mounts a tmpfs under its rshared mount" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/task-mount'
-check "the node sees the task's mount" output_matches '^tmpfs +80 ' on_node n1 df -k "$work_dir/both/task-mount"
+check "the task mounts a tmpfs under its rshared mount" \
+	in_task box 'mount -t tmpfs -o size=77k tmpfs /two-way/task-mount'
+check "the node sees the task's mount" output_matches '^tmpfs +80 ' on_node n1 df -k "$work_dir/two-way/task-mount"
 check "with the default propagation, a task does not see the new mount" \
 	not task_output_matches web 'df -k /private/node-mount' '^tmpfs +80 '
 check "a tmpfs has the requested size and mode" task_output_matches box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'

@@ -56,6 +56,7 @@ expect exec "exec 7 started" "$(RT_EXEC='exit 7' driver run e1 bb:1 0 sleep 60)"
 expect exec_output "uid=7(app) gid=8 yes /home/app" \
 	"$(RT_EXEC='echo $(id) $FROM_EXEC $HOME' RT_EXEC_USER=app driver run e2 bb:1 0 sleep 60)"
 expect exec_unknown_user 'user "nosuch"' "$(RT_EXEC=: RT_EXEC_USER=nosuch driver run e3 bb:1 0 sleep 60)"
+# RT_EXEC_PLAIN runs the command without a shell.
 expect exec_missing_command "exec 127 not started executable file" \
 	"$(RT_EXEC=nosuch RT_EXEC_PLAIN=1 driver run e4 bb:1 0 sleep 60)"
 expect exec_terminal "exec 27 started" \

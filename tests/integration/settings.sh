@@ -92,7 +92,7 @@ all_ready() { output_is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Statu
 check "nodes stay ready between heartbeats" throughout 4 all_ready
 check "a short heartbeat period is configured" ctl n1 update --dispatcher-heartbeat 500ms
 check "no node is marked as down when the period changes" throughout 4 all_ready
-"$lab_script" cut n3
+"$lab_script" cut n3 # disconnects n3 from the network until "heal"
 check "a silent node is detected within three seconds" within 3 node_is n3 down
 "$lab_script" heal
 check "the node comes back" within 10 node_is n3 ready

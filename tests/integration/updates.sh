@@ -173,7 +173,8 @@ check "it has completed on all three nodes" output_is "0/0 (3/3 completed)" job_
 
 echo "== a schedule"
 check "an invalid schedule is refused" \
-	output_matches 'the second is "99"' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
+	output_matches 'the seconds field is "99"' \
+	ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
 job_created_at=$EPOCHSECONDS
 check "a job is scheduled every two seconds" ctl n1 service create --name tick --mode replicated-job --schedule '*/2 * * * * *' --schedule-timezone Europe/Berlin busybox sh -c 'echo tick'
 count_runs() { ctl "$1" service inspect tick | grep -ioP '"runs": "?\K[0-9]+'; } # NODE

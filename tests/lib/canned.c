@@ -42,7 +42,7 @@ static const char *method_name(const struct rpc_method *m)
 
 bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_error *ret_err)
 {
-	const char *cursor = c->lines;
+	const char *cursor = c->response_lines;
 	sw_autofree char *text = canned_next_line(&cursor, "refuse", method);
 	int code = SW_EINTERNAL;
 	size_t code_name_len;
@@ -56,7 +56,8 @@ bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_e
 		code--;
 	sw_fail(ret_err, code, "%s", text + code_name_len + (text[code_name_len] == ' '));
 	/* Blanks out the "refuse" line with '#' characters, so that it is used only once. */
-	for (char *p = c->lines + (cursor - c->lines) - 1; p > c->lines && p[-1] != '\n';)
+	for (char *p = c->response_lines + (cursor - c->response_lines) - 1;
+	     p > c->response_lines && p[-1] != '\n';)
 		*--p = '#';
 	return true;
 }
@@ -65,7 +66,7 @@ bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_e
 static void send_answers(struct rpc_stream *s, const struct canned_method *canned_method)
 {
 	const struct rpc_method *m = canned_method->method;
-	const char *cursor = canned_method->state->lines, *name = method_name(m);
+	const char *cursor = canned_method->state->response_lines, *name = method_name(m);
 	char *text = NULL;
 	struct sw_error err;
 	bool sent_any = false;
@@ -74,7 +75,8 @@ static void send_answers(struct rpc_stream *s, const struct canned_method *canne
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	for (cursor = canned_method->state->lines; !sent_any || text != NULL; sent_any = true) {
+	for (cursor = canned_method->state->response_lines; !sent_any || text != NULL;
+	     sent_any = true) {
 		text = canned_next_line(&cursor, "answer", name);
 		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;

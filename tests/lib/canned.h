@@ -16,7 +16,7 @@ enum { CANNED_TEXT_MAX = 1 << 20 };
 
 /** The answers and the recorded requests, shared by all of a server's canned methods. */
 struct canned_state {
-	char lines[CANNED_TEXT_MAX];    /* the test's "answer" and "refuse" lines */
+	char response_lines[CANNED_TEXT_MAX]; /* the test's "answer" and "refuse" lines */
 	char requests[CANNED_TEXT_MAX]; /* one line per request, such as "NodeUpdate ref: …" */
 };
 
@@ -41,7 +41,7 @@ void canned_record(struct canned_state *c, const char *method, const ProtobufCMe
 /**
  * Finds the next line "KEYWORD NAME …" at or after *cursor, and moves the cursor past it. Returns
  * the rest of the line, which the caller frees, or NULL if there is no such line. Before the first
- * call, point the cursor at canned_state.lines.
+ * call, point the cursor at canned_state.response_lines.
  */
 char *canned_next_line(const char **cursor, const char *keyword, const char *name);
 /** If there is a "refuse" line for the method, consumes it, fills `ret_err` and returns true. */

@@ -1,6 +1,7 @@
 /*
  * A fake manager for tests of swarmctl. The test controls it with lines of text in
- * fake->canned.lines, such as "answer METHOD …" and "refuse METHOD …" (see fake_manager.h).
+ * fake->canned.response_lines, such as "answer METHOD …" and "refuse METHOD …" (see
+ * fake_manager.h).
  */
 #include "tests/lib/fake_manager.h"
 
@@ -80,7 +81,7 @@ static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t after_id)
 {
 	const ProtobufCEnumValue *e =
 		protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
-	const char *cursor = fake->canned.lines;
+	const char *cursor = fake->canned.response_lines;
 	ProtobufCMessage *lowest = NULL;
 
 	for (char *text;
@@ -189,9 +190,9 @@ static void send_later_changes(struct rpc_stream *s)
 {
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 
-	for (const char *cursor = fake->canned.lines;
+	for (const char *cursor = fake->canned.response_lines;
 	     (cursor = strstr(cursor, "later ")) != NULL;) {
-		bool begins_line = cursor == fake->canned.lines || cursor[-1] == '\n';
+		bool begins_line = cursor == fake->canned.response_lines || cursor[-1] == '\n';
 
 		cursor += strlen("later ");
 		if (!begins_line)
@@ -274,7 +275,7 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 	Pb__BuildEvent event = PB__BUILD_EVENT__INIT;
 	Pb__MissingFiles missing = PB__MISSING_FILES__INIT;
 	uint32_t first_index = 0;
-	const char *cursor = fake->canned.lines;
+	const char *cursor = fake->canned.response_lines;
 
 	if (request->part_case != PB__BUILD_REQUEST__PART_ENTRIES || !request->entries->last)
 		return;
@@ -315,7 +316,7 @@ static void handle_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m
 {
 	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX / 4);
-	const char *cursor = fake->canned.lines;
+	const char *cursor = fake->canned.response_lines;
 	sw_autofree char *answer = canned_next_line(&cursor, "answer", "ImageResolve");
 	ProtobufCMessage *reply;
 
@@ -349,7 +350,7 @@ static void send_backup_row(struct rpc_stream *s, Pb__Kind kind)
  */
 static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const char *cursor = fake->canned.lines;
+	const char *cursor = fake->canned.response_lines;
 	sw_autofree char *answer = canned_next_line(&cursor, "answer", "Backup");
 	Pb__BackupPart part = PB__BACKUP_PART__INIT;
 	ProtobufCMessage *metadata =
@@ -391,7 +392,7 @@ static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *
 	sw_autofree char *cert = sign_csr(csr, request->name, PKI_OU_OPERATOR);
 	sw_autofree char *address = sw_asprintf("127.0.0.1:%d", fake->port);
 
-	if (strstr(fake->canned.lines, "OperatorIssue") != NULL) {
+	if (strstr(fake->canned.response_lines, "OperatorIssue") != NULL) {
 		canned_handle_call(s, m, arg);
 		return;
 	}
@@ -411,8 +412,9 @@ static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *
  */
 static char *consume_line(const char *keyword, const char *method)
 {
-	const char *cursor = fake->canned.lines;
-	char *text = canned_next_line(&cursor, keyword, method), *lines = fake->canned.lines;
+	const char *cursor = fake->canned.response_lines;
+	char *text = canned_next_line(&cursor, keyword, method),
+	     *lines = fake->canned.response_lines;
 
 	for (ptrdiff_t i = cursor - lines - 2; text != NULL && i >= 0 && lines[i] != '\n'; i--)
 		lines[i] = '#';
@@ -449,7 +451,7 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	struct sw_error err;
 
 	if (canned_method == &canned_methods[METHOD_Quorum] &&
-	    strstr(fake->canned.lines, name) == NULL) {
+	    strstr(fake->canned.response_lines, name) == NULL) {
 		/*
 		 * swarmctl asks about the quorum whenever another call is slow. Whether it asks
 		 * depends on timing, so the Quorum call is not recorded.

@@ -15,7 +15,7 @@
 /** The options most recently passed to http_server_new. */
 extern struct http_server_options mock_http_server_options;
 /** The value of the "Id" field in the most recent JSON response that had one. */
-extern char mock_http_last_id[65];
+extern char mock_http_last_returned_id[65];
 
 /**
  * Creates a request from "METHOD PATH [BODY] [| FIELD...]". If fields are listed, only those fields

@@ -22,7 +22,7 @@ struct http_request {
 };
 
 struct http_server_options mock_http_server_options;
-char mock_http_last_id[65];
+char mock_http_last_returned_id[65]; /* the latest "Id" field seen in a response body */
 
 static struct sw_list requests = {&requests, &requests};
 static json_t *headers;        /* request headers by name; they apply to every request */
@@ -166,7 +166,7 @@ static void print_body(const struct http_request *r, const char *p, size_t n)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	if (*json_text_at_path(j, "Id") != 0)
-		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s",
+		snprintf(mock_http_last_returned_id, sizeof mock_http_last_returned_id, "%s",
 			 json_text_at_path(j, "Id"));
 	if (r->selected_fields != NULL) {
 		print_fields(r, j);

@@ -48,7 +48,7 @@ struct managed_task { /* the managers' record of a task */
 struct world {
 	struct sim sim;
 	struct host host;                   /* host.tasks is NULL while the agent is dead */
-	struct omap tasks;                  /* (id, 0) -> struct managed_task */
+	struct omap tasks;                  /* task ID -> struct managed_task */
 	struct omap former_tasks;           /* the tasks are moved here when the node leaves */
 	uint64_t current_task_ids[N_SLOTS]; /* each slot's task, or 0 if it has none yet */
 	uint64_t next_step_ms;              /* when the managers act next */

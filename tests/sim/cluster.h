@@ -211,8 +211,8 @@ void drop_network_changes(struct agent *a, bool including_applied);
  * `ready`. A host sends new connections only to ready endpoints. An endpoint counts only if it is
  * on the ingress network, or if the host runs a container that could connect to the task.
  */
-bool node_sees_task_readiness(const struct agent *a, const struct store *s, const Pb__Task *t,
-			      bool ready);
+bool node_has_task_endpoint(const struct agent *a, const struct store *s, const Pb__Task *t,
+			    bool ready);
 
 /* cluster_client.c */
 void client_tick(struct world *w);
@@ -270,12 +270,12 @@ void record_received_credentials(struct agent *a, const Pb__Assignments *assignm
  * the agent.
  */
 void check_pull_credentials(void *arg, const char *image, const char *auth);
-void create_special_services(struct world *w, struct store_tx *tx, struct control *c);
+void create_feature_test_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
-void check_special_service_task(struct manager *m, const Pb__Task *before, const Pb__Task *after);
+void check_dependency_order(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void check_device_assignments(struct manager *m, const Pb__Node *n);
-void check_special_services_at_end(struct manager *m);
+void check_feature_test_services_at_end(struct manager *m);
 
 /* cluster_nodes.c */
 void add_simulated_node(struct store_tx *tx, uint64_t id);
@@ -300,7 +300,7 @@ void stacks_check_change(struct manager *m, const struct store_change *c);
 void stacks_check_store(struct manager *m);
 void stacks_check_final_state(struct manager *m);
 /** Whether the secret is used by a revision or by a stored generation of the stack. */
-bool is_secret_in_use(const struct store *store, uint64_t secret_id);
+bool is_secret_used_by_revision_or_generation(const struct store *store, uint64_t secret_id);
 
 /* cluster_check.c, cluster_indexes.c and cluster_overview.c */
 /** The `on_change` callback of a store watcher; `arg` is the manager. */

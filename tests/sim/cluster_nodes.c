@@ -49,7 +49,7 @@ static void replacement_on_done(void *arg, int rc)
 
 	if (rc == 0)
 		reinstall_as(a, a->next_node_id);
-	else if (rc != SW_EUNKNOWN)
+	else if (rc != SW_EUNKNOWN) /* SW_EUNKNOWN means that the write may still commit */
 		a->next_node_id = 0;
 }
 

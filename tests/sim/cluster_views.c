@@ -102,8 +102,8 @@ bool apply_due_network_changes(struct agent *a)
 		for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
 			put_endpoint(&a->endpoints, it.key, e->ready);
 		if (a->manager_index >= 0)
-			assigner_ack_view(a->world->managers[a->manager_index].assigner, a->node_id,
-					  p->network_id, p->version);
+			assigner_ack_network_view(a->world->managers[a->manager_index].assigner,
+						  a->node_id, p->network_id, p->version);
 		drop_pending_change(p);
 		applied_any = true;
 	}
@@ -149,8 +149,8 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
  * endpoint counts only if it is on the ingress network, or if a local container may connect to the
  * task.
  */
-bool node_sees_task_readiness(const struct agent *a, const struct store *s, const Pb__Task *t,
-			      bool ready)
+bool node_has_task_endpoint(const struct agent *a, const struct store *s, const Pb__Task *t,
+			    bool ready)
 {
 	const struct endpoint_state *e =
 		omap_get(&a->endpoints, omap_pair_key(t->id, PB__NETWORK_ID__NETWORK_INGRESS));

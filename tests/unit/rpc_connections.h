@@ -39,7 +39,7 @@ static inline void reopen_channel(struct world *w, struct rpc_channel_options op
 #define REOPEN_CHANNEL(...) reopen_channel(w, (struct rpc_channel_options){__VA_ARGS__})
 
 /* Opens a TCP connection from 127.0.0.N, where N is `last_octet`. */
-static inline int connect_from(struct world *w, unsigned last_octet)
+static inline int connect_from_loopback(struct world *w, unsigned last_octet)
 {
 	struct sockaddr_in source_addr = {.sin_family = AF_INET,
 					  .sin_addr.s_addr = htonl(127U << 24 | last_octet)};
@@ -59,7 +59,7 @@ static inline bool is_closed_by_peer(int fd)
 
 /*
  * Calls the SLOW method and waits until the call reaches the server, which holds it without
- * answering. Returns the client's stream; the server's stream is w->held_stream.
+ * answering. Returns the client's stream; the server's stream is w->unanswered_stream.
  */
 static inline struct rpc_stream *start_held_call(struct world *w)
 {

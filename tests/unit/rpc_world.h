@@ -46,7 +46,7 @@ struct world {
 	char address[64], socket_path[64];
 	bool server_closed, channel_closed;
 	/* Recorded by the server's handlers. */
-	struct rpc_stream *held_stream; /* a call that its handler has left unanswered */
+	struct rpc_stream *unanswered_stream; /* a call that its handler has left open */
 	struct sw_error server_status;
 	unsigned n_ended_server_calls, n_server_messages, n_dispatched_calls;
 	size_t flood_messages_sent, refused_sends;
@@ -176,8 +176,8 @@ static inline void handler_on_end(struct rpc_stream *s, const struct sw_error *s
 {
 	struct world *w = arg;
 
-	if (w->held_stream == s)
-		w->held_stream = NULL;
+	if (w->unanswered_stream == s)
+		w->unanswered_stream = NULL;
 	w->n_ended_server_calls++;
 	w->server_status = *status;
 }
@@ -259,7 +259,7 @@ static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 	(void)m;
 	w->n_dispatched_calls++;
-	w->held_stream = s;
+	w->unanswered_stream = s;
 	rpc_stream_set_ops(s, &hold_ops, w);
 }
 
@@ -281,7 +281,7 @@ static inline void do_hold_without_ops(struct rpc_stream *s, const ProtobufCMess
 
 	(void)m;
 	w->n_dispatched_calls++;
-	w->held_stream = s;
+	w->unanswered_stream = s;
 }
 
 static inline void do_echo_stream(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

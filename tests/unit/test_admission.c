@@ -163,7 +163,7 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 	rpc_server_recheck_admission(w->server);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
-	assert_non_null(w->held_stream);
+	assert_non_null(w->unanswered_stream);
 	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 	w->role_override = 0;

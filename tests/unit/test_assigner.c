@@ -83,13 +83,13 @@ static void an_agent_that_is_ahead_of_its_manager_waits(void **state)
 	struct fixture *f = *state;
 
 	assigner_attach(f->assigner, PULLING_NODE, f->index + 2);
-	assert_true(assigner_is_waiting_for_index(f->assigner, PULLING_NODE));
+	assert_true(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
 	log_in_to_registry(f, "one");
-	assert_true(assigner_is_waiting_for_index(f->assigner, PULLING_NODE));
+	assert_true(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
 	log_in_to_registry(f, "two");
-	assert_false(assigner_is_waiting_for_index(f->assigner, PULLING_NODE));
+	assert_false(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "two");
 }
 
@@ -104,7 +104,7 @@ static void an_agent_without_state_waits_for_the_leader(void **state)
 	assigner_attach(f->assigner, PULLING_NODE, ASSIGNER_INDEX_UNKNOWN);
 	expect_auth_sent(f, PULLING_NODE, "-");
 	assigner_set_leader_raft_index(f->assigner, PULLING_NODE, f->index + 1);
-	assert_true(assigner_is_waiting_for_index(f->assigner, PULLING_NODE));
+	assert_true(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
 	log_in_to_registry(f, "one");
 	expect_auth_sent(f, PULLING_NODE, "one");
@@ -120,7 +120,7 @@ static void an_agent_that_is_not_ahead_is_served_at_once(void **state)
 	struct fixture *f = *state;
 
 	assigner_attach(f->assigner, PULLING_NODE, f->index);
-	assert_false(assigner_is_waiting_for_index(f->assigner, PULLING_NODE));
+	assert_false(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "");
 }
 
@@ -296,8 +296,9 @@ static void a_node_without_a_session_is_ignored(void **state)
 	struct fixture *f = *state;
 
 	assigner_set_leader_raft_index(f->assigner, PULLING_NODE, f->index);
-	assigner_ack_view(f->assigner, PULLING_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
-	assert_false(assigner_is_waiting_for_index(f->assigner, PULLING_NODE));
+	assigner_ack_network_view(f->assigner, PULLING_NODE, PB__NETWORK_ID__NETWORK_INGRESS,
+				  f->index);
+	assert_false(assigner_is_waiting_to_catch_up(f->assigner, PULLING_NODE));
 	assert_int_equal(assigner_acked_index(f->assigner, PULLING_NODE), 0);
 	expect_auth_sent(f, PULLING_NODE, "-");
 }
@@ -397,7 +398,8 @@ static void add_two_nodes(struct fixture *f)
 	m = assigner_next_message(f->assigner, OTHER_NODE);
 	assert_int_equal(m->networks[0]->n_peers, 2);
 	msg_free(&m->base);
-	assigner_ack_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assigner_ack_network_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS,
+				  f->index);
 }
 
 /* Any node may soon run a task of a published service, or forward connections to such a task. */
@@ -498,7 +500,8 @@ static void the_acked_index_advances_only_when_the_agent_acknowledges(void **sta
 	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), index_before);
 	expect_single_peer(f, 0);
 	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), index_before);
-	assigner_ack_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assigner_ack_network_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS,
+				  f->index);
 	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), f->index);
 }
 
@@ -507,7 +510,8 @@ static void a_late_acknowledgement_changes_nothing(void **state)
 	struct fixture *f = *state;
 
 	add_two_nodes(f);
-	assigner_ack_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index - 1);
+	assigner_ack_network_view(f->assigner, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS,
+				  f->index - 1);
 	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), f->index);
 }
 

@@ -24,7 +24,7 @@ static struct {
 
 /* ---- stubs for the functions that batches.c calls ---- */
 
-struct member_link *links_leader_link(const struct manager *m, struct sw_error *err)
+struct member_link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	(void)m, (void)err;
 	return &fake.leader_link;

@@ -40,7 +40,7 @@ static void start_command(const char *line, const char *answers)
 {
 	sw_autostrv char **words = split_shell_words(line);
 
-	snprintf(manager->canned.lines, CANNED_TEXT_MAX,
+	snprintf(manager->canned.response_lines, CANNED_TEXT_MAX,
 		 "object TASK id: 1task10000000 node_id: n\n%s", answers);
 	memset(manager->canned.requests, 0, CANNED_TEXT_MAX);
 	fflush(NULL);

@@ -153,7 +153,7 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 	int saved_fds[3], stream_fds[3];
 	struct result r;
 
-	snprintf(manager->canned.lines, CANNED_TEXT_MAX, "%s", setup_lines);
+	snprintf(manager->canned.response_lines, CANNED_TEXT_MAX, "%s", setup_lines);
 	manager->canned.requests[0] = 0;
 	manager->n_calls = 0;
 	fflush(NULL);

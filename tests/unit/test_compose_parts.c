@@ -381,7 +381,7 @@ static void at_most_1000_files_are_read(void **state)
 }
 
 /* Three services extend a faulty service in b.yml, but the error is reported only once. */
-static void an_extended_file_is_read_only_once(void **state)
+static void an_extended_file_is_loaded_only_once(void **state)
 {
 	sw_autofree char *text =
 		repeat_line("services:\n  a: {extends: {file: b.yml, service: b}}\n"
@@ -442,7 +442,7 @@ int main(void)
 		cmocka_unit_test(every_error_includes_its_position_and_reason),
 		cmocka_unit_test(yaml_aliases_count_towards_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
-		cmocka_unit_test(an_extended_file_is_read_only_once),
+		cmocka_unit_test(an_extended_file_is_loaded_only_once),
 		cmocka_unit_test(runaway_includes_and_extends_are_refused),
 	};
 

@@ -551,12 +551,12 @@ static void run_call_line(const char *caller, const char *text)
 	print_masked("", sw_buf_str(&fixture.replies));
 	sw_buf_reset(&fixture.changes);
 	sw_buf_reset(&fixture.replies);
-	fixture.fake_agent->requests[0] = fixture.fake_agent->lines[0] = 0;
+	fixture.fake_agent->requests[0] = fixture.fake_agent->response_lines[0] = 0;
 }
 
 static void run_line(struct transcript *t, const char *line)
 {
-	size_t len = strlen(fixture.fake_agent->lines);
+	size_t len = strlen(fixture.fake_agent->response_lines);
 	const char *rest;
 
 	fixture.transcript = t;
@@ -564,7 +564,8 @@ static void run_line(struct transcript *t, const char *line)
 		create_object(rest);
 	} else if (sw_skip_prefix(line, "answer ") != NULL ||
 		   sw_skip_prefix(line, "refuse ") != NULL) {
-		snprintf(fixture.fake_agent->lines + len, CANNED_TEXT_MAX - len, "%s\n", line);
+		snprintf(fixture.fake_agent->response_lines + len, CANNED_TEXT_MAX - len, "%s\n",
+			 line);
 	} else if (*line == '$') {
 		sw_autofree char *caller = sw_strndup(line + 1, strcspn(line, " ") - 1);
 

@@ -62,7 +62,7 @@ static void syntax_errors_are_reported(void **state)
 		{"", "0 fields"},
 		{"* * * *", "4 fields"},
 		{"* * * * * * *", "7 fields"},
-		{"60 * * * *", "the minute is \"60\""},
+		{"60 * * * *", "the minute field is \"60\""},
 		{"* 24 * * *", "the hour"},
 		{"* * 0 * *", "the day of the month"},
 		{"* * * 13 *", "the month"},

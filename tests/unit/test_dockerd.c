@@ -177,7 +177,7 @@ static void add_build_context(struct sw_buf *b)
 /* `failing_call_number` selects the call that should fail, counting from 1; 0 for none. */
 static void reset_fake_manager(unsigned failing_call_number)
 {
-	snprintf(fake_manager->canned.lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),
+	snprintf(fake_manager->canned.response_lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),
 		 sw_buf_str(&default_answers));
 	fake_manager->canned.requests[0] = 0;
 	fake_manager->n_calls = 0;
@@ -531,7 +531,7 @@ static void the_server_runs_while_its_socket_is_mounted_or_has_a_client(void **s
 			connect(fd, (struct sockaddr *)&socket_addrs[i], sizeof *socket_addrs), 0);
 		assert_int_equal(wait_for_exit_or_n_calls(5), -1);
 		/* Turn the "answer" line into a comment, so that no containers are listed. */
-		fake_manager->canned.lines[0] = '#';
+		fake_manager->canned.response_lines[0] = '#';
 		assert_int_equal(wait_for_exit_or_n_calls(5), -1);
 		close(fd);
 		assert_int_equal(wait_for_exit_or_n_calls(1000), 0);

@@ -625,9 +625,9 @@ static void run_instruction_case(const json_t *test_case)
 		const char *line = strstr(expected, "on line ");
 		const char *colon = line != NULL ? strstr(line, ": ") : NULL;
 		/*
-		 * Several words may be equally close to a misspelled one, so our suggestion may
-		 * differ from BuildKit's. Suggestions that begin with the letter A are therefore
-		 * not compared.
+		 * The unknown instruction AS is equally close to ADD and to ARG, so our suggestion
+		 * may differ from BuildKit's. The code below skips both suggestions by matching
+		 * their first letter.
 		 */
 		const char *hint = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);

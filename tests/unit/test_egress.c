@@ -45,9 +45,7 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 {
 	(void)state;
 	expect_subnet("172.25.0.0/16", "172.25.0.0/16", "xup", SW_COUNT(routes));
-	/*
-	 * docker_gwbridge has taken our previous subnet during a reboot, so another one is chosen.
-	 */
+	/* docker_gwbridge took our previous subnet during a reboot, so another one is chosen. */
 	expect_subnet("172.20.0.0/16", "172.18.0.0/16", "xup", SW_COUNT(routes));
 	/* The only route to this subnet is on the agent's interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));

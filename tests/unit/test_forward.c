@@ -4,9 +4,9 @@
  * and retries them. The follower also tells the client when the outcome of a call is unknown.
  *
  * The fixture (struct world) is in rpc_world.h and rpc_frozen.h. The SLOW methods leave a call
- * unanswered, and store it in w->held_stream. RUN_UNTIL runs the loop until a condition holds.
- * expect_calls_ended(w, n, code, text) waits until n client calls have ended, and checks the status
- * of the last one. call_and_expect makes a call and checks its status in the same way.
+ * unanswered, and store it in w->unanswered_stream. RUN_UNTIL runs the loop until a condition
+ * holds. expect_calls_ended(w, n, code, text) waits until n client calls have ended, and checks the
+ * status of the last one. call_and_expect makes a call and checks its status in the same way.
  *
  * The follower answers the UNARY method itself. Once a UNARY call has ended, a test knows that all
  * earlier calls have reached the follower.
@@ -99,7 +99,7 @@ static void a_follower_forwards_calls_to_the_leader(void **state)
 	assert_int_equal(w->bytes_received, 5);
 
 	start_unary_call(w, &methods[LEADER_SLOW], "x", 100);
-	RUN_UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->unanswered_stream != NULL);
 	advance_clock(w, 100);
 	run_until(w, &w->n_ended_client_calls, 4);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
@@ -351,15 +351,15 @@ static void the_leader_knows_the_caller_and_its_deadline_and_sees_it_disconnect(
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[LEADER_SLOW], "x", 7000);
-	RUN_UNTIL(w->held_stream != NULL);
-	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 7000);
-	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_WORKER);
-	assert_string_equal(sw_id_format(rpc_stream_peer(w->held_stream)->node_id).text,
+	RUN_UNTIL(w->unanswered_stream != NULL);
+	assert_int_equal(rpc_stream_deadline(w->unanswered_stream), uv_now(&w->loop) + 7000);
+	assert_int_equal(rpc_stream_peer(w->unanswered_stream)->role, RPC_ROLE_WORKER);
+	assert_string_equal(sw_id_format(rpc_stream_peer(w->unanswered_stream)->node_id).text,
 			    "0000000000abc");
-	assert_string_equal(rpc_stream_peer(w->held_stream)->address,
-			    w->held_stream->conn->address);
+	assert_string_equal(rpc_stream_peer(w->unanswered_stream)->address,
+			    w->unanswered_stream->conn->address);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
-	RUN_UNTIL(w->held_stream == NULL && w->second_server->n_forwarded_calls == 0);
+	RUN_UNTIL(w->unanswered_stream == NULL && w->second_server->n_forwarded_calls == 0);
 	assert_int_equal(w->second_server->buffered_request_bytes, 0);
 	assert_int_equal(w->second_server->calls_per_caller.n_entries, 0);
 }
@@ -441,13 +441,13 @@ static void a_call_forwarded_to_a_specific_server_is_never_retried(void **state)
 
 	follower_methods[SLOW].handle = forward_call;
 	start_call(w, &methods[SLOW]);
-	RUN_UNTIL(w->held_stream != NULL);
-	rpc_stream_finish(w->held_stream,
+	RUN_UNTIL(w->unanswered_stream != NULL);
+	rpc_stream_finish(w->unanswered_stream,
 			  &(struct sw_error){.code = SW_ECANCELED, .msg = "by the handler"});
 	expect_calls_ended(w, 1, SW_ECANCELED, "by the handler");
 	start_call(w, &methods[SLOW]);
 	RUN_UNTIL(w->n_dispatched_calls == 2);
-	rpc_stream_cancel(w->held_stream);
+	rpc_stream_cancel(w->unanswered_stream);
 	expect_calls_ended(w, 2, SW_EUNAVAIL, "the connection was closed");
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
 	RUN_UNTIL(!rpc_channel_is_up(w->leader_channel));
@@ -467,8 +467,8 @@ static void a_call_that_cannot_be_retried_in_time_ends_with_the_last_error(void 
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	RUN_UNTIL(w->held_stream != NULL);
-	rpc_stream_finish(w->held_stream,
+	RUN_UNTIL(w->unanswered_stream != NULL);
+	rpc_stream_finish(w->unanswered_stream,
 			  &(struct sw_error){.code = SW_ENOTLEADER, .msg = "deposed"});
 	RUN_UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 5000);
@@ -484,7 +484,7 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	RUN_UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->unanswered_stream != NULL);
 	newest_conn(w->server)->peer.is_unconfirmed_manager = true;
 	call_and_expect(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_MANAGER);
@@ -513,11 +513,11 @@ static void a_write_is_retried_only_if_the_leader_has_not_started_to_process_it(
 
 	start_call(w, &methods[LEADER_SLOW]);
 	RUN_UNTIL(w->n_dispatched_calls == 1);
-	rpc_stream_finish(w->held_stream, &deposed);
+	rpc_stream_finish(w->unanswered_stream, &deposed);
 	RUN_UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	RUN_UNTIL(w->n_dispatched_calls == 2);
-	stream_abort(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
+	stream_abort(w->unanswered_stream, &deposed, NGHTTP2_REFUSED_STREAM);
 	RUN_UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	RUN_UNTIL(w->n_dispatched_calls == 3);
@@ -533,7 +533,7 @@ static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	RUN_UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->unanswered_stream != NULL);
 	for (int election_in_progress = 1; election_in_progress >= 0; election_in_progress--) {
 		w->no_leader = election_in_progress;
 		rpc_server_leader_changed(w->second_server);
@@ -541,7 +541,7 @@ static void reelecting_the_same_leader_does_not_disturb_calls(void **state)
 	}
 	call_and_expect(w, LEADER_UNARY, 0, "");
 	assert_int_equal(w->n_dispatched_calls, 2);
-	reply_with_text(w->held_stream, "done");
+	reply_with_text(w->unanswered_stream, "done");
 	expect_calls_ended(w, 2, 0, "");
 }
 
@@ -550,11 +550,11 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	RUN_UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->unanswered_stream != NULL);
 	admission_recheck_now(w->server);
-	w->held_stream->conn->peer.role = RPC_ROLE_WORKER; /* restored by the next recheck */
+	w->unanswered_stream->conn->peer.role = RPC_ROLE_WORKER; /* restored by the next recheck */
 	admission_recheck_now(w->server);
-	reply_with_text(w->held_stream, "done");
+	reply_with_text(w->unanswered_stream, "done");
 	expect_calls_ended(w, 1, 0, "");
 }
 
@@ -578,9 +578,9 @@ static void a_follower_that_is_shutting_down_lets_forwarded_calls_finish(void **
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	RUN_UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->unanswered_stream != NULL);
 	rpc_server_close(take_ptr(&w->second_server), 1000, NULL, NULL);
-	reply_with_text(w->held_stream, "done");
+	reply_with_text(w->unanswered_stream, "done");
 	expect_calls_ended(w, 1, 0, "");
 }
 
@@ -589,10 +589,10 @@ static void a_partly_answered_call_is_not_retried(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_IDEMPOTENT]);
-	RUN_UNTIL(w->held_stream != NULL);
-	assert_true(send_reply(w->held_stream, 1));
+	RUN_UNTIL(w->unanswered_stream != NULL);
+	assert_true(send_reply(w->unanswered_stream, 1));
 	RUN_UNTIL(w->n_client_messages == 1);
-	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
+	conn_fail(w->unanswered_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_calls_ended(w, 1, SW_EUNAVAIL, "lost");
 }
 

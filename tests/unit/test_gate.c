@@ -555,7 +555,7 @@ static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 	gate_world_teardown(&g, &commands);
 }
 
-static void a_task_gets_connections_only_once_its_node_is_known(void **state)
+static void a_task_gets_connections_only_after_its_node_is_known(void **state)
 {
 	struct gate_world g;
 	struct sw_buf commands;
@@ -755,7 +755,7 @@ int main(void)
 		cmocka_unit_test(a_removal_is_remembered_until_it_has_been_applied),
 		cmocka_unit_test(each_protocol_of_a_port_is_removed_separately),
 		cmocka_unit_test(only_ports_and_nodes_affect_the_layout_generation),
-		cmocka_unit_test(a_task_gets_connections_only_once_its_node_is_known),
+		cmocka_unit_test(a_task_gets_connections_only_after_its_node_is_known),
 		cmocka_unit_test(task_addresses_need_not_be_in_ascending_order),
 		cmocka_unit_test(a_snapshot_replaces_all_services),
 		cmocka_unit_test(a_node_without_a_number_has_no_rules_or_ports),

@@ -202,7 +202,8 @@ static void start_dashboard(char *args)
 		return;
 	}
 	url = dashboard_url(dashboard);
-	snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", strchr(url, '=') + 1);
+	snprintf(mock_http_last_returned_id, sizeof mock_http_last_returned_id, "%s",
+		 strchr(url, '=') + 1);
 	mock_print("%s", url);
 }
 
@@ -268,7 +269,7 @@ static const struct transcript_command commands[] = {
 	{"reply", mock_calls_reply},             /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                 /* METHOD [CODE MESSAGE] */
 	{"queue", mock_calls_set_queued_bytes},  /* METHOD BYTES: sets the amount of unsent data */
-	{"held-bytes", add_read_only_client_bytes}, /* N: adds to read-only clients' usage */
+	{"held-bytes", add_read_only_client_bytes}, /* N: adds to read_only_cache_bytes */
 	{"exec-bytes", add_exec_bytes},             /* N: adds to the memory used by execs */
 	{"build-prints", deliver_build_output},     /* TEXT, in which ~ is a newline */
 	{"build-reads", drain_build_input},
@@ -288,7 +289,7 @@ static void run_line(struct transcript *t, const char *line)
 		sw_autofree char *expanded =
 			id == NULL ? sw_strdup(command)
 				   : sw_asprintf("%.*s%s%s", (int)(id - command), command,
-						 mock_http_last_id, id + strlen("$ID"));
+						 mock_http_last_returned_id, id + strlen("$ID"));
 
 		output = t;
 		transcript_run_commands(expanded, commands, SW_COUNT(commands));

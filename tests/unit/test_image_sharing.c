@@ -348,7 +348,7 @@ static void do_create_collector(char *args)
 static void slow_call_work(struct answer_job *job)
 {
 	sw_fail(&job->err, SW_EIO, "done");
-	job->image_reporter = peers; /* report the node's images before replying */
+	job->report_images_via = peers; /* report the node's images before replying */
 }
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

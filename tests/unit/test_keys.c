@@ -559,9 +559,7 @@ static void every_type_has_a_description_for_use_in_error_messages(void **state)
 	assert_string_equal(schema_describe_type(TYPE_OBJECT_LIST), "a list");
 }
 
-/*
- * Sets `*arg`, which is the name of a key, to NULL if `k` is that key and the schema refuses it.
- */
+/* `*arg` is a key's name. It is set to NULL if `k` has that name and the schema refuses `k`. */
 static void clear_name_if_key_is_refused(void *arg, const char *path, const struct schema_key *k)
 {
 	const char **name = arg;

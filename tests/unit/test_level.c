@@ -19,7 +19,7 @@
 
 static void a_field_that_is_too_new_is_found_at_any_depth(void **state)
 {
-	static const struct level_requirement changes[] = {
+	static const struct level_requirement requirements[] = {
 		{LEVEL(0, 1), &pb__service_spec__descriptor, "name"},
 		{LEVEL(0, 3), &pb__port_config__descriptor, "host_ip"},
 		{LEVEL(0, 4), &pb__schedule__descriptor, NULL},
@@ -35,30 +35,32 @@ static void a_field_that_is_too_new_is_found_at_any_depth(void **state)
 	msg_set_str(&s->spec->name, "web");
 	pb__port_config__init(port);
 	msg_add(&s->spec->ports, &s->spec->n_ports, port);
-	assert_null(level_find_unsupported(changes, LEVEL(0, 2), &s->base));
+	assert_null(level_find_unsupported(requirements, LEVEL(0, 2), &s->base));
 	msg_set_str(&port->host_ip, "10.0.0.1");
-	assert_ptr_equal(level_find_unsupported(changes, LEVEL(0, 2), &s->base), &changes[1]);
-	assert_null(level_find_unsupported(changes, LEVEL(0, 3), &s->base));
+	assert_ptr_equal(level_find_unsupported(requirements, LEVEL(0, 2), &s->base),
+			 &requirements[1]);
+	assert_null(level_find_unsupported(requirements, LEVEL(0, 3), &s->base));
 	s->spec->schedule = sw_new(Pb__Schedule);
 	pb__schedule__init(s->spec->schedule);
-	assert_ptr_equal(level_find_unsupported(changes, LEVEL(0, 3), &s->base), &changes[2]);
-	assert_null(level_find_unsupported(changes, LEVEL(1, 0), &s->base));
+	assert_ptr_equal(level_find_unsupported(requirements, LEVEL(0, 3), &s->base),
+			 &requirements[2]);
+	assert_null(level_find_unsupported(requirements, LEVEL(1, 0), &s->base));
 	msg_free(&s->base);
 }
 
 /* A field that is explicitly set is checked against the level, even if its value is zero. */
 static void a_field_that_is_too_new_is_found_even_if_it_is_set_to_zero(void **state)
 {
-	static const struct level_requirement changes[] = {
+	static const struct level_requirement requirements[] = {
 		{LEVEL(0, 2), &pb__restart_policy__descriptor, "delay_ms"},
 		{0},
 	};
 	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
 
 	(void)state;
-	assert_null(level_find_unsupported(changes, LEVEL(0, 1), &p.base));
+	assert_null(level_find_unsupported(requirements, LEVEL(0, 1), &p.base));
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	assert_non_null(level_find_unsupported(changes, LEVEL(0, 1), &p.base));
+	assert_non_null(level_find_unsupported(requirements, LEVEL(0, 1), &p.base));
 }
 
 /*
@@ -67,7 +69,7 @@ static void a_field_that_is_too_new_is_found_even_if_it_is_set_to_zero(void **st
  */
 static void agent_reports_are_exempt_from_the_level_check(void **state)
 {
-	static const struct level_requirement changes[] = {
+	static const struct level_requirement requirements[] = {
 		{LEVEL(0, 2), &pb__resources__descriptor, "pids"},
 		{0},
 	};
@@ -79,8 +81,8 @@ static void agent_reports_are_exempt_from_the_level_check(void **state)
 	r.pids = 1;
 	d.resources = &r;
 	n.description = &d;
-	assert_null(level_find_unsupported(changes, LEVEL(0, 1), &n.base));
-	assert_non_null(level_find_unsupported(changes, LEVEL(0, 1), &r.base));
+	assert_null(level_find_unsupported(requirements, LEVEL(0, 1), &n.base));
+	assert_non_null(level_find_unsupported(requirements, LEVEL(0, 1), &r.base));
 }
 
 /*
@@ -93,18 +95,18 @@ static void every_new_object_kind_has_a_level(void **state)
 	unsigned major, minor;
 
 	(void)state;
-	for (const struct level_requirement *c = level_requirements; c->min_level != 0; c++)
-		highest = c->min_level > highest ? c->min_level : highest;
+	for (const struct level_requirement *row = level_requirements; row->min_level != 0; row++)
+		highest = row->min_level > highest ? row->min_level : highest;
 	assert_int_equal(highest, highest_supported_level);
 	assert_int_equal(sscanf(SW_VERSION, "%u.%u", &major, &minor), 2);
 	assert_true(LEVEL(major, minor) >= highest_supported_level);
 	for (int kind = PB__KIND__KIND_VOLUME_COPY + 1; kind < STORE_KIND_COUNT; kind++) {
-		const struct level_requirement *c = level_requirements;
+		const struct level_requirement *row = level_requirements;
 
-		while (c->min_level != 0 &&
-		       (c->message != store_kinds[kind].descriptor || c->field != NULL))
-			c++;
-		assert_int_not_equal(c->min_level, 0);
+		while (row->min_level != 0 &&
+		       (row->message != store_kinds[kind].descriptor || row->field != NULL))
+			row++;
+		assert_int_not_equal(row->min_level, 0);
 	}
 }
 
@@ -126,9 +128,9 @@ static void a_node_supports_a_level_only_if_its_agent_and_manager_both_do(void *
 	assert_int_equal(level_of_node(&n), LEVEL(0, 3));
 }
 
-static void the_first_unsupported_change_in_the_table_is_returned(void **state)
+static void the_first_unmet_requirement_in_the_table_is_returned(void **state)
 {
-	static const struct level_requirement changes[] = {
+	static const struct level_requirement requirements[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"},
 		{LEVEL(0, 3), &pb__mount__descriptor, "cache"},
 		{0},
@@ -137,8 +139,10 @@ static void the_first_unsupported_change_in_the_table_is_returned(void **state)
 
 	(void)state;
 	m.cache = true;
-	assert_ptr_equal(level_find_unsupported(changes, LEVEL(0, 1), &m.base), &changes[0]);
-	assert_ptr_equal(level_find_unsupported(changes, LEVEL(0, 2), &m.base), &changes[1]);
+	assert_ptr_equal(level_find_unsupported(requirements, LEVEL(0, 1), &m.base),
+			 &requirements[0]);
+	assert_ptr_equal(level_find_unsupported(requirements, LEVEL(0, 2), &m.base),
+			 &requirements[1]);
 }
 
 static void the_error_for_an_unsupported_level_names_the_required_release(void **state)
@@ -162,7 +166,7 @@ static void the_error_for_an_unsupported_level_names_the_required_release(void *
 
 static void a_field_that_is_too_new_is_found_in_any_list_item(void **state)
 {
-	static const struct level_requirement changes[] = {
+	static const struct level_requirement requirements[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"}, {0}};
 	Pb__Mount first = PB__MOUNT__INIT, second = PB__MOUNT__INIT, *mounts[] = {&first, &second};
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
@@ -171,9 +175,9 @@ static void a_field_that_is_too_new_is_found_in_any_list_item(void **state)
 	c.mounts = mounts;
 	c.n_mounts = 2;
 	first.read_only = true;
-	assert_null(level_find_unsupported(changes, LEVEL(0, 1), &c.base));
+	assert_null(level_find_unsupported(requirements, LEVEL(0, 1), &c.base));
 	second.cache = true;
-	assert_non_null(level_find_unsupported(changes, LEVEL(0, 1), &c.base));
+	assert_non_null(level_find_unsupported(requirements, LEVEL(0, 1), &c.base));
 }
 
 int main(void)
@@ -184,7 +188,7 @@ int main(void)
 		cmocka_unit_test(agent_reports_are_exempt_from_the_level_check),
 		cmocka_unit_test(every_new_object_kind_has_a_level),
 		cmocka_unit_test(a_node_supports_a_level_only_if_its_agent_and_manager_both_do),
-		cmocka_unit_test(the_first_unsupported_change_in_the_table_is_returned),
+		cmocka_unit_test(the_first_unmet_requirement_in_the_table_is_returned),
 		cmocka_unit_test(the_error_for_an_unsupported_level_names_the_required_release),
 		cmocka_unit_test(a_field_that_is_too_new_is_found_in_any_list_item),
 	};

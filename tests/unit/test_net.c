@@ -427,7 +427,7 @@ static int connect_with_retries(const struct fixture *f, uint32_t address, uint1
 	return error;
 }
 
-/* A bridge holds at most 1,023 interfaces, so this many containers need more than one bridge. */
+/* A bridge holds at most 1,023 interfaces, so MAX_TASKS containers need more than one bridge. */
 static void more_than_a_thousand_containers_fit_on_a_node(void **state)
 {
 	struct fixture f;

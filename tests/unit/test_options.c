@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 struct fixture {
-	char dir[40], path[60]; /* `path` is the file for the configuration or the output */
+	char dir[40], path[60]; /* the file `path` holds the configuration or captured stdout */
 	/* the values of the options */
 	char *name, *level, *listen, **labels;
 	bool quiet;

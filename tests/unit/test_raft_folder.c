@@ -167,7 +167,7 @@ static struct stat stat_of(const char *path)
 
 /* ---- the log and the folder's files ---- */
 
-static void the_term_the_vote_and_a_truncation_survive_a_restart(void **state)
+static void a_restart_preserves_the_term_and_vote_and_the_truncated_log(void **state)
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
@@ -940,7 +940,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			the_term_the_vote_and_a_truncation_survive_a_restart, setup, teardown),
+			a_restart_preserves_the_term_and_vote_and_the_truncated_log, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_received_snapshot_replaces_the_log_and_a_local_one_trims_it, setup,
 			teardown),

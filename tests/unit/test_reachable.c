@@ -1,6 +1,6 @@
 // links: leader
 /*
- * Tests how starting and stopping tasks wait for network changes to reach the nodes (see
+ * Tests how a task that is starting or stopping waits for network changes to reach the nodes (see
  * manager/leader/propagation.h).
  *
  * A new task is marked `reachable` once every node that might connect to it has updated its

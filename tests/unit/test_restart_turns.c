@@ -47,7 +47,8 @@ static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state
 	restart_turns_release(&t, 3);
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));
 	/*
-	 * The leader may restart after TURN_LEADER_WAIT_MS without a request from another manager.
+	 * The leader may restart if no other manager has requested a turn in the last
+	 * TURN_LEADER_WAIT_MS.
 	 */
 	assert_null(restart_turns_request(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
 }

@@ -4,7 +4,7 @@
  * and back-pressure.
  *
  * The fixture (struct world) and the server's `methods` come from rpc_world.h. The SLOW methods
- * leave a call unanswered, and store the server's stream in w->held_stream.
+ * leave a call unanswered, and store the server's stream in w->unanswered_stream.
  */
 #include "base/clock.h"
 #include "tests/unit/rpc_frozen.h"
@@ -256,7 +256,7 @@ static void a_deadline_ends_a_call_on_both_sides(void **state)
 
 	call_and_wait(w, &methods[UNARY]); /* so that the deadline does not include the handshake */
 	start_unary_call(w, &methods[SLOW], "x", 50);
-	RUN_UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->unanswered_stream != NULL);
 	advance_clock(w, 50);
 	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
@@ -292,7 +292,7 @@ static void a_cancellation_reaches_the_other_side(void **state)
 
 	start_unary_call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->n_dispatched_calls, 2);
-	rpc_stream_cancel(w->held_stream);
+	rpc_stream_cancel(w->unanswered_stream);
 	run_until(w, &w->n_ended_client_calls, 2);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 }
@@ -309,7 +309,7 @@ static void a_late_reply_is_dropped(void **state)
 	rpc_stream_cancel(s);
 	run_until(w, &w->n_ended_client_calls, 1);
 	call_and_wait(w, &methods[UNARY]); /* ensures that the cancellation has arrived */
-	reply_with_text(w->held_stream, "late");
+	reply_with_text(w->unanswered_stream, "late");
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 }
@@ -420,7 +420,7 @@ static void a_closing_server_lets_calls_finish(void **state)
 	w->server = NULL;
 	run_until(w, &w->n_disconnects, 1); /* the GOAWAY has arrived, and the call continues */
 	assert_int_equal(w->n_ended_client_calls, 0);
-	reply_with_text(w->held_stream, "done");
+	reply_with_text(w->unanswered_stream, "done");
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 4);

@@ -4,9 +4,9 @@
  * The clock moves only when a test calls advance_clock().
  *
  * The helpers come from rpc_connections.h. start_held_call starts a call that the server leaves
- * unanswered. It returns the client's stream, and stores the server's stream in w->held_stream.
- * RUN_UNTIL runs the loop until a condition holds. expect_calls_ended waits until the given number
- * of calls have ended, and checks the last call's error code and message.
+ * unanswered. It returns the client's stream, and stores the server's stream in
+ * w->unanswered_stream. RUN_UNTIL runs the loop until a condition holds. expect_calls_ended waits
+ * until the given number of calls have ended, and checks the last call's error code and message.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -18,7 +18,7 @@ static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 	struct rpc_stream *s = start_held_call(w);
 
 	rpc_stream_pause(s, true);
-	reply_with_text(w->held_stream, "last words");
+	reply_with_text(w->unanswered_stream, "last words");
 	RUN_UNTIL(w->n_ended_client_calls > 0 || s->got_trailers);
 	advance_clock(w, 0);
 	assert_int_equal(w->n_client_messages + w->n_half_closes + w->n_ended_client_calls, 0);
@@ -41,9 +41,9 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 		start_unary_call(w, &methods[SLOW], "", 0);
 		RUN_UNTIL(w->n_dispatched_calls > i);
 		for (int k = 0; k < cases[i].n_replies; k++)
-			assert_true(rpc_stream_send_packed(w->held_stream, cases[i].bytes,
+			assert_true(rpc_stream_send_packed(w->unanswered_stream, cases[i].bytes,
 							   strlen(cases[i].bytes)));
-		rpc_stream_finish(w->held_stream, NULL);
+		rpc_stream_finish(w->unanswered_stream, NULL);
 		expect_calls_ended(w, i + 1, SW_EINTERNAL, cases[i].error);
 	}
 }
@@ -62,9 +62,9 @@ static void non_grpc_http_replies_are_errors(void **state)
 		nghttp2_nv status = {(uint8_t *)":status", (uint8_t *)cases[i].status, 7, 3, 0};
 
 		start_held_call(w);
-		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, &status, 1,
-					NULL);
-		conn_schedule_flush(w->held_stream->conn);
+		nghttp2_submit_response(w->unanswered_stream->conn->h2, w->unanswered_stream->id,
+					&status, 1, NULL);
+		conn_schedule_flush(w->unanswered_stream->conn);
 		expect_calls_ended(w, i + 1, cases[i].code, "the server");
 	}
 }
@@ -105,9 +105,9 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		start_held_call(w);
-		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, nv,
-					make_headers(nv, cases[i].headers), NULL);
-		conn_schedule_flush(w->held_stream->conn);
+		nghttp2_submit_response(w->unanswered_stream->conn->h2, w->unanswered_stream->id,
+					nv, make_headers(nv, cases[i].headers), NULL);
+		conn_schedule_flush(w->unanswered_stream->conn);
 		expect_calls_ended(w, i + 1, cases[i].code, cases[i].text);
 	}
 }
@@ -194,19 +194,19 @@ static void metadata_excludes_transport_headers(void **state)
 
 	start_held_call(w);
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
-		assert_true(
-			stream_receive_header(w->held_stream, names[i], strlen(names[i]), "x", 1));
-		assert_null(rpc_stream_metadata(w->held_stream, names[i]));
+		assert_true(stream_receive_header(w->unanswered_stream, names[i], strlen(names[i]),
+						  "x", 1));
+		assert_null(rpc_stream_metadata(w->unanswered_stream, names[i]));
 	}
 	/*
 	 * This header brings the total size to exactly the limit. The 33 bytes are its one-byte
 	 * name and HTTP/2's overhead of 32 bytes per header.
 	 */
-	assert_true(
-		stream_receive_header(w->held_stream, "t", 1, filler,
-				      RPC_MAX_HEADER_BYTES - w->held_stream->headers_size - 33));
-	assert_non_null(rpc_stream_metadata(w->held_stream, "t"));
-	assert_false(stream_receive_header(w->held_stream, "u", 1, "", 0));
+	assert_true(stream_receive_header(w->unanswered_stream, "t", 1, filler,
+					  RPC_MAX_HEADER_BYTES -
+						  w->unanswered_stream->headers_size - 33));
+	assert_non_null(rpc_stream_metadata(w->unanswered_stream, "t"));
+	assert_false(stream_receive_header(w->unanswered_stream, "u", 1, "", 0));
 }
 
 static void extreme_header_values_are_converted_correctly(void **state)
@@ -241,12 +241,13 @@ static void nothing_is_sent_after_a_call_has_finished(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 
-	assert_true(send_reply(w->held_stream, 7));
-	rpc_stream_finish(w->held_stream, &(struct sw_error){.msg = "not an error"});
-	assert_true(send_reply(w->held_stream, 1) && rpc_stream_send_packed(w->held_stream, "", 0));
-	stream_send_ignoring_queue_limit(w->held_stream, "", 0);
-	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
-	reply_with_text(w->held_stream, "again");
+	assert_true(send_reply(w->unanswered_stream, 7));
+	rpc_stream_finish(w->unanswered_stream, &(struct sw_error){.msg = "not an error"});
+	assert_true(send_reply(w->unanswered_stream, 1) &&
+		    rpc_stream_send_packed(w->unanswered_stream, "", 0));
+	stream_send_ignoring_queue_limit(w->unanswered_stream, "", 0);
+	stream_finish_with_error(w->unanswered_stream, &(struct sw_error){.code = SW_EIO});
+	reply_with_text(w->unanswered_stream, "again");
 	RUN_UNTIL(w->n_ended_client_calls == 1 && w->n_ended_server_calls == 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->n_client_messages, 1);
@@ -268,17 +269,17 @@ static void a_handler_learns_how_its_call_ended(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_held_call(w);
-	rpc_stream_pause(w->held_stream, true);
-	reply_with_text(w->held_stream, "done");
+	rpc_stream_pause(w->unanswered_stream, true);
+	reply_with_text(w->unanswered_stream, "done");
 	RUN_UNTIL(w->n_ended_server_calls == 1 && w->n_ended_client_calls == 1);
 	start_held_call(w);
-	assert_true(send_reply(w->held_stream, 1));
-	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
+	assert_true(send_reply(w->unanswered_stream, 1));
+	stream_finish_with_error(w->unanswered_stream, &(struct sw_error){.code = SW_EIO});
 	expect_calls_ended(w, 2, SW_EIO, "");
 	assert_int_equal(w->n_client_messages, 1); /* The queued message was dropped. */
 	start_held_call(w);
-	reply_with_text(w->held_stream, "done");
-	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
+	reply_with_text(w->unanswered_stream, "done");
+	conn_fail(w->unanswered_stream->conn, &(struct sw_error){.code = SW_EIO});
 	RUN_UNTIL(w->n_ended_server_calls == 3);
 	assert_int_equal(w->server_status.code, 0);
 }
@@ -289,7 +290,7 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 
 	stream_abort(start_held_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
 	expect_calls_ended(w, 1, SW_EIO, "");
-	reply_with_text(w->held_stream, "late");
+	reply_with_text(w->unanswered_stream, "late");
 	call_and_expect(w, UNARY, 0, "");
 	assert_int_equal(w->n_client_messages, 0);
 }
@@ -300,7 +301,7 @@ static void a_response_may_consist_of_only_a_status(void **state)
 	struct rpc_stream *s = start_held_call(w);
 
 	rpc_stream_pause(s, true);
-	rpc_stream_finish(w->held_stream, &(struct sw_error){0});
+	rpc_stream_finish(w->unanswered_stream, &(struct sw_error){0});
 	RUN_UNTIL(s->got_trailers);
 	assert_non_null(s->content_type);
 	assert_string_equal(s->content_type, "application/grpc");
@@ -322,12 +323,12 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	RUN_UNTIL(w->n_ended_server_calls == 1 && w->n_dispatched_calls == 2);
 	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 0, &client_ops, w);
 	call_and_expect(w, UNARY, 0, "");
-	w->held_stream =
+	w->unanswered_stream =
 		sw_list_entry(newest_conn(w->server)->streams.next, struct rpc_stream, link);
-	rpc_stream_set_ops(w->held_stream, &ops, w);
+	rpc_stream_set_ops(w->unanswered_stream, &ops, w);
 	rpc_stream_half_close(s);
 	RUN_UNTIL(w->n_half_closes == 1);
-	rpc_stream_notify_when_empty(w->held_stream);
+	rpc_stream_notify_when_empty(w->unanswered_stream);
 	advance_clock(w, 0);
 	assert_int_equal(w->n_half_closes, 1);
 
@@ -339,7 +340,7 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	RUN_UNTIL(newest_conn(w->server)->n_streams == 0);
 	advance_clock(w, 0);
 	assert_int_equal(w->server->reactor.n_streams, 1);
-	rpc_stream_finish(w->held_stream, NULL);
+	rpc_stream_finish(w->unanswered_stream, NULL);
 	RUN_UNTIL(w->server->reactor.n_streams == 0);
 }
 
@@ -350,9 +351,9 @@ static void a_client_streaming_call_gets_only_one_reply(void **state)
 
 	upload_method.kind = RPC_CLIENT_STREAM;
 	start_call(w, &upload_method);
-	RUN_UNTIL(w->held_stream != NULL);
-	assert_true(send_reply(w->held_stream, 1));
-	reply_with_text(w->held_stream, "again");
+	RUN_UNTIL(w->unanswered_stream != NULL);
+	assert_true(send_reply(w->unanswered_stream, 1));
+	reply_with_text(w->unanswered_stream, "again");
 	expect_calls_ended(w, 1, SW_EINTERNAL, "a second one");
 }
 
@@ -362,7 +363,8 @@ static void every_error_code_arrives_unchanged(void **state)
 
 	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
 		start_held_call(w);
-		rpc_stream_finish(w->held_stream, &(struct sw_error){.code = code, .msg = "100%"});
+		rpc_stream_finish(w->unanswered_stream,
+				  &(struct sw_error){.code = code, .msg = "100%"});
 		expect_calls_ended(w, w->n_ended_client_calls + 1, code, "");
 		assert_string_equal(w->client_status.msg, "100%");
 	}

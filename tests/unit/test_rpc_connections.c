@@ -7,7 +7,7 @@
  * The helpers come from rpc_connections.h. REOPEN_CHANNEL replaces the client's channel with one
  * that has the given options; REOPEN_CHANNEL(0) uses the defaults. call_and_expect makes a call,
  * and checks its error code and message. start_held_call starts a call that the server leaves
- * unanswered, and stores the server's stream in w->held_stream.
+ * unanswered, and stores the server's stream in w->unanswered_stream.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -119,8 +119,8 @@ static void unix_socket_peers_have_the_local_role_and_no_connection_quota(void *
 	rpc_server_recheck_admission(w->server);
 	start_held_call(w);
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_LOCAL);
-	assert_string_equal(rpc_stream_peer(w->held_stream)->name, "local");
-	assert_string_equal(rpc_stream_peer(w->held_stream)->address, "unix");
+	assert_string_equal(rpc_stream_peer(w->unanswered_stream)->name, "local");
+	assert_string_equal(rpc_stream_peer(w->unanswered_stream)->address, "unix");
 	for (size_t i = 0; i + 1 < SW_COUNT(channels); i++)
 		rpc_channel_close(channels[i], NULL, NULL);
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
@@ -139,7 +139,7 @@ static void calls_work_over_ipv6(void **state)
 	snprintf(w->address, sizeof w->address, "[::1]:%d", rpc_server_port(w->server));
 	REOPEN_CHANNEL(0);
 	start_held_call(w);
-	assert_non_null(sw_skip_prefix(rpc_stream_peer(w->held_stream)->address, "[::1]:"));
+	assert_non_null(sw_skip_prefix(rpc_stream_peer(w->unanswered_stream)->address, "[::1]:"));
 }
 
 static void listening_needs_a_free_port_and_a_certificate(void **state)
@@ -181,7 +181,7 @@ static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 	int fd, value = 0;
 
 	start_held_call(w);
-	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
+	uv_fileno(&w->unanswered_stream->conn->uv.handle, &fd);
 	for (size_t i = 0; i < SW_COUNT(options); i++) {
 		getsockopt(fd, options[i][0], options[i][1], &value, &(socklen_t){sizeof value});
 		assert_int_equal(value, options[i][2]);
@@ -202,18 +202,20 @@ static void the_peer_is_described_by_its_certificate(void **state)
 	start_server(w);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	start_held_call(w);
-	peer = rpc_stream_peer(w->held_stream);
+	peer = rpc_stream_peer(w->unanswered_stream);
 	assert_int_equal(pki_cert_info_from_pem(cert, &cert_info, NULL), 0);
 	assert_string_equal(sw_id_format(peer->node_id).text, cert_info.cn);
 	assert_string_equal(peer->serial, cert_info.serial);
 	assert_int_equal(peer->issued_ms, cert_info.issued_ms);
 	assert_int_equal(peer->not_after_ms, cert_info.not_after_ms);
 	assert_int_equal(w->server->n_anonymous_conns, 0);
-	assert_int_equal(SSL_get_min_proto_version(w->held_stream->conn->ssl), TLS1_3_VERSION);
-	assert_int_equal(SSL_get_num_tickets(w->held_stream->conn->ssl), 0);
-	assert_int_equal(SSL_get_verify_depth(w->held_stream->conn->ssl), 3);
-	assert_int_equal(SSL_CTX_get_session_cache_mode(SSL_get_SSL_CTX(w->held_stream->conn->ssl)),
-			 SSL_SESS_CACHE_OFF);
+	assert_int_equal(SSL_get_min_proto_version(w->unanswered_stream->conn->ssl),
+			 TLS1_3_VERSION);
+	assert_int_equal(SSL_get_num_tickets(w->unanswered_stream->conn->ssl), 0);
+	assert_int_equal(SSL_get_verify_depth(w->unanswered_stream->conn->ssl), 3);
+	assert_int_equal(
+		SSL_CTX_get_session_cache_mode(SSL_get_SSL_CTX(w->unanswered_stream->conn->ssl)),
+		SSL_SESS_CACHE_OFF);
 }
 
 static void a_failed_renewal_keeps_the_working_certificate(void **state)
@@ -315,17 +317,17 @@ static void rechecking_admission_does_not_extend_the_grace_period(void **state)
 	REOPEN_CHANNEL(.keepalive_ms = DAY_MS);
 	start_held_call(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	assert_int_equal(rpc_tls_renew(w->held_stream->conn->tls, ca, ca_key, ca, NULL), 0);
+	assert_int_equal(rpc_tls_renew(w->unanswered_stream->conn->tls, ca, ca_key, ca, NULL), 0);
 	/* This client connects from 127.0.0.1, but never starts a TLS handshake. */
-	idle_client_fd = connect_from(w, /* last_octet */ 1);
+	idle_client_fd = connect_from_loopback(w, /* last_octet */ 1);
 	RUN_UNTIL(w->server->n_conns == 2);
 	for (int i = 0; i < 2; i++) {
-		assert_non_null(w->held_stream);
+		assert_non_null(w->unanswered_stream);
 		rpc_server_recheck_admission(w->server);
 		advance_clock(w, 0);
 		advance_clock(w, 30000);
 	}
-	assert_null(w->held_stream);
+	assert_null(w->unanswered_stream);
 	assert_non_null(strstr(w->server_status.msg, "issued before the root CA was rotated"));
 }
 

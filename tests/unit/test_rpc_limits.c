@@ -11,7 +11,7 @@
  * - expect_calls_ended waits until the given number of calls have ended, and checks the last
  *   call's error code and message.
  * - start_held_call starts a call that the server leaves unanswered. It stores the server's stream
- *   in w->held_stream.
+ *   in w->unanswered_stream.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -23,13 +23,13 @@ static void an_address_over_its_limit_loses_its_oldest_silent_connection(void **
 	int fds[66]; /* 1 from 127.0.0.2 and 65 from 127.0.0.3; the limit per address is 64 */
 
 	start_server(w);
-	fds[0] = connect_from(w, 2);
-	fds[1] = connect_from(w, 3);
+	fds[0] = connect_from_loopback(w, /* last_octet */ 2);
+	fds[1] = connect_from_loopback(w, /* last_octet */ 3);
 	assert_int_equal(write(fds[1], "\x16", 1), 1); /* the first byte of a TLS handshake */
 	RUN_UNTIL(w->server->n_conns == 2 && newest_conn(w->server)->received_data);
 	for (size_t i = 2; i < SW_COUNT(fds); i++) {
 		RUN_UNTIL(w->server->n_conns == i);
-		fds[i] = connect_from(w, 3);
+		fds[i] = connect_from_loopback(w, /* last_octet */ 3);
 	}
 	RUN_UNTIL(is_closed_by_peer(fds[2]));
 	for (size_t i = 0; i < SW_COUNT(fds); i++) {
@@ -197,12 +197,12 @@ static void a_full_socket_delays_messages_without_losing_them(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
-	struct conn *c = w->held_stream->conn;
+	struct conn *c = w->unanswered_stream->conn;
 
 	uv_send_buffer_size(&c->uv.handle, &(int){65536});
 	uv_read_stop(&s->conn->uv.stream);
-	assert_true(send_reply(w->held_stream, 1000000));
-	rpc_stream_finish(w->held_stream, NULL);
+	assert_true(send_reply(w->unanswered_stream, 1000000));
+	rpc_stream_finish(w->unanswered_stream, NULL);
 	RUN_UNTIL(c->unwritten_bytes > 0);
 	uv_read_start(&s->conn->uv.stream, c->uv.stream.alloc_cb, c->uv.stream.read_cb);
 	expect_calls_ended(w, 1, 0, "");
@@ -229,13 +229,13 @@ static void sending_resumes_when_the_socket_has_room_even_if_the_peer_sends_noth
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
-	struct conn *c = w->held_stream->conn;
+	struct conn *c = w->unanswered_stream->conn;
 	size_t n_read = 0;
 
 	uv_send_buffer_size(&c->uv.handle, &(int){65536});
 	uv_read_stop(&s->conn->uv.stream);
-	assert_true(send_reply(w->held_stream, 1000000));
-	rpc_stream_finish(w->held_stream, NULL);
+	assert_true(send_reply(w->unanswered_stream, 1000000));
+	rpc_stream_finish(w->unanswered_stream, NULL);
 	RUN_UNTIL(c->unwritten_bytes > 0);
 	RUN_UNTIL((n_read += discard_input(s->conn)) >= 1000000);
 }
@@ -243,7 +243,8 @@ static void sending_resumes_when_the_socket_has_room_even_if_the_peer_sends_noth
 static void both_ends_announce_their_limits(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
-	nghttp2_session *client = start_held_call(w)->conn->h2, *server = w->held_stream->conn->h2;
+	nghttp2_session *client = start_held_call(w)->conn->h2,
+			*server = w->unanswered_stream->conn->h2;
 
 	assert_int_equal(nghttp2_session_get_remote_settings(server, NGHTTP2_SETTINGS_ENABLE_PUSH),
 			 0);
@@ -280,7 +281,7 @@ static void connections_over_the_limit_are_closed(void **state)
 
 	w->server->options.max_connections = 1;
 	call_and_expect(w, UNARY, 0, "");
-	surplus_fd = connect_from(w, 1);
+	surplus_fd = connect_from_loopback(w, /* last_octet */ 1);
 	RUN_UNTIL(is_closed_by_peer(surplus_fd));
 }
 
@@ -309,7 +310,7 @@ static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 
 	w->server->options.max_message_bytes = 1000;
 	start_held_call(w);
-	reply_with_text(w->held_stream, text);
+	reply_with_text(w->unanswered_stream, text);
 	expect_calls_ended(w, 1, SW_ETOOBIG, "limit of 1000 bytes");
 	long_path_method.path = text;
 	start_call(w, &long_path_method);
@@ -324,7 +325,7 @@ static void unhandled_bytes_are_counted_and_limited(void **state)
 	struct conn *c = s->conn;
 
 	rpc_stream_pause(s, true);
-	assert_true(send_reply(w->held_stream, 1000));
+	assert_true(send_reply(w->unanswered_stream, 1000));
 	RUN_UNTIL(c->unhandled_bytes > 1000);
 	call_and_expect(w, UNARY, 0, "");
 	assert_int_equal(c->unhandled_bytes, s->in.len);

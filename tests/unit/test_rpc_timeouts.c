@@ -7,8 +7,8 @@
  * REOPEN_CHANNEL replaces the client's channel with one that has the given options. call_and_expect
  * makes a call, and checks its error code and message. expect_calls_ended waits until the given
  * number of calls have ended, and checks the last of them in the same way. start_held_call starts a
- * call that the server leaves unanswered, and stores the server's stream in w->held_stream. Some
- * tests use the invalid address "no port" to keep a channel from connecting.
+ * call that the server leaves unanswered, and stores the server's stream in w->unanswered_stream.
+ * Some tests use the invalid address "no port" to keep a channel from connecting.
  */
 #include "tests/unit/rpc_connections.h"
 
@@ -69,7 +69,7 @@ static void anonymous_connections_expire(void **state)
 	sw_autoclose int silent_fd = -1;
 
 	start_server(w);
-	silent_fd = connect_from(w, 1);
+	silent_fd = connect_from_loopback(w, /* last_octet */ 1);
 	REOPEN_CHANNEL(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
 	call_and_expect(w, PUBLIC, 0, "");
 	advance_clock(w, RPC_HANDSHAKE_TIMEOUT_MS - 1);
@@ -143,8 +143,8 @@ static void a_deadline_of_several_days_reaches_the_server(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_unary_call(w, &methods[SLOW], "", 3 * DAY_MS);
-	RUN_UNTIL(w->held_stream != NULL);
-	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 3 * DAY_MS);
+	RUN_UNTIL(w->unanswered_stream != NULL);
+	assert_int_equal(rpc_stream_deadline(w->unanswered_stream), uv_now(&w->loop) + 3 * DAY_MS);
 }
 
 static void deadlines_are_capped_and_are_unaffected_by_finished_calls(void **state)
@@ -158,10 +158,10 @@ static void deadlines_are_capped_and_are_unaffected_by_finished_calls(void **sta
 		expect_calls_ended(w, 2 * i + 1, 0, "");
 		advance_clock(w, 0);
 		start_unary_call(w, &methods[SLOW], "", 1000);
-		RUN_UNTIL(w->held_stream != NULL);
+		RUN_UNTIL(w->unanswered_stream != NULL);
 		advance_clock(w, 1000);
 		expect_calls_ended(w, 2 * i + 2, SW_ETIMEOUT, "/test.T/Slow");
-		RUN_UNTIL(w->held_stream == NULL);
+		RUN_UNTIL(w->unanswered_stream == NULL);
 	}
 }
 
@@ -172,11 +172,11 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 	start_unary_call(w, &methods[UNARY], "", 500);
 	expect_calls_ended(w, 1, 0, "");
 	start_held_call(w);
-	stream_set_deadline(w->held_stream, uv_now(&w->loop) + 1000);
+	stream_set_deadline(w->unanswered_stream, uv_now(&w->loop) + 1000);
 	advance_clock(w, 1000);
 	expect_calls_ended(w, 2, SW_ETIMEOUT, "/test.T/Slow took longer than its deadline");
 	start_held_call(w);
-	stream_set_deadline(w->held_stream, uv_now(&w->loop) - 1);
+	stream_set_deadline(w->unanswered_stream, uv_now(&w->loop) - 1);
 	advance_clock(w, 1);
 	expect_calls_ended(w, 3, SW_ETIMEOUT, "took longer");
 }
@@ -245,7 +245,7 @@ static void idle_clients_and_health_watches_do_not_delay_closing(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	static const struct rpc_stream_ops ops = {.on_end = client_on_end};
 	struct rpc_stream *watch = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, w);
-	sw_autoclose int silent_fd = connect_from(w, 1);
+	sw_autoclose int silent_fd = connect_from_loopback(w, /* last_octet */ 1);
 
 	assert_true(rpc_stream_send_packed(watch, "", 0));
 	rpc_stream_half_close(watch);
@@ -261,7 +261,7 @@ static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state
 	call_and_expect(w, UNARY, 0, "");
 	start_call(w, &methods[SLOW]);
 	rpc_server_close(take_ptr(&w->server), 3000, server_on_closed, w);
-	RUN_UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->unanswered_stream != NULL);
 	advance_clock(w, 2999);
 	assert_false(w->server_closed);
 	advance_clock(w, 1);
@@ -271,7 +271,8 @@ static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state
 static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
-	struct conn *client_conn = start_held_call(w)->conn, *server_conn = w->held_stream->conn;
+	struct conn *client_conn = start_held_call(w)->conn,
+		    *server_conn = w->unanswered_stream->conn;
 
 	uv_read_stop(&client_conn->uv.stream);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
@@ -285,7 +286,7 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 	assert_false(rpc_channel_is_up(w->channel));
 	assert_string_equal(strchr(channel_last_error(w->channel), ' '), " is going away");
 	uv_read_stop(&client_conn->uv.stream);
-	rpc_stream_cancel(w->held_stream);
+	rpc_stream_cancel(w->unanswered_stream);
 	RUN_UNTIL(w->server_closed);
 }
 
@@ -294,14 +295,14 @@ static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_call(w, &methods[SLOW_WITHOUT_OPS]);
-	RUN_UNTIL(w->held_stream != NULL);
+	RUN_UNTIL(w->unanswered_stream != NULL);
 	rpc_server_close(take_ptr(&w->server), 0, server_on_closed, w);
 	advance_clock(w, 1);
 	expect_calls_ended(w, 1, SW_EUNAVAIL, "lost");
 	advance_clock(w, 0);
 	assert_false(w->server_closed);
-	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_NONE);
-	rpc_stream_cancel(w->held_stream);
+	assert_int_equal(rpc_stream_peer(w->unanswered_stream)->role, RPC_ROLE_NONE);
+	rpc_stream_cancel(w->unanswered_stream);
 	RUN_UNTIL(w->server_closed);
 }
 
@@ -351,18 +352,18 @@ static void the_error_says_why_a_connection_was_lost(void **state)
 	int fd;
 
 	start_held_call(w);
-	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
+	uv_fileno(&w->unanswered_stream->conn->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
 	expect_calls_ended(w, 1, SW_EUNAVAIL, closed_message);
 	start_held_call(w);
-	SSL_shutdown(w->held_stream->conn->ssl);
-	conn_schedule_flush(w->held_stream->conn);
+	SSL_shutdown(w->unanswered_stream->conn->ssl);
+	conn_schedule_flush(w->unanswered_stream->conn);
 	expect_calls_ended(w, 2, SW_EUNAVAIL, closed_message);
 	start_held_call(w);
-	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
+	uv_fileno(&w->unanswered_stream->conn->uv.handle, &fd);
 	setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
 		   sizeof(struct linger));
-	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
+	conn_fail(w->unanswered_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_calls_ended(w, 3, SW_EUNAVAIL, "lost: read");
 	c = start_held_call(w)->conn;
 	uv_read_stop(&c->uv.stream);
@@ -386,10 +387,10 @@ static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		start_held_call(w);
-		nghttp2_submit_goaway(w->held_stream->conn->h2, NGHTTP2_FLAG_NONE,
-				      w->held_stream->id, NGHTTP2_ENHANCE_YOUR_CALM,
+		nghttp2_submit_goaway(w->unanswered_stream->conn->h2, NGHTTP2_FLAG_NONE,
+				      w->unanswered_stream->id, NGHTTP2_ENHANCE_YOUR_CALM,
 				      (const uint8_t *)cases[i][0], strlen(cases[i][0]));
-		conn_schedule_flush(w->held_stream->conn);
+		conn_schedule_flush(w->unanswered_stream->conn);
 		expect_calls_ended(w, i + 1, SW_EUNAVAIL, "lost");
 		assert_string_equal(channel_last_error(w->channel), cases[i][1]);
 		assert_non_null(strstr(w->client_status.msg, "lost: refused by the other end"));
@@ -418,8 +419,8 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	RUN_UNTIL(w->n_disconnects == 1);
 	advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	expect_calls_ended(w, 2, 0, "");
-	assert_non_null(w->held_stream);
-	reply_with_text(w->held_stream, "done");
+	assert_non_null(w->unanswered_stream);
+	reply_with_text(w->unanswered_stream, "done");
 	expect_calls_ended(w, 3, 0, "");
 	RUN_UNTIL(w->server->n_conns == 1);
 	assert_true(rpc_channel_is_up(w->channel));

@@ -142,7 +142,7 @@ static void invalid_stack_specs_are_refused(void **state)
 	s = new_stack("web:1", "k1");
 	s->services[0]->mode = PB__SERVICE_MODE__REPLICATED_JOB;
 	set_schedule(s->services[0], "61 * * * *", "");
-	expect_deploy_refused(w, s, "the minute is \"61\"");
+	expect_deploy_refused(w, s, "the minute field is \"61\"");
 	s = new_stack("web:1", "k1");
 	s->services[0]->mode = PB__SERVICE_MODE__REPLICATED_JOB;
 	set_schedule(s->services[0], "1 * * * *", "Mars/Olympus");

@@ -30,7 +30,7 @@ fails_with() { # PATTERN COMMAND...: succeeds if the command fails with a matchi
 	out=$("${@:2}" 2>&1) && { echo "expected a failure, got: $out"; return 1; }
 	output_matches "$1" echo "$out"
 }
-dockerd_pid() { pgrep -f "swarm-dockerd --run-dir $run_dir/$1/run "; } # NODE
+swarm_dockerd_pid() { pgrep -f "swarm-dockerd --run-dir $run_dir/$1/run "; } # NODE
 # Prints the log lines that report a crash. Status 137 does not count: it means that a test killed the process.
 crash_log_lines() {
 	grep -hE 'swarm-dockerd exited|Sanitizer|runtime error' "$run_dir"/n*/agent.log | grep -v '"status":137'
