@@ -507,7 +507,8 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
 	/*
-	 * The nonce begins at offset 2: 8 random bytes chosen by seal_load_key, then a 4-byte counter.
+	 * The nonce begins at offset 2: 8 random bytes chosen by seal_load_key, then a 4-byte
+	 * counter.
 	 */
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
