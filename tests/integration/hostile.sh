@@ -167,7 +167,7 @@ check "n4 has left the cluster" within 15 output_matches '^Swarm: inactive' ctl 
 start_attack "$lab_script" exec n5 "${hostile_py[@]}" impostor "$(node_ip 5):7777" "$work_dir/n1/ca.pem" \
 	"$work_dir/impostor.pem"
 check "joining through an impostor is refused" \
-	output_matches 'not in the cluster|added' ctl n4 join --skip-check managers --token "$(ctl n1 join-token -q manager)" --advertise-addr "$(node_ip 4)" "$(node_ip 5):7777"
+	output_matches 'not in the cluster' ctl n4 join --skip-check managers --token "$(ctl n1 join-token -q manager)" --advertise-addr "$(node_ip 4)" "$(node_ip 5):7777"
 check "the impostor never sees the token" not grep SWMTKN "$work_dir/attack"
 stop_attack
 finish_test
