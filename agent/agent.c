@@ -157,10 +157,10 @@ static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
 	/* The gate is the network namespace that routes outbound traffic and published ports. */
-	sw_autofree char *interface_to_gate = net_gate_interface_name(a->interface_prefix);
+	sw_autofree char *gate_interface = net_gate_interface_name(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
-			 ? egress_choose_and_save_subnet(a->identity_dir, interface_to_gate,
+			 ? egress_choose_and_save_subnet(a->identity_dir, gate_interface,
 							 chosen_subnet, err)
 			 : 0;
 	const struct net_options options = {
@@ -397,8 +397,8 @@ static Pb__NodeDescription *build_node_description(void *arg)
 	const struct node_description_input input = {
 		.hostname = a->options.hostname,
 		.address = a->identity.address,
-		.runtime = oci_version(a->oci),
-		.problem = disk_error != NULL ? disk_error : oci_problem(a->oci),
+		.runtime = oci_runtime_version(a->oci),
+		.problem = disk_error != NULL ? disk_error : oci_runtime_problem(a->oci),
 		.disk_full = disk_error != NULL,
 		.labels = a->options.labels,
 		.allowed_privileges = a->options.allowed_privileges,
@@ -629,8 +629,8 @@ static int open_stores_and_runtime(struct agent *a, struct sw_error *err)
 	 * A missing OCI runtime is not fatal, because it may be installed later. Until then, the
 	 * managers place no tasks here.
 	 */
-	if (oci_problem(a->oci) != NULL)
-		sw_err("no OCI runtime", SW_STR("error", oci_problem(a->oci)));
+	if (oci_runtime_problem(a->oci) != NULL)
+		sw_err("no OCI runtime", SW_STR("error", oci_runtime_problem(a->oci)));
 	images_remove_build_leftovers(a->options.run_dir, a->options.runtime);
 	if ((rc = img_store_open(images_dir, &a->images, err)) != 0 ||
 	    (rc = vol_store_open(volumes_dir, &a->volumes, err)) != 0)

@@ -151,6 +151,6 @@ void host_check_start(const struct host_check_env *env, struct rpc_stream *strea
 	check->request = msg_clone_of(Pb__HostCheckRequest, request);
 	check->facts.is_in_cluster = identity_in_cluster(env->identity);
 	rpc_stream_set_ops(stream, &ops, check);
-	sw_job_start_dedicated(&check->job, env->loop, NULL, read_facts_in_thread,
-			       host_check_on_facts_read);
+	sw_job_start_on_own_thread(&check->job, env->loop, NULL, read_facts_in_thread,
+				   host_check_on_facts_read);
 }

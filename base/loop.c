@@ -197,8 +197,8 @@ static void job_on_thread_ended(uv_async_t *h)
 	uv_close((uv_handle_t *)h, job_on_async_closed);
 }
 
-void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
-			    void (*work)(struct sw_job *), void (*done)(struct sw_job *))
+void sw_job_start_on_own_thread(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
+				void (*work)(struct sw_job *), void (*done)(struct sw_job *))
 {
 	j->work = work;
 	j->done = done;

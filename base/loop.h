@@ -89,8 +89,8 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcoun
  * server, because the shared pool has only four threads. The caller must limit how many such jobs
  * run at once.
  */
-void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
-			    void (*work)(struct sw_job *), void (*done)(struct sw_job *));
+void sw_job_start_on_own_thread(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
+				void (*work)(struct sw_job *), void (*done)(struct sw_job *));
 
 /** Like sw_fail_sys, but for a libuv status code. */
 int sw_fail_uv(struct sw_error *err, int status, const char *fmt, ...)

@@ -131,8 +131,8 @@ static unsigned name_column_width(const struct board_row *rows, size_t n)
 
 /*
  * Chooses at most `max_rows` rows, and marks them in `is_shown`. If the rows don't all fit, those
- * of converged services are hidden first. The remaining rows are hidden from the bottom up.
- * Returns the number of marked rows.
+ * of converged services are hidden first. If that is not enough, other rows are hidden too,
+ * starting from the bottom. Returns the number of marked rows.
  */
 static size_t choose_rows_to_show(const struct board_row *rows, size_t n, size_t max_rows,
 				  bool *is_shown)

@@ -165,7 +165,7 @@ int cmd_context_rm(struct cli *cli, struct sw_error *err)
 {
 	for (size_t i = 0; i < cli->n_args; i++) {
 		sw_autofree char *path = NULL;
-		sw_autofree char *saved_name = context_read_current_name();
+		sw_autofree char *current_name = context_read_current_name();
 
 		if (!context_name_is_valid(cli->args[i]))
 			return sw_fail(err, SW_EINVAL, "\"%s\" is not a context name",
@@ -175,7 +175,7 @@ int cmd_context_rm(struct cli *cli, struct sw_error *err)
 			return errno == ENOENT ? sw_fail(err, SW_ENOTFOUND, "no such context: %s",
 							 cli->args[i])
 					       : sw_fail_sys(err, errno, "remove %s", path);
-		if (saved_name != NULL && sw_streq(saved_name, cli->args[i])) {
+		if (current_name != NULL && sw_streq(current_name, cli->args[i])) {
 			int rc = context_use("", err);
 
 			if (rc != 0)

@@ -50,8 +50,8 @@ static json_t *event_to_row(const struct event_watcher *watcher, const Pb__Event
  * event=ACTION, TYPE=NAME and TYPE=ID, where TYPE is the object's type, as in service=web.
  *
  * The row has no keys for Docker's filters, so we add them temporarily under the special key
- * "FilterOnly", which filter_row_matches also searches. The name and the ID would have the same key
- * (the type), so the ID goes in a second "FilterOnly" object, nested inside the first.
+ * "FilterOnly", which filter_row_matches also searches. TYPE=NAME and TYPE=ID can't share one JSON
+ * object, so TYPE=ID goes in a second "FilterOnly" object, nested inside the first.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {

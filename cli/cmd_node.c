@@ -204,7 +204,7 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 		spec->availability = (Pb__Availability)availability_index;
 		spec->drain_timeout_ms = 0;
 	}
-	/* --force sets the shortest possible timeout, which is 1 ms: 0 would select the default. */
+	/* --force sets a timeout of 1 ms, because 0 would select the default. */
 	if (cli_flag_is_on(cli, "force"))
 		spec->drain_timeout_ms = 1;
 	else if (drain_deadline != NULL &&

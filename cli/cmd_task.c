@@ -67,9 +67,9 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 }
 
 /*
- * Returns the text for the ERROR column: the task's message in quotes, or "". The message is hidden
- * if the task has shut down or is running as intended, unless the task has a health status or is
- * waiting to be restarted.
+ * Returns the text for the ERROR column: the task's message in quotes, or "". A task that has a
+ * health status or is waiting to be restarted always shows its message. Other tasks hide it if they
+ * have shut down or are running as intended.
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {

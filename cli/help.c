@@ -57,7 +57,7 @@ static size_t max_option_width(const struct cli_option *o, size_t width)
 	return width;
 }
 
-/* Returns the option in the array `o` that follows `name` alphabetically, or NULL. */
+/* Returns the next option after `name` in alphabetical order, or NULL. `o` is an array. */
 static const struct cli_option *option_after(const struct cli_option *o, const char *name)
 {
 	const struct cli_option *next = NULL;

@@ -1,3 +1,4 @@
+/* Looks up containers, images and nodes through the host that the client is connected to. */
 #include "cli/host.h"
 
 #include "base/id.h"

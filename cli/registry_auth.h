@@ -1,7 +1,7 @@
 /**
- * Reads the registry credentials that `docker login` has stored. They are either in config.json,
- * under $DOCKER_CONFIG or ~/.docker, or in a credential helper that the file names in credsStore or
- * credHelpers. New credentials are always written to config.json. See
+ * Reads the registry credentials that `docker login` has stored. Docker's config.json is in the
+ * folder $DOCKER_CONFIG, or else in ~/.docker. The file either holds the credentials or names a
+ * credential helper (credsStore, credHelpers). New credentials are always written to the file. See
  * https://docs.docker.com/reference/cli/docker/login/
  */
 #pragma once

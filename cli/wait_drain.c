@@ -27,7 +27,7 @@ struct drain_wait {
 	struct client *client;
 	struct omap tasks; /* Pb__Task messages, keyed by ID */
 	uint64_t deadline_ms;
-	size_t printed_count;   /* the number of tasks that was last printed */
+	size_t printed_count;   /* the most recently printed task count */
 	bool snapshot_complete; /* the whole snapshot has arrived */
 	bool done, timed_out, interrupted;
 };

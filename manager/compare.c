@@ -53,7 +53,7 @@ void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusB
 	report_divergence(m, node_id, batch->index);
 }
 
-void forget_reported_state_mismatches(struct manager *m)
+void forget_diverged_nodes(struct manager *m)
 {
 	omap_fini(&m->diverged_nodes);
 	m->diverged_nodes = (struct omap){0};

@@ -211,7 +211,7 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 /** Compares the digest of another manager's state with our own. Only the leader calls this. */
 void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
 /** Forgets which managers had a different state, so that they can be reported again. */
-void forget_reported_state_mismatches(struct manager *m);
+void forget_diverged_nodes(struct manager *m);
 
 /* restarts.c */
 extern const struct rpc_method restart_methods[]; /* the handlers take a struct manager */

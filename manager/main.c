@@ -147,7 +147,7 @@ int main(int argc, char **argv)
 		SW_STR("advertise", manager_options.advertise_address),
 		SW_STR("version", SW_VERSION));
 	sw_stall_detector_start(&program.stall_detector, &program.loop);
-	(void)sw_set_loop_thread_flag(true);
+	(void)sw_set_loop_thread_flag(true); /* from here on, this thread must not block */
 	uv_run(&program.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&program.loop);
 	free(state_dir);

@@ -333,8 +333,8 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 		manager_fatal(m, &err);
 	if (is_leader && !m->is_leader) {
 		leader_begin_term(m->leader, sw_mono_ms());
-		restart_turns_on_elected(&m->restart_turns, sw_mono_ms());
-		forget_reported_state_mismatches(m);
+		restart_turns_begin_term(&m->restart_turns, sw_mono_ms());
+		forget_diverged_nodes(m);
 		if (m->had_long_leaderless_period)
 			leader_allow_time_to_reconnect(m->leader);
 	} else if (!is_leader && m->is_leader) {
@@ -668,7 +668,7 @@ static void manager_on_all_closed(struct sw_refcount *c)
 		free(failure);
 	omap_fini(&m->apply_errors);
 	omap_fini(&m->links);
-	forget_reported_state_mismatches(m);
+	forget_diverged_nodes(m);
 	ca_free(m->ca);
 	webhooks_free(m->webhooks);
 	cluster_metrics_fini(&m->cluster_metrics);

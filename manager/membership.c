@@ -227,7 +227,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 
 /*
  * If a join request fails, the next manager is asked after a short delay; the backoff applies only
- * once every manager has been tried.
+ * after every manager has been tried.
  */
 static void schedule_join_retry(struct manager *m)
 {

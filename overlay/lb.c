@@ -124,6 +124,7 @@ static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, boo
 
 /**
  * Compares the service's backends with `new`, and records the connections that become stale.
+ * All connections to a removed backend are stale. For a draining backend, only UDP flows are.
  * Returns true if the lists differ.
  */
 static bool diff_backends(struct lb *lb, const struct service *s, const struct backend *new,

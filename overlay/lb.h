@@ -53,7 +53,7 @@ struct flow_filter {
 	uint32_t vip, backend; /* 0 = any */
 	uint32_t mark, mask;   /* matches if (conntrack mark & mask) == mark; both 0 = any */
 	uint16_t port;         /* 0 = any */
-	/* Set if the backend is gone. While the backend is draining, only UDP matches. */
+	/* If false, only UDP matches. It is true if the backend is gone, not just draining. */
 	bool all_protocols;
 };
 /**

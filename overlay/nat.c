@@ -146,10 +146,10 @@ static void append_ingress_rules(const char *name_prefix, const struct host_net_
  * Appends all published ports to the existing sets and chain. This is the only part of the rules
  * that changes while clients are connecting.
  */
-static void append_family_ports(const char *name_prefix, const struct host_net_config *host,
-				enum addr_family f, const struct nat_host_port *ports,
-				size_t n_ports, const struct ingress_port *ingress_ports,
-				size_t n_ingress_ports, struct sw_buf *out)
+static void append_ports_for_family(const char *name_prefix, const struct host_net_config *host,
+				    enum addr_family f, const struct nat_host_port *ports,
+				    size_t n_ports, const struct ingress_port *ingress_ports,
+				    size_t n_ingress_ports, struct sw_buf *out)
 {
 	sw_autofree char *rule_start =
 		sw_asprintf("add rule %s %s_net published ", families[f].name, name_prefix);
@@ -194,15 +194,15 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 		    "chain raw { type filter hook prerouting priority raw;\n"
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
-		    host->interface_to_gate, host->wireguard_interface, families[f].name,
+		    host->gate_interface, host->wireguard_interface, families[f].name,
 		    addr_format(f, node_ingress_address(0)).text,
-		    INGRESS_AND_MESH_PREFIX_LEN + extra_prefix_bits, host->interface_to_gate,
+		    INGRESS_AND_MESH_PREFIX_LEN + extra_prefix_bits, host->gate_interface,
 		    families[f].name, addr_format(f, node_mesh_address(0)).text,
 		    16 + extra_prefix_bits);
 	if (host->agent_port != 0)
 		sw_buf_addf(out,
 			    "iifname \"%s\" tcp dport %u tcp flags & (syn | ack) == syn drop\n",
-			    host->interface_to_gate, host->agent_port);
+			    host->gate_interface, host->agent_port);
 	if (f == ADDR_IPV4)
 		/*
 		 * We enable route_localnet on the link to the gate, so that the host can reach a
@@ -220,7 +220,7 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 			    "iifname != \"%s\" udp dport %u drop\n}\n"
 			    "chain guard { type filter hook output priority filter;\n"
 			    "oifname != \"%s\" udp dport %u drop\n",
-			    host->interface_to_gate, host->interface_to_gate, host->vxlan_port,
+			    host->gate_interface, host->gate_interface, host->vxlan_port,
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port);
@@ -247,17 +247,17 @@ static void append_forward_and_snat_chains(const struct host_net_config *host, e
 		    "chain forward { type filter hook forward priority filter;\n"
 		    "oifname \"%s\" ct state new ct status & dnat == 0 drop\n}\n"
 		    "chain post { type nat hook postrouting priority srcnat - 10;\n",
-		    host->interface_to_gate);
+		    host->gate_interface);
 	if (f == ADDR_IPV4)
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
 			    "oifname \"%s\" ip saddr @others snat to %s\n",
-			    host->interface_to_gate, host_address.text, host->interface_to_gate,
+			    host->gate_interface, host_address.text, host->gate_interface,
 			    host_address.text);
 	sw_buf_addf(out,
 		    "oifname \"%s\" %s saddr %s snat to %s\n"
 		    "%s saddr %s masquerade\n}\n",
-		    host->interface_to_gate, families[f].name, subnet_text, host_address.text,
+		    host->gate_interface, families[f].name, subnet_text, host_address.text,
 		    families[f].name, subnet_text);
 }
 
@@ -291,8 +291,8 @@ void nat_append_port_rules(const char *name_prefix, const struct host_net_config
 				    binding_kinds[i].set_name);
 		sw_buf_addf(out, "flush chain %s %s_net published\n", families[f].name,
 			    name_prefix);
-		append_family_ports(name_prefix, host, f, ports, n_ports, ingress_ports,
-				    n_ingress_ports, out);
+		append_ports_for_family(name_prefix, host, f, ports, n_ports, ingress_ports,
+					n_ingress_ports, out);
 	}
 }
 

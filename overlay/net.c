@@ -77,30 +77,30 @@ void net_mark_all_dirty(struct net *n)
 static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind kind, intptr_t delta)
 {
 	struct omap_key key = {id, kind};
-	intptr_t count = (intptr_t)omap_get(&n->removal_counts, key) + delta;
+	intptr_t count = (intptr_t)omap_get(&n->removals_in_progress, key) + delta;
 
 	if (count > 0)
-		omap_set(&n->removal_counts, key, (void *)count);
+		omap_set(&n->removals_in_progress, key, (void *)count);
 	else
-		omap_remove(&n->removal_counts, key);
+		omap_remove(&n->removals_in_progress, key);
 }
 
 /**
  * Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1).
- * `removal->offset_or_vni` holds a network's VNI, or the position of a sandbox's address in the
- * egress subnet.
+ * `removal->egress_offset_or_vni` holds a network's VNI, or the position of a sandbox's address in
+ * the egress subnet.
  */
 static void track_removal(struct net *n, const struct sync_removal *removal, intptr_t delta)
 {
 	adjust_removal_count(n, removal->id,
 			     removal->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
 	if (!removal->is_sandbox)
-		adjust_removal_count(n, removal->offset_or_vni, REMOVAL_VNI, delta);
+		adjust_removal_count(n, removal->egress_offset_or_vni, REMOVAL_VNI, delta);
 }
 
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
 {
-	return omap_has(&n->removal_counts, omap_pair_key(id, kind));
+	return omap_has(&n->removals_in_progress, omap_pair_key(id, kind));
 }
 
 /*
@@ -118,13 +118,13 @@ bool network_is_blocked_by_removal(const struct net *n, const struct network *ne
 }
 
 void net_queue_namespace_removal(struct net *n, char *owned_path, uint64_t id,
-				 uint32_t offset_or_vni, bool is_sandbox)
+				 uint32_t egress_offset_or_vni, bool is_sandbox)
 {
 	sw_grow(n->queued_removals, n->cap_queued_removals, n->n_queued_removals + 1);
 	n->queued_removals[n->n_queued_removals] =
 		(struct sync_removal){.path = owned_path,
 				      .id = id,
-				      .offset_or_vni = offset_or_vni,
+				      .egress_offset_or_vni = egress_offset_or_vni,
 				      .is_sandbox = is_sandbox};
 	track_removal(n, &n->queued_removals[n->n_queued_removals++], 1);
 	net_schedule_batch(n);
@@ -361,8 +361,9 @@ static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 	for (size_t i = 0; i < batch->n_removals; i++) {
 		const struct sync_removal *removal = &batch->removals[i];
 
-		if (removal->is_sandbox && removal->offset_or_vni != 0)
-			omap_remove(&n->used_egress_offsets, omap_id_key(removal->offset_or_vni));
+		if (removal->is_sandbox && removal->egress_offset_or_vni != 0)
+			omap_remove(&n->used_egress_offsets,
+				    omap_id_key(removal->egress_offset_or_vni));
 		track_removal(n, removal, -1);
 	}
 	bool had_removals = batch->n_removals > 0;
@@ -513,7 +514,7 @@ static void free_sandboxes_and_networks(struct net *n)
 static void net_free(struct net *n)
 {
 	omap_fini(&n->used_egress_offsets);
-	omap_fini(&n->removal_counts);
+	omap_fini(&n->removals_in_progress);
 	omap_fini(&n->tasks_awaiting_next_batch);
 	omap_fini(&n->tasks_awaiting_current_batch);
 	if (n->cleanup_batch != NULL)
@@ -539,7 +540,7 @@ char *net_gate_interface_name(const char *prefix)
 
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
-	sw_autofree char *interface_to_gate = net_gate_interface_name(n->name_prefix);
+	sw_autofree char *gate_interface = net_gate_interface_name(n->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
 		[MAIN_APPLIER] = net_on_batch_done,
 		[CLEANUP_APPLIER] = net_on_cleanup_done,
@@ -557,8 +558,7 @@ static int net_setup(struct net *n, const struct net_options *options, struct sw
 	n->host.underlay_address = n->underlay_address;
 	n->host.underlay_mtu = n->underlay_mtu;
 	net_set_smallest_mtu(n, n->underlay_mtu);
-	snprintf(n->host.interface_to_gate, sizeof n->host.interface_to_gate, "%s",
-		 interface_to_gate);
+	snprintf(n->host.gate_interface, sizeof n->host.gate_interface, "%s", gate_interface);
 	snprintf(n->host.wireguard_interface, sizeof n->host.wireguard_interface, "%.5swg",
 		 n->name_prefix);
 	n->host.agent_port = options->agent_port;
@@ -651,7 +651,7 @@ static void submit_teardown(struct net *n)
 	batch = batch != NULL ? batch : sync_batch_new(n->run_dir, n->name_prefix);
 	while ((sandbox = omap_next(&it)) != NULL)
 		net_queue_namespace_removal(n, sw_strdup(sandbox->path), sandbox->task_id,
-					    sandbox->offset,
+					    sandbox->egress_offset,
 					    /* is_sandbox */ true);
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
@@ -661,7 +661,7 @@ static void submit_teardown(struct net *n)
 	gate_remove_saved_state(n);
 	wireguard_delete_key(n->run_dir);
 	batch->host = n->host;
-	batch->is_teardown = true;
+	batch->is_host_teardown = true;
 	batch_add_removals(batch, take_ptr(&n->queued_removals), n->n_queued_removals);
 	n->n_queued_removals = n->cap_queued_removals = 0;
 	n->teardown_requested = false;

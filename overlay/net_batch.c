@@ -89,9 +89,10 @@ void batch_add_networks(struct net *n, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The ingress network is an exception once this node has been assigned a number in
-		 * that network. The node then needs rules for published ports, so net_gate.c
-		 * reports the result after those rules have been applied.
+		 * The exception is the ingress network, which also needs rules for published ports.
+		 * net_gate.c reports the result after those rules have been applied. However, there
+		 * are no such rules until this node has a node number, which determines its ingress
+		 * address.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||

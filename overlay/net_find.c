@@ -129,8 +129,8 @@ static void register_namespace(struct net *n, const char *name)
 	sandbox = sw_new(struct sandbox);
 	sandbox->task_id = id;
 	sandbox->state = SANDBOX_LEFTOVER;
-	sandbox->offset = (uint32_t)offset;
-	sandbox->path = sandbox_path(n, id, sandbox->offset);
+	sandbox->egress_offset = (uint32_t)offset;
+	sandbox->path = sandbox_path(n, id, sandbox->egress_offset);
 	omap_set(&n->sandboxes, omap_id_key(id), sandbox);
 	if (offset != 0)
 		omap_set(&n->used_egress_offsets, omap_id_key(offset), n);

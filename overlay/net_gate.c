@@ -23,17 +23,17 @@ static struct network *find_ingress(const struct net *n)
 
 /*
  * Returns the address of the task's sandbox (its network namespace) in the gate's subnet, or 0.
- * Offsets are counted from the start of that subnet, and the gateway is at offset 1.
+ * The sandbox's `egress_offset` is its position in that subnet. The gateway is at position 1.
  */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {
 	const struct net *n = arg;
 	const struct sandbox *sandbox = sandbox_get(n, task_id);
 
-	return sandbox != NULL && sandbox->offset != 0 &&
+	return sandbox != NULL && sandbox->egress_offset != 0 &&
 			       (sandbox->state == SANDBOX_READY ||
 				sandbox->state == SANDBOX_CREATING)
-		       ? n->host.gateway - 1 + sandbox->offset
+		       ? n->host.gateway - 1 + sandbox->egress_offset
 		       : 0;
 }
 

@@ -42,7 +42,7 @@ enum sandbox_state {
 struct sandbox {
 	uint64_t task_id;
 	enum sandbox_state state;
-	uint32_t offset; /* position of its address in the egress subnet; 0 = none */
+	uint32_t egress_offset; /* position of its address in the egress subnet; 0 = none */
 	char *path;
 	bool dirty;                /* must be included in the next batch */
 	bool has_egress;           /* attached to the egress bridge in the gate */
@@ -108,7 +108,7 @@ struct net {
 	bool has_legacy_iptables;      /* the host also has iptables-legacy rules */
 	uint32_t iptables_fingerprint; /* for detecting changes to those rules */
 	char *firewall_error;          /* why the host's firewall may block our traffic, or empty */
-	uint32_t last_offset;          /* the sandbox offset that was allocated last */
+	uint32_t last_egress_offset;   /* the most recently allocated egress offset */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
 	void (*on_mtu_change)(void *arg);
@@ -126,14 +126,17 @@ struct net {
 	size_t n_current_removals;
 	struct sync_batch *cleanup_batch; /* not submitted yet; may be NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
-	struct omap removal_counts;
+	struct omap removals_in_progress;
 	struct sw_list creation_failures; /* creation failures that have yet to be reported */
 	struct sw_deferred deferred_work;
 	struct sw_timer tick_timer;
 	unsigned n_ticks;
 	struct sw_rand rand;
 	uint64_t batch_started_ms; /* monotonic time at which the last batch began */
-	/* until this monotonic time, new sandboxes take priority over updates to existing ones */
+	/*
+	 * A full update covers all sandboxes. Until this monotonic time, it is postponed if new
+	 * sandboxes are waiting.
+	 */
 	uint64_t next_full_update_ms;
 	bool needs_host_check;  /* the next batch must also check the gate and host rules */
 	bool dirty;             /* a new batch is needed */
@@ -238,7 +241,7 @@ struct network *network_get(const struct net *n, uint64_t id);
 struct network *network_get_or_add(struct net *n, uint64_t id);
 /** Queues a namespace for removal. The parameters are the members of struct sync_removal. */
 void net_queue_namespace_removal(struct net *n, char *owned_path, uint64_t id,
-				 uint32_t offset_or_vni, bool is_sandbox);
+				 uint32_t egress_offset_or_vni, bool is_sandbox);
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
 /**
  * Whether the network must wait for a pending removal: its own, or that of another network with the

@@ -45,11 +45,11 @@ void sandbox_free(struct net *n, struct sandbox *sandbox)
 void sandbox_discard(struct net *n, struct sandbox *sandbox)
 {
 	omap_remove(&n->sandboxes, omap_id_key(sandbox->task_id));
-	if (sandbox->state == SANDBOX_WAITING && sandbox->offset != 0)
-		omap_remove(&n->used_egress_offsets, omap_id_key(sandbox->offset));
+	if (sandbox->state == SANDBOX_WAITING && sandbox->egress_offset != 0)
+		omap_remove(&n->used_egress_offsets, omap_id_key(sandbox->egress_offset));
 	if (sandbox->state != SANDBOX_WAITING)
 		net_queue_namespace_removal(n, take_ptr(&sandbox->path), sandbox->task_id,
-					    sandbox->offset,
+					    sandbox->egress_offset,
 					    /* is_sandbox */ true);
 	sandbox_free(n, sandbox);
 }
@@ -94,7 +94,7 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 		n->host.prefix_len >= 17 ? (1u << (32 - n->host.prefix_len)) - 6 : OFFSET_MAX;
 	uint32_t main_bridge_max =
 		max_offset < PLAN_SANDBOXES_PER_BRIDGE ? max_offset : PLAN_SANDBOXES_PER_BRIDGE - 1;
-	uint32_t offset = n->last_offset;
+	uint32_t offset = n->last_egress_offset;
 
 	for (uint32_t i = OFFSET_FIRST; i <= main_bridge_max + max_offset; i++) {
 		if (i <= main_bridge_max)
@@ -105,7 +105,7 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 		if (offset > max_offset || omap_has(&n->used_egress_offsets, omap_id_key(offset)))
 			continue;
 		omap_set(&n->used_egress_offsets, omap_id_key(offset), n);
-		n->last_offset = *ret = offset;
+		n->last_egress_offset = *ret = offset;
 		return 0;
 	}
 	return sw_fail(err, SW_EFULL, "no address left in this node's egress subnet (/%u)",
@@ -167,13 +167,13 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
 	if (rc == 0)
 		rc = check_port_conflicts(n, spec, &err);
 	if (rc == 0 && spec->has_egress)
-		rc = allocate_offset(n, &sandbox->offset, &err);
+		rc = allocate_offset(n, &sandbox->egress_offset, &err);
 	if (rc < 0) {
 		fail_creation(n, sandbox, &err);
 		sandbox_free(n, sandbox);
 		return;
 	}
-	sandbox->path = sandbox_path(n, sandbox->task_id, sandbox->offset);
+	sandbox->path = sandbox_path(n, sandbox->task_id, sandbox->egress_offset);
 	sandbox->state = SANDBOX_WAITING;
 	sandbox->dirty = true;
 	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
@@ -258,7 +258,7 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec
 	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
 
 	if (sandbox == NULL || sandbox->state != SANDBOX_LEFTOVER ||
-	    spec->has_egress != (sandbox->offset != 0))
+	    spec->has_egress != (sandbox->egress_offset != 0))
 		return NULL;
 	sandbox_copy_spec(sandbox, spec);
 	/* Keep the sandbox's networks from being removed as leftovers before their views arrive. */
@@ -336,11 +336,11 @@ void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 	if (!sandbox->has_egress)
 		return;
 	interface = &item->desired.interfaces[item->desired.n_interfaces++];
-	interface->address = n->host.gateway - 1 + sandbox->offset;
+	interface->address = n->host.gateway - 1 + sandbox->egress_offset;
 	interface->prefix_len = n->host.prefix_len;
 	interface->mtu = n->host.mtu;
-	plan_egress_veth_name(interface->outer_veth_name, n->name_prefix, sandbox->offset);
-	plan_egress_bridge_name(interface->bridge_name, sandbox->offset);
+	plan_egress_veth_name(interface->outer_veth_name, n->name_prefix, sandbox->egress_offset);
+	plan_egress_bridge_name(interface->bridge_name, sandbox->egress_offset);
 	item->desired.gateway = n->host.gateway;
 	item->desired.has_ipv6 = n->host.has_ipv6;
 }
@@ -351,13 +351,13 @@ void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct 
 		const struct net_port *p = &sandbox->ports[i];
 
 		sw_grow(batch->ports, batch->cap_ports, batch->n_ports + 1);
-		batch->ports[batch->n_ports++] =
-			(struct nat_host_port){.task_id = sandbox->task_id,
-					       .protocol = p->protocol,
-					       .published = p->published,
-					       .target = p->target,
-					       .binding = p->binding,
-					       .address = n->host.gateway - 1 + sandbox->offset};
+		batch->ports[batch->n_ports++] = (struct nat_host_port){
+			.task_id = sandbox->task_id,
+			.protocol = p->protocol,
+			.published = p->published,
+			.target = p->target,
+			.binding = p->binding,
+			.address = n->host.gateway - 1 + sandbox->egress_offset};
 	}
 }
 

@@ -145,7 +145,7 @@ struct host_net_config {
 	uint8_t prefix_len; /* in bits */
 	uint32_t mtu;       /* of the gate's bridges and VXLAN device */
 	uint32_t underlay_address, underlay_mtu;  /* of the host interface that carries VXLAN */
-	char interface_to_gate[PLAN_NAME_SIZE];   /* name of the host's end of the link */
+	char gate_interface[PLAN_NAME_SIZE];      /* name of the host's end of the link */
 	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
 	bool has_ipv6;                            /* this host has IPv6 */
 	/* the port that all nodes' agents listen on, which is blocked for containers; 0 = none */
@@ -282,9 +282,9 @@ void plan_branch_changes(const struct host_net_config *desired, const char *name
 const char *plan_find_conflicting_interface(const struct host_net_config *desired,
 					    const struct netns_state *host_state);
 /** Plans the link between the host (PLAN_OUTER_NETNS) and the gate (PLAN_INNER_NETNS). */
-void plan_host_link_changes(const struct host_net_config *desired,
-			    const struct netns_state *host_state,
-			    const struct netns_state *gate_state, struct plan *p);
+void plan_uplink_changes(const struct host_net_config *desired,
+			 const struct netns_state *host_state, const struct netns_state *gate_state,
+			 struct plan *p);
 /** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
 void plan_net_changes(const struct desired_network_state *desired, const struct netns_state *actual,
 		      struct plan *p);

@@ -281,7 +281,7 @@ const char *plan_find_conflicting_interface(const struct host_net_config *h,
 			continue;
 		for (size_t k = 0; k < host_state->n_links; k++)
 			if (host_state->links[k].index == a->index &&
-			    strcmp(host_state->links[k].name, h->interface_to_gate) != 0)
+			    strcmp(host_state->links[k].name, h->gate_interface) != 0)
 				return host_state->links[k].name;
 	}
 	return NULL;
@@ -292,11 +292,10 @@ const char *plan_find_conflicting_interface(const struct host_net_config *h,
  * interface index of the host's end, so a plan that creates the link can't also assign addresses.
  * The addresses are planned by a second call, once the link exists.
  */
-void plan_host_link_changes(const struct host_net_config *h, const struct netns_state *host_state,
-			    const struct netns_state *gate_state, struct plan *p)
+void plan_uplink_changes(const struct host_net_config *h, const struct netns_state *host_state,
+			 const struct netns_state *gate_state, struct plan *p)
 {
-	const struct kernel_link *host_end =
-					 netns_state_find_link(host_state, h->interface_to_gate),
+	const struct kernel_link *host_end = netns_state_find_link(host_state, h->gate_interface),
 				 *gate_end = netns_state_find_link(gate_state, "up0");
 	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
 	struct plan_step *s;
@@ -305,8 +304,8 @@ void plan_host_link_changes(const struct host_net_config *h, const struct netns_
 		if (gate_end != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER_NETNS, "up0");
 		else if (host_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, h->interface_to_gate);
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, h->interface_to_gate);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, h->gate_interface);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, h->gate_interface);
 		snprintf(s->inner_name, sizeof s->inner_name, "up0");
 		s->inner_index = PLAN_UPLINK_INDEX;
 		s->mtu = h->underlay_mtu;
@@ -315,7 +314,7 @@ void plan_host_link_changes(const struct host_net_config *h, const struct netns_
 		return;
 	}
 	if (!host_end->up || host_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, h->interface_to_gate)->mtu =
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, h->gate_interface)->mtu =
 			h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, "up0")->mtu = h->underlay_mtu;

@@ -606,7 +606,7 @@ static void read_default_route(struct netns_state *state, struct nlmsghdr *h)
 }
 
 /*
- * Reads entries only for our VXLAN devices. There is one in each network's namespace, and one in
+ * Reads entries only for our VXLAN devices. Each network's namespace has one such device. So does
  * the "gate", the namespace that routes outbound traffic and published ports.
  */
 static void read_neigh(struct netns_state *state, struct nlmsghdr *h)

@@ -486,8 +486,10 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 
 /**
  * Removes the sandboxes' egress interfaces, all at once. Their other interfaces are removed along
- * with the sandbox or the network. For a sandbox, `offset_or_vni` is the position of its address in
- * the egress subnet, or 0 if it has no egress interface.
+ * with the sandbox or the network.
+ *
+ * `egress_offset_or_vni` holds a VNI only for networks. For a sandbox, it is the position of the
+ * sandbox's address in the egress subnet, or 0 if the sandbox has no egress interface.
  */
 static void remove_egress_links(struct sync_context *ctx, const struct sync_batch *batch)
 {
@@ -497,11 +499,11 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_batc
 	struct sw_error err;
 
 	for (size_t i = 0; i < batch->n_removals; i++) {
-		if (!batch->removals[i].is_sandbox || batch->removals[i].offset_or_vni == 0)
+		if (!batch->removals[i].is_sandbox || batch->removals[i].egress_offset_or_vni == 0)
 			continue;
 		plan_egress_veth_name(
 			plan_add_step(&plan, PLAN_SELECT_LINK_TO_DEL, PLAN_OUTER_NETNS, NULL)->name,
-			batch->name_prefix, batch->removals[i].offset_or_vni);
+			batch->name_prefix, batch->removals[i].egress_offset_or_vni);
 		if (plan.n_steps % REMOVAL_BATCH_SIZE == 0)
 			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER_NETNS, NULL);
 	}
@@ -548,9 +550,9 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 {
 	for (size_t i = 0; i < batch->n_sandboxes; i++)
 		batch->sandboxes[i].resolver_fd = -1;
-	if (batch->is_cleanup || batch->is_teardown) {
+	if (batch->is_cleanup || batch->is_host_teardown) {
 		remove_namespaces_and_close_sockets(ctx, batch);
-		if (batch->is_teardown)
+		if (batch->is_host_teardown)
 			tear_down_host_networking(ctx, batch, &batch->err);
 		return;
 	}

@@ -72,7 +72,7 @@ struct sync_gate_update { /* an update of the gate's rules for published ports *
 	size_t n_flow_filters, cap_flow_filters;
 	/* version numbers of the new rules (gate.h) and of the ingress network */
 	uint64_t rules_generation, ingress_version;
-	/* the generation after our last update; the applier replaces it with the new one */
+	/* the nftables generation as of our last update; the applier stores the new one here */
 	uint32_t nft_generation;
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
@@ -86,7 +86,7 @@ struct sync_removal {
 	 * For a sandbox, the position of its address in the egress subnet. For a network, its VXLAN
 	 * network identifier (VNI). 0 = none or unknown.
 	 */
-	uint32_t offset_or_vni;
+	uint32_t egress_offset_or_vni;
 	bool is_sandbox; /* true for a sandbox, false for a network */
 };
 
@@ -120,7 +120,7 @@ struct sync_batch {
 	bool update_all_sandboxes; /* update the rules of every sandbox, not only the new ones */
 	bool needs_host_check;     /* check the gate and the host's rules */
 	bool is_cleanup;           /* the batch only removes namespaces and closes sockets */
-	bool is_teardown;          /* the batch also removes the gate and the host's rules */
+	bool is_host_teardown;     /* the batch also removes the gate and the host's rules */
 	struct sw_error err;       /* result of the changes on the host */
 	/*
 	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and any

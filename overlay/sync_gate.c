@@ -111,13 +111,13 @@ static void enable_ipv6_forwarding(void)
  */
 static void write_host_settings(const struct host_net_config *h)
 {
-	set_interface_sysctl("ipv4", h->interface_to_gate, "route_localnet", "1");
+	set_interface_sysctl("ipv4", h->gate_interface, "route_localnet", "1");
 	ns_set_sysctl("/proc/sys/net/ipv4/ip_forward", "1");
 	if (!h->has_ipv6)
 		return;
-	set_interface_sysctl("ipv6", h->interface_to_gate, "disable_ipv6", "0");
-	set_interface_sysctl("ipv6", h->interface_to_gate, "accept_ra", "0");
-	set_interface_sysctl("ipv6", h->interface_to_gate, "accept_dad", "0");
+	set_interface_sysctl("ipv6", h->gate_interface, "disable_ipv6", "0");
+	set_interface_sysctl("ipv6", h->gate_interface, "accept_ra", "0");
+	set_interface_sysctl("ipv6", h->gate_interface, "accept_dad", "0");
 	enable_ipv6_forwarding();
 }
 
@@ -154,19 +154,19 @@ static int check_subnet_conflict(const struct host_net_config *h,
  * Sets up the link between the host and the gate. A new link is set up in two rounds, because the
  * host's end has no interface index until it has been created.
  */
-static int set_up_host_link(struct sync_context *ctx, const struct host_net_config *h,
-			    struct sw_error *err)
+static int set_up_uplink(struct sync_context *ctx, const struct host_net_config *h,
+			 struct sw_error *err)
 {
 	int rc = 0;
 
 	for (int round = 0; round < 2 && rc == 0; round++) {
 		bool link_existed =
 			netns_state_find_link(&ctx->gate.state, "up0") != NULL &&
-			netns_state_find_link(&ctx->host.state, h->interface_to_gate) != NULL;
+			netns_state_find_link(&ctx->host.state, h->gate_interface) != NULL;
 		struct plan p = {0};
 
 		write_host_settings(h);
-		plan_host_link_changes(h, &ctx->host.state, &ctx->gate.state, &p);
+		plan_uplink_changes(h, &ctx->host.state, &ctx->gate.state, &p);
 		rc = execute_plan(ctx, &ctx->host, &ctx->gate, &p, err);
 		if (rc == 0 && plan_invalidates_netns_state(&p)) {
 			rc = netns_read_state(&ctx->gate, err);
@@ -195,11 +195,12 @@ int set_up_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_er
 	if (rc == 0)
 		rc = set_up_gate_devices(ctx, &batch->host, err);
 	if (rc == 0)
-		rc = set_up_host_link(ctx, &batch->host, err);
+		rc = set_up_uplink(ctx, &batch->host, err);
 	if (rc < 0) {
 		netns_fini(&ctx->gate); /* the next batch reopens or recreates it */
 		return rc;
 	}
+	/* nftables sockets are slow to close, so `sockets_to_close` collects them for later. */
 	batch->gate.rules_changed_externally = !rules_unchanged(
 		ctx, &batch->sockets_to_close, ctx->gate.fd, batch->gate.nft_generation);
 	return apply_gate_settings(ctx, err);
@@ -243,7 +244,7 @@ int tear_down_gate(struct sync_context *ctx, const struct sync_batch *batch, str
 	if (ctx->gate.fd < 0 && netns_open(ctx, &ctx->gate, path, NETNS_OPEN_EXISTING, NULL) < 0)
 		return ns_remove(path, err);
 	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
-	snprintf(step.name, sizeof step.name, "%s", batch->host.interface_to_gate);
+	snprintf(step.name, sizeof step.name, "%s", batch->host.gate_interface);
 	if (rc == 0)
 		rc = execute_plan(ctx, &ctx->host, NULL, &p, err);
 	netns_fini(&ctx->gate);

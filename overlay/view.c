@@ -378,19 +378,19 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu)
 }
 
 uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
-			   uint64_t *ret_low_mtu_node_id)
+			   uint64_t *ret_ignored_node_id)
 {
 	struct omap_iter it = omap_begin(&ingress->peers);
 	uint32_t mtu = own_mtu;
 
-	*ret_low_mtu_node_id = 0;
+	*ret_ignored_node_id = 0;
 	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
 		if (p->down || p->mtu == 0 || p->mtu >= mtu)
 			continue;
 		if (p->mtu >= PEER_UNDERLAY_MTU_MIN)
 			mtu = p->mtu;
 		else
-			*ret_low_mtu_node_id = p->node_id;
+			*ret_ignored_node_id = p->node_id;
 	}
 	return mtu;
 }
@@ -428,9 +428,8 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
-		 * visit_names returns true if all of the endpoint's names differ from `name`. That
-		 * happens after a hash collision, or if `name` belongs to a service that has a
-		 * virtual IP.
+		 * Skip the endpoint if none of its names equals `name`; hashes can collide. The
+		 * service's name and aliases count only if the service has no virtual IP.
 		 */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
 			continue;

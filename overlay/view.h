@@ -45,10 +45,7 @@ bool view_remove_endpoint(struct view *v, uint64_t task_id);
 bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
-/**
- * Returns false if the update that added this address has not been applied to the kernel yet, and
- * true otherwise.
- */
+/** Returns true unless the update that added this address has yet to be applied to the kernel. */
 bool view_address_is_reachable(const struct view *v, uint32_t address);
 
 /**
@@ -67,11 +64,11 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu);
  * Returns the smallest underlay MTU in the cluster. `own_mtu` is this node's MTU; the others are
  * taken from the peers of the ingress network, which all nodes use. Ignores nodes that are down,
  * and nodes whose MTU is too small for IPv6 within VXLAN, because adopting such an MTU would
- * disable IPv6 in all containers of the cluster. `ret_low_mtu_node_id` receives the ID of a node
+ * disable IPv6 in all containers of the cluster. `ret_ignored_node_id` receives the ID of a node
  * whose MTU is too small, or 0.
  */
 uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
-			   uint64_t *ret_low_mtu_node_id);
+			   uint64_t *ret_ignored_node_id);
 /**
  * The MTU of the network's interfaces, which is derived from the underlay's MTU unless a driver
  * option sets it.

@@ -94,12 +94,12 @@ static enum msg_visit_result search_on_field(void *arg, const ProtobufCMessage *
 
 	if (m->descriptor == &pb__node_description__descriptor)
 		return MSG_SKIP;
-	for (const struct level_requirement *c = s->table; c->min_level != 0 && s->found == NULL;
-	     c++)
-		if (c->min_level > s->level && c->message == m->descriptor &&
-		    (field == NULL ? c->field == NULL
-				   : c->field != NULL && sw_streq(c->field, field)))
-			s->found = c;
+	for (const struct level_requirement *row = s->table;
+	     row->min_level != 0 && s->found == NULL; row++)
+		if (row->min_level > s->level && row->message == m->descriptor &&
+		    (field == NULL ? row->field == NULL
+				   : row->field != NULL && sw_streq(row->field, field)))
+			s->found = row;
 	return s->found != NULL ? MSG_FOUND : MSG_CONTINUE;
 }
 

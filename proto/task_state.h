@@ -32,7 +32,7 @@ static inline bool task_has_ended(const Pb__Task *t)
 
 /**
  * Returns the time at which a running task last started. If its container has been restarted, the
- * result is updated_ms, because each restart updates the stored task.
+ * task's `updated_ms` field is used, because each restart updates the stored task.
  */
 static inline int64_t task_up_since_ms(const Pb__Task *t)
 {

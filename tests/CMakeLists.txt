@@ -32,7 +32,7 @@ foreach(source ${unit_tests})
 	endforeach()
 	target_compile_definitions(${name} PRIVATE
 		SW_TEST_DATA="${CMAKE_CURRENT_SOURCE_DIR}/data"
-		SW_CASES="${PROJECT_SOURCE_DIR}/../shared/cases")
+		SW_CASES_DIR="${PROJECT_SOURCE_DIR}/../shared/cases")
 	add_test(NAME unit.${name} COMMAND ${name})
 	set_tests_properties(unit.${name} PROPERTIES TIMEOUT 600 LABELS unit SKIP_RETURN_CODE 77)
 endforeach()

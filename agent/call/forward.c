@@ -196,8 +196,8 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 		return rc;
 	f->connecting = true;
 	rpc_stream_pause(f->call.stream, true);
-	sw_job_start_dedicated(&f->job, f->call.env->loop, &f->call.refcount, connect_in_thread,
-			       forward_on_connect_done);
+	sw_job_start_on_own_thread(&f->job, f->call.env->loop, &f->call.refcount, connect_in_thread,
+				   forward_on_connect_done);
 	return 0;
 }
 

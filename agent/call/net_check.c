@@ -109,6 +109,6 @@ void probe_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	/* If this host's firewall has reported an error, pass it on to the caller as a warning. */
 	if (*env->net != NULL)
 		msg_set_str(&check->reply->firewall_warning, net_firewall_error(*env->net));
-	sw_job_start_dedicated(&check->job, env->loop, &check->call.refcount, probe_ports_in_thread,
-			       net_check_on_probes_done);
+	sw_job_start_on_own_thread(&check->job, env->loop, &check->call.refcount,
+				   probe_ports_in_thread, net_check_on_probes_done);
 }

@@ -124,6 +124,6 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	call->reply->node = sw_strdup(env->hostname);
 	tasks_for_each_container(env->tasks, remember_container, call);
 	rpc_stream_set_ops(s, &ops, call);
-	sw_job_start_dedicated(&call->job, env->loop, NULL, remove_and_list_in_thread,
-			       volumes_on_listed);
+	sw_job_start_on_own_thread(&call->job, env->loop, NULL, remove_and_list_in_thread,
+				   volumes_on_listed);
 }

@@ -112,8 +112,8 @@ static void handle_exit(struct managerd *m)
 	if (m->wipe_requested) { /* `stopping` stays set, so no manager starts during the wipe */
 		m->wipe_requested = false;
 		m->wiping = true;
-		sw_job_start_dedicated(&m->wipe_job, m->env.loop, NULL, wipe_in_thread,
-				       managerd_on_wiped);
+		sw_job_start_on_own_thread(&m->wipe_job, m->env.loop, NULL, wipe_in_thread,
+					   managerd_on_wiped);
 		return;
 	}
 	m->on_stopped = NULL;

@@ -300,7 +300,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		apply_assignments(s, m->assignments);
 	if (m->assignments_part.len > 0)
 		receive_assignments_part(s, m);
-	if (m->role_set)
+	if (m->role_set) /* the message includes a role */
 		s->env.on_role(s->env.arg, m->role);
 }
 

@@ -92,5 +92,6 @@ void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 	a = answer_new(arg, s, request, build_reply);
 	a->is_removal = true;
 	n_removals++;
-	sw_job_start_dedicated(&a->job, loop, NULL, build_reply_in_thread, answer_on_reply_built);
+	sw_job_start_on_own_thread(&a->job, loop, NULL, build_reply_in_thread,
+				   answer_on_reply_built);
 }

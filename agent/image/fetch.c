@@ -203,7 +203,7 @@ static void load_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	f->receiving = false;
-	sw_job_start_dedicated(&f->job, f->env->loop, NULL, load_in_thread, load_on_done);
+	sw_job_start_on_own_thread(&f->job, f->env->loop, NULL, load_in_thread, load_on_done);
 }
 
 void image_load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

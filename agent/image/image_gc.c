@@ -217,8 +217,8 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 		}
 		img_ref_fini(&ref);
 	}
-	sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, collect_in_thread,
-			       image_gc_on_collected);
+	sw_job_start_on_own_thread(&gc->job, gc->env.loop, NULL, collect_in_thread,
+				   image_gc_on_collected);
 }
 
 void image_gc_run_now(struct image_gc *gc)
@@ -237,8 +237,8 @@ void image_gc_run_now(struct image_gc *gc)
 	if (gc->trim_due)
 		gc->next_trim_at_ms = uv_now(gc->env.loop) + INTERVAL_MS;
 	if (!gc->over_watermark) {
-		sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, collect_in_thread,
-				       image_gc_on_collected);
+		sw_job_start_on_own_thread(&gc->job, gc->env.loop, NULL, collect_in_thread,
+					   image_gc_on_collected);
 		return;
 	}
 	if (manager_channel != NULL) {

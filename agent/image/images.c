@@ -130,6 +130,7 @@ static void tag_image(struct answer_job *a)
 	if (rc == 0)
 		(void)!img_store_tag(env_of(a)->store, image->id, request->target, &a->err);
 	img_image_free(image);
+	/* On success, report this node's images to the managers before replying. */
 	a->report_images_via = a->err.code == 0 ? env_of(a)->peers : NULL;
 }
 

@@ -54,14 +54,14 @@ char *task_resolv_conf(const struct task *t)
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 	char *node_resolv_conf = NULL;
 
-	if (!task_has_sandbox(t) && spec->n_dns == 0) {
+	if (!task_needs_sandbox(t) && spec->n_dns == 0) {
 		(void)!sw_read_file("/etc/resolv.conf", MAX_TEXT_BYTES, &node_resolv_conf, NULL,
 				    NULL);
 		return node_resolv_conf;
 	}
-	if (task_has_sandbox(t))
+	if (task_needs_sandbox(t))
 		sw_buf_add_str(&b, "nameserver 127.0.0.11\n");
-	for (size_t i = 0; !task_has_sandbox(t) && i < spec->n_dns; i++)
+	for (size_t i = 0; !task_needs_sandbox(t) && i < spec->n_dns; i++)
 		sw_buf_addf(&b, "nameserver %s\n", spec->dns[i]);
 	if (spec->n_dns_search > 0)
 		sw_buf_add_str(&b, "search");
@@ -72,7 +72,7 @@ char *task_resolv_conf(const struct task *t)
 	 * The name server at 127.0.0.11 does not answer while the agent restarts. By default, glibc
 	 * would give up within seconds, so we raise the number of attempts.
 	 */
-	if (task_has_sandbox(t))
+	if (task_needs_sandbox(t))
 		sw_buf_add_str(&b, " attempts:5");
 	for (size_t i = 0; i < spec->n_dns_options; i++)
 		sw_buf_addf(&b, " %s", spec->dns_options[i]);

@@ -179,7 +179,8 @@ static void start_search(struct disk_monitor *d)
 	d->largest_consumer_bytes = 0;
 	free(take_ptr(&d->largest_consumer));
 	tasks_for_each_container(d->env.tasks, record_task_name, d);
-	sw_job_start_dedicated(&d->job, d->env.loop, NULL, search_in_thread, disk_on_search_done);
+	sw_job_start_on_own_thread(&d->job, d->env.loop, NULL, search_in_thread,
+				   disk_on_search_done);
 }
 
 /* ---- polling ---- */

@@ -1,3 +1,4 @@
+/* Finds this host's OCI runtime (a program such as crun), and keeps trying if there is none. */
 #include "agent/task/oci.h"
 
 #include "base/loop.h"
@@ -69,12 +70,12 @@ struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program, void (*o
 	return oci;
 }
 
-const char *oci_version(const struct oci_finder *oci)
+const char *oci_runtime_version(const struct oci_finder *oci)
 {
 	return oci->version;
 }
 
-const char *oci_problem(const struct oci_finder *oci)
+const char *oci_runtime_problem(const struct oci_finder *oci)
 {
 	return oci->problem.code != 0 ? oci->problem.msg : NULL;
 }

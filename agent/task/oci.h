@@ -18,6 +18,6 @@ struct oci_finder;
 struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
 				  void *arg);
 /** Returns the runtime's name and version, such as "crun 1.8.1", or "" if none has been found. */
-const char *oci_version(const struct oci_finder *oci);
+const char *oci_runtime_version(const struct oci_finder *oci);
 /** Returns the reason why containers can't run here, or NULL if they can. */
-const char *oci_problem(const struct oci_finder *oci);
+const char *oci_runtime_problem(const struct oci_finder *oci);

@@ -7,9 +7,7 @@
  *
  * The agent therefore polls the task. It sends the signal once the queues are empty and no
  * connection has arrived for a moment, or after STOP_DELAY_MAX_MS at the latest. A task that has
- * never had a connection is stopped at once. A late poll means that the host is busy and may be
- * delaying connections too, so only part of the time since the previous poll counts as idle. This
- * module does no I/O.
+ * never had a connection is stopped at once. This module does no I/O.
  */
 #pragma once
 

@@ -238,7 +238,7 @@ static void task_on_image_lookup_done(struct sw_job *j)
 }
 
 /*
- * If the task needs a privilege that agent.conf does not allow, fails the task and returns false.
+ * If the task needs a privilege that agent.conf does not grant, fails the task and returns false.
  * The managers should not place such a task here, but this host enforces its own rules too.
  */
 static bool check_privileges(struct task *t)
@@ -309,7 +309,7 @@ bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret)
 	const Pb__Revision *revision = t->revision;
 	struct net_port *ports = sw_new_n(struct net_port, revision->n_ports);
 
-	if (!task_has_sandbox(t)) {
+	if (!task_needs_sandbox(t)) {
 		free(ports);
 		return false;
 	}

@@ -43,7 +43,7 @@ struct task {
 	struct rt_container *container;
 	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
 	char *netns;
-	bool holds_sandbox;    /* it has requested a sandbox (its own network namespace) */
+	bool holds_sandbox;    /* its sandbox (network namespace) exists or is being created */
 	bool has_egress;       /* it may reach addresses outside its networks */
 	bool removed;          /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
@@ -104,8 +104,8 @@ void task_report_health(struct task *t, const char *probe_output);
  * task uses the host's network or has no network. The caller frees ret->ports.
  */
 bool task_make_sandbox_spec(struct task *t, struct net_sandbox_spec *ret);
-/** Whether the task has its own network namespace, connected to the cluster's networks. */
-static inline bool task_has_sandbox(const struct task *t)
+/** Whether the task needs its own network namespace, connected to the cluster's networks. */
+static inline bool task_needs_sandbox(const struct task *t)
 {
 	return t->revision->task->network_mode[0] == 0;
 }

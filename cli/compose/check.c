@@ -1,6 +1,6 @@
 /*
  * Checks a stack file's YAML tree against the schema. A schema_key describes one key, and gives its
- * type as a TYPE_* constant. A schema_level lists the keys of one kind of mapping, such as a
+ * type as a TYPE_* constant. A schema_section lists the keys of one kind of mapping, such as a
  * service.
  *
  * Most functions here return the normalized YAML node, or report an error and return NULL.
@@ -17,7 +17,7 @@
 
 static struct yaml_node *check_value(struct schema_checker *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path);
-static void check_mapping(struct schema_checker *c, const struct schema_level *level,
+static void check_mapping(struct schema_checker *c, const struct schema_section *section,
 			  struct yaml_node *map, const struct compose_path *path);
 
 static struct yaml_node *report_wrong_type(struct schema_checker *c, const struct yaml_node *n,
@@ -265,7 +265,7 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 			n->had_errors = true;
 			continue;
 		}
-		check_mapping(c, k->sublevel, pair->value, &child_path);
+		check_mapping(c, k->subsection, pair->value, &child_path);
 		n->pairs[kept++] = *pair;
 	}
 	n->had_errors |= kept < n->n_children;
@@ -287,7 +287,7 @@ static struct yaml_node *check_object_list(struct schema_checker *c, const struc
 			report_wrong_type(c, n->items[i], &child_path, "a mapping");
 			continue;
 		}
-		check_mapping(c, k->sublevel, n->items[i], &child_path);
+		check_mapping(c, k->subsection, n->items[i], &child_path);
 		n->items[kept++] = n->items[i];
 	}
 	n->n_children = kept;
@@ -322,7 +322,7 @@ static struct yaml_node *check_value(struct schema_checker *c, const struct sche
 	case TYPE_OBJECT:
 		if (n->kind != YAML_MAP)
 			return report_wrong_type(c, n, path, schema_describe_type(k->type));
-		check_mapping(c, k->sublevel, n, path);
+		check_mapping(c, k->subsection, n, path);
 		return n;
 	default:
 		return check_scalar(c, k->type, n, path);
@@ -334,14 +334,14 @@ static struct yaml_node *check_value(struct schema_checker *c, const struct sche
  * for the file's version. `from_short_form` means that the key was generated from a short form,
  * such as the port "80:80". Generated keys are valid in any version.
  */
-static bool check_key(struct schema_checker *c, const struct schema_level *level,
+static bool check_key(struct schema_checker *c, const struct schema_section *section,
 		      const struct schema_key *k, const struct yaml_pair *pair,
 		      bool from_short_form, const struct compose_path *path)
 {
 	const char *suggestion;
 
 	if (k == NULL) {
-		suggestion = schema_suggest_key(level, pair->key->text);
+		suggestion = schema_suggest_key(section, pair->key->text);
 		diag_report(c->diag, DIAG_ERROR, pair->key, path, "unknown key%s%s%s",
 			    suggestion ? "; did you mean \"" : "", suggestion ? suggestion : "",
 			    suggestion ? "\"?" : "");
@@ -362,18 +362,18 @@ static bool check_key(struct schema_checker *c, const struct schema_level *level
 	return true;
 }
 
-static bool check_entry(struct schema_checker *c, const struct schema_level *level,
+static bool check_entry(struct schema_checker *c, const struct schema_section *section,
 			struct yaml_pair *pair, bool from_short_form,
 			const struct compose_path *path)
 {
-	const struct schema_key *k = schema_find(level, pair->key->text);
+	const struct schema_key *k = schema_find(section, pair->key->text);
 	struct yaml_node *n;
 
-	if (k == NULL &&
-	    (level->unknown_keys == LEVEL_ALLOWS_ANY_KEY ||
-	     (level->unknown_keys == LEVEL_ALLOWS_X_KEYS && sw_skip_prefix(pair->key->text, "x-"))))
+	if (k == NULL && (section->unknown_keys == SECTION_ALLOWS_ANY_KEY ||
+			  (section->unknown_keys == SECTION_ALLOWS_X_KEYS &&
+			   sw_skip_prefix(pair->key->text, "x-"))))
 		return true;
-	if (!check_key(c, level, k, pair, from_short_form, path))
+	if (!check_key(c, section, k, pair, from_short_form, path))
 		return false;
 	n = check_value(c, k, pair->value, path);
 	if (n == NULL)
@@ -386,7 +386,7 @@ static bool check_entry(struct schema_checker *c, const struct schema_level *lev
 	return true;
 }
 
-static void check_mapping(struct schema_checker *c, const struct schema_level *level,
+static void check_mapping(struct schema_checker *c, const struct schema_section *section,
 			  struct yaml_node *map, const struct compose_path *path)
 {
 	size_t kept = 0;
@@ -394,16 +394,16 @@ static void check_mapping(struct schema_checker *c, const struct schema_level *l
 	for (size_t i = 0; i < map->n_children; i++) {
 		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
-		if (check_entry(c, level, &map->pairs[i], map->from_short_form, &child_path))
+		if (check_entry(c, section, &map->pairs[i], map->from_short_form, &child_path))
 			map->pairs[kept++] = map->pairs[i];
 		else
 			map->had_errors = true;
 	}
 	map->n_children = kept;
-	for (size_t i = 0; i < level->n_keys && !map->had_errors; i++)
-		if (level->keys[i].required && yaml_get(map, level->keys[i].name) == NULL)
+	for (size_t i = 0; i < section->n_keys && !map->had_errors; i++)
+		if (section->keys[i].required && yaml_get(map, section->keys[i].name) == NULL)
 			diag_report(c->diag, DIAG_ERROR, map, path, "%s is required",
-				    level->keys[i].name);
+				    section->keys[i].name);
 }
 
 void check_file(struct schema_checker *c, struct yaml_node *root)

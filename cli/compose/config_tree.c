@@ -15,12 +15,12 @@
 #include <stdio.h>
 
 /*
- * This declaration defines four tables. Each entry names a key and its schema level, which is the
+ * This declaration defines four tables. Each entry names a key and its schema section, which is the
  * kind of mapping that contains the key. A key in `absolute_paths` has its value printed as an
  * absolute path. A key in `sizes_as_strings` has its value printed as a byte count in quotes.
  */
 static const struct {
-	const char *level, *key;
+	const char *section, *key;
 } absolute_paths[] = {{"secrets", "file"}, {"configs", "file"}},
   sizes_as_strings[] = {{"limits", "memory"},
 			{"reservations", "memory"},
@@ -40,19 +40,20 @@ static const struct {
    */
 	omitted_once_resolved[] = {{"services", "env_file"}, {"services", "profiles"}};
 
-#define IS_LISTED(table, level, key) \
-	is_key_listed((const char *const *)(table), SW_COUNT(table), level, key)
+#define IS_LISTED(table, section, key) \
+	is_key_listed((const char *const *)(table), SW_COUNT(table), section, key)
 
-/* `table` holds `n` pairs of strings: a level and a key. */
-static bool is_key_listed(const char *const *table, size_t n, const char *level, const char *key)
+/* `table` holds `n` pairs of strings: a section and a key. */
+static bool is_key_listed(const char *const *table, size_t n, const char *section, const char *key)
 {
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(table[2 * i], level) && sw_streq(table[2 * i + 1], key))
+		if (sw_streq(table[2 * i], section) && sw_streq(table[2 * i + 1], key))
 			return true;
 	return false;
 }
 
-static struct yaml_node *render_mapping(struct compose_loader *l, const struct schema_level *level,
+static struct yaml_node *render_mapping(struct compose_loader *l,
+					const struct schema_section *section,
 					const struct yaml_node *map);
 
 /* Creates a scalar that is printed without quotes: a number or a boolean. */
@@ -75,17 +76,17 @@ static struct yaml_node *render_duration(struct compose_loader *l, const struct 
 	return yaml_new_string(l->pool, text, n);
 }
 
-static struct yaml_node *render_bytes(struct compose_loader *l, const char *level, const char *key,
-				      struct yaml_node *n)
+static struct yaml_node *render_bytes(struct compose_loader *l, const char *section,
+				      const char *key, struct yaml_node *n)
 {
 	int64_t bytes = 0;
 	char text[24];
 
 	(void)unit_parse_bytes(n->text, 1024, &bytes);
 	snprintf(text, sizeof text, "%lld", (long long)bytes);
-	if (IS_LISTED(sizes_as_strings, level, key))
+	if (IS_LISTED(sizes_as_strings, section, key))
 		return yaml_new_string(l->pool, text, n);
-	return sw_streq(level, "tmpfs") ? unquoted_node(l, text, n) : n;
+	return sw_streq(section, "tmpfs") ? unquoted_node(l, text, n) : n;
 }
 
 /* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
@@ -131,18 +132,18 @@ static struct yaml_node *render_untyped(struct compose_loader *l, const struct y
  * should be printed.
  */
 static struct yaml_node *render_short_form(struct compose_loader *l,
-					   const struct schema_level *level,
+					   const struct schema_section *section,
 					   const struct yaml_node *map)
 {
 	const char *soft_limit = yaml_get_text(map, "soft");
 
 	if (!map->from_short_form)
 		return NULL;
-	if (sw_streq(level->name, "ulimits.*"))
+	if (sw_streq(section->name, "ulimits.*"))
 		return unquoted_node(l, soft_limit, map);
-	if (sw_streq(level->name, "env_file[]"))
+	if (sw_streq(section->name, "env_file[]"))
 		return yaml_get(map, "path");
-	if (sw_streq(level->name, "networks of a service") && map->n_children == 0) {
+	if (sw_streq(section->name, "networks of a service") && map->n_children == 0) {
 		struct yaml_node *null_node = yaml_new_string(l->pool, "null", map);
 
 		null_node->quoted = false;
@@ -173,9 +174,9 @@ static struct yaml_node *render_named_objects(struct compose_loader *l, const st
 			yaml_append_item(l->pool, out, yaml_new_string(l->pool, key->text, key));
 			continue;
 		}
-		value = render_short_form(l, k->sublevel, map->pairs[i].value);
+		value = render_short_form(l, k->subsection, map->pairs[i].value);
 		if (value == NULL)
-			value = render_mapping(l, k->sublevel, map->pairs[i].value);
+			value = render_mapping(l, k->subsection, map->pairs[i].value);
 		if (yaml_get_text(value, "external") && yaml_get(value, "name") == NULL)
 			yaml_set(l->pool, value, "name", yaml_new_string(l->pool, key->text, key));
 		yaml_append_pair(l->pool, out, key, value);
@@ -189,11 +190,11 @@ static struct yaml_node *render_list(struct compose_loader *l, const struct sche
 	struct yaml_node *out = yaml_new(l->pool, YAML_SEQ, list);
 
 	for (size_t i = 0; i < list->n_children; i++) {
-		struct yaml_node *item = render_short_form(l, k->sublevel, list->items[i]);
+		struct yaml_node *item = render_short_form(l, k->subsection, list->items[i]);
 		const char *type;
 
 		if (item == NULL)
-			item = render_mapping(l, k->sublevel, list->items[i]);
+			item = render_mapping(l, k->subsection, list->items[i]);
 		type = yaml_get_text(item, "type");
 		if (type && sw_streq(type, "bind") && yaml_get_text(item, "source"))
 			yaml_set(l->pool, item, "source", render_path(l, yaml_get(item, "source")));
@@ -210,45 +211,48 @@ static bool may_default_to_true(const char *key)
 }
 
 /* Returns NULL if the key is redundant and should be omitted. */
-static struct yaml_node *render_value(struct compose_loader *l, const struct schema_level *level,
+static struct yaml_node *render_value(struct compose_loader *l,
+				      const struct schema_section *section,
 				      const struct schema_key *k, struct yaml_node *n,
 				      const struct yaml_node *parent)
 {
 	bool is_zero =
 		n->kind == YAML_SCALAR && (sw_streq(n->text, "0") || sw_streq(n->text, "0s"));
 
-	if (IS_LISTED(omitted_once_resolved, level->name, k->name) && !l->uses_stack_deploy_rules)
+	if (IS_LISTED(omitted_once_resolved, section->name, k->name) && !l->uses_stack_deploy_rules)
 		return NULL;
 	if (k->type == TYPE_NAMED_OBJECTS)
 		return n->n_children == 0 ? NULL : render_named_objects(l, k, n);
 	if (k->type == TYPE_OBJECT_LIST && n->kind == YAML_SEQ)
 		return render_list(l, k, n);
 	if (k->type == TYPE_OBJECT)
-		return n->kind == YAML_MAP ? render_mapping(l, k->sublevel, n) : NULL;
+		return n->kind == YAML_MAP ? render_mapping(l, k->subsection, n) : NULL;
 	if (k->type == TYPE_BOOL && sw_streq(n->text, "false") && !may_default_to_true(k->name))
 		return NULL;
-	if (is_zero && IS_LISTED(omitted_if_zero, level->name, k->name))
+	if (is_zero && IS_LISTED(omitted_if_zero, section->name, k->name))
 		return NULL;
 	if (k->type == TYPE_DURATION)
 		return render_duration(l, n);
 	if (k->type == TYPE_BYTES)
-		return render_bytes(l, level->name, k->name, n);
-	if (sw_streq(level->name, "build") && sw_streq(k->name, "context"))
+		return render_bytes(l, section->name, k->name, n);
+	if (sw_streq(section->name, "build") && sw_streq(k->name, "context"))
 		return render_build_context(l, n);
-	if (IS_LISTED(absolute_paths, level->name, k->name) && yaml_get(parent, "external") == NULL)
+	if (IS_LISTED(absolute_paths, section->name, k->name) &&
+	    yaml_get(parent, "external") == NULL)
 		return render_path(l, n);
 	return n;
 }
 
-static struct yaml_node *render_mapping(struct compose_loader *l, const struct schema_level *level,
+static struct yaml_node *render_mapping(struct compose_loader *l,
+					const struct schema_section *section,
 					const struct yaml_node *map)
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
 
 	for (size_t i = 0; i < map->n_children; i++) {
 		const struct yaml_pair *pair = &map->pairs[i];
-		const struct schema_key *k = schema_find(level, pair->key->text);
-		struct yaml_node *value = k ? render_value(l, level, k, pair->value, map)
+		const struct schema_key *k = schema_find(section, pair->key->text);
+		struct yaml_node *value = k ? render_value(l, section, k, pair->value, map)
 					    : render_untyped(l, pair->value);
 
 		if (value)

@@ -39,6 +39,7 @@ static void resolve_volume(struct converter *c, Pb__Mount *m, const struct yaml_
 	if (object_is_external(volume))
 		return;
 	msg_set_str(&m->driver, driver ? driver : "");
+	/* `x-cache` marks a volume whose data is expendable, so tasks are not tied to its node. */
 	m->cache = convert_bool(volume, "x-cache");
 	convert_key_values(volume, "driver_opts", &m->driver_opts, &m->n_driver_opts);
 	convert_key_values(volume, "labels", &m->labels, &m->n_labels);
@@ -72,9 +73,9 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 }
 
 /*
- * Records the file position of a bind mount whose source path is relative. A cluster node that
- * lacks the source folder creates an empty one. This is a problem only if the cluster has several
- * nodes, so the caller of compose_load decides whether to warn the user.
+ * Records where the stack file declares a bind mount with a relative source path. A cluster node
+ * that lacks the source folder creates an empty one. This is a problem only if the cluster has
+ * several nodes, so the caller of compose_load decides whether to warn the user.
  */
 static void record_relative_bind(struct compose_loader *l, const struct yaml_node *source,
 				 const struct compose_path *path)
@@ -108,6 +109,7 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
 			record_relative_bind(c->loader, yaml_get(entry, "source"), path);
+		/* A stack file's scope holds the folder that its relative paths start from. */
 		sw_autofree char *absolute = scope_resolve_path(
 			scope_of_yaml_node(c->loader, yaml_get(entry, "source")), source);
 

@@ -55,7 +55,7 @@ static struct base_file *load_base_file(struct compose_loader *l,
 
 	if (path == NULL)
 		return NULL;
-	dir = scope_dirname(path);
+	dir = path_dirname(path);
 	for (base_file = l->base_files; base_file; base_file = base_file->next)
 		if (base_file->variable_scope == variable_scope && sw_streq(base_file->path, path))
 			return base_file;
@@ -115,7 +115,7 @@ static struct yaml_node *find_definition(struct compose_loader *l,
 
 static size_t count_values_in_tree(const struct yaml_node *n)
 {
-	size_t sum = yaml_value_count(n);
+	size_t sum = yaml_node_value_count(n);
 
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
 		sum += count_values_in_tree(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);

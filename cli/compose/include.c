@@ -20,7 +20,7 @@ static struct scope *create_project_scope(struct compose_loader *l,
 	const struct yaml_node *env_files = yaml_get(include_entry, "env_file");
 	const char *project_directory = yaml_get_text(include_entry, "project_directory");
 	sw_autofree char *dir =
-		project_directory ? sw_strdup(project_directory) : scope_dirname(first_path);
+		project_directory ? sw_strdup(project_directory) : path_dirname(first_path);
 	struct scope *s = scope_new(l, outer, dir);
 
 	if (env_files == NULL)

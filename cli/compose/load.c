@@ -1,3 +1,7 @@
+/*
+ * Reads and merges stack files; compose_load is the entry point. Each file has a "scope": the
+ * folder that its relative paths start from, and the variables that it can use.
+ */
 #include "cli/compose/load.h"
 
 #include "base/fs.h"
@@ -167,7 +171,7 @@ static char *project_folder(char *const *paths)
 {
 	while (paths[1] && sw_streq(*paths, "-"))
 		paths++;
-	return strchr(*paths, '/') ? scope_dirname(*paths) : sw_strdup(".");
+	return strchr(*paths, '/') ? path_dirname(*paths) : sw_strdup(".");
 }
 
 /*

@@ -1,6 +1,6 @@
 /**
- * Describes every key of a stack file. Each level of the file, such as a service or its `deploy`
- * section, has its own table of keys. A row gives the key's name and type, the file format version
+ * Describes every key of a stack file. Each section of the file, such as a service or its `deploy`
+ * settings, has its own table of keys. A row gives the key's name and type, the file format version
  * that introduced the key, and whether the key is supported. These tables drive the validation and
  * the error messages in check.c.
  */
@@ -24,7 +24,7 @@ enum schema_type {
 	TYPE_TEXT_LIST,     /* a single value, or a list of them */
 	TYPE_COMMAND,       /* a list, or a line that is split as in a shell */
 	TYPE_KEY_VALUES,    /* a mapping of single values, or a list of KEY=VALUE */
-	TYPE_OBJECT,        /* a mapping with the keys of `sublevel` */
+	TYPE_OBJECT,        /* a mapping with the keys of `subsection` */
 	TYPE_NAMED_OBJECTS, /* a mapping from user-chosen names to TYPE_OBJECT values */
 	TYPE_OBJECT_LIST,   /* a list in which each item is a TYPE_OBJECT */
 };
@@ -49,7 +49,7 @@ struct schema_key {
 	unsigned char since_minor_version;
 	enum schema_support support;
 	/* The nested keys of a TYPE_OBJECT, TYPE_NAMED_OBJECTS or TYPE_OBJECT_LIST. */
-	const struct schema_level *sublevel;
+	const struct schema_section *subsection;
 	/*
 	 * Expands a short form, such as the port "80:80", before the type is checked. Returns NULL
 	 * on error.
@@ -68,29 +68,29 @@ struct schema_key {
 	bool ignored_only_by_stack_deploy;
 };
 
-struct schema_level {
-	const char *name; /* config_tree.c recognizes levels by this name */
+struct schema_section {
+	const char *name; /* config_tree.c recognizes sections by this name */
 	const struct schema_key *keys;
 	size_t n_keys;
 	enum {
-		LEVEL_REJECTS_UNKNOWN_KEYS, /* unknown keys are errors */
-		LEVEL_ALLOWS_X_KEYS,        /* x-… keys are allowed */
-		LEVEL_ALLOWS_ANY_KEY,       /* any key is allowed */
-	} unknown_keys;                     /* the policy for keys that are not in the table */
+		SECTION_REJECTS_UNKNOWN_KEYS, /* unknown keys are errors */
+		SECTION_ALLOWS_X_KEYS,        /* x-… keys are allowed */
+		SECTION_ALLOWS_ANY_KEY,       /* any key is allowed */
+	} unknown_keys;                       /* the policy for keys that are not in the table */
 };
 
-extern const struct schema_level schema_top_level;
+extern const struct schema_section schema_top_level;
 
-const struct schema_key *schema_find(const struct schema_level *level, const char *name);
+const struct schema_key *schema_find(const struct schema_section *section, const char *name);
 /**
  * Returns the most similar key for a "did you mean" suggestion, or NULL if none is close enough.
  */
-const char *schema_suggest_key(const struct schema_level *level, const char *name);
+const char *schema_suggest_key(const struct schema_section *section, const char *name);
 /** Returns a phrase for error messages, such as "a whole number". */
 const char *schema_describe_type(enum schema_type t);
 /**
  * Calls `visit` for every key below `root`, passing the key's dotted path, such as
  * "services.*.deploy.mode".
  */
-void schema_walk(const struct schema_level *root,
+void schema_walk(const struct schema_section *root,
 		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg);

@@ -88,7 +88,7 @@ void scope_read_default_env_file(struct scope *s, const struct yaml_node *referr
 	const char *disabled = scope_get_var(s, "COMPOSE_DISABLE_ENV_FILE");
 
 	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
-		scope_read_env_file(s, ".env", referrer, false /* required */);
+		scope_read_env_file(s, ".env", referrer, /* required */ false);
 }
 
 /* Simplifies an absolute path in place, like Go's path.Clean: "/a/./b//../c" becomes "/a/c". */
@@ -117,7 +117,7 @@ static void clean_path(char *path)
 	*out = 0;
 }
 
-char *scope_dirname(const char *path)
+char *path_dirname(const char *path)
 {
 	const char *slash = strrchr(path, '/');
 

@@ -48,4 +48,4 @@ const char *scope_get_var(const struct scope *s, const char *name);
 /** Resolves a path against the scope's folder, and expands "~". The caller frees the result. */
 char *scope_resolve_path(const struct scope *s, const char *path);
 /** Returns the folder part of an absolute path. The caller frees the result. */
-char *scope_dirname(const char *path);
+char *path_dirname(const char *path);

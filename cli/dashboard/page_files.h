@@ -1,4 +1,4 @@
-/** The files in page/ and the fonts, compiled into the program (cmake/embed.cmake). */
+/** The fonts and the files in page/. cmake/embed.cmake compiles them into the program. */
 #pragma once
 
 struct embedded_file {

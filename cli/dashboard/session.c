@@ -229,8 +229,8 @@ static int load_job_start(struct browser_session *s, json_int_t id, const json_t
 	s->dashboard->n_load_jobs++;
 	load = sw_new(struct load_job);
 	*load = (struct load_job){.session = s, .id = id, .request = json_deep_copy(message)};
-	sw_job_start_dedicated(&load->job, s->dashboard->config.loop, &s->refcount, load_job_run,
-			       load_job_on_done);
+	sw_job_start_on_own_thread(&load->job, s->dashboard->config.loop, &s->refcount,
+				   load_job_run, load_job_on_done);
 	return 0;
 }
 

@@ -143,7 +143,7 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 			 &cli_methods[method], timeout_ms, &ops, a);
 	(void)!rpc_stream_send(a->stream, message);
 	rpc_stream_half_close(a->stream);
-	sw_grow(r->answers, r->cap_answers, r->n_answers + 1);
+	sw_grow(r->answers, r->answers_capacity, r->n_answers + 1);
 	r->answers[r->n_answers++] = a;
 	r->is_waiting = true;
 }

@@ -365,6 +365,6 @@ void builder_start(struct request *r)
 	r->state = b;
 	r->callbacks = &callbacks;
 	http_stream_body(r->http);
-	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->refcount, unpack_and_build,
-			       builder_on_job_done);
+	sw_job_start_on_own_thread(&b->job, b->dockerd->loop, &b->refcount, unpack_and_build,
+				   builder_on_job_done);
 }

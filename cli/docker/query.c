@@ -137,7 +137,7 @@ bool filters_match_bool(const json_t *filters, const char *key, bool value)
 	return text == NULL || query_parse_flag(text) == value;
 }
 
-bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels)
+bool filters_match_labels(const json_t *filters, const char *key, const json_t *labels)
 {
 	const char *label;
 
@@ -151,14 +151,14 @@ bool filters_allow_labels(const json_t *filters, const char *key, const json_t *
 	return true;
 }
 
-bool filters_allow_object(const json_t *filters, const struct query_filter *known_filters,
+bool filters_match_object(const json_t *filters, const struct query_filter *known_filters,
 			  const json_t *object)
 {
 	for (const struct query_filter *f = known_filters; f->key != NULL; f++) {
 		if (f->json_path == NULL)
 			continue;
 		if (f->match == FILTER_LABEL
-			    ? !filters_allow_labels(filters, f->key,
+			    ? !filters_match_labels(filters, f->key,
 						    json_at_path(object, f->json_path))
 			    : !filters_match(filters, f->key, f->match,
 					     json_text_at_path(object, f->json_path)))

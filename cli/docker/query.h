@@ -43,9 +43,9 @@ bool filters_match(const json_t *filters, const char *key, enum filter_match mat
  */
 bool filters_match_bool(const json_t *filters, const char *key, bool value);
 /** Whether `labels`, a JSON object, matches all of the key's values (see FILTER_LABEL). */
-bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels);
+bool filters_match_labels(const json_t *filters, const char *key, const json_t *labels);
 /** Whether the object passes all the filters in `known_filters` that have a JSON path. */
-bool filters_allow_object(const json_t *filters, const struct query_filter *known_filters,
+bool filters_match_object(const json_t *filters, const struct query_filter *known_filters,
 			  const json_t *object);
 
 /** Parses a boolean as Docker does; NULL is false. */

@@ -86,7 +86,7 @@ char *request_get_registry_auth(struct request *r)
 bool request_filters_match(const struct request *r, const json_t *object)
 {
 	return r->route->filters == NULL ||
-	       filters_allow_object(r->filters, r->route->filters, object);
+	       filters_match_object(r->filters, r->route->filters, object);
 }
 
 /* ---- streams ---- */

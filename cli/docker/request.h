@@ -93,7 +93,7 @@ struct request {
 
 	/* Private to request.c, await.c and reply.c. */
 	struct rpc_answer **answers;
-	size_t n_answers, cap_answers;
+	size_t n_answers, answers_capacity;
 	size_t next_answer_index; /* in `answers`; reset whenever the handler runs again */
 	bool is_waiting;          /* an answer or a retry timer is pending */
 	bool finished;            /* the response has ended */

@@ -48,6 +48,7 @@ static const Pb__Task *await_container_creation(struct request *r, uint64_t serv
 		    NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
+		/* On a timeout, this text follows the words "timed out waiting for". */
 		request_poll_for(
 			r,
 			"the container to be created: find its service with swarmctl service ls, "
@@ -285,7 +286,7 @@ void containers_prune(struct request *r)
 
 		if (spec->standalone == NULL || container_is_up(all[i]) ||
 		    all[i]->assignment->task->created_ms >= cutoff_ms ||
-		    !filters_allow_labels(r->filters, "label", labels))
+		    !filters_match_labels(r->filters, "label", labels))
 			continue;
 		remove_standalone(r, all[i]);
 		json_array_append_new(deleted,

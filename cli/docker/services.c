@@ -43,7 +43,7 @@ static bool passes_common_filters(const struct request *r, const Pb__Service *s,
 			? cli_labels_to_json(s->spec->labels, s->spec->n_labels)
 			: NULL;
 
-	return filters_allow_labels(r->filters, "label", labels) &&
+	return filters_match_labels(r->filters, "label", labels) &&
 	       filters_match(r->filters, "id", FILTER_PREFIX, sw_id_format(id).text) &&
 	       filters_match(r->filters, "name", FILTER_PREFIX, name) &&
 	       filters_match(r->filters, "runtime", FILTER_EQUAL, "container");

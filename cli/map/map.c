@@ -503,11 +503,11 @@ int map_merge_from_json(const struct map *map, const json_t *j, const void *stor
 	const ProtobufCMessageDescriptor *d = ((const ProtobufCMessage *)stored)->descriptor;
 	sw_autojson json_t *stored_json =
 		map_to_json(map, stored, &(struct docker_json_context){0});
-	sw_automsg ProtobufCMessage *before = msg_new(d), *after = msg_new(d);
-	int rc = map_from_json(map, j, after, err);
+	sw_automsg ProtobufCMessage *shown = msg_new(d), *sent = msg_new(d);
+	int rc = map_from_json(map, j, sent, err);
 
 	if (rc == 0)
-		rc = map_from_json(map, stored_json, before, err);
-	*(void **)ret = rc == 0 ? msg_merge(stored, before, after) : NULL;
+		rc = map_from_json(map, stored_json, shown, err);
+	*(void **)ret = rc == 0 ? msg_merge(stored, shown, sent) : NULL;
 	return rc;
 }

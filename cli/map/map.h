@@ -79,10 +79,7 @@ int check_type_at_path(const json_t *j, const char *path, json_type type,
 /** Sets the value, creating any missing parent objects. */
 void set_json_at_path(json_t *j, const char *path, json_t *owned_value);
 void set_json_text_at_path(json_t *j, const char *path, const char *text);
-/**
- * Marks a value as absent: writes null if json_context->include_unset is set, and otherwise does
- * nothing.
- */
+/** Represents an absent value: writes null at `path`, but only if `include_unset` is true. */
 void mark_absent_at_path(json_t *j, const char *path,
 			 const struct docker_json_context *json_context);
 

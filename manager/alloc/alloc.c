@@ -397,7 +397,7 @@ static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
 	return ids;
 }
 
-bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_rows)
+bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_changes)
 {
 	static const struct {
 		Pb__Kind kind;
@@ -424,7 +424,7 @@ bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_rows)
 
 		for (size_t i = 0; i < n; i++) {
 			if (steps[k].kind == PB__KIND__KIND_TASK &&
-			    store_tx_row_count(tx) > max_rows * 2) {
+			    store_tx_change_count(tx) > max_changes * 2) {
 				has_more = true;
 				break;
 			}

@@ -35,10 +35,10 @@ void allocator_schedule_retry(struct allocator *a);
  * VNI and a subnet, services get their published ports and virtual IPs, and NEW tasks get their
  * addresses and become PENDING. If a task can't get its addresses, its `message` field says why.
  *
- * Once `tx` holds changes to more than 2 * `max_rows` objects, the function leaves the remaining
+ * Once `tx` holds more than 2 * `max_changes` changes, the function leaves the remaining
  * tasks for the next call and returns true.
  */
-bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_rows);
+bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_changes);
 
 /**
  * Checks that a network with this spec can be created: its subnet must be valid, and must not

@@ -65,7 +65,7 @@ static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {
 	const Pb__Node *n = store_node(store, peer->node_id);
 
-	if (n != NULL && access_node_role(n) == PB__NODE_ROLE__MANAGER)
+	if (n != NULL && access_effective_role(n) == PB__NODE_ROLE__MANAGER)
 		return;
 	if (n == NULL || peer->issued_ms > n->manager_cert_signed_ms)
 		peer->is_unconfirmed_manager = true;
@@ -264,8 +264,8 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 }
 
 /*
- * Sets *ret_cert to the new certificate, followed by `cross_certs`: cross-signed root certificates,
- * which a peer needs for verification if it still trusts an earlier root CA.
+ * Sets *ret_cert to the new certificate, followed by the cluster's cross-signed root certificates.
+ * A peer that still trusts an earlier root CA needs those to verify the new certificate.
  */
 static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t node_id,
 			    Pb__NodeRole role, char **ret_cert, struct sw_error *err)

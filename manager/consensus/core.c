@@ -553,7 +553,7 @@ static void receive_append(struct consensus_core *c, uint64_t sender_id, const c
 	} while (remaining > 0 && !c->stalled && !c->failed);
 }
 
-/* Passes a control frame to libraft: a vote request, a vote or append result, or TimeoutNow. */
+/* Passes a control frame (vote request, vote result, append result or TimeoutNow) to libraft. */
 static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, const char *address,
 				  struct consensus_frame *f)
 {

@@ -172,14 +172,14 @@ void consensus_disk_commit_snapshot(struct consensus_disk *d, uint64_t seq,
 }
 
 void consensus_disk_install_snapshot(struct consensus_disk *d, uint64_t seq,
-				     const struct consensus_snapshot_meta *m, const uint8_t *p,
+				     const struct consensus_snapshot_meta *m, const uint8_t *data,
 				     size_t n)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
 	j->kind = DISK_INSTALL_SNAPSHOT;
 	j->seq = seq;
-	j->snapshot_data = p;
+	j->snapshot_data = data;
 	j->snapshot_len = n;
 	consensus_snapshot_meta_copy(&j->meta, m);
 	push_job(d, j);

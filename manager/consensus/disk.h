@@ -43,10 +43,10 @@ void consensus_disk_commit_snapshot(struct consensus_disk *d, uint64_t seq,
 				    uint64_t first_kept_index);
 /**
  * Queues an operation that stores a received snapshot, makes it current, and deletes every entry.
- * `p` must stay valid until consensus_disk_durable_seq reaches `seq`.
+ * `data` must stay valid until consensus_disk_durable_seq reaches `seq`.
  */
 void consensus_disk_install_snapshot(struct consensus_disk *d, uint64_t seq,
-				     const struct consensus_snapshot_meta *m, const uint8_t *p,
+				     const struct consensus_snapshot_meta *m, const uint8_t *data,
 				     size_t n);
 /**
  * Returns the highest durable `seq`. Call it on the event loop's thread, because it also releases

@@ -92,8 +92,8 @@ void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index
  * S17: after asking us to send a snapshot, libraft waits for a result that names that snapshot's
  * index. Meanwhile, libraft's heartbeats refer to the newest snapshot. If a newer snapshot is taken
  * during the transfer, or the result is lost, no rejection ever names the awaited index, and
- * nothing is sent until install_snapshot_timeout. To avoid that wait, the next rejection is
- * rewritten to name the lost snapshot.
+ * nothing is sent until install_snapshot_timeout. To avoid that wait, we treat an overdue snapshot
+ * as lost, and rewrite the next rejection to name the awaited index.
  */
 void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
 					       struct consensus_frame *f)

@@ -258,8 +258,8 @@ void snapshot_remove_older_than(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * Unfinished (.tmp) files follow the same rule. The newer ones must be kept,
-		 * because another thread may still be writing them.
+		 * This also removes old unfinished (.tmp) files. Newer ones must be kept, because
+		 * another thread may still be writing them.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);
 		if (index_in_name < index)

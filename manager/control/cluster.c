@@ -33,7 +33,7 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 			       w->url);
 	if (cluster_find_webhook(c, w->url) != index)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\" is listed twice", w->url);
-	/* There is no minimum number of events, because an empty list selects all of them. */
+	/* An empty list of events is valid: it selects all events. */
 	if (w->n_events > MAX_WEBHOOK_EVENTS)
 		return sw_fail(err, SW_EINVAL,
 			       "too many events for one webhook (%zu): the limit is %d",

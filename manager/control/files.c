@@ -1,9 +1,9 @@
 /*
  * Creates, updates and removes secrets and configs, which are collectively called files. Pb__Secret
- * and Pb__Config have the same layout, so the code treats both as Pb__Secret. The content of an
- * object never changes. Storing new content under an existing name creates a new object; running
- * tasks still refer to the old one. The old object is retired: it is renamed to NAME~ID, and is
- * removed once nothing uses it (manager/orch/stacks.c).
+ * and Pb__Config have the same layout, so the code treats both as Pb__Secret. A file's content
+ * never changes. Storing new content under an existing name creates a new file; running tasks still
+ * refer to the old one. The old file is retired: it is renamed to NAME~ID, and is removed once
+ * nothing uses it (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 

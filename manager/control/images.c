@@ -115,8 +115,8 @@ static bool would_change_image(const Pb__Image *old, const Pb__ImageChange *chan
 
 /*
  * Whether the node's reports may set image names and digests. Only managers are trusted with this,
- * because a manager's root user is an operator. A name assigned on a worker is valid only on that
- * node.
+ * because anyone with root access to a manager already controls the cluster. A name assigned on a
+ * worker is valid only on that node.
  */
 static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 {
@@ -415,7 +415,7 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 
 	if (image == NULL || n == NULL || !sw_streq(image->image_id, image_id))
 		return false;
-	return image->local || access_node_role(n) == PB__NODE_ROLE__MANAGER ||
+	return image->local || access_effective_role(n) == PB__NODE_ROLE__MANAGER ||
 	       node_has_task_using_image(s, node_id, image);
 }
 

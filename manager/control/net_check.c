@@ -1,6 +1,7 @@
 /*
- * Implements the NetCheck method. It asks every node to probe some published ports, and collects
- * the results in the reply. First, net_plan.c fills the reply with the probes for each node.
+ * Implements the NetCheck method. First, net_plan.c decides which published ports each node should
+ * probe, and lists those probes in the reply. This file then asks the nodes to run their probes,
+ * and adds the results to the reply.
  */
 #include "manager/control/internal.h"
 

@@ -1,7 +1,7 @@
 /*
  * Implements the Watch method, which sends each change in the store to every client that is
- * watching. A stream's queue is bounded, but changes must never be dropped silently. If a client
- * is too slow, its stream therefore ends with an error that asks the client to start over.
+ * watching. A stream's queue is bounded, but changes must never be dropped silently. So if a
+ * client is too slow, its stream ends with an error that asks the client to start over.
  *
  * A client may ask for an initial snapshot. The snapshot is sent in pages, as fast as the client
  * consumes them. Meanwhile, changes are sent only for the objects that the snapshot has already

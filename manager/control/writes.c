@@ -28,8 +28,8 @@ enum {
 struct write_op {
 	struct sw_list link; /* in control.waiting_writes while it waits */
 	struct control *control;
-	struct rpc_stream *stream;            /* NULL once the caller has disconnected */
-	const struct ctl_write_method *write; /* the method and its `build` function */
+	struct rpc_stream *stream; /* NULL once the caller has disconnected */
+	const struct ctl_write_method *write_method;
 	ProtobufCMessage *request, *reply;
 	char *actor; /* the caller's name, recorded in events */
 	unsigned n_attempts;
@@ -140,10 +140,10 @@ static void op_attempt(struct write_op *op)
 	tx = store_tx_new(c->env.store, c->env.proposer.wall_ms(c->env.proposer.arg));
 	op->n_attempts++;
 	msg_free(op->reply);
-	op->reply = msg_new(op->write->method->reply_type);
-	rc = ctl_check_disk_space(c->env.store, op->write->method, &err);
+	op->reply = msg_new(op->write_method->method->reply_type);
+	rc = ctl_check_disk_space(c->env.store, op->write_method->method, &err);
 	if (rc == 0)
-		rc = op->write->build(c, tx, op->request, op->reply, &err);
+		rc = op->write_method->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
 		rc = store_tx_check_level(tx, &err); /* does the cluster's data format allow it? */
 	is_exclusive = rc == 0 && ctl_write_is_exclusive(tx);
@@ -189,7 +189,7 @@ void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMes
 
 	op->control = c;
 	op->stream = s;
-	op->write = w;
+	op->write_method = w;
 	op->request = msg_clone(request);
 	op->actor = sw_strdup(
 		rpc_stream_peer(s)->role == RPC_ROLE_LOCAL ? "root" : rpc_stream_peer(s)->name);

@@ -174,15 +174,15 @@ static void session_on_task_changed(struct assigner *a, uint64_t node_id, const 
 				    const Pb__Task *updated)
 {
 	struct agent_session *s = session_of(a, node_id);
-	bool used_networks = old != NULL && old->node_id == node_id && task_uses_networks(old);
-	bool uses_networks =
+	bool old_uses_networks = old != NULL && old->node_id == node_id && task_uses_networks(old);
+	bool updated_uses_networks =
 		updated != NULL && updated->node_id == node_id && task_uses_networks(updated);
 
 	if (s == NULL)
 		return;
-	if (uses_networks && !used_networks)
+	if (updated_uses_networks && !old_uses_networks)
 		ref_networks(s, updated);
-	if (used_networks && !uses_networks)
+	if (old_uses_networks && !updated_uses_networks)
 		unref_networks(s, old);
 	if (agent_needs_update(old, updated) &&
 	    (old != NULL || (updated != NULL && is_assigned(updated)))) {

@@ -25,7 +25,10 @@ struct session_network {
 struct agent_session {
 	struct assigner *owner;
 	uint64_t node_id;
-	/* The newest Raft index that the agent has seen. The snapshot must be at least this new. */
+	/*
+	 * The newest Raft index that the agent has seen. The session's first message is not sent
+	 * until the store has reached this index.
+	 */
 	uint64_t agent_raft_index;
 	bool needs_full_state; /* the first message, with all assignments, is yet to be sent */
 	/* `on_wake` has been called, and assigner_next_message has not returned NULL since then */
@@ -55,7 +58,7 @@ struct assigner {
 	/* (network, service): services with a virtual IP or a published port */
 	struct omap services;
 	struct omap member_counts; /* (network, node) -> number of members on that node */
-	/* Set once an ingress port exists. From then on, all sessions use the ingress network. */
+	/* Set when the first ingress port appears. All sessions then use the ingress network. */
 	bool ingress_enabled;
 	void (*on_wake)(void *arg, uint64_t node_id);
 	void *arg;

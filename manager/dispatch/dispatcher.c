@@ -102,7 +102,7 @@ static bool send_role(struct session_stream *s)
 	m.removed = n == NULL;
 	m.role_set = n != NULL;
 	if (n != NULL)
-		m.role = access_node_role(n);
+		m.role = access_effective_role(n);
 	m.managers = managers;
 	while (managers != NULL && managers[m.n_managers] != NULL)
 		m.n_managers++;
@@ -135,7 +135,7 @@ static bool send_roster(const struct session_stream *s)
 
 	for (const struct store_object *object;
 	     (object = store_next(st, PB__KIND__KIND_NODE, &nodes)) != NULL;)
-		if (access_node_role((const Pb__Node *)object) == PB__NODE_ROLE__MANAGER)
+		if (access_effective_role((const Pb__Node *)object) == PB__NODE_ROLE__MANAGER)
 			managers[roster.n_managers++] = object->id;
 	for (const struct store_object *object;
 	     (object = store_next(st, PB__KIND__KIND_REVOCATION, &revocations)) != NULL;)
@@ -149,7 +149,7 @@ static bool send_roster(const struct session_stream *s)
 	}
 	if (cluster != NULL && node != NULL) {
 		autolock.enabled = cluster->autolock;
-		if (access_node_role(node) == PB__NODE_ROLE__MANAGER)
+		if (access_effective_role(node) == PB__NODE_ROLE__MANAGER)
 			autolock.key = cluster->unlock_key;
 		m.autolock = &autolock;
 	}
@@ -686,7 +686,7 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 		const Pb__Node *old = (const Pb__Node *)c->old, *updated = (const Pb__Node *)c->new;
 
 		if (updated == NULL ||
-		    (old != NULL && access_node_role(old) != access_node_role(updated))) {
+		    (old != NULL && access_effective_role(old) != access_effective_role(updated))) {
 			s->must_send_role = true;
 			sw_deferred_schedule(&d->flush);
 		}

@@ -14,5 +14,5 @@ struct addresses *addresses_new(const struct store *s);
 void addresses_free(struct addresses *a);
 /** Call this when a node has been added, changed or removed. */
 void addresses_invalidate(struct addresses *a);
-/** Returns the ID of the other node that owns this node's address, or 0 if there is no conflict. */
+/** If another node owns the address that `node_id` reports, returns its ID; otherwise returns 0. */
 uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id);

@@ -22,10 +22,10 @@
 
 /*
  * The leader works in passes, each of which produces one transaction. A pass changes at most
- * MAX_ROWS rows (stored objects). That many rows take about a quarter of the maximum size of a Raft
- * entry, so the transaction is quick to write and read.
+ * MAX_CHANGES_PER_PASS objects. That many changes take about a quarter of the maximum
+ * size of a Raft entry, so the transaction is quick to write and read.
  */
-enum { MAX_ROWS = 2000 };
+enum { MAX_CHANGES_PER_PASS = 2000 };
 /*
  * The agent sends a report each time it restarts the container of a running task. These reports are
  * batched, so that even many crash-looping tasks cause only a few Raft entries per second.
@@ -51,7 +51,7 @@ struct leader {
 	struct addresses *addresses; /* resolves conflicts between node addresses */
 	struct sw_rand rand;
 	struct reports *reports;
-	size_t max_rows; /* limit for the next pass; lowered after a pass that was too large */
+	size_t max_changes; /* limit for the next pass; lowered after a pass that was too large */
 	struct sw_backoff backoff;
 	uint64_t retry_at_ms; /* no pass starts before this time */
 	bool is_leader;
@@ -143,7 +143,7 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 	l->liveness = liveness_new(s);
 	l->addresses = addresses_new(s);
 	l->reports = reports_new();
-	l->max_rows = MAX_ROWS;
+	l->max_changes = MAX_CHANGES_PER_PASS;
 	l->backoff = (struct sw_backoff){.first_ms = FIRST_RETRY_MS, .max_ms = MAX_RETRY_MS};
 	l->watcher = (struct store_watcher){
 		.on_change = leader_on_change, .on_reset = leader_on_reset, .arg = l};
@@ -353,7 +353,7 @@ static bool update_liveness_of_all_nodes(struct leader *l, struct store_tx *tx)
 
 	for (const struct store_object *object;
 	     (object = store_next(l->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		if (store_tx_row_count(tx) >= l->max_rows)
+		if (store_tx_change_count(tx) >= l->max_changes)
 			return true;
 		update_liveness(l, tx, (const Pb__Node *)object);
 	}
@@ -385,16 +385,16 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 		return NULL;
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
-	l->has_urgent_reports = !reports_apply(l->reports, tx, l->max_rows);
+	l->has_urgent_reports = !reports_apply(l->reports, tx, l->max_changes);
 	upgrade_raise_format_level_when_due(tx);
 	if (!l->has_urgent_reports)
 		l->batch_due_ms = UINT64_MAX;
 	more_work = update_liveness_of_all_nodes(l, tx);
 	rotation_try_retire_former_ca(l->store, tx);
-	more_work |= orch_run(l->orch, tx, &l->rand, l->max_rows);
-	propagation_run(l->propagation, tx, mono_ms, l->max_rows);
-	more_work |= allocator_run(l->allocator, tx, l->max_rows);
-	more_work |= sched_run(l->sched, tx, l->max_rows);
+	more_work |= orch_run(l->orch, tx, &l->rand, l->max_changes);
+	propagation_run(l->propagation, tx, mono_ms, l->max_changes);
+	more_work |= allocator_run(l->allocator, tx, l->max_changes);
+	more_work |= sched_run(l->sched, tx, l->max_changes);
 	l->needs_pass = more_work || l->has_urgent_reports;
 	if (store_tx_is_empty(tx)) {
 		reports_finish_pass(l->reports, /* committed */ true);
@@ -425,9 +425,10 @@ const struct leader_violation *leader_last_rule_violation(const struct leader *l
 static void plan_next_pass(struct leader *l, int rc)
 {
 	if (rc == SW_ETOOBIG)
-		l->max_rows = l->max_rows > 4 ? l->max_rows / 4 : 1;
+		l->max_changes = l->max_changes > 4 ? l->max_changes / 4 : 1;
 	else if (rc == 0)
-		l->max_rows = l->max_rows < MAX_ROWS / 2 ? l->max_rows * 2 : MAX_ROWS;
+		l->max_changes = l->max_changes < MAX_CHANGES_PER_PASS / 2 ? l->max_changes * 2
+									   : MAX_CHANGES_PER_PASS;
 	if (rc == 0 || rc == SW_ECONFLICT) {
 		l->retry_at_ms = 0;
 		sw_backoff_reset(&l->backoff);

@@ -22,7 +22,7 @@ struct contact {
 
 struct liveness {
 	const struct store *store;
-	struct omap contacts;  /* (node, 0) -> struct contact */
+	struct omap contacts;  /* node ID -> struct contact */
 	uint64_t mono_ms;      /* the time given to the last liveness_set_time */
 	uint64_t heartbeat_ms; /* the heartbeat interval at that time */
 	/* until this listening time, nodes count as alive even if they have not been heard from */

@@ -270,14 +270,14 @@ static void end_skippable_waits(struct store_tx *tx)
 }
 
 void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mono_ms,
-		     size_t max_rows)
+		     size_t max_changes)
 {
 	struct omap_iter it = omap_begin(&prop->waits);
 	uint64_t lowest_applied = omap_count(&prop->waits) > 0 ? lowest_applied_index(prop, tx) : 0;
 
 	end_skippable_waits(tx);
 	for (struct task_wait *w;
-	     (w = omap_next(&it)) != NULL && store_tx_row_count(tx) < max_rows;) {
+	     (w = omap_next(&it)) != NULL && store_tx_change_count(tx) < max_changes;) {
 		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, it.key.first);
 
 		if (w->since_ms == 0)

@@ -45,10 +45,10 @@ bool propagation_set_applied_index(struct propagation *prop, uint64_t node_id, u
 
 /**
  * Finds the tasks whose wait is over, including tasks that `tx` has already modified. Each is
- * marked as reachable or as allowed to stop. The search ends early once `tx` contains `max_rows`
+ * marked as reachable or as allowed to stop. The search ends early once `tx` contains `max_changes`
  * changed objects.
  */
 void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mono_ms,
-		     size_t max_rows);
+		     size_t max_changes);
 /** Returns the milliseconds until the next wait times out, or UINT64_MAX if nothing is waiting. */
 uint64_t propagation_ms_until_due(const struct propagation *prop, uint64_t mono_ms);

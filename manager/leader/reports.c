@@ -137,13 +137,13 @@ static void apply_description(struct store_tx *tx, const struct report *report)
 	n->description = msg_clone_of(Pb__NodeDescription, report->description);
 }
 
-bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_rows)
+bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_changes)
 {
 	while (omap_count(&r->waiting) > 0) {
 		struct omap_iter it = omap_begin(&r->waiting);
 		struct report *report = omap_next(&it);
 
-		if (store_tx_row_count(tx) >= max_rows)
+		if (store_tx_change_count(tx) >= max_changes)
 			return false;
 		if (report->status != NULL)
 			apply_status(tx, report);

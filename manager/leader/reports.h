@@ -19,10 +19,10 @@ void reports_clear(struct reports *r);
 void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatus *s);
 void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d);
 /**
- * Writes the pending reports to `tx`, and stops once `tx` holds changes to `max_rows` objects.
+ * Writes the pending reports to `tx`, and stops once `tx` holds `max_changes` changes.
  * Returns false if some reports are left for the next pass.
  */
-bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_rows);
+bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_changes);
 /**
  * Call this when the pass has been committed or refused. If it was refused, its reports are queued
  * again for the next pass.

@@ -1,10 +1,12 @@
+/* Decides whose turn it is when the managers restart, one at a time, after an upgrade. */
 #include "manager/leader/restart_turns.h"
 
 #include <stddef.h>
 
-void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms)
+void restart_turns_begin_term(struct restart_turns *t, uint64_t mono_ms)
 {
-	*t = (struct restart_turns){.reserved_until_ms = mono_ms + TURN_DELAY_AFTER_ELECTION_MS};
+	*t = (struct restart_turns){.reserved_until_ms =
+					    mono_ms + RESTART_TURN_DELAY_AFTER_ELECTION_MS};
 }
 
 /*
@@ -28,10 +30,10 @@ const char *restart_turns_request(struct restart_turns *t, const struct turn_req
 	if (r->n_other_managers > 0 && r->node_id != t->node_id && mono_ms < t->reserved_until_ms)
 		return "another manager is restarting";
 	if (r->n_other_managers > 0 && r->is_leader &&
-	    mono_ms < t->leader_wait_start_ms + TURN_LEADER_WAIT_MS)
+	    mono_ms < t->leader_wait_start_ms + RESTART_TURN_LEADER_WAIT_MS)
 		return "the leader restarts last";
 	t->node_id = r->node_id;
-	t->reserved_until_ms = mono_ms + TURN_MAX_MS;
+	t->reserved_until_ms = mono_ms + RESTART_TURN_MAX_MS;
 	return NULL;
 }
 

@@ -12,10 +12,12 @@
 #include <stdint.h>
 
 enum {
-	TURN_MAX_MS = 60000, /* the longest that one manager's turn may delay the others */
-	TURN_DELAY_AFTER_ELECTION_MS = 5000, /* how long a new leader waits to grant a turn */
+	/* the longest that one manager's turn may delay the others */
+	RESTART_TURN_MAX_MS = 60000,
+	/* how long a new leader waits to grant a turn */
+	RESTART_TURN_DELAY_AFTER_ELECTION_MS = 5000,
 	/* how long the leader waits after a follower's last request before restarting itself */
-	TURN_LEADER_WAIT_MS = 3000,
+	RESTART_TURN_LEADER_WAIT_MS = 3000,
 };
 
 /** The leader's record of whose turn it is to restart. Times are monotonic. */
@@ -34,7 +36,7 @@ struct turn_request {
 };
 
 /** Call this when this manager becomes the leader. */
-void restart_turns_on_elected(struct restart_turns *t, uint64_t mono_ms);
+void restart_turns_begin_term(struct restart_turns *t, uint64_t mono_ms);
 /** Returns NULL if the requesting manager may restart now, or else the reason it must wait. */
 const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
 				  uint64_t mono_ms);

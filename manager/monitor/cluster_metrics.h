@@ -6,7 +6,8 @@
 
 /** Counters that can't be derived from the current state. A zeroed struct is empty. */
 struct cluster_metrics {
-	struct omap failures; /* service ID -> array with one counter per failure reason */
+	/* An ordered map from service ID to an array with one counter per failure reason. */
+	struct omap failures;
 };
 
 /** Frees the counters and leaves `c` empty. */

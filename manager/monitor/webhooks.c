@@ -169,8 +169,8 @@ static void sender_on_timer(struct sw_timer *t)
 	s->url = sw_strdup(hook->url);
 	s->err = (struct sw_error){0};
 	s->busy = true;
-	sw_job_start_dedicated(&s->job, s->owner->loop, s->owner->refcount, send_post_in_thread,
-			       post_on_done);
+	sw_job_start_on_own_thread(&s->job, s->owner->loop, s->owner->refcount, send_post_in_thread,
+				   post_on_done);
 }
 
 /* ---- lifecycle ---- */

@@ -99,6 +99,7 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 		if (t->node_id != node_id || !task_counts_as_replica(t) || t->moving ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING || is_chosen(chosen, n_chosen, t->id))
 			continue;
+		/* `running_ms` is the time at which the task first ran. */
 		if (t->running_ms > latest_start_ms) {
 			*ret_due_ms = t->running_ms + min_uptime_ms < *ret_due_ms
 					      ? t->running_ms + min_uptime_ms

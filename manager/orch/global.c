@@ -63,10 +63,10 @@ void global_reconcile(struct service_view *v)
 		return;
 	for (const struct store_object *object;
 	     (object = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
-	     !service_view_is_tx_full(v);)
+	     !service_view_tx_is_full(v);)
 		reconcile_node(v, (const Pb__Node *)object, slot_of_node(v, object->id));
 	/* Remove the tasks on nodes that no longer exist. */
-	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++)
+	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++)
 		if (store_tx_get(v->tx, PB__KIND__KIND_NODE, v->slots[i].key) == NULL)
 			for (size_t k = 0; k < v->slots[i].n_tasks; k++)
 				service_view_stop_task(v, v->slots[i].tasks[k],

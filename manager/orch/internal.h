@@ -13,11 +13,11 @@
 #include <stdbool.h>
 #include <string.h>
 
-/* Each map is used as a set of pairs. The map's comment says what the pairs contain. */
+/* Each omap below is used as a set of pairs, and its comment says what the pairs contain. */
 struct orch {
 	struct store *store;
 	struct orch_placement placement;
-	uint64_t max_rows;          /* how many rows (stored objects) this pass may change */
+	uint64_t max_changes;       /* how many stored objects this pass may change */
 	struct omap dirty_services; /* (service, 0): services to reconcile */
 	bool sweeping;              /* a sweep (a check of all services) is in progress */
 	uint64_t sweep_cursor;      /* services up to this ID have been checked */
@@ -59,12 +59,12 @@ static inline void service_view_wake_at(struct service_view *v, int64_t time_ms)
 }
 
 /**
- * Whether the transaction has reached the row limit of this pass. If so, also schedules the service
- * for the next pass, which does the remaining work.
+ * Whether the transaction has reached this pass's limit on changes. If so, also schedules the
+ * service for the next pass, which does the remaining work.
  */
-static inline bool service_view_is_tx_full(struct service_view *v)
+static inline bool service_view_tx_is_full(struct service_view *v)
 {
-	if (store_tx_row_count(v->tx) < v->orch->max_rows)
+	if (store_tx_change_count(v->tx) < v->orch->max_changes)
 		return false;
 	service_view_wake_at(v, v->now_ms);
 	return true;

@@ -302,7 +302,7 @@ void job_reconcile(struct service_view *v)
 			job_stop_run_tasks(v, r->number, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	trim_history(v);
-	for (size_t i = 0; i < v->n_tasks && !service_view_is_tx_full(v); i++)
+	for (size_t i = 0; i < v->n_tasks && !service_view_tx_is_full(v); i++)
 		if (!is_in_history(v->service->job, v->tasks[i]->job_run))
 			service_view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
 	expire_one_off(v);

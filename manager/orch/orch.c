@@ -64,7 +64,7 @@ static bool depends_on_nodes(const Pb__Service *s)
 	return service_is_global(s) || s->spec->rebalance != PB__REBALANCE__REBALANCE_NEVER;
 }
 
-static void mark_node_dependent_services(struct orch *o)
+static void mark_services_that_depend_on_nodes(struct orch *o)
 {
 	struct store_iter it = {0};
 
@@ -90,7 +90,7 @@ static void mark_services_affected_by_node(struct orch *o, uint64_t node_id)
 
 	for (const Pb__Task *t; (t = store_next_node_task(o->store, node_id, &it)) != NULL;)
 		mark_service_dirty(o, t->service_id);
-	mark_node_dependent_services(o);
+	mark_services_that_depend_on_nodes(o);
 }
 
 void orch_reset(struct orch *o)
@@ -213,7 +213,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 	} else if (dependencies_check_if_met(&v) && service_is_job(s)) {
 		job_reconcile(&v);
 		reaper_reconcile(&v);
-	} else if (v.service->blocked_reason[0] == 0) {
+	} else if (v.service->blocked_reason[0] == 0) { /* the dependencies are met */
 		if (service_is_global(s))
 			global_reconcile(&v);
 		else
@@ -244,12 +244,12 @@ static void continue_sweep(struct orch *o)
 	}
 }
 
-/* `max_rows` is a soft limit on the number of stored objects (rows) that `tx` changes. */
-bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_rows)
+/* `max_changes` is a soft limit on the number of stored objects that `tx` changes. */
+bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_changes)
 {
 	int64_t now_ms = store_tx_now(tx);
 
-	o->max_rows = max_rows;
+	o->max_changes = max_changes;
 	for (;;) {
 		struct omap_iter it = omap_begin(&o->timers);
 
@@ -267,7 +267,8 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t
 		stack_reconcile(&v, it.key.first);
 	}
 	continue_sweep(o);
-	for (unsigned n = 0; n < MAX_SERVICES_PER_PASS && store_tx_row_count(tx) < max_rows; n++) {
+	for (unsigned n = 0; n < MAX_SERVICES_PER_PASS && store_tx_change_count(tx) < max_changes;
+	     n++) {
 		struct omap_iter it = omap_begin(&o->dirty_services);
 
 		if (omap_next(&it) == NULL)

@@ -64,9 +64,9 @@ void orch_reset(struct orch *o);
 
 /**
  * Reconciles the services that have changed or are due at the transaction's time. Uses `rng` to
- * generate IDs. Stops after changing about `max_rows` stored objects, or after checking a limited
- * number of services. Returns true if there is more to do now.
+ * generate IDs. Stops after changing about `max_changes` stored objects, or after checking a
+ * limited number of services. Returns true if there is more to do now.
  */
-bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_rows);
+bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t max_changes);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */
 int64_t orch_next_due_ms(const struct orch *o);

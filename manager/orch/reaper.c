@@ -115,7 +115,7 @@ void reaper_reconcile(struct service_view *v)
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)
 		if (!is_revision_used(v, r->id))
 			store_tx_remove(v->tx, PB__KIND__KIND_REVISION, r->id);
-	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++)
+	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++)
 		trim_slot(v, &v->slots[i], n_to_keep);
 }
 
@@ -125,7 +125,7 @@ bool reaper_remove_all_tasks(struct service_view *v)
 	bool any_left = false;
 
 	for (size_t i = 0; i < v->n_tasks; i++) {
-		if (service_view_is_tx_full(v))
+		if (service_view_tx_is_full(v))
 			return false;
 		service_view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
 		if (can_remove(v, v->tasks[i]))

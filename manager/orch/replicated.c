@@ -79,7 +79,7 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 	}
 	rank_by_node(candidates, n);
 	qsort(candidates, n, sizeof *candidates, compare_for_removal);
-	for (size_t i = 0; i < n_excess && i < n && !service_view_is_tx_full(v); i++)
+	for (size_t i = 0; i < n_excess && i < n && !service_view_tx_is_full(v); i++)
 		for (size_t k = 0; k < candidates[i].slot->n_tasks; k++)
 			service_view_stop_task(v, candidates[i].slot->tasks[k],
 					       PB__TASK_STATE__TASK_REMOVE);
@@ -97,7 +97,7 @@ static void add_slots(struct service_view *v, uint64_t n_missing)
 	uint64_t number = 1;
 	size_t i = 0;
 
-	while (n_missing > 0 && !service_view_is_tx_full(v)) {
+	while (n_missing > 0 && !service_view_tx_is_full(v)) {
 		while (i < v->n_slots && v->slots[i].key < number)
 			i++;
 		if (i == v->n_slots || v->slots[i].key != number ||
@@ -118,7 +118,7 @@ void replicated_reconcile(struct service_view *v)
 		n_actual += !is_being_removed(&v->slots[i]);
 	if (n_actual > n_desired)
 		remove_slots(v, (size_t)(n_actual - n_desired));
-	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++)
+	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++)
 		if (!is_being_removed(&v->slots[i]))
 			slot_reconcile(v, &v->slots[i]);
 	if (n_actual < n_desired)

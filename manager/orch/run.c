@@ -112,7 +112,7 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 		if (s->tasks[s->n_tasks - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before_ms > v->now_ms)
 			service_view_wake_at(v, not_before_ms);
-		else if (!service_view_is_tx_full(v))
+		else if (!service_view_tx_is_full(v))
 			service_view_create_task(v, s->key, not_before_ms, attempt,
 						 /* wait_for_predecessor */ false);
 	} else {
@@ -136,7 +136,7 @@ static void end_run(struct service_view *v, uint64_t run_number, const struct sl
  */
 static bool may_create_task(struct service_view *v, const struct slot_counts *tally)
 {
-	return tally->live == 0 || !service_view_is_tx_full(v);
+	return tally->live == 0 || !service_view_tx_is_full(v);
 }
 
 /* New slots get higher numbers than all earlier ones. */
@@ -304,7 +304,7 @@ void job_reconcile_run(struct service_view *v, const Pb__JobRun *run)
  */
 void job_stop_run_tasks(struct service_view *v, uint64_t run_number, Pb__TaskState desired)
 {
-	for (size_t i = 0; i < v->n_tasks && !service_view_is_tx_full(v); i++) {
+	for (size_t i = 0; i < v->n_tasks && !service_view_tx_is_full(v); i++) {
 		const Pb__Task *t = v->tasks[i];
 
 		if (t->job_run != run_number || (t->state == PB__TASK_STATE__TASK_COMPLETE &&

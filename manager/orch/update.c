@@ -1,17 +1,18 @@
 /*
  * Rolls out a new revision (version of a service's task spec), and moves tasks off nodes where they
- * are no longer allowed. In both cases old tasks are replaced with current ones, as many at a time
- * as the update settings allow. Progress is derived from the tasks alone. Each slot (replica) is in
- * one of these states:
+ * are no longer allowed. In both cases tasks are replaced, as many at a time as the update settings
+ * allow.
+ *
+ * A "current" task has the new revision and is allowed on its node. Any other task is "outdated",
+ * or "old" for short. Revisions that differ only in placement or pull policy form a family, and are
+ * treated as one revision here.
+ *
+ * Progress is derived from the tasks alone. Each slot (replica) is in one of these states:
  *
  *	old     its live task is outdated, and has no replacement yet
  *	busy    a current task is not running yet, or has run for less than the update delay
  *	new     a current task is running
  *	failed  its current task failed within the monitor period, or did not start in time
- *
- * A "current" task has the new revision and is allowed on its node. Any other task is "outdated",
- * or "old" for short. Revisions that differ only in placement or pull policy form a family, and are
- * treated as one revision here.
  *
  * Parallelism limits how many slots are updated at once. With start-first, the old task is
  * stopped once the new one is running. With stop-first, it is stopped once the new one is prepared
@@ -234,7 +235,7 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 
 static void stop_replaced_tasks(struct service_view *v)
 {
-	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++) {
 		const Pb__Task *current = slot_live_task(v, &v->slots[i], WANT_CURRENT_TASK);
 		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED_TASK);
 
@@ -249,7 +250,7 @@ static void start_replacements(struct service_view *v, size_t max_slots)
 {
 	bool updating = service_is_updating(v->service);
 
-	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !service_view_is_tx_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !service_view_tx_is_full(v); i++) {
 		const struct slot *s = &v->slots[i];
 		const Pb__Task *old = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
@@ -367,7 +368,7 @@ static void fail_update(struct service_view *v, const struct slot_tally *tally)
  */
 static void mark_leftovers_moving(struct service_view *v)
 {
-	for (size_t i = 0; i < v->n_slots && !service_view_is_tx_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++) {
 		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED_TASK);
 
 		if (old != NULL && !old->moving)
@@ -417,6 +418,6 @@ void rolling_update_reconcile(struct service_view *v)
 		return;
 	}
 	mark_leftovers_moving(v);
-	if (!service_view_is_tx_full(v))
+	if (!service_view_tx_is_full(v))
 		complete_update(v, &tally);
 }

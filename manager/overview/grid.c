@@ -3,6 +3,7 @@
  * cell holds task counts. The rows are filled from the tally (the task counts for each column) and
  * from each service's verdict (a summary of its tasks and problems). When space is short, several
  * nodes share a column, or several services share a row. Such a column or row is called a fold.
+ * The word "line" means either a row or a column (axis.h).
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -12,7 +13,7 @@
 #include "proto/service_state.h"
 
 enum {
-	SAMPLE_NODES_MAX = 3, /* the dashboard samples up to this many nodes per column */
+	SAMPLE_NODES_MAX = 3, /* nodes per column whose resource usage the dashboard polls */
 	NETWORKS_MAX = 16,    /* networks listed per row */
 	/* how long tasks are shown as lost after their node goes down */
 	SHOW_LOST_MS = 10 * 60 * 1000,

@@ -63,7 +63,7 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 		     const Pb__Task *t)
 {
 	uint64_t id = volume_copy_id(volume, t->node_id);
-	sw_autofree char *user_name = sw_asprintf("%s.%u", s->spec->name, t->slot);
+	sw_autofree char *slot_name = sw_asprintf("%s.%u", s->spec->name, t->slot);
 	Pb__VolumeCopy *c;
 
 	if (store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, id) != NULL) {
@@ -77,7 +77,7 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 		store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
 	}
 	c->used_ms = store_tx_now(tx);
-	msg_set_str(&c->last_user, user_name);
+	msg_set_str(&c->last_user, slot_name);
 	if (find_slot_in_users(c, t->service_id, t->slot) == c->n_users) {
 		Pb__VolumeUser *u = sw_new(Pb__VolumeUser);
 

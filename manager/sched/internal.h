@@ -158,8 +158,8 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
 				   Pb__Task *t);
 /**
- * Gives a published number to each of the revision's host-mode ports that lacks one. The number is
- * chosen from those that are free on the node, and is then reserved.
+ * Chooses and reserves a free port on the node for each of the revision's host-mode ports that does
+ * not specify a published port.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**

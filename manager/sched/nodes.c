@@ -285,8 +285,9 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 		return;
 	case PB__KIND__KIND_VOLUME_COPY:
 		/*
-		 * A task waits for the node that holds its volume. Once the record of that copy is
-		 * deleted, the task can run elsewhere.
+		 * A VolumeCopy records that a node holds a volume's data. A task that uses the
+		 * volume waits for that node. Once the record is deleted, the task can run
+		 * elsewhere.
 		 */
 		s->must_retry_waiting_tasks |= c->new == NULL;
 		return;

@@ -3,9 +3,10 @@
  * the same service and the same revision (version of the service's task spec). The cluster nodes
  * that pass all filters are arranged in a tree, which has one level for each spread preference.
  * Each leaf is a heap of cluster nodes, ordered by rank. Each task goes to the best node in the
- * emptiest branch. Resources are reserved as tasks are placed. These reservations are released at
- * the end of the pass (one call to sched_run), because applying the committed transaction reserves
- * them again.
+ * emptiest branch.
+ *
+ * During a pass (one call to sched_run), each task's resources are reserved tentatively. They are
+ * released at the end of the pass, and reserved for real when the committed transaction is applied.
  */
 #include "manager/sched/internal.h"
 
@@ -271,8 +272,8 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 
 /*
  * Leaves the task waiting because a filter has refused its home node (the one with its data).
- * `unavailable_node_id` is stored as the task's `home_node_id`. Pass the home node's ID if that
- * node is not accepting any tasks, and 0 otherwise.
+ * A task's `home_node_id` is set only while that node is unavailable, so `unavailable_node_id` is 0
+ * if the node was refused for any other reason.
  */
 static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
 			       const char *reason)

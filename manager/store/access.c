@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-Pb__NodeRole access_node_role(const Pb__Node *n)
+Pb__NodeRole access_effective_role(const Pb__Node *n)
 {
 	return n->spec->role == PB__NODE_ROLE__MANAGER || n->raft_id != 0 ? PB__NODE_ROLE__MANAGER
 									  : PB__NODE_ROLE__WORKER;
@@ -43,6 +43,6 @@ bool access_is_affected_by(const struct store_change *c)
 						     (const Pb__Cluster *)c->new);
 	if (c->kind != PB__KIND__KIND_NODE)
 		return false;
-	return (before != NULL && access_node_role(before) == PB__NODE_ROLE__MANAGER) !=
-	       (after != NULL && access_node_role(after) == PB__NODE_ROLE__MANAGER);
+	return (before != NULL && access_effective_role(before) == PB__NODE_ROLE__MANAGER) !=
+	       (after != NULL && access_effective_role(after) == PB__NODE_ROLE__MANAGER);
 }

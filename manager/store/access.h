@@ -10,7 +10,7 @@
  * Returns the node's role. A demoted manager still counts as a manager until it has left the Raft
  * group.
  */
-Pb__NodeRole access_node_role(const Pb__Node *n);
+Pb__NodeRole access_effective_role(const Pb__Node *n);
 /**
  * Whether the certificate issued to `cert_name` is revoked. Removing a node or an operator revokes
  * its certificate.

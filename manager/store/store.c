@@ -3,6 +3,8 @@
  * command is the content of one Raft entry, and has one row for each object that it changes. An
  * item is an object plus a reference count. Each table indexes its items by ID, by name and by
  * secondary keys. Iteration is always in key order, so the order is the same on every manager.
+ *
+ * A level is a version of the data format (proto/level.h).
  */
 #include "manager/store/store.h"
 
@@ -182,7 +184,6 @@ static void decoded_command_fini(struct decoded_command *d)
 	free(d->old);
 }
 
-/* A level is a version of the data format (proto/level.h). */
 int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err)
 {

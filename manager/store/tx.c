@@ -125,7 +125,7 @@ bool store_tx_is_empty(const struct store_tx *tx)
 	return omap_count(&tx->edits) == 0;
 }
 
-size_t store_tx_row_count(const struct store_tx *tx)
+size_t store_tx_change_count(const struct store_tx *tx)
 {
 	return omap_count(&tx->edits);
 }

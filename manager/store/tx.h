@@ -33,7 +33,7 @@ const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 /** Whether the transaction creates, edits or removes the object. */
 bool store_tx_changes_object(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 bool store_tx_is_empty(const struct store_tx *tx);
-size_t store_tx_row_count(const struct store_tx *tx);
+size_t store_tx_change_count(const struct store_tx *tx);
 /** Returns the `now_ms` that was passed to store_tx_new. */
 int64_t store_tx_now(const struct store_tx *tx);
 const struct store *store_tx_get_store(const struct store_tx *tx);
@@ -52,8 +52,8 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 			  struct store_change *ret);
 
 /**
- * Returns SW_EPRECOND if the cluster's level is too low for anything in the transaction. The level
- * is the version of the data format; see proto/level.h.
+ * Returns SW_EPRECOND if any part of the transaction needs a higher level than the cluster has. The
+ * level is the version of the data format; see proto/level.h.
  */
 int store_tx_check_level(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**

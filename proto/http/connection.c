@@ -227,7 +227,7 @@ static void connection_update_poll_and_timeout(struct http_connection *c)
 		sw_timer_stop(&c->timeout_timer);
 	else if (!sw_timer_is_set(&c->timeout_timer))
 		sw_timer_set(&c->timeout_timer,
-			     c->write_shut_down ? LINGER_MS : c->server->options.timeout_ms);
+			     c->write_side_closed ? LINGER_MS : c->server->options.timeout_ms);
 }
 
 static void connection_on_poll_closed(uv_handle_t *h)
@@ -276,9 +276,9 @@ static void connection_on_drained(struct http_connection *c)
 		sw_deferred_schedule(&c->step);
 	} else if (c->eof) {
 		c->must_close = true;
-	} else if (c->no_more_requests && !c->write_shut_down) {
+	} else if (c->no_more_requests && !c->write_side_closed) {
 		shutdown(c->fd, SHUT_WR);
-		c->write_shut_down = true;
+		c->write_side_closed = true;
 	}
 }
 

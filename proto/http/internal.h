@@ -39,7 +39,7 @@ struct http_connection {
 	bool eof;                   /* the client has closed its side */
 	bool timed_out;             /* `timeout_timer` has fired */
 	bool no_more_requests;      /* do not read any more requests */
-	bool write_shut_down;       /* we have closed our side */
+	bool write_side_closed;     /* we have closed our side */
 	bool must_close;            /* the next step closes the connection */
 };
 

@@ -251,8 +251,8 @@ static void resolve_and_connect(struct conn *conn)
 static void connect_now(struct rpc_channel *c)
 {
 	/*
-	 * A node can advertise any address, so we never treat such an address as the path of a Unix
-	 * socket on this host.
+	 * An address that came from another node is untrusted, so we never treat it as the path of
+	 * a Unix socket on this host.
 	 */
 	bool address_is_from_node = c->options.allow_any_node || c->options.node_id != 0;
 	const char *path = address_is_from_node ? NULL : sw_skip_prefix(c->address, "unix:");

@@ -1,6 +1,6 @@
 /*
  * nghttp2's callbacks. They only record events; they never free anything or call the application.
- * A scheduler called the reactor (reactor.c) delivers the events at the end of the loop iteration.
+ * The event dispatcher in reactor.c delivers the events at the end of the loop iteration.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -45,8 +45,8 @@ static void register_methods(struct rpc_server *s, const struct rpc_method *m, v
 }
 
 /*
- * Checks that the connected peers are still allowed in, if such a check is pending. During
- * shutdown, it also closes the reactor once no listeners, connections or streams are left.
+ * Runs any pending check that the connected peers are still allowed in. During shutdown, this
+ * function also closes the reactor once no listeners, connections or streams are left.
  */
 static void server_after_reactor_run(struct reactor *reactor)
 {

@@ -310,8 +310,8 @@ static void start_queued_ops(struct rt *rt, enum rt_queue_kind queue_kind)
 		queue->n_running++;
 		op->container->activity = current_stage(op)->activity;
 		op->container->is_mounting = current_stage(op)->work == mount_volumes;
-		sw_job_start_dedicated(&op->job, rt->loop, NULL, run_current_stage,
-				       op_on_stage_done);
+		sw_job_start_on_own_thread(&op->job, rt->loop, NULL, run_current_stage,
+					   op_on_stage_done);
 	}
 }
 

@@ -355,8 +355,7 @@ static int add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
  * d->spec, and the bind mounts from d->input. The volumes and bind mounts in d->spec are skipped,
- * because d->input already includes them. The skipped mounts are subtracted from `n_remaining` at
- * depth 0.
+ * because d->input already includes them. The loop counts them as done on its first pass.
  */
 static void add_requested_mounts(const struct config_draft *d)
 {

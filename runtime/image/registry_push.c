@@ -61,7 +61,7 @@ static int wait_for_retry(const struct registry_call *c, struct img_retry *retry
 	int64_t delay_ms =
 		img_retry_next_delay_ms(retry, sw_mono_ms(), c->retry_after_s, &c->registry->rand);
 
-	if (retry->retry_after_too_long)
+	if (retry->requested_delay_too_long)
 		return sw_wrap(err,
 			       "the registry asks for a retry in %lld s, which is too long to wait",
 			       (long long)c->retry_after_s);

@@ -19,8 +19,8 @@ int64_t img_retry_next_delay_ms(struct img_retry *r, uint64_t now_ms, int64_t re
 	uint64_t remaining_ms = r->deadline_ms > now_ms ? r->deadline_ms - now_ms : 0, delay_ms;
 
 	if (retry_after_s > 0) {
-		r->retry_after_too_long = (uint64_t)retry_after_s > remaining_ms / 1000;
-		return r->retry_after_too_long ? -1 : retry_after_s * 1000;
+		r->requested_delay_too_long = (uint64_t)retry_after_s > remaining_ms / 1000;
+		return r->requested_delay_too_long ? -1 : retry_after_s * 1000;
 	}
 	if (++r->failures >= IMG_RETRY_ATTEMPTS_MAX)
 		return -1;

@@ -1,11 +1,11 @@
 /*
- * Measures a manager's write throughput. SECONDS is the length of the run. IN-FLIGHT is the number
- * of concurrent requests, each of which creates a service with 0 replicas. The program prints how
- * many writes were accepted, and the longest gap between two accepted writes.
+ * Measures a manager's write throughput. Each write creates a service with 0 replicas. The program
+ * prints how many writes were accepted, and the longest gap between two accepted writes.
  *
  *	bench_writes IN-FLIGHT SECONDS SOCKET...
  *
- * With several sockets, the writes are divided among them. Failed writes don't stop the run.
+ * IN-FLIGHT is the number of concurrent writes, and SECONDS is the length of the run. With several
+ * sockets, the writes are divided among them. Failed writes don't stop the run.
  */
 #include "base/clock.h"
 #include "base/mem.h"

@@ -81,7 +81,7 @@ print_row "memory when idle: both, shared pages counted once" "$(combined_memory
 
 for n in 1 10 100; do
 	for mode in overlay host; do
-		print_stack_file $n x >"$work_dir/s.yml"
+		print_stack_file $n net >"$work_dir/s.yml"
 		[ $mode = overlay ] || sed -i '/networks/,$d' "$work_dir/s.yml"
 		[ $mode = overlay ] ||
 			printf '    network_mode: host\n    deploy: { replicas: %s, update_config: { monitor: 0s } }\n' \
@@ -103,7 +103,7 @@ for n in 1 10 100; do
 	print_row "$runtime alone, containers=$n: run and delete" "$(elapsed_ms run_bare_runtime $n) ms"
 done
 
-print_stack_file 100 x >"$work_dir/s.yml"
+print_stack_file 100 net >"$work_dir/s.yml"
 pss_before=$(pss_kib /proc/"$(cat "$run_dir/n1/agent.pid")"/smaps_rollup)
 ctl n1 stack deploy -q -c "$work_dir/s.yml" s >/dev/null
 pss_after=$(pss_kib /proc/"$(cat "$run_dir/n1/agent.pid")"/smaps_rollup)

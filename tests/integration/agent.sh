@@ -11,7 +11,7 @@ state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
 agent_pid() { cat "$run_dir/$1/agent.pid"; }
 is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
 has_exited() { ! is_alive "$1" 2>/dev/null; }
-# The runtime keeps its state in containers/. Inside that, each container has the folder containers/TASK.
+# The path repeats "containers": the first is the runtime's state folder, and the second has one folder per container.
 container_pid() { cat "$state_root/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
 task_id_of() { # SERVICE: prints the ID of its running task
 	ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | head -n 1
@@ -112,7 +112,7 @@ build_pid=$!
 check "the build's command is running" within 20 pgrep -xf "sleep 9999$$"
 pid=$(agent_pid n2)
 check "the node leaves the cluster" ctl n2 leave --force
-kill "$(pgrep -xf "sleep 9999$$")" # the build continues after the node has left
+kill "$(pgrep -xf "sleep 9999$$")" # ends the sleep, so that the build can finish now that the node has left
 wait $build_pid
 check "the agent is still running after the build ends" is_alive "$pid"
 

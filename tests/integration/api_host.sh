@@ -15,8 +15,8 @@ docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE;
 	"$docker" "${@:2}" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
 }
-# typist.py types into a terminal. This script tells it to resize the terminal, wait until the shell sees the new size,
-# and type "exit 3".
+# typist.py types into a terminal. The commands below tell it to resize the terminal, wait until the shell sees the new
+# size, and type "exit 3".
 resize_script='expect / #
 size 31 101
 type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n

@@ -5,8 +5,8 @@ set -uo pipefail
 LAB=${LAB:-autolock}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-state_dirs=/var/lib/swarm-lab/$LAB # one folder per node
-is_encrypted() { [ "$(head -c 7 "$state_dirs/$1" | tr -d '\0')" = SWLOCK1 ]; } # NODE/FILE
+state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
+is_encrypted() { [ "$(head -c 7 "$state_root/$1" | tr -d '\0')" = SWLOCK1 ]; } # NODE/FILE
 has_encrypted_keys() { # NODE
 	is_encrypted "$1/identity/disk-key" && is_encrypted "$1/identity/key.pem" && is_encrypted "$1/manager/raft/key"
 }
@@ -23,7 +23,7 @@ key=$(ctl n1 unlock-key -q)
 check "the manager encrypts its keys" within 120 has_encrypted_keys n1
 check "the CA is rotated" ctl n1 ca rotate
 check "the manager's disk holds no key in plaintext" \
-	output_is "" grep -rlF -e "PRIVATE KEY" -e SWMKEY -e hunter2 "$state_dirs/n1"
+	output_is "" grep -rlF -e "PRIVATE KEY" -e SWMKEY -e hunter2 "$state_root/n1"
 check "cluster inspect does not show the unlock key" not output_matches SWMKEY ctl n1 cluster inspect
 
 echo "== restarts"
@@ -42,10 +42,10 @@ check "the cluster's state is intact" lists_password_secret n1
 check "the worker reconnects without an unlock key" reaches_state n2 attached
 
 echo "== a new unlock key"
-cp "$state_dirs/n1/identity/disk-key" "$work_dir/old-disk-key"
+cp "$state_root/n1/identity/disk-key" "$work_dir/old-disk-key"
 new_key=$(ctl n1 unlock-key --rotate -q)
 check "the disk key is re-encrypted with the new unlock key" \
-	within 120 not cmp "$state_dirs/n1/identity/disk-key" "$work_dir/old-disk-key"
+	within 120 not cmp "$state_root/n1/identity/disk-key" "$work_dir/old-disk-key"
 "$lab_script" reboot n1
 check "the manager is locked" reaches_state n1 locked
 check "the old key is refused" output_matches "invalid key" not unlock n1 "$key"
@@ -56,7 +56,7 @@ check "n2 is promoted" within 120 ctl n1 node promote n2
 check "n2 encrypts its keys" within 120 has_encrypted_keys n2
 check "n2 is a Raft member" within 120 output_matches '^(reachable|leader)' manager_state n2
 check "n2 is demoted" within 120 ctl n1 node demote n2
-check "n2 discards its disk key" within 120 test ! -e "$state_dirs/n2/identity/disk-key"
+check "n2 discards its disk key" within 120 test ! -e "$state_root/n2/identity/disk-key"
 
 echo "== turning autolock off"
 check "autolock is turned off" within 120 ctl n1 update --autolock=false

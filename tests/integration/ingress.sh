@@ -319,7 +319,7 @@ on_node n2 nft delete table ip blocker
 # shellcheck disable=SC2086
 check "all probes pass without the firewall" net_check $working_services
 check "net check also works through another manager" ctl n3 net check t_remote
-check "an unknown service is reported" fails_with 'nothing' net_check nothing
+check "an unknown service is reported" fails_with 'no_such_service' net_check no_such_service
 
 echo "== a UDP client keeps using one source port while tasks start and are replaced"
 for a in 192.168.77.3 fd77::3; do

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Checks that images from this project's builder work with skopeo, umoci, podman and Docker. Also checks the reverse:
-# our nodes must be able to pull or load, and then run, images in every format that those tools write.
+# for every format that those tools write, our nodes must be able to pull or load the image and run it.
 set -uo pipefail
 LAB=${LAB:-tinter}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

@@ -6,8 +6,8 @@ set -uo pipefail
 LAB=${LAB:-imembers}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-state_dirs=/var/lib/swarm-lab/$LAB
-raft_id() { cat "$state_dirs/$1/manager/raft-id"; }
+state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
+raft_id() { cat "$state_root/$1/manager/raft-id"; }
 count_live_managers() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
 all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are arguments
 	local n
@@ -29,22 +29,22 @@ check "three managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager loses its state"
 "$lab_script" kill n3 all
-rm -r "$state_dirs/n3/manager"
+rm -r "$state_root/n3/manager"
 check "n3 joins as a new member" rejoins_after n3 "$lab_script" start n3
 check "all managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager still has the state from before its demotion"
 "$lab_script" kill n3 all
-cp -a "$state_dirs/n3/manager" "$work_dir/old-state"
+cp -a "$state_root/n3/manager" "$work_dir/old-state"
 check "n3 restarts" rejoins_after n3 "$lab_script" start n3
 check "n3 is demoted and promoted" rejoins_after n3 demote_and_promote n3 n1
 "$lab_script" kill n3 all
-rm -r "$state_dirs/n3/manager"
-cp -a "$work_dir/old-state" "$state_dirs/n3/manager"
+rm -r "$state_root/n3/manager"
+cp -a "$work_dir/old-state" "$state_root/n3/manager"
 check "n3 joins again with its outdated state" rejoins_after n3 "$lab_script" start n3
 check "n3 discards its old Raft ID" within 60 not output_is "$(cat "$work_dir/old-state/raft-id")" raft_id n3
 check "all managers are serving" within 60 all_are_serving n1 n2 n3
-check "the old Raft log is deleted" within 60 not test -e "$state_dirs/n3/manager/raft.removed"
+check "the old Raft log is deleted" within 60 not test -e "$state_root/n3/manager/raft.removed"
 
 echo "== the leader is demoted and immediately promoted again"
 for round in $(seq "${ROUNDS:-4}"); do

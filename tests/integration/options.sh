@@ -36,7 +36,7 @@ services:
     image: busybox
     tty: true
     command: sh -c 'tty; test -t 1 && echo "it is a terminal"; exec sh'
-  open:
+  stdin:
     image: busybox
     stdin_open: true
     command: sh
@@ -91,7 +91,7 @@ check "hostname is applied" task_output_matches plain hostname '^box$'
 check "tty provides a terminal" task_output_matches term 'readlink /proc/1/fd/1' '/dev/(pts/0|console)'
 check "the terminal's output is logged" within 5 output_matches 'it is a terminal' ctl n1 service logs s_term
 check "with stdin_open, a shell waits for input" \
-	task_output_matches open 'tr "\0" " " </proc/1/cmdline; ls -l /proc/1/fd/0' 'pipe:'
+	task_output_matches stdin 'tr "\0" " " </proc/1/cmdline; ls -l /proc/1/fd/0' 'pipe:'
 
 echo "== privileges that a node must allow"
 for s in privileged fuse unconfined host; do

@@ -48,7 +48,7 @@ check_doc_example n1 'swarmctl net check'
 check_doc_example n1 'swarmctl operator issue --read-only -o wall.ctx wall' # for a wall display
 check_doc_example n1 'swarmctl cluster inspect'
 check_doc_example n1 'swarmctl update --level hold'
-check "'update --level now' fails, because the cluster is already at the highest level" \
+check "'update --level now' fails, because the cluster already uses the newest data format" \
 	output_matches "level 0" not run_doc_example n1 'swarmctl update --level now'
 check_doc_example n1 'swarmctl update --level auto'
 check_doc_example n1 'curl -f http://127.0.0.1:9323/metrics'

@@ -29,7 +29,7 @@ void mock_loop_reset(void);
 void mock_loop_defer(void (*cb)(void *), void *arg);
 /** Runs everything that is due now. */
 void mock_loop_run_due_callbacks(void);
-void mock_loop_advance_time(char *args);
+void mock_loop_advance_time(char *ms_text);
 void mock_loop_refuse_connections(char *args);
 /** Runs the oldest pending background job. Returns false if there is none. */
 bool mock_loop_run_job(void);

@@ -40,7 +40,10 @@ struct rpc_channel {
 	const char *name;
 };
 
-/** Clears the objects and preset replies that the transcript set. All calls must have ended. */
+/**
+ * Clears the mock cluster's objects (such as nodes and services) and the preset replies. All calls
+ * must have ended.
+ */
 void mock_calls_reset(void);
 void mock_calls_put_object(char *args);
 void mock_calls_preset_reply(char *args);

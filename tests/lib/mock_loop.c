@@ -106,9 +106,9 @@ void mock_loop_run_due_callbacks(void)
 	run_until(fake_now_ms);
 }
 
-void mock_loop_advance_time(char *args)
+void mock_loop_advance_time(char *ms_text)
 {
-	run_until(fake_now_ms + strtoull(args, NULL, 10));
+	run_until(fake_now_ms + strtoull(ms_text, NULL, 10));
 }
 
 /* ---- base/loop.h ---- */
@@ -212,8 +212,8 @@ static void job_on_due(void *arg)
 	sw_refcount_release(refcount);
 }
 
-void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
-			    void (*work)(struct sw_job *), void (*done)(struct sw_job *))
+void sw_job_start_on_own_thread(struct sw_job *j, uv_loop_t *loop, struct sw_refcount *refcount,
+				void (*work)(struct sw_job *), void (*done)(struct sw_job *))
 {
 	*j = (struct sw_job){.work = work, .done = done, .refcount = refcount};
 	sw_refcount_acquire(refcount);

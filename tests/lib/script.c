@@ -427,11 +427,11 @@ void script_init(void)
 
 int script_replay(const struct script *s)
 {
-	unsigned n_different;
+	unsigned n_failed_files;
 
 	script = s;
 	n_async_handles_when_idle = count_async_handles();
-	n_different =
+	n_failed_files =
 		transcript_replay_folder(s->folder, &(struct transcript_ops){.run = run_line});
-	return sw_remove_tree(temp_dir, NULL) != 0 || n_different > 0;
+	return sw_remove_tree(temp_dir, NULL) != 0 || n_failed_files > 0;
 }

@@ -41,8 +41,8 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 
 	while (*text != 0) {
 		/*
-		 * Indented lines normally hold results. After "object" or "answer", they are part
-		 * of the command instead.
+		 * Indented lines normally hold results. The commands "object" and "answer" are
+		 * exceptions: their indented lines continue the command.
 		 */
 		bool is_multiline = sw_skip_prefix(text, "object ") != NULL ||
 				    sw_skip_prefix(text, "answer ") != NULL;
@@ -113,7 +113,7 @@ unsigned transcript_replay_folder(const char *folder, const struct transcript_op
 	sw_autostrv char **files = NULL;
 	const char *only_file = getenv("SW_TRANSCRIPT");
 	DIR *d = opendir(dir);
-	unsigned n_different = 0;
+	unsigned n_failed_files = 0;
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;)
 		if (sw_ends_with(e->d_name, ".txt") &&
@@ -130,11 +130,11 @@ unsigned transcript_replay_folder(const char *folder, const struct transcript_op
 
 		if (ops->begin != NULL)
 			ops->begin(files[i]);
-		n_different += !replay_and_compare(path, ops);
+		n_failed_files += !replay_and_compare(path, ops);
 		if (ops->end != NULL)
 			ops->end();
 	}
-	return n_different;
+	return n_failed_files;
 }
 
 char *transcript_next_word(char **args)

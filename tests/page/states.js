@@ -1,6 +1,6 @@
 // Tests every state of the dashboard on simulated clusters (fake_cluster.c). The dashboard's grid of services and
-// nodes is called the "board". To cause problems, the tests send SIGUSR1 to the manager, which takes one node down, or
-// set BROKEN=1 in a service's environment, which makes its tasks fail.
+// nodes is called the "board". The tests cause problems in two ways. Sending SIGUSR1 to the manager takes one node
+// down. Setting BROKEN=1 in a service's environment makes its tasks fail.
 const assert = require('node:assert/strict');
 const {
 	main, newPage, screenshotAndCheckAccessibility, stackOfIdenticalServices, startSimulatedCluster, step, waitUntil,

@@ -270,12 +270,12 @@ void record_received_credentials(struct agent *a, const Pb__Assignments *assignm
  * the agent.
  */
 void check_pull_credentials(void *arg, const char *image, const char *auth);
-void create_feature_test_services(struct world *w, struct store_tx *tx, struct control *c);
+void create_special_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void check_dependency_order(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void check_device_assignments(struct manager *m, const Pb__Node *n);
-void check_feature_test_services_at_end(struct manager *m);
+void check_special_services_at_end(struct manager *m);
 
 /* cluster_nodes.c */
 void add_simulated_node(struct store_tx *tx, uint64_t id);

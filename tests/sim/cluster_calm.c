@@ -130,7 +130,7 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 /*
  * Makes one container of each service fail. Depending on the service's restart policy, either the
  * agent restarts the container or the managers replace the task. All other tasks must keep running.
- * A separate check, check_task_may_start, verifies that a restarting task gets no connections.
+ * A task may restart only while no node sends it connections (see check_task_may_start).
  */
 static void fail_one_task_per_service(struct world *w, bool make_unhealthy, uint64_t duration_ms)
 {

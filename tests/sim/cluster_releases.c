@@ -47,11 +47,14 @@ static void install_agent_release(struct agent *a, uint32_t level)
 	a->max_supported_level = level;
 }
 
+static void ignore_result(void *arg, int rc)
+{
+	(void)arg, (void)rc;
+}
+
 /* Records each manager's level, as a manager does when it starts (manager/membership.c). */
 static void record_manager_levels(struct world *w, struct manager *leader)
 {
-	static struct expected_service dummy_callback_arg;
-
 	for (int i = 0; i < N_MANAGERS; i++) {
 		const Pb__Node *n = store_node(leader->store, (uint64_t)i + 1);
 		struct store_tx *tx;
@@ -62,7 +65,7 @@ static void record_manager_levels(struct world *w, struct manager *leader)
 		tx = store_tx_new(leader->store, sw_wall_ms());
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->manager_level =
 			w->managers[i].max_supported_level;
-		manager_propose(leader, tx, client_on_write_done, &dummy_callback_arg);
+		manager_propose(leader, tx, ignore_result, NULL);
 		store_tx_free(tx);
 	}
 }
@@ -87,7 +90,6 @@ static void raise_level(struct manager *leader)
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	struct control c = control_context_of(leader);
-	static struct expected_service dummy_callback_arg;
 	struct store_tx *tx;
 
 	if (cluster == NULL || cluster->next_level == 0)
@@ -100,7 +102,7 @@ static void raise_level(struct manager *leader)
 		world_fail(leader->world, "the level could not be raised", cluster->level,
 			   cluster->next_level);
 	else
-		client_propose(leader, tx, client_on_write_done, &dummy_callback_arg);
+		client_propose(leader, tx, ignore_result, NULL);
 	msg_free(&request.cluster->base);
 	store_tx_free(tx);
 }

@@ -145,8 +145,8 @@ static void bootstrap_cluster(struct world *w)
 		w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
 		control = control_context_of(leader);
 		w->data_service_id = create_stateful_service(tx, &control);
-		/* Create a global service, one that needs a device, and one with a dependency. */
-		create_feature_test_services(w, tx, &control);
+		/* One service is global, one needs a device, and one has a dependency. */
+		create_special_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, false);
 		store_tx_free(tx);

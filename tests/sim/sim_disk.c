@@ -22,7 +22,7 @@ struct sim_disk {
 	struct sim *sim;
 	void (*done)(void *arg, uint64_t seq);
 	void *arg;
-	unsigned hang_percent, set_term_failure_percent;
+	unsigned hang_percent, term_write_failure_percent;
 	uint64_t n_crashes; /* used to ignore completions from before the last crash */
 	uint64_t term, vote;
 	struct memlog log;
@@ -118,10 +118,10 @@ struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t se
 }
 
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent,
-			 unsigned set_term_failure_percent)
+			 unsigned term_write_failure_percent)
 {
 	d->hang_percent = hang_percent;
-	d->set_term_failure_percent = set_term_failure_percent;
+	d->term_write_failure_percent = term_write_failure_percent;
 }
 
 void sim_disk_crash(struct sim_disk *d)
@@ -167,7 +167,7 @@ void sim_disk_load(const struct sim_disk *d, struct consensus_disk_state *ret,
 
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote)
 {
-	if (sim_chance(d->sim, d->set_term_failure_percent))
+	if (sim_chance(d->sim, d->term_write_failure_percent))
 		return false;
 	d->term = term;
 	d->vote = vote;

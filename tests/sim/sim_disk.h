@@ -14,10 +14,10 @@ struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t se
 void sim_disk_free(struct sim_disk *d);
 /**
  * Sets the probabilities of two faults. `hang_percent` is the chance that a write hangs for up to 8
- * seconds. `set_term_failure_percent` is the chance that sim_disk_set_term fails.
+ * seconds. `term_write_failure_percent` is the chance that sim_disk_set_term fails.
  */
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent,
-			 unsigned set_term_failure_percent);
+			 unsigned term_write_failure_percent);
 /** Simulates a power cut. The queued writes survive up to a random point, and the rest are lost. */
 void sim_disk_crash(struct sim_disk *d);
 /**

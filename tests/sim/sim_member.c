@@ -11,10 +11,10 @@ static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 	return sim_disk_set_term(((struct sim_member *)arg)->disk, term, vote);
 }
 
-static void io_write(void *arg, uint64_t seq, uint64_t from, struct consensus_entry *const *e,
-		     size_t n)
+static void io_write(void *arg, uint64_t seq, uint64_t first_index,
+		     struct consensus_entry *const *e, size_t n)
 {
-	sim_disk_write(((struct sim_member *)arg)->disk, seq, from, e, n);
+	sim_disk_write(((struct sim_member *)arg)->disk, seq, first_index, e, n);
 }
 
 static void io_commit_snapshot(void *arg, uint64_t seq, const struct consensus_snapshot_meta *meta,

@@ -1,6 +1,6 @@
 /**
- * A fixture with a single consensus core. The test acts as its peers: it sends frames to the
- * core and inspects the frames that the core sends. The test also decides when disk writes
+ * A fixture with a single consensus core. The test stands in for the core's peers: it sends frames
+ * to the core and inspects the frames that the core sends. The test also decides when disk writes
  * complete.
  */
 #pragma once
@@ -54,7 +54,7 @@ static struct core_world {
 /* The initial options and state of the next core that is started. */
 static struct consensus_core_options initial_options;
 static uint64_t initial_vote;
-static uint64_t initial_snapshot_overlap; /* how many log entries the snapshot also covers */
+static uint64_t initial_snapshot_overlap; /* how many entries are in both snapshot and log */
 
 /* ---- the core's callbacks ---- */
 

@@ -18,7 +18,7 @@ enum {
 	TARGET_PORT = 80, /* the port that the tasks listen on */
 	PUBLISHED_PORT = 8080,
 	NODE_ADDRESS = 0xc0a84d01, /* 192.168.77.1, this node's address */
-	GATEWAY = 0xac120001,      /* 172.18.0.1; a task's address is GATEWAY + its ID */
+	GATEWAY = 0xac120001,      /* 172.18.0.1; the gate reaches a task at GATEWAY + task ID */
 };
 
 struct gate_world {

@@ -184,7 +184,7 @@ static inline void run_for_ms(struct world *w, uint64_t ms)
 		agents_tick(w);
 		while ((tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL) {
 			if (w->max_objects_per_pass != 0 &&
-			    store_tx_row_count(tx) > w->max_objects_per_pass) {
+			    store_tx_change_count(tx) > w->max_objects_per_pass) {
 				store_tx_free(tx);
 				leader_finish_pass(w->leader, SW_ETOOBIG);
 				break;

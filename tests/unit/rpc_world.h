@@ -63,7 +63,7 @@ struct world {
 		follower_became_leader, /* second_server, a follower, now leads */
 		refuse_all;             /* admit() refuses every caller */
 	enum rpc_role role_override;    /* the role that admit() assigns, or 0 for no change */
-	/* admit() marks callers as not yet listed as managers in the cluster's state */
+	/* admit() reports that the cluster's state does not list the caller as a manager yet */
 	bool managers_are_unconfirmed;
 	unsigned leader_lookups;
 };
@@ -264,7 +264,7 @@ static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void
 }
 
 /* Leaves the first call unanswered, and answers its retry. */
-static inline void do_answer_only_retry(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void do_hold_first_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
@@ -373,8 +373,8 @@ static const struct rpc_method methods[] = {
 	[PUBLIC] = TEST_METHOD("Open", RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, do_unary),
 	[LEADER_UNARY] = TEST_METHOD("Leader", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[LEADER_SLOW] = TEST_METHOD("LeaderSlow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
-	[LEADER_IDEMPOTENT] = TEST_METHOD("LeaderIdempotent", RPC_UNARY, AUTHENTICATED_ROLES,
-					  do_answer_only_retry),
+	[LEADER_IDEMPOTENT] =
+		TEST_METHOD("LeaderIdempotent", RPC_UNARY, AUTHENTICATED_ROLES, do_hold_first_call),
 	[FORWARDED_BIDI] = TEST_METHOD("Forwarded", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
 	[FORWARDED_UNARY] = TEST_METHOD("ForwardedUnary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[N_METHODS] = {0},

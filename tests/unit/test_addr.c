@@ -197,12 +197,12 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 				       .node_number = 3,
 				       .vni = 4096,
 				       .vxlan_port = 4789,
-				       .interface_to_gate = "xup"};
+				       .gate_interface = "xup"};
 	struct plan plan = {0};
 
 	(void)state;
 	plan_gate_changes(&host, &empty, &plan);
-	plan_host_link_changes(&host, &empty, &empty, &plan);
+	plan_uplink_changes(&host, &empty, &empty, &plan);
 	assert_int_equal(count_ipv6_steps(&plan), 0);
 	plan_fini(&plan);
 	host.has_ipv6 = true;

@@ -123,8 +123,8 @@ FAKE_RETURNING(is_disk_full ? "disk full" : NULL,
 	       const char *disk_full_message(const struct disk_monitor *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
 FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
-FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci_finder *oci))
-FAKE_RETURNING("crun 1", const char *oci_version(const struct oci_finder *oci))
+FAKE_RETURNING("no runtime", const char *oci_runtime_problem(const struct oci_finder *oci))
+FAKE_RETURNING("crun 1", const char *oci_runtime_version(const struct oci_finder *oci))
 FAKE_RETURNING((const void *)p,
 	       const struct img_peer_ops *peers_get_puller_ops(const struct peers *p))
 FAKE_RETURNING(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))

@@ -193,7 +193,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 void image_gc_run_now(struct image_gc *gc)
 {
 	(void)gc;
-	script_print("collect");
+	script_print("collect unused images");
 }
 
 void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)

@@ -16,7 +16,7 @@
  *     image FIELDS        stores an image named "foreign", with these fields in its configuration
  *     use-cache ID        locks the cache mount with this ID, as another build would
  *     prune               prunes the cached steps and the unused images
- *     prune-pool BYTES    shrinks the pool of files from earlier build contexts to this size
+ *     prune-pool BYTES    shrinks the pool (the files kept from earlier build contexts) to BYTES
  *     sweep               cleans up after interrupted builds
  *
  * The build context is the folder "ctx". After a build, the symlink "top" points to the image's top

@@ -1,10 +1,10 @@
 // links: agent_task
 // with: lib/bundle.c lib/msg_text.c lib/transcript.c
 /*
- * Tests how each part of a task's spec affects the task's OCI bundle. The test cases are in
- * data/bundle, in files called transcripts. Each input line is a TaskSpec. The expected output
- * lists only the bundle settings that differ from those of an empty spec. See lib/transcript.h for
- * the file format, and lib/bundle.h for how the bundles are built.
+ * Tests how each part of a task's spec affects the task's OCI bundle. The test cases are the
+ * transcript files in data/bundle. Each input line is a TaskSpec. The expected output lists only
+ * the bundle settings that differ from those of an empty spec. See lib/transcript.h for the file
+ * format, and lib/bundle.h for how the bundles are built.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -9,7 +9,7 @@
 
 static struct {
 	struct manager manager;
-	struct member member; /* only its identity_dir is used */
+	struct member member; /* a manager in a test cluster; only identity_dir is used */
 	Pb__Command entry;    /* the only valid entry in the Raft log; not applied yet */
 } fixture;
 

@@ -325,7 +325,7 @@ static int next_upload_message(ProtobufCMessage **ret, void *arg, struct sw_erro
 	return (*remaining)-- > 0;
 }
 
-static void an_upload_ends_its_stream_once_and_pauses_if_the_queue_is_full(void **state)
+static void an_upload_half_closes_only_once_and_pauses_if_the_queue_is_full(void **state)
 {
 	static const struct {
 		int n_messages, code;
@@ -423,7 +423,7 @@ static void the_events_command_exits_at_the_first_tick_after_its_end_time(void *
 		{"swarmctl events", "action: SYNC", 3000},
 		{"swarmctl events --until 1970-01-02Z", "action: SYNC", 1},
 		{"swarmctl events --until 1970-01-02T00:00:01Z", "action: SYNC", 1500},
-		/* Past events may still arrive until the snapshot is complete. */
+		/* Without a SYNC, the command keeps waiting for more past events. */
 		{"swarmctl events --until 1970-01-02Z",
 		 "action: PUT kind: KIND_EVENT object: garbage", 3000},
 		/* A faulty template ends the command, but only when an event is printed. */
@@ -605,7 +605,7 @@ int main(void)
 		TEST(the_error_for_an_inaccessible_socket_suggests_running_as_root),
 		TEST(the_managers_of_a_context_are_tried_in_turn),
 		TEST(a_slow_call_warns_once_if_the_managers_have_no_majority),
-		TEST(an_upload_ends_its_stream_once_and_pauses_if_the_queue_is_full),
+		TEST(an_upload_half_closes_only_once_and_pauses_if_the_queue_is_full),
 		TEST(a_call_stopped_by_the_client_is_cancelled_once_and_succeeds),
 		TEST(a_request_that_is_too_large_fails),
 		TEST(a_retry_discards_the_replies_of_the_failed_call),

@@ -25,7 +25,7 @@
  *     no-reruns          turns off reruns (see below) for the rest of the transcript
  *
  * Commands are also rerun with variations. check_options leaves out one option at a time, and
- * check_failures fails one call to a manager or agent at a time.
+ * check_failures makes each of the command's calls fail in turn.
  */
 #include "base/fs.h"
 #include "base/mem.h"

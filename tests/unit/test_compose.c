@@ -1,7 +1,7 @@
 // links: compose
 // with: lib/docker_api.c
 /*
- * Loads the stack files in the folder SW_CASES (see cases.h), and compares our results with those
+ * Loads the stack files in SW_CASES_DIR (see cases.h), and compares our results with those
  * of Docker's CLI. The results are the output of `stack config` and the objects that a deployment
  * would create. The table `deviations` lists the cases that differ on purpose, and says why. The
  * test fails if one of those cases no longer differs.
@@ -483,7 +483,7 @@ static void run_case(struct tally *t, const char *suite, const char *name, const
 
 static json_t *load_json(const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/compose/%s", SW_CASES, name);
+	sw_autofree char *path = sw_asprintf("%s/compose/%s", SW_CASES_DIR, name);
 	json_error_t error;
 	json_t *json = json_load_file(path, 0, &error);
 
@@ -503,7 +503,7 @@ static void expect_suite_passed(const struct tally *t, const char *suite, unsign
 static void run_suite(const char *suite, unsigned min_cases)
 {
 	json_t *json = load_json(suite), *cases = json_object_get(json, "cases"), *test_case;
-	sw_autofree char *folder = sw_asprintf("%s/compose/loader", SW_CASES);
+	sw_autofree char *folder = sw_asprintf("%s/compose/loader", SW_CASES_DIR);
 	struct tally t = {0};
 	size_t i;
 
@@ -838,7 +838,7 @@ static void run_file_case(struct tally *t, const char *suite, const char *path,
 /* Real stack files from other projects. */
 static void real_world_files_load_as_expected(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/compose/wild", SW_CASES);
+	sw_autofree char *dir = sw_asprintf("%s/compose/wild", SW_CASES_DIR);
 	struct dirent **names;
 	struct tally t = {0};
 	int n = scandir(dir, &names, NULL, alphasort);
@@ -867,8 +867,9 @@ static void real_world_files_load_as_expected(void **state)
 static void run_single_file_suite(const char *suite, const char *file,
 				  const char *expected_json_file)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
-	sw_autofree char *expected_json_path = sw_asprintf("%s/%s", SW_CASES, expected_json_file);
+	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES_DIR, file);
+	sw_autofree char *expected_json_path =
+		sw_asprintf("%s/%s", SW_CASES_DIR, expected_json_file);
 	struct tally t = {0};
 
 	run_file_case(&t, suite, path, expected_json_path);

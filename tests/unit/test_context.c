@@ -138,7 +138,7 @@ static void truncated_content_is_requested_again(void **state)
 	bld_context_free(c);
 }
 
-/* Returns the path, in the pool `dir`, of a file that contains `text` and has mode 0644. */
+/* Returns where the pool at `dir` stores a file with the content `text` and mode 0644. */
 static char *content_path(const char *dir, const char *text)
 {
 	char hex[SW_SHA256_HEX_SIZE];

@@ -187,7 +187,10 @@ static void the_rest_of_a_batch_is_not_sent_after_a_send_fails(void **state)
 	assert_int_equal(fixture.n_sent, 2);
 }
 
-/* Frames claim to come from member 0, from the core itself, or from a second leader in its term. */
+/*
+ * The frames in this test claim to come from member 0, from the core itself, or from a second
+ * leader in the same term.
+ */
 static void frames_from_impossible_senders_are_ignored(void **state)
 {
 	uint8_t conf[MAX_RAFT_CONF_SIZE];

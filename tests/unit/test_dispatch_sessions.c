@@ -250,7 +250,7 @@ static int teardown(void **state)
 
 /* ---- messages to agents ---- */
 
-static void a_new_agent_gets_no_snapshot_until_the_leader_knows_of_it(void **state)
+static void no_snapshot_is_sent_until_the_leader_knows_of_the_new_agent(void **state)
 {
 	(void)state;
 	fake_now_ms += 5000; /* an idle manager sends an empty report every five seconds */
@@ -862,7 +862,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			a_new_agent_gets_no_snapshot_until_the_leader_knows_of_it, setup, teardown),
+			no_snapshot_is_sent_until_the_leader_knows_of_the_new_agent, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up, setup,
 			teardown),

@@ -446,7 +446,7 @@ static void label_filters_match_all_values_and_other_filters_match_any(void **st
 		int rc = filters_parse(text, known_filters, &filters, &err);
 
 		assert_int_equal(rc != 0 ? rc
-					 : filters_allow_object(filters, known_filters, object),
+					 : filters_match_object(filters, known_filters, object),
 				 cases[i].result);
 	}
 }

@@ -2,7 +2,7 @@
 /*
  * Tests the Dockerfile front end: shell-style word expansion, parsing and build checks. BuildKit's
  * parser is our reference, and many cases come from BuildKit's tests. Those cases are read from the
- * folder given by the macro SW_CASES.
+ * folder given by the macro SW_CASES_DIR.
  *
  * Parsing has two steps. The text becomes a bld_dockerfile, which has one node per instruction. The
  * nodes are then validated and grouped into the stages of a bld_program. ("bld" is short for
@@ -29,7 +29,7 @@
 
 static json_t *load_cases(const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/dockerfile/%s", SW_CASES, name);
+	sw_autofree char *path = sw_asprintf("%s/dockerfile/%s", SW_CASES_DIR, name);
 	json_t *json = json_load_file(path, 0, NULL);
 
 	if (json == NULL)
@@ -303,7 +303,7 @@ static void truncate_before_nul_line(char *text, size_t *len, char *expected)
 
 static void the_parser_agrees_with_the_reference_dumps(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/dockerfile/parser", SW_CASES);
+	sw_autofree char *dir = sw_asprintf("%s/dockerfile/parser", SW_CASES_DIR);
 	DIR *d = opendir(dir);
 	int n_cases = 0;
 
@@ -626,8 +626,8 @@ static void run_instruction_case(const json_t *test_case)
 		const char *colon = line != NULL ? strstr(line, ": ") : NULL;
 		/*
 		 * The unknown instruction AS is equally close to ADD and to ARG, so our suggestion
-		 * may differ from BuildKit's. The code below skips both suggestions by matching
-		 * their first letter.
+		 * may differ from BuildKit's. Any suggestion that begins with "A" or "a" is
+		 * therefore removed from the expected message.
 		 */
 		const char *hint = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);

@@ -13,8 +13,9 @@
  * is both this node's ID and its number.
  *
  * After gate_world_setup_with_web, WEB publishes TCP port 8080 and has two local tasks, 1 and 2.
- * The last three arguments of put_task are the task's ID, its address, and whether it is draining
- * (finishing its connections before it stops).
+ * The last three arguments of put_task are the task's ID, its overlay address (unused here), and
+ * whether it is draining: finishing its connections before it stops. The gate reaches task N at
+ * GATEWAY + N, so task 1 is at 172.18.0.2.
  */
 #include "tests/unit/gate_world.h"
 

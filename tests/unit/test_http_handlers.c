@@ -79,7 +79,7 @@ static void send_read_only_request(char *args)
 	dockerd_serve(&dockerd, mock_http_new_request(args), true);
 }
 
-static void add_read_only_client_bytes(char *args)
+static void add_read_only_cache_bytes(char *args)
 {
 	dockerd.read_only_cache_bytes += (size_t)atol(args);
 }
@@ -269,9 +269,9 @@ static const struct transcript_command commands[] = {
 	{"reply", mock_calls_reply},             /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                 /* METHOD [CODE MESSAGE] */
 	{"queue", mock_calls_set_queued_bytes},  /* METHOD BYTES: sets the amount of unsent data */
-	{"held-bytes", add_read_only_client_bytes}, /* N: adds to read_only_cache_bytes */
-	{"exec-bytes", add_exec_bytes},             /* N: adds to the memory used by execs */
-	{"build-prints", deliver_build_output},     /* TEXT, in which ~ is a newline */
+	{"held-bytes", add_read_only_cache_bytes}, /* N: adds to read_only_cache_bytes */
+	{"exec-bytes", add_exec_bytes},            /* N: adds to the memory used by execs */
+	{"build-prints", deliver_build_output},    /* TEXT, in which ~ is a newline */
 	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},

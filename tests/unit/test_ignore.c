@@ -1,7 +1,7 @@
 // links: front
 /*
  * Tests .dockerignore files, globs and path cleaning. The first three tests read their cases from
- * JSON files in the folder SW_CASES, which is outside the repository. They are skipped if those
+ * JSON files in SW_CASES_DIR, which is outside the repository. They are skipped if those
  * files are missing.
  */
 #include "base/mem.h"
@@ -20,7 +20,7 @@
 
 static json_t *load_cases(const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/ignore/%s", SW_CASES, name);
+	sw_autofree char *path = sw_asprintf("%s/ignore/%s", SW_CASES_DIR, name);
 	json_t *root = json_load_file(path, 0, NULL);
 
 	if (root == NULL)

@@ -195,7 +195,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 		return sink(ctx, large, sizeof large, err);
 	}
 	for (unsigned n = 0; rc == 0 && sw_streq(diff_id, "endless"); n++) {
-		SW_ASSERT(n < 100); /* the stream's queue is full, so the sink must block */
+		SW_ASSERT(n < 100); /* the sink must block or fail before this many writes */
 		rc = sink(ctx, "x", 1, err);
 	}
 	for (; rc == 0 && *diff_id != 0; diff_id += 2)
@@ -259,7 +259,7 @@ static void pull_on_done(struct sw_job *j)
 static void do_pull(char *args)
 {
 	snprintf(pull.operation, sizeof pull.operation, "%s", args);
-	sw_job_start_dedicated(&pull.job, &script_loop, NULL, pull_work, pull_on_done);
+	sw_job_start_on_own_thread(&pull.job, &script_loop, NULL, pull_work, pull_on_done);
 }
 
 static void do_cancel_pull(char *args)

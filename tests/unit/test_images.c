@@ -222,6 +222,7 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 	for (uint64_t i = 1; i <= MAX_IMAGES; i++)
 		msg_add(&r->images, &r->n_images, make_change(i, 'a', NULL, ""));
 	assert_int_equal(handle_request(w, ctl_tx_for_image_report, r, &reply), 0);
+	/* The limit is checked before a report is applied, so this report is still accepted. */
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 1, 'a', NULL, "")),
 			 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),

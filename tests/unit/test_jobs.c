@@ -422,7 +422,7 @@ static void the_tasks_of_a_large_job_are_created_over_several_passes(void **stat
 
 	(void)state;
 	assert_non_null(tx);
-	assert_in_range(store_tx_row_count(tx), 1000, 5000);
+	assert_in_range(store_tx_change_count(tx), 1000, 5000);
 	store_tx_free(tx);
 	world_free(w);
 }

@@ -409,11 +409,11 @@ static char *deploy_and_pack(const char *text, bool should_deploy, struct sw_buf
 }
 
 /*
- * A key with a `sublevel` just contains other keys, so it has no value of its own to store.
+ * A key with a `subsection` just contains other keys, so it has no value of its own to store.
  */
 static bool should_be_stored(const char *path, const struct schema_key *k)
 {
-	if (k->support != SCHEMA_HONOURED || k->sublevel != NULL)
+	if (k->support != SCHEMA_HONOURED || k->subsection != NULL)
 		return false;
 	for (size_t i = 0; i < SW_COUNT(not_stored); i++)
 		if (glob_matches(not_stored[i].path, path))

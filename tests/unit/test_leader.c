@@ -384,8 +384,8 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state
 		leader_record_heartbeat(w->leader, 1, w->now_ms);
 		tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 		assert_non_null(tx);
-		assert_true(i < 2 || store_tx_row_count(tx) < previous_tx_size);
-		previous_tx_size = store_tx_row_count(tx);
+		assert_true(i < 2 || store_tx_change_count(tx) < previous_tx_size);
+		previous_tx_size = store_tx_change_count(tx);
 		store_tx_free(tx);
 		leader_finish_pass(w->leader, SW_ETOOBIG);
 	}
@@ -977,7 +977,7 @@ static void a_new_leader_checks_all_services_in_small_passes(void **state)
 	world_free(w);
 }
 
-static void many_pending_tasks_get_new_messages_over_several_passes(void **state)
+static void the_status_text_of_many_pending_tasks_is_updated_over_several_passes(void **state)
 {
 	struct world *w = world_new();
 	struct store_iter it = {0};
@@ -1032,7 +1032,8 @@ int main(void)
 		cmocka_unit_test(many_silent_nodes_are_marked_as_down_over_several_passes),
 		cmocka_unit_test(a_pass_that_is_too_large_is_repeated_with_fewer_changes),
 		cmocka_unit_test(an_update_of_all_tasks_at_once_is_spread_over_passes),
-		cmocka_unit_test(many_pending_tasks_get_new_messages_over_several_passes),
+		cmocka_unit_test(
+			the_status_text_of_many_pending_tasks_is_updated_over_several_passes),
 		cmocka_unit_test(the_address_of_a_live_node_cannot_be_claimed),
 		cmocka_unit_test(tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns),
 		cmocka_unit_test(a_leader_does_not_mark_nodes_as_down_after_being_paused),

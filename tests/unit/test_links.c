@@ -182,9 +182,9 @@ static void addresses_routes_and_rules_are_written(void **state)
 }
 
 /*
- * Our IPv6 addresses are derived from IPv4 addresses (see overlay/addr.h), so a step specifies one
- * by giving the IPv4 address and prefix length. rtnetlink_read_state ignores all other IPv6
- * addresses, such as fd77::1.
+ * Our IPv6 addresses are derived from IPv4 addresses (see overlay/addr.h), so even an IPv6 step
+ * holds an IPv4 address and prefix length. rtnetlink_read_state ignores IPv6 addresses that are not
+ * derived in this way, such as fd77::1.
  */
 static void addresses_of_both_families_are_read(void **state)
 {

@@ -77,13 +77,14 @@ static const struct {
 	 WEB("build: {secrets: [a, b]}")},
 
 	/* empty values have no effect */
-	{"an empty deploy key", WEB("deploy: {replicas: 3}"), OVERRIDE("deploy: "),
+	{"'deploy' without a value", WEB("deploy: {replicas: 3}"), OVERRIDE("deploy: "),
 	 WEB("deploy: {replicas: 3}")},
-	{"an empty command key", WEB("command: [a]"), OVERRIDE("command: "), WEB("command: [a]")},
-	{"an empty options key", WEB("logging: {driver: local, options: {max-file: '3'}}"),
+	{"'command' without a value", WEB("command: [a]"), OVERRIDE("command: "),
+	 WEB("command: [a]")},
+	{"'options' without a value", WEB("logging: {driver: local, options: {max-file: '3'}}"),
 	 OVERRIDE("logging: {options: }"),
 	 WEB("logging: {driver: local, options: {max-file: '3'}}")},
-	{"an empty network key", "networks: {n: {internal: true}}", "networks: {n: }",
+	{"a network without a value", "networks: {n: {internal: true}}", "networks: {n: }",
 	 "networks: {n: {internal: true}}"},
 	{"an empty list as the command", WEB("command: [a]"), OVERRIDE("command: []"),
 	 WEB("command: []")},

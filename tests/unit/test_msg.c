@@ -169,7 +169,7 @@ static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 	}
 }
 
-static void in_the_text_format_an_escaped_backslash_does_not_start_an_escape(void **state)
+static void the_text_parser_handles_escaped_backslashes(void **state)
 {
 	sw_automsg Pb__ImageRef *m =
 		msg_text_read(&pb__image_ref__descriptor, "ref: \"a\\\\nb\\nc\\\\\\nd\\\"\"");
@@ -189,7 +189,7 @@ int main(void)
 		cmocka_unit_test(empty_values_use_no_heap_memory_but_list_items_do),
 		cmocka_unit_test(the_later_of_two_duplicate_keys_wins),
 		cmocka_unit_test(a_merge_keeps_fields_that_the_client_cannot_see),
-		cmocka_unit_test(in_the_text_format_an_escaped_backslash_does_not_start_an_escape),
+		cmocka_unit_test(the_text_parser_handles_escaped_backslashes),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,7 +31,7 @@ static const struct host_net_config host = {.gateway = 0xac120001, /* 172.18.0.1
 					    .node_number = 3, /* determines the gate's address */
 					    .vxlan_port = 4789,
 					    .encrypted_vxlan_port = 4790,
-					    .interface_to_gate = "xup",
+					    .gate_interface = "xup",
 					    .wireguard_interface = "xwg"};
 
 static bool buf_contains(const struct sw_buf *b, const char *text)
@@ -359,6 +359,7 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 		assert_int_equal(nat_probe_port(&port, rows[i].has_ipv6, &err),
 				 rows[i].expected_rc);
 	}
+	/* There is no interface named "missing". */
 	port.binding = make_binding("", "missing");
 	assert_true(nat_probe_port(&port, false, &err) < 0);
 	assert_non_null(strstr(err.msg, "publish port 53 on interface missing of this node"));

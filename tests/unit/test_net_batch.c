@@ -66,7 +66,7 @@ static void fixture_fini(struct fixture *f)
 {
 	sync_batch_free(f->batch);
 	omap_fini(&f->net.networks);
-	omap_fini(&f->net.removal_counts);
+	omap_fini(&f->net.removals_in_progress);
 	view_free(f->view_feed.view);
 }
 
@@ -111,10 +111,10 @@ static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 		struct fixture f;
 
 		fixture_init(&f);
-		omap_set(&f.net.removal_counts, key, (void *)1);
+		omap_set(&f.net.removals_in_progress, key, (void *)1);
 		batch_add_networks(&f.net, f.batch);
 		assert_int_equal(f.batch->n_networks, !rows[i].waits);
-		omap_remove(&f.net.removal_counts, key);
+		omap_remove(&f.net.removals_in_progress, key);
 		batch_add_networks(&f.net, f.batch);
 		assert_int_equal(f.batch->n_networks, 1);
 		fixture_fini(&f);
@@ -143,14 +143,14 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct net net = {.run_dir = "/run/x",
 				  .host.prefix_len = rows[i].prefix_len,
-				  .last_offset = rows[i].last_allocated,
+				  .last_egress_offset = rows[i].last_allocated,
 				  .gate = gate_new(gate_get_local_address, NULL),
 				  .closing = true};
 
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
 			omap_set(&net.used_egress_offsets, omap_id_key(offset), &net);
 		net_sandbox_create(&net, &spec, NULL, NULL);
-		assert_int_equal(sandbox_get(&net, 1)->offset, rows[i].expected);
+		assert_int_equal(sandbox_get(&net, 1)->egress_offset, rows[i].expected);
 		net.dirty = false;
 		net_sandbox_remove(&net, 1);
 		assert_true(net.dirty);
@@ -201,7 +201,7 @@ static void a_batch_includes_the_ports_and_rules_of_existing_sandboxes(void **st
 	struct sandbox sandbox = {.task_id = 5,
 				  .path = "/ns",
 				  .has_egress = true,
-				  .offset = 3,
+				  .egress_offset = 3,
 				  .nft_generation = 9,
 				  .ports = &port,
 				  .n_ports = 1};
@@ -625,8 +625,10 @@ static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(vo
 	f.net.host.gateway = 0xac120001;
 	feed_task_removal(&f.view_feed, 2);
 	feed_task(&f.view_feed, 3, LOCAL_ADDR);
-	*sandbox = (struct sandbox){
-		.task_id = 3, .state = SANDBOX_LEFTOVER, .offset = 2, .path = sw_strdup("/ns")};
+	*sandbox = (struct sandbox){.task_id = 3,
+				    .state = SANDBOX_LEFTOVER,
+				    .egress_offset = 2,
+				    .path = sw_strdup("/ns")};
 	omap_set(&f.net.sandboxes, omap_id_key(3), sandbox);
 	f.network.dirty = false;
 	gate_update(&f.net);
@@ -662,7 +664,7 @@ static void increment_counter(void *arg)
  */
 static void a_gate_callback_waits_for_the_batch_that_contains_its_change(void **state)
 {
-	struct sandbox sandbox = {.task_id = 3, .state = SANDBOX_READY, .offset = 2};
+	struct sandbox sandbox = {.task_id = 3, .state = SANDBOX_READY, .egress_offset = 2};
 	int reported_result = 0, n_calls = 0;
 	struct fixture f;
 

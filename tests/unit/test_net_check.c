@@ -409,7 +409,7 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 	}
 }
 
-static void results_of_a_large_cluster_fit_in_a_message(void **state)
+static void the_probe_results_for_a_large_cluster_fit_in_one_message(void **state)
 {
 	enum { MANY_NODES = 1000 };
 	struct world *w = world_with_nodes(MANY_NODES, 0);
@@ -455,7 +455,7 @@ int main(void)
 		cmocka_unit_test(the_check_can_be_limited_to_named_services),
 		cmocka_unit_test(ports_beyond_the_probe_limit_are_skipped),
 		cmocka_unit_test(a_check_covers_a_limited_number_of_services_and_ports),
-		cmocka_unit_test(results_of_a_large_cluster_fit_in_a_message),
+		cmocka_unit_test(the_probe_results_for_a_large_cluster_fit_in_one_message),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

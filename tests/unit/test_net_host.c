@@ -167,7 +167,7 @@ static void print_rule_update(const char *target, const char *text, const struct
 
 static void print_batch(const struct sync_batch *batch)
 {
-	if (is_shown("host") && !batch->is_cleanup && !batch->is_teardown)
+	if (is_shown("host") && !batch->is_cleanup && !batch->is_host_teardown)
 		print_host(batch);
 	if (is_shown("wireguard") && batch->wireguard.should_configure)
 		PRINT("wireguard: number %u mtu %u\n%s", batch->wireguard.node_number,
@@ -190,7 +190,7 @@ static void print_batch(const struct sync_batch *batch)
 	for (size_t i = 0; i < batch->n_removals && is_shown("removals"); i++)
 		PRINT("remove %s, %s %u\n", batch->removals[i].path,
 		      batch->removals[i].is_sandbox ? "offset" : "vni",
-		      batch->removals[i].offset_or_vni);
+		      batch->removals[i].egress_offset_or_vni);
 }
 
 /* ---- replacements for the log and the applier threads ---- */

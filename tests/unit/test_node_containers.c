@@ -14,7 +14,7 @@
 
 /*
  * The IDs of the two tasks. The second is a standalone container, as created by `docker run`. Its
- * name, "00", is also a prefix of both IDs.
+ * name is "00". IDs are written with leading zeros, so that name is also a prefix of both IDs.
  */
 enum { SERVICE_TASK = 1, STANDALONE_TASK, N_TASKS = STANDALONE_TASK };
 

@@ -63,7 +63,7 @@ static void session_on_attached(void *arg)
 static void session_on_cert_rejected(void *arg)
 {
 	(void)arg;
-	script_print("distrusted");
+	script_print("certificate rejected");
 }
 
 static void session_on_assignments(void *arg, const Pb__Assignments *m)
@@ -353,7 +353,8 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error
 static void print_runtime(void *arg)
 {
 	SW_ASSERT(arg == &oci);
-	script_print("version \"%s\", %s", oci_version(oci), oci_problem(oci) ?: "no problem");
+	script_print("version \"%s\", %s", oci_runtime_version(oci),
+		     oci_runtime_problem(oci) ?: "no problem");
 }
 
 static void do_search_for_runtime(char *args)

@@ -1,7 +1,7 @@
 // links: leader
 /*
  * Tests the orchestrators with scenarios from SwarmKit, Docker's implementation of swarm mode. The
- * scenarios are read from sched/orchestrator.json in the folder SW_CASES. A scenario creates one
+ * scenarios are read from sched/orchestrator.json in SW_CASES_DIR. A scenario creates one
  * service, "web", and then runs a series of steps, each with an action ("do") and its expected
  * result ("expect"). `deviations` lists the scenarios in which we deliberately differ from
  * SwarmKit.
@@ -341,7 +341,7 @@ static void check_step(struct scenario_run *r)
 
 static void swarmkit_scenarios_have_the_same_outcome(void **state)
 {
-	sw_autofree char *path = sw_asprintf("%s/sched/orchestrator.json", SW_CASES);
+	sw_autofree char *path = sw_asprintf("%s/sched/orchestrator.json", SW_CASES_DIR);
 	json_t *root = json_load_file(path, 0, NULL), *scenario, *step;
 	size_t i, k;
 

@@ -246,7 +246,7 @@ static void a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_tas
 	assert_string_equal(cells_text(), "1:r 2:f");
 }
 
-static void the_desired_count_includes_only_running_tasks_during_removal(void **state)
+static void a_service_being_removed_counts_only_running_tasks_as_desired(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING");
@@ -740,7 +740,7 @@ int main(void)
 		TEST(a_paused_update_shows_the_tasks_of_both_revisions),
 		TEST(only_a_pending_task_with_a_message_counts_as_waiting),
 		TEST(a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task),
-		TEST(the_desired_count_includes_only_running_tasks_during_removal),
+		TEST(a_service_being_removed_counts_only_running_tasks_as_desired),
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
 		TEST(a_row_shows_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),

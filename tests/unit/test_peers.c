@@ -121,7 +121,7 @@ static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Images/Find", &pb__image_find_request__descriptor,
 	 &pb__image_find_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_find},
-	/* The May method asks whether a node is allowed to fetch an image. */
+	/* This method answers the question "may this node fetch this image?" */
 	{"/swarm.v1.Images/May", &pb__image_access_request__descriptor,
 	 &pb__image_access_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_authorize},
@@ -396,7 +396,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	run_until(w, &w->n_ended_client_calls, 2);
 
 	/*
-	 * Let the target node report its new image now, so that only the source reports later.
+	 * Let the target report its new image now, so that all later reports come from the source.
 	 */
 	peers_report_images(target_peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 2);

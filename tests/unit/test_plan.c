@@ -191,10 +191,8 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 		{{.name = "gu1", .kind = LINK_KIND_VETH, .up = true}, PLAN_SET_LINK},
 		{{.name = "gu1", .kind = LINK_KIND_VETH, .isolated = true}, PLAN_SET_LINK},
 	};
-	const struct host_net_config host = {.gateway = 0xac130001,
-					     .prefix_len = 16,
-					     .interface_to_gate = "xup",
-					     .node_number = 3};
+	const struct host_net_config host = {
+		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup", .node_number = 3};
 	const struct desired_network_state net = {.has_vxlan = true};
 
 	(void)state;
@@ -206,7 +204,7 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 		plan_net_changes(&net, &actual, &p);
 		plan_gate_changes(&host, &actual, &p);
 		plan_branch_changes(&host, "gw1", &actual, &p);
-		plan_host_link_changes(&host, &docker_host, &actual, &p);
+		plan_uplink_changes(&host, &docker_host, &actual, &p);
 		if (!has_step(&p, rows[i].op, link.name))
 			fail_msg("row %zu: no step for %s", i, link.name);
 		plan_fini(&p);
@@ -232,14 +230,14 @@ static void an_address_on_another_link_does_not_count(void **state)
 static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 {
 	const struct host_net_config host = {
-		.gateway = 0xac130001, .prefix_len = 16, .interface_to_gate = "absent"};
+		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "absent"};
 	struct kernel_link uplink = {
 		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct netns_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
 
 	(void)state;
-	plan_host_link_changes(&host, &docker_host, &gate, &p);
+	plan_uplink_changes(&host, &docker_host, &gate, &p);
 	assert_true(has_step(&p, PLAN_DEL_LINK, "up0") && has_step(&p, PLAN_ADD_VETH, "absent"));
 	plan_fini(&p);
 }
@@ -286,9 +284,9 @@ static void foreign_routes_are_left_alone(void **state)
 {
 	/* The first subnet, 172.18.0.0/16, is already used by docker_gwbridge. */
 	struct host_net_config with_conflict = {
-		.gateway = 0xac120001, .prefix_len = 16, .interface_to_gate = "xup"};
+		.gateway = 0xac120001, .prefix_len = 16, .gate_interface = "xup"};
 	struct host_net_config without_conflict = {
-		.gateway = 0xac130001, .prefix_len = 16, .interface_to_gate = "xup"};
+		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup"};
 	struct kernel_link uplink = {
 		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct netns_state gate = {.links = &uplink, .n_links = 1};
@@ -299,7 +297,7 @@ static void foreign_routes_are_left_alone(void **state)
 	assert_string_equal(plan_find_conflicting_interface(&with_conflict, &docker_host),
 			    "docker_gwbridge");
 	assert_null(plan_find_conflicting_interface(&without_conflict, &docker_host));
-	plan_host_link_changes(&without_conflict, &docker_host, &gate, &p);
+	plan_uplink_changes(&without_conflict, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n_steps; i++)
 		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_OUTER_NETNS) {
 			assert_true(p.steps[i].keep_existing);

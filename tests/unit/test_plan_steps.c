@@ -162,9 +162,9 @@ static void remove_link_or_pair(struct netns_state *outer, struct netns_state *i
 			remove_link(outer, fixture.interfaces[i].outer_veth_name);
 		}
 	}
-	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.interface_to_gate)) {
+	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.gate_interface)) {
 		remove_link(inner, "up0");
-		remove_link(outer, fixture.desired_host.interface_to_gate);
+		remove_link(outer, fixture.desired_host.gate_interface);
 	}
 }
 
@@ -280,7 +280,7 @@ static void plan_object(const char *object, struct plan *p, struct netns_state *
 		plan_gate_changes(&fixture.desired_host, &fixture.gate, p);
 	} else if (sw_streq(object, "link")) {
 		*ret_outer = &fixture.host;
-		plan_host_link_changes(&fixture.desired_host, &fixture.host, &fixture.gate, p);
+		plan_uplink_changes(&fixture.desired_host, &fixture.host, &fixture.gate, p);
 	} else if (sw_skip_prefix(object, "branch ") != NULL) {
 		plan_branch_changes(&fixture.desired_host, sw_skip_prefix(object, "branch "),
 				    &fixture.gate, p);
@@ -434,7 +434,7 @@ static void begin_file(const char *file)
 							.mtu = 1450,
 							.underlay_address = 0x0a000001,
 							.underlay_mtu = 1500,
-							.interface_to_gate = "swup",
+							.gate_interface = "swup",
 							.peers = fixture.peer_gates};
 	fixture.desired_net = (struct desired_network_state){.id = NETWORK_ID,
 							     .has_vxlan = true,

@@ -143,17 +143,18 @@ static void a_child_in_our_process_group_stays_in_our_session(void **state)
 {
 	char *argv[] = {(char *)"sleep", (char *)"60", NULL};
 	struct sw_error err;
-	pid_t our_group_pid, new_session_pid;
+	pid_t child_in_our_group, child_in_new_session;
 
 	(void)state;
-	assert_int_equal(sw_spawn_in_our_process_group(argv, NULL, 0, &our_group_pid, &err), 0);
-	assert_int_equal(sw_spawn(argv, NULL, 0, &new_session_pid, &err), 0);
-	assert_int_equal(getsid(our_group_pid), getsid(0));
-	assert_int_equal(getsid(new_session_pid), new_session_pid);
-	kill(our_group_pid, SIGKILL);
-	kill(new_session_pid, SIGKILL);
-	assert_int_equal(sw_child_wait(our_group_pid), 128 + SIGKILL);
-	assert_int_equal(sw_child_wait(new_session_pid), 128 + SIGKILL);
+	assert_int_equal(sw_spawn_in_our_process_group(argv, NULL, 0, &child_in_our_group, &err),
+			 0);
+	assert_int_equal(sw_spawn(argv, NULL, 0, &child_in_new_session, &err), 0);
+	assert_int_equal(getsid(child_in_our_group), getsid(0));
+	assert_int_equal(getsid(child_in_new_session), child_in_new_session);
+	kill(child_in_our_group, SIGKILL);
+	kill(child_in_new_session, SIGKILL);
+	assert_int_equal(sw_child_wait(child_in_our_group), 128 + SIGKILL);
+	assert_int_equal(sw_child_wait(child_in_new_session), 128 + SIGKILL);
 }
 
 /* ---- waiting ---- */

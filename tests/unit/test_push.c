@@ -344,7 +344,7 @@ static void the_retry_after_header_is_honoured(void **state)
 	}
 	/* The deadline is 120 s after the start, so only 30 s remain. */
 	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 31, &rand), -1);
-	assert_true(retry.retry_after_too_long);
+	assert_true(retry.requested_delay_too_long);
 	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 30, &rand), 30000);
 	now_ms += IMG_RETRY_TIMEOUT_MS;
 	assert_int_equal(img_retry_next_delay_ms(&retry, now_ms, 1, &rand), -1);
@@ -368,7 +368,7 @@ static void attempts_are_limited_if_there_is_no_retry_after_header(void **state)
 		previous_ms = delay_ms;
 	}
 	assert_int_equal(img_retry_next_delay_ms(&retry, 0, 0, &rand), -1);
-	assert_false(retry.retry_after_too_long);
+	assert_false(retry.requested_delay_too_long);
 	img_retry_begin(&retry, 0);
 	assert_int_equal(img_retry_next_delay_ms(&retry, IMG_RETRY_TIMEOUT_MS, 0, &rand), -1);
 }

@@ -207,7 +207,7 @@ static void a_wait_times_out_after_ten_seconds(void **state)
 	tx = store_tx_new(w->store, wall_ms(w));
 	/* Both waits are over, but only one task may be edited. */
 	propagation_run(prop, tx, 10500, 1);
-	assert_int_equal(store_tx_row_count(tx), 1);
+	assert_int_equal(store_tx_change_count(tx), 1);
 	store_tx_free(tx);
 
 	/* A wait that began later does not postpone the earliest deadline. */

@@ -22,10 +22,10 @@
 
 #include "tests/unit/cases.h"
 
-/* Loads a file of upstream test cases. The build defines SW_CASES as the path of their folder. */
+/* Loads a file of upstream test cases. The build defines SW_CASES_DIR as their folder. */
 static json_t *load_cases(const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES_DIR, name);
 	json_t *json = json_load_file(path, 0, NULL);
 
 	if (json == NULL)

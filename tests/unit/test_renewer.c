@@ -13,7 +13,7 @@ static const char cluster_id[] = "0000000000xyz";
 
 /* These objects are never freed, just as in the real agent. */
 static struct {
-	struct world *world;
+	struct world *world; /* the test fixture: an RPC server and a client */
 	struct renewer *renewer;
 	struct identity identity;
 	struct rpc_tls *tls;

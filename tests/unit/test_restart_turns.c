@@ -32,8 +32,9 @@ static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state
 	uint64_t now_ms = 1000;
 
 	(void)state;
-	restart_turns_on_elected(&t, now_ms);
-	now_ms += TURN_DELAY_AFTER_ELECTION_MS; /* a new leader grants no turn until then */
+	restart_turns_begin_term(&t, now_ms);
+	/* A new leader grants no turn until this delay has passed. */
+	now_ms += RESTART_TURN_DELAY_AFTER_ELECTION_MS;
 	assert_non_null(restart_turns_request(&t, &node2, now_ms - 1));
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));
 	assert_null(restart_turns_request(&t, &node2, now_ms));
@@ -48,9 +49,9 @@ static void managers_restart_one_at_a_time_and_the_leader_goes_last(void **state
 	assert_non_null(restart_turns_request(&t, &leader, now_ms));
 	/*
 	 * The leader may restart if no other manager has requested a turn in the last
-	 * TURN_LEADER_WAIT_MS.
+	 * RESTART_TURN_LEADER_WAIT_MS.
 	 */
-	assert_null(restart_turns_request(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
+	assert_null(restart_turns_request(&t, &leader, now_ms + RESTART_TURN_LEADER_WAIT_MS));
 }
 
 static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
@@ -61,9 +62,9 @@ static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 	(void)state;
 	assert_null(restart_turns_request(&t, &node2, 1000));
 	node3.n_caught_up = 1;
-	assert_non_null(restart_turns_request(&t, &node3, 1000 + 10 * TURN_MAX_MS));
+	assert_non_null(restart_turns_request(&t, &node3, 1000 + 10 * RESTART_TURN_MAX_MS));
 	node3.n_caught_up = 2;
-	assert_null(restart_turns_request(&t, &node3, 1000 + 10 * TURN_MAX_MS));
+	assert_null(restart_turns_request(&t, &node3, 1000 + 10 * RESTART_TURN_MAX_MS));
 }
 
 static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
@@ -94,7 +95,7 @@ static void a_single_manager_need_not_wait(void **state)
 	struct restart_turns t = {0};
 
 	(void)state;
-	restart_turns_on_elected(&t, 1000);
+	restart_turns_begin_term(&t, 1000);
 	assert_null(restart_turns_request(&t, &r, 1000));
 }
 

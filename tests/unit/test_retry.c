@@ -33,7 +33,7 @@ static void the_retry_after_header_is_respected(void **state)
 			img_retry_next_delay_ms(&retry, NOW_MS, /* retry_after_s */ 5, NULL), 5000);
 	assert_int_equal(
 		img_retry_next_delay_ms(&retry, NOW_MS, IMG_RETRY_TIMEOUT_MS / 1000 + 1, NULL), -1);
-	assert_true(retry.retry_after_too_long);
+	assert_true(retry.requested_delay_too_long);
 }
 
 int main(void)

@@ -4,7 +4,7 @@
  * nftables rules.
  */
 #include "overlay/rules.h"
-#include "tests/unit/rules_world.h"
+#include "tests/unit/rules_world.h" /* the fixture: a private network namespace */
 
 static void load_commands(struct rules_world *w, const char *commands)
 {

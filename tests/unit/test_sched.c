@@ -27,7 +27,7 @@
 
 static json_t *load_cases(const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/sched/%s", SW_CASES, name);
+	sw_autofree char *path = sw_asprintf("%s/sched/%s", SW_CASES_DIR, name);
 	json_error_t err;
 	json_t *j = sw_path_exists(path) ? json_load_file(path, 0, &err) : NULL;
 

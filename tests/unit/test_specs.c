@@ -69,7 +69,7 @@ static bool expects_success(const json_t *test_case)
 static void run_cases(const char *file, const char *go_function, unsigned min_cases,
 		      bool (*check)(const json_t *test_case))
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
+	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES_DIR, file);
 	json_t *root = json_load_file(path, JSON_DECODE_INT_AS_REAL, NULL), *test_case;
 	unsigned n_run = 0, n_failed = 0;
 	size_t i;

@@ -458,8 +458,8 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 /* ---- published ports: the host ---- */
 
 /*
- * Adds or removes a second published port. If `keep_base_rules` is NULL, the base NAT rules are
- * reloaded too.
+ * Adds or removes a second published port. `keep_base_rules` is only a flag: any non-NULL pointer
+ * keeps the base NAT rules, and NULL reloads them.
  */
 static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned round)
 {
@@ -470,7 +470,7 @@ static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned
 						    .node_number = SELF,
 						    .vxlan_port = 4789,
 						    .encrypted_vxlan_port = 4790,
-						    .interface_to_gate = "xup",
+						    .gate_interface = "xup",
 						    .wireguard_interface = "xwg"};
 	struct ingress_port ports[] = {{.published = PUBLISHED_PORT},
 				       {.published = PUBLISHED_PORT + 1}};

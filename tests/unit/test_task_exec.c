@@ -137,7 +137,7 @@ static void the_caller_gets_the_exit_code(void **state)
 	end_process(3);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->bytes_received, 3);
+	assert_int_equal(w->bytes_received, 3); /* the exit code */
 	assert_int_equal(process.n_stops, 0);
 }
 
@@ -213,7 +213,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(output_bytes[0], n_written);
 	assert_int_equal(output_bytes[1], 1);
-	assert_int_equal(w->bytes_received, 3);
+	assert_int_equal(w->bytes_received, 3); /* the exit code */
 	close(fds[0]);
 	close(fds[1]);
 }

@@ -17,6 +17,7 @@
 
 #include <cmocka.h>
 
+/* The field "Unknown" is null. In check mode, null stands for a value that is not yet known. */
 static json_t *sample_data(void)
 {
 	return json_pack("{s:s, s:{s:s}, s:[s,s], s:i, s:{s:s, s:s}, s:n}", "Name", "web", "Sub",

@@ -199,7 +199,7 @@ class RawClient:
             self.buffer += chunk
 
     def call_and_cancel(self, n):
-        """Makes n calls and cancels each at once. If the server sends a GOAWAY frame, returns its body."""
+        """Makes n calls and cancels each immediately. If the server sends a GOAWAY frame, returns its body."""
         batch_size = 500
         cancel_code = struct.pack(">I", 8)  # HTTP/2's error code CANCEL
         body = encode_msg(b"x", 100000)
@@ -220,7 +220,7 @@ class RawClient:
 
 
 def quick_cancellations_are_tolerated(fixture, channel):
-    """The server tolerates many cancelled calls. The test uses RawClient for the calls that it cancels at once,
+    """The server tolerates many cancelled calls. The test uses RawClient for the immediate cancellations,
     because a stock client might reset the stream before sending the HEADERS frame. That is a protocol error, and
     it ends the connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:

@@ -3,7 +3,7 @@
 // pane shows the last change.
 import { rollBackService, rollBackStack } from './actions.js';
 import { call, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
-import { button, dataChanged, errorElement, h, setChildren } from './dom.js';
+import { button, dataChanged, errorElement, h, setChildren } from './dom.js'; // h() creates an HTML element
 import { renderChange } from './dialog.js';
 import { formatCount, formatDuration, stripPrefix } from './text.js';
 

@@ -20,7 +20,7 @@ function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
 	let isFetching = false;
 
 	async function refresh() {
-		// dataChanged remembers the previous data for each element; errorBox only serves as the key.
+		// dataChanged needs an element to associate the data with. Any element would do, so we use errorBox.
 		if (isFetching ||
 			!dataChanged(errorBox,
 				[watchedState(), Math.floor(cluster.overview.time_ms / REFRESH_INTERVAL_MS)]))

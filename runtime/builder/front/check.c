@@ -21,8 +21,8 @@ struct checker {
 	} while (0)
 
 /*
- * Returns the value of `key` in the "# check=" directive, or NULL if the key is absent. An example
- * is "# check=skip=A,B;error=true". The caller frees the result.
+ * Returns the value of `key` in a directive such as "# check=skip=A,B;error=true", or NULL if the
+ * key is absent. The caller frees the result.
  */
 static char *get_directive_value(const struct bld_dockerfile *f, const char *key)
 {

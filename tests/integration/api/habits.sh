@@ -39,7 +39,7 @@ try_interactive_shell() {
 	[ "$tool" = docker ] || program=("$lab_script" ctl n1)
 	timeout 300 python3 "$integration_dir/typist.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' "${program[@]}" "$@" && echo 42
 }
-print_first_output() { # ARG...: prints the first output of a command that keeps running
+docker_until_output() { # ARG...: runs $tool until it has printed something, then kills it and prints that output
 	local program=("$docker")
 	[ "$tool" = docker ] || program=("$(cat "$run_dir/bin")/swarmctl" --run-dir "$run_dir/n1/run")
 	"${program[@]}" "$@" >"$work_dir/$tool.$1" &
