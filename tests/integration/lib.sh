@@ -108,10 +108,11 @@ throughout() {
 }
 not() { ! "$@"; }
 # output_matches PATTERN COMMAND...: succeeds if the command's stdout or stderr matches the pattern, ignoring case.
+# The exit status is ignored, unless the command is written as `not COMMAND...`; in that case it must fail.
 output_matches() {
 	local pattern=$1 out
 	shift
-	out=$("$@" 2>&1)
+	out=$("$@" 2>&1) || [ "$1" != not ] || { echo "expected the command to fail, but it succeeded: $out"; return 1; }
 	grep -qiE -- "$pattern" <<<"$out" || { echo "expected /$pattern/, got: $out"; return 1; }
 }
 output_is() { # EXPECTED COMMAND...: succeeds if the command prints exactly this text
