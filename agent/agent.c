@@ -42,8 +42,8 @@ struct agent {
 	gid_t manager_gid;
 
 	struct identity identity;
-	struct rpc_tls *tls; /* NULL until this node first joins */
-	struct net *net;     /* container networking; NULL while not in a cluster */
+	struct rpc_tls *tls;         /* NULL until this node first joins */
+	struct host_networking *net; /* container networking; NULL while not in a cluster */
 
 	/* the modules in cluster/ */
 	struct session *session;
@@ -343,7 +343,7 @@ static void agent_on_net_destroyed(void *arg)
 static void agent_on_manager_stopped(void *arg)
 {
 	struct teardown *t = arg;
-	struct net *net = take_ptr(&t->agent->net);
+	struct host_networking *net = take_ptr(&t->agent->net);
 
 	if (net != NULL)
 		net_destroy(net, agent_on_net_destroyed, t);

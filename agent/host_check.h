@@ -16,7 +16,7 @@
 struct host_check_env {
 	uv_loop_t *loop;
 	const struct identity *identity;
-	struct net *const *net; /* *net is NULL while this node is not in a cluster */
+	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const char *advertise_addr, *listen_addr; /* from agent.conf; may be NULL */
 	const char *state_dir;
 	unsigned peer_port; /* the agent's port for calls from other nodes */

@@ -17,7 +17,7 @@ struct metrics_env {
 	const char *state_dir, *run_dir;
 	const struct identity *identity;
 	const struct session *session;
-	struct net *const *net; /* *net is NULL while this node is not in a cluster */
+	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const struct sw_stall_detector *stall_detector;
 };
 

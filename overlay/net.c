@@ -28,12 +28,12 @@ enum {
 	VXLAN_PORT = 4789,
 };
 
-struct network *network_get(const struct net *n, uint64_t id)
+struct network *network_get(const struct host_networking *n, uint64_t id)
 {
 	return omap_get(&n->networks, omap_id_key(id));
 }
 
-struct network *network_get_or_add(struct net *n, uint64_t id)
+struct network *network_get_or_add(struct host_networking *n, uint64_t id)
 {
 	struct network *network = network_get(n, id);
 
@@ -46,14 +46,14 @@ struct network *network_get_or_add(struct net *n, uint64_t id)
 	return network;
 }
 
-void net_schedule_batch(struct net *n)
+void net_schedule_batch(struct host_networking *n)
 {
 	n->dirty = true;
 	if (!n->closing)
 		sw_deferred_schedule(&n->deferred_work);
 }
 
-void net_mark_all_dirty(struct net *n)
+void net_mark_all_dirty(struct host_networking *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
@@ -74,7 +74,8 @@ void net_mark_all_dirty(struct net *n)
  * Adds `delta` (1 or -1) to the number of removals in progress for `id`. Depending on `kind`, `id`
  * is a task ID, a network ID or a VXLAN network identifier (VNI).
  */
-static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind kind, intptr_t delta)
+static void adjust_removal_count(struct host_networking *n, uint64_t id, enum removal_kind kind,
+				 intptr_t delta)
 {
 	struct omap_key key = {id, kind};
 	intptr_t count = (intptr_t)omap_get(&n->removals_in_progress, key) + delta;
@@ -90,7 +91,8 @@ static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind k
  * `removal->egress_offset_or_vni` holds a network's VNI, or the position of a sandbox's address in
  * the egress subnet.
  */
-static void track_removal(struct net *n, const struct sync_removal *removal, intptr_t delta)
+static void track_removal(struct host_networking *n, const struct sync_removal *removal,
+			  intptr_t delta)
 {
 	adjust_removal_count(n, removal->id,
 			     removal->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
@@ -98,7 +100,7 @@ static void track_removal(struct net *n, const struct sync_removal *removal, int
 		adjust_removal_count(n, removal->egress_offset_or_vni, REMOVAL_VNI, delta);
 }
 
-bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
+bool net_is_removing(const struct host_networking *n, uint64_t id, enum removal_kind kind)
 {
 	return omap_has(&n->removals_in_progress, omap_pair_key(id, kind));
 }
@@ -107,7 +109,7 @@ bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
  * VNI 0 stands for a network left by an earlier run. Its real VNI is not known, so its removal
  * conflicts with every overlay network.
  */
-bool network_is_blocked_by_removal(const struct net *n, const struct network *network)
+bool network_is_blocked_by_removal(const struct host_networking *n, const struct network *network)
 {
 	const struct view *v = network->view;
 
@@ -117,7 +119,7 @@ bool network_is_blocked_by_removal(const struct net *n, const struct network *ne
 		 net_is_removing(n, 0, REMOVAL_VNI)));
 }
 
-void net_queue_namespace_removal(struct net *n, char *owned_path, uint64_t id,
+void net_queue_namespace_removal(struct host_networking *n, char *owned_path, uint64_t id,
 				 uint32_t egress_offset_or_vni, bool is_sandbox)
 {
 	sw_grow(n->queued_removals, n->cap_queued_removals, n->n_queued_removals + 1);
@@ -131,7 +133,7 @@ void net_queue_namespace_removal(struct net *n, char *owned_path, uint64_t id,
 }
 
 /** Returns the cleanup batch that is waiting to be submitted, creating it if necessary. */
-static struct sync_batch *get_cleanup_batch(struct net *n)
+static struct sync_batch *get_cleanup_batch(struct host_networking *n)
 {
 	if (n->cleanup_batch == NULL) {
 		n->cleanup_batch = sync_batch_new(n->run_dir, n->name_prefix);
@@ -154,7 +156,7 @@ static void batch_add_removals(struct sync_batch *batch, struct sync_removal *ow
  * Queues the cleanup that follows a finished batch: removing the namespaces that no rule refers to
  * any more, and closing the sockets that the batch no longer needs.
  */
-static void queue_cleanup(struct net *n, const struct sync_batch *batch)
+static void queue_cleanup(struct host_networking *n, const struct sync_batch *batch)
 {
 	size_t count = n->n_current_removals;
 
@@ -169,7 +171,7 @@ static void queue_cleanup(struct net *n, const struct sync_batch *batch)
 	}
 }
 
-static void start_cleanup(struct net *n)
+static void start_cleanup(struct host_networking *n)
 {
 	if (n->cleanup_running || n->cleanup_batch == NULL || n->closing)
 		return;
@@ -199,7 +201,7 @@ static void report_creation_failures(struct sw_list *failures)
 
 /* ---- batches ---- */
 
-static void maybe_submit_batch(struct net *n)
+static void maybe_submit_batch(struct host_networking *n)
 {
 	struct sync_batch *batch;
 
@@ -236,14 +238,14 @@ static void maybe_submit_batch(struct net *n)
 
 static void net_on_deferred_work(struct sw_deferred *d)
 {
-	struct net *n = container_of(d, struct net, deferred_work);
+	struct host_networking *n = container_of(d, struct host_networking, deferred_work);
 
 	report_creation_failures(&n->creation_failures);
 	maybe_submit_batch(n);
 }
 
-static void notify_applied(const struct net *n, struct network *network, uint64_t version,
-			   const struct sw_error *err)
+static void notify_applied(const struct host_networking *n, struct network *network,
+			   uint64_t version, const struct sw_error *err)
 {
 	network->partly_applied_version = 0;
 	network->apply_failed = err != NULL;
@@ -260,7 +262,7 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
  * Records the result for each network. A version of a network counts as applied only once every
  * sandbox has been updated to that version.
  */
-static void record_network_results(struct net *n, const struct sync_batch *batch)
+static void record_network_results(struct host_networking *n, const struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 
@@ -281,7 +283,7 @@ static void record_network_results(struct net *n, const struct sync_batch *batch
 	dns_server_retry_deferred_queries(n->dns);
 }
 
-unsigned net_count_unapplied_networks(const struct net *n)
+unsigned net_count_unapplied_networks(const struct host_networking *n)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	unsigned count = 0;
@@ -292,13 +294,13 @@ unsigned net_count_unapplied_networks(const struct net *n)
 	return count;
 }
 
-const char *net_firewall_error(const struct net *n)
+const char *net_firewall_error(const struct host_networking *n)
 {
 	return n->firewall_error;
 }
 
 /** Stores the batch's firewall error, and logs it unless it is the same as the previous one. */
-static void record_firewall_result(struct net *n, const struct sync_batch *batch)
+static void record_firewall_result(struct host_networking *n, const struct sync_batch *batch)
 {
 	const char *reason = batch->firewall_err.code != 0 ? batch->firewall_err.msg : "";
 
@@ -312,11 +314,11 @@ static void record_firewall_result(struct net *n, const struct sync_batch *batch
 	n->firewall_error = sw_strdup(reason);
 }
 
-static void continue_closing(struct net *n);
+static void continue_closing(struct host_networking *n);
 
 static void net_on_batch_done(void *arg, struct sync_batch *batch)
 {
-	struct net *n = arg;
+	struct host_networking *n = arg;
 
 	n->batch_running = false;
 	if (batch->err.code != 0) {
@@ -353,7 +355,7 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
  */
 static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 {
-	struct net *n = arg;
+	struct host_networking *n = arg;
 
 	n->cleanup_running = false;
 	if (batch->err.code != 0)
@@ -377,7 +379,7 @@ static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 		net_schedule_batch(n);
 }
 
-static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
+static void time_out_sandbox(struct host_networking *n, struct sandbox *sandbox)
 {
 	struct creation_failure *failure = sw_new(struct creation_failure);
 
@@ -390,7 +392,7 @@ static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
 	net_schedule_batch(n);
 }
 
-static void fail_overdue_sandboxes(struct net *n)
+static void fail_overdue_sandboxes(struct host_networking *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	uint64_t now_ms = sw_mono_ms();
@@ -407,7 +409,7 @@ static void fail_overdue_sandboxes(struct net *n)
 
 static void net_on_tick(struct sw_timer *t)
 {
-	struct net *n = container_of(t, struct net, tick_timer);
+	struct host_networking *n = container_of(t, struct host_networking, tick_timer);
 	bool full_check_due = ++n->n_ticks % TICKS_PER_FULL_CHECK == 0;
 	/* These values change whenever the host's nftables or iptables rules change. */
 	uint32_t generation = rules_read_nft_generation(n->nft_generation_fd),
@@ -432,7 +434,7 @@ static void net_on_tick(struct sw_timer *t)
 
 /* ---- networks ---- */
 
-void net_apply_view(struct net *n, const Pb__NetworkView *v)
+void net_apply_view(struct host_networking *n, const Pb__NetworkView *v)
 {
 	struct network *network = network_get_or_add(n, v->network_id);
 
@@ -457,7 +459,7 @@ static void network_free(struct network *network)
 	free(network);
 }
 
-void net_forget_network(struct net *n, uint64_t network_id)
+void net_forget_network(struct host_networking *n, uint64_t network_id)
 {
 	struct network *network = omap_remove(&n->networks, omap_id_key(network_id));
 	uint32_t vni;
@@ -470,7 +472,7 @@ void net_forget_network(struct net *n, uint64_t network_id)
 				    /* is_sandbox */ false);
 }
 
-void net_remove_leftovers(struct net *n)
+void net_remove_leftovers(struct host_networking *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct sandbox *sandbox;
@@ -495,7 +497,7 @@ void net_remove_leftovers(struct net *n)
 
 /* ---- lifecycle ---- */
 
-static void free_sandboxes_and_networks(struct net *n)
+static void free_sandboxes_and_networks(struct host_networking *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
@@ -511,7 +513,7 @@ static void free_sandboxes_and_networks(struct net *n)
 	n->sandboxes = n->networks = (struct omap){0};
 }
 
-static void net_free(struct net *n)
+static void net_free(struct host_networking *n)
 {
 	omap_fini(&n->used_egress_offsets);
 	omap_fini(&n->removals_in_progress);
@@ -538,7 +540,8 @@ char *net_gate_interface_name(const char *prefix)
 	return sw_asprintf("%.5sup", prefix);
 }
 
-static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
+static int net_setup(struct host_networking *n, const struct net_options *options,
+		     struct sw_error *err)
 {
 	sw_autofree char *gate_interface = net_gate_interface_name(n->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
@@ -573,10 +576,10 @@ static int net_setup(struct net *n, const struct net_options *options, struct sw
 	return rc < 0 ? rc : appliers_start(n->loop, on_done, n, n->appliers, err);
 }
 
-int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
+int net_open(uv_loop_t *loop, const struct net_options *options, struct host_networking **ret,
 	     struct sw_error *err)
 {
-	struct net *n;
+	struct host_networking *n;
 	int rc;
 
 	if (sw_is_empty(options->name_prefix) ||
@@ -586,7 +589,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 		return sw_fail(err, SW_EINVAL,
 			       "interface prefix must be 1 to %d lowercase letters or digits",
 			       NAME_PREFIX_LEN_MAX);
-	n = sw_new(struct net);
+	n = sw_new(struct host_networking);
 	n->loop = loop;
 	n->run_dir = sw_strdup(options->run_dir);
 	n->name_prefix = sw_strdup(options->name_prefix);
@@ -618,7 +621,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 
 static void net_on_closed(struct sw_refcount *r)
 {
-	struct net *n = container_of(r, struct net, refcount);
+	struct host_networking *n = container_of(r, struct host_networking, refcount);
 	void (*cb)(void *) = n->on_closed;
 	void *arg = n->on_closed_arg;
 	sw_autofree char *folder = namespace_folder(n);
@@ -632,7 +635,7 @@ static void net_on_closed(struct sw_refcount *r)
 
 static void net_on_applier_stopped(void *arg)
 {
-	struct net *n = arg;
+	struct host_networking *n = arg;
 
 	sw_refcount_release(&n->refcount);
 }
@@ -641,7 +644,7 @@ static void net_on_applier_stopped(void *arg)
  * Submits the batch that removes everything: the networks and sandboxes, then the gate and the
  * host's rules.
  */
-static void submit_teardown(struct net *n)
+static void submit_teardown(struct host_networking *n)
 {
 	struct sync_batch *batch = take_ptr(&n->cleanup_batch);
 	struct omap_iter it = omap_begin(&n->sandboxes);
@@ -674,7 +677,7 @@ static void submit_teardown(struct net *n)
  * Completes the shutdown once no batch is running. Called by net_close, and again whenever a batch
  * finishes.
  */
-static void continue_closing(struct net *n)
+static void continue_closing(struct host_networking *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct sandbox *sandbox;
@@ -706,7 +709,7 @@ static void continue_closing(struct net *n)
 	sw_refcount_call_when_zero(&n->refcount, net_on_closed);
 }
 
-void net_close(struct net *n, void (*cb)(void *), void *arg)
+void net_close(struct host_networking *n, void (*cb)(void *), void *arg)
 {
 	n->closing = true;
 	n->on_closed = cb;
@@ -714,7 +717,7 @@ void net_close(struct net *n, void (*cb)(void *), void *arg)
 	continue_closing(n);
 }
 
-void net_destroy(struct net *n, void (*cb)(void *), void *arg)
+void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg)
 {
 	n->teardown_requested = true;
 	net_close(n, cb, arg);

@@ -18,7 +18,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-struct net;
+struct host_networking;
 
 struct net_options {
 	const char *run_dir; /* on tmpfs; holds the namespace mounts and saved state */
@@ -52,18 +52,18 @@ struct net_options {
  * this call, pass the sandboxes that are still needed to net_sandbox_adopt, and call
  * net_remove_leftovers to remove the others.
  */
-int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
+int net_open(uv_loop_t *loop, const struct net_options *options, struct host_networking **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Stops applying changes, and leaves everything in the kernel as it is. `cb` is called on a later
  * loop iteration.
  */
-void net_close(struct net *n, void (*cb)(void *), void *arg);
+void net_close(struct host_networking *n, void (*cb)(void *), void *arg);
 /**
  * Like net_close, but first removes everything that this module created on the host. Call it when
  * the node leaves the cluster.
  */
-void net_destroy(struct net *n, void (*cb)(void *), void *arg);
+void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg);
 
 /**
  * The name of the interface that links the host to the gate (the namespace that routes egress and
@@ -74,22 +74,22 @@ char *net_gate_interface_name(const char *prefix);
 /* ---- networks ---- */
 
 /** The underlay's MTU, which is checked for changes every second. */
-uint32_t net_underlay_mtu(const struct net *n);
+uint32_t net_underlay_mtu(const struct host_networking *n);
 /**
  * This host's public key for encrypted networks. If the host can't encrypt, returns "" and sets
  * *ret_error.
  */
-const char *net_wireguard_key(const struct net *n, const char **ret_error);
+const char *net_wireguard_key(const struct host_networking *n, const char **ret_error);
 
 /** Why the host's firewall may block container traffic, or "" if no problem was found. */
-const char *net_firewall_error(const struct net *n);
+const char *net_firewall_error(const struct host_networking *n);
 /** The number of networks whose last change is waiting to be applied, or has failed. */
-unsigned net_count_unapplied_networks(const struct net *n);
+unsigned net_count_unapplied_networks(const struct host_networking *n);
 
 /** Applies a view (either a snapshot or a delta) from the manager. `v` is copied. */
-void net_apply_view(struct net *n, const Pb__NetworkView *v);
+void net_apply_view(struct host_networking *n, const Pb__NetworkView *v);
 /** Call this when no task on this node uses the network any more. */
-void net_forget_network(struct net *n, uint64_t network_id);
+void net_forget_network(struct host_networking *n, uint64_t network_id);
 
 /* ---- sandboxes ---- */
 
@@ -118,7 +118,7 @@ struct net_sandbox_spec {
  * once, on a later loop iteration, with the path of the namespace (valid during the call) or the
  * reason for a failure. Creation waits up to 30 s for the views of the sandbox's networks.
  */
-void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
+void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *spec,
 			void (*on_created)(void *arg, const char *netns,
 					   const struct sw_error *err),
 			void *arg);
@@ -131,19 +131,19 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
  * (which may be NULL) is called after the update, provided that the sandbox still exists. A later
  * call replaces the callback.
  */
-bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
 			       void (*on_updated)(void *arg), void *arg);
 /** Removes the sandbox in the background. Does nothing if the task has no sandbox. */
-void net_sandbox_remove(struct net *n, uint64_t task_id);
+void net_sandbox_remove(struct host_networking *n, uint64_t task_id);
 
 /**
  * Call this after net_open to declare that a sandbox from an earlier run is still needed; `spec`
  * must be the spec that the sandbox was created with. Returns the path of its namespace, valid
  * until the next call into this module, or NULL if no such sandbox exists.
  */
-const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec);
+const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *spec);
 /**
  * Removes the sandboxes and networks from an earlier run that are no longer needed. Call it after
  * every sandbox that is still needed has been passed to net_sandbox_adopt.
  */
-void net_remove_leftovers(struct net *n);
+void net_remove_leftovers(struct host_networking *n);

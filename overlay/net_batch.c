@@ -34,7 +34,8 @@ static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 		       : 0;
 }
 
-static void add_network(const struct net *n, const struct view *v, struct sync_batch *batch)
+static void add_network(const struct host_networking *n, const struct view *v,
+			struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&v->endpoints);
 	const Pb__Endpoint *e;
@@ -73,7 +74,7 @@ static void add_network(const struct net *n, const struct view *v, struct sync_b
 	item->desired.n_peers = n_unique;
 }
 
-void batch_add_networks(struct net *n, struct sync_batch *batch)
+void batch_add_networks(struct host_networking *n, struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	struct network *network;
@@ -102,7 +103,7 @@ void batch_add_networks(struct net *n, struct sync_batch *batch)
 	}
 }
 
-static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
+static void add_sandboxes_in_state(struct host_networking *n, enum sandbox_state state,
 				   struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
@@ -127,7 +128,7 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
  * networks. With hundreds of sandboxes, that takes longer than creating a new sandbox. These
  * updates are therefore limited to a third of the applier's time while new sandboxes are waiting.
  */
-void batch_add_sandboxes(struct net *n, struct sync_batch *batch)
+void batch_add_sandboxes(struct host_networking *n, struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 

@@ -107,7 +107,7 @@ int parse_egress_subnet(const char *text, struct host_net_config *h, struct sw_e
  * A sandbox is a container's network namespace. OFFSET is the position of the sandbox's address in
  * the egress subnet.
  */
-static void register_namespace(struct net *n, const char *name)
+static void register_namespace(struct host_networking *n, const char *name)
 {
 	const char *rest = sw_skip_prefix(name, "n-");
 	char id_text[SW_ID_SIZE] = "";
@@ -136,12 +136,12 @@ static void register_namespace(struct net *n, const char *name)
 		omap_set(&n->used_egress_offsets, omap_id_key(offset), n);
 }
 
-char *namespace_folder(const struct net *n)
+char *namespace_folder(const struct host_networking *n)
 {
 	return sw_asprintf("%s/netns", n->run_dir);
 }
 
-int find_existing_namespaces(struct net *n, struct sw_error *err)
+int find_existing_namespaces(struct host_networking *n, struct sw_error *err)
 {
 	sw_autofree char *path = namespace_folder(n);
 	int rc = sw_mkdir_p(path, 0755, err);

@@ -16,7 +16,7 @@
 
 enum { BUFFER_SIZE_MAX = 16 << 20 };
 
-static struct network *find_ingress(const struct net *n)
+static struct network *find_ingress(const struct host_networking *n)
 {
 	return network_get(n, PB__NETWORK_ID__NETWORK_INGRESS);
 }
@@ -27,7 +27,7 @@ static struct network *find_ingress(const struct net *n)
  */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {
-	const struct net *n = arg;
+	const struct host_networking *n = arg;
 	const struct sandbox *sandbox = sandbox_get(n, task_id);
 
 	return sandbox != NULL && sandbox->egress_offset != 0 &&
@@ -37,7 +37,7 @@ uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 		       : 0;
 }
 
-void gate_update(struct net *n)
+void gate_update(struct host_networking *n)
 {
 	struct network *ingress = find_ingress(n);
 
@@ -54,7 +54,7 @@ void gate_update(struct net *n)
 	net_schedule_batch(n);
 }
 
-bool gate_update_task(struct net *n, uint64_t task_id)
+bool gate_update_task(struct host_networking *n, uint64_t task_id)
 {
 	struct network *ingress = find_ingress(n);
 	const Pb__Endpoint *e =
@@ -69,7 +69,7 @@ bool gate_update_task(struct net *n, uint64_t task_id)
 
 /* ---- state saved for the next run ---- */
 
-static char *saved_state_path(const struct net *n)
+static char *saved_state_path(const struct host_networking *n)
 {
 	return sw_asprintf("%s/ingress", n->run_dir);
 }
@@ -78,7 +78,7 @@ static char *saved_state_path(const struct net *n)
  * Saves the lists of nodes and ports. A service's ports are saved only if one of its tasks accepts
  * connections. Tasks are not saved; they arrive with the next view.
  */
-static void gate_save(struct net *n)
+static void gate_save(struct host_networking *n)
 {
 	const struct view *v = find_ingress(n)->view;
 	struct omap_iter it = omap_begin(&v->services);
@@ -107,7 +107,7 @@ static void gate_save(struct net *n)
 	free(saved.peers);
 }
 
-void gate_load_saved_state(struct net *n)
+void gate_load_saved_state(struct host_networking *n)
 {
 	sw_autofree char *path = saved_state_path(n), *data = NULL;
 	Pb__NetworkView *saved;
@@ -124,7 +124,7 @@ void gate_load_saved_state(struct net *n)
 	gate_update(n);
 }
 
-void gate_remove_saved_state(const struct net *n)
+void gate_remove_saved_state(const struct host_networking *n)
 {
 	sw_autofree char *path = saved_state_path(n);
 
@@ -141,7 +141,7 @@ void gate_remove_saved_state(const struct net *n)
  * - `nft_generation` is the kernel's own count of nftables changes.
  * - `ingress_version` is the version of the ingress network's view.
  */
-void batch_add_gate(struct net *n, struct sync_batch *batch)
+void batch_add_gate(struct host_networking *n, struct sync_batch *batch)
 {
 	const struct network *ingress = find_ingress(n);
 	struct sw_buf commands = SW_BUF_INIT(BUFFER_SIZE_MAX),
@@ -175,7 +175,7 @@ void batch_add_gate(struct net *n, struct sync_batch *batch)
 	batch->gate.commands = commands.len > 0 ? sw_buf_take(&commands) : sw_strdup("");
 }
 
-void gate_record_result(struct net *n, const struct sync_batch *batch)
+void gate_record_result(struct host_networking *n, const struct sync_batch *batch)
 {
 	const struct sw_error *err = batch->gate.err.code != 0 ? &batch->gate.err
 				     : batch->err.code != 0    ? &batch->err

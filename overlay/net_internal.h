@@ -1,5 +1,5 @@
 /**
- * Defines struct net, which is private to net*.c.
+ * Defines struct host_networking, which is private to net*.c.
  *
  * Changes are collected in batches (struct sync_batch). Threads called appliers apply the batches
  * to the kernel. A view is the managers' description of a network. The gate is the namespace that
@@ -77,7 +77,7 @@ struct creation_failure {
 	struct sw_error err;
 };
 
-struct net {
+struct host_networking {
 	uv_loop_t *loop;
 	struct sw_refcount refcount;
 	char *run_dir, *name_prefix;
@@ -153,71 +153,72 @@ struct net {
 };
 
 /* net_sandbox.c */
-struct sandbox *sandbox_get(const struct net *n, uint64_t task_id);
-void sandbox_free(struct net *n, struct sandbox *sandbox);
+struct sandbox *sandbox_get(const struct host_networking *n, uint64_t task_id);
+void sandbox_free(struct host_networking *n, struct sandbox *sandbox);
 /**
  * Removes the sandbox from n->sandboxes and, if it may have a namespace, queues the namespace for
  * removal.
  */
-void sandbox_discard(struct net *n, struct sandbox *sandbox);
+void sandbox_discard(struct host_networking *n, struct sandbox *sandbox);
 /**
  * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
  */
-bool sandbox_can_be_configured(const struct net *n, const struct sandbox *sandbox);
+bool sandbox_can_be_configured(const struct host_networking *n, const struct sandbox *sandbox);
 /** The DNS resolver's callback (dns_get_views_fn). Stores a task's network views in `ret`. */
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
-char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
+char *sandbox_path(const struct host_networking *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the batch. */
-void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox,
+void batch_add_sandbox(const struct host_networking *n, const struct sandbox *sandbox,
 		       struct sync_batch *batch);
 /** Adds the sandbox's host-mode ports to the batch. */
-void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch);
+void batch_add_ports(const struct host_networking *n, const struct sandbox *sandbox,
+		     struct sync_batch *batch);
 /** Attaches the pending on_gate_updated callbacks to the batch that is being submitted. */
-void attach_gate_callbacks_to_batch(struct net *n);
+void attach_gate_callbacks_to_batch(struct host_networking *n);
 /** Runs the on_gate_updated callbacks of the batch that has just finished. */
-void run_gate_callbacks(struct net *n);
-void sandbox_record_result(struct net *n, struct sync_sandbox *result);
+void run_gate_callbacks(struct host_networking *n);
+void sandbox_record_result(struct host_networking *n, struct sync_sandbox *result);
 
 /* net_gate.c: the ingress network */
 /** Returns a local task's address on the gate's bridge, or 0. This is gate_new's callback. */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id);
 /** Call this after a change to the ingress network's view or to a local task on that network. */
-void gate_update(struct net *n);
+void gate_update(struct host_networking *n);
 /**
  * Updates the gate's rules for the task's service. Returns false if the task has no published port.
  */
-bool gate_update_task(struct net *n, uint64_t task_id);
+bool gate_update_task(struct host_networking *n, uint64_t task_id);
 /**
  * Loads the ports and nodes that the previous run saved, so that published ports keep working until
  * the agent has connected to a manager.
  */
-void gate_load_saved_state(struct net *n);
-void gate_remove_saved_state(const struct net *n);
-void batch_add_gate(struct net *n, struct sync_batch *batch);
-void gate_record_result(struct net *n, const struct sync_batch *batch);
+void gate_load_saved_state(struct host_networking *n);
+void gate_remove_saved_state(const struct host_networking *n);
+void batch_add_gate(struct host_networking *n, struct sync_batch *batch);
+void gate_record_result(struct host_networking *n, const struct sync_batch *batch);
 
 /* net_wireguard.c: the WireGuard interface */
 /** Loads or creates this host's key, or records why the host can't encrypt. */
-void wireguard_init_key(struct net *n);
-void batch_add_wireguard(const struct net *n, struct sync_batch *batch);
+void wireguard_init_key(struct host_networking *n);
+void batch_add_wireguard(const struct host_networking *n, struct sync_batch *batch);
 /** Returns the node number that the view gives for this node, or 0 if it is not known. */
-uint32_t net_own_node_number(const struct net *n, const struct view *v);
+uint32_t net_own_node_number(const struct host_networking *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**
  * Adds to the batch any load-balancing rules that the sandbox still lacks. Call this after
  * batch_add_sandbox.
  */
-void batch_add_load_balancing(const struct net *n, const struct sandbox *sandbox,
+void batch_add_load_balancing(const struct host_networking *n, const struct sandbox *sandbox,
 			      struct sync_batch *batch);
-void net_lb_record_results(struct net *n, struct sync_batch *batch);
+void net_lb_record_results(struct host_networking *n, struct sync_batch *batch);
 /**
  * For each network, forgets the load-balancing changes that have already been applied to all of its
  * sandboxes.
  */
-void net_lb_trim_history(struct net *n);
+void net_lb_trim_history(struct host_networking *n);
 /** Call this when another program has changed the sandbox's rules. They will all be rewritten. */
-void net_lb_handle_external_change(struct net *n, struct sandbox *sandbox);
+void net_lb_handle_external_change(struct host_networking *n, struct sandbox *sandbox);
 
 /* net_find.c: inspecting the host */
 /**
@@ -231,44 +232,44 @@ bool is_ipv6_usable(uint32_t mtu);
 int parse_egress_subnet(const char *text, struct host_net_config *h,
 			struct sw_error *err) SW_MUST_CHECK;
 /** The folder in which namespaces are mounted. The caller frees the path. */
-char *namespace_folder(const struct net *n);
+char *namespace_folder(const struct host_networking *n);
 /** Registers the networks and sandboxes whose namespaces were left by an earlier run. */
-int find_existing_namespaces(struct net *n, struct sw_error *err) SW_MUST_CHECK;
+int find_existing_namespaces(struct host_networking *n, struct sw_error *err) SW_MUST_CHECK;
 
 /* net.c */
-struct network *network_get(const struct net *n, uint64_t id);
+struct network *network_get(const struct host_networking *n, uint64_t id);
 /** Returns the network with this ID, creating it if necessary. */
-struct network *network_get_or_add(struct net *n, uint64_t id);
+struct network *network_get_or_add(struct host_networking *n, uint64_t id);
 /** Queues a namespace for removal. The parameters are the members of struct sync_removal. */
-void net_queue_namespace_removal(struct net *n, char *owned_path, uint64_t id,
+void net_queue_namespace_removal(struct host_networking *n, char *owned_path, uint64_t id,
 				 uint32_t egress_offset_or_vni, bool is_sandbox);
-bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
+bool net_is_removing(const struct host_networking *n, uint64_t id, enum removal_kind kind);
 /**
  * Whether the network must wait for a pending removal: its own, or that of another network with the
  * same VNI.
  */
-bool network_is_blocked_by_removal(const struct net *n, const struct network *network);
+bool network_is_blocked_by_removal(const struct host_networking *n, const struct network *network);
 /** Arranges for a batch to be submitted soon. */
-void net_schedule_batch(struct net *n);
+void net_schedule_batch(struct host_networking *n);
 /** Marks everything dirty, so that it is compared with the kernel again. */
-void net_mark_all_dirty(struct net *n);
+void net_mark_all_dirty(struct host_networking *n);
 
 /* net_mtu.c */
-void net_set_smallest_mtu(struct net *n, uint32_t mtu);
+void net_set_smallest_mtu(struct host_networking *n, uint32_t mtu);
 /** Recomputes the smallest MTU from the ingress network's view, which lists all nodes. */
-void net_update_cluster_mtu(struct net *n, const struct view *ingress);
+void net_update_cluster_mtu(struct host_networking *n, const struct view *ingress);
 /**
  * Checks whether the underlay's MTU has changed. If `rescan_interfaces` is set, the interface is
  * first looked up again by its address.
  */
-void net_check_underlay(struct net *n, bool rescan_interfaces);
+void net_check_underlay(struct host_networking *n, bool rescan_interfaces);
 /** The MTU of the network's interfaces. */
-uint32_t net_mtu_for_view(const struct net *n, const struct view *v);
+uint32_t net_mtu_for_view(const struct host_networking *n, const struct view *v);
 
 /* net_batch.c */
-void batch_add_networks(struct net *n, struct sync_batch *batch);
+void batch_add_networks(struct host_networking *n, struct sync_batch *batch);
 /**
  * Adds the dirty sandboxes to the batch, and decides whether the batch also updates the rules of
  * all sandboxes. Call this after batch_add_networks.
  */
-void batch_add_sandboxes(struct net *n, struct sync_batch *batch);
+void batch_add_sandboxes(struct host_networking *n, struct sync_batch *batch);

@@ -17,7 +17,7 @@
 
 enum { COMMANDS_SIZE_MAX = 16 << 20 };
 
-void batch_add_load_balancing(const struct net *n, const struct sandbox *sandbox,
+void batch_add_load_balancing(const struct host_networking *n, const struct sandbox *sandbox,
 			      struct sync_batch *batch)
 {
 	struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
@@ -55,8 +55,8 @@ void batch_add_load_balancing(const struct net *n, const struct sandbox *sandbox
 					.lb_generations = generations};
 }
 
-static void mark_update_failed(const struct net *n, struct sync_batch *batch, uint64_t network_id,
-			       const struct sw_error *err)
+static void mark_update_failed(const struct host_networking *n, struct sync_batch *batch,
+			       uint64_t network_id, const struct sw_error *err)
 {
 	struct network *network = network_get(n, network_id);
 
@@ -67,7 +67,7 @@ static void mark_update_failed(const struct net *n, struct sync_batch *batch, ui
 			batch->networks[i].err = *err;
 }
 
-void net_lb_record_results(struct net *n, struct sync_batch *batch)
+void net_lb_record_results(struct host_networking *n, struct sync_batch *batch)
 {
 	n->rules_need_retry = false;
 	for (size_t i = 0; i < batch->n_lb_updates; i++) {
@@ -95,7 +95,7 @@ void net_lb_record_results(struct net *n, struct sync_batch *batch)
 	}
 }
 
-void net_lb_handle_external_change(struct net *n, struct sandbox *sandbox)
+void net_lb_handle_external_change(struct host_networking *n, struct sandbox *sandbox)
 {
 	sw_info("rules in a sandbox were changed by another program",
 		SW_ID("task", sandbox->task_id));
@@ -105,7 +105,7 @@ void net_lb_handle_external_change(struct net *n, struct sandbox *sandbox)
 	net_schedule_batch(n);
 }
 
-void net_lb_trim_history(struct net *n)
+void net_lb_trim_history(struct host_networking *n)
 {
 	struct omap_iter it = omap_begin(&n->networks), sandbox_it;
 	struct network *network;

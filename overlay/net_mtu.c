@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "overlay/net_internal.h"
 
-void net_set_smallest_mtu(struct net *n, uint32_t mtu)
+void net_set_smallest_mtu(struct host_networking *n, uint32_t mtu)
 {
 	n->smallest_mtu = mtu;
 	/*
@@ -19,7 +19,7 @@ void net_set_smallest_mtu(struct net *n, uint32_t mtu)
 }
 
 /* A view is the managers' description of a network. The ingress view lists every node's MTU. */
-void net_update_cluster_mtu(struct net *n, const struct view *ingress)
+void net_update_cluster_mtu(struct host_networking *n, const struct view *ingress)
 {
 	uint64_t low_mtu_node_id;
 	uint32_t mtu = view_smallest_mtu(ingress, n->underlay_mtu, &low_mtu_node_id);
@@ -43,7 +43,7 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress)
  * periodically. While no interface has the address, the MTU is left unchanged, since the node is
  * disconnected anyway.
  */
-void net_check_underlay(struct net *n, bool rescan_interfaces)
+void net_check_underlay(struct host_networking *n, bool rescan_interfaces)
 {
 	const struct network *ingress =
 		omap_get(&n->networks, omap_id_key(PB__NETWORK_ID__NETWORK_INGRESS));
@@ -67,12 +67,12 @@ void net_check_underlay(struct net *n, bool rescan_interfaces)
 		n->on_mtu_change(n->arg);
 }
 
-uint32_t net_mtu_for_view(const struct net *n, const struct view *v)
+uint32_t net_mtu_for_view(const struct host_networking *n, const struct view *v)
 {
 	return view_mtu(v, view_is_overlay(v) ? n->smallest_mtu : n->underlay_mtu);
 }
 
-uint32_t net_underlay_mtu(const struct net *n)
+uint32_t net_underlay_mtu(const struct host_networking *n)
 {
 	return n->underlay_mtu;
 }

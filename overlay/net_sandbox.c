@@ -19,17 +19,17 @@ enum { VIEW_WAIT_MS = 30000 };
 /* An offset is the position of an address in the egress subnet. The gateway has offset 1. */
 enum { OFFSET_FIRST = 2, OFFSET_MAX = 60000 };
 
-struct sandbox *sandbox_get(const struct net *n, uint64_t task_id)
+struct sandbox *sandbox_get(const struct host_networking *n, uint64_t task_id)
 {
 	return omap_get(&n->sandboxes, omap_id_key(task_id));
 }
 
-char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset)
+char *sandbox_path(const struct host_networking *n, uint64_t task_id, uint32_t offset)
 {
 	return sw_asprintf("%s/netns/s-%s-%u", n->run_dir, sw_id_format(task_id).text, offset);
 }
 
-void sandbox_free(struct net *n, struct sandbox *sandbox)
+void sandbox_free(struct host_networking *n, struct sandbox *sandbox)
 {
 	(void)n;
 	if (sandbox->resolver != NULL)
@@ -42,7 +42,7 @@ void sandbox_free(struct net *n, struct sandbox *sandbox)
 	free(sandbox);
 }
 
-void sandbox_discard(struct net *n, struct sandbox *sandbox)
+void sandbox_discard(struct host_networking *n, struct sandbox *sandbox)
 {
 	omap_remove(&n->sandboxes, omap_id_key(sandbox->task_id));
 	if (sandbox->state == SANDBOX_WAITING && sandbox->egress_offset != 0)
@@ -54,7 +54,8 @@ void sandbox_discard(struct net *n, struct sandbox *sandbox)
 	sandbox_free(n, sandbox);
 }
 
-static void fail_creation(struct net *n, struct sandbox *sandbox, const struct sw_error *err)
+static void fail_creation(struct host_networking *n, struct sandbox *sandbox,
+			  const struct sw_error *err)
 {
 	struct creation_failure *failure = sw_new(struct creation_failure);
 
@@ -87,7 +88,7 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_
  * only when the main bridge is full. Offsets on the main bridge are assigned in rotation, to delay
  * the reuse of addresses.
  */
-static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
+static int allocate_offset(struct host_networking *n, uint32_t *ret, struct sw_error *err)
 {
 	/* The end of the subnet is reserved for the link between the host and the gate. */
 	uint32_t max_offset =
@@ -122,7 +123,7 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
  * Checks for conflicts with the ports of other sandboxes. Those ports are published with NAT rules,
  * not sockets, so trying to bind a port would not reveal a conflict.
  */
-static int check_port_conflicts(struct net *n, const struct net_sandbox_spec *spec,
+static int check_port_conflicts(struct host_networking *n, const struct net_sandbox_spec *spec,
 				struct sw_error *err)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
@@ -144,7 +145,7 @@ static int check_port_conflicts(struct net *n, const struct net_sandbox_spec *sp
 	return 0;
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
+void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *spec,
 			void (*on_created)(void *arg, const char *netns,
 					   const struct sw_error *err),
 			void *arg)
@@ -185,7 +186,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *spec,
  * Removes the task's endpoints (its addresses) from the views without waiting for the managers to
  * do so. The load balancers then stop sending connections to the task.
  */
-static void remove_endpoints(struct net *n, const struct sandbox *sandbox)
+static void remove_endpoints(struct host_networking *n, const struct sandbox *sandbox)
 {
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		struct network *network = network_get(n, sandbox->networks[i].network_id);
@@ -197,7 +198,7 @@ static void remove_endpoints(struct net *n, const struct sandbox *sandbox)
 	}
 }
 
-bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
 			       void (*on_updated)(void *arg), void *arg)
 {
 	struct sandbox *sandbox = sandbox_get(n, task_id);
@@ -213,13 +214,13 @@ bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 	return true;
 }
 
-void attach_gate_callbacks_to_batch(struct net *n)
+void attach_gate_callbacks_to_batch(struct host_networking *n)
 {
 	n->tasks_awaiting_current_batch = n->tasks_awaiting_next_batch;
 	n->tasks_awaiting_next_batch = (struct omap){0};
 }
 
-void run_gate_callbacks(struct net *n)
+void run_gate_callbacks(struct host_networking *n)
 {
 	sw_auto(omap) struct omap waiting_tasks = n->tasks_awaiting_current_batch;
 	struct omap_iter it = omap_begin(&waiting_tasks);
@@ -234,7 +235,7 @@ void run_gate_callbacks(struct net *n)
 	}
 }
 
-void net_sandbox_remove(struct net *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
 {
 	struct sandbox *sandbox = sandbox_get(n, task_id);
 	struct sw_error err = {0};
@@ -253,7 +254,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	net_schedule_batch(n);
 }
 
-const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec)
+const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *spec)
 {
 	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
 
@@ -275,7 +276,7 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *spec
 	return sandbox->path;
 }
 
-bool sandbox_can_be_configured(const struct net *n, const struct sandbox *sandbox)
+bool sandbox_can_be_configured(const struct host_networking *n, const struct sandbox *sandbox)
 {
 	if (net_is_removing(n, sandbox->task_id, REMOVAL_SANDBOX))
 		return false;
@@ -291,7 +292,7 @@ bool sandbox_can_be_configured(const struct net *n, const struct sandbox *sandbo
 
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
-	const struct net *n = arg;
+	const struct host_networking *n = arg;
 	const struct sandbox *sandbox = sandbox_get(n, task_id);
 	size_t count = 0;
 
@@ -304,7 +305,8 @@ size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, s
 	return count;
 }
 
-void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch)
+void batch_add_sandbox(const struct host_networking *n, const struct sandbox *sandbox,
+		       struct sync_batch *batch)
 {
 	struct sync_sandbox *item;
 	struct desired_interface_state *interface;
@@ -345,7 +347,8 @@ void batch_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 	item->desired.has_ipv6 = n->host.has_ipv6;
 }
 
-void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_batch *batch)
+void batch_add_ports(const struct host_networking *n, const struct sandbox *sandbox,
+		     struct sync_batch *batch)
 {
 	for (size_t i = 0; sandbox->has_egress && i < sandbox->n_ports; i++) {
 		const struct net_port *p = &sandbox->ports[i];
@@ -361,7 +364,7 @@ void batch_add_ports(const struct net *n, const struct sandbox *sandbox, struct 
 	}
 }
 
-void sandbox_record_result(struct net *n, struct sync_sandbox *result)
+void sandbox_record_result(struct host_networking *n, struct sync_sandbox *result)
 {
 	struct sandbox *sandbox = sandbox_get(n, result->desired.task_id);
 	void (*on_created)(void *, const char *, const struct sw_error *);

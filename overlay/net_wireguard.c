@@ -12,7 +12,7 @@
 
 enum { CONFIG_SIZE_MAX = 4 << 20 };
 
-void wireguard_init_key(struct net *n)
+void wireguard_init_key(struct host_networking *n)
 {
 	struct sw_error err = {0};
 
@@ -21,7 +21,7 @@ void wireguard_init_key(struct net *n)
 		n->wireguard_error = sw_strdup(err.msg);
 }
 
-const char *net_wireguard_key(const struct net *n, const char **ret_error)
+const char *net_wireguard_key(const struct host_networking *n, const char **ret_error)
 {
 	*ret_error = n->wireguard_error != NULL ? n->wireguard_error : "";
 	return n->wireguard_error == NULL ? n->wireguard_key.public : "";
@@ -35,15 +35,15 @@ static int compare_node_numbers(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-uint32_t net_own_node_number(const struct net *n, const struct view *v)
+uint32_t net_own_node_number(const struct host_networking *n, const struct view *v)
 {
 	const Pb__NodePeer *self = omap_get(&v->peers, omap_id_key(n->node_id));
 
 	return self != NULL ? self->number : 0;
 }
 
-static void add_peers(const struct net *n, const struct view *v, struct wireguard_peer **peers,
-		      size_t *n_peers, size_t *cap_peers)
+static void add_peers(const struct host_networking *n, const struct view *v,
+		      struct wireguard_peer **peers, size_t *n_peers, size_t *cap_peers)
 {
 	struct omap_iter it = omap_begin(&v->peers);
 
@@ -62,7 +62,7 @@ static void add_peers(const struct net *n, const struct view *v, struct wireguar
 	}
 }
 
-void batch_add_wireguard(const struct net *n, struct sync_batch *batch)
+void batch_add_wireguard(const struct host_networking *n, struct sync_batch *batch)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	struct sw_buf config = SW_BUF_INIT(CONFIG_SIZE_MAX);

@@ -18,7 +18,7 @@ struct call_env {
 	struct tasks *tasks;
 	struct event_history *event_history;
 	struct vol_store *volumes;
-	struct net *const *net; /* *net is NULL while this node is not in a cluster */
+	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const char *state_dir, *hostname;
 	const uint64_t *node_id; /* 0 while this node is not in a cluster */
 };

@@ -77,7 +77,7 @@ static void add_routes(Pb__NodeDescription *d)
 	}
 }
 
-static void add_wireguard_key(Pb__NodeDescription *d, const struct net *net)
+static void add_wireguard_key(Pb__NodeDescription *d, const struct host_networking *net)
 {
 	const char *reason = "";
 	const char *key = net_wireguard_key(net, &reason);

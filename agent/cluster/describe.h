@@ -15,12 +15,12 @@ struct node_description_input {
 	const char *problem;  /* why no container can run here, or NULL */
 	bool disk_full;       /* whether `problem` is due to a full disk */
 	char *const *labels;  /* engine labels, "key=value" */
-	char *const *allowed_privileges; /* privileges that containers may request */
-	char *const *generic_resources;  /* generic resources, already validated */
-	uint64_t reserved_nano_cpus;     /* CPU capacity reserved for the host */
-	uint64_t reserved_memory;        /* bytes of memory reserved for the host */
-	unsigned peer_port;              /* port for calls from other nodes */
-	const struct net *net;           /* NULL until the node joins a cluster */
+	char *const *allowed_privileges;   /* privileges that containers may request */
+	char *const *generic_resources;    /* generic resources, already validated */
+	uint64_t reserved_nano_cpus;       /* CPU capacity reserved for the host */
+	uint64_t reserved_memory;          /* bytes of memory reserved for the host */
+	unsigned peer_port;                /* port for calls from other nodes */
+	const struct host_networking *net; /* NULL until the node joins a cluster */
 };
 
 /** Builds this node's description. The caller frees the result. */

@@ -21,7 +21,7 @@ struct images_env {
 	struct image_gc *gc;
 	const char *state_dir, *run_dir;
 	/* The remaining members are used only by builds. */
-	struct net *const *net;     /* *net is NULL while this node is not in a cluster */
+	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
 	const char *runtime, *shim; /* the executables of the OCI runtime and of swarm-shim */
 	const char *cgroup_parent;
 };

@@ -43,10 +43,10 @@ struct tasks_env {
 	struct img_store *images;
 	struct img_puller *puller;
 	const char *records_dir, *hostname;
-	const char *arch;                /* the kernel's name for the architecture */
-	char *const *allowed_privileges; /* from agent.conf; see proto/grant.h */
-	struct net *const *net;          /* *net is NULL while this node is not in a cluster */
-	char *const *address;            /* this host's address in the cluster */
+	const char *arch;                   /* the kernel's name for the architecture */
+	char *const *allowed_privileges;    /* from agent.conf; see proto/grant.h */
+	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
+	char *const *address;               /* this host's address in the cluster */
 	/**
 	 * Called when a task's status has changed and must be sent to the managers. It may be
 	 * called from inside any tasks_* function.

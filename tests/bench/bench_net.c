@@ -28,7 +28,7 @@ enum {
 	SUBNET = 0x0a080000, /* 10.8.0.0 */
 };
 
-static struct net *net;
+static struct host_networking *net;
 static unsigned n_created, n_requested, n_wanted;
 static bool sandboxes_share_network;
 static uint64_t last_view_version;

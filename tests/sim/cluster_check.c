@@ -205,15 +205,15 @@ void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 					       (const Pb__Task *)c->new);
 		check_dependency_order(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
-	if (c->kind == PB__KIND__KIND_TASK &&
-	    c->new != NULL &&index > m->world->max_applied_index) {
+	if (index > m->world->max_applied_index && c->kind == PB__KIND__KIND_TASK &&
+	    c->new != NULL) {
 		note_running(m->world, (const Pb__Task *)c->new);
 		check_became_reachable(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
 	check_secret_or_config_change(m, c);
 	stacks_check_change(m, c);
-	if (c->kind == PB__KIND__KIND_NODE &&
-	    c->new != NULL &&find_agent_by_node_id(m->world, c->id) != NULL &&
+	if (c->kind == PB__KIND__KIND_NODE && find_agent_by_node_id(m->world, c->id) != NULL &&
+	    c->new != NULL &&
 	    (!is_ready((const Pb__Node *)c->old) || !is_ready((const Pb__Node *)c->new)))
 		find_agent_by_node_id(m->world, c->id)->last_not_ready_ms = m->world->sim.now_ms;
 	if (c->kind == PB__KIND__KIND_SERVICE) {

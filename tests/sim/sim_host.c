@@ -161,7 +161,7 @@ static void sandbox_on_due(void *arg, bool is_due)
 	p->sandbox_done(p->ctx, "/ns", NULL);
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
+void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
@@ -181,19 +181,19 @@ static void drop_sandbox(struct host *h, uint64_t task_id)
 	omap_remove(&h->sandboxes, omap_id_key(task_id));
 }
 
-bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
 			       void (*on_updated)(void *arg), void *arg)
 {
 	(void)n, (void)task_id, (void)accepting, (void)on_updated, (void)arg;
 	return false;
 }
 
-void net_sandbox_remove(struct net *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
 {
 	drop_sandbox((struct host *)n, task_id);
 }
 
-const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
+const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *s)
 {
 	struct host *h = (struct host *)n;
 
@@ -203,7 +203,7 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
 	return "/ns";
 }
 
-void net_apply_view(struct net *n, const Pb__NetworkView *v)
+void net_apply_view(struct host_networking *n, const Pb__NetworkView *v)
 {
 	const struct host *h = (struct host *)n;
 
@@ -211,7 +211,7 @@ void net_apply_view(struct net *n, const Pb__NetworkView *v)
 		h->ops->on_network_view(h->arg, v);
 }
 
-void net_forget_network(struct net *n, uint64_t network_id)
+void net_forget_network(struct host_networking *n, uint64_t network_id)
 {
 	const struct host *h = (struct host *)n;
 
@@ -709,7 +709,7 @@ void host_kill_agent(struct host *h)
 void host_init(struct host *h, struct sim *sim, const struct host_ops *ops, void *arg)
 {
 	*h = (struct host){.sim = sim, .ops = ops, .arg = arg, .address = (char *)"10.0.0.1"};
-	h->net = (struct net *)h;
+	h->net = (struct host_networking *)h;
 	sim_set_clock_source(sim);
 	snprintf(h->records_dir, sizeof h->records_dir, "%p", (void *)h);
 }

@@ -45,7 +45,7 @@ struct host {
 	bool faults_disabled;              /* nothing fails at random any more */
 	struct sim_process *agent_process; /* NULL while no agent runs */
 	struct tasks *tasks;               /* the running agent's tasks */
-	struct net *net;                   /* this host, cast to a struct net */
+	struct host_networking *net;       /* this host, cast to a struct host_networking */
 	char *address;                     /* the node's IP address */
 	char records_dir[32];              /* a fake path: this struct's memory address as text */
 	struct omap images;                /* the set of pulled images, keyed by (name hash, 0) */

@@ -98,7 +98,7 @@ FAKE_RECORDING(managerd_mark_outdated, const struct managerd *m)
 FAKE_RECORDING(managerd_reload, struct managerd *m)
 FAKE_RECORDING(managerd_restart, struct managerd *m)
 FAKE_RECORDING(managerd_start, struct managerd *m)
-FAKE_RECORDING(net_remove_leftovers, struct net *n)
+FAKE_RECORDING(net_remove_leftovers, struct host_networking *n)
 FAKE_RECORDING(peers_schedule_report, struct peers *p)
 FAKE_RECORDING(peers_schedule_full_report, struct peers *p)
 FAKE_RECORDING(renewer_on_cert_rejected, struct renewer *r)
@@ -223,7 +223,7 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 		cb(arg);
 }
 
-int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
+int net_open(uv_loop_t *loop, const struct net_options *options, struct host_networking **ret,
 	     struct sw_error *err)
 {
 	script_print("net_open %s node=%d underlay=%x port=%u egress=%s", options->run_dir,
@@ -235,11 +235,11 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	SW_ASSERT(sw_streq(sw_skip_prefix(rt_options.cgroup_parent, "/swarm-"),
 			   options->name_prefix));
 	net_options = *options;
-	*ret = (struct net *)&net_options;
+	*ret = (struct host_networking *)&net_options;
 	return script_injected_error("net", err);
 }
 
-void net_destroy(struct net *n, void (*cb)(void *), void *arg)
+void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg)
 {
 	script_print("net_destroy");
 	cb(arg);

@@ -24,7 +24,8 @@ static img_pull_done_fn pull_done_cb;
 static void (*sandbox_done_cb)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_task_id;
-static struct net *net = (struct net *)&env; /* a dummy that is never dereferenced */
+static struct host_networking *net =
+	(struct host_networking *)&env; /* a dummy that is never dereferenced */
 /*
  * The node reports its images to the managers. While `hold_reports` is set, such a report stays
  * pending, and its callback is saved in `report_done_cb`.
@@ -173,7 +174,7 @@ bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *re
 	return ctx == pull_ctx && script_injected_error("progress", &(struct sw_error){0}) == 0;
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
+void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
@@ -184,7 +185,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 	sandbox_arg = arg;
 }
 
-void net_sandbox_remove(struct net *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
 {
 	(void)n;
 	script_print("remove %s sandbox", task_id == sandbox_task_id ? "the" : "another");
@@ -216,7 +217,7 @@ static void do_hold_or_release_reports(char *args)
 /* Networking is available only while a node is in a cluster. */
 static void do_set_network(char *args)
 {
-	net = sw_streq(args, "on") ? (struct net *)&env : NULL;
+	net = sw_streq(args, "on") ? (struct host_networking *)&env : NULL;
 }
 
 static void do_set_disk_state(char *args)

@@ -65,14 +65,17 @@ int __wrap_uv_thread_create(uv_thread_t *thread, uv_thread_cb run, void *arg)
 	return thread_creation_fails ? UV_EAGAIN : __real_uv_thread_create(thread, run, arg);
 }
 
-uint32_t net_underlay_mtu(const struct net *net)
+uint32_t net_underlay_mtu(const struct host_networking *net)
 {
 	(void)net;
 	return 1400;
 }
 
-/* Instead of a real struct net, the tests pass a string. This fake returns it as the key. */
-const char *net_wireguard_key(const struct net *net, const char **ret_error)
+/*
+ * Instead of a real struct host_networking, the tests pass a string. This fake returns it as the
+ * key.
+ */
+const char *net_wireguard_key(const struct host_networking *net, const char **ret_error)
 {
 	*ret_error = "a reason";
 	return (const char *)net;
@@ -302,7 +305,7 @@ static void facts_about_the_kernel_dns_and_disk_are_collected(void **state)
 static void a_node_description_lists_each_routed_subnet_once(void **state)
 {
 	struct node_description_input input = {
-		.address = "", .runtime = "", .net = (struct net *)"key"};
+		.address = "", .runtime = "", .net = (struct host_networking *)"key"};
 	sw_automsg Pb__NodeDescription *description = describe_node(&input), *without_key = NULL;
 
 	(void)state;
@@ -316,7 +319,7 @@ static void a_node_description_lists_each_routed_subnet_once(void **state)
 	assert_string_equal(description->cgroup, "v1");
 	assert_string_equal(description->wireguard_key, "key");
 	assert_int_equal(description->wireguard_port, WIREGUARD_PORT);
-	input.net = (struct net *)"";
+	input.net = (struct host_networking *)"";
 	without_key = describe_node(&input);
 	assert_int_equal(without_key->wireguard_port, 0);
 	assert_string_equal(without_key->wireguard_error, "a reason");

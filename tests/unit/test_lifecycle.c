@@ -173,7 +173,7 @@ static void print_sandbox(const struct net_sandbox_spec *s)
 			    s->ports[i].published, s->ports[i].target, s->ports[i].protocol);
 }
 
-void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
+void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
@@ -185,7 +185,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 	print_sandbox(s);
 }
 
-const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
+const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *s)
 {
 	(void)n;
 	print_result(&host.containers[s->task_id], "keep");
@@ -193,7 +193,7 @@ const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
 	return host.containers[s->task_id].has_sandbox ? "/ns" : NULL;
 }
 
-bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
 			       void (*applied)(void *arg), void *arg)
 {
 	struct rt_container *c = &host.containers[task_id];
@@ -206,7 +206,7 @@ bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
 	return host.has_published_port;
 }
 
-void net_sandbox_remove(struct net *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
 {
 	(void)n;
 	print_result(&host.containers[task_id], "leave");
@@ -217,13 +217,13 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
  * print_result derives the ID that it prints from a position in `host.containers`. To print a
  * network's ID, the next two functions use that ID as an index into the array.
  */
-void net_apply_view(struct net *n, const Pb__NetworkView *v)
+void net_apply_view(struct host_networking *n, const Pb__NetworkView *v)
 {
 	(void)n;
 	print_result(&host.containers[v->network_id], "view");
 }
 
-void net_forget_network(struct net *n, uint64_t network_id)
+void net_forget_network(struct host_networking *n, uint64_t network_id)
 {
 	(void)n;
 	print_result(&host.containers[network_id], "forget");
@@ -484,11 +484,11 @@ static void advance_time(uint64_t ms)
 static void do_restart_agent(char *args)
 {
 	static char *const privileges[] = {"pid-host", NULL}, *const address = "192.0.2.1";
-	static struct net *net;
+	static struct host_networking *net;
 	struct sw_error err;
 
 	(void)args;
-	net = host.no_network ? NULL : (struct net *)&host;
+	net = host.no_network ? NULL : (struct host_networking *)&host;
 	agent++->process.dead = true;
 	assert_true(agent < agents + MAX_AGENTS);
 	for (size_t i = 0; i < MAX_TASKS; i++) {

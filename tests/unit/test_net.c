@@ -50,7 +50,7 @@ enum {
 
 struct fixture {
 	uv_loop_t loop;
-	struct net *net;
+	struct host_networking *net;
 	char dir[64];
 	char *netns_paths[MAX_TASKS]; /* the sandboxes of the tasks created so far */
 	size_t n_tasks;

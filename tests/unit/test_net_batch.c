@@ -28,7 +28,7 @@
 enum { NETWORK_ID = 77, VNI = 4100, LOCAL_ADDR = 0x0a000001, REMOTE_ADDR = 0x0a000002 };
 
 struct fixture {
-	struct net net;
+	struct host_networking net;
 	struct network network;
 	struct view_fixture view_feed; /* holds the view, which the feed_* functions update */
 	struct sync_batch *batch;
@@ -141,11 +141,11 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct net net = {.run_dir = "/run/x",
-				  .host.prefix_len = rows[i].prefix_len,
-				  .last_egress_offset = rows[i].last_allocated,
-				  .gate = gate_new(gate_get_local_address, NULL),
-				  .closing = true};
+		struct host_networking net = {.run_dir = "/run/x",
+					      .host.prefix_len = rows[i].prefix_len,
+					      .last_egress_offset = rows[i].last_allocated,
+					      .gate = gate_new(gate_get_local_address, NULL),
+					      .closing = true};
 
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
 			omap_set(&net.used_egress_offsets, omap_id_key(offset), &net);
@@ -251,7 +251,7 @@ static void freeing_a_batch_closes_no_descriptors(void **state)
 static void many_sandboxes_are_created_in_several_batches(void **state)
 {
 	enum { N_SANDBOXES = 20, MAX_PER_BATCH = 16 };
-	struct net net = {0};
+	struct host_networking net = {0};
 	struct sandbox sandboxes[N_SANDBOXES];
 	struct sync_batch *first = sync_batch_new("/run/x", "x"),
 			  *second = sync_batch_new("/run/x", "x");
@@ -380,12 +380,12 @@ static void a_new_underlay_mtu_is_reported(void **state)
 {
 	unsigned n_reports = 0;
 	/* The underlay is the loopback interface, whose large MTU is capped at 9000. */
-	struct net net = {.underlay_address = 0x7f000001,
-			  .underlay_mtu = 1500,
-			  .smallest_mtu = 1500,
-			  .closing = true,
-			  .on_mtu_change = net_on_mtu_change,
-			  .arg = &n_reports};
+	struct host_networking net = {.underlay_address = 0x7f000001,
+				      .underlay_mtu = 1500,
+				      .smallest_mtu = 1500,
+				      .closing = true,
+				      .on_mtu_change = net_on_mtu_change,
+				      .arg = &n_reports};
 
 	(void)state;
 	net_check_underlay(&net, true);
@@ -583,7 +583,7 @@ static void published_ports_are_saved_for_the_next_agent(void **state)
 {
 	char folder[] = "/tmp/net-batch-XXXXXX";
 	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(folder)), *data = NULL;
-	struct net next_agent = {.run_dir = folder, .closing = true};
+	struct host_networking next_agent = {.run_dir = folder, .closing = true};
 	struct sync_batch *second_batch = sync_batch_new("/run/x", "x");
 	Pb__NetworkView *saved;
 	struct fixture f;

@@ -75,7 +75,7 @@ static void run_until_idle(uv_loop_t *loop)
 	}
 }
 
-static void apply_network_view(struct net *n)
+static void apply_network_view(struct host_networking *n)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Network network = PB__NETWORK__INIT;
@@ -99,7 +99,7 @@ static int setup(void **state)
 				.underlay_mtu = 1500,
 				.on_applied = net_on_applied};
 	struct sw_error err;
-	struct net *n;
+	struct host_networking *n;
 
 	o.run_dir = mkdtemp(strcpy(fixture.dir, "/tmp/test_net_drift.XXXXXX"));
 	uv_loop_init(&fixture.loop);
@@ -120,7 +120,7 @@ static int teardown(void **state)
 }
 
 /* Fires the agent's periodic timer, which normally fires once a second. */
-static void tick(struct net *n)
+static void tick(struct host_networking *n)
 {
 	n->tick_timer.cb(&n->tick_timer);
 	run_until_idle(&fixture.loop);
@@ -135,7 +135,7 @@ static void the_whole_kernel_state_is_verified_at_least_once_a_minute(void **sta
 
 static void a_failed_load_balancer_update_is_retried_at_the_next_tick(void **state)
 {
-	struct net *n = *state;
+	struct host_networking *n = *state;
 
 	/*
 	 * Stop watching the test machine's firewall, because a change there would make the agent

@@ -53,7 +53,7 @@ struct applier {
 
 static struct fixture {
 	uv_loop_t loop;
-	struct net *net;
+	struct host_networking *net;
 	struct applier appliers[APPLIER_COUNT];
 	struct sw_buf out;     /* the results of the current line */
 	bool use_kernel;       /* batches change the real kernel instead of being simulated */

@@ -45,7 +45,7 @@ static void timer_on_timeout(uv_timer_t *t)
 	*(bool *)t->data = true;
 }
 
-/* Runs the loop long enough for the periodic timer of `struct net` to fire. */
+/* Runs the loop long enough for the periodic timer of `struct host_networking` to fire. */
 static void wait_for_tick(uv_loop_t *loop)
 {
 	bool timed_out = false;
@@ -67,7 +67,7 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 	char dir[] = "/tmp/test-net-XXXXXX";
 	struct net_options o = {.name_prefix = "t", .underlay_address = 0x7f000001};
 	struct sw_error err;
-	struct net *net;
+	struct host_networking *net;
 	uv_loop_t loop;
 
 	(void)state;

@@ -316,7 +316,7 @@ static void finished_requests_do_not_count_towards_the_open_request_limit(void *
 /* The probe targets in this test have no address, so nothing is actually sent. */
 static void the_number_of_targets_in_a_probe_request_is_limited(void **state)
 {
-	static struct net *const no_network;
+	static struct host_networking *const no_network;
 	struct sw_buf request = SW_BUF_INIT(1 << 20);
 
 	env.net = &no_network;

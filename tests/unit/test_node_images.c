@@ -56,7 +56,7 @@ static struct {
 	struct rpc_server *server;
 	struct identity identity;
 	struct rpc_tls *tls;
-	struct net *net;
+	struct host_networking *net;
 	struct sw_rand rand;
 	struct session *session; /* never started, so no manager is notified */
 	struct images_env images_env;

@@ -23,7 +23,7 @@
 #include <sys/un.h>
 
 static struct identity identity = {.not_after_ms = 9000000};
-static struct net *net = (struct net *)&identity; /* never dereferenced */
+static struct host_networking *net = (struct host_networking *)&identity; /* never dereferenced */
 static struct session *session;
 
 static void do_set_identity(char *args)
@@ -37,7 +37,7 @@ static void do_set_identity(char *args)
 static void do_set_leaving(char *args)
 {
 	identity.leaving = sw_streq(args, "on");
-	net = identity.leaving ? NULL : (struct net *)&identity;
+	net = identity.leaving ? NULL : (struct host_networking *)&identity;
 }
 
 /* ---- the session ---- */
@@ -114,7 +114,7 @@ int statvfs(const char *folder, struct statvfs *s)
 	return script_injected_error("statvfs", &(struct sw_error){0}) ?: strcmp(folder, "state");
 }
 
-unsigned net_count_unapplied_networks(const struct net *n)
+unsigned net_count_unapplied_networks(const struct host_networking *n)
 {
 	(void)n;
 	return 4;
@@ -215,7 +215,7 @@ void rpc_tls_unref(struct rpc_tls *t)
 	(void)t;
 }
 
-const char *net_firewall_error(const struct net *n)
+const char *net_firewall_error(const struct host_networking *n)
 {
 	(void)n;
 	return identity.cert != NULL ? "FORWARD drops" : "";

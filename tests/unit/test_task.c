@@ -49,7 +49,7 @@ static struct fixture {
 	char dir[32];
 	struct tasks_env env;
 	struct tasks *tasks;
-	struct net *net;
+	struct host_networking *net;
 	char requests[400];        /* "pull join create start …" */
 	char reported_states[400]; /* the states that were reported to the managers */
 	/* The next four members come from the last status report. */
@@ -110,7 +110,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 /* ---- networks ---- */
 
-void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
+void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
@@ -120,31 +120,31 @@ void net_sandbox_create(struct net *n, const struct net_sandbox_spec *s,
 	fixture->join_arg = arg;
 }
 
-bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
 			       void (*applied)(void *arg), void *arg)
 {
 	(void)n, (void)task_id, (void)accepting, (void)applied, (void)arg;
 	return false;
 }
 
-void net_sandbox_remove(struct net *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
 {
 	(void)n, (void)task_id;
 	record_request("leave");
 }
 
-const char *net_sandbox_adopt(struct net *n, const struct net_sandbox_spec *s)
+const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *s)
 {
 	(void)n, (void)s;
 	return NULL;
 }
 
-void net_apply_view(struct net *n, const Pb__NetworkView *v)
+void net_apply_view(struct host_networking *n, const Pb__NetworkView *v)
 {
 	(void)n, (void)v;
 }
 
-void net_forget_network(struct net *n, uint64_t network_id)
+void net_forget_network(struct host_networking *n, uint64_t network_id)
 {
 	(void)n, (void)network_id;
 }
@@ -457,7 +457,7 @@ static int setup(void **state)
 	sw_rand_init(&fixture->rand, 1);
 	snprintf(fixture->dir, sizeof fixture->dir, "/tmp/test-task-XXXXXX");
 	assert_non_null(mkdtemp(fixture->dir));
-	fixture->net = (struct net *)&fixture->loop; /* any non-NULL pointer will do */
+	fixture->net = (struct host_networking *)&fixture->loop; /* any non-NULL pointer will do */
 	fixture->env = (struct tasks_env){.loop = &fixture->loop,
 					  .rand = &fixture->rand,
 					  .records_dir = fixture->dir,

@@ -227,7 +227,7 @@ int connect(int fd, const struct sockaddr *to, socklen_t n)
 	return close(pair[1]);
 }
 
-const char *net_firewall_error(const struct net *n)
+const char *net_firewall_error(const struct host_networking *n)
 {
 	(void)n;
 	return "forwarding is blocked";
@@ -387,7 +387,7 @@ static const struct script_method methods[] = {
 
 int main(void)
 {
-	static struct net *const net = (struct net *)&env;
+	static struct host_networking *const net = (struct host_networking *)&env;
 	static const uint64_t node_id = 9;
 
 	script_init();

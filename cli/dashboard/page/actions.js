@@ -2,7 +2,7 @@
 // activating a node. Each change is first previewed as a "plan". Applying the plan fails if somebody else has changed
 // the object since the plan was made.
 import { call, getObject } from './cluster.js';
-import { h } from './dom.js';
+import { h } from './dom.js'; // h() creates an HTML element
 import { proposeChange, renderChange, renderPlanItem } from './dialog.js';
 import { formatCount, shellQuote } from './text.js';
 

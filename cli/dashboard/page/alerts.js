@@ -3,6 +3,7 @@
 // list is shown in an alert box.
 import { rollBackService } from './actions.js';
 import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
+// h() creates an HTML element.
 import { button, byId, copyableCommand, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';

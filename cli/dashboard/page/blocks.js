@@ -1,6 +1,6 @@
 // Shows tasks in one of three ways: as small squares ("blocks"), as a bar, or in words. Throughout, `counts` is an
 // OverviewCell (proto/overview.proto), which holds the number of tasks in each state.
-import { h } from './dom.js';
+import { h } from './dom.js'; // h() creates an HTML element
 import { formatNumber, sum } from './text.js';
 
 const STATE_LABELS = {

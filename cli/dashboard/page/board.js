@@ -5,6 +5,7 @@
 // column, its `heading.fold` is set. For a row, `heading.group` is the name of the service's stack.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
+// h() creates an HTML element.
 import { button, byId, copyableCommand, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
 import { gridCell, preserveFocus } from './grid.js';
 import { computeLayout } from './layout.js';

@@ -1,6 +1,6 @@
 // The "command" pane: runs a command line in a task, without a terminal.
 import { call, canMakeChanges, readOnlyReason, stream } from './cluster.js';
-import { button, copyableCommand, h, setChildren } from './dom.js';
+import { button, copyableCommand, h, setChildren } from './dom.js'; // h() creates an HTML element
 import { renderAnsi } from './logs.js';
 import { base64ToBytes, compareByName, shellQuote } from './text.js';
 

@@ -2,7 +2,7 @@
 // the stack files refer to.
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
-import { byId, h } from './dom.js';
+import { byId, h } from './dom.js'; // h() creates an HTML element
 import { proposeChange, showDialog } from './dialog.js';
 import { formatBytes, formatCount, shellQuote, sum } from './text.js';
 

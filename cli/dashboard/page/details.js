@@ -2,7 +2,7 @@
 // a function that takes (element, selection, signal); aborting the signal cancels the pane's requests and listeners.
 import { cluster, select, subscribe } from './cluster.js';
 import { commandPane } from './command.js';
-import { button, byId, errorElement, h, setChildren, setClasses } from './dom.js';
+import { button, byId, errorElement, h, setChildren, setClasses } from './dom.js'; // h() creates an HTML element
 import { focusBoard } from './grid.js';
 import { lastHourPane } from './hour.js';
 import { logsPane } from './logs.js';

@@ -1,5 +1,6 @@
 // The dialog that asks the user to confirm a change. It shows the change's effect and the equivalent command.
 import { canMakeChanges, readOnlyReason, subscribe } from './cluster.js';
+// h() creates an HTML element.
 import { button, byId, copyableCommand, errorElement, h, setChildren, setText } from './dom.js';
 
 const dialog = byId('dialog');

@@ -1,7 +1,7 @@
 // Keyboard and pointer navigation of the board (the grid of services and nodes). Only one cell, the tab stop, can be
 // reached with the Tab key. The arrow keys move the tab stop to other cells. A tooltip shows the label of the cell most
 // recently reached with the keyboard or the mouse.
-import { byId, h, setChildren } from './dom.js';
+import { byId, h, setChildren } from './dom.js'; // h() creates an HTML element
 
 const board = byId('board'), tooltip = byId('tooltip');
 // Key -> [rows down, columns to the right]

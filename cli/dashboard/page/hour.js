@@ -1,7 +1,7 @@
 // This pane appears when nothing is selected. It shows the last hour's events in a list and on a timeline.
 // The timeline has one lane per stack and one for the nodes. Each lane has one or more rows, called tracks.
 import { cluster, serviceRow, sleep, stream, subscribe } from './cluster.js';
-import { h, setChildren } from './dom.js';
+import { h, setChildren } from './dom.js'; // h() creates an HTML element
 import { formatTime, shorten, stripPrefix } from './text.js';
 
 const HOUR_MS = 3600e3, REDRAW_INTERVAL_MS = 5000, EVENTS_MAX = 500, LINES_MAX = 60, LANES_MAX = 5, TRACKS_MAX = 3;

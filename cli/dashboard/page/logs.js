@@ -1,6 +1,6 @@
 // The "logs" pane: the output of a service's tasks, merged in chronological order.
 import { call, serviceRow, stream } from './cluster.js';
-import { copyableCommand, h, setChildren } from './dom.js';
+import { copyableCommand, h, setChildren } from './dom.js'; // h() creates an HTML element
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;

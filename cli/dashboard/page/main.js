@@ -3,7 +3,7 @@ import { matchesSearch, selectOrExpand } from './board.js';
 import { call, canMakeChanges, cluster, connect, getObject, select, setExpandedGroups, setSearch } from './cluster.js';
 import { chooseFilesToDeploy } from './deploy.js';
 import { showTab } from './details.js';
-import { byId, copyableCommand, h } from './dom.js';
+import { byId, copyableCommand, h } from './dom.js'; // h() creates an HTML element
 import { focusBoard } from './grid.js';
 import { openNextAlert } from './alerts.js';
 import { showDialog } from './dialog.js';

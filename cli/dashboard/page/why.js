@@ -2,7 +2,7 @@
 import { rollBackService, scaleService, setAvailability } from './actions.js';
 import { countTasks, describeTasks, taskBlocks } from './blocks.js';
 import { call, cluster, getObject, select, serviceRow, subscribe } from './cluster.js';
-import { button, dataChanged, errorElement, h, setChildren } from './dom.js';
+import { button, dataChanged, errorElement, h, setChildren } from './dom.js'; // h() creates an HTML element
 import { lastLogLine } from './logs.js';
 import {
 	compareByName, formatBytes, formatCount, formatCpus, formatEnum, formatNumber, formatTime, shorten,
