@@ -2,7 +2,7 @@
 
 #include "base/fs.h"
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "base/units.h"
 
@@ -67,7 +67,7 @@ static char *trim_spaces(char *s)
  * over the file. `command_line_options` holds those options, keyed by their index in `table`.
  */
 static int read_config(const struct sw_option *table, const char *path,
-		       const struct omap *command_line_options, struct sw_error *err)
+		       const struct ordered_map *command_line_options, struct sw_error *err)
 {
 	sw_autofree char *text = NULL;
 	char *rest, *line;
@@ -92,7 +92,8 @@ static int read_config(const struct sw_option *table, const char *path,
 			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option %s", path,
 				       line_number, name);
 		if (option->kind == SW_OPTION_FLAG &&
-		    omap_has(command_line_options, omap_id_key((uint64_t)(option - table))))
+		    ordered_map_has(command_line_options,
+				    ordered_map_id_key((uint64_t)(option - table))))
 			continue;
 		value = equals != NULL ? trim_spaces(equals + 1) : "true";
 		if (!set_option(option, value, true))
@@ -106,7 +107,7 @@ static int read_config(const struct sw_option *table, const char *path,
 int sw_options_parse(const char *program, const struct sw_option *table, int argc, char **argv,
 		     struct sw_error *err)
 {
-	sw_auto(omap) struct omap command_line_options = {0};
+	sw_auto(ordered_map) struct ordered_map command_line_options = {0};
 	const char *config_path = NULL;
 
 	for (int i = 1; i < argc; i++) {
@@ -139,8 +140,9 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 		if (option == NULL) /* --config, which is not in the table */
 			config_path = value;
 		else if (set_option(option, value != NULL ? value : "true", false))
-			omap_set(&command_line_options, omap_id_key((uint64_t)(option - table)),
-				 option->variable);
+			ordered_map_set(&command_line_options,
+					ordered_map_id_key((uint64_t)(option - table)),
+					option->variable);
 		else
 			return sw_fail(err, SW_EINVAL, "%s: expected true or false", argv[i]);
 	}

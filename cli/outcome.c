@@ -22,13 +22,13 @@ static struct outcome_tally count_job_tasks(const struct observed_state *observe
 {
 	const Pb__JobRun *run = service_last_run(s);
 	struct outcome_tally tally = {.desired = s->spec->replicas};
-	struct omap_iter it = omap_begin(&observed->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
 
 	if (run == NULL)
 		return tally;
 	tally.running =
 		run->state == PB__JOB_STATE__JOB_ACTIVE ? run->deleted_tasks : run->completed;
-	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (t->service_id != s->id || t->job_run != run->number)
 			continue;
 		if (t->message[0] != 0 &&
@@ -64,9 +64,9 @@ static bool is_up(const Pb__Task *t)
  */
 static bool has_proved_stable(const struct observed_state *observed, const Pb__Service *s)
 {
-	struct omap_iter it = omap_begin(&observed->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
 
-	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id && is_up(t) &&
 		    observed->watch_start_ms - task_up_since_ms(t) >=
 			    monitor_period_ms(observed, s))
@@ -78,7 +78,7 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 					 const Pb__Service *s)
 {
 	struct outcome_tally tally = {0};
-	struct omap_iter it = omap_begin(&observed->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
 	int64_t monitor_ms;
 
 	/*
@@ -91,7 +91,7 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 		return count_job_tasks(observed, s);
 	tally.desired = s->spec->replicas;
 	monitor_ms = has_proved_stable(observed, s) ? 0 : monitor_period_ms(observed, s);
-	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
 			continue;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING &&
@@ -139,13 +139,13 @@ bool outcome_was_rolled_back(const struct observed_state *observed, const Pb__Se
 static bool is_stuck(const struct observed_state *observed, const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
-	struct omap_iter it = omap_begin(&observed->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
 	size_t n_failed = 0, n_starting = 0;
 
 	if (service_is_job(s) || service_is_global(s) || p == NULL ||
 	    p->condition != PB__RESTART_CONDITION__RESTART_NONE)
 		return false;
-	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
 			continue;
 		n_failed += t->revision_id == s->revision_id && task_state_info(t->state)->failed;
@@ -159,12 +159,12 @@ static bool is_stuck(const struct observed_state *observed, const Pb__Service *s
 const Pb__Task *outcome_find_crashing_task(const struct observed_state *observed,
 					   const Pb__Service *s)
 {
-	struct omap_iter it = omap_begin(&observed->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
 	int64_t monitor_ms = monitor_period_ms(observed, s);
 
 	if (service_is_job(s) || monitor_ms == 0)
 		return NULL;
-	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id &&
 		    t->desired <= PB__TASK_STATE__TASK_RUNNING && task_is_crash_looping(t) &&
 		    (!is_up(t) || observed->now_ms - task_up_since_ms(t) < monitor_ms))

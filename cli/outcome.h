@@ -6,13 +6,13 @@
  */
 #pragma once
 
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "proto/service_state.h"
 #include "proto/types.pb-c.h"
 
 /** The latest known state of the services that are being watched. */
 struct observed_state {
-	struct omap services, tasks; /* Pb__Service and Pb__Task messages, keyed by ID */
+	struct ordered_map services, tasks; /* Pb__Service and Pb__Task messages, keyed by ID */
 	/* The current time and the time when we began watching, both by the managers' clock. */
 	int64_t now_ms, watch_start_ms;
 	int64_t monitor_ms; /* overrides the services' monitor period; ignored if negative */

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "base/units.h"
 #include "cli/board.h"
@@ -89,14 +89,14 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
 
 static void evaluate_services(struct wait *w)
 {
-	struct omap_iter it = omap_begin(&w->observed.services);
-	bool all_finished = omap_count(&w->observed.services) > 0;
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
+	bool all_finished = ordered_map_count(&w->observed.services) > 0;
 
 	if (!w->snapshot_complete || w->removal_id != 0)
 		return;
 	w->observed.now_ms = sw_wall_ms() + w->clock_offset_ms;
 	w->failed = w->paused = w->rolled_back = false;
-	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
 		all_finished &= outcome_has_converged(&w->observed, s) ||
 				outcome_has_failed(&w->observed, s);
 		w->failed |= outcome_has_failed(&w->observed, s);
@@ -165,15 +165,15 @@ static void print_changes(struct wait *w, const struct board_row *rows, size_t n
 
 static void show_progress(struct wait *w)
 {
-	struct omap_iter it = omap_begin(&w->observed.services);
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
 	sw_autofree struct board_row *rows = NULL;
 	size_t n = 0;
 
 	if (w->quiet || !w->snapshot_complete || !w->needs_redraw || w->removal_id != 0)
 		return;
 	w->needs_redraw = false;
-	rows = sw_new_n(struct board_row, omap_count(&w->observed.services) + 1);
-	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;)
+	rows = sw_new_n(struct board_row, ordered_map_count(&w->observed.services) + 1);
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;)
 		rows[n++] = progress_row(w, s);
 	if (n > 1)
 		qsort(rows, n, sizeof *rows, compare_by_name);
@@ -187,17 +187,17 @@ static void show_progress(struct wait *w)
 /* Lists each task that should be running but is not, and says why. */
 static void print_why_not_converged(const struct wait *w)
 {
-	struct omap_iter it = omap_begin(&w->observed.services);
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
 
-	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
 		struct outcome_tally tally = outcome_count_tasks(&w->observed, s);
-		struct omap_iter tasks = omap_begin(&w->observed.tasks);
+		struct ordered_map_iter tasks = ordered_map_begin(&w->observed.tasks);
 
 		if (s->blocked_reason[0] != 0)
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->blocked_reason);
 		if (s->update != NULL && outcome_has_failed(&w->observed, s))
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->update->message);
-		for (const Pb__Task *t; (t = omap_next(&tasks)) != NULL;)
+		for (const Pb__Task *t; (t = ordered_map_next(&tasks)) != NULL;)
 			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 			    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
 			    t != tally.problem_task)
@@ -227,9 +227,9 @@ static void print_log_tails(struct wait *w)
 {
 	const struct client_stream_ops ops = {.on_message = print_log_line,
 					      .timeout_ms = LOG_TIMEOUT_MS};
-	struct omap_iter it = omap_begin(&w->observed.services);
+	struct ordered_map_iter it = ordered_map_begin(&w->observed.services);
 
-	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
+	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
 		const Pb__Task *t = outcome_find_crashing_task(&w->observed, s),
 			       *problem_task = outcome_count_tasks(&w->observed, s).problem_task;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
@@ -256,15 +256,15 @@ static void print_log_tails(struct wait *w)
 
 /* ---- the watch ---- */
 
-static void apply_event(struct omap *objects, const ProtobufCMessageDescriptor *descriptor,
+static void apply_event(struct ordered_map *objects, const ProtobufCMessageDescriptor *descriptor,
 			const Pb__WatchEvent *event)
 {
 	ProtobufCMessage *object = NULL;
 
 	if (event->action == PB__WATCH_EVENT__ACTION__PUT)
 		object = msg_unpack(descriptor, event->object.data, event->object.len);
-	msg_free(object != NULL ? omap_set(objects, omap_id_key(event->id), object)
-				: omap_remove(objects, omap_id_key(event->id)));
+	msg_free(object != NULL ? ordered_map_set(objects, ordered_map_id_key(event->id), object)
+				: ordered_map_remove(objects, ordered_map_id_key(event->id)));
 }
 
 static void watch_on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
@@ -323,13 +323,13 @@ static void watch_on_interrupt(void *arg)
 	client_cancel_call(w->client);
 }
 
-static void clear_objects(struct omap *objects)
+static void clear_objects(struct ordered_map *objects)
 {
-	struct omap_iter it = omap_begin(objects);
+	struct ordered_map_iter it = ordered_map_begin(objects);
 
-	for (ProtobufCMessage *o; (o = omap_next(&it)) != NULL;)
+	for (ProtobufCMessage *o; (o = ordered_map_next(&it)) != NULL;)
 		msg_free(o);
-	omap_fini(objects);
+	ordered_map_fini(objects);
 }
 
 /*

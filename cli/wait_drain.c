@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "base/units.h"
 #include "proto/msg.h"
@@ -25,7 +25,7 @@ enum { DEFAULT_TIMEOUT_MS = 15 * 60 * 1000, TICK_MS = 200 };
 struct drain_wait {
 	struct cli *cli;
 	struct client *client;
-	struct omap tasks; /* Pb__Task messages, keyed by ID */
+	struct ordered_map tasks; /* Pb__Task messages, keyed by ID */
 	uint64_t deadline_ms;
 	size_t printed_count;   /* the most recently printed task count */
 	bool snapshot_complete; /* the whole snapshot has arrived */
@@ -34,10 +34,10 @@ struct drain_wait {
 
 static size_t count_remaining_tasks(const struct drain_wait *d)
 {
-	struct omap_iter it = omap_begin(&d->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&d->tasks);
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
 		n += !task_has_ended(t) && t->state >= PB__TASK_STATE__TASK_ASSIGNED;
 	return n;
 }
@@ -46,7 +46,7 @@ static void drain_on_message(const ProtobufCMessage *m, void *arg)
 {
 	struct drain_wait *d = arg;
 	const Pb__WatchEvent *event = (const Pb__WatchEvent *)m;
-	const struct omap_key key = {event->id, 0};
+	const struct ordered_map_key key = {event->id, 0};
 	ProtobufCMessage *task = NULL;
 	size_t remaining;
 
@@ -55,8 +55,8 @@ static void drain_on_message(const ProtobufCMessage *m, void *arg)
 	else if (event->action == PB__WATCH_EVENT__ACTION__PUT)
 		task = msg_unpack(&pb__task__descriptor, event->object.data, event->object.len);
 	if (event->action != PB__WATCH_EVENT__ACTION__SYNC)
-		msg_free(task != NULL ? omap_set(&d->tasks, key, task)
-				      : omap_remove(&d->tasks, key));
+		msg_free(task != NULL ? ordered_map_set(&d->tasks, key, task)
+				      : ordered_map_remove(&d->tasks, key));
 	remaining = count_remaining_tasks(d);
 	if (d->snapshot_complete && remaining != d->printed_count &&
 	    !cli_flag_is_on(d->cli, "quiet")) {
@@ -90,11 +90,11 @@ static void drain_on_interrupt(void *arg)
 
 static void drain_clear_tasks(struct drain_wait *d)
 {
-	struct omap_iter it = omap_begin(&d->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&d->tasks);
 
-	for (ProtobufCMessage *t; (t = omap_next(&it)) != NULL;)
+	for (ProtobufCMessage *t; (t = ordered_map_next(&it)) != NULL;)
 		msg_free(t);
-	omap_fini(&d->tasks);
+	ordered_map_fini(&d->tasks);
 }
 
 /* If the watch ends early because the leader changed, it is restarted with a fresh snapshot. */
@@ -121,9 +121,9 @@ static int watch_tasks(struct drain_wait *d, const Pb__WatchRequest *req, struct
 
 static void print_remaining_tasks(const struct drain_wait *d)
 {
-	struct omap_iter it = omap_begin(&d->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&d->tasks);
 
-	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
+	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (!task_has_ended(t))
 			fprintf(stderr, "task %s: %s, desired state %s\n", sw_id_format(t->id).text,
 				task_state_info(t->state)->name, task_state_info(t->desired)->name);

@@ -75,13 +75,13 @@ struct manager {
 	struct sw_deferred callback_runner;         /* runs `deferred_callbacks` */
 	struct sw_list deferred_callbacks;
 	/* Raft index -> struct sw_error: our own entries that the store refused to apply */
-	struct omap apply_errors;
+	struct ordered_map apply_errors;
 	bool is_leader, bootstrapping;
 	uint64_t leaderless_since_ms;    /* monotonic time at which the leader was lost, or 0 */
 	bool had_long_leaderless_period; /* the latest period without a leader was long */
 	Pb__ManagerBootstrap *bootstrap; /* settings of a cluster yet to be created, or NULL */
 
-	struct omap links;                   /* Raft ID -> struct member_link */
+	struct ordered_map links;            /* Raft ID -> struct member_link */
 	struct pending_batch *pending_batch; /* reports in flight to the leader, or NULL */
 	struct rpc_channel *join_channel;
 	size_t join_address_index; /* selects the manager in options.join_addresses to ask next */
@@ -93,9 +93,9 @@ struct manager {
 
 	/* leader only: decides which manager may restart next after an upgrade */
 	struct restart_turns restart_turns;
-	struct omap diverged_nodes; /* node IDs of managers whose state differs from ours */
-	struct sw_list probes;      /* probes of hosts that miss heartbeats */
-	struct sw_strmap zones;     /* time zone name -> struct sw_zone */
+	struct ordered_map diverged_nodes; /* node IDs of managers whose state differs from ours */
+	struct sw_list probes;             /* probes of hosts that miss heartbeats */
+	struct sw_strmap zones;            /* time zone name -> struct sw_zone */
 	void (*close_cb)(void *);
 	void *close_arg;
 };

@@ -35,7 +35,7 @@ const struct rpc_method raft_methods[] = {
 
 static struct member_link *find_link(const struct manager *m, uint64_t raft_id)
 {
-	return omap_get(&m->links, omap_id_key(raft_id));
+	return ordered_map_get(&m->links, ordered_map_id_key(raft_id));
 }
 
 /* ---- outgoing frames ---- */
@@ -109,7 +109,7 @@ static struct member_link *link_add(struct manager *m, uint64_t raft_id, const c
 	options.on_state_change = NULL;
 	l->forwarding_channel = rpc_channel_new(m->loop, &options);
 	rpc_channel_keep_connected(l->forwarding_channel, true);
-	omap_set(&m->links, omap_id_key(raft_id), l);
+	ordered_map_set(&m->links, ordered_map_id_key(raft_id), l);
 	return l;
 }
 
@@ -126,7 +126,7 @@ static void link_on_closed(void *arg)
 
 static void link_remove(struct member_link *l)
 {
-	omap_remove(&l->manager->links, omap_id_key(l->raft_id));
+	ordered_map_remove(&l->manager->links, ordered_map_id_key(l->raft_id));
 	sw_refcount_acquire(&l->manager->refcount);
 	l->n_closing = 2;
 	rpc_channel_close(l->forwarding_channel, link_on_closed, l);
@@ -198,13 +198,13 @@ void links_update(struct manager *m)
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
 	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	uint64_t conf_index = consensus_configuration_index(m->consensus);
-	sw_auto(omap) struct omap obsolete = {0};
-	struct omap_iter it = omap_begin(&m->links);
+	sw_auto(ordered_map) struct ordered_map obsolete = {0};
+	struct ordered_map_iter it = ordered_map_begin(&m->links);
 
-	for (struct member_link *l; (l = omap_next(&it)) != NULL;)
-		omap_set(&obsolete, it.key, l);
+	for (struct member_link *l; (l = ordered_map_next(&it)) != NULL;)
+		ordered_map_set(&obsolete, it.key, l);
 	for (size_t i = 0; i < n; i++) {
-		omap_remove(&obsolete, omap_id_key(members[i].raft_id));
+		ordered_map_remove(&obsolete, ordered_map_id_key(members[i].raft_id));
 		if (members[i].raft_id != m->raft_id)
 			apply_configured_address(m, &members[i], conf_index);
 	}
@@ -212,8 +212,8 @@ void links_update(struct manager *m)
 	 * If this manager has just joined, it has no configuration yet (n is 0), and keeps its
 	 * links to the managers that have sent it frames.
 	 */
-	it = omap_begin(&obsolete);
-	for (struct member_link *l; n > 0 && (l = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&obsolete);
+	for (struct member_link *l; n > 0 && (l = ordered_map_next(&it)) != NULL;)
 		link_remove(l);
 }
 
@@ -374,8 +374,8 @@ static void links_on_stream(struct rpc_stream *s, const ProtobufCMessage *msg, v
 void links_close(struct manager *m)
 {
 	for (;;) {
-		struct omap_iter it = omap_begin(&m->links);
-		struct member_link *l = omap_next(&it);
+		struct ordered_map_iter it = ordered_map_begin(&m->links);
+		struct member_link *l = ordered_map_next(&it);
 
 		if (l == NULL)
 			return;

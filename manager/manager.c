@@ -97,7 +97,7 @@ static void proposal_on_result(void *arg, int status, uint64_t index)
 	}
 	sw_histogram_observe(&p->manager->proposal_latency,
 			     (double)(uv_hrtime() - p->started_ns) / 1e9);
-	failure = omap_remove(&p->manager->apply_errors, omap_id_key(index));
+	failure = ordered_map_remove(&p->manager->apply_errors, ordered_map_id_key(index));
 	if (failure != NULL)
 		err = *failure;
 	free(failure);
@@ -282,13 +282,14 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 	if (rc == 0 || !consensus_is_leader(m->consensus))
 		return;
 	/* Save the error for proposal_on_result. If the map is full, drop the oldest error. */
-	if (omap_count(&m->apply_errors) >= MAX_APPLY_ERRORS) {
-		struct omap_iter it = omap_begin(&m->apply_errors);
+	if (ordered_map_count(&m->apply_errors) >= MAX_APPLY_ERRORS) {
+		struct ordered_map_iter it = ordered_map_begin(&m->apply_errors);
 
-		free(omap_next(&it));
-		omap_remove(&m->apply_errors, it.key);
+		free(ordered_map_next(&it));
+		ordered_map_remove(&m->apply_errors, it.key);
 	}
-	free(omap_set(&m->apply_errors, omap_id_key(index), sw_memdup(&err, sizeof err)));
+	free(ordered_map_set(&m->apply_errors, ordered_map_id_key(index),
+			     sw_memdup(&err, sizeof err)));
 }
 
 static void *fsm_snapshot_begin(void *arg)
@@ -662,12 +663,12 @@ static void manager_on_all_closed(struct sw_refcount *c)
 	struct manager *m = container_of(c, struct manager, refcount);
 	void (*cb)(void *) = m->close_cb;
 	void *arg = m->close_arg;
-	struct omap_iter it = omap_begin(&m->apply_errors);
+	struct ordered_map_iter it = ordered_map_begin(&m->apply_errors);
 
-	for (void *failure; (failure = omap_next(&it)) != NULL;)
+	for (void *failure; (failure = ordered_map_next(&it)) != NULL;)
 		free(failure);
-	omap_fini(&m->apply_errors);
-	omap_fini(&m->links);
+	ordered_map_fini(&m->apply_errors);
+	ordered_map_fini(&m->links);
 	forget_diverged_nodes(m);
 	ca_free(m->ca);
 	webhooks_free(m->webhooks);

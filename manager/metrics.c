@@ -42,8 +42,9 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 	for (size_t i = 0; i < n; i++) {
 		n_voters += members[i].voter;
 		n_reachable += members[i].voter && (members[i].self || members[i].reachable);
-		n_diverged += omap_has(&m->diverged_nodes,
-				       omap_id_key(membership_node_id(m, members[i].raft_id)));
+		n_diverged += ordered_map_has(
+			&m->diverged_nodes,
+			ordered_map_id_key(membership_node_id(m, members[i].raft_id)));
 	}
 	metric = sw_metric_begin(out, "swarm_raft_members", "gauge", "Voting managers.");
 	sw_metric_add(metric, n_reachable, "state", "reachable", NULL);

@@ -34,17 +34,17 @@ static void gate_service_free(struct gate_service *s)
 
 void gate_free(struct gate *g)
 {
-	struct omap_iter it;
+	struct ordered_map_iter it;
 
 	if (g == NULL)
 		return;
-	it = omap_begin(&g->services);
-	for (struct gate_service *s; (s = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&g->services);
+	for (struct gate_service *s; (s = ordered_map_next(&it)) != NULL;)
 		gate_service_free(s);
-	omap_fini(&g->services);
-	omap_fini(&g->down_nodes);
-	omap_fini(&g->accepting_tasks);
-	omap_fini(&g->stopped_tasks);
+	ordered_map_fini(&g->services);
+	ordered_map_fini(&g->down_nodes);
+	ordered_map_fini(&g->accepting_tasks);
+	ordered_map_fini(&g->stopped_tasks);
 	free(g->peers);
 	free(g->stale_flows);
 	free(g->removals);
@@ -53,14 +53,15 @@ void gate_free(struct gate *g)
 
 void gate_forget_task(struct gate *g, uint64_t task_id)
 {
-	omap_remove(&g->accepting_tasks, omap_id_key(task_id));
-	omap_remove(&g->stopped_tasks, omap_id_key(task_id));
+	ordered_map_remove(&g->accepting_tasks, ordered_map_id_key(task_id));
+	ordered_map_remove(&g->stopped_tasks, ordered_map_id_key(task_id));
 }
 
 void gate_set_task_accepting(struct gate *g, uint64_t task_id, bool accepting)
 {
 	gate_forget_task(g, task_id);
-	omap_set(accepting ? &g->accepting_tasks : &g->stopped_tasks, omap_id_key(task_id), g);
+	ordered_map_set(accepting ? &g->accepting_tasks : &g->stopped_tasks,
+			ordered_map_id_key(task_id), g);
 }
 
 uint32_t gate_node_number(const struct gate *g)
@@ -144,7 +145,7 @@ static int compare_peers(const void *a, const void *b)
  */
 static void record_stale_node_flows(struct gate *g, uint32_t number)
 {
-	if (omap_set(&g->down_nodes, omap_id_key(number), g) != NULL)
+	if (ordered_map_set(&g->down_nodes, ordered_map_id_key(number), g) != NULL)
 		return;
 	record_stale_flow(
 		g, (struct flow_filter){.mark = number, .mask = UINT32_MAX, .all_protocols = true});
@@ -160,21 +161,22 @@ static void record_stale_node_flows(struct gate *g, uint32_t number)
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {
-	const Pb__NodePeer *self = omap_get(&v->peers, omap_id_key(self_id));
-	struct omap_iter it = omap_begin(&v->peers);
-	struct remote_endpoint *peers = sw_new_n(struct remote_endpoint, omap_count(&v->peers) + 1);
+	const Pb__NodePeer *self = ordered_map_get(&v->peers, ordered_map_id_key(self_id));
+	struct ordered_map_iter it = ordered_map_begin(&v->peers);
+	struct remote_endpoint *peers =
+		sw_new_n(struct remote_endpoint, ordered_map_count(&v->peers) + 1);
 	size_t n = 0;
 	bool unchanged;
 	uint32_t number = self != NULL ? self->number : 0;
 
-	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
+	for (const Pb__NodePeer *p; (p = ordered_map_next(&it)) != NULL;) {
 		if (p == self || (self != NULL && p->address == self->address) || p->number == 0 ||
 		    p->address == 0)
 			continue;
 		if (p->down)
 			record_stale_node_flows(g, p->number);
 		else
-			omap_remove(&g->down_nodes, omap_id_key(p->number));
+			ordered_map_remove(&g->down_nodes, ordered_map_id_key(p->number));
 		peers[n++] = (struct remote_endpoint){node_ingress_address(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
@@ -201,7 +203,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 /* Returns 0 if the node is unknown or down. */
 static uint32_t live_node_number(const struct view *v, uint64_t node_id)
 {
-	const Pb__NodePeer *p = omap_get(&v->peers, omap_id_key(node_id));
+	const Pb__NodePeer *p = ordered_map_get(&v->peers, ordered_map_id_key(node_id));
 
 	return p != NULL && !p->down ? p->number : 0;
 }
@@ -316,21 +318,23 @@ enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NO_TASK };
 
 static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
 {
-	if (omap_has(&g->stopped_tasks, omap_id_key(e->task_id)))
+	if (ordered_map_has(&g->stopped_tasks, ordered_map_id_key(e->task_id)))
 		return STOPPED;
 	if (e->draining)
 		return DRAINING;
-	return e->ready || omap_has(&g->accepting_tasks, omap_id_key(e->task_id)) ? ACCEPTING
-										  : STARTING;
+	return e->ready || ordered_map_has(&g->accepting_tasks, ordered_map_id_key(e->task_id))
+		       ? ACCEPTING
+		       : STARTING;
 }
 
 static enum readiness best_local_readiness(const struct gate *g, const struct view *v,
 					   uint64_t service_id, uint64_t self_id)
 {
-	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id_key(service_id));
+	struct ordered_map_iter it =
+		ordered_map_seek(&v->endpoints_by_service, ordered_map_id_key(service_id));
 	enum readiness best = NO_TASK;
 
-	for (const Pb__Endpoint *e; (e = omap_next_with_prefix(&it, service_id)) != NULL;)
+	for (const Pb__Endpoint *e; (e = ordered_map_next_with_prefix(&it, service_id)) != NULL;)
 		if (e->node_id == self_id && readiness_of(g, e) < best &&
 		    g->get_local_address(g->arg, e->task_id) != 0)
 			best = readiness_of(g, e);
@@ -346,8 +350,8 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 					  const Pb__ServiceView *service_view, uint64_t self_id)
 {
 	struct gate_service *s = sw_new(struct gate_service);
-	struct omap_iter it =
-		omap_seek(&v->endpoints_by_service, omap_id_key(service_view->service_id));
+	struct ordered_map_iter it = ordered_map_seek(&v->endpoints_by_service,
+						      ordered_map_id_key(service_view->service_id));
 	size_t cap_task_marks = 0, cap_backends = 0, cap_local_addresses = 0;
 	enum readiness best;
 
@@ -355,7 +359,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	s->ports = ingress_ports(service_view, &s->n_ports);
 	best = best_local_readiness(g, v, service_view->service_id, self_id);
 	for (const Pb__Endpoint *e;
-	     (e = omap_next_with_prefix(&it, service_view->service_id)) != NULL;) {
+	     (e = ordered_map_next_with_prefix(&it, service_view->service_id)) != NULL;) {
 		uint32_t local_address =
 			e->node_id == self_id ? g->get_local_address(g->arg, e->task_id) : 0;
 		uint32_t mark = e->node_id == self_id
@@ -415,7 +419,8 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 					      uint64_t service_id, uint64_t self_id,
 					      uint64_t round_robin_offset)
 {
-	struct gate_service *old = omap_get(&g->services, omap_id_key(service_id)), *new;
+	struct gate_service *old = ordered_map_get(&g->services, ordered_map_id_key(service_id)),
+			    *new;
 	const Pb__ServiceView *service_view = view_get_service(v, service_id);
 	static const struct gate_service empty;
 	enum change_level change;
@@ -425,7 +430,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 			return UNCHANGED;
 		record_stale_service_flows(g, old, &empty);
 		record_removed_ports(g, old, &empty);
-		omap_remove(&g->services, omap_id_key(service_id));
+		ordered_map_remove(&g->services, ordered_map_id_key(service_id));
 		gate_service_free(old);
 		return LAYOUT_CHANGED;
 	}
@@ -450,7 +455,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 		change == LAYOUT_CHANGED ? new->last_change_generation : old->layout_generation;
 	new->round_robin_offset =
 		(size_t)(round_robin_offset % (new->n_task_marks > 0 ? new->n_task_marks : 1));
-	omap_set(&g->services, omap_id_key(service_id), new);
+	ordered_map_set(&g->services, ordered_map_id_key(service_id), new);
 	if (old != NULL) {
 		record_stale_service_flows(g, old, new);
 		record_removed_ports(g, old, new);
@@ -472,24 +477,25 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rou
 {
 	bool peers_changed = refresh_peers(g, v, self_id),
 	     refresh_all = peers_changed || v->all_services_changed;
-	struct omap service_ids = {0};
-	struct omap_iter it = omap_begin(refresh_all ? &v->services : &v->changed_services);
+	struct ordered_map service_ids = {0};
+	struct ordered_map_iter it =
+		ordered_map_begin(refresh_all ? &v->services : &v->changed_services);
 	enum change_level max_change = peers_changed ? LAYOUT_CHANGED : UNCHANGED;
 
-	while (omap_next(&it) != NULL)
-		omap_set(&service_ids, it.key, g);
-	it = omap_begin(&g->services);
-	while (refresh_all && omap_next(&it) != NULL)
-		omap_set(&service_ids, it.key, g);
-	it = omap_begin(&service_ids);
-	while (omap_next(&it) != NULL) {
+	while (ordered_map_next(&it) != NULL)
+		ordered_map_set(&service_ids, it.key, g);
+	it = ordered_map_begin(&g->services);
+	while (refresh_all && ordered_map_next(&it) != NULL)
+		ordered_map_set(&service_ids, it.key, g);
+	it = ordered_map_begin(&service_ids);
+	while (ordered_map_next(&it) != NULL) {
 		enum change_level change =
 			gate_refresh_service(g, v, it.key.first, self_id, round_robin_offset);
 
 		max_change = change > max_change ? change : max_change;
 	}
-	omap_fini(&service_ids);
-	omap_fini(&v->changed_services);
+	ordered_map_fini(&service_ids);
+	ordered_map_fini(&v->changed_services);
 	v->all_services_changed = false;
 	if (max_change == UNCHANGED && !has_new_stale_flows(g))
 		return;
@@ -538,7 +544,8 @@ static int compare_ports(const void *a, const void *b)
 
 bool gate_service_is_accepting(const struct gate *g, uint64_t service_id)
 {
-	const struct gate_service *s = omap_get(&g->services, omap_id_key(service_id));
+	const struct gate_service *s =
+		ordered_map_get(&g->services, ordered_map_id_key(service_id));
 
 	return s != NULL && s->n_task_marks > 0;
 }
@@ -546,11 +553,11 @@ bool gate_service_is_accepting(const struct gate *g, uint64_t service_id)
 /* A port is closed while its service has no task that accepts connections. */
 size_t gate_ports(const struct gate *g, bool include_closed, struct ingress_port **ret)
 {
-	struct omap_iter it = omap_begin(&g->services);
+	struct ordered_map_iter it = ordered_map_begin(&g->services);
 	struct ingress_port *ports = NULL;
 	size_t n = 0, cap = 0;
 
-	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
+	for (const struct gate_service *s; (s = ordered_map_next(&it)) != NULL;)
 		for (size_t i = 0; i < s->n_ports && g->node_number != 0 &&
 				   (include_closed || s->n_task_marks > 0);
 		     i++) {

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "overlay/gate.h"
 
 /* Maps a published port to a target port in the tasks. */
@@ -58,10 +58,11 @@ struct gate {
 	uint32_t node_number;          /* this node's number in the ingress network; 0 = none yet */
 	struct remote_endpoint *peers; /* the other nodes' gates, sorted by address */
 	size_t n_peers, cap_peers;
-	struct omap services;        /* service ID -> struct gate_service */
-	struct omap down_nodes;      /* numbers of the nodes that are down or removed */
-	struct omap accepting_tasks; /* IDs of local tasks that are known to accept connections */
-	struct omap stopped_tasks;   /* IDs of local tasks that no longer accept connections */
+	struct ordered_map services;   /* service ID -> struct gate_service */
+	struct ordered_map down_nodes; /* numbers of the nodes that are down or removed */
+	struct ordered_map
+		accepting_tasks; /* IDs of local tasks that are known to accept connections */
+	struct ordered_map stopped_tasks; /* IDs of local tasks that no longer accept connections */
 	struct gate_stale_flow *stale_flows;
 	struct gate_removal *removals;
 	size_t n_stale_flows, cap_stale_flows, n_removals, cap_removals;

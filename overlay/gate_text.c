@@ -199,9 +199,9 @@ static void append_port_deletion(Pb__Protocol protocol, unsigned port, struct sw
 
 static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t port)
 {
-	struct omap_iter it = omap_begin(&g->services);
+	struct ordered_map_iter it = ordered_map_begin(&g->services);
 
-	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
+	for (const struct gate_service *s; (s = ordered_map_next(&it)) != NULL;)
 		if (gate_service_publishes_port(s, protocol, port))
 			return true;
 	return false;
@@ -268,11 +268,11 @@ static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n"
  */
 static void append_updates(const struct gate *g, uint64_t since, struct sw_buf *out)
 {
-	struct omap_iter it = omap_begin(&g->services);
+	struct ordered_map_iter it = ordered_map_begin(&g->services);
 
 	for (size_t i = 0; i < g->n_peers && g->nodes_generation > since; i++)
 		append_node_elements(gate_peer_node_number(&g->peers[i]), "add", out);
-	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;) {
+	for (const struct gate_service *s; (s = ordered_map_next(&it)) != NULL;) {
 		for (size_t i = 0; i < s->n_ports && s->layout_generation > since; i++)
 			append_port_creation(s->ports[i].protocol, s->ports[i].published, out);
 		if (s->last_change_generation > since)

@@ -34,8 +34,8 @@ struct stale_flow {          /* connections to a backend that was removed or beg
 
 struct lb {
 	uint64_t network_id, generation;
-	uint64_t trimmed_up_to; /* the history up to this generation has been discarded */
-	struct omap services;   /* service ID -> struct service */
+	uint64_t trimmed_up_to;      /* the history up to this generation has been discarded */
+	struct ordered_map services; /* service ID -> struct service */
 	struct stale_flow *stale_flows;
 	size_t n_stale_flows, cap_stale_flows;
 };
@@ -56,14 +56,14 @@ static void lb_service_free(struct service *s)
 
 void lb_free(struct lb *lb)
 {
-	struct omap_iter it;
+	struct ordered_map_iter it;
 
 	if (lb == NULL)
 		return;
-	it = omap_begin(&lb->services);
-	for (struct service *s; (s = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&lb->services);
+	for (struct service *s; (s = ordered_map_next(&it)) != NULL;)
 		lb_service_free(s);
-	omap_fini(&lb->services);
+	ordered_map_fini(&lb->services);
 	free(lb->stale_flows);
 	free(lb);
 }
@@ -86,11 +86,12 @@ static int compare_backends(const void *a, const void *b)
 /* Omits endpoints on nodes that are down, because connections to them would be lost. */
 static size_t collect_backends(const struct view *v, uint64_t service_id, struct backend **ret)
 {
-	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id_key(service_id));
+	struct ordered_map_iter it =
+		ordered_map_seek(&v->endpoints_by_service, ordered_map_id_key(service_id));
 	struct backend *backends = NULL;
 	size_t n = 0, cap = 0;
 
-	for (const Pb__Endpoint *e; (e = omap_next_with_prefix(&it, service_id)) != NULL;) {
+	for (const Pb__Endpoint *e; (e = ordered_map_next_with_prefix(&it, service_id)) != NULL;) {
 		if (e->address == 0 || view_node_is_down(v, e->node_id))
 			continue;
 		sw_grow(backends, cap, n + 1);
@@ -151,7 +152,7 @@ static bool diff_backends(struct lb *lb, const struct service *s, const struct b
 static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 			       uint64_t round_robin_offset)
 {
-	struct service *s = omap_get(&lb->services, omap_id_key(id));
+	struct service *s = ordered_map_get(&lb->services, ordered_map_id_key(id));
 	const Pb__ServiceView *service_view = view_get_service(v, id);
 	struct backend *backends = NULL;
 	size_t n;
@@ -171,7 +172,7 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	if (s == NULL) {
 		s = sw_new(struct service);
 		s->id = id;
-		omap_set(&lb->services, omap_id_key(id), s);
+		ordered_map_set(&lb->services, ordered_map_id_key(id), s);
 	}
 	s->vip = service_view->vip; /* constant for the life of the service */
 	if (!diff_backends(lb, s, backends, n) && !is_new) {
@@ -188,23 +189,23 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 
 void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset)
 {
-	struct omap_iter it = omap_begin(&v->changed_services),
-			 lb_services_it = omap_begin(&lb->services);
+	struct ordered_map_iter it = ordered_map_begin(&v->changed_services),
+				lb_services_it = ordered_map_begin(&lb->services);
 	bool changed = false;
 
-	while (!v->all_services_changed && omap_next(&it) != NULL)
+	while (!v->all_services_changed && ordered_map_next(&it) != NULL)
 		lb_refresh_service(lb, v, it.key.first, round_robin_offset);
 	if (v->all_services_changed) {
-		while (omap_next(&lb_services_it) != NULL)
+		while (ordered_map_next(&lb_services_it) != NULL)
 			lb_refresh_service(lb, v, lb_services_it.key.first, round_robin_offset);
-		it = omap_begin(&v->services);
-		while (omap_next(&it) != NULL)
+		it = ordered_map_begin(&v->services);
+		while (ordered_map_next(&it) != NULL)
 			lb_refresh_service(lb, v, it.key.first, round_robin_offset);
 	}
-	omap_fini(&v->changed_services);
+	ordered_map_fini(&v->changed_services);
 	v->all_services_changed = false;
-	lb_services_it = omap_begin(&lb->services);
-	for (const struct service *s; (s = omap_next(&lb_services_it)) != NULL && !changed;)
+	lb_services_it = ordered_map_begin(&lb->services);
+	for (const struct service *s; (s = ordered_map_next(&lb_services_it)) != NULL && !changed;)
 		changed = s->last_change_generation > lb->generation;
 	if (changed)
 		lb->generation++;
@@ -212,8 +213,8 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset)
 
 void lb_trim_history(struct lb *lb, uint64_t generation)
 {
-	struct omap_iter it = omap_begin(&lb->services);
-	struct omap to_free = {0};
+	struct ordered_map_iter it = ordered_map_begin(&lb->services);
+	struct ordered_map to_free = {0};
 	size_t n_kept = 0;
 
 	if (generation <= lb->trimmed_up_to)
@@ -223,15 +224,15 @@ void lb_trim_history(struct lb *lb, uint64_t generation)
 		if (lb->stale_flows[i].generation > generation)
 			lb->stale_flows[n_kept++] = lb->stale_flows[i];
 	lb->n_stale_flows = n_kept;
-	for (struct service *s; (s = omap_next(&it)) != NULL;)
+	for (struct service *s; (s = ordered_map_next(&it)) != NULL;)
 		if (s->removed && s->last_change_generation <= generation)
-			omap_set(&to_free, it.key, s);
-	it = omap_begin(&to_free);
-	for (struct service *s; (s = omap_next(&it)) != NULL;) {
-		omap_remove(&lb->services, it.key);
+			ordered_map_set(&to_free, it.key, s);
+	it = ordered_map_begin(&to_free);
+	for (struct service *s; (s = ordered_map_next(&it)) != NULL;) {
+		ordered_map_remove(&lb->services, it.key);
 		lb_service_free(s);
 	}
-	omap_fini(&to_free);
+	ordered_map_fini(&to_free);
 }
 
 /* ---- nftables commands ---- */
@@ -321,7 +322,7 @@ static void append_service(const struct lb *lb, const struct service *s, struct 
 
 void lb_append_commands(const struct lb *lb, uint64_t old_generation, struct sw_buf *out)
 {
-	struct omap_iter it = omap_begin(&lb->services);
+	struct ordered_map_iter it = ordered_map_begin(&lb->services);
 	struct sw_id_text network_id = sw_id_format(lb->network_id);
 
 	if (old_generation == 0 || old_generation < lb->trimmed_up_to) {
@@ -338,11 +339,11 @@ void lb_append_commands(const struct lb *lb, uint64_t old_generation, struct sw_
 			    drop_resolver_icmp_rule);
 	}
 	/* Removals come first, because a new service may reuse a removed service's VIP. */
-	for (const struct service *s; old_generation != 0 && (s = omap_next(&it)) != NULL;)
+	for (const struct service *s; old_generation != 0 && (s = ordered_map_next(&it)) != NULL;)
 		if (s->last_change_generation > old_generation && s->removed)
 			append_service(lb, s, out);
-	it = omap_begin(&lb->services);
-	for (const struct service *s; (s = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&lb->services);
+	for (const struct service *s; (s = ordered_map_next(&it)) != NULL;)
 		if (s->last_change_generation > old_generation && !s->removed)
 			append_service(lb, s, out);
 }

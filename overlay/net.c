@@ -30,7 +30,7 @@ enum {
 
 struct network *network_get(const struct host_networking *n, uint64_t id)
 {
-	return omap_get(&n->networks, omap_id_key(id));
+	return ordered_map_get(&n->networks, ordered_map_id_key(id));
 }
 
 struct network *network_get_or_add(struct host_networking *n, uint64_t id)
@@ -42,7 +42,7 @@ struct network *network_get_or_add(struct host_networking *n, uint64_t id)
 	network = sw_new(struct network);
 	network->view = view_new(id);
 	network->lb = lb_new(id);
-	omap_set(&n->networks, omap_id_key(id), network);
+	ordered_map_set(&n->networks, ordered_map_id_key(id), network);
 	return network;
 }
 
@@ -55,15 +55,15 @@ void net_schedule_batch(struct host_networking *n)
 
 void net_mark_all_dirty(struct host_networking *n)
 {
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
 	n->needs_host_check = true;
-	while ((sandbox = omap_next(&it)) != NULL)
+	while ((sandbox = ordered_map_next(&it)) != NULL)
 		sandbox->dirty = true;
-	it = omap_begin(&n->networks);
-	while ((network = omap_next(&it)) != NULL)
+	it = ordered_map_begin(&n->networks);
+	while ((network = ordered_map_next(&it)) != NULL)
 		network->dirty = true;
 	net_schedule_batch(n);
 }
@@ -77,13 +77,13 @@ void net_mark_all_dirty(struct host_networking *n)
 static void adjust_removal_count(struct host_networking *n, uint64_t id, enum removal_kind kind,
 				 intptr_t delta)
 {
-	struct omap_key key = {id, kind};
-	intptr_t count = (intptr_t)omap_get(&n->removals_in_progress, key) + delta;
+	struct ordered_map_key key = {id, kind};
+	intptr_t count = (intptr_t)ordered_map_get(&n->removals_in_progress, key) + delta;
 
 	if (count > 0)
-		omap_set(&n->removals_in_progress, key, (void *)count);
+		ordered_map_set(&n->removals_in_progress, key, (void *)count);
 	else
-		omap_remove(&n->removals_in_progress, key);
+		ordered_map_remove(&n->removals_in_progress, key);
 }
 
 /**
@@ -102,7 +102,7 @@ static void track_removal(struct host_networking *n, const struct sync_removal *
 
 bool net_is_removing(const struct host_networking *n, uint64_t id, enum removal_kind kind)
 {
-	return omap_has(&n->removals_in_progress, omap_pair_key(id, kind));
+	return ordered_map_has(&n->removals_in_progress, ordered_map_pair_key(id, kind));
 }
 
 /*
@@ -212,8 +212,8 @@ static void maybe_submit_batch(struct host_networking *n)
 	 * net_remove_leftovers. Submitting a batch sooner would remove the ports that the agent
 	 * published before it restarted.
 	 */
-	if (!n->leftovers_removed && n->n_queued_removals == 0 && omap_count(&n->networks) == 0 &&
-	    omap_count(&n->sandboxes) == 0)
+	if (!n->leftovers_removed && n->n_queued_removals == 0 &&
+	    ordered_map_count(&n->networks) == 0 && ordered_map_count(&n->sandboxes) == 0)
 		return;
 	n->dirty = false;
 	batch = sync_batch_new(n->run_dir, n->name_prefix);
@@ -264,7 +264,7 @@ static void notify_applied(const struct host_networking *n, struct network *netw
  */
 static void record_network_results(struct host_networking *n, const struct sync_batch *batch)
 {
-	struct omap_iter it = omap_begin(&n->networks);
+	struct ordered_map_iter it = ordered_map_begin(&n->networks);
 
 	for (size_t i = 0; i < batch->n_networks; i++) {
 		const struct sync_network *result = &batch->networks[i];
@@ -276,7 +276,7 @@ static void record_network_results(struct host_networking *n, const struct sync_
 			network->partly_applied_version = result->version;
 	}
 	for (struct network *network;
-	     batch->update_all_sandboxes && (network = omap_next(&it)) != NULL;
+	     batch->update_all_sandboxes && (network = ordered_map_next(&it)) != NULL;
 	     network->sandbox_update_failed = false)
 		if (network->partly_applied_version != 0 && !network->sandbox_update_failed)
 			notify_applied(n, network, network->partly_applied_version, NULL);
@@ -285,10 +285,10 @@ static void record_network_results(struct host_networking *n, const struct sync_
 
 unsigned net_count_unapplied_networks(const struct host_networking *n)
 {
-	struct omap_iter it = omap_begin(&n->networks);
+	struct ordered_map_iter it = ordered_map_begin(&n->networks);
 	unsigned count = 0;
 
-	for (const struct network *network; (network = omap_next(&it)) != NULL;)
+	for (const struct network *network; (network = ordered_map_next(&it)) != NULL;)
 		count += network->dirty || network->partly_applied_version != 0 ||
 			 network->apply_failed;
 	return count;
@@ -364,8 +364,8 @@ static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 		const struct sync_removal *removal = &batch->removals[i];
 
 		if (removal->is_sandbox && removal->egress_offset_or_vni != 0)
-			omap_remove(&n->used_egress_offsets,
-				    omap_id_key(removal->egress_offset_or_vni));
+			ordered_map_remove(&n->used_egress_offsets,
+					   ordered_map_id_key(removal->egress_offset_or_vni));
 		track_removal(n, removal, -1);
 	}
 	bool had_removals = batch->n_removals > 0;
@@ -394,16 +394,16 @@ static void time_out_sandbox(struct host_networking *n, struct sandbox *sandbox)
 
 static void fail_overdue_sandboxes(struct host_networking *n)
 {
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 	uint64_t now_ms = sw_mono_ms();
 
-	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
+	for (struct sandbox *sandbox; (sandbox = ordered_map_next(&it)) != NULL;) {
 		uint64_t task_id = sandbox->task_id;
 
 		if (sandbox->state != SANDBOX_WAITING || now_ms <= sandbox->deadline_ms)
 			continue;
 		time_out_sandbox(n, sandbox);
-		it = omap_seek(&n->sandboxes, omap_id_key(task_id + 1));
+		it = ordered_map_seek(&n->sandboxes, ordered_map_id_key(task_id + 1));
 	}
 }
 
@@ -461,7 +461,7 @@ static void network_free(struct network *network)
 
 void net_forget_network(struct host_networking *n, uint64_t network_id)
 {
-	struct network *network = omap_remove(&n->networks, omap_id_key(network_id));
+	struct network *network = ordered_map_remove(&n->networks, ordered_map_id_key(network_id));
 	uint32_t vni;
 
 	if (network == NULL)
@@ -474,22 +474,22 @@ void net_forget_network(struct host_networking *n, uint64_t network_id)
 
 void net_remove_leftovers(struct host_networking *n)
 {
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 	struct sandbox *sandbox;
 	struct network *network;
 
-	while ((sandbox = omap_next(&it)) != NULL) {
+	while ((sandbox = ordered_map_next(&it)) != NULL) {
 		if (sandbox->state != SANDBOX_LEFTOVER)
 			continue;
 		sandbox_discard(n, sandbox);
-		it = omap_begin(&n->sandboxes);
+		it = ordered_map_begin(&n->sandboxes);
 	}
-	it = omap_begin(&n->networks);
-	while ((network = omap_next(&it)) != NULL) {
+	it = ordered_map_begin(&n->networks);
+	while ((network = ordered_map_next(&it)) != NULL) {
 		if (!network->is_leftover)
 			continue;
 		net_forget_network(n, network->view->network_id);
-		it = omap_begin(&n->networks);
+		it = ordered_map_begin(&n->networks);
 	}
 	n->leftovers_removed = true;
 	net_schedule_batch(n);
@@ -499,26 +499,26 @@ void net_remove_leftovers(struct host_networking *n)
 
 static void free_sandboxes_and_networks(struct host_networking *n)
 {
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
-	while ((sandbox = omap_next(&it)) != NULL)
+	while ((sandbox = ordered_map_next(&it)) != NULL)
 		sandbox_free(n, sandbox);
-	it = omap_begin(&n->networks);
-	while ((network = omap_next(&it)) != NULL)
+	it = ordered_map_begin(&n->networks);
+	while ((network = ordered_map_next(&it)) != NULL)
 		network_free(network);
-	omap_fini(&n->sandboxes);
-	omap_fini(&n->networks);
-	n->sandboxes = n->networks = (struct omap){0};
+	ordered_map_fini(&n->sandboxes);
+	ordered_map_fini(&n->networks);
+	n->sandboxes = n->networks = (struct ordered_map){0};
 }
 
 static void net_free(struct host_networking *n)
 {
-	omap_fini(&n->used_egress_offsets);
-	omap_fini(&n->removals_in_progress);
-	omap_fini(&n->tasks_awaiting_next_batch);
-	omap_fini(&n->tasks_awaiting_current_batch);
+	ordered_map_fini(&n->used_egress_offsets);
+	ordered_map_fini(&n->removals_in_progress);
+	ordered_map_fini(&n->tasks_awaiting_next_batch);
+	ordered_map_fini(&n->tasks_awaiting_current_batch);
 	if (n->cleanup_batch != NULL)
 		sync_batch_free(n->cleanup_batch);
 	for (size_t i = 0; i < n->n_queued_removals; i++)
@@ -647,17 +647,17 @@ static void net_on_applier_stopped(void *arg)
 static void submit_teardown(struct host_networking *n)
 {
 	struct sync_batch *batch = take_ptr(&n->cleanup_batch);
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
 	batch = batch != NULL ? batch : sync_batch_new(n->run_dir, n->name_prefix);
-	while ((sandbox = omap_next(&it)) != NULL)
+	while ((sandbox = ordered_map_next(&it)) != NULL)
 		net_queue_namespace_removal(n, sw_strdup(sandbox->path), sandbox->task_id,
 					    sandbox->egress_offset,
 					    /* is_sandbox */ true);
-	it = omap_begin(&n->networks);
-	while ((network = omap_next(&it)) != NULL)
+	it = ordered_map_begin(&n->networks);
+	while ((network = ordered_map_next(&it)) != NULL)
 		net_queue_namespace_removal(
 			n, sync_network_path(n->run_dir, network->view->network_id),
 			network->view->network_id, 0, /* is_sandbox */ false);
@@ -679,7 +679,7 @@ static void submit_teardown(struct host_networking *n)
  */
 static void continue_closing(struct host_networking *n)
 {
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 	struct sandbox *sandbox;
 
 	if (n->batch_running || n->cleanup_running)
@@ -688,7 +688,7 @@ static void continue_closing(struct host_networking *n)
 		submit_teardown(n);
 		return;
 	}
-	while ((sandbox = omap_next(&it)) != NULL)
+	while ((sandbox = ordered_map_next(&it)) != NULL)
 		if (sandbox->on_created != NULL) {
 			struct creation_failure *failure = sw_new(struct creation_failure);
 

@@ -27,7 +27,7 @@ static int compare_peer_addresses(const void *a, const void *b)
 /** Returns the node's WireGuard address, or 0 if the node can't receive encrypted traffic. */
 static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 {
-	const Pb__NodePeer *node = omap_get(&v->peers, omap_id_key(node_id));
+	const Pb__NodePeer *node = ordered_map_get(&v->peers, ordered_map_id_key(node_id));
 
 	return node != NULL && node->number != 0 && wireguard_is_valid_key(node->wireguard_key)
 		       ? wireguard_address(node->number)
@@ -37,7 +37,7 @@ static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 static void add_network(const struct host_networking *n, const struct view *v,
 			struct sync_batch *batch)
 {
-	struct omap_iter it = omap_begin(&v->endpoints);
+	struct ordered_map_iter it = ordered_map_begin(&v->endpoints);
 	const Pb__Endpoint *e;
 	struct sync_network *item;
 	size_t n_unique = 0;
@@ -56,8 +56,9 @@ static void add_network(const struct host_networking *n, const struct view *v,
 		item->desired.local_address = wireguard_address(net_own_node_number(n, v));
 		item->desired.port = n->host.encrypted_vxlan_port;
 	}
-	item->desired.peers = sw_new_n(struct remote_endpoint, omap_count(&v->endpoints) + 1);
-	while ((e = omap_next(&it)) != NULL) {
+	item->desired.peers =
+		sw_new_n(struct remote_endpoint, ordered_map_count(&v->endpoints) + 1);
+	while ((e = ordered_map_next(&it)) != NULL) {
 		uint32_t node_address = item->is_encrypted ? node_wireguard_address(v, e->node_id)
 							   : e->node_address;
 
@@ -76,10 +77,10 @@ static void add_network(const struct host_networking *n, const struct view *v,
 
 void batch_add_networks(struct host_networking *n, struct sync_batch *batch)
 {
-	struct omap_iter it = omap_begin(&n->networks);
+	struct ordered_map_iter it = ordered_map_begin(&n->networks);
 	struct network *network;
 
-	while ((network = omap_next(&it)) != NULL) {
+	while ((network = ordered_map_next(&it)) != NULL) {
 		if (!network->dirty || network->view->network == NULL ||
 		    network_is_blocked_by_removal(n, network))
 			continue;
@@ -106,9 +107,9 @@ void batch_add_networks(struct host_networking *n, struct sync_batch *batch)
 static void add_sandboxes_in_state(struct host_networking *n, enum sandbox_state state,
 				   struct sync_batch *batch)
 {
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 
-	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
+	for (struct sandbox *sandbox; (sandbox = ordered_map_next(&it)) != NULL;) {
 		if (!sandbox->dirty || sandbox->state != state ||
 		    !sandbox_can_be_configured(n, sandbox))
 			continue;
@@ -130,7 +131,7 @@ static void add_sandboxes_in_state(struct host_networking *n, enum sandbox_state
  */
 void batch_add_sandboxes(struct host_networking *n, struct sync_batch *batch)
 {
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 
 	/* New sandboxes go first, because their tasks are waiting to start. */
 	add_sandboxes_in_state(n, SANDBOX_WAITING, batch);
@@ -138,7 +139,7 @@ void batch_add_sandboxes(struct host_networking *n, struct sync_batch *batch)
 		batch->n_sandboxes == 0 || n->batch_started_ms >= n->next_full_update_ms;
 	add_sandboxes_in_state(n, SANDBOX_READY, batch);
 	n->dirty = n->dirty || !batch->update_all_sandboxes;
-	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
+	for (struct sandbox *sandbox; (sandbox = ordered_map_next(&it)) != NULL;) {
 		if (sandbox->state != SANDBOX_CREATING && sandbox->state != SANDBOX_READY)
 			continue;
 		batch_add_ports(n, sandbox, batch);

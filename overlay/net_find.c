@@ -131,9 +131,9 @@ static void register_namespace(struct host_networking *n, const char *name)
 	sandbox->state = SANDBOX_LEFTOVER;
 	sandbox->egress_offset = (uint32_t)offset;
 	sandbox->path = sandbox_path(n, id, sandbox->egress_offset);
-	omap_set(&n->sandboxes, omap_id_key(id), sandbox);
+	ordered_map_set(&n->sandboxes, ordered_map_id_key(id), sandbox);
 	if (offset != 0)
-		omap_set(&n->used_egress_offsets, omap_id_key(offset), n);
+		ordered_map_set(&n->used_egress_offsets, ordered_map_id_key(offset), n);
 }
 
 char *namespace_folder(const struct host_networking *n)

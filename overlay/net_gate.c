@@ -57,12 +57,13 @@ void gate_update(struct host_networking *n)
 bool gate_update_task(struct host_networking *n, uint64_t task_id)
 {
 	struct network *ingress = find_ingress(n);
-	const Pb__Endpoint *e =
-		ingress != NULL ? omap_get(&ingress->view->endpoints, omap_id_key(task_id)) : NULL;
+	const Pb__Endpoint *e = ingress != NULL ? ordered_map_get(&ingress->view->endpoints,
+								  ordered_map_id_key(task_id))
+						: NULL;
 
 	if (e == NULL)
 		return false;
-	omap_set(&ingress->view->changed_services, omap_id_key(e->service_id), n);
+	ordered_map_set(&ingress->view->changed_services, ordered_map_id_key(e->service_id), n);
 	gate_update(n);
 	return true;
 }
@@ -81,7 +82,7 @@ static char *saved_state_path(const struct host_networking *n)
 static void gate_save(struct host_networking *n)
 {
 	const struct view *v = find_ingress(n)->view;
-	struct omap_iter it = omap_begin(&v->services);
+	struct ordered_map_iter it = ordered_map_begin(&v->services);
 	sw_autofree char *path = saved_state_path(n);
 	Pb__NetworkView saved = PB__NETWORK_VIEW__INIT;
 	struct sw_error err;
@@ -91,13 +92,13 @@ static void gate_save(struct host_networking *n)
 	saved.snapshot = true;
 	saved.network = v->network;
 	saved.vxlan_port = v->vxlan_port;
-	saved.services = sw_new_n(Pb__ServiceView *, omap_count(&v->services) + 1);
-	saved.peers = sw_new_n(Pb__NodePeer *, omap_count(&v->peers) + 1);
-	for (Pb__ServiceView *s; (s = omap_next(&it)) != NULL;)
+	saved.services = sw_new_n(Pb__ServiceView *, ordered_map_count(&v->services) + 1);
+	saved.peers = sw_new_n(Pb__NodePeer *, ordered_map_count(&v->peers) + 1);
+	for (Pb__ServiceView *s; (s = ordered_map_next(&it)) != NULL;)
 		if (gate_service_is_accepting(n->gate, s->service_id))
 			saved.services[saved.n_services++] = s;
-	it = omap_begin(&v->peers);
-	for (Pb__NodePeer *peer; (peer = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&v->peers);
+	for (Pb__NodePeer *peer; (peer = ordered_map_next(&it)) != NULL;)
 		saved.peers[saved.n_peers++] = peer;
 	packed = sw_alloc(protobuf_c_message_get_packed_size(&saved.base) + 1);
 	if (sw_write_file_nosync(path, packed, protobuf_c_message_pack(&saved.base, packed), 0600,

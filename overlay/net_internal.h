@@ -9,7 +9,7 @@
 
 #include "base/list.h"
 #include "base/loop.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/rand.h"
 #include "overlay/dns_server.h"
 #include "overlay/gate.h"
@@ -113,8 +113,8 @@ struct host_networking {
 			   const struct sw_error *err);
 	void (*on_mtu_change)(void *arg);
 	void *arg;
-	struct omap networks, sandboxes; /* keyed by network ID and by task ID */
-	struct omap used_egress_offsets; /* the offsets that sandboxes occupy */
+	struct ordered_map networks, sandboxes; /* keyed by network ID and by task ID */
+	struct ordered_map used_egress_offsets; /* the offsets that sandboxes occupy */
 	/*
 	 * A namespace is removed in three stages. It first waits in `queued_removals`. It moves to
 	 * `current_removals` while a batch deletes the rules that refer to it. Finally it is added
@@ -126,7 +126,7 @@ struct host_networking {
 	size_t n_current_removals;
 	struct sync_batch *cleanup_batch; /* not submitted yet; may be NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
-	struct omap removals_in_progress;
+	struct ordered_map removals_in_progress;
 	struct sw_list creation_failures; /* creation failures that have yet to be reported */
 	struct sw_deferred deferred_work;
 	struct sw_timer tick_timer;
@@ -143,7 +143,7 @@ struct host_networking {
 	bool leftovers_removed; /* net_remove_leftovers has been called */
 	bool batch_running, cleanup_running, closing, teardown_requested;
 	/* IDs of the tasks whose on_gate_updated callback is waiting for a batch to finish */
-	struct omap tasks_awaiting_next_batch, tasks_awaiting_current_batch;
+	struct ordered_map tasks_awaiting_next_batch, tasks_awaiting_current_batch;
 	bool teardown_submitted; /* the batch that removes everything has been submitted */
 	bool rules_need_retry;   /* updating a sandbox or the gate failed; retry on the next tick */
 	struct applier *appliers[APPLIER_COUNT];

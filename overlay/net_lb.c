@@ -107,15 +107,15 @@ void net_lb_handle_external_change(struct host_networking *n, struct sandbox *sa
 
 void net_lb_trim_history(struct host_networking *n)
 {
-	struct omap_iter it = omap_begin(&n->networks), sandbox_it;
+	struct ordered_map_iter it = ordered_map_begin(&n->networks), sandbox_it;
 	struct network *network;
 	struct sandbox *sandbox;
 
-	while ((network = omap_next(&it)) != NULL) {
+	while ((network = ordered_map_next(&it)) != NULL) {
 		uint64_t oldest_generation = lb_generation(network->lb);
 
-		sandbox_it = omap_begin(&n->sandboxes);
-		while ((sandbox = omap_next(&sandbox_it)) != NULL)
+		sandbox_it = ordered_map_begin(&n->sandboxes);
+		while ((sandbox = ordered_map_next(&sandbox_it)) != NULL)
 			for (size_t i = 0; i < sandbox->n_networks; i++)
 				if (sandbox->networks[i].network_id == network->view->network_id &&
 				    sandbox->lb_generations[i] < oldest_generation)

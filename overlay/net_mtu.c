@@ -46,7 +46,7 @@ void net_update_cluster_mtu(struct host_networking *n, const struct view *ingres
 void net_check_underlay(struct host_networking *n, bool rescan_interfaces)
 {
 	const struct network *ingress =
-		omap_get(&n->networks, omap_id_key(PB__NETWORK_ID__NETWORK_INGRESS));
+		ordered_map_get(&n->networks, ordered_map_id_key(PB__NETWORK_ID__NETWORK_INGRESS));
 	uint32_t mtu;
 
 	if (rescan_interfaces)

@@ -21,7 +21,7 @@ enum { OFFSET_FIRST = 2, OFFSET_MAX = 60000 };
 
 struct sandbox *sandbox_get(const struct host_networking *n, uint64_t task_id)
 {
-	return omap_get(&n->sandboxes, omap_id_key(task_id));
+	return ordered_map_get(&n->sandboxes, ordered_map_id_key(task_id));
 }
 
 char *sandbox_path(const struct host_networking *n, uint64_t task_id, uint32_t offset)
@@ -44,9 +44,10 @@ void sandbox_free(struct host_networking *n, struct sandbox *sandbox)
 
 void sandbox_discard(struct host_networking *n, struct sandbox *sandbox)
 {
-	omap_remove(&n->sandboxes, omap_id_key(sandbox->task_id));
+	ordered_map_remove(&n->sandboxes, ordered_map_id_key(sandbox->task_id));
 	if (sandbox->state == SANDBOX_WAITING && sandbox->egress_offset != 0)
-		omap_remove(&n->used_egress_offsets, omap_id_key(sandbox->egress_offset));
+		ordered_map_remove(&n->used_egress_offsets,
+				   ordered_map_id_key(sandbox->egress_offset));
 	if (sandbox->state != SANDBOX_WAITING)
 		net_queue_namespace_removal(n, take_ptr(&sandbox->path), sandbox->task_id,
 					    sandbox->egress_offset,
@@ -103,9 +104,10 @@ static int allocate_offset(struct host_networking *n, uint32_t *ret, struct sw_e
 										    : offset + 1;
 		else
 			offset = i - main_bridge_max + 1;
-		if (offset > max_offset || omap_has(&n->used_egress_offsets, omap_id_key(offset)))
+		if (offset > max_offset ||
+		    ordered_map_has(&n->used_egress_offsets, ordered_map_id_key(offset)))
 			continue;
-		omap_set(&n->used_egress_offsets, omap_id_key(offset), n);
+		ordered_map_set(&n->used_egress_offsets, ordered_map_id_key(offset), n);
 		n->last_egress_offset = *ret = offset;
 		return 0;
 	}
@@ -126,14 +128,14 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
 static int check_port_conflicts(struct host_networking *n, const struct net_sandbox_spec *spec,
 				struct sw_error *err)
 {
-	struct omap_iter it = omap_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
 	struct sandbox *sandbox;
 
 	if (spec->n_ports > 0 && !spec->has_egress)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"a container that is only on internal networks cannot publish ports");
-	while ((sandbox = omap_next(&it)) != NULL)
+	while ((sandbox = ordered_map_next(&it)) != NULL)
 		for (size_t i = 0; i < sandbox->n_ports; i++)
 			for (size_t k = 0; k < spec->n_ports; k++)
 				if (ports_conflict(&sandbox->ports[i], &spec->ports[k]))
@@ -178,7 +180,7 @@ void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec
 	sandbox->state = SANDBOX_WAITING;
 	sandbox->dirty = true;
 	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
-	omap_set(&n->sandboxes, omap_id_key(sandbox->task_id), sandbox);
+	ordered_map_set(&n->sandboxes, ordered_map_id_key(sandbox->task_id), sandbox);
 	net_schedule_batch(n);
 }
 
@@ -210,27 +212,27 @@ bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool
 		return false;
 	sandbox->on_gate_updated = on_updated;
 	sandbox->on_gate_updated_arg = arg;
-	omap_set(&n->tasks_awaiting_next_batch, omap_id_key(task_id), n);
+	ordered_map_set(&n->tasks_awaiting_next_batch, ordered_map_id_key(task_id), n);
 	return true;
 }
 
 void attach_gate_callbacks_to_batch(struct host_networking *n)
 {
 	n->tasks_awaiting_current_batch = n->tasks_awaiting_next_batch;
-	n->tasks_awaiting_next_batch = (struct omap){0};
+	n->tasks_awaiting_next_batch = (struct ordered_map){0};
 }
 
 void run_gate_callbacks(struct host_networking *n)
 {
-	sw_auto(omap) struct omap waiting_tasks = n->tasks_awaiting_current_batch;
-	struct omap_iter it = omap_begin(&waiting_tasks);
+	sw_auto(ordered_map) struct ordered_map waiting_tasks = n->tasks_awaiting_current_batch;
+	struct ordered_map_iter it = ordered_map_begin(&waiting_tasks);
 
-	n->tasks_awaiting_current_batch = (struct omap){0};
-	while (omap_next(&it) != NULL) {
+	n->tasks_awaiting_current_batch = (struct ordered_map){0};
+	while (ordered_map_next(&it) != NULL) {
 		const struct sandbox *sandbox = sandbox_get(n, it.key.first);
 
 		if (sandbox != NULL && sandbox->on_gate_updated != NULL &&
-		    !omap_has(&n->tasks_awaiting_next_batch, it.key))
+		    !ordered_map_has(&n->tasks_awaiting_next_batch, it.key))
 			sandbox->on_gate_updated(sandbox->on_gate_updated_arg);
 	}
 }

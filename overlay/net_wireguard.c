@@ -37,7 +37,7 @@ static int compare_node_numbers(const void *a, const void *b)
 
 uint32_t net_own_node_number(const struct host_networking *n, const struct view *v)
 {
-	const Pb__NodePeer *self = omap_get(&v->peers, omap_id_key(n->node_id));
+	const Pb__NodePeer *self = ordered_map_get(&v->peers, ordered_map_id_key(n->node_id));
 
 	return self != NULL ? self->number : 0;
 }
@@ -45,9 +45,9 @@ uint32_t net_own_node_number(const struct host_networking *n, const struct view 
 static void add_peers(const struct host_networking *n, const struct view *v,
 		      struct wireguard_peer **peers, size_t *n_peers, size_t *cap_peers)
 {
-	struct omap_iter it = omap_begin(&v->peers);
+	struct ordered_map_iter it = ordered_map_begin(&v->peers);
 
-	for (const Pb__NodePeer *node; (node = omap_next(&it)) != NULL;) {
+	for (const Pb__NodePeer *node; (node = ordered_map_next(&it)) != NULL;) {
 		if (node->address == n->underlay_address || node->number == 0 ||
 		    !wireguard_is_valid_key(node->wireguard_key))
 			continue;
@@ -64,12 +64,12 @@ static void add_peers(const struct host_networking *n, const struct view *v,
 
 void batch_add_wireguard(const struct host_networking *n, struct sync_batch *batch)
 {
-	struct omap_iter it = omap_begin(&n->networks);
+	struct ordered_map_iter it = ordered_map_begin(&n->networks);
 	struct sw_buf config = SW_BUF_INIT(CONFIG_SIZE_MAX);
 	struct wireguard_peer *peers = NULL;
 	size_t n_peers = 0, cap_peers = 0, n_unique = 0;
 
-	for (const struct network *network; (network = omap_next(&it)) != NULL;) {
+	for (const struct network *network; (network = ordered_map_next(&it)) != NULL;) {
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
 		batch->wireguard.should_configure = true;

@@ -120,30 +120,30 @@ struct name_index_update {
 static bool update_name_index(void *arg, const char *name)
 {
 	struct name_index_update *update = arg;
-	struct omap_key key = {hash_name(name), update->endpoint->task_id};
+	struct ordered_map_key key = {hash_name(name), update->endpoint->task_id};
 
 	if (update->is_adding)
-		omap_set(&update->view->endpoints_by_name, key, update->endpoint);
+		ordered_map_set(&update->view->endpoints_by_name, key, update->endpoint);
 	else
-		omap_remove(&update->view->endpoints_by_name, key);
+		ordered_map_remove(&update->view->endpoints_by_name, key);
 	return true;
 }
 
 static void mark_service_changed(struct view *v, uint64_t service_id)
 {
-	omap_set(&v->changed_services, omap_id_key(service_id), v);
+	ordered_map_set(&v->changed_services, ordered_map_id_key(service_id), v);
 }
 
 bool view_remove_endpoint(struct view *v, uint64_t task_id)
 {
-	Pb__Endpoint *e = omap_remove(&v->endpoints, omap_id_key(task_id));
+	Pb__Endpoint *e = ordered_map_remove(&v->endpoints, ordered_map_id_key(task_id));
 
 	if (e == NULL)
 		return false;
 	visit_all_names(e, update_name_index,
 			&(struct name_index_update){v, e, .is_adding = false});
-	omap_remove(&v->endpoints_by_address, omap_pair_key(e->address, task_id));
-	omap_remove(&v->endpoints_by_service, omap_pair_key(e->service_id, task_id));
+	ordered_map_remove(&v->endpoints_by_address, ordered_map_pair_key(e->address, task_id));
+	ordered_map_remove(&v->endpoints_by_service, ordered_map_pair_key(e->service_id, task_id));
 	mark_service_changed(v, e->service_id);
 	msg_free(&e->base);
 	return true;
@@ -164,7 +164,8 @@ static bool is_known_address(const struct view *v, uint32_t address)
 static void mark_address_pending(struct view *v, uint32_t address, uint64_t version)
 {
 	if (address != 0 && !is_known_address(v, address))
-		omap_set(&v->pending_addresses, omap_id_key(address), (void *)(uintptr_t)version);
+		ordered_map_set(&v->pending_addresses, ordered_map_id_key(address),
+				(void *)(uintptr_t)version);
 }
 
 static void mark_new_addresses_pending(struct view *v, const Pb__NetworkView *update)
@@ -177,19 +178,19 @@ static void mark_new_addresses_pending(struct view *v, const Pb__NetworkView *up
 
 void view_mark_applied(struct view *v, uint64_t version)
 {
-	struct omap still_pending = {0};
-	struct omap_iter it = omap_begin(&v->pending_addresses);
+	struct ordered_map still_pending = {0};
+	struct ordered_map_iter it = ordered_map_begin(&v->pending_addresses);
 
-	for (void *added_version; (added_version = omap_next(&it)) != NULL;)
+	for (void *added_version; (added_version = ordered_map_next(&it)) != NULL;)
 		if ((uintptr_t)added_version > version)
-			omap_set(&still_pending, it.key, added_version);
-	omap_fini(&v->pending_addresses);
+			ordered_map_set(&still_pending, it.key, added_version);
+	ordered_map_fini(&v->pending_addresses);
 	v->pending_addresses = still_pending;
 }
 
 bool view_address_is_reachable(const struct view *v, uint32_t address)
 {
-	return !omap_has(&v->pending_addresses, omap_id_key(address));
+	return !ordered_map_has(&v->pending_addresses, ordered_map_id_key(address));
 }
 
 /* ---- endpoints, services and peers ---- */
@@ -199,35 +200,36 @@ static void put_endpoint(struct view *v, const Pb__Endpoint *update)
 	Pb__Endpoint *e = msg_clone_of(Pb__Endpoint, update);
 
 	view_remove_endpoint(v, e->task_id);
-	omap_set(&v->endpoints, omap_id_key(e->task_id), e);
-	omap_set(&v->endpoints_by_address, omap_pair_key(e->address, e->task_id), e);
-	omap_set(&v->endpoints_by_service, omap_pair_key(e->service_id, e->task_id), e);
+	ordered_map_set(&v->endpoints, ordered_map_id_key(e->task_id), e);
+	ordered_map_set(&v->endpoints_by_address, ordered_map_pair_key(e->address, e->task_id), e);
+	ordered_map_set(&v->endpoints_by_service, ordered_map_pair_key(e->service_id, e->task_id),
+			e);
 	mark_service_changed(v, e->service_id);
 	visit_all_names(e, update_name_index, &(struct name_index_update){v, e, .is_adding = true});
 }
 
 static void update_service_indexes(struct view *v, Pb__ServiceView *s, bool is_adding)
 {
-	struct omap_key vip_key = {s->vip, s->service_id};
+	struct ordered_map_key vip_key = {s->vip, s->service_id};
 
 	for (size_t i = 0; i <= s->n_aliases; i++) {
 		const char *name = i == 0 ? s->name : s->aliases[i - 1];
-		struct omap_key key = {hash_name(name), s->service_id};
+		struct ordered_map_key key = {hash_name(name), s->service_id};
 
 		if (is_adding)
-			omap_set(&v->services_by_name, key, s);
+			ordered_map_set(&v->services_by_name, key, s);
 		else
-			omap_remove(&v->services_by_name, key);
+			ordered_map_remove(&v->services_by_name, key);
 	}
 	if (s->vip != 0 && is_adding)
-		omap_set(&v->services_by_vip, vip_key, s);
+		ordered_map_set(&v->services_by_vip, vip_key, s);
 	else
-		omap_remove(&v->services_by_vip, vip_key);
+		ordered_map_remove(&v->services_by_vip, vip_key);
 }
 
 static void remove_service(struct view *v, uint64_t id)
 {
-	Pb__ServiceView *s = omap_remove(&v->services, omap_id_key(id));
+	Pb__ServiceView *s = ordered_map_remove(&v->services, ordered_map_id_key(id));
 
 	if (s == NULL)
 		return;
@@ -241,23 +243,23 @@ static void put_service(struct view *v, const Pb__ServiceView *update)
 	Pb__ServiceView *s = msg_clone_of(Pb__ServiceView, update);
 
 	remove_service(v, s->service_id);
-	omap_set(&v->services, omap_id_key(s->service_id), s);
+	ordered_map_set(&v->services, ordered_map_id_key(s->service_id), s);
 	update_service_indexes(v, s, /* is_adding */ true);
 	mark_service_changed(v, s->service_id);
 }
 
 static void remove_peer(struct view *v, uint64_t node_id)
 {
-	Pb__NodePeer *p = omap_remove(&v->peers, omap_id_key(node_id));
+	Pb__NodePeer *p = ordered_map_remove(&v->peers, ordered_map_id_key(node_id));
 
 	msg_free(p != NULL ? &p->base : NULL);
 }
 
 static void mark_services_changed_for_node(struct view *v, uint64_t node_id)
 {
-	struct omap_iter it = omap_begin(&v->endpoints);
+	struct ordered_map_iter it = ordered_map_begin(&v->endpoints);
 
-	for (const Pb__Endpoint *e; (e = omap_next(&it)) != NULL;)
+	for (const Pb__Endpoint *e; (e = ordered_map_next(&it)) != NULL;)
 		if (e->node_id == node_id)
 			mark_service_changed(v, e->service_id);
 }
@@ -267,16 +269,17 @@ static void put_peer(struct view *v, const Pb__NodePeer *update)
 	if (view_node_is_down(v, update->node_id) != update->down)
 		mark_services_changed_for_node(v, update->node_id);
 	remove_peer(v, update->node_id);
-	omap_set(&v->peers, omap_id_key(update->node_id), msg_clone_of(Pb__NodePeer, update));
+	ordered_map_set(&v->peers, ordered_map_id_key(update->node_id),
+			msg_clone_of(Pb__NodePeer, update));
 }
 
-static void free_messages(struct omap *m)
+static void free_messages(struct ordered_map *m)
 {
-	struct omap_iter it = omap_begin(m);
+	struct ordered_map_iter it = ordered_map_begin(m);
 
-	for (ProtobufCMessage *message; (message = omap_next(&it)) != NULL;)
+	for (ProtobufCMessage *message; (message = ordered_map_next(&it)) != NULL;)
 		msg_free(message);
-	omap_fini(m);
+	ordered_map_fini(m);
 }
 
 static void clear_contents(struct view *v)
@@ -284,11 +287,11 @@ static void clear_contents(struct view *v)
 	free_messages(&v->endpoints);
 	free_messages(&v->services);
 	free_messages(&v->peers);
-	omap_fini(&v->endpoints_by_name);
-	omap_fini(&v->endpoints_by_address);
-	omap_fini(&v->services_by_name);
-	omap_fini(&v->services_by_vip);
-	omap_fini(&v->endpoints_by_service);
+	ordered_map_fini(&v->endpoints_by_name);
+	ordered_map_fini(&v->endpoints_by_address);
+	ordered_map_fini(&v->services_by_name);
+	ordered_map_fini(&v->services_by_vip);
+	ordered_map_fini(&v->endpoints_by_service);
 	v->all_services_changed = true;
 }
 
@@ -297,8 +300,8 @@ void view_free(struct view *v)
 	if (v == NULL)
 		return;
 	clear_contents(v);
-	omap_fini(&v->changed_services);
-	omap_fini(&v->pending_addresses);
+	ordered_map_fini(&v->changed_services);
+	ordered_map_fini(&v->pending_addresses);
 	if (v->network != NULL)
 		msg_free(&v->network->base);
 	free(v);
@@ -338,7 +341,7 @@ bool view_merge(struct view *v, const Pb__NetworkView *update)
 
 bool view_node_is_down(const struct view *v, uint64_t node_id)
 {
-	const Pb__NodePeer *p = omap_get(&v->peers, omap_id_key(node_id));
+	const Pb__NodePeer *p = ordered_map_get(&v->peers, ordered_map_id_key(node_id));
 
 	return p != NULL && p->down;
 }
@@ -380,11 +383,11 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu)
 uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
 			   uint64_t *ret_ignored_node_id)
 {
-	struct omap_iter it = omap_begin(&ingress->peers);
+	struct ordered_map_iter it = ordered_map_begin(&ingress->peers);
 	uint32_t mtu = own_mtu;
 
 	*ret_ignored_node_id = 0;
-	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
+	for (const Pb__NodePeer *p; (p = ordered_map_next(&it)) != NULL;) {
 		if (p->down || p->mtu == 0 || p->mtu >= mtu)
 			continue;
 		if (p->mtu >= PEER_UNDERLAY_MTU_MIN)
@@ -420,11 +423,12 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg)
 {
 	uint64_t hash = hash_name(name);
-	struct omap_iter it = omap_seek(&v->endpoints_by_name, omap_id_key(hash));
+	struct ordered_map_iter it =
+		ordered_map_seek(&v->endpoints_by_name, ordered_map_id_key(hash));
 	const Pb__Endpoint *e;
 	size_t n = 0;
 
-	while ((e = omap_next_with_prefix(&it, hash)) != NULL) {
+	while ((e = ordered_map_next_with_prefix(&it, hash)) != NULL) {
 		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
@@ -452,11 +456,12 @@ size_t view_find_services(const struct view *v, const char *name,
 			  void (*visit)(void *arg, const Pb__ServiceView *s), void *arg)
 {
 	uint64_t hash = hash_name(name);
-	struct omap_iter it = omap_seek(&v->services_by_name, omap_id_key(hash));
+	struct ordered_map_iter it =
+		ordered_map_seek(&v->services_by_name, ordered_map_id_key(hash));
 	const Pb__ServiceView *s;
 	size_t n = 0;
 
-	while ((s = omap_next_with_prefix(&it, hash)) != NULL) {
+	while ((s = ordered_map_next_with_prefix(&it, hash)) != NULL) {
 		if (!matches_name_or_alias(s, name))
 			continue;
 		visit(arg, s);
@@ -467,14 +472,15 @@ size_t view_find_services(const struct view *v, const char *name,
 
 const Pb__ServiceView *view_get_service(const struct view *v, uint64_t service_id)
 {
-	return omap_get(&v->services, omap_id_key(service_id));
+	return ordered_map_get(&v->services, ordered_map_id_key(service_id));
 }
 
 const Pb__ServiceView *view_service_by_vip(const struct view *v, uint32_t address)
 {
-	struct omap_iter it = omap_seek(&v->services_by_vip, omap_id_key(address));
+	struct ordered_map_iter it =
+		ordered_map_seek(&v->services_by_vip, ordered_map_id_key(address));
 
-	return address != 0 ? omap_next_with_prefix(&it, address) : NULL;
+	return address != 0 ? ordered_map_next_with_prefix(&it, address) : NULL;
 }
 
 bool view_endpoint_accepts_connections(const Pb__Endpoint *e)
@@ -484,7 +490,8 @@ bool view_endpoint_accepts_connections(const Pb__Endpoint *e)
 
 const Pb__Endpoint *view_endpoint_by_address(const struct view *v, uint32_t address)
 {
-	struct omap_iter it = omap_seek(&v->endpoints_by_address, omap_id_key(address));
+	struct ordered_map_iter it =
+		ordered_map_seek(&v->endpoints_by_address, ordered_map_id_key(address));
 
-	return omap_next_with_prefix(&it, address);
+	return ordered_map_next_with_prefix(&it, address);
 }

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "proto/dispatch.pb-c.h"
 
 #include <stdbool.h>
@@ -14,23 +14,23 @@
 
 struct view {
 	uint64_t network_id, version;
-	Pb__Network *network;             /* NULL until the first snapshot arrives */
-	uint32_t vxlan_port;              /* never 0 */
-	struct omap endpoints;            /* task ID → Pb__Endpoint, owned */
-	struct omap endpoints_by_name;    /* (name hash, task ID) → Pb__Endpoint */
-	struct omap endpoints_by_address; /* (address, task ID) → Pb__Endpoint */
-	struct omap endpoints_by_service; /* (service ID, task ID) → Pb__Endpoint */
-	struct omap services;             /* service ID → Pb__ServiceView, owned */
-	struct omap services_by_name;     /* (name hash, service ID) → Pb__ServiceView */
-	struct omap services_by_vip;      /* (virtual address, service ID) → Pb__ServiceView */
-	struct omap peers;                /* node ID → Pb__NodePeer, owned */
+	Pb__Network *network;                    /* NULL until the first snapshot arrives */
+	uint32_t vxlan_port;                     /* never 0 */
+	struct ordered_map endpoints;            /* task ID → Pb__Endpoint, owned */
+	struct ordered_map endpoints_by_name;    /* (name hash, task ID) → Pb__Endpoint */
+	struct ordered_map endpoints_by_address; /* (address, task ID) → Pb__Endpoint */
+	struct ordered_map endpoints_by_service; /* (service ID, task ID) → Pb__Endpoint */
+	struct ordered_map services;             /* service ID → Pb__ServiceView, owned */
+	struct ordered_map services_by_name;     /* (name hash, service ID) → Pb__ServiceView */
+	struct ordered_map services_by_vip; /* (virtual address, service ID) → Pb__ServiceView */
+	struct ordered_map peers;           /* node ID → Pb__NodePeer, owned */
 	/* Addresses not yet applied to the kernel: address → the view version that added it. */
-	struct omap pending_addresses;
+	struct ordered_map pending_addresses;
 	/*
 	 * IDs of the services whose settings or endpoints have changed. The code that updates the
 	 * load-balancing rules clears this set.
 	 */
-	struct omap changed_services;
+	struct ordered_map changed_services;
 	bool all_services_changed; /* set when a snapshot arrives */
 };
 

@@ -6,7 +6,7 @@
 
 #include "base/digest.h"
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "proto/msg.h"
 
@@ -16,12 +16,12 @@
  * Hashes a message. The hashes can be sorted or used as map keys, so comparing long lists does not
  * take quadratic time.
  */
-static struct omap_key hash_message(const ProtobufCMessage *m)
+static struct ordered_map_key hash_message(const ProtobufCMessage *m)
 {
 	sw_autofree uint8_t *packed = NULL;
 	size_t n = msg_pack(m, &packed);
 	uint8_t digest[SW_SHA256_SIZE];
-	struct omap_key hash;
+	struct ordered_map_key hash;
 
 	sw_sha256_of(packed, n, digest);
 	memcpy(&hash, digest, sizeof hash);
@@ -30,12 +30,12 @@ static struct omap_key hash_message(const ProtobufCMessage *m)
 
 static int compare_hashes(const void *a, const void *b)
 {
-	return memcmp(a, b, sizeof(struct omap_key));
+	return memcmp(a, b, sizeof(struct ordered_map_key));
 }
 
-static struct omap_key *sorted_hashes(ProtobufCMessage *const *list, size_t n)
+static struct ordered_map_key *sorted_hashes(ProtobufCMessage *const *list, size_t n)
 {
-	struct omap_key *hashes = sw_new_n(struct omap_key, n + 1);
+	struct ordered_map_key *hashes = sw_new_n(struct ordered_map_key, n + 1);
 
 	for (size_t i = 0; i < n; i++)
 		hashes[i] = hash_message(list[i]);
@@ -48,8 +48,8 @@ bool msg_lists_equal_unordered(ProtobufCMessage *const *a, size_t n_a, ProtobufC
 {
 	if (n_a != n_b)
 		return false;
-	sw_autofree struct omap_key *hashes_a = sorted_hashes(a, n_a),
-				    *hashes_b = sorted_hashes(b, n_b);
+	sw_autofree struct ordered_map_key *hashes_a = sorted_hashes(a, n_a),
+					   *hashes_b = sorted_hashes(b, n_b);
 
 	return memcmp(hashes_a, hashes_b, n_a * sizeof *hashes_a) == 0;
 }
@@ -71,7 +71,8 @@ static void assign_field(ProtobufCMessage *to, const ProtobufCMessage *from,
 }
 
 /* Like hash_message, but hashes only one field. */
-static struct omap_key hash_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+static struct ordered_map_key hash_field(const ProtobufCMessage *m,
+					 const ProtobufCFieldDescriptor *f)
 {
 	sw_autofree ProtobufCMessage *single_field = msg_new(m->descriptor);
 
@@ -133,19 +134,20 @@ static void merge_list(const struct merge *merge, const ProtobufCFieldDescriptor
 	bool can_match_elements = id_field != NULL &&
 				  n_shown == FIELD_AT(size_t, merge->result, f->quantifier_offset);
 	/* The values of both maps point into `shown`. */
-	sw_auto(omap) struct omap by_content = {0}, by_id = {0};
+	sw_auto(ordered_map) struct ordered_map by_content = {0}, by_id = {0};
 
 	if (msg_lists_equal_unordered(shown, n_shown, sent, n_sent))
 		return;
 	for (size_t i = 0; can_match_elements && i < n_shown; i++) {
-		omap_set(&by_content, hash_message(shown[i]), &shown[i]);
-		omap_set(&by_id, hash_field(shown[i], id_field), &shown[i]);
+		ordered_map_set(&by_content, hash_message(shown[i]), &shown[i]);
+		ordered_map_set(&by_id, hash_field(shown[i], id_field), &shown[i]);
 	}
 	for (size_t i = 0; can_match_elements && i < n_sent; i++) {
-		ProtobufCMessage **match = omap_get(&by_content, hash_message(sent[i])), *merged;
+		ProtobufCMessage **match = ordered_map_get(&by_content, hash_message(sent[i])),
+				 *merged;
 
 		if (match == NULL)
-			match = omap_get(&by_id, hash_field(sent[i], id_field));
+			match = ordered_map_get(&by_id, hash_field(sent[i], id_field));
 		if (match == NULL)
 			continue;
 		merged = msg_merge(stored[match - shown], *match, sent[i]);
@@ -164,7 +166,8 @@ void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 
 	for (unsigned i = 0; i < stored->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &stored->descriptor->fields[i];
-		struct omap_key shown_hash = hash_field(shown, f), sent_hash = hash_field(sent, f);
+		struct ordered_map_key shown_hash = hash_field(shown, f),
+				       sent_hash = hash_field(sent, f);
 
 		if (compare_hashes(&shown_hash, &sent_hash) == 0)
 			continue;

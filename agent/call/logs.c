@@ -6,7 +6,7 @@
 #include "agent/call/call.h"
 
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "proto/control.pb-c.h"
 #include "proto/msg.h"
 #include "proto/peer.pb-c.h"
@@ -28,7 +28,7 @@ struct subscription {
 	struct sw_refcount refcount;
 	struct rpc_stream *stream;
 	Pb__TaskLogsRequest *request;
-	struct omap task_logs; /* struct task_log, by task ID */
+	struct ordered_map task_logs; /* struct task_log, by task ID */
 	struct sw_timer poll_timer;
 	uint64_t n_scans;         /* how many times the containers have been scanned */
 	uint64_t current_task_id; /* the task whose log is being read */
@@ -54,11 +54,11 @@ static void task_log_free(struct task_log *log)
 
 static void subscription_close(struct subscription *sub)
 {
-	struct omap_iter it = omap_begin(&sub->task_logs);
+	struct ordered_map_iter it = ordered_map_begin(&sub->task_logs);
 
-	for (struct task_log *log; (log = omap_next(&it)) != NULL;)
+	for (struct task_log *log; (log = ordered_map_next(&it)) != NULL;)
 		task_log_free(log);
-	omap_fini(&sub->task_logs);
+	ordered_map_fini(&sub->task_logs);
 	msg_free(sub->unsent_line != NULL ? &sub->unsent_line->base : NULL);
 	msg_free(&sub->request->base);
 	sw_timer_close(&sub->poll_timer);
@@ -91,7 +91,7 @@ static void track_container_log(const Pb__TaskAssignment *assignment,
 	const struct log_options options = {.since_ns = sub->request->since_ms * 1000000,
 					    .tail = sub->n_scans > 1 ? -1 : sub->request->tail,
 					    .follow = sub->request->follow};
-	struct task_log *log = omap_get(&sub->task_logs, omap_id_key(task_id));
+	struct task_log *log = ordered_map_get(&sub->task_logs, ordered_map_id_key(task_id));
 
 	if (log != NULL)
 		log->last_seen_scan = sub->n_scans;
@@ -104,7 +104,7 @@ static void track_container_log(const Pb__TaskAssignment *assignment,
 	log->last_seen_scan = sub->n_scans;
 	log->task_name = task_display_name(assignment);
 	log->reader = log_reader_open(rt_log_path(container), &options);
-	omap_set(&sub->task_logs, omap_id_key(task_id), log);
+	ordered_map_set(&sub->task_logs, ordered_map_id_key(task_id), log);
 }
 
 /* ---- lines ---- */
@@ -158,7 +158,8 @@ static int read_next_line(struct subscription *sub, struct task_log *log)
 	} else if (result == LOG_END && log->last_seen_scan != sub->n_scans &&
 		   tasks_is_task_finished(sub->env->tasks, log->task_id)) {
 		/* The container was removed. Close its log, so that the disk space is freed. */
-		task_log_free(omap_remove(&sub->task_logs, omap_id_key(log->task_id)));
+		task_log_free(
+			ordered_map_remove(&sub->task_logs, ordered_map_id_key(log->task_id)));
 	} else if (result < 0 || (result == LOG_END && stop_at_eof)) {
 		log_reader_close(log->reader);
 		log->reader = NULL;
@@ -168,11 +169,11 @@ static int read_next_line(struct subscription *sub, struct task_log *log)
 
 static bool subscription_is_finished(const struct subscription *sub)
 {
-	struct omap_iter it = omap_begin(&sub->task_logs);
+	struct ordered_map_iter it = ordered_map_begin(&sub->task_logs);
 
 	if (sub->request->follow && !sub->request->until_end)
 		return false;
-	for (const struct task_log *log; (log = omap_next(&it)) != NULL;)
+	for (const struct task_log *log; (log = ordered_map_next(&it)) != NULL;)
 		if (log->reader != NULL)
 			return false;
 	return true;
@@ -192,14 +193,15 @@ static void send_lines(struct subscription *sub)
 		tasks_for_each_container(sub->env->tasks, track_container_log, sub);
 	}
 	while (flush_unsent_line(sub)) {
-		struct omap_iter it = omap_seek(&sub->task_logs, omap_id_key(sub->current_task_id));
-		struct task_log *log = omap_next(&it);
+		struct ordered_map_iter it =
+			ordered_map_seek(&sub->task_logs, ordered_map_id_key(sub->current_task_id));
+		struct task_log *log = ordered_map_next(&it);
 
 		if (log == NULL && sub->current_task_id != 0) {
 			sub->current_task_id = 0;
 			continue;
 		}
-		if (log == NULL || n_idle > omap_count(&sub->task_logs))
+		if (log == NULL || n_idle > ordered_map_count(&sub->task_logs))
 			break;
 		if (n_lines++ >= LINES_PER_BATCH) { /* yield to the event loop */
 			sw_timer_set(&sub->poll_timer, 0);
@@ -216,7 +218,7 @@ static void send_lines(struct subscription *sub)
 			n_lines = LINES_PER_BATCH;
 			break;
 		default:
-			sub->current_task_id++; /* omap_seek then finds the next log */
+			sub->current_task_id++; /* ordered_map_seek then finds the next log */
 			n_idle++;
 		}
 	}

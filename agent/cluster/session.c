@@ -12,7 +12,7 @@
 #include "base/log.h"
 #include "base/loop.h"
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "proto/cluster.h"
 #include "proto/msg.h"
@@ -59,8 +59,8 @@ struct session {
 	 */
 	uint64_t seen_version;
 	struct sw_buf assignment_parts; /* the parts received so far */
-	struct omap statuses;           /* unsent Pb__TaskStatus, by task ID */
-	struct omap acks;               /* unsent struct network_ack, by network ID */
+	struct ordered_map statuses;    /* unsent Pb__TaskStatus, by task ID */
+	struct ordered_map acks;        /* unsent struct network_ack, by network ID */
 	struct sw_timer retry_timer, heartbeat_timer;
 	struct sw_deferred deferred_flush;
 	struct sw_backoff backoff;
@@ -81,19 +81,19 @@ static void network_ack_free(struct network_ack *ack)
 
 static void add_queued_statuses(struct session *s, Pb__AgentMessage *m)
 {
-	struct omap_iter it = omap_begin(&s->statuses);
+	struct ordered_map_iter it = ordered_map_begin(&s->statuses);
 
 	m->statuses = sw_new_n(Pb__TaskStatus *, STATUS_BATCH_MAX);
 	for (Pb__TaskStatus *status;
-	     m->n_statuses < STATUS_BATCH_MAX && (status = omap_next(&it)) != NULL;)
+	     m->n_statuses < STATUS_BATCH_MAX && (status = ordered_map_next(&it)) != NULL;)
 		m->statuses[m->n_statuses++] = status;
 }
 
 static void add_queued_acks(struct session *s, Pb__AgentMessage *m)
 {
-	struct omap_iter it = omap_begin(&s->acks);
+	struct ordered_map_iter it = ordered_map_begin(&s->acks);
 
-	for (struct network_ack *ack; (ack = omap_next(&it)) != NULL;) {
+	for (struct network_ack *ack; (ack = ordered_map_next(&it)) != NULL;) {
 		Pb__NetworkAck *a = sw_new(Pb__NetworkAck);
 
 		pb__network_ack__init(a);
@@ -107,11 +107,12 @@ static void add_queued_acks(struct session *s, Pb__AgentMessage *m)
 static void dequeue_sent_updates(struct session *s, Pb__AgentMessage *m)
 {
 	for (size_t i = 0; i < m->n_statuses; i++) {
-		omap_remove(&s->statuses, omap_id_key(m->statuses[i]->task_id));
+		ordered_map_remove(&s->statuses, ordered_map_id_key(m->statuses[i]->task_id));
 		msg_free(&m->statuses[i]->base);
 	}
 	for (size_t i = 0; i < m->n_acks; i++)
-		network_ack_free(omap_remove(&s->acks, omap_id_key(m->acks[i]->network_id)));
+		network_ack_free(
+			ordered_map_remove(&s->acks, ordered_map_id_key(m->acks[i]->network_id)));
 }
 
 static bool send_updates(struct session *s, bool is_heartbeat)
@@ -140,7 +141,7 @@ static void session_on_flush(struct sw_deferred *deferred)
 
 	if (s->attached && s->description_changed && !send_hello(s))
 		return;
-	while (s->attached && omap_count(&s->statuses) + omap_count(&s->acks) > 0)
+	while (s->attached && ordered_map_count(&s->statuses) + ordered_map_count(&s->acks) > 0)
 		if (!send_updates(s, false))
 			return;
 }
@@ -169,8 +170,8 @@ static void session_on_writable(struct rpc_stream *stream, void *arg)
 
 void session_send_status(struct session *s, const Pb__TaskStatus *status)
 {
-	Pb__TaskStatus *old =
-		omap_set(&s->statuses, omap_id_key(status->task_id), msg_clone(&status->base));
+	Pb__TaskStatus *old = ordered_map_set(&s->statuses, ordered_map_id_key(status->task_id),
+					      msg_clone(&status->base));
 
 	msg_free(old != NULL ? &old->base : NULL);
 	sw_deferred_schedule(&s->deferred_flush);
@@ -183,7 +184,7 @@ void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t v
 
 	ack->version = err == NULL ? version : 0;
 	ack->error = err != NULL ? sw_strdup(err->msg) : NULL;
-	old = omap_set(&s->acks, omap_id_key(network_id), ack);
+	old = ordered_map_set(&s->acks, ordered_map_id_key(network_id), ack);
 	if (old != NULL)
 		network_ack_free(old);
 	sw_deferred_schedule(&s->deferred_flush);
@@ -300,7 +301,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		apply_assignments(s, m->assignments);
 	if (m->assignments_part.len > 0)
 		receive_assignments_part(s, m);
-	if (m->role_set) /* the message includes a role */
+	if (m->has_role) /* the message includes a role */
 		s->env.on_role(s->env.arg, m->role);
 }
 

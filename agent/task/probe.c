@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 
 #include <stdio.h>
@@ -18,17 +18,17 @@ enum { CONCURRENT_PROBES_MAX = 32, OUTPUT_MAX_BYTES = 400 };
 struct probes {
 	struct sw_rand *rand;
 	/* The tasks that await a probe, ordered by due time (key.first) and ID (key.second). */
-	struct omap schedule;
+	struct ordered_map schedule;
 	struct sw_timer timer;
 	unsigned n_running;
 };
 
 static void arm_probe_timer(struct probes *p)
 {
-	struct omap_iter it = omap_begin(&p->schedule);
+	struct ordered_map_iter it = ordered_map_begin(&p->schedule);
 	uint64_t now_ms = sw_mono_ms();
 
-	if (p->n_running >= CONCURRENT_PROBES_MAX || omap_next(&it) == NULL)
+	if (p->n_running >= CONCURRENT_PROBES_MAX || ordered_map_next(&it) == NULL)
 		sw_timer_stop(&p->timer);
 	else
 		sw_timer_set(&p->timer, it.key.first > now_ms ? it.key.first - now_ms : 0);
@@ -38,7 +38,7 @@ static void schedule_probe(struct probes *p, struct task *t)
 {
 	t->probe_at_ms = t->health.next_probe_ms;
 	if (t->probe_at_ms != UINT64_MAX)
-		omap_set(&p->schedule, omap_pair_key(t->probe_at_ms, t->id), t);
+		ordered_map_set(&p->schedule, ordered_map_pair_key(t->probe_at_ms, t->id), t);
 }
 
 /* Turns a failed probe's output into one line for display. */
@@ -119,12 +119,12 @@ static void probe_on_due(struct sw_timer *timer)
 	uint64_t now_ms = sw_mono_ms();
 
 	while (p->n_running < CONCURRENT_PROBES_MAX) {
-		struct omap_iter it = omap_begin(&p->schedule);
-		struct task *t = omap_next(&it);
+		struct ordered_map_iter it = ordered_map_begin(&p->schedule);
+		struct task *t = ordered_map_next(&it);
 
 		if (t == NULL || it.key.first > now_ms)
 			break;
-		omap_remove(&p->schedule, it.key);
+		ordered_map_remove(&p->schedule, it.key);
 		run_probe(p, t);
 	}
 	arm_probe_timer(p);
@@ -168,7 +168,7 @@ void probes_stop_for_task(struct probes *p, struct task *t)
 		t->probe = NULL;
 		p->n_running--;
 	} else {
-		omap_remove(&p->schedule, omap_pair_key(t->probe_at_ms, t->id));
+		ordered_map_remove(&p->schedule, ordered_map_pair_key(t->probe_at_ms, t->id));
 	}
 	t->health_check = NULL;
 	arm_probe_timer(p);

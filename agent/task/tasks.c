@@ -2,16 +2,16 @@
  * Keeps this node's tasks in line with the assignments that the managers send; see tasks.h. A
  * revision is one version of a service's task spec.
  *
- * Some of the ordered maps (omaps) in this file are used as sets. Their values must not be NULL, so
- * they store a pointer to the `struct tasks` as a dummy value. In a map that is keyed by ID,
- * `key.first` is the ID.
+ * Some of the ordered maps (ordered_maps) in this file are used as sets. Their values must not be
+ * NULL, so they store a pointer to the `struct tasks` as a dummy value. In a map that is keyed by
+ * ID, `key.first` is the ID.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
 #include "base/clock.h"
 #include "base/id.h"
 #include "base/log.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "proto/image_name.h"
 #include "proto/msg.h"
@@ -30,13 +30,13 @@ struct tasks {
 	bool slot_released; /* a task has ended, and another may be waiting for its slot */
 	bool has_snapshot;  /* a manager has sent a snapshot: the full list of assignments */
 	struct sw_deferred deferred_wakeup; /* wakes the tasks that wait for a permit or a slot */
-	struct omap tasks;                  /* task ID -> struct task */
-	struct omap revisions;              /* revision ID -> Pb__Revision */
-	struct omap registries;             /* registry ID -> Pb__Registry, with its credentials */
-	struct omap secrets;                /* secret ID -> Pb__Secret */
-	struct omap configs;                /* config ID -> Pb__Config */
-	struct omap networks;               /* set of IDs of the networks known to this node */
-	struct omap network_specs;          /* network ID -> Pb__Network */
+	struct ordered_map tasks;           /* task ID -> struct task */
+	struct ordered_map revisions;       /* revision ID -> Pb__Revision */
+	struct ordered_map registries;      /* registry ID -> Pb__Registry, with its credentials */
+	struct ordered_map secrets;         /* secret ID -> Pb__Secret */
+	struct ordered_map configs;         /* config ID -> Pb__Config */
+	struct ordered_map networks;        /* set of IDs of the networks known to this node */
+	struct ordered_map network_specs;   /* network ID -> Pb__Network */
 	struct sw_timer due_timer;          /* fires at the earliest next_due_ms of any task */
 	struct sw_timer stall_timer;        /* checks for tasks that are stuck in a step */
 	struct probes *probes;
@@ -57,10 +57,10 @@ static uint64_t next_due_ms(const struct task *t)
 
 void tasks_rearm_timer(struct tasks *tasks)
 {
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 	uint64_t earliest_ms = UINT64_MAX, now_ms = sw_mono_ms();
 
-	for (const struct task *t; (t = omap_next(&it)) != NULL;)
+	for (const struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		earliest_ms = next_due_ms(t) < earliest_ms ? next_due_ms(t) : earliest_ms;
 	if (earliest_ms != UINT64_MAX)
 		sw_timer_set(&tasks->due_timer, earliest_ms > now_ms ? earliest_ms - now_ms : 0);
@@ -73,38 +73,38 @@ void tasks_rearm_timer(struct tasks *tasks)
 static void tasks_on_due(struct sw_timer *timer)
 {
 	struct tasks *tasks = container_of(timer, struct tasks, due_timer);
-	struct omap due_tasks = {0};
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map due_tasks = {0};
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 	uint64_t now_ms = sw_mono_ms();
 	unsigned n_left_in_batch = DUE_BATCH_MAX;
 
-	for (struct task *t; (t = omap_next(&it)) != NULL;)
+	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (next_due_ms(t) <= now_ms && !t->busy)
-			omap_set(&due_tasks, omap_pair_key(next_due_ms(t), t->id), t);
-	it = omap_begin(&due_tasks);
-	for (struct task *t; n_left_in_batch-- > 0 && (t = omap_next(&it)) != NULL;) {
+			ordered_map_set(&due_tasks, ordered_map_pair_key(next_due_ms(t), t->id), t);
+	it = ordered_map_begin(&due_tasks);
+	for (struct task *t; n_left_in_batch-- > 0 && (t = ordered_map_next(&it)) != NULL;) {
 		if (t->step == STEP_STOPPING)
 			task_stop_when_idle(t);
 		else
 			task_restart(t);
 	}
-	omap_fini(&due_tasks);
+	ordered_map_fini(&due_tasks);
 	tasks_rearm_timer(tasks);
 }
 
 static void tasks_on_stall_check(struct sw_timer *timer)
 {
 	struct tasks *tasks = container_of(timer, struct tasks, stall_timer);
-	struct omap to_retry = {0};
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map to_retry = {0};
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
-	for (struct task *t; (t = omap_next(&it)) != NULL;)
+	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (task_check_for_stall(t))
-			omap_set(&to_retry, it.key, t);
-	it = omap_begin(&to_retry);
-	for (struct task *t; (t = omap_next(&it)) != NULL;)
+			ordered_map_set(&to_retry, it.key, t);
+	it = ordered_map_begin(&to_retry);
+	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		task_advance(t);
-	omap_fini(&to_retry);
+	ordered_map_fini(&to_retry);
 	sw_timer_set(timer, sw_ms_until_next_period(STALL_CHECK_INTERVAL_MS));
 }
 
@@ -113,9 +113,9 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 static void tasks_on_permit_or_slot_released(struct sw_deferred *deferred)
 {
 	struct tasks *tasks = container_of(deferred, struct tasks, deferred_wakeup);
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
-	for (struct task *t; tasks->slot_released && (t = omap_next(&it)) != NULL;)
+	for (struct task *t; tasks->slot_released && (t = ordered_map_next(&it)) != NULL;)
 		if (t->awaits_slot && !tasks_slot_is_taken(tasks, t))
 			task_advance(t);
 	tasks->slot_released = false;
@@ -136,11 +136,11 @@ void tasks_release_permit(struct tasks *tasks, struct task *t)
 
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
 {
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
 	t->awaits_slot = false;
 	for (const struct task *other;
-	     t->assignment->task->slot != 0 && (other = omap_next(&it)) != NULL;)
+	     t->assignment->task->slot != 0 && (other = ordered_map_next(&it)) != NULL;)
 		t->awaits_slot |=
 			other != t &&
 			other->assignment->task->service_id == t->assignment->task->service_id &&
@@ -219,9 +219,9 @@ void tasks_delete_task(struct tasks *tasks, struct task *t)
 {
 	task_emit_event(t, TASK_EVENT_DESTROY);
 	records_remove(tasks->env.records_dir, t->id);
-	omap_remove(&tasks->tasks, omap_id_key(t->id));
+	ordered_map_remove(&tasks->tasks, ordered_map_id_key(t->id));
 	task_free(t);
-	if (tasks->on_all_removed != NULL && omap_count(&tasks->tasks) == 0) {
+	if (tasks->on_all_removed != NULL && ordered_map_count(&tasks->tasks) == 0) {
 		void (*cb)(void *) = tasks->on_all_removed;
 
 		tasks->on_all_removed = NULL;
@@ -244,7 +244,7 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 	owned_record->revision = NULL;
 	task_restore_from_record(t, rt_find(tasks->env.rt, sw_id_format(t->id).text), owned_record);
 	msg_free(&owned_record->base);
-	omap_set(&tasks->tasks, omap_id_key(t->id), t);
+	ordered_map_set(&tasks->tasks, ordered_map_id_key(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
 	    task_make_sandbox_spec(t, &sandbox)) {
 		const char *netns = net_sandbox_adopt(*tasks->env.net, &sandbox);
@@ -252,8 +252,10 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 		t->holds_sandbox = netns != NULL;
 		t->netns = netns != NULL ? sw_strdup(netns) : NULL;
 		for (size_t i = 0; i < t->assignment->task->n_networks; i++)
-			omap_set(&tasks->networks,
-				 omap_id_key(t->assignment->task->networks[i]->network_id), tasks);
+			ordered_map_set(
+				&tasks->networks,
+				ordered_map_id_key(t->assignment->task->networks[i]->network_id),
+				tasks);
 		free((void *)sandbox.ports);
 	}
 }
@@ -284,20 +286,20 @@ int tasks_load(struct tasks *tasks, struct sw_error *err)
 
 		next = rt_next_container(tasks->env.rt, c);
 		if (sw_id_parse(rt_container_id(c), &id) &&
-		    omap_has(&tasks->tasks, omap_id_key(id)))
+		    ordered_map_has(&tasks->tasks, ordered_map_id_key(id)))
 			continue;
 		if (rt_remove(c, tasks_on_stray_removed, NULL, &remove_err) != 0)
 			sw_warn("stray container not removed", SW_ERR(&remove_err));
 	}
-	sw_info("tasks taken over", SW_INT("count", omap_count(&tasks->tasks)));
+	sw_info("tasks taken over", SW_INT("count", ordered_map_count(&tasks->tasks)));
 	return 0;
 }
 
 /* ---- assignments ---- */
 
-static void cache_object(struct omap *map, uint64_t id, const ProtobufCMessage *object)
+static void cache_object(struct ordered_map *map, uint64_t id, const ProtobufCMessage *object)
 {
-	msg_free(omap_set(map, omap_id_key(id), msg_clone(object)));
+	msg_free(ordered_map_set(map, ordered_map_id_key(id), msg_clone(object)));
 }
 
 static void cache_objects(struct tasks *tasks, const Pb__Assignments *m)
@@ -314,14 +316,14 @@ static void cache_objects(struct tasks *tasks, const Pb__Assignments *m)
 		if (r->spec != NULL)
 			cache_object(&tasks->registries, r->id, &r->base);
 		else
-			msg_free(omap_remove(&tasks->registries, omap_id_key(r->id)));
+			msg_free(ordered_map_remove(&tasks->registries, ordered_map_id_key(r->id)));
 	}
 }
 
 static void forget_network(struct tasks *tasks, uint64_t network_id)
 {
-	omap_remove(&tasks->networks, omap_id_key(network_id));
-	msg_free(omap_remove(&tasks->network_specs, omap_id_key(network_id)));
+	ordered_map_remove(&tasks->networks, ordered_map_id_key(network_id));
+	msg_free(ordered_map_remove(&tasks->network_specs, ordered_map_id_key(network_id)));
 	if (*tasks->env.net != NULL)
 		net_forget_network(*tasks->env.net, network_id);
 }
@@ -333,7 +335,7 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 
 		if (view->network != NULL && view->network->spec != NULL)
 			cache_object(&tasks->network_specs, view->network_id, &view->network->base);
-		omap_set(&tasks->networks, omap_id_key(view->network_id), tasks);
+		ordered_map_set(&tasks->networks, ordered_map_id_key(view->network_id), tasks);
 		if (*tasks->env.net != NULL)
 			net_apply_view(*tasks->env.net, view);
 	}
@@ -347,31 +349,34 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
  */
 static void drop_unused_networks(struct tasks *tasks)
 {
-	struct omap used = {0}, unused = {0};
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map used = {0}, unused = {0};
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
-	for (const struct task *t; (t = omap_next(&it)) != NULL;)
+	for (const struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		for (size_t i = 0; i < t->assignment->task->n_networks; i++)
-			omap_set(&used, omap_id_key(t->assignment->task->networks[i]->network_id),
-				 tasks);
-	omap_set(&used, omap_id_key(PB__NETWORK_ID__NETWORK_INGRESS), tasks);
-	it = omap_begin(&tasks->networks);
-	while (omap_next(&it) != NULL)
-		if (!omap_has(&used, it.key))
-			omap_set(&unused, it.key, tasks);
-	it = omap_begin(&unused);
-	while (omap_next(&it) != NULL)
+			ordered_map_set(
+				&used,
+				ordered_map_id_key(t->assignment->task->networks[i]->network_id),
+				tasks);
+	ordered_map_set(&used, ordered_map_id_key(PB__NETWORK_ID__NETWORK_INGRESS), tasks);
+	it = ordered_map_begin(&tasks->networks);
+	while (ordered_map_next(&it) != NULL)
+		if (!ordered_map_has(&used, it.key))
+			ordered_map_set(&unused, it.key, tasks);
+	it = ordered_map_begin(&unused);
+	while (ordered_map_next(&it) != NULL)
 		forget_network(tasks, it.key.first);
-	omap_fini(&used);
-	omap_fini(&unused);
+	ordered_map_fini(&used);
+	ordered_map_fini(&unused);
 }
 
 static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment,
-		       struct omap *changed_tasks)
+		       struct ordered_map *changed_tasks)
 {
 	const Pb__Task *task = assignment->task;
-	struct task *t = omap_get(&tasks->tasks, omap_id_key(task->id));
-	const Pb__Revision *revision = omap_get(&tasks->revisions, omap_id_key(task->revision_id));
+	struct task *t = ordered_map_get(&tasks->tasks, ordered_map_id_key(task->id));
+	const Pb__Revision *revision =
+		ordered_map_get(&tasks->revisions, ordered_map_id_key(task->revision_id));
 
 	if (t == NULL) {
 		/* Ignore an unknown task that has already ended. */
@@ -383,7 +388,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 			return;
 		}
 		t = task_new(tasks, &tasks->env, task->id);
-		omap_set(&tasks->tasks, omap_id_key(task->id), t);
+		ordered_map_set(&tasks->tasks, ordered_map_id_key(task->id), t);
 	}
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
@@ -396,50 +401,50 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
 	    task->desired > PB__TASK_STATE__TASK_RUNNING)
 		tasks_save_record(tasks, t);
-	omap_set(changed_tasks, omap_id_key(t->id), t);
+	ordered_map_set(changed_tasks, ordered_map_id_key(t->id), t);
 }
 
-static void mark_removed(struct task *t, struct omap *changed_tasks)
+static void mark_removed(struct task *t, struct ordered_map *changed_tasks)
 {
 	t->removed = true;
-	omap_set(changed_tasks, omap_id_key(t->id), t);
+	ordered_map_set(changed_tasks, ordered_map_id_key(t->id), t);
 }
 
 /* A task that is missing from a snapshot is no longer assigned to this node. */
 static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
-				  struct omap *changed_tasks)
+				  struct ordered_map *changed_tasks)
 {
-	struct omap listed = {0};
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map listed = {0};
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->task != NULL)
-			omap_set(&listed, omap_id_key(m->tasks[i]->task->id), tasks);
-	for (struct task *t; (t = omap_next(&it)) != NULL;)
-		if (!omap_has(&listed, omap_id_key(t->id)))
+			ordered_map_set(&listed, ordered_map_id_key(m->tasks[i]->task->id), tasks);
+	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
+		if (!ordered_map_has(&listed, ordered_map_id_key(t->id)))
 			mark_removed(t, changed_tasks);
-	omap_fini(&listed);
+	ordered_map_fini(&listed);
 }
 
 /*
  * Tasks are advanced only after the whole message has been handled. One message may both start a
  * task and stop its predecessor, and the new task must then wait for the old one.
  */
-static void advance_changed_tasks(struct omap *changed_tasks)
+static void advance_changed_tasks(struct ordered_map *changed_tasks)
 {
-	struct omap_iter it = omap_begin(changed_tasks);
+	struct ordered_map_iter it = ordered_map_begin(changed_tasks);
 
-	for (struct task *t; (t = omap_next(&it)) != NULL;)
+	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		task_advance(t);
-	omap_fini(changed_tasks);
+	ordered_map_fini(changed_tasks);
 }
 
 static const Pb__Registry *find_registry(const struct tasks *tasks, const char *image)
 {
 	sw_autofree char *host = image_registry_host(image);
-	struct omap_iter it = omap_begin(&tasks->registries);
+	struct ordered_map_iter it = ordered_map_begin(&tasks->registries);
 
-	for (const Pb__Registry *r; (r = omap_next(&it)) != NULL;)
+	for (const Pb__Registry *r; (r = ordered_map_next(&it)) != NULL;)
 		if (sw_streq(r->spec->name, host))
 			return r;
 	return NULL;
@@ -448,41 +453,43 @@ static const Pb__Registry *find_registry(const struct tasks *tasks, const char *
 /* Drops the revisions, secrets, configs and credentials that no task refers to. */
 static void drop_unused_objects(struct tasks *tasks)
 {
-	struct omap used = {0};
-	struct omap *const maps[] = {&tasks->revisions, &tasks->secrets, &tasks->configs,
-				     &tasks->registries};
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map used = {0};
+	struct ordered_map *const maps[] = {&tasks->revisions, &tasks->secrets, &tasks->configs,
+					    &tasks->registries};
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
-	for (struct task *t; (t = omap_next(&it)) != NULL;) {
+	for (struct task *t; (t = ordered_map_next(&it)) != NULL;) {
 		const Pb__ContainerSpec *spec = t->revision->task->container;
 		const Pb__Registry *registry = find_registry(tasks, spec->image);
 
-		omap_set(&used, omap_id_key(t->revision->id), tasks);
+		ordered_map_set(&used, ordered_map_id_key(t->revision->id), tasks);
 		if (registry != NULL)
-			omap_set(&used, omap_id_key(registry->id), tasks);
+			ordered_map_set(&used, ordered_map_id_key(registry->id), tasks);
 		for (size_t i = 0; i < spec->n_secrets; i++)
-			omap_set(&used, omap_id_key(spec->secrets[i]->object_id), tasks);
+			ordered_map_set(&used, ordered_map_id_key(spec->secrets[i]->object_id),
+					tasks);
 		for (size_t i = 0; i < spec->n_configs; i++)
-			omap_set(&used, omap_id_key(spec->configs[i]->object_id), tasks);
+			ordered_map_set(&used, ordered_map_id_key(spec->configs[i]->object_id),
+					tasks);
 	}
 	for (size_t k = 0; k < SW_COUNT(maps); k++) {
-		struct omap unused = {0};
+		struct ordered_map unused = {0};
 
-		it = omap_begin(maps[k]);
-		while (omap_next(&it) != NULL)
-			if (!omap_has(&used, it.key))
-				omap_set(&unused, it.key, tasks);
-		it = omap_begin(&unused);
-		while (omap_next(&it) != NULL)
-			msg_free(omap_remove(maps[k], it.key));
-		omap_fini(&unused);
+		it = ordered_map_begin(maps[k]);
+		while (ordered_map_next(&it) != NULL)
+			if (!ordered_map_has(&used, it.key))
+				ordered_map_set(&unused, it.key, tasks);
+		it = ordered_map_begin(&unused);
+		while (ordered_map_next(&it) != NULL)
+			msg_free(ordered_map_remove(maps[k], it.key));
+		ordered_map_fini(&unused);
 	}
-	omap_fini(&used);
+	ordered_map_fini(&used);
 }
 
 void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m)
 {
-	struct omap changed_tasks = {0};
+	struct ordered_map changed_tasks = {0};
 
 	tasks->has_snapshot |= m->snapshot;
 	cache_objects(tasks, m);
@@ -493,7 +500,8 @@ void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m)
 	if (m->snapshot)
 		remove_unlisted_tasks(tasks, m, &changed_tasks);
 	for (size_t i = 0; i < m->n_removed_tasks; i++) {
-		struct task *t = omap_get(&tasks->tasks, omap_id_key(m->removed_tasks[i]));
+		struct task *t =
+			ordered_map_get(&tasks->tasks, ordered_map_id_key(m->removed_tasks[i]));
 
 		if (t != NULL)
 			mark_removed(t, &changed_tasks);
@@ -506,9 +514,9 @@ void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m)
 
 void tasks_report_all(struct tasks *tasks)
 {
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
-	for (struct task *t; (t = omap_next(&it)) != NULL;)
+	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		tasks->env.on_status(tasks->env.arg, &t->status);
 }
 
@@ -516,7 +524,7 @@ void tasks_on_container_exit(struct tasks *tasks, struct rt_container *c, const 
 {
 	uint64_t id;
 	struct task *t = sw_id_parse(rt_container_id(c), &id)
-				 ? omap_get(&tasks->tasks, omap_id_key(id))
+				 ? ordered_map_get(&tasks->tasks, ordered_map_id_key(id))
 				 : NULL;
 
 	if (t != NULL && t->container == c && t->step < STEP_ENDED)
@@ -525,12 +533,12 @@ void tasks_on_container_exit(struct tasks *tasks, struct rt_container *c, const 
 
 void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg)
 {
-	struct omap all_tasks = {0};
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map all_tasks = {0};
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
-	for (struct task *t; (t = omap_next(&it)) != NULL;)
+	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		mark_removed(t, &all_tasks);
-	if (omap_count(&all_tasks) == 0) {
+	if (ordered_map_count(&all_tasks) == 0) {
 		cb(arg);
 		return;
 	}
@@ -565,27 +573,27 @@ bool tasks_must_wait_for_secrets(const struct tasks *tasks, const Pb__ContainerS
 
 const Pb__Secret *tasks_find_secret(const struct tasks *tasks, uint64_t id)
 {
-	return omap_get(&tasks->secrets, omap_id_key(id));
+	return ordered_map_get(&tasks->secrets, ordered_map_id_key(id));
 }
 
 const Pb__Config *tasks_find_config(const struct tasks *tasks, uint64_t id)
 {
-	return omap_get(&tasks->configs, omap_id_key(id));
+	return ordered_map_get(&tasks->configs, ordered_map_id_key(id));
 }
 
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id)
 {
-	const Pb__Network *n = omap_get(&tasks->network_specs, omap_id_key(id));
+	const Pb__Network *n = ordered_map_get(&tasks->network_specs, ordered_map_id_key(id));
 
 	return n != NULL && n->spec->internal;
 }
 
-static void *first_after(const struct omap *map, uint64_t id)
+static void *first_after(const struct ordered_map *map, uint64_t id)
 {
-	/* omap_id_key(id) is the pair (id, 0), so this seeks just past it. */
-	struct omap_iter it = omap_seek(map, omap_pair_key(id, 1));
+	/* ordered_map_id_key(id) is the pair (id, 0), so this seeks just past it. */
+	struct ordered_map_iter it = ordered_map_seek(map, ordered_map_pair_key(id, 1));
 
-	return omap_next(&it);
+	return ordered_map_next(&it);
 }
 
 const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_id)
@@ -600,22 +608,22 @@ struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id)
 
 size_t tasks_count(const struct tasks *tasks)
 {
-	return omap_count(&tasks->tasks);
+	return ordered_map_count(&tasks->tasks);
 }
 
 size_t tasks_count_running(const struct tasks *tasks)
 {
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 	size_t n = 0;
 
-	for (const struct task *t; (t = omap_next(&it)) != NULL;)
+	for (const struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		n += t->step == STEP_RUNNING;
 	return n;
 }
 
 bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id)
 {
-	const struct task *t = omap_get(&tasks->tasks, omap_id_key(task_id));
+	const struct task *t = ordered_map_get(&tasks->tasks, ordered_map_id_key(task_id));
 
 	return t == NULL || t->step >= STEP_ENDED ||
 	       (task_must_stay_stopped(t) && t->step != STEP_RUNNING);
@@ -632,9 +640,9 @@ void tasks_for_each_container(const struct tasks *tasks,
 					 void *arg),
 			      void *arg)
 {
-	struct omap_iter it = omap_begin(&tasks->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
-	for (const struct task *t; (t = omap_next(&it)) != NULL;)
+	for (const struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (t->container != NULL && t->assignment != NULL)
 			cb(t->assignment, t->container, arg);
 }
@@ -642,7 +650,7 @@ void tasks_for_each_container(const struct tasks *tasks,
 struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint64_t task_id,
 						 struct sw_error *err)
 {
-	const struct task *t = omap_get(&tasks->tasks, omap_id_key(task_id));
+	const struct task *t = ordered_map_get(&tasks->tasks, ordered_map_id_key(task_id));
 
 	if (t == NULL)
 		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id_format(task_id).text,

@@ -4,7 +4,7 @@
  * the client sees no gap.
  */
 #include "base/clock.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "cli/docker/request.h"
 #include "proto/image_name.h"
 
@@ -22,7 +22,7 @@ struct events_state {
 	/* bit mask of the streams that have not sent all their past events yet */
 	unsigned streams_catching_up;
 	/* events in JSON, held until the response starts; sorted by time, then by arrival */
-	struct omap buffered;
+	struct ordered_map buffered;
 	bool replaying; /* the manager is sending past events, which may be duplicates */
 	/*
 	 * The ID and time of the latest cluster event. A reopened stream resumes from there.
@@ -73,12 +73,12 @@ static bool matches_filters(const struct request *r, const json_t *event)
 static void free_buffered_events(struct request *r)
 {
 	struct events_state *state = r->state;
-	struct omap_iter it = omap_begin(&state->buffered);
+	struct ordered_map_iter it = ordered_map_begin(&state->buffered);
 
-	for (json_t *event; (event = omap_next(&it)) != NULL;)
+	for (json_t *event; (event = ordered_map_next(&it)) != NULL;)
 		json_decref(event);
-	omap_fini(&state->buffered);
-	state->buffered = (struct omap){0};
+	ordered_map_fini(&state->buffered);
+	state->buffered = (struct ordered_map){0};
 }
 
 /*
@@ -90,10 +90,10 @@ static void free_buffered_events(struct request *r)
 static void flush_events(struct request *r)
 {
 	struct events_state *state = r->state;
-	struct omap_iter it = omap_begin(&state->buffered);
+	struct ordered_map_iter it = ordered_map_begin(&state->buffered);
 
 	reply_begin(r, REPLY_JSON);
-	for (json_t *event; (event = omap_next(&it)) != NULL;)
+	for (json_t *event; (event = ordered_map_next(&it)) != NULL;)
 		reply_line(r, json_incref(event));
 	free_buffered_events(r);
 	if (state->until_ms != 0 && state->until_ms < sw_wall_ms())
@@ -117,9 +117,10 @@ static void handle_event(struct request *r, const Pb__Event *e)
 	if (r->reply_format != REPLY_NOT_STARTED)
 		reply_line(r, take_ptr(&event));
 	else
-		omap_set(&state->buffered,
-			 omap_pair_key((uint64_t)e->created_ms, omap_count(&state->buffered)),
-			 take_ptr(&event));
+		ordered_map_set(&state->buffered,
+				ordered_map_pair_key((uint64_t)e->created_ms,
+						     ordered_map_count(&state->buffered)),
+				take_ptr(&event));
 }
 
 static void events_on_message(struct request *r, const ProtobufCMessage *m)
@@ -145,7 +146,8 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 		state->resume_from_ms = state->resume_from_ms ?: update->time_ms;
 	}
 	if (r->reply_format == REPLY_NOT_STARTED &&
-	    (state->streams_catching_up == 0 || omap_count(&state->buffered) > BUFFERED_EVENTS_MAX))
+	    (state->streams_catching_up == 0 ||
+	     ordered_map_count(&state->buffered) > BUFFERED_EVENTS_MAX))
 		flush_events(r);
 }
 

@@ -13,22 +13,22 @@
 
 static void allocator_clear(struct allocator *a)
 {
-	struct omap_iter it = omap_begin(&a->address_maps);
+	struct ordered_map_iter it = ordered_map_begin(&a->address_maps);
 
-	for (struct address_map *map; (map = omap_next(&it)) != NULL;) {
+	for (struct address_map *map; (map = ordered_map_next(&it)) != NULL;) {
 		free(map->used);
 		free(map->claimed);
 		free(map);
 	}
-	omap_fini(&a->address_maps);
-	omap_fini(&a->vnis);
-	omap_fini(&a->port_owners);
-	omap_fini(&a->waiting_tasks);
-	omap_fini(&a->waiting_networks);
-	omap_fini(&a->waiting_services);
-	omap_fini(&a->node_numbers);
-	omap_fini(&a->waiting_nodes);
-	omap_fini(&a->routes);
+	ordered_map_fini(&a->address_maps);
+	ordered_map_fini(&a->vnis);
+	ordered_map_fini(&a->port_owners);
+	ordered_map_fini(&a->waiting_tasks);
+	ordered_map_fini(&a->waiting_networks);
+	ordered_map_fini(&a->waiting_services);
+	ordered_map_fini(&a->node_numbers);
+	ordered_map_fini(&a->waiting_nodes);
+	ordered_map_fini(&a->routes);
 }
 
 struct allocator *allocator_new(struct store *s)
@@ -75,9 +75,9 @@ static void allocator_task_changed(struct allocator *a, const Pb__Task *old, con
 	if (has_addresses)
 		set_addresses_used(a, new, true);
 	if (old != NULL && needs_allocation(old))
-		omap_remove(&a->waiting_tasks, omap_id_key(old->id));
+		ordered_map_remove(&a->waiting_tasks, ordered_map_id_key(old->id));
 	if (new != NULL && needs_allocation(new))
-		omap_set(&a->waiting_tasks, omap_id_key(new->id), a);
+		ordered_map_set(&a->waiting_tasks, ordered_map_id_key(new->id), a);
 }
 
 /*
@@ -93,18 +93,18 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 				      const Pb__Network *new)
 {
 	if (old != NULL && old->vni != 0)
-		omap_remove(&a->vnis, omap_id_key(old->vni));
+		ordered_map_remove(&a->vnis, ordered_map_id_key(old->vni));
 	if (old != NULL && new == NULL) {
 		address_map_remove(a, old->id);
-		omap_remove(&a->waiting_networks, omap_id_key(old->id));
+		ordered_map_remove(&a->waiting_networks, ordered_map_id_key(old->id));
 		a->should_retry_tasks = true;
 	}
 	if (new == NULL)
 		return;
 	if (new->vni != 0)
-		omap_set(&a->vnis, omap_id_key(new->vni), a);
+		ordered_map_set(&a->vnis, ordered_map_id_key(new->vni), a);
 	if (new->prefix_len != 0) {
-		omap_remove(&a->waiting_networks, omap_id_key(new->id));
+		ordered_map_remove(&a->waiting_networks, ordered_map_id_key(new->id));
 		address_map_get_or_add(a, new->id);
 		/*
 		 * Services may have claimed addresses before the network had a subnet. Those
@@ -115,7 +115,7 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 			allocator_reserve_claims(a, NULL, new->id);
 		a->should_retry_tasks = true;
 	} else if (network_uses_subnet(new->spec)) {
-		omap_set(&a->waiting_networks, omap_id_key(new->id), a);
+		ordered_map_set(&a->waiting_networks, ordered_map_id_key(new->id), a);
 	}
 }
 
@@ -127,17 +127,17 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 static void allocator_node_changed(struct allocator *a, const Pb__Node *old, const Pb__Node *new)
 {
 	if (old != NULL && old->number != 0)
-		omap_remove(&a->node_numbers, omap_id_key(old->number));
+		ordered_map_remove(&a->node_numbers, ordered_map_id_key(old->number));
 	if (old != NULL)
-		omap_remove(&a->waiting_nodes, omap_id_key(old->id));
+		ordered_map_remove(&a->waiting_nodes, ordered_map_id_key(old->id));
 	allocator_track_node_routes(a, old, false);
 	allocator_track_node_routes(a, new, true);
 	if (new == NULL)
 		return;
 	if (new->number != 0)
-		omap_set(&a->node_numbers, omap_id_key(new->number), a);
+		ordered_map_set(&a->node_numbers, ordered_map_id_key(new->number), a);
 	else
-		omap_set(&a->waiting_nodes, omap_id_key(new->id), a);
+		ordered_map_set(&a->waiting_nodes, ordered_map_id_key(new->id), a);
 	if (new->number >= a->next_node_number)
 		a->next_node_number = new->number + 1;
 }
@@ -199,7 +199,7 @@ static uint32_t allocate_vni(struct allocator *a)
 		uint32_t vni = a->next_vni;
 
 		a->next_vni = vni == VNI_LAST ? VNI_FIRST : vni + 1;
-		if (omap_set(&a->vnis, omap_id_key(vni), a) == NULL)
+		if (ordered_map_set(&a->vnis, ordered_map_id_key(vni), a) == NULL)
 			return vni;
 	}
 	return 0;
@@ -249,7 +249,7 @@ static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint6
 	for (uint32_t k = 1; k <= NODE_NUMBER_MAX; k++) {
 		uint32_t number = (a->next_node_number + k - 2) % NODE_NUMBER_MAX + 1;
 
-		if (omap_set(&a->node_numbers, omap_id_key(number), a) != NULL)
+		if (ordered_map_set(&a->node_numbers, ordered_map_id_key(number), a) != NULL)
 			continue;
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, id))->number = number;
 		a->next_node_number = number + 1;
@@ -374,21 +374,21 @@ static void allocate_task(struct allocator *a, struct store_tx *tx, uint64_t id)
  * (which may be NULL). The caller frees the result.
  */
 static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
-				    const struct omap *waiting, size_t *ret_n)
+				    const struct ordered_map *waiting, size_t *ret_n)
 {
 	uint64_t *ids = NULL, id;
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
 	const struct store_object *object;
-	struct omap_iter waiting_it;
+	struct ordered_map_iter waiting_it;
 
 	while (store_tx_next_changed_object(tx, kind, &it, &id, &object)) {
 		sw_grow(ids, cap, n + 1);
 		ids[n++] = id;
 	}
 	if (waiting != NULL) {
-		waiting_it = omap_begin(waiting);
-		while (omap_next(&waiting_it) != NULL) {
+		waiting_it = ordered_map_begin(waiting);
+		while (ordered_map_next(&waiting_it) != NULL) {
 			sw_grow(ids, cap, n + 1);
 			ids[n++] = waiting_it.key.first;
 		}
@@ -408,8 +408,8 @@ bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_change
 		{PB__KIND__KIND_SERVICE, allocate_service},
 		{PB__KIND__KIND_TASK, allocate_task},
 	};
-	const struct omap *waiting[] = {&a->waiting_nodes, &a->waiting_networks,
-					&a->waiting_services, &a->waiting_tasks};
+	const struct ordered_map *waiting[] = {&a->waiting_nodes, &a->waiting_networks,
+					       &a->waiting_services, &a->waiting_tasks};
 	bool has_more = false;
 
 	for (size_t k = 0; k < SW_COUNT(steps); k++) {

@@ -1,7 +1,7 @@
 /* The allocator's state, private to alloc/. */
 #pragma once
 
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "manager/alloc/alloc.h"
 
 enum {
@@ -32,20 +32,21 @@ struct address_map {
 };
 
 /*
- * An omap is an ordered map whose keys are pairs of integers. Below, an omap whose comment has no
- * "->" is used as a set: its values are arbitrary non-NULL pointers.
+ * An ordered_map is an ordered map whose keys are pairs of integers. Below, an ordered_map whose
+ * comment has no "->" is used as a set: its values are arbitrary non-NULL pointers.
  */
 struct allocator {
 	struct store *store;
-	struct omap address_maps;     /* (network ID, 0) -> struct address_map */
-	struct omap vnis;             /* (vni, 0): the VNIs in use */
-	struct omap port_owners;      /* (protocol << 16 | port, 0) -> service ID as a pointer */
-	struct omap waiting_tasks;    /* (task ID, 0): NEW tasks that need addresses */
-	struct omap waiting_networks; /* (network ID, 0): networks without a subnet */
-	struct omap waiting_services; /* (service ID, 0): services that need ports or virtual IPs */
-	struct omap node_numbers;     /* (node number, 0): the numbers in use */
-	struct omap waiting_nodes;    /* (node ID, 0): nodes without a number */
-	struct omap routes;           /* (address << 8 | prefix_len, node ID): nodes' routes */
+	struct ordered_map address_maps; /* (network ID, 0) -> struct address_map */
+	struct ordered_map vnis;         /* (vni, 0): the VNIs in use */
+	struct ordered_map port_owners;  /* (protocol << 16 | port, 0) -> service ID as a pointer */
+	struct ordered_map waiting_tasks;    /* (task ID, 0): NEW tasks that need addresses */
+	struct ordered_map waiting_networks; /* (network ID, 0): networks without a subnet */
+	struct ordered_map
+		waiting_services; /* (service ID, 0): services that need ports or virtual IPs */
+	struct ordered_map node_numbers;  /* (node number, 0): the numbers in use */
+	struct ordered_map waiting_nodes; /* (node ID, 0): nodes without a number */
+	struct ordered_map routes;        /* (address << 8 | prefix_len, node ID): nodes' routes */
 	/* set when a resource becomes available; the next allocator_run retries waiting tasks */
 	bool should_retry_tasks;
 	uint32_t next_vni, next_node_number;

@@ -161,15 +161,15 @@ static void mark_ports(struct allocator *a, uint64_t service_id, Pb__PortConfig 
 		       size_t n, bool in_use)
 {
 	for (size_t i = 0; i < n; i++) {
-		struct omap_key key =
-			omap_id_key(port_key(ports[i]->protocol, ports[i]->published));
+		struct ordered_map_key key =
+			ordered_map_id_key(port_key(ports[i]->protocol, ports[i]->published));
 
 		if (!is_ingress(ports[i]) || ports[i]->published == 0)
 			continue;
 		if (in_use)
-			omap_set(&a->port_owners, key, (void *)(uintptr_t)service_id);
-		else if ((uintptr_t)omap_get(&a->port_owners, key) == service_id)
-			omap_remove(&a->port_owners, key);
+			ordered_map_set(&a->port_owners, key, (void *)(uintptr_t)service_id);
+		else if ((uintptr_t)ordered_map_get(&a->port_owners, key) == service_id)
+			ordered_map_remove(&a->port_owners, key);
 	}
 }
 
@@ -217,9 +217,10 @@ void allocator_on_service_change(struct allocator *a, const Pb__Service *old,
 	if (old != NULL && old->n_vips > (new != NULL ? new->n_vips : 0))
 		a->should_retry_tasks = true;
 	if (new != NULL && (ports_need_update(new) || vips_need_update(a->store, NULL, new)))
-		omap_set(&a->waiting_services, omap_id_key(new->id), a);
+		ordered_map_set(&a->waiting_services, ordered_map_id_key(new->id), a);
 	else
-		omap_remove(&a->waiting_services, omap_id_key(old != NULL ? old->id : new->id));
+		ordered_map_remove(&a->waiting_services,
+				   ordered_map_id_key(old != NULL ? old->id : new->id));
 }
 
 /* ---- allocation ---- */
@@ -228,10 +229,10 @@ static uint32_t allocate_dynamic_port(struct allocator *a, Pb__Protocol protocol
 				      uint64_t service_id)
 {
 	for (uint32_t port = DYNAMIC_PORT_FIRST; port <= DYNAMIC_PORT_LAST; port++) {
-		if (omap_has(&a->port_owners, omap_id_key(port_key(protocol, port))))
+		if (ordered_map_has(&a->port_owners, ordered_map_id_key(port_key(protocol, port))))
 			continue;
-		omap_set(&a->port_owners, omap_id_key(port_key(protocol, port)),
-			 (void *)(uintptr_t)service_id);
+		ordered_map_set(&a->port_owners, ordered_map_id_key(port_key(protocol, port)),
+				(void *)(uintptr_t)service_id);
 		return port;
 	}
 	return 0;
@@ -432,9 +433,9 @@ int allocator_check_ports(const struct allocator *a, const struct store_tx *tx, 
 			  Pb__PortConfig *const *ports, size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++) {
-		uint64_t owner_id = (uint64_t)(uintptr_t)omap_get(
+		uint64_t owner_id = (uint64_t)(uintptr_t)ordered_map_get(
 			&a->port_owners,
-			omap_id_key(port_key(ports[i]->protocol, ports[i]->published)));
+			ordered_map_id_key(port_key(ports[i]->protocol, ports[i]->published)));
 		const Pb__Service *s =
 			owner_id != 0 ? store_tx_get(tx, PB__KIND__KIND_SERVICE, owner_id) : NULL;
 		int rc;
@@ -456,31 +457,33 @@ int allocator_check_ports(const struct allocator *a, const struct store_tx *tx, 
  * Adds the spec's ports to the two maps, which hold the ports of the specs checked so far. On a
  * conflict, returns the conflicting spec and sets *ret_port; otherwise returns NULL.
  */
-static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
-						 struct omap *host_mode_ports,
+static const Pb__ServiceSpec *find_port_conflict(struct ordered_map *ingress_ports,
+						 struct ordered_map *host_mode_ports,
 						 const Pb__ServiceSpec *spec, uint32_t *ret_port)
 {
 	for (size_t i = 0; i < spec->n_ports; i++) {
 		const Pb__PortConfig *p = spec->ports[i];
-		struct omap_key key = omap_id_key(port_key(p->protocol, p->published));
-		const Pb__ServiceSpec *other = omap_get(ingress_ports, key);
+		struct ordered_map_key key =
+			ordered_map_id_key(port_key(p->protocol, p->published));
+		const Pb__ServiceSpec *other = ordered_map_get(ingress_ports, key);
 
 		if (p->published == 0)
 			continue;
 		/* An ingress port also conflicts with the same port in host mode. */
 		if (other == NULL && is_ingress(p))
-			other = omap_get(host_mode_ports, key);
+			other = ordered_map_get(host_mode_ports, key);
 		*ret_port = p->published;
 		if (other != NULL && other != spec)
 			return other;
-		omap_set(is_ingress(p) ? ingress_ports : host_mode_ports, key, (void *)spec);
+		ordered_map_set(is_ingress(p) ? ingress_ports : host_mode_ports, key, (void *)spec);
 	}
 	return NULL;
 }
 
 /* Like find_port_conflict, but for claimed addresses. */
-static const Pb__ServiceSpec *
-find_address_conflict(struct omap *claims, const Pb__ServiceSpec *spec, uint32_t *ret_address)
+static const Pb__ServiceSpec *find_address_conflict(struct ordered_map *claims,
+						    const Pb__ServiceSpec *spec,
+						    uint32_t *ret_address)
 {
 	for (size_t i = 0; spec->task != NULL && i < spec->task->n_networks; i++) {
 		const Pb__NetworkAttachment *attachment = spec->task->networks[i];
@@ -491,9 +494,10 @@ find_address_conflict(struct omap *claims, const Pb__ServiceSpec *spec, uint32_t
 			const Pb__ServiceSpec *other;
 
 			*ret_address = allocator_claimed_address(attachment, slot);
-			other = omap_set(claims,
-					 omap_pair_key(sw_hash_str(attachment->name), *ret_address),
-					 (void *)spec);
+			other = ordered_map_set(
+				claims,
+				ordered_map_pair_key(sw_hash_str(attachment->name), *ret_address),
+				(void *)spec);
 			if (other != NULL && other != spec)
 				return other;
 		}
@@ -503,7 +507,8 @@ find_address_conflict(struct omap *claims, const Pb__ServiceSpec *spec, uint32_t
 
 int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err)
 {
-	sw_auto(omap) struct omap ingress_ports = {0}, host_mode_ports = {0}, claims = {0};
+	sw_auto(ordered_map) struct ordered_map ingress_ports = {0}, host_mode_ports = {0},
+						claims = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < n && rc == 0; i++) {

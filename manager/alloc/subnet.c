@@ -75,12 +75,12 @@ void allocator_track_node_routes(struct allocator *a, const Pb__Node *n, bool pr
 	     i++) {
 		if (cidr_parse(n->description->routes[i], &address, &prefix_len, NULL) != 0)
 			continue;
-		struct omap_key key = {(uint64_t)address << 8 | prefix_len, n->id};
+		struct ordered_map_key key = {(uint64_t)address << 8 | prefix_len, n->id};
 
 		if (present)
-			omap_set(&a->routes, key, a);
+			ordered_map_set(&a->routes, key, a);
 		else
-			omap_remove(&a->routes, key);
+			ordered_map_remove(&a->routes, key);
 	}
 }
 
@@ -88,9 +88,9 @@ const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *
 							unsigned prefix_len, uint32_t *ret_route,
 							unsigned *ret_prefix_len)
 {
-	struct omap_iter it = omap_begin(&a->routes);
+	struct ordered_map_iter it = ordered_map_begin(&a->routes);
 
-	while (omap_next(&it) != NULL) {
+	while (ordered_map_next(&it) != NULL) {
 		uint32_t route = (uint32_t)(it.key.first >> 8);
 		unsigned route_prefix_len = (unsigned)(it.key.first & 0xff);
 
@@ -100,7 +100,7 @@ const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *
 			return store_node(a->store, it.key.second);
 		}
 		/* Many nodes may share this route, so skip ahead to the next distinct route. */
-		it = omap_seek(&a->routes, omap_id_key(it.key.first + 1));
+		it = ordered_map_seek(&a->routes, ordered_map_id_key(it.key.first + 1));
 	}
 	return NULL;
 }
@@ -250,7 +250,7 @@ int allocator_check_network(const struct allocator *a, const struct store_tx *tx
 
 struct address_map *address_map_get(const struct allocator *a, uint64_t network_id)
 {
-	return omap_get(&a->address_maps, omap_id_key(network_id));
+	return ordered_map_get(&a->address_maps, ordered_map_id_key(network_id));
 }
 
 void address_map_set_used(struct address_map *map, uint32_t address, bool used)
@@ -285,7 +285,7 @@ struct address_map *address_map_add(struct allocator *a, uint64_t network_id, ui
 	address_map_set_used(map, subnet, true);
 	address_map_set_used(map, subnet + map->size - 1, true);
 	address_map_set_used(map, gateway, true);
-	omap_set(&a->address_maps, omap_id_key(network_id), map);
+	ordered_map_set(&a->address_maps, ordered_map_id_key(network_id), map);
 	return map;
 }
 
@@ -301,7 +301,8 @@ struct address_map *address_map_get_or_add(struct allocator *a, uint64_t network
 
 void address_map_remove(struct allocator *a, uint64_t network_id)
 {
-	struct address_map *map = omap_remove(&a->address_maps, omap_id_key(network_id));
+	struct address_map *map =
+		ordered_map_remove(&a->address_maps, ordered_map_id_key(network_id));
 
 	if (map == NULL)
 		return;

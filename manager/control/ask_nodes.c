@@ -73,11 +73,11 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *f
 {
 	static const struct rpc_stream_ops ops = {.on_end = fanout_on_stream_end};
 	struct store_iter it = {0};
-	sw_auto(omap) struct omap selected_ids = {0};
+	sw_auto(ordered_map) struct ordered_map selected_ids = {0};
 	size_t index = 0;
 
 	for (size_t i = 0; i < fanout->n_node_ids; i++)
-		omap_set(&selected_ids, omap_id_key(fanout->node_ids[i]), fanout);
+		ordered_map_set(&selected_ids, ordered_map_id_key(fanout->node_ids[i]), fanout);
 	fanout->control = c;
 	fanout->stream = s;
 	fanout->n_pending = 1; /* holds back the reply until all requests have been sent */
@@ -85,7 +85,8 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *f
 	rpc_stream_set_ops(s, &ops, fanout);
 	for (const struct store_object *node;
 	     (node = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (fanout->n_node_ids == 0 || omap_has(&selected_ids, omap_id_key(node->id)))
+		if (fanout->n_node_ids == 0 ||
+		    ordered_map_has(&selected_ids, ordered_map_id_key(node->id)))
 			ask_node(fanout, index++, (const Pb__Node *)node);
 	finish_node_call(fanout);
 }

@@ -237,9 +237,9 @@ static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 }
 
 /* The key that a task shares with its successors: its slot or, if it has none, its node. */
-static struct omap_key slot_key(const Pb__Task *t)
+static struct ordered_map_key slot_key(const Pb__Task *t)
 {
-	return t->slot != 0 ? omap_id_key(t->slot) : omap_pair_key(0, t->node_id);
+	return t->slot != 0 ? ordered_map_id_key(t->slot) : ordered_map_pair_key(0, t->node_id);
 }
 
 /*
@@ -259,7 +259,7 @@ static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__
 static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb__Service *s)
 {
 	struct store_iter it = {0};
-	struct omap running_by_slot = {0}; /* slot_key -> its running task */
+	struct ordered_map running_by_slot = {0}; /* slot_key -> its running task */
 	size_t n_running = 0, n_replicas = 0;
 
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;) {
@@ -268,7 +268,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 			if (n_running++ < LISTED_TASKS_MAX)
 				msg_add(&reply->running, &reply->n_running,
 					describe_task(c->env.store, t));
-			omap_set(&running_by_slot, slot_key(t), (void *)t);
+			ordered_map_set(&running_by_slot, slot_key(t), (void *)t);
 		}
 	}
 	add_line(reply, "service %s: %zu of %llu tasks running%s", s->spec->name, n_running,
@@ -281,9 +281,9 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	explain_job(reply, s);
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;)
-		if (needs_explaining(s, t, omap_get(&running_by_slot, slot_key(t))))
+		if (needs_explaining(s, t, ordered_map_get(&running_by_slot, slot_key(t))))
 			add_task(c, reply, t);
-	omap_fini(&running_by_slot);
+	ordered_map_fini(&running_by_slot);
 }
 
 /*
@@ -292,17 +292,20 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
  */
 static void find_replacements(const struct store *store, Pb__ExplainReply *reply)
 {
-	sw_auto(omap) struct omap replaced_by_slot = {0}; /* keyed by (service ID, slot) */
+	sw_auto(ordered_map) struct ordered_map replaced_by_slot = {
+		0}; /* keyed by (service ID, slot) */
 	uint64_t service_id = 0;
 
 	for (size_t i = 0; i < reply->n_tasks; i++) {
 		const Pb__Task *t = store_task(store, reply->tasks[i]->location->task_id);
 
 		if (t->slot != 0 && !task_counts_as_replica(t))
-			omap_set(&replaced_by_slot, omap_pair_key(t->service_id, t->slot),
-				 reply->tasks[i]);
+			ordered_map_set(&replaced_by_slot,
+					ordered_map_pair_key(t->service_id, t->slot),
+					reply->tasks[i]);
 	}
-	for (struct omap_iter it = omap_begin(&replaced_by_slot); omap_next(&it) != NULL;) {
+	for (struct ordered_map_iter it = ordered_map_begin(&replaced_by_slot);
+	     ordered_map_next(&it) != NULL;) {
 		struct store_iter task_it = {0};
 
 		if (it.key.first == service_id)
@@ -310,8 +313,8 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 		service_id = it.key.first;
 		for (const Pb__Task *t;
 		     (t = store_next_service_task(store, service_id, &task_it)) != NULL;) {
-			Pb__ExplainTask *replaced =
-				omap_get(&replaced_by_slot, omap_pair_key(service_id, t->slot));
+			Pb__ExplainTask *replaced = ordered_map_get(
+				&replaced_by_slot, ordered_map_pair_key(service_id, t->slot));
 
 			if (replaced != NULL && is_running(t))
 				msg_set_str(&replaced->moved_to,

@@ -16,8 +16,8 @@ struct assignment {
 
 /* A batch of assignments, which are applied together. */
 struct image_name_batch {
-	struct omap assignments; /* (hash, serial) -> struct assignment */
-	uint64_t serial;         /* distinguishes names with the same hash */
+	struct ordered_map assignments; /* (hash, serial) -> struct assignment */
+	uint64_t serial;                /* distinguishes names with the same hash */
 };
 
 struct image_name_batch *image_name_batch_new(void)
@@ -27,21 +27,22 @@ struct image_name_batch *image_name_batch_new(void)
 
 void image_name_batch_free(struct image_name_batch *batch)
 {
-	struct omap_iter it = omap_begin(&batch->assignments);
+	struct ordered_map_iter it = ordered_map_begin(&batch->assignments);
 
-	for (void *assignment; (assignment = omap_next(&it)) != NULL;)
+	for (void *assignment; (assignment = ordered_map_next(&it)) != NULL;)
 		free(assignment);
-	omap_fini(&batch->assignments);
+	ordered_map_fini(&batch->assignments);
 	free(batch);
 }
 
 static struct assignment *find_assignment(const struct image_name_batch *batch, const char *name)
 {
 	uint64_t hash = sw_hash_str(name);
-	struct omap_iter it = omap_seek(&batch->assignments, omap_id_key(hash));
+	struct ordered_map_iter it =
+		ordered_map_seek(&batch->assignments, ordered_map_id_key(hash));
 
 	for (struct assignment *assignment;
-	     (assignment = omap_next_with_prefix(&it, hash)) != NULL;)
+	     (assignment = ordered_map_next_with_prefix(&it, hash)) != NULL;)
 		if (sw_streq(assignment->name, name))
 			return assignment;
 	return NULL;
@@ -54,8 +55,9 @@ void image_name_batch_add(struct image_name_batch *batch, const char *name, uint
 	if (assignment == NULL) {
 		assignment = sw_new(struct assignment);
 		assignment->name = name;
-		omap_set(&batch->assignments, omap_pair_key(sw_hash_str(name), ++batch->serial),
-			 assignment);
+		ordered_map_set(&batch->assignments,
+				ordered_map_pair_key(sw_hash_str(name), ++batch->serial),
+				assignment);
 	}
 	assignment->image_id = image_id;
 }
@@ -99,10 +101,10 @@ static void remove_reassigned_names(const struct image_name_batch *batch, struct
 
 void image_name_batch_apply(struct image_name_batch *batch, struct store_tx *tx, bool keep_existing)
 {
-	struct omap_iter assignment_it = omap_begin(&batch->assignments);
+	struct ordered_map_iter assignment_it = ordered_map_begin(&batch->assignments);
 	struct store_iter it = {0};
 
-	if (omap_count(&batch->assignments) == 0)
+	if (ordered_map_count(&batch->assignments) == 0)
 		return;
 	for (const struct store_object *object;
 	     (object = store_next(store_tx_get_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
@@ -112,7 +114,7 @@ void image_name_batch_apply(struct image_name_batch *batch, struct store_tx *tx,
 			remove_reassigned_names(batch, tx, image, keep_existing);
 	}
 	for (const struct assignment *assignment;
-	     (assignment = omap_next(&assignment_it)) != NULL;) {
+	     (assignment = ordered_map_next(&assignment_it)) != NULL;) {
 		Pb__Image *image = assignment->skip ? NULL
 						    : store_tx_edit(tx, PB__KIND__KIND_IMAGE,
 								    assignment->image_id);

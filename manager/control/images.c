@@ -226,16 +226,17 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *r)
 {
 	struct store_iter it = {0};
-	sw_auto(omap) struct omap reported = {0};
+	sw_auto(ordered_map) struct ordered_map reported = {0};
 	size_t n_images_left = 0;
 
 	for (size_t i = 0; i < r->n_images; i++)
-		omap_set(&reported, omap_id_key(image_row_id(r->images[i]->image_id)), tx);
+		ordered_map_set(&reported, ordered_map_id_key(image_row_id(r->images[i]->image_id)),
+				tx);
 	for (const struct store_object *object;
 	     (object = store_next(store_tx_get_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
 		if (!is_on_node((const Pb__Image *)object, r->node_id))
 			continue;
-		if (r->full && !omap_has(&reported, omap_id_key(object->id)))
+		if (r->full && !ordered_map_has(&reported, ordered_map_id_key(object->id)))
 			remove_node_from_image(tx, (const Pb__Image *)object, r->node_id);
 		else
 			n_images_left++;

@@ -252,7 +252,7 @@ int ctl_find_or_create_stack(struct control *c, struct store_tx *tx, Pb__KeyValu
  */
 void ctl_remove_stack_if_empty(struct store_tx *tx, uint64_t stack_id);
 
-/* spelling.c */
+/* cosmetic_changes.c */
 /**
  * Makes `new_spec` match `old_spec` wherever the two say the same thing in a different order or
  * notation. Such differences then don't restart any tasks.

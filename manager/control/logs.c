@@ -40,7 +40,7 @@ struct log_reader {
 	uint64_t task_id, service_id, stack_id; /* exactly one of these is set */
 	int64_t started_ms;                     /* wall-clock time of the request */
 	bool initialized;                       /* the initial streams have been opened */
-	struct omap sources;                    /* node ID -> struct source */
+	struct ordered_map sources;             /* node ID -> struct source */
 	struct sw_list backlog; /* struct queued_line: lines that the reader can't accept yet */
 };
 
@@ -48,11 +48,11 @@ struct log_reader {
 struct source {
 	struct log_reader *log_reader;
 	uint64_t node_id;
-	struct rpc_stream *stream; /* NULL if the stream has broken or ended */
-	bool finished;             /* no more lines will arrive */
-	bool notice_sent;          /* a notice has been sent since the last line */
-	struct omap positions;     /* task ID -> struct position */
-	size_t n_tasks;            /* how many of the requested tasks are on this node */
+	struct rpc_stream *stream;    /* NULL if the stream has broken or ended */
+	bool finished;                /* no more lines will arrive */
+	bool notice_sent;             /* a notice has been sent since the last line */
+	struct ordered_map positions; /* task ID -> struct position */
+	size_t n_tasks;               /* how many of the requested tasks are on this node */
 };
 
 /* How much of one task's log the reader has received. */
@@ -72,9 +72,9 @@ struct queued_line {
 
 static void set_sources_paused(struct log_reader *r, bool paused)
 {
-	struct omap_iter it = omap_begin(&r->sources);
+	struct ordered_map_iter it = ordered_map_begin(&r->sources);
 
-	for (struct source *src; (src = omap_next(&it)) != NULL;)
+	for (struct source *src; (src = ordered_map_next(&it)) != NULL;)
 		if (src->stream != NULL)
 			rpc_stream_pause(src->stream, paused);
 }
@@ -124,7 +124,7 @@ static void report_missing_lines(struct source *src, const char *reason)
 /* Returns NULL for a task that we don't know, so that a hostile node can't use up our memory. */
 static struct position *find_or_add_position(struct source *src, uint64_t task_id)
 {
-	struct position *p = omap_get(&src->positions, omap_id_key(task_id));
+	struct position *p = ordered_map_get(&src->positions, ordered_map_id_key(task_id));
 	const Pb__Task *t;
 
 	if (p != NULL)
@@ -133,7 +133,7 @@ static struct position *find_or_add_position(struct source *src, uint64_t task_i
 	if (t == NULL || t->node_id != src->node_id)
 		return NULL;
 	p = sw_new(struct position);
-	omap_set(&src->positions, omap_id_key(task_id), p);
+	ordered_map_set(&src->positions, ordered_map_id_key(task_id), p);
 	return p;
 }
 
@@ -155,10 +155,10 @@ static bool position_advance(struct position *p, int64_t time_ms)
  */
 static int64_t rewind_positions(struct source *src)
 {
-	struct omap_iter it = omap_begin(&src->positions);
+	struct ordered_map_iter it = ordered_map_begin(&src->positions);
 	int64_t oldest_ms = INT64_MAX;
 
-	for (struct position *p; (p = omap_next(&it)) != NULL;) {
+	for (struct position *p; (p = ordered_map_next(&it)) != NULL;) {
 		p->catching_up = true;
 		p->n_duplicates = 0;
 		oldest_ms = p->time_ms < oldest_ms ? p->time_ms : oldest_ms;
@@ -168,15 +168,15 @@ static int64_t rewind_positions(struct source *src)
 
 static void forget_removed_tasks(struct source *src)
 {
-	struct omap_iter it = omap_begin(&src->positions);
+	struct ordered_map_iter it = ordered_map_begin(&src->positions);
 
-	while (omap_next(&it) != NULL) {
+	while (ordered_map_next(&it) != NULL) {
 		uint64_t task_id = it.key.first;
 
 		if (store_task(src->log_reader->control->env.store, task_id) != NULL)
 			continue;
-		free(omap_remove(&src->positions, omap_id_key(task_id)));
-		it = omap_seek(&src->positions, omap_id_key(task_id));
+		free(ordered_map_remove(&src->positions, ordered_map_id_key(task_id)));
+		it = ordered_map_seek(&src->positions, ordered_map_id_key(task_id));
 	}
 }
 
@@ -184,11 +184,11 @@ static void forget_removed_tasks(struct source *src)
 
 static void source_free(struct source *src)
 {
-	struct omap_iter it = omap_begin(&src->positions);
+	struct ordered_map_iter it = ordered_map_begin(&src->positions);
 
-	for (struct position *p; (p = omap_next(&it)) != NULL;)
+	for (struct position *p; (p = ordered_map_next(&it)) != NULL;)
 		free(p);
-	omap_fini(&src->positions);
+	ordered_map_fini(&src->positions);
 	if (src->stream != NULL) {
 		rpc_stream_set_ops(src->stream, NULL, NULL);
 		rpc_stream_cancel(src->stream);
@@ -198,12 +198,12 @@ static void source_free(struct source *src)
 
 static void reader_free(struct log_reader *r)
 {
-	struct omap_iter it = omap_begin(&r->sources);
+	struct ordered_map_iter it = ordered_map_begin(&r->sources);
 
 	sw_list_remove(&r->link);
-	for (struct source *src; (src = omap_next(&it)) != NULL;)
+	for (struct source *src; (src = ordered_map_next(&it)) != NULL;)
 		source_free(src);
-	omap_fini(&r->sources);
+	ordered_map_fini(&r->sources);
 	for (struct sw_list *l; (l = sw_list_pop(&r->backlog)) != NULL;) {
 		struct queued_line *queued = sw_list_entry(l, struct queued_line, link);
 
@@ -230,11 +230,11 @@ static bool follows_forever(const struct log_reader *r)
 /* If the logs have ended, finishes the call, frees `r` and returns true. */
 static bool reader_maybe_finish(struct log_reader *r)
 {
-	struct omap_iter it = omap_begin(&r->sources);
+	struct ordered_map_iter it = ordered_map_begin(&r->sources);
 
 	if (follows_forever(r) || !sw_list_is_empty(&r->backlog))
 		return false;
-	for (const struct source *src; (src = omap_next(&it)) != NULL;)
+	for (const struct source *src; (src = ordered_map_next(&it)) != NULL;)
 		if (!src->finished)
 			return false;
 	reader_finish(r, NULL);
@@ -337,14 +337,14 @@ static void track_task(struct log_reader *r, const Pb__Task *t)
 
 	if (t == NULL || t->node_id == 0 || t->state < PB__TASK_STATE__TASK_STARTING)
 		return;
-	src = omap_get(&r->sources, omap_id_key(t->node_id));
+	src = ordered_map_get(&r->sources, ordered_map_id_key(t->node_id));
 	if (src == NULL && r->initialized && !follows_forever(r))
 		return;
 	if (src == NULL) {
 		src = sw_new(struct source);
 		src->log_reader = r;
 		src->node_id = t->node_id;
-		omap_set(&r->sources, omap_id_key(src->node_id), src);
+		ordered_map_set(&r->sources, ordered_map_id_key(src->node_id), src);
 	}
 	src->n_tasks++;
 }
@@ -360,10 +360,10 @@ static void track_service_tasks(struct log_reader *r, uint64_t service_id)
 
 static void track_tasks(struct log_reader *r)
 {
-	struct omap_iter source_it = omap_begin(&r->sources);
+	struct ordered_map_iter source_it = ordered_map_begin(&r->sources);
 	struct store_iter it = {0};
 
-	for (struct source *src; (src = omap_next(&source_it)) != NULL;) {
+	for (struct source *src; (src = ordered_map_next(&source_it)) != NULL;) {
 		src->n_tasks = 0;
 		forget_removed_tasks(src);
 	}
@@ -431,7 +431,7 @@ static bool must_wait_for_state(const struct log_reader *r)
  */
 static bool refresh_sources(struct log_reader *r)
 {
-	struct omap_iter it;
+	struct ordered_map_iter it;
 	struct sw_error err;
 
 	if (!r->initialized && must_wait_for_state(r)) {
@@ -444,8 +444,8 @@ static bool refresh_sources(struct log_reader *r)
 		return true;
 	}
 	track_tasks(r);
-	it = omap_begin(&r->sources);
-	for (struct source *src; (src = omap_next(&it)) != NULL;) {
+	it = ordered_map_begin(&r->sources);
+	for (struct source *src; (src = ordered_map_next(&it)) != NULL;) {
 		const Pb__Node *n = store_node(r->control->env.store, src->node_id);
 
 		if (src->finished)

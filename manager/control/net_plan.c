@@ -271,12 +271,12 @@ static int plan_add_named_services(struct control *c, struct net_check_plan *p,
 				   const Pb__NetCheckRequest *r, struct sw_error *err)
 {
 	const Pb__Service *s;
-	sw_auto(omap) struct omap seen = {0};
+	sw_auto(ordered_map) struct ordered_map seen = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < r->n_services && rc == 0; i++) {
 		rc = ctl_find_service(c, r->services[i], &s, err);
-		if (rc == 0 && omap_set(&seen, omap_id_key(s->id), p) == NULL)
+		if (rc == 0 && ordered_map_set(&seen, ordered_map_id_key(s->id), p) == NULL)
 			plan_add_service(p, s);
 	}
 	return rc;

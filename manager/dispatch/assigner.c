@@ -28,23 +28,24 @@ void session_wake(struct agent_session *s)
 
 static struct agent_session *session_of(const struct assigner *a, uint64_t node_id)
 {
-	return omap_get(&a->sessions, omap_id_key(node_id));
+	return ordered_map_get(&a->sessions, ordered_map_id_key(node_id));
 }
 
 static void session_free(struct agent_session *s)
 {
-	struct omap_iter it = omap_begin(&s->networks);
+	struct ordered_map_iter it = ordered_map_begin(&s->networks);
 
-	for (struct session_network *net; (net = omap_next(&it)) != NULL;) {
-		omap_remove(&s->owner->network_users, omap_pair_key(it.key.first, s->node_id));
+	for (struct session_network *net; (net = ordered_map_next(&it)) != NULL;) {
+		ordered_map_remove(&s->owner->network_users,
+				   ordered_map_pair_key(it.key.first, s->node_id));
 		session_network_free(net);
 	}
-	omap_fini(&s->networks);
-	omap_fini(&s->dirty_tasks);
-	omap_fini(&s->sent_tasks);
-	omap_fini(&s->revision_refs);
-	omap_fini(&s->networks_to_remove);
-	omap_fini(&s->dirty_registries);
+	ordered_map_fini(&s->networks);
+	ordered_map_fini(&s->dirty_tasks);
+	ordered_map_fini(&s->sent_tasks);
+	ordered_map_fini(&s->revision_refs);
+	ordered_map_fini(&s->networks_to_remove);
+	ordered_map_fini(&s->dirty_registries);
 	free(s);
 }
 
@@ -61,14 +62,15 @@ bool task_uses_networks(const Pb__Task *t)
 
 void session_ref_network(struct agent_session *s, uint64_t network_id)
 {
-	struct session_network *net = omap_get(&s->networks, omap_id_key(network_id));
+	struct session_network *net = ordered_map_get(&s->networks, ordered_map_id_key(network_id));
 
 	if (net == NULL) {
 		net = sw_new(struct session_network);
 		net->needs_full_view = true;
-		omap_set(&s->networks, omap_id_key(network_id), net);
-		omap_set(&s->owner->network_users, omap_pair_key(network_id, s->node_id), s);
-		omap_remove(&s->networks_to_remove, omap_id_key(network_id));
+		ordered_map_set(&s->networks, ordered_map_id_key(network_id), net);
+		ordered_map_set(&s->owner->network_users,
+				ordered_map_pair_key(network_id, s->node_id), s);
+		ordered_map_remove(&s->networks_to_remove, ordered_map_id_key(network_id));
 		session_wake(s);
 	}
 	net->n_tasks++;
@@ -76,13 +78,13 @@ void session_ref_network(struct agent_session *s, uint64_t network_id)
 
 void session_unref_network(struct agent_session *s, uint64_t network_id)
 {
-	struct session_network *net = omap_get(&s->networks, omap_id_key(network_id));
+	struct session_network *net = ordered_map_get(&s->networks, ordered_map_id_key(network_id));
 
 	if (net == NULL || --net->n_tasks > 0)
 		return;
-	omap_remove(&s->networks, omap_id_key(network_id));
-	omap_remove(&s->owner->network_users, omap_pair_key(network_id, s->node_id));
-	omap_set(&s->networks_to_remove, omap_id_key(network_id), s);
+	ordered_map_remove(&s->networks, ordered_map_id_key(network_id));
+	ordered_map_remove(&s->owner->network_users, ordered_map_pair_key(network_id, s->node_id));
+	ordered_map_set(&s->networks_to_remove, ordered_map_id_key(network_id), s);
 	session_network_free(net);
 }
 
@@ -109,11 +111,11 @@ void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t agent_raft_i
 	s->node_id = node_id;
 	s->agent_raft_index = agent_raft_index;
 	s->needs_full_state = true;
-	omap_set(&a->sessions, omap_id_key(node_id), s);
+	ordered_map_set(&a->sessions, ordered_map_id_key(node_id), s);
 	for (const Pb__Task *t; (t = store_next_node_task(a->store, node_id, &it)) != NULL;) {
 		if (!is_assigned(t))
 			continue;
-		omap_set(&s->dirty_tasks, omap_id_key(t->id), s);
+		ordered_map_set(&s->dirty_tasks, ordered_map_id_key(t->id), s);
 		if (task_uses_networks(t))
 			ref_networks(s, t);
 	}
@@ -124,7 +126,7 @@ void assigner_attach(struct assigner *a, uint64_t node_id, uint64_t agent_raft_i
 
 void assigner_detach(struct assigner *a, uint64_t node_id)
 {
-	struct agent_session *s = omap_remove(&a->sessions, omap_id_key(node_id));
+	struct agent_session *s = ordered_map_remove(&a->sessions, ordered_map_id_key(node_id));
 
 	if (s != NULL)
 		session_free(s);
@@ -137,8 +139,8 @@ bool assigner_is_attached(const struct assigner *a, uint64_t node_id)
 
 uint64_t assigner_next_node(const struct assigner *a, uint64_t after)
 {
-	struct omap_iter it = omap_seek(&a->sessions, omap_pair_key(after, 1));
-	const struct agent_session *s = omap_next(&it);
+	struct ordered_map_iter it = ordered_map_seek(&a->sessions, ordered_map_pair_key(after, 1));
+	const struct agent_session *s = ordered_map_next(&it);
 
 	return s != NULL ? s->node_id : 0;
 }
@@ -186,7 +188,8 @@ static void session_on_task_changed(struct assigner *a, uint64_t node_id, const 
 		unref_networks(s, old);
 	if (agent_needs_update(old, updated) &&
 	    (old != NULL || (updated != NULL && is_assigned(updated)))) {
-		omap_set(&s->dirty_tasks, omap_id_key(old != NULL ? old->id : updated->id), s);
+		ordered_map_set(&s->dirty_tasks,
+				ordered_map_id_key(old != NULL ? old->id : updated->id), s);
 		session_wake(s);
 	}
 }
@@ -221,14 +224,14 @@ static void assigner_on_registry_changed(struct assigner *a, uint64_t registry_i
 {
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(a, node_id)) != 0;) {
 		struct agent_session *s = session_of(a, node_id);
-		struct omap_iter it = omap_begin(&s->revision_refs);
+		struct ordered_map_iter it = ordered_map_begin(&s->revision_refs);
 		bool affected = updated == NULL;
 
-		while (!affected && omap_next(&it) != NULL)
+		while (!affected && ordered_map_next(&it) != NULL)
 			affected = pulls_from(store_revision(a->store, it.key.first),
 					      updated->spec->name);
 		if (affected) {
-			omap_set(&s->dirty_registries, omap_id_key(registry_id), s);
+			ordered_map_set(&s->dirty_registries, ordered_map_id_key(registry_id), s);
 			session_wake(s);
 		}
 	}
@@ -291,8 +294,8 @@ void assigner_free(struct assigner *a)
 	store_unwatch(a->store, &a->watcher);
 	for (uint64_t node_id; (node_id = assigner_next_node(a, 0)) != 0;)
 		assigner_detach(a, node_id);
-	omap_fini(&a->sessions);
-	omap_fini(&a->network_users);
+	ordered_map_fini(&a->sessions);
+	ordered_map_fini(&a->network_users);
 	views_fini(a);
 	free(a);
 }
@@ -332,14 +335,14 @@ static void mark_registries_dirty(struct agent_session *s, const Pb__Revision *r
 	for (const struct store_object *object;
 	     (object = store_next(s->owner->store, PB__KIND__KIND_REGISTRY, &it)) != NULL;)
 		if (pulls_from(r, ((const Pb__Registry *)object)->spec->name))
-			omap_set(&s->dirty_registries, omap_id_key(object->id), s);
+			ordered_map_set(&s->dirty_registries, ordered_map_id_key(object->id), s);
 }
 
 static void flush_registries(struct agent_session *s, Pb__Assignments *m)
 {
-	struct omap_iter it = omap_begin(&s->dirty_registries);
+	struct ordered_map_iter it = ordered_map_begin(&s->dirty_registries);
 
-	while (omap_next(&it) != NULL) {
+	while (ordered_map_next(&it) != NULL) {
 		const Pb__Registry *r = store_registry(s->owner->store, it.key.first);
 		Pb__Registry *copy =
 			r != NULL ? msg_clone_of(Pb__Registry, r) : sw_new(Pb__Registry);
@@ -350,7 +353,7 @@ static void flush_registries(struct agent_session *s, Pb__Assignments *m)
 		}
 		msg_add(&m->registries, &m->n_registries, copy);
 	}
-	omap_fini(&s->dirty_registries);
+	ordered_map_fini(&s->dirty_registries);
 }
 
 /*
@@ -360,10 +363,10 @@ static void flush_registries(struct agent_session *s, Pb__Assignments *m)
  */
 static void ref_revision(struct agent_session *s, Pb__Assignments *m, uint64_t id)
 {
-	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id_key(id));
+	uintptr_t refs = (uintptr_t)ordered_map_get(&s->revision_refs, ordered_map_id_key(id));
 	const Pb__Revision *r = store_revision(s->owner->store, id);
 
-	omap_set(&s->revision_refs, omap_id_key(id), (void *)(refs + 1));
+	ordered_map_set(&s->revision_refs, ordered_map_id_key(id), (void *)(refs + 1));
 	if (refs > 0 || r == NULL)
 		return;
 	msg_add(&m->revisions, &m->n_revisions, msg_clone(&r->base));
@@ -373,12 +376,12 @@ static void ref_revision(struct agent_session *s, Pb__Assignments *m, uint64_t i
 
 static void unref_revision(struct agent_session *s, uint64_t id)
 {
-	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id_key(id));
+	uintptr_t refs = (uintptr_t)ordered_map_get(&s->revision_refs, ordered_map_id_key(id));
 
 	if (refs > 1)
-		omap_set(&s->revision_refs, omap_id_key(id), (void *)(refs - 1));
+		ordered_map_set(&s->revision_refs, ordered_map_id_key(id), (void *)(refs - 1));
 	else
-		omap_remove(&s->revision_refs, omap_id_key(id));
+		ordered_map_remove(&s->revision_refs, ordered_map_id_key(id));
 }
 
 /*
@@ -405,14 +408,15 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	if (node != NULL && node->description != NULL)
 		msg_set_str(&assignment->node_hostname, node->description->hostname);
 	msg_add(&m->tasks, &m->n_tasks, assignment);
-	if (omap_has(&s->sent_tasks, omap_id_key(t->id)))
+	if (ordered_map_has(&s->sent_tasks, ordered_map_id_key(t->id)))
 		return;
 	if (task_has_ended(t)) {
 		/* `s` is a placeholder value, which means that the task holds no reference. */
-		omap_set(&s->sent_tasks, omap_id_key(t->id), s);
+		ordered_map_set(&s->sent_tasks, ordered_map_id_key(t->id), s);
 		return;
 	}
-	omap_set(&s->sent_tasks, omap_id_key(t->id), (void *)(uintptr_t)t->revision_id);
+	ordered_map_set(&s->sent_tasks, ordered_map_id_key(t->id),
+			(void *)(uintptr_t)t->revision_id);
 	ref_revision(s, m, t->revision_id);
 }
 
@@ -424,7 +428,7 @@ void append_id(uint64_t **ids, size_t *n, uint64_t id)
 
 static void add_removed_task(struct agent_session *s, Pb__Assignments *m, uint64_t id)
 {
-	void *revision_id = omap_remove(&s->sent_tasks, omap_id_key(id));
+	void *revision_id = ordered_map_remove(&s->sent_tasks, ordered_map_id_key(id));
 
 	if (revision_id == NULL)
 		return;
@@ -436,12 +440,12 @@ static void add_removed_task(struct agent_session *s, Pb__Assignments *m, uint64
 static void flush_tasks(struct agent_session *s, Pb__Assignments *m)
 {
 	while (m->n_tasks + m->n_removed_tasks < MESSAGE_MAX_TASKS || s->needs_full_state) {
-		struct omap_iter it = omap_begin(&s->dirty_tasks);
+		struct ordered_map_iter it = ordered_map_begin(&s->dirty_tasks);
 		const Pb__Task *t;
 
-		if (omap_next(&it) == NULL)
+		if (ordered_map_next(&it) == NULL)
 			return;
-		omap_remove(&s->dirty_tasks, it.key);
+		ordered_map_remove(&s->dirty_tasks, it.key);
 		t = store_task(s->owner->store, it.key.first);
 		if (t != NULL && t->node_id == s->node_id && is_assigned(t))
 			add_task(s, m, t);
@@ -452,11 +456,11 @@ static void flush_tasks(struct agent_session *s, Pb__Assignments *m)
 
 static void flush_networks(struct agent_session *s, Pb__Assignments *m)
 {
-	struct omap_iter it = omap_begin(&s->networks);
+	struct ordered_map_iter it = ordered_map_begin(&s->networks);
 	size_t n_endpoints = 0;
 
 	for (struct session_network *net;
-	     n_endpoints < MESSAGE_MAX_ENDPOINTS && (net = omap_next(&it)) != NULL;) {
+	     n_endpoints < MESSAGE_MAX_ENDPOINTS && (net = ordered_map_next(&it)) != NULL;) {
 		if (!session_network_is_dirty(net))
 			continue;
 		Pb__NetworkView *v = build_network_view(s, it.key.first, net);
@@ -464,10 +468,10 @@ static void flush_networks(struct agent_session *s, Pb__Assignments *m)
 		n_endpoints += v->n_endpoints;
 		msg_add(&m->networks, &m->n_networks, v);
 	}
-	it = omap_begin(&s->networks_to_remove);
-	while (omap_next(&it) != NULL)
+	it = ordered_map_begin(&s->networks_to_remove);
+	while (ordered_map_next(&it) != NULL)
 		append_id(&m->removed_networks, &m->n_removed_networks, it.key.first);
-	omap_fini(&s->networks_to_remove);
+	ordered_map_fini(&s->networks_to_remove);
 }
 
 void assigner_set_leader_raft_index(struct assigner *a, uint64_t node_id,
@@ -521,7 +525,7 @@ void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t ne
 {
 	struct agent_session *s = session_of(a, node_id);
 	struct session_network *net =
-		s != NULL ? omap_get(&s->networks, omap_id_key(network_id)) : NULL;
+		s != NULL ? ordered_map_get(&s->networks, ordered_map_id_key(network_id)) : NULL;
 
 	if (net != NULL && version > net->acked_version)
 		net->acked_version = version;
@@ -531,12 +535,12 @@ uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id)
 {
 	struct agent_session *s = session_of(a, node_id);
 	uint64_t index = store_applied_index(a->store);
-	struct omap_iter it;
+	struct ordered_map_iter it;
 
 	if (s == NULL || s->needs_full_state)
 		return 0;
-	it = omap_begin(&s->networks);
-	for (const struct session_network *net; (net = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&s->networks);
+	for (const struct session_network *net; (net = ordered_map_next(&it)) != NULL;)
 		if ((session_network_is_dirty(net) || net->acked_version < net->sent_version) &&
 		    net->acked_version < index)
 			index = net->acked_version;

@@ -2,23 +2,23 @@
  * Shared by assigner.c, which handles sessions and tasks, and views.c, which builds network views
  * (what a node needs to know about a network).
  *
- * An omap is an ordered map whose keys are pairs of IDs. The comments below describe each map as
- * "(first ID, second ID) -> value". If no value is shown, the map is used as a set.
+ * An ordered_map is an ordered map whose keys are pairs of IDs. The comments below describe each
+ * map as "(first ID, second ID) -> value". If no value is shown, the map is used as a set.
  */
 #pragma once
 
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "manager/dispatch/assigner.h"
 
 /* The state that a session keeps for each network it uses, including what remains to be sent. */
 struct session_network {
-	uint64_t n_tasks;            /* number of tasks on this node that use the network */
-	uint64_t sent_version;       /* version of the last view that was sent */
-	uint64_t acked_version;      /* version of the last view that the node has applied */
-	bool needs_full_view;        /* the whole view is to be sent */
-	struct omap dirty_endpoints; /* (task, 0): endpoints to be sent or removed */
-	struct omap dirty_services;  /* (service, 0): services to be sent or removed */
-	struct omap dirty_peers;     /* (node, 0): peer nodes to be sent or removed */
+	uint64_t n_tasks;                   /* number of tasks on this node that use the network */
+	uint64_t sent_version;              /* version of the last view that was sent */
+	uint64_t acked_version;             /* version of the last view that the node has applied */
+	bool needs_full_view;               /* the whole view is to be sent */
+	struct ordered_map dirty_endpoints; /* (task, 0): endpoints to be sent or removed */
+	struct ordered_map dirty_services;  /* (service, 0): services to be sent or removed */
+	struct ordered_map dirty_peers;     /* (node, 0): peer nodes to be sent or removed */
 };
 
 /* Tracks what has been sent to one agent, and what remains to be sent. */
@@ -33,31 +33,31 @@ struct agent_session {
 	bool needs_full_state; /* the first message, with all assignments, is yet to be sent */
 	/* `on_wake` has been called, and assigner_next_message has not returned NULL since then */
 	bool wake_is_pending;
-	struct omap dirty_tasks; /* (task, 0): tasks to be sent or removed */
+	struct ordered_map dirty_tasks; /* (task, 0): tasks to be sent or removed */
 	/*
 	 * (task, 0) -> the task's revision ID. If the task ended before it was first sent, the
 	 * value is a pointer to this session, as a placeholder.
 	 */
-	struct omap sent_tasks;
-	struct omap revision_refs;      /* (revision, 0) -> how many sent tasks use it */
-	struct omap dirty_registries;   /* (registry, 0): credentials to be sent */
-	struct omap networks;           /* (network, 0) -> struct session_network */
-	struct omap networks_to_remove; /* (network, 0): networks to be removed */
+	struct ordered_map sent_tasks;
+	struct ordered_map revision_refs;      /* (revision, 0) -> how many sent tasks use it */
+	struct ordered_map dirty_registries;   /* (registry, 0): credentials to be sent */
+	struct ordered_map networks;           /* (network, 0) -> struct session_network */
+	struct ordered_map networks_to_remove; /* (network, 0): networks to be removed */
 };
 
 struct assigner {
 	struct store *store;
 	struct store_watcher watcher;
-	struct omap sessions;      /* (node, 0) -> struct agent_session */
-	struct omap network_users; /* (network, node) -> the session that uses the network */
+	struct ordered_map sessions;      /* (node, 0) -> struct agent_session */
+	struct ordered_map network_users; /* (network, node) -> the session that uses the network */
 	/*
 	 * (network, task): the network's members, which are the tasks that have an address or a
 	 * published port on it and have not ended
 	 */
-	struct omap members;
+	struct ordered_map members;
 	/* (network, service): services with a virtual IP or a published port */
-	struct omap services;
-	struct omap member_counts; /* (network, node) -> number of members on that node */
+	struct ordered_map services;
+	struct ordered_map member_counts; /* (network, node) -> number of members on that node */
 	/* Set when the first ingress port appears. All sessions then use the ingress network. */
 	bool ingress_enabled;
 	void (*on_wake)(void *arg, uint64_t node_id);

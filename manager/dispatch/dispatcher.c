@@ -65,7 +65,7 @@ struct session_stream {
 	bool has_unsent_data;      /* a task status or the description has not been sent */
 	Pb__NodeDescription *description;
 	bool description_sent;
-	struct omap statuses;        /* task ID -> struct status_entry */
+	struct ordered_map statuses; /* task ID -> struct status_entry */
 	uint8_t *packed_assignments; /* set while large assignments are being sent in parts */
 	size_t packed_len, packed_offset;
 };
@@ -73,7 +73,7 @@ struct session_stream {
 struct dispatcher {
 	struct dispatcher_env env;
 	struct assigner *assigner;
-	struct omap sessions; /* node ID -> struct session_stream */
+	struct ordered_map sessions; /* node ID -> struct session_stream */
 	struct store_watcher watcher;
 	struct sw_refcount refcount;
 	struct sw_deferred flush;        /* sends the pending statuses and assignments */
@@ -100,7 +100,7 @@ static bool send_role(struct session_stream *s)
 	m.heartbeat_ms = cluster_heartbeat_ms(store_cluster(s->dispatcher->env.store));
 	m.node_id = s->node_id;
 	m.removed = n == NULL;
-	m.role_set = n != NULL;
+	m.has_role = n != NULL;
 	if (n != NULL)
 		m.role = access_effective_role(n);
 	m.managers = managers;
@@ -272,7 +272,7 @@ static bool is_description_stored(const struct session_stream *s)
 static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget *budget)
 {
 	Pb__NodeReport *r = sw_new(Pb__NodeReport);
-	struct omap_iter it = omap_begin(&s->statuses);
+	struct ordered_map_iter it = ordered_map_begin(&s->statuses);
 	bool complete = true;
 
 	pb__node_report__init(r);
@@ -290,7 +290,8 @@ static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget
 			r->description = msg_clone_of(Pb__NodeDescription, s->description);
 		s->description_sent = complete;
 	}
-	for (struct status_entry *entry; s->has_unsent_data && (entry = omap_next(&it)) != NULL;) {
+	for (struct status_entry *entry;
+	     s->has_unsent_data && (entry = ordered_map_next(&it)) != NULL;) {
 		if (entry->sent)
 			continue;
 		if (!spend_budget(budget, &entry->status->base)) {
@@ -310,7 +311,7 @@ static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *b
 {
 	for (size_t i = 0; i < b->n_nodes; i++) {
 		struct session_stream *s =
-			omap_get(&d->sessions, omap_id_key(b->nodes[i]->node_id));
+			ordered_map_get(&d->sessions, ordered_map_id_key(b->nodes[i]->node_id));
 
 		if (s == NULL)
 			continue;
@@ -318,8 +319,9 @@ static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *b
 		if (b->nodes[i]->description != NULL)
 			s->description_sent = false;
 		for (size_t k = 0; k < b->nodes[i]->n_statuses; k++) {
-			struct status_entry *entry = omap_get(
-				&s->statuses, omap_id_key(b->nodes[i]->statuses[k]->task_id));
+			struct status_entry *entry = ordered_map_get(
+				&s->statuses,
+				ordered_map_id_key(b->nodes[i]->statuses[k]->task_id));
 
 			if (entry != NULL)
 				entry->sent = false;
@@ -332,7 +334,7 @@ static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index
 	struct dispatcher *d = arg;
 	Pb__StatusBatch *b = take_ptr(&d->report_in_flight);
 	bool any_unsent_data = false;
-	struct omap_iter it = omap_begin(&d->sessions);
+	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
 	d->is_reporting = false;
 	if (rc == 0)
@@ -342,7 +344,7 @@ static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index
 	if (rc != 0)
 		requeue_failed_report(d, b);
 	msg_free(&b->base);
-	for (struct session_stream *s; (s = omap_next(&it)) != NULL;) {
+	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;) {
 		any_unsent_data |= s->has_unsent_data;
 		if (s->in_report && rc == 0)
 			assigner_set_leader_raft_index(d->assigner, s->node_id, leader_raft_index);
@@ -357,16 +359,17 @@ static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index
 /* Nodes take turns, so that a node with a constant backlog does not hold up the others. */
 static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *b, bool with_heartbeats)
 {
-	struct omap_iter it = omap_seek(&d->sessions, omap_id_key(d->first_node_id));
+	struct ordered_map_iter it =
+		ordered_map_seek(&d->sessions, ordered_map_id_key(d->first_node_id));
 	struct budget budget = {REPORT_MAX_ITEMS, REPORT_MAX_BYTES};
 
-	for (size_t n = omap_count(&d->sessions); n > 0; n--) {
-		struct session_stream *s = omap_next(&it);
+	for (size_t n = ordered_map_count(&d->sessions); n > 0; n--) {
+		struct session_stream *s = ordered_map_next(&it);
 		bool had_budget = budget.items > 0;
 
 		if (s == NULL) {
-			it = omap_begin(&d->sessions);
-			s = omap_next(&it);
+			it = ordered_map_begin(&d->sessions);
+			s = ordered_map_next(&it);
 		}
 		if (!s->has_hello ||
 		    (!s->has_unsent_data && !(with_heartbeats && s->heartbeat_pending)))
@@ -403,9 +406,9 @@ static void send_report(struct dispatcher *d, bool with_heartbeats)
 static void dispatcher_on_flush(struct sw_deferred *flush)
 {
 	struct dispatcher *d = container_of(flush, struct dispatcher, flush);
-	struct omap_iter it = omap_begin(&d->sessions);
+	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
-	for (struct session_stream *s; (s = omap_next(&it)) != NULL;)
+	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;)
 		session_send_pending(s);
 	send_report(d, /* with_heartbeats */ false);
 }
@@ -422,7 +425,8 @@ static void check_held_back_sessions(struct dispatcher *d)
 	uint64_t now_ms = sw_mono_ms();
 
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
-		struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
+		struct session_stream *s =
+			ordered_map_get(&d->sessions, ordered_map_id_key(node_id));
 
 		if (!assigner_is_waiting_to_catch_up(d->assigner, node_id) || s == NULL)
 			continue;
@@ -448,7 +452,8 @@ static void end_sessions_if_isolated(struct dispatcher *d)
 	if (d->failing_since_ms == 0 || now_ms - d->failing_since_ms < MAX_ISOLATED_MS)
 		return;
 	for (uint64_t node_id = 0; (node_id = assigner_next_node(d->assigner, node_id)) != 0;) {
-		struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
+		struct session_stream *s =
+			ordered_map_get(&d->sessions, ordered_map_id_key(node_id));
 
 		if (s != NULL && now_ms - s->started_at_ms >= MAX_ISOLATED_MS)
 			end_session(s, SW_EUNAVAIL,
@@ -476,10 +481,11 @@ static void status_entry_free(struct status_entry *entry)
 
 static void record_status(struct session_stream *s, const Pb__TaskStatus *status)
 {
-	struct status_entry *entry = omap_get(&s->statuses, omap_id_key(status->task_id));
+	struct status_entry *entry =
+		ordered_map_get(&s->statuses, ordered_map_id_key(status->task_id));
 	Pb__TaskStatus *sanitized;
 
-	if (entry == NULL && omap_count(&s->statuses) >= MAX_STATUSES)
+	if (entry == NULL && ordered_map_count(&s->statuses) >= MAX_STATUSES)
 		return;
 	sanitized = sanitize_status(s->dispatcher->env.store, s->node_id, status);
 	if (sanitized == NULL ||
@@ -489,7 +495,7 @@ static void record_status(struct session_stream *s, const Pb__TaskStatus *status
 	}
 	if (entry == NULL) {
 		entry = sw_new(struct status_entry);
-		omap_set(&s->statuses, omap_id_key(status->task_id), entry);
+		ordered_map_set(&s->statuses, ordered_map_id_key(status->task_id), entry);
 	} else {
 		msg_free(&entry->status->base);
 	}
@@ -516,9 +522,9 @@ static void handle_hello(struct session_stream *s, const Pb__AgentHello *h)
 
 static void mark_statuses_unsent(struct session_stream *s)
 {
-	struct omap_iter it = omap_begin(&s->statuses);
+	struct ordered_map_iter it = ordered_map_begin(&s->statuses);
 
-	for (struct status_entry *entry; (entry = omap_next(&it)) != NULL;)
+	for (struct status_entry *entry; (entry = ordered_map_next(&it)) != NULL;)
 		entry->sent = false;
 	s->has_unsent_data = true;
 	s->must_resend_statuses = false;
@@ -557,15 +563,15 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 static void session_free(struct session_stream *s)
 {
 	struct dispatcher *d = s->dispatcher;
-	struct omap_iter it = omap_begin(&s->statuses);
+	struct ordered_map_iter it = ordered_map_begin(&s->statuses);
 
-	if (omap_get(&d->sessions, omap_id_key(s->node_id)) == s) {
-		omap_remove(&d->sessions, omap_id_key(s->node_id));
+	if (ordered_map_get(&d->sessions, ordered_map_id_key(s->node_id)) == s) {
+		ordered_map_remove(&d->sessions, ordered_map_id_key(s->node_id));
 		assigner_detach(d->assigner, s->node_id);
 	}
-	for (struct status_entry *entry; (entry = omap_next(&it)) != NULL;)
+	for (struct status_entry *entry; (entry = ordered_map_next(&it)) != NULL;)
 		status_entry_free(entry);
-	omap_fini(&s->statuses);
+	ordered_map_fini(&s->statuses);
 	wipe_packed_assignments(s);
 	msg_free(s->description != NULL ? &s->description->base : NULL);
 	free(s);
@@ -613,7 +619,7 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 {
 	struct dispatcher *d = arg;
 	uint64_t node_id = rpc_stream_peer(stream)->node_id;
-	struct session_stream *s = omap_get(&d->sessions, omap_id_key(node_id));
+	struct session_stream *s = ordered_map_get(&d->sessions, ordered_map_id_key(node_id));
 	struct sw_error err;
 
 	(void)m;
@@ -636,7 +642,7 @@ static void dispatcher_on_session(struct rpc_stream *stream, const ProtobufCMess
 	s->stream = stream;
 	s->node_id = node_id;
 	s->started_at_ms = sw_mono_ms();
-	omap_set(&d->sessions, omap_id_key(node_id), s);
+	ordered_map_set(&d->sessions, ordered_map_id_key(node_id), s);
 	rpc_stream_set_ops(stream, &session_ops, s);
 }
 
@@ -651,9 +657,9 @@ const struct rpc_method dispatcher_methods[] = {
 
 static void broadcast_role(struct dispatcher *d)
 {
-	struct omap_iter it = omap_begin(&d->sessions);
+	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
-	for (struct session_stream *s; (s = omap_next(&it)) != NULL;)
+	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;)
 		s->must_send_role = true;
 	if (!d->refcount.closing)
 		sw_deferred_schedule(&d->flush);
@@ -661,9 +667,9 @@ static void broadcast_role(struct dispatcher *d)
 
 static void broadcast_roster(struct dispatcher *d)
 {
-	struct omap_iter it = omap_begin(&d->sessions);
+	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
-	for (struct session_stream *s; (s = omap_next(&it)) != NULL;)
+	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;)
 		s->must_send_roster = true;
 	sw_deferred_schedule(&d->flush);
 }
@@ -682,7 +688,7 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 					     (const Pb__Cluster *)c->new))
 		broadcast_role(d); /* this message also carries the heartbeat interval */
 	if (c->kind == PB__KIND__KIND_NODE &&
-	    (s = omap_get(&d->sessions, omap_id_key(c->id))) != NULL) {
+	    (s = ordered_map_get(&d->sessions, ordered_map_id_key(c->id))) != NULL) {
 		const Pb__Node *old = (const Pb__Node *)c->old, *updated = (const Pb__Node *)c->new;
 
 		if (updated == NULL ||
@@ -692,9 +698,10 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 		}
 	}
 	if (c->kind == PB__KIND__KIND_TASK && c->new == NULL &&
-	    (s = omap_get(&d->sessions, omap_id_key(((const Pb__Task *)c->old)->node_id))) !=
+	    (s = ordered_map_get(&d->sessions,
+				 ordered_map_id_key(((const Pb__Task *)c->old)->node_id))) !=
 		    NULL &&
-	    (entry = omap_remove(&s->statuses, omap_id_key(c->id))) != NULL)
+	    (entry = ordered_map_remove(&s->statuses, ordered_map_id_key(c->id))) != NULL)
 		status_entry_free(entry);
 }
 
@@ -720,13 +727,13 @@ static bool advances_task_state(const struct dispatcher *d, const Pb__TaskStatus
  */
 void dispatcher_resend_reports(struct dispatcher *d)
 {
-	struct omap_iter it = omap_begin(&d->sessions);
+	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
-	for (struct session_stream *s; (s = omap_next(&it)) != NULL;) {
-		struct omap_iter entries = omap_begin(&s->statuses);
+	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;) {
+		struct ordered_map_iter entries = ordered_map_begin(&s->statuses);
 
 		s->has_unsent_data = s->heartbeat_pending = s->must_resend_statuses = true;
-		for (struct status_entry *entry; (entry = omap_next(&entries)) != NULL;)
+		for (struct status_entry *entry; (entry = ordered_map_next(&entries)) != NULL;)
 			if (advances_task_state(d, entry->status))
 				entry->sent = false;
 	}
@@ -763,7 +770,7 @@ static void dispatcher_on_closed(struct sw_refcount *refcount)
 	void (*cb)(void *) = d->on_closed;
 	void *arg = d->on_closed_arg;
 
-	omap_fini(&d->sessions);
+	ordered_map_fini(&d->sessions);
 	assigner_free(d->assigner);
 	free(d);
 	cb(arg);
@@ -775,8 +782,8 @@ void dispatcher_close(struct dispatcher *d, void (*cb)(void *), void *arg)
 	d->on_closed_arg = arg;
 	store_unwatch(d->env.store, &d->watcher);
 	for (;;) {
-		struct omap_iter it = omap_begin(&d->sessions);
-		struct session_stream *s = omap_next(&it);
+		struct ordered_map_iter it = ordered_map_begin(&d->sessions);
+		struct session_stream *s = ordered_map_next(&it);
 
 		if (s == NULL)
 			break;

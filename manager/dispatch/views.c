@@ -22,15 +22,16 @@ enum { INGRESS = PB__NETWORK_ID__NETWORK_INGRESS, INGRESS_VNI = 4095 };
 
 bool session_network_is_dirty(const struct session_network *net)
 {
-	return net->needs_full_view || omap_count(&net->dirty_endpoints) > 0 ||
-	       omap_count(&net->dirty_services) > 0 || omap_count(&net->dirty_peers) > 0;
+	return net->needs_full_view || ordered_map_count(&net->dirty_endpoints) > 0 ||
+	       ordered_map_count(&net->dirty_services) > 0 ||
+	       ordered_map_count(&net->dirty_peers) > 0;
 }
 
 static void session_network_mark_clean(struct session_network *net)
 {
-	omap_fini(&net->dirty_endpoints);
-	omap_fini(&net->dirty_services);
-	omap_fini(&net->dirty_peers);
+	ordered_map_fini(&net->dirty_endpoints);
+	ordered_map_fini(&net->dirty_services);
+	ordered_map_fini(&net->dirty_peers);
 	net->needs_full_view = false;
 }
 
@@ -45,26 +46,30 @@ enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_di
 /** Marks one item of a network as changed in every session that uses the network. */
 static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&a->network_users, omap_pair_key(network_id, 0));
+	struct ordered_map_iter it =
+		ordered_map_seek(&a->network_users, ordered_map_pair_key(network_id, 0));
 
-	for (struct agent_session *s; (s = omap_next_with_prefix(&it, network_id)) != NULL;) {
-		struct session_network *net = omap_get(&s->networks, omap_id_key(network_id));
-		struct omap *const sets[] = {&net->dirty_endpoints, &net->dirty_services,
-					     &net->dirty_peers};
+	for (struct agent_session *s;
+	     (s = ordered_map_next_with_prefix(&it, network_id)) != NULL;) {
+		struct session_network *net =
+			ordered_map_get(&s->networks, ordered_map_id_key(network_id));
+		struct ordered_map *const sets[] = {&net->dirty_endpoints, &net->dirty_services,
+						    &net->dirty_peers};
 
 		if (net->needs_full_view)
 			continue;
-		omap_set(sets[kind], omap_id_key(id), s);
+		ordered_map_set(sets[kind], ordered_map_id_key(id), s);
 		session_wake(s);
 	}
 }
 
 void views_on_network_changed(struct assigner *a, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&a->network_users, omap_pair_key(id, 0));
+	struct ordered_map_iter it =
+		ordered_map_seek(&a->network_users, ordered_map_pair_key(id, 0));
 
-	for (struct agent_session *s; (s = omap_next_with_prefix(&it, id)) != NULL;) {
-		struct session_network *net = omap_get(&s->networks, omap_id_key(id));
+	for (struct agent_session *s; (s = ordered_map_next_with_prefix(&it, id)) != NULL;) {
+		struct session_network *net = ordered_map_get(&s->networks, ordered_map_id_key(id));
 
 		session_network_mark_clean(net);
 		net->needs_full_view = true;
@@ -96,34 +101,35 @@ static void for_each_network(struct assigner *a, const Pb__Task *t,
 {
 	for (size_t i = 0; i < t->n_networks; i++)
 		visit(a, t->networks[i]->network_id, t);
-	if (omap_has(&a->members, omap_pair_key(INGRESS, t->id)) || publishes_ingress_port(a, t))
+	if (ordered_map_has(&a->members, ordered_map_pair_key(INGRESS, t->id)) ||
+	    publishes_ingress_port(a, t))
 		visit(a, INGRESS, t);
 }
 
 static void add_to_member_index(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
-	struct omap_key key = omap_pair_key(network_id, t->node_id);
-	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
+	struct ordered_map_key key = ordered_map_pair_key(network_id, t->node_id);
+	uintptr_t n = (uintptr_t)ordered_map_get(&a->member_counts, key);
 
-	if (omap_set(&a->members, omap_pair_key(network_id, t->id), a) != NULL)
+	if (ordered_map_set(&a->members, ordered_map_pair_key(network_id, t->id), a) != NULL)
 		return;
-	omap_set(&a->member_counts, key, (void *)(n + 1));
+	ordered_map_set(&a->member_counts, key, (void *)(n + 1));
 	if (n == 0 && network_id != INGRESS)
 		mark_dirty(a, network_id, PEER, t->node_id);
 }
 
 static void remove_from_member_index(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
-	struct omap_key key = omap_pair_key(network_id, t->node_id);
-	uintptr_t n = (uintptr_t)omap_get(&a->member_counts, key);
+	struct ordered_map_key key = ordered_map_pair_key(network_id, t->node_id);
+	uintptr_t n = (uintptr_t)ordered_map_get(&a->member_counts, key);
 
-	if (omap_remove(&a->members, omap_pair_key(network_id, t->id)) == NULL)
+	if (ordered_map_remove(&a->members, ordered_map_pair_key(network_id, t->id)) == NULL)
 		return;
 	if (n > 1) {
-		omap_set(&a->member_counts, key, (void *)(n - 1));
+		ordered_map_set(&a->member_counts, key, (void *)(n - 1));
 		return;
 	}
-	omap_remove(&a->member_counts, key);
+	ordered_map_remove(&a->member_counts, key);
 	if (network_id != INGRESS)
 		mark_dirty(a, network_id, PEER, t->node_id);
 }
@@ -189,21 +195,21 @@ static void update_service_index(struct assigner *a, uint64_t network_id, uint64
 				 bool present)
 {
 	if (present)
-		omap_set(&a->services, omap_pair_key(network_id, service_id), a);
+		ordered_map_set(&a->services, ordered_map_pair_key(network_id, service_id), a);
 	else
-		omap_remove(&a->services, omap_pair_key(network_id, service_id));
+		ordered_map_remove(&a->services, ordered_map_pair_key(network_id, service_id));
 	mark_dirty(a, network_id, SERVICE, service_id);
 }
 
 /** Makes every node use the ingress network from now on. */
 static void enable_ingress(struct assigner *a)
 {
-	struct omap_iter it = omap_begin(&a->sessions);
+	struct ordered_map_iter it = ordered_map_begin(&a->sessions);
 
 	if (a->ingress_enabled)
 		return;
 	a->ingress_enabled = true;
-	for (struct agent_session *s; (s = omap_next(&it)) != NULL;)
+	for (struct agent_session *s; (s = ordered_map_next(&it)) != NULL;)
 		session_ref_network(s, INGRESS);
 }
 
@@ -249,10 +255,10 @@ static uint32_t mtu_of(const Pb__Node *n)
 
 static void mark_peer_dirty(struct assigner *a, uint64_t node_id)
 {
-	struct omap_iter counts = omap_begin(&a->member_counts);
+	struct ordered_map_iter counts = ordered_map_begin(&a->member_counts);
 
 	mark_dirty(a, INGRESS, PEER, node_id);
-	while (omap_next(&counts) != NULL)
+	while (ordered_map_next(&counts) != NULL)
 		if (counts.key.second == node_id)
 			mark_dirty(a, counts.key.first, PEER, node_id);
 }
@@ -320,9 +326,9 @@ void views_on_node_changed(struct assigner *a, const Pb__Node *old, const Pb__No
 
 void views_fini(struct assigner *a)
 {
-	omap_fini(&a->members);
-	omap_fini(&a->services);
-	omap_fini(&a->member_counts);
+	ordered_map_fini(&a->members);
+	ordered_map_fini(&a->services);
+	ordered_map_fini(&a->member_counts);
 }
 
 void views_rebuild_from_store(struct assigner *a)
@@ -426,7 +432,8 @@ static void view_update_endpoint(const struct assigner *a, Pb__NetworkView *view
 {
 	const Pb__Task *t = store_task(a->store, task_id);
 
-	if (t != NULL && omap_has(&a->members, omap_pair_key(view->network_id, task_id)))
+	if (t != NULL &&
+	    ordered_map_has(&a->members, ordered_map_pair_key(view->network_id, task_id)))
 		add_endpoint(a->store, view, t);
 	else
 		append_id(&view->removed_endpoints, &view->n_removed_endpoints, task_id);
@@ -439,7 +446,8 @@ static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 	const Pb__NetworkAttachment *attachment;
 	Pb__ServiceView *service_view;
 
-	if (s == NULL || !omap_has(&a->services, omap_pair_key(view->network_id, service_id))) {
+	if (s == NULL ||
+	    !ordered_map_has(&a->services, ordered_map_pair_key(view->network_id, service_id))) {
 		append_id(&view->removed_services, &view->n_removed_services, service_id);
 		return;
 	}
@@ -463,8 +471,9 @@ static void view_update_service(const struct assigner *a, Pb__NetworkView *view,
 static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, uint64_t node_id)
 {
 	const Pb__Node *n = store_node(a->store, node_id);
-	bool on_network = view->network_id == INGRESS ||
-			  omap_has(&a->member_counts, omap_pair_key(view->network_id, node_id));
+	bool on_network =
+		view->network_id == INGRESS ||
+		ordered_map_has(&a->member_counts, ordered_map_pair_key(view->network_id, node_id));
 	Pb__NodePeer *p;
 
 	if (n == NULL || n->description == NULL || !on_network || is_superseded(a->store, n)) {
@@ -486,17 +495,17 @@ static void view_update_peer(const struct assigner *a, Pb__NetworkView *view, ui
 static void add_full_view(const struct assigner *a, Pb__NetworkView *view)
 {
 	uint64_t id = view->network_id;
-	struct omap_iter it = omap_seek(&a->members, omap_pair_key(id, 0));
+	struct ordered_map_iter it = ordered_map_seek(&a->members, ordered_map_pair_key(id, 0));
 	struct store_iter nodes = {0};
 	const struct store_object *object;
 
-	while (omap_next_with_prefix(&it, id) != NULL)
+	while (ordered_map_next_with_prefix(&it, id) != NULL)
 		view_update_endpoint(a, view, it.key.second);
-	it = omap_seek(&a->services, omap_pair_key(id, 0));
-	while (omap_next_with_prefix(&it, id) != NULL)
+	it = ordered_map_seek(&a->services, ordered_map_pair_key(id, 0));
+	while (ordered_map_next_with_prefix(&it, id) != NULL)
 		view_update_service(a, view, it.key.second);
-	it = omap_seek(&a->member_counts, omap_pair_key(id, 0));
-	while (id != INGRESS && omap_next_with_prefix(&it, id) != NULL)
+	it = ordered_map_seek(&a->member_counts, ordered_map_pair_key(id, 0));
+	while (id != INGRESS && ordered_map_next_with_prefix(&it, id) != NULL)
 		view_update_peer(a, view, it.key.second);
 	while (id == INGRESS &&
 	       (object = store_next(a->store, PB__KIND__KIND_NODE, &nodes)) != NULL)
@@ -506,15 +515,15 @@ static void add_full_view(const struct assigner *a, Pb__NetworkView *view)
 static void add_changes(const struct assigner *a, Pb__NetworkView *view,
 			const struct session_network *net)
 {
-	struct omap_iter it = omap_begin(&net->dirty_endpoints);
+	struct ordered_map_iter it = ordered_map_begin(&net->dirty_endpoints);
 
-	while (omap_next(&it) != NULL)
+	while (ordered_map_next(&it) != NULL)
 		view_update_endpoint(a, view, it.key.first);
-	it = omap_begin(&net->dirty_services);
-	while (omap_next(&it) != NULL)
+	it = ordered_map_begin(&net->dirty_services);
+	while (ordered_map_next(&it) != NULL)
 		view_update_service(a, view, it.key.first);
-	it = omap_begin(&net->dirty_peers);
-	while (omap_next(&it) != NULL)
+	it = ordered_map_begin(&net->dirty_peers);
+	while (ordered_map_next(&it) != NULL)
 		view_update_peer(a, view, it.key.first);
 }
 

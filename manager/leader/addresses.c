@@ -5,8 +5,8 @@
 
 struct addresses {
 	const struct store *store;
-	bool stale;            /* `conflicts` must be recomputed */
-	struct omap conflicts; /* node ID -> ID of the other node that owns its address */
+	bool stale;                   /* `conflicts` must be recomputed */
+	struct ordered_map conflicts; /* node ID -> ID of the other node that owns its address */
 };
 
 struct addresses *addresses_new(const struct store *s)
@@ -20,7 +20,7 @@ struct addresses *addresses_new(const struct store *s)
 
 void addresses_free(struct addresses *a)
 {
-	omap_fini(&a->conflicts);
+	ordered_map_fini(&a->conflicts);
 	free(a);
 }
 
@@ -44,32 +44,34 @@ static bool has_older_claim(const Pb__Node *a, const Pb__Node *b)
 /* Recomputes `conflicts` for all nodes. */
 static void find_conflicts(struct addresses *a)
 {
-	struct omap ready_nodes = {0}; /* (hash of address, node) -> Pb__Node */
+	struct ordered_map ready_nodes = {0}; /* (hash of address, node) -> Pb__Node */
 	struct store_iter it = {0};
 	const struct store_object *object;
 
-	omap_fini(&a->conflicts);
-	a->conflicts = (struct omap){0};
+	ordered_map_fini(&a->conflicts);
+	a->conflicts = (struct ordered_map){0};
 	while ((object = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
 		const Pb__Node *n = (const Pb__Node *)object;
 
 		if (n->state == PB__NODE_STATE__NODE_READY && *address_of(n) != 0)
-			omap_set(&ready_nodes, omap_pair_key(sw_hash_str(address_of(n)), n->id),
-				 (void *)n);
+			ordered_map_set(&ready_nodes,
+					ordered_map_pair_key(sw_hash_str(address_of(n)), n->id),
+					(void *)n);
 	}
 	it = (struct store_iter){0};
 	while ((object = store_next(a->store, PB__KIND__KIND_NODE, &it)) != NULL) {
 		const Pb__Node *n = (const Pb__Node *)object, *other;
 		uint64_t hash = sw_hash_str(address_of(n));
-		struct omap_iter same_hash = omap_seek(&ready_nodes, omap_id_key(hash));
+		struct ordered_map_iter same_hash =
+			ordered_map_seek(&ready_nodes, ordered_map_id_key(hash));
 
-		while ((other = omap_next_with_prefix(&same_hash, hash)) != NULL)
+		while ((other = ordered_map_next_with_prefix(&same_hash, hash)) != NULL)
 			if (other != n && sw_streq(address_of(other), address_of(n)) &&
 			    has_older_claim(other, n))
-				omap_set(&a->conflicts, omap_id_key(n->id),
-					 (void *)(uintptr_t)other->id);
+				ordered_map_set(&a->conflicts, ordered_map_id_key(n->id),
+						(void *)(uintptr_t)other->id);
 	}
-	omap_fini(&ready_nodes);
+	ordered_map_fini(&ready_nodes);
 }
 
 uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id)
@@ -77,5 +79,5 @@ uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id)
 	if (a->stale)
 		find_conflicts(a);
 	a->stale = false;
-	return (uint64_t)(uintptr_t)omap_get(&a->conflicts, omap_id_key(node_id));
+	return (uint64_t)(uintptr_t)ordered_map_get(&a->conflicts, ordered_map_id_key(node_id));
 }

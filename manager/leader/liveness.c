@@ -1,7 +1,7 @@
 #include "manager/leader/liveness.h"
 
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "proto/cluster.h"
 
 /*
@@ -22,9 +22,9 @@ struct contact {
 
 struct liveness {
 	const struct store *store;
-	struct omap contacts;  /* node ID -> struct contact */
-	uint64_t mono_ms;      /* the time given to the last liveness_set_time */
-	uint64_t heartbeat_ms; /* the heartbeat interval at that time */
+	struct ordered_map contacts; /* node ID -> struct contact */
+	uint64_t mono_ms;            /* the time given to the last liveness_set_time */
+	uint64_t heartbeat_ms;       /* the heartbeat interval at that time */
 	/* until this listening time, nodes count as alive even if they have not been heard from */
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms; /* the listening time as of `mono_ms` */
@@ -64,9 +64,9 @@ static uint64_t listening_time_at(const struct liveness *l, uint64_t mono_ms)
  */
 static void restart_grace_periods(struct liveness *l)
 {
-	struct omap_iter it = omap_begin(&l->contacts);
+	struct ordered_map_iter it = ordered_map_begin(&l->contacts);
 
-	for (struct contact *c; (c = omap_next(&it)) != NULL;)
+	for (struct contact *c; (c = ordered_map_next(&it)) != NULL;)
 		c->last_heard_ms = l->listening_ms;
 }
 
@@ -83,11 +83,11 @@ void liveness_set_time(struct liveness *l, uint64_t mono_ms)
 
 static struct contact *reset_contact(struct liveness *l, uint64_t node_id)
 {
-	struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
+	struct contact *c = ordered_map_get(&l->contacts, ordered_map_id_key(node_id));
 
 	if (c == NULL) {
 		c = sw_new(struct contact);
-		omap_set(&l->contacts, omap_id_key(node_id), c);
+		ordered_map_set(&l->contacts, ordered_map_id_key(node_id), c);
 	}
 	c->last_heard_ms = l->listening_ms;
 	c->refused_at_ms = 0;
@@ -121,11 +121,11 @@ void liveness_allow_time_to_reconnect(struct liveness *l)
 
 void liveness_stop_tracking(struct liveness *l)
 {
-	struct omap_iter it = omap_begin(&l->contacts);
+	struct ordered_map_iter it = ordered_map_begin(&l->contacts);
 
-	for (void *contact; (contact = omap_next(&it)) != NULL;)
+	for (void *contact; (contact = ordered_map_next(&it)) != NULL;)
 		free(contact);
-	omap_fini(&l->contacts);
+	ordered_map_fini(&l->contacts);
 }
 
 void liveness_record_heartbeat(struct liveness *l, uint64_t node_id)
@@ -139,7 +139,7 @@ void liveness_record_heartbeat(struct liveness *l, uint64_t node_id)
 
 void liveness_record_connection_refused(struct liveness *l, uint64_t node_id)
 {
-	struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
+	struct contact *c = ordered_map_get(&l->contacts, ordered_map_id_key(node_id));
 
 	if (c != NULL)
 		c->refused_at_ms = l->listening_ms;
@@ -147,14 +147,14 @@ void liveness_record_connection_refused(struct liveness *l, uint64_t node_id)
 
 bool liveness_host_refuses_connections(const struct liveness *l, uint64_t node_id)
 {
-	const struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
+	const struct contact *c = ordered_map_get(&l->contacts, ordered_map_id_key(node_id));
 
 	return c != NULL && c->refused_at_ms != 0;
 }
 
 void liveness_forget_node(struct liveness *l, uint64_t node_id)
 {
-	free(omap_remove(&l->contacts, omap_id_key(node_id)));
+	free(ordered_map_remove(&l->contacts, ordered_map_id_key(node_id)));
 }
 
 /* ---- deadlines ---- */
@@ -201,17 +201,17 @@ static uint64_t heartbeat_deadline(const struct liveness *l, const struct contac
 
 bool liveness_is_node_alive(const struct liveness *l, uint64_t node_id)
 {
-	const struct contact *c = omap_get(&l->contacts, omap_id_key(node_id));
+	const struct contact *c = ordered_map_get(&l->contacts, ordered_map_id_key(node_id));
 
 	return c != NULL && l->listening_ms < heartbeat_deadline(l, c);
 }
 
 size_t liveness_list_overdue_nodes(const struct liveness *l, uint64_t *ret, size_t max)
 {
-	struct omap_iter it = omap_begin(&l->contacts);
+	struct ordered_map_iter it = ordered_map_begin(&l->contacts);
 	size_t n = 0;
 
-	for (const struct contact *c; n < max && (c = omap_next(&it)) != NULL;)
+	for (const struct contact *c; n < max && (c = ordered_map_next(&it)) != NULL;)
 		if (l->listening_ms >= c->last_heard_ms + grace_ms(l) / 2 &&
 		    is_ready(l, it.key.first))
 			ret[n++] = it.key.first;
@@ -220,12 +220,12 @@ size_t liveness_list_overdue_nodes(const struct liveness *l, uint64_t *ret, size
 
 uint64_t liveness_ms_until_next_tick(const struct liveness *l, uint64_t mono_ms)
 {
-	struct omap_iter it = omap_begin(&l->contacts);
+	struct ordered_map_iter it = ordered_map_begin(&l->contacts);
 	uint64_t now_ms = listening_time_at(l, mono_ms), soonest_ms = LIVENESS_MAX_TICK_INTERVAL_MS;
 
-	if (omap_count(&l->contacts) == 0)
+	if (ordered_map_count(&l->contacts) == 0)
 		return UINT64_MAX;
-	for (const struct contact *c; (c = omap_next(&it)) != NULL;) {
+	for (const struct contact *c; (c = ordered_map_next(&it)) != NULL;) {
 		uint64_t deadline = heartbeat_deadline(l, c);
 		uint64_t remaining_ms = deadline > now_ms ? deadline - now_ms : 0;
 

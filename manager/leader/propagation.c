@@ -1,7 +1,7 @@
 #include "manager/leader/propagation.h"
 
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "proto/task_state.h"
 
 /*
@@ -22,18 +22,19 @@ struct node_progress {
 
 struct propagation {
 	const struct store *store;
-	struct omap waits;       /* (task, 0) -> struct task_wait */
-	struct omap progress;    /* (node, 0) -> struct node_progress */
-	struct omap task_counts; /* (network, node) -> number of the node's tasks on that network */
+	struct ordered_map waits;    /* (task, 0) -> struct task_wait */
+	struct ordered_map progress; /* (node, 0) -> struct node_progress */
+	struct ordered_map
+		task_counts; /* (network, node) -> number of the node's tasks on that network */
 };
 
-static void free_map_and_values(struct omap *m)
+static void free_map_and_values(struct ordered_map *m)
 {
-	struct omap_iter it = omap_begin(m);
+	struct ordered_map_iter it = ordered_map_begin(m);
 
-	for (void *p; (p = omap_next(&it)) != NULL;)
+	for (void *p; (p = ordered_map_next(&it)) != NULL;)
 		free(p);
-	omap_fini(m);
+	ordered_map_fini(m);
 }
 
 struct propagation *propagation_new(const struct store *s)
@@ -50,7 +51,7 @@ void propagation_free(struct propagation *prop)
 		return;
 	free_map_and_values(&prop->waits);
 	free_map_and_values(&prop->progress);
-	omap_fini(&prop->task_counts);
+	ordered_map_fini(&prop->task_counts);
 	free(prop);
 }
 
@@ -65,14 +66,14 @@ static bool uses_networks(const Pb__Task *t)
 static void update_task_counts(struct propagation *prop, const Pb__Task *t, bool add)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
-		struct omap_key key = {t->networks[i]->network_id, t->node_id};
-		uintptr_t n = (uintptr_t)omap_get(&prop->task_counts, key);
+		struct ordered_map_key key = {t->networks[i]->network_id, t->node_id};
+		uintptr_t n = (uintptr_t)ordered_map_get(&prop->task_counts, key);
 
 		n = add ? n + 1 : n - 1;
 		if (n > 0)
-			omap_set(&prop->task_counts, key, (void *)n);
+			ordered_map_set(&prop->task_counts, key, (void *)n);
 		else
-			omap_remove(&prop->task_counts, key);
+			ordered_map_remove(&prop->task_counts, key);
 	}
 }
 
@@ -90,8 +91,8 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 static void propagation_on_task_changed(struct propagation *prop, const Pb__Task *old,
 					const Pb__Task *new, uint64_t index)
 {
-	struct omap_key key = omap_id_key(new != NULL ? new->id : old->id);
-	struct task_wait *w = omap_get(&prop->waits, key);
+	struct ordered_map_key key = ordered_map_id_key(new != NULL ? new->id : old->id);
+	struct task_wait *w = ordered_map_get(&prop->waits, key);
 	enum wait_kind kind = wait_kind_of(new);
 
 	if (old != NULL && uses_networks(old))
@@ -100,13 +101,13 @@ static void propagation_on_task_changed(struct propagation *prop, const Pb__Task
 		update_task_counts(prop, new, /* add */ true);
 	if (kind == (w != NULL ? w->kind : WAIT_NONE))
 		return;
-	free(omap_remove(&prop->waits, key));
+	free(ordered_map_remove(&prop->waits, key));
 	if (kind == WAIT_NONE)
 		return;
 	w = sw_new(struct task_wait);
 	w->kind = kind;
 	w->index = index;
-	omap_set(&prop->waits, key, w);
+	ordered_map_set(&prop->waits, key, w);
 }
 
 void propagation_on_change(struct propagation *prop, const struct store_change *c, uint64_t index)
@@ -115,7 +116,7 @@ void propagation_on_change(struct propagation *prop, const struct store_change *
 		propagation_on_task_changed(prop, (const Pb__Task *)c->old,
 					    (const Pb__Task *)c->new, index);
 	else if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
-		free(omap_remove(&prop->progress, omap_id_key(c->id)));
+		free(ordered_map_remove(&prop->progress, ordered_map_id_key(c->id)));
 }
 
 void propagation_reset(struct propagation *prop)
@@ -124,7 +125,7 @@ void propagation_reset(struct propagation *prop)
 
 	free_map_and_values(&prop->waits);
 	free_map_and_values(&prop->progress);
-	omap_fini(&prop->task_counts);
+	ordered_map_fini(&prop->task_counts);
 	for (const struct store_object *object;
 	     (object = store_next(prop->store, PB__KIND__KIND_TASK, &it)) != NULL;)
 		propagation_on_task_changed(prop, NULL, (const Pb__Task *)object, object->version);
@@ -132,26 +133,26 @@ void propagation_reset(struct propagation *prop)
 
 void propagation_on_elected(struct propagation *prop)
 {
-	struct omap_iter it = omap_begin(&prop->waits);
+	struct ordered_map_iter it = ordered_map_begin(&prop->waits);
 
-	for (struct task_wait *w; (w = omap_next(&it)) != NULL;)
+	for (struct task_wait *w; (w = ordered_map_next(&it)) != NULL;)
 		w->since_ms = 0;
 	free_map_and_values(&prop->progress);
 }
 
 bool propagation_set_applied_index(struct propagation *prop, uint64_t node_id, uint64_t index)
 {
-	struct node_progress *p = omap_get(&prop->progress, omap_id_key(node_id));
+	struct node_progress *p = ordered_map_get(&prop->progress, ordered_map_id_key(node_id));
 
 	if (p == NULL) {
 		p = sw_new(struct node_progress);
-		omap_set(&prop->progress, omap_id_key(node_id), p);
+		ordered_map_set(&prop->progress, ordered_map_id_key(node_id), p);
 	}
 	/* The index may also decrease, because a restarted agent starts with nothing applied. */
 	if (p->index == index)
 		return false;
 	p->index = index;
-	return omap_count(&prop->waits) > 0;
+	return ordered_map_count(&prop->waits) > 0;
 }
 
 /* ---- ending the waits ---- */
@@ -161,7 +162,8 @@ static bool has_applied(const struct propagation *prop, const struct store_tx *t
 			uint64_t index)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node_id);
-	const struct node_progress *p = omap_get(&prop->progress, omap_id_key(node_id));
+	const struct node_progress *p =
+		ordered_map_get(&prop->progress, ordered_map_id_key(node_id));
 
 	return n == NULL || n->state != PB__NODE_STATE__NODE_READY ||
 	       (p != NULL && p->index >= index);
@@ -176,7 +178,8 @@ static uint64_t lowest_applied_index(const struct propagation *prop, const struc
 	for (const struct store_object *object;
 	     (object = store_next(prop->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, object->id);
-		const struct node_progress *p = omap_get(&prop->progress, omap_id_key(object->id));
+		const struct node_progress *p =
+			ordered_map_get(&prop->progress, ordered_map_id_key(object->id));
 		uint64_t index = p != NULL ? p->index : 0;
 
 		if (n != NULL && n->state == PB__NODE_STATE__NODE_READY && index < lowest)
@@ -191,9 +194,10 @@ static bool peers_have_applied(const struct propagation *prop, const struct stor
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		uint64_t network_id = t->networks[i]->network_id;
-		struct omap_iter it = omap_seek(&prop->task_counts, omap_id_key(network_id));
+		struct ordered_map_iter it =
+			ordered_map_seek(&prop->task_counts, ordered_map_id_key(network_id));
 
-		while (omap_next_with_prefix(&it, network_id) != NULL)
+		while (ordered_map_next_with_prefix(&it, network_id) != NULL)
 			if (!has_applied(prop, tx, it.key.second, index))
 				return false;
 	}
@@ -272,12 +276,13 @@ static void end_skippable_waits(struct store_tx *tx)
 void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mono_ms,
 		     size_t max_changes)
 {
-	struct omap_iter it = omap_begin(&prop->waits);
-	uint64_t lowest_applied = omap_count(&prop->waits) > 0 ? lowest_applied_index(prop, tx) : 0;
+	struct ordered_map_iter it = ordered_map_begin(&prop->waits);
+	uint64_t lowest_applied =
+		ordered_map_count(&prop->waits) > 0 ? lowest_applied_index(prop, tx) : 0;
 
 	end_skippable_waits(tx);
 	for (struct task_wait *w;
-	     (w = omap_next(&it)) != NULL && store_tx_change_count(tx) < max_changes;) {
+	     (w = ordered_map_next(&it)) != NULL && store_tx_change_count(tx) < max_changes;) {
 		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, it.key.first);
 
 		if (w->since_ms == 0)
@@ -290,10 +295,10 @@ void propagation_run(struct propagation *prop, struct store_tx *tx, uint64_t mon
 
 uint64_t propagation_ms_until_due(const struct propagation *prop, uint64_t mono_ms)
 {
-	struct omap_iter it = omap_begin(&prop->waits);
+	struct ordered_map_iter it = ordered_map_begin(&prop->waits);
 	uint64_t soonest_ms = UINT64_MAX;
 
-	for (const struct task_wait *w; (w = omap_next(&it)) != NULL;) {
+	for (const struct task_wait *w; (w = ordered_map_next(&it)) != NULL;) {
 		uint64_t deadline = w->since_ms + PROPAGATION_TIMEOUT_MS;
 		uint64_t remaining_ms =
 			w->since_ms == 0 || deadline <= mono_ms ? 0 : deadline - mono_ms;

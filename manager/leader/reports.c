@@ -16,8 +16,8 @@ enum report_kind { REPORT_STATUS, REPORT_DESCRIPTION };
 
 /* The leader writes reports to the store in passes. Each pass is one transaction. */
 struct reports {
-	struct omap waiting;   /* (task or node ID, enum report_kind) -> struct report */
-	struct omap in_flight; /* the reports in the current pass, keyed like `waiting` */
+	struct ordered_map waiting;   /* (task or node ID, enum report_kind) -> struct report */
+	struct ordered_map in_flight; /* the reports in the current pass, keyed like `waiting` */
 };
 
 static void report_free(struct report *report)
@@ -29,14 +29,14 @@ static void report_free(struct report *report)
 	free(report);
 }
 
-static void drop_reports(struct omap *m)
+static void drop_reports(struct ordered_map *m)
 {
-	struct omap_iter it = omap_begin(m);
+	struct ordered_map_iter it = ordered_map_begin(m);
 
-	for (struct report *report; (report = omap_next(&it)) != NULL;)
+	for (struct report *report; (report = ordered_map_next(&it)) != NULL;)
 		report_free(report);
-	omap_fini(m);
-	*m = (struct omap){0};
+	ordered_map_fini(m);
+	*m = (struct ordered_map){0};
 }
 
 struct reports *reports_new(void)
@@ -60,14 +60,14 @@ void reports_free(struct reports *r)
  * Replaces any waiting report with the same key. Task states only advance, so the new report is
  * dropped if it has an earlier state.
  */
-static void add_report(struct reports *r, struct omap_key key, struct report *report)
+static void add_report(struct reports *r, struct ordered_map_key key, struct report *report)
 {
-	const struct report *old = omap_get(&r->waiting, key);
+	const struct report *old = ordered_map_get(&r->waiting, key);
 
 	if (old != NULL && old->status != NULL && old->status->state > report->status->state)
 		report_free(report);
 	else
-		report_free(omap_set(&r->waiting, key, report));
+		report_free(ordered_map_set(&r->waiting, key, report));
 }
 
 void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatus *s)
@@ -76,7 +76,7 @@ void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatu
 
 	report->node_id = node_id;
 	report->status = msg_clone_of(Pb__TaskStatus, s);
-	add_report(r, omap_pair_key(s->task_id, REPORT_STATUS), report);
+	add_report(r, ordered_map_pair_key(s->task_id, REPORT_STATUS), report);
 }
 
 void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d)
@@ -85,7 +85,7 @@ void reports_add_description(struct reports *r, uint64_t node_id, const Pb__Node
 
 	report->node_id = node_id;
 	report->description = msg_clone_of(Pb__NodeDescription, d);
-	add_report(r, omap_pair_key(node_id, REPORT_DESCRIPTION), report);
+	add_report(r, ordered_map_pair_key(node_id, REPORT_DESCRIPTION), report);
 }
 
 /*
@@ -139,9 +139,9 @@ static void apply_description(struct store_tx *tx, const struct report *report)
 
 bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_changes)
 {
-	while (omap_count(&r->waiting) > 0) {
-		struct omap_iter it = omap_begin(&r->waiting);
-		struct report *report = omap_next(&it);
+	while (ordered_map_count(&r->waiting) > 0) {
+		struct ordered_map_iter it = ordered_map_begin(&r->waiting);
+		struct report *report = ordered_map_next(&it);
 
 		if (store_tx_change_count(tx) >= max_changes)
 			return false;
@@ -149,31 +149,31 @@ bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_changes)
 			apply_status(tx, report);
 		else
 			apply_description(tx, report);
-		omap_remove(&r->waiting, it.key);
-		report_free(omap_set(&r->in_flight, it.key, report));
+		ordered_map_remove(&r->waiting, it.key);
+		report_free(ordered_map_set(&r->in_flight, it.key, report));
 	}
 	return true;
 }
 
 void reports_finish_pass(struct reports *r, bool committed)
 {
-	struct omap_iter it = omap_begin(&r->in_flight);
+	struct ordered_map_iter it = ordered_map_begin(&r->in_flight);
 
 	if (committed) {
 		drop_reports(&r->in_flight);
 		return;
 	}
-	for (struct report *report; (report = omap_next(&it)) != NULL;) {
-		if (omap_has(&r->waiting, it.key))
+	for (struct report *report; (report = ordered_map_next(&it)) != NULL;) {
+		if (ordered_map_has(&r->waiting, it.key))
 			report_free(report); /* a report that arrived meanwhile is newer */
 		else
-			omap_set(&r->waiting, it.key, report);
+			ordered_map_set(&r->waiting, it.key, report);
 	}
-	omap_fini(&r->in_flight);
-	r->in_flight = (struct omap){0};
+	ordered_map_fini(&r->in_flight);
+	r->in_flight = (struct ordered_map){0};
 }
 
 bool reports_are_pending(const struct reports *r)
 {
-	return omap_count(&r->waiting) > 0;
+	return ordered_map_count(&r->waiting) > 0;
 }

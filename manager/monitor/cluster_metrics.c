@@ -8,22 +8,22 @@ enum failure_reason { FAILED, REJECTED, RESTARTED, N_FAILURE_REASONS };
 
 void cluster_metrics_fini(struct cluster_metrics *c)
 {
-	struct omap_iter it = omap_begin(&c->failures);
+	struct ordered_map_iter it = ordered_map_begin(&c->failures);
 
-	for (void *counts; (counts = omap_next(&it)) != NULL;)
+	for (void *counts; (counts = ordered_map_next(&it)) != NULL;)
 		free(counts);
-	omap_fini(&c->failures);
+	ordered_map_fini(&c->failures);
 	*c = (struct cluster_metrics){0};
 }
 
 static void count_failure(struct cluster_metrics *c, const Pb__Task *t, enum failure_reason reason,
 			  uint64_t n)
 {
-	uint64_t *counts = omap_get(&c->failures, omap_id_key(t->service_id));
+	uint64_t *counts = ordered_map_get(&c->failures, ordered_map_id_key(t->service_id));
 
 	if (counts == NULL) {
 		counts = sw_new_n(uint64_t, N_FAILURE_REASONS);
-		omap_set(&c->failures, omap_id_key(t->service_id), counts);
+		ordered_map_set(&c->failures, ordered_map_id_key(t->service_id), counts);
 	}
 	counts[reason] += n;
 }
@@ -33,7 +33,7 @@ void cluster_metrics_on_change(struct cluster_metrics *c, const struct store_cha
 	const Pb__Task *old = (const Pb__Task *)change->old, *t = (const Pb__Task *)change->new;
 
 	if (change->kind == PB__KIND__KIND_SERVICE && change->new == NULL)
-		free(omap_remove(&c->failures, omap_id_key(change->id)));
+		free(ordered_map_remove(&c->failures, ordered_map_id_key(change->id)));
 	if (change->kind != PB__KIND__KIND_TASK || old == NULL || t == NULL)
 		return;
 	if (t->restarts > old->restarts)
@@ -157,7 +157,7 @@ static void write_failures(const struct cluster_metrics *c, const struct store *
 	struct store_iter it = {0};
 
 	for (const Pb__Service *svc; (svc = next_service(s, &it)) != NULL;) {
-		const uint64_t *counts = omap_get(&c->failures, omap_id_key(svc->id));
+		const uint64_t *counts = ordered_map_get(&c->failures, ordered_map_id_key(svc->id));
 
 		for (size_t i = 0; i < N_FAILURE_REASONS; i++)
 			sw_metric_add(m, counts != NULL ? (double)counts[i] : 0, "service",

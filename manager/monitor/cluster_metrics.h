@@ -7,7 +7,7 @@
 /** Counters that can't be derived from the current state. A zeroed struct is empty. */
 struct cluster_metrics {
 	/* An ordered map from service ID to an array with one counter per failure reason. */
-	struct omap failures;
+	struct ordered_map failures;
 };
 
 /** Frees the counters and leaves `c` empty. */

@@ -59,9 +59,9 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_MAX_TEXT_BYTES);
 	sw_autojson json_t *events = json_array(), *body = NULL;
-	sw_auto(omap) struct omap undelivered = {0};
+	sw_auto(ordered_map) struct ordered_map undelivered = {0};
 	struct store_iter store_it = {0};
-	struct omap_iter it;
+	struct ordered_map_iter it;
 	size_t n_omitted = 0;
 
 	/*
@@ -72,12 +72,13 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 	     (object = store_next(s, PB__KIND__KIND_EVENT, &store_it)) != NULL;)
 		if (object->version > hook->delivered_index &&
 		    matches_filter(hook, (const Pb__Event *)object))
-			omap_set(&undelivered, omap_pair_key(object->version, object->id),
-				 (void *)object);
-	if (omap_count(&undelivered) == 0)
+			ordered_map_set(&undelivered,
+					ordered_map_pair_key(object->version, object->id),
+					(void *)object);
+	if (ordered_map_count(&undelivered) == 0)
 		return NULL;
-	it = omap_begin(&undelivered);
-	for (const Pb__Event *e; (e = omap_next(&it)) != NULL; *ret_index = e->version) {
+	it = ordered_map_begin(&undelivered);
+	for (const Pb__Event *e; (e = ordered_map_next(&it)) != NULL; *ret_index = e->version) {
 		if (json_array_size(events) >= PAYLOAD_MAX_EVENTS && e->version != *ret_index)
 			break;
 		json_array_append_new(events, event_to_json(e));

@@ -10,9 +10,9 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-static struct omap_key dependents_key(const char *dependency_name, uint64_t service_id)
+static struct ordered_map_key dependents_key(const char *dependency_name, uint64_t service_id)
 {
-	return omap_pair_key(sw_hash_str(dependency_name), service_id);
+	return ordered_map_pair_key(sw_hash_str(dependency_name), service_id);
 }
 
 static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
@@ -38,17 +38,19 @@ static void count_satisfied_slots(const struct service_view *v, const Pb__Servic
 				  Pb__Condition c, uint64_t *ret_n_satisfied, uint64_t *ret_n_live)
 {
 	struct store_iter it = {0};
-	sw_auto(omap) struct omap slots = {0};
+	sw_auto(ordered_map) struct ordered_map slots = {0};
 
 	*ret_n_live = 0;
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(v->orch->store, s->id, &it)) != NULL;) {
 		*ret_n_live += task_counts_as_replica(t);
 		if (task_meets_condition(t, c))
-			omap_set(&slots, omap_pair_key(t->slot, t->slot == 0 ? t->node_id : 0),
-				 v->orch);
+			ordered_map_set(
+				&slots,
+				ordered_map_pair_key(t->slot, t->slot == 0 ? t->node_id : 0),
+				v->orch);
 	}
-	*ret_n_satisfied = omap_count(&slots);
+	*ret_n_satisfied = ordered_map_count(&slots);
 }
 
 /* If the dependency is a job, one successful run meets any condition. */
@@ -103,13 +105,13 @@ static void set_blocked_reason(struct service_view *v, const char *reason)
 static void set_dependency_watch(struct service_view *v, bool watching)
 {
 	for (size_t i = 0; i < v->service->spec->n_depends_on; i++) {
-		struct omap_key key =
+		struct ordered_map_key key =
 			dependents_key(v->service->spec->depends_on[i]->service, v->service->id);
 
 		if (watching)
-			omap_set(&v->orch->dependents, key, v->orch);
+			ordered_map_set(&v->orch->dependents, key, v->orch);
 		else
-			omap_remove(&v->orch->dependents, key);
+			ordered_map_remove(&v->orch->dependents, key);
 	}
 }
 
@@ -140,12 +142,12 @@ void dependencies_for_each_dependent(struct orch *o, const Pb__Service *s,
 				     void (*visit)(struct orch *o, uint64_t service_id))
 {
 	uint64_t hash;
-	struct omap_iter it;
+	struct ordered_map_iter it;
 
-	if (omap_count(&o->dependents) == 0)
+	if (ordered_map_count(&o->dependents) == 0)
 		return;
 	hash = dependents_key(s->spec->name, 0).first;
-	it = omap_seek(&o->dependents, omap_id_key(hash));
-	while (omap_next_with_prefix(&it, hash) != NULL)
+	it = ordered_map_seek(&o->dependents, ordered_map_id_key(hash));
+	while (ordered_map_next_with_prefix(&it, hash) != NULL)
 		visit(o, it.key.second);
 }

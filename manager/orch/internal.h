@@ -6,24 +6,24 @@
  */
 #pragma once
 
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "manager/orch/orch.h"
 #include "proto/service_state.h"
 
 #include <stdbool.h>
 #include <string.h>
 
-/* Each omap below is used as a set of pairs, and its comment says what the pairs contain. */
+/* Each ordered_map below is used as a set of pairs, and its comment says what the pairs contain. */
 struct orch {
 	struct store *store;
 	struct orch_placement placement;
-	uint64_t max_changes;       /* how many stored objects this pass may change */
-	struct omap dirty_services; /* (service, 0): services to reconcile */
-	bool sweeping;              /* a sweep (a check of all services) is in progress */
-	uint64_t sweep_cursor;      /* services up to this ID have been checked */
-	struct omap timers;         /* (wall-clock ms, service): scheduled checks */
-	struct omap dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
-	struct omap dependents;     /* (hash of a dependency's name, service waiting for it) */
+	uint64_t max_changes;              /* how many stored objects this pass may change */
+	struct ordered_map dirty_services; /* (service, 0): services to reconcile */
+	bool sweeping;                     /* a sweep (a check of all services) is in progress */
+	uint64_t sweep_cursor;             /* services up to this ID have been checked */
+	struct ordered_map timers;         /* (wall-clock ms, service): scheduled checks */
+	struct ordered_map dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
+	struct ordered_map dependents; /* (hash of a dependency's name, service waiting for it) */
 	orch_find_time_zone_fn find_time_zone;
 	void *time_zone_arg;
 };

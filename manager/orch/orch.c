@@ -25,10 +25,10 @@ void orch_free(struct orch *o)
 {
 	if (o == NULL)
 		return;
-	omap_fini(&o->dirty_services);
-	omap_fini(&o->timers);
-	omap_fini(&o->dirty_stacks);
-	omap_fini(&o->dependents);
+	ordered_map_fini(&o->dirty_services);
+	ordered_map_fini(&o->timers);
+	ordered_map_fini(&o->dirty_stacks);
+	ordered_map_fini(&o->dependents);
 	free(o);
 }
 
@@ -40,12 +40,12 @@ void orch_set_time_zone_source(struct orch *o, orch_find_time_zone_fn find_time_
 
 static void mark_service_dirty(struct orch *o, uint64_t service_id)
 {
-	omap_set(&o->dirty_services, omap_id_key(service_id), o);
+	ordered_map_set(&o->dirty_services, ordered_map_id_key(service_id), o);
 }
 
 static void mark_stack_dirty(struct orch *o, uint64_t stack_id)
 {
-	omap_set(&o->dirty_stacks, omap_id_key(stack_id), o);
+	ordered_map_set(&o->dirty_stacks, ordered_map_id_key(stack_id), o);
 }
 
 static void mark_all_stacks_dirty(struct orch *o)
@@ -95,10 +95,10 @@ static void mark_services_affected_by_node(struct orch *o, uint64_t node_id)
 
 void orch_reset(struct orch *o)
 {
-	omap_fini(&o->dirty_services);
-	omap_fini(&o->timers);
-	omap_fini(&o->dirty_stacks);
-	omap_fini(&o->dependents);
+	ordered_map_fini(&o->dirty_services);
+	ordered_map_fini(&o->timers);
+	ordered_map_fini(&o->dirty_stacks);
+	ordered_map_fini(&o->dependents);
 	start_sweep(o);
 	mark_all_stacks_dirty(o);
 }
@@ -223,7 +223,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		reaper_reconcile(&v);
 	}
 	if (v.due_ms != INT64_MAX)
-		omap_set(&o->timers, omap_pair_key((uint64_t)v.due_ms, id), o);
+		ordered_map_set(&o->timers, ordered_map_pair_key((uint64_t)v.due_ms, id), o);
 	service_view_fini(&v);
 }
 
@@ -234,7 +234,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
  */
 static void continue_sweep(struct orch *o)
 {
-	while (o->sweeping && omap_count(&o->dirty_services) < MAX_SERVICES_PER_PASS) {
+	while (o->sweeping && ordered_map_count(&o->dirty_services) < MAX_SERVICES_PER_PASS) {
 		const struct store_object *object =
 			store_next_after(o->store, PB__KIND__KIND_SERVICE, o->sweep_cursor);
 
@@ -251,37 +251,37 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t
 
 	o->max_changes = max_changes;
 	for (;;) {
-		struct omap_iter it = omap_begin(&o->timers);
+		struct ordered_map_iter it = ordered_map_begin(&o->timers);
 
-		if (omap_next(&it) == NULL || (int64_t)it.key.first > now_ms)
+		if (ordered_map_next(&it) == NULL || (int64_t)it.key.first > now_ms)
 			break;
 		mark_service_dirty(o, it.key.second);
-		omap_remove(&o->timers, it.key);
+		ordered_map_remove(&o->timers, it.key);
 	}
-	while (omap_count(&o->dirty_stacks) > 0) {
-		struct omap_iter it = omap_begin(&o->dirty_stacks);
+	while (ordered_map_count(&o->dirty_stacks) > 0) {
+		struct ordered_map_iter it = ordered_map_begin(&o->dirty_stacks);
 		struct service_view v = {.orch = o, .tx = tx};
 
-		omap_next(&it);
-		omap_remove(&o->dirty_stacks, it.key);
+		ordered_map_next(&it);
+		ordered_map_remove(&o->dirty_stacks, it.key);
 		stack_reconcile(&v, it.key.first);
 	}
 	continue_sweep(o);
 	for (unsigned n = 0; n < MAX_SERVICES_PER_PASS && store_tx_change_count(tx) < max_changes;
 	     n++) {
-		struct omap_iter it = omap_begin(&o->dirty_services);
+		struct ordered_map_iter it = ordered_map_begin(&o->dirty_services);
 
-		if (omap_next(&it) == NULL)
+		if (ordered_map_next(&it) == NULL)
 			break;
-		omap_remove(&o->dirty_services, it.key);
+		ordered_map_remove(&o->dirty_services, it.key);
 		reconcile_service(o, tx, rng, it.key.first);
 	}
-	return o->sweeping || omap_count(&o->dirty_services) > 0;
+	return o->sweeping || ordered_map_count(&o->dirty_services) > 0;
 }
 
 int64_t orch_next_due_ms(const struct orch *o)
 {
-	struct omap_iter it = omap_begin(&o->timers);
+	struct ordered_map_iter it = ordered_map_begin(&o->timers);
 
-	return omap_next(&it) != NULL ? (int64_t)it.key.first : INT64_MAX;
+	return ordered_map_next(&it) != NULL ? (int64_t)it.key.first : INT64_MAX;
 }

@@ -43,7 +43,7 @@ static int compare_for_removal(const void *pa, const void *pb)
 
 static void rank_by_node(struct candidate *candidates, size_t n)
 {
-	sw_auto(omap) struct omap counts = {0};
+	sw_auto(ordered_map) struct ordered_map counts = {0};
 
 	/*
 	 * A node's k-th task has rank k. The highest ranks are removed first, so the fullest nodes
@@ -52,11 +52,11 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		uint64_t node_id =
 			candidates[i].live_task != NULL ? candidates[i].live_task->node_id : 0;
-		uintptr_t k = (uintptr_t)omap_get(&counts, omap_id_key(node_id)) + 1;
+		uintptr_t k = (uintptr_t)ordered_map_get(&counts, ordered_map_id_key(node_id)) + 1;
 
 		if (node_id == 0)
 			continue;
-		omap_set(&counts, omap_id_key(node_id), (void *)k);
+		ordered_map_set(&counts, ordered_map_id_key(node_id), (void *)k);
 		candidates[i].rank_on_node = k;
 	}
 }

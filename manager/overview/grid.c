@@ -113,10 +113,11 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 {
 	const Pb__Resources *reserved =
 		revision->task != NULL ? revision->task->reservations : NULL;
-	struct omap_iter it = omap_seek(&b->overview->tally.cells, omap_id_key(revision->id));
+	struct ordered_map_iter it =
+		ordered_map_seek(&b->overview->tally.cells, ordered_map_id_key(revision->id));
 
 	for (const struct tally_cell *counts;
-	     (counts = omap_next_with_prefix(&it, revision->id)) != NULL;) {
+	     (counts = ordered_map_next_with_prefix(&it, revision->id)) != NULL;) {
 		/*
 		 * `it.key.second` is the column's key. For a column with a single node, the key is
 		 * that node's ID. For any other column, the lookup returns NULL.

@@ -153,7 +153,7 @@ static enum axis_priority priority_of(const struct overview *o, const struct axi
  * Computes each service's state (its verdict) and arranges the services in the allowed number of
  * rows. Also fills in the set `nodes_with_failing_tasks`.
  */
-static void arrange_services(struct reply_builder *b, struct omap *nodes_with_failing_tasks)
+static void arrange_services(struct reply_builder *b, struct ordered_map *nodes_with_failing_tasks)
 {
 	struct overview *o = b->overview;
 
@@ -166,23 +166,23 @@ static void arrange_services(struct reply_builder *b, struct omap *nodes_with_fa
 		item->priority = priority_of(o, item, verdict_has_problem(v),
 					     service_is_updating(v->service));
 		for (size_t k = 0; k < v->n_failing_tasks; k++)
-			omap_set(nodes_with_failing_tasks,
-				 omap_id_key(v->failing_tasks[k]->node_id),
-				 nodes_with_failing_tasks);
+			ordered_map_set(nodes_with_failing_tasks,
+					ordered_map_id_key(v->failing_tasks[k]->node_id),
+					nodes_with_failing_tasks);
 	}
 	axis_arrange(&o->services, o->request->services, o->request->max_rows);
 }
 
-static void arrange_nodes(struct overview *o, const struct omap *nodes_with_failing_tasks)
+static void arrange_nodes(struct overview *o, const struct ordered_map *nodes_with_failing_tasks)
 {
 	for (size_t i = 0; i < o->nodes.n_items; i++) {
 		struct axis_item *item = &o->nodes.items[i];
 		const Pb__Node *n = store_node(o->store, item->id);
 
-		item->priority =
-			priority_of(o, item, node_is_down(n) || node_has_problem(n),
-				    omap_has(nodes_with_failing_tasks, omap_id_key(n->id)) ||
-					    n->spec->availability == PB__AVAILABILITY__DRAIN);
+		item->priority = priority_of(
+			o, item, node_is_down(n) || node_has_problem(n),
+			ordered_map_has(nodes_with_failing_tasks, ordered_map_id_key(n->id)) ||
+				n->spec->availability == PB__AVAILABILITY__DRAIN);
 	}
 	axis_arrange(&o->nodes, o->request->nodes, o->request->max_columns);
 }
@@ -210,7 +210,7 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 					size_t max_tasks)
 {
 	struct reply_builder b = {.overview = o, .context = context};
-	sw_auto(omap) struct omap nodes_with_failing_tasks = {0};
+	sw_auto(ordered_map) struct ordered_map nodes_with_failing_tasks = {0};
 
 	if (!o->nodes_sorted) {
 		sort_nodes(o);

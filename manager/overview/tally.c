@@ -33,12 +33,12 @@ static uint64_t slot_hash(const Pb__Task *task)
 }
 
 /* Adds the pair (key, task_id) to the set if `sign` is 1, and removes it if `sign` is -1. */
-static void add_or_remove_task(struct omap *set, uint64_t key, uint64_t task_id, int sign)
+static void add_or_remove_task(struct ordered_map *set, uint64_t key, uint64_t task_id, int sign)
 {
 	if (sign > 0)
-		omap_set(set, omap_pair_key(key, task_id), set);
+		ordered_map_set(set, ordered_map_pair_key(key, task_id), set);
 	else
-		omap_remove(set, omap_pair_key(key, task_id));
+		ordered_map_remove(set, ordered_map_pair_key(key, task_id));
 }
 
 /* Adds the task to the counts (`sign` is 1) or subtracts it (-1). `task` may be NULL. */
@@ -46,20 +46,21 @@ static void tally_count_task(struct tally *t, const Pb__Task *task, int sign)
 {
 	static const struct tally_cell empty;
 	const uint64_t *column =
-		task != NULL ? omap_get(&t->columns, omap_id_key(task->node_id)) : NULL;
+		task != NULL ? ordered_map_get(&t->columns, ordered_map_id_key(task->node_id))
+			     : NULL;
 
 	if (column == NULL)
 		return;
 	enum tally_class class = tally_class_of(task);
-	struct omap_key key = omap_pair_key(task->revision_id, *column);
-	struct tally_cell *cell = omap_get(&t->cells, key);
+	struct ordered_map_key key = ordered_map_pair_key(task->revision_id, *column);
+	struct tally_cell *cell = ordered_map_get(&t->cells, key);
 
 	if (cell == NULL)
-		omap_set(&t->cells, key, cell = sw_new(struct tally_cell));
+		ordered_map_set(&t->cells, key, cell = sw_new(struct tally_cell));
 	cell->tasks[class] += sign;
 	cell->n_with_reservation += sign * task_holds_resources(task);
 	if (memcmp(cell, &empty, sizeof empty) == 0)
-		free(omap_remove(&t->cells, key));
+		free(ordered_map_remove(&t->cells, key));
 	add_or_remove_task(&t->tasks_by_slot, slot_hash(task), task->id, sign);
 	if (class == TALLY_WAITING)
 		add_or_remove_task(&t->waiting_tasks, task->revision_id, task->id, sign);
@@ -89,14 +90,15 @@ static size_t tally_count_node_tasks(struct tally *t, uint64_t node_id, int sign
 
 size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column)
 {
-	uint64_t *assigned = omap_get(&t->columns, omap_id_key(node_id));
+	uint64_t *assigned = ordered_map_get(&t->columns, ordered_map_id_key(node_id));
 
 	if (assigned != NULL && *assigned == column)
 		return 0;
 	if (assigned != NULL)
 		tally_count_node_tasks(t, node_id, -1);
 	else
-		omap_set(&t->columns, omap_id_key(node_id), assigned = sw_new(uint64_t));
+		ordered_map_set(&t->columns, ordered_map_id_key(node_id),
+				assigned = sw_new(uint64_t));
 	*assigned = column;
 	return tally_count_node_tasks(t, node_id, 1);
 }
@@ -104,27 +106,28 @@ size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column)
 void tally_drop_removed_nodes(struct tally *t)
 {
 	/* Start at 1 to skip node 0, which stands for the unplaced tasks. */
-	for (struct omap_iter it = omap_seek(&t->columns, omap_id_key(1));
-	     omap_next(&it) != NULL;) {
+	for (struct ordered_map_iter it = ordered_map_seek(&t->columns, ordered_map_id_key(1));
+	     ordered_map_next(&it) != NULL;) {
 		if (store_node(t->store, it.key.first) != NULL)
 			continue;
 		tally_count_node_tasks(t, it.key.first, -1);
-		free(omap_remove(&t->columns, it.key));
-		it = omap_seek(&t->columns, it.key);
+		free(ordered_map_remove(&t->columns, it.key));
+		it = ordered_map_seek(&t->columns, it.key);
 	}
 }
 
 uint64_t tally_column_of(const struct tally *t, uint64_t node_id)
 {
-	return *(const uint64_t *)omap_get(&t->columns, omap_id_key(node_id));
+	return *(const uint64_t *)ordered_map_get(&t->columns, ordered_map_id_key(node_id));
 }
 
 bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task)
 {
 	uint64_t slot = slot_hash(task);
 
-	for (struct omap_iter it = omap_seek(&t->tasks_by_slot, omap_id_key(slot));
-	     omap_next_with_prefix(&it, slot) != NULL;) {
+	for (struct ordered_map_iter it =
+		     ordered_map_seek(&t->tasks_by_slot, ordered_map_id_key(slot));
+	     ordered_map_next_with_prefix(&it, slot) != NULL;) {
 		const Pb__Task *other = store_task(t->store, it.key.second);
 
 		if (other->created_ms > task->created_ms &&
@@ -134,20 +137,20 @@ bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task)
 	return false;
 }
 
-static void free_map_and_values(struct omap *m)
+static void free_map_and_values(struct ordered_map *m)
 {
-	struct omap_iter it = omap_begin(m);
+	struct ordered_map_iter it = ordered_map_begin(m);
 
-	for (void *value; (value = omap_next(&it)) != NULL;)
+	for (void *value; (value = ordered_map_next(&it)) != NULL;)
 		free(value);
-	omap_fini(m);
+	ordered_map_fini(m);
 }
 
 void tally_clear(struct tally *t)
 {
 	free_map_and_values(&t->cells);
 	free_map_and_values(&t->columns);
-	omap_fini(&t->troubled_tasks);
-	omap_fini(&t->waiting_tasks);
-	omap_fini(&t->tasks_by_slot);
+	ordered_map_fini(&t->troubled_tasks);
+	ordered_map_fini(&t->waiting_tasks);
+	ordered_map_fini(&t->tasks_by_slot);
 }

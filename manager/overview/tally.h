@@ -35,12 +35,12 @@ struct tally_cell {
  */
 struct tally {
 	const struct store *store;
-	struct omap cells; /* (revision, column) -> struct tally_cell */
+	struct ordered_map cells; /* (revision, column) -> struct tally_cell */
 	/* (revision, task): tasks that are unhealthy, have failed or have crashed often */
-	struct omap troubled_tasks;
-	struct omap waiting_tasks; /* (revision, task): tasks in TALLY_WAITING */
-	struct omap tasks_by_slot; /* (hash of service and slot, task): all counted tasks */
-	struct omap columns;       /* (node, 0) -> the node's column */
+	struct ordered_map troubled_tasks;
+	struct ordered_map waiting_tasks; /* (revision, task): tasks in TALLY_WAITING */
+	struct ordered_map tasks_by_slot; /* (hash of service and slot, task): all counted tasks */
+	struct ordered_map columns;       /* (node, 0) -> the node's column */
 };
 
 /** Empties the maps; `store` stays set. */

@@ -75,10 +75,11 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 static void verdict_add_revision(struct service_verdict *v, const struct tally *tally,
 				 uint64_t revision_id, int64_t now_ms)
 {
-	struct omap_iter it = omap_seek(&tally->cells, omap_id_key(revision_id));
+	struct ordered_map_iter it =
+		ordered_map_seek(&tally->cells, ordered_map_id_key(revision_id));
 
 	for (const struct tally_cell *cell;
-	     (cell = omap_next_with_prefix(&it, revision_id)) != NULL;) {
+	     (cell = ordered_map_next_with_prefix(&it, revision_id)) != NULL;) {
 		verdict_add_counts_to_cell(v, revision_id, cell, &v->total);
 		for (int class = 0; class < TALLY_STOPPING; class ++)
 			v->desired += cell->tasks[class];
@@ -86,12 +87,12 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 	/* One-off tasks are skipped, because `swarmctl run` already shows their failures. */
 	if (v->service->one_off || v->service->removing)
 		return;
-	for (it = omap_seek(&tally->troubled_tasks, omap_id_key(revision_id));
-	     omap_next_with_prefix(&it, revision_id) != NULL;)
+	for (it = ordered_map_seek(&tally->troubled_tasks, ordered_map_id_key(revision_id));
+	     ordered_map_next_with_prefix(&it, revision_id) != NULL;)
 		verdict_add_troubled_task(v, tally, store_task(tally->store, it.key.second),
 					  now_ms);
-	it = omap_seek(&tally->waiting_tasks, omap_id_key(revision_id));
-	if (omap_next_with_prefix(&it, revision_id) != NULL)
+	it = ordered_map_seek(&tally->waiting_tasks, ordered_map_id_key(revision_id));
+	if (ordered_map_next_with_prefix(&it, revision_id) != NULL)
 		v->waiting_task = store_task(tally->store, it.key.second);
 }
 

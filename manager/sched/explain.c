@@ -107,9 +107,9 @@ void explain_ports(const struct task_group *g, const struct node_info *n, struct
 
 	for (size_t i = 0; i < g->revision->n_ports; i++) {
 		const Pb__PortConfig *p = g->revision->ports[i];
-		struct omap_key key = {(uint64_t)p->protocol << 16 | p->published, 0};
+		struct ordered_map_key key = {(uint64_t)p->protocol << 16 | p->published, 0};
 
-		if (p->mode == PB__PUBLISH_MODE__PUBLISH_HOST && omap_has(&n->ports, key))
+		if (p->mode == PB__PUBLISH_MODE__PUBLISH_HOST && ordered_map_has(&n->ports, key))
 			sw_buf_addf(b, "%s%u/%s", b->len > 0 ? ", " : "", p->published,
 				    protocols[p->protocol % SW_COUNT(protocols)]);
 	}
@@ -164,13 +164,13 @@ double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 void sched_explain(const struct sched *s, const Pb__Task *t,
 		   void (*on_result)(void *arg, const struct sched_node_result *result), void *arg)
 {
-	struct omap_iter it = omap_begin(&s->nodes);
+	struct ordered_map_iter it = ordered_map_begin(&s->nodes);
 	struct home_node home; /* the node that has the task's local volumes */
 	struct task_group g;
 
 	task_group_init(&g, s, NULL, t);
 	sched_find_home_node(s, NULL, &g, t, NULL, 0, &home);
-	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
+	for (struct node_info *n; (n = ordered_map_next(&it)) != NULL;) {
 		const Pb__Resources *capacity =
 			n->node->description != NULL ? n->node->description->resources : NULL;
 		const struct sched_filter *f = find_refusing_filter(s, &g, n);

@@ -83,8 +83,8 @@ static bool resources_ok(const struct sched *s, const struct task_group *g,
 		return false;
 	for (size_t i = 0; i < requested->n_generic; i++) {
 		const char *kind = requested->generic[i]->kind;
-		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic_resources,
-							      omap_id_key(sw_hash_str(kind)));
+		uint64_t used = (uint64_t)(uintptr_t)ordered_map_get(
+			&n->reserved_generic_resources, ordered_map_id_key(sw_hash_str(kind)));
 
 		if (used + requested->generic[i]->amount >
 		    (capacity != NULL
@@ -141,10 +141,10 @@ static bool ports_ok(const struct sched *s, const struct task_group *g, const st
 	(void)s;
 	for (size_t i = 0; g->revision != NULL && i < g->revision->n_ports; i++) {
 		const Pb__PortConfig *p = g->revision->ports[i];
-		struct omap_key key = {(uint64_t)p->protocol << 16 | p->published, 0};
+		struct ordered_map_key key = {(uint64_t)p->protocol << 16 | p->published, 0};
 
 		if (p->mode == PB__PUBLISH_MODE__PUBLISH_HOST && p->published != 0 &&
-		    omap_has(&n->ports, key))
+		    ordered_map_has(&n->ports, key))
 			return false;
 	}
 	return true;

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/buf.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "manager/sched/constraint.h"
 #include "manager/sched/sched.h"
 
@@ -26,19 +26,19 @@ struct node_info {
 	const Pb__Node *node; /* owned by the store; set again whenever the node changes */
 	uint64_t n_tasks;     /* number of tasks on the node that have not ended */
 	uint64_t reserved_nano_cpus, reserved_memory; /* reserved by those tasks */
-	struct omap ports; /* host-mode ports: (protocol << 16 | port, 0) -> count */
-	struct omap reserved_generic_resources; /* (hash of kind, 0) -> amount reserved */
+	struct ordered_map ports; /* host-mode ports: (protocol << 16 | port, 0) -> count */
+	struct ordered_map reserved_generic_resources; /* (hash of kind, 0) -> amount reserved */
 };
 
 struct sched {
 	struct store *store;
-	struct omap nodes; /* id -> node_info */
+	struct ordered_map nodes; /* id -> node_info */
 	/* (service, node) -> number of tasks that have not ended */
-	struct omap service_task_counts;
+	struct ordered_map service_task_counts;
 	/* (family of revisions, node) -> number of tasks that should keep running */
-	struct omap family_task_counts;
-	struct omap failures; /* (revision, node) -> struct recent_failures */
-	struct omap waiting;  /* (service, task) -> committed Pb__Task waiting to be placed */
+	struct ordered_map family_task_counts;
+	struct ordered_map failures; /* (revision, node) -> struct recent_failures */
+	struct ordered_map waiting; /* (service, task) -> committed Pb__Task waiting to be placed */
 	/* the next pass must retry the waiting tasks, for example because resources were freed */
 	bool must_retry_waiting_tasks;
 };

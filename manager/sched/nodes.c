@@ -10,15 +10,15 @@
 enum { EPHEMERAL_PORT_FIRST = 32768, EPHEMERAL_PORT_LAST = 60999 };
 
 /* Adjusts a counter that the map stores in place of a pointer. A count of zero is not stored. */
-static void adjust_count(struct omap *m, struct omap_key key, int64_t delta)
+static void adjust_count(struct ordered_map *m, struct ordered_map_key key, int64_t delta)
 {
-	intptr_t n = (intptr_t)omap_get(m, key) + (intptr_t)delta;
+	intptr_t n = (intptr_t)ordered_map_get(m, key) + (intptr_t)delta;
 
 	SW_ASSERT(n >= 0);
 	if (n == 0)
-		omap_remove(m, key);
+		ordered_map_remove(m, key);
 	else
-		omap_set(m, key, (void *)n);
+		ordered_map_set(m, key, (void *)n);
 }
 
 struct sched *sched_new(struct store *store)
@@ -32,21 +32,21 @@ struct sched *sched_new(struct store *store)
 
 static void sched_clear(struct sched *s)
 {
-	struct omap_iter it = omap_begin(&s->nodes);
+	struct ordered_map_iter it = ordered_map_begin(&s->nodes);
 
-	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
-		omap_fini(&n->ports);
-		omap_fini(&n->reserved_generic_resources);
+	for (struct node_info *n; (n = ordered_map_next(&it)) != NULL;) {
+		ordered_map_fini(&n->ports);
+		ordered_map_fini(&n->reserved_generic_resources);
 		free(n);
 	}
-	it = omap_begin(&s->failures);
-	for (struct recent_failures *f; (f = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&s->failures);
+	for (struct recent_failures *f; (f = ordered_map_next(&it)) != NULL;)
 		free(f);
-	omap_fini(&s->nodes);
-	omap_fini(&s->failures);
-	omap_fini(&s->service_task_counts);
-	omap_fini(&s->family_task_counts);
-	omap_fini(&s->waiting);
+	ordered_map_fini(&s->nodes);
+	ordered_map_fini(&s->failures);
+	ordered_map_fini(&s->service_task_counts);
+	ordered_map_fini(&s->family_task_counts);
+	ordered_map_fini(&s->waiting);
 }
 
 void sched_free(struct sched *s)
@@ -59,27 +59,27 @@ void sched_free(struct sched *s)
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id)
 {
-	return omap_get(&s->nodes, omap_id_key(id));
+	return ordered_map_get(&s->nodes, ordered_map_id_key(id));
 }
 
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id)
 {
-	return (uint64_t)(uintptr_t)omap_get(&s->service_task_counts,
-					     omap_pair_key(service_id, node_id));
+	return (uint64_t)(uintptr_t)ordered_map_get(&s->service_task_counts,
+						    ordered_map_pair_key(service_id, node_id));
 }
 
 /*
  * A revision is a version of a service's task spec. Revisions that differ only in placement or pull
  * policy form a family, whose tasks are interchangeable.
  */
-static struct omap_key family_key(const Pb__Revision *r, uint64_t node_id)
+static struct ordered_map_key family_key(const Pb__Revision *r, uint64_t node_id)
 {
-	return omap_pair_key(r->family_id != 0 ? r->family_id : r->id, node_id);
+	return ordered_map_pair_key(r->family_id != 0 ? r->family_id : r->id, node_id);
 }
 
 uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id)
 {
-	return (uint64_t)(uintptr_t)omap_get(&s->family_task_counts, family_key(r, node_id));
+	return (uint64_t)(uintptr_t)ordered_map_get(&s->family_task_counts, family_key(r, node_id));
 }
 
 /* Whether the task is on a node, and is not due to be stopped or moved. */
@@ -109,7 +109,7 @@ bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t 
 			  int64_t now_ms)
 {
 	const struct recent_failures *f =
-		omap_get(&s->failures, omap_pair_key(revision_id, node_id));
+		ordered_map_get(&s->failures, ordered_map_pair_key(revision_id, node_id));
 	unsigned n_recent = 0;
 
 	for (unsigned i = 0; f != NULL && i < FAULTY_MIN_FAILURES && i < f->n_recorded; i++)
@@ -119,19 +119,19 @@ bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t 
 
 static void record_failure(struct sched *s, const Pb__Task *t)
 {
-	struct omap_key key = {t->revision_id, t->node_id};
-	struct recent_failures *f = omap_get(&s->failures, key);
+	struct ordered_map_key key = {t->revision_id, t->node_id};
+	struct recent_failures *f = ordered_map_get(&s->failures, key);
 
 	if (f == NULL) {
 		f = sw_new(struct recent_failures);
-		omap_set(&s->failures, key, f);
+		ordered_map_set(&s->failures, key, f);
 	}
 	f->times_ms[f->n_recorded++ % FAULTY_MIN_FAILURES] = t->state_ms;
 }
 
-static struct omap_key port_key(const Pb__PortConfig *p, uint32_t number)
+static struct ordered_map_key port_key(const Pb__PortConfig *p, uint32_t number)
 {
-	return omap_id_key((uint64_t)p->protocol << 16 | number);
+	return ordered_map_id_key((uint64_t)p->protocol << 16 | number);
 }
 
 /* Accounts for a host-mode port. Port 0 means that none has been chosen yet. */
@@ -147,7 +147,8 @@ void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;
 
-	adjust_count(&s->service_task_counts, omap_pair_key(t->service_id, t->node_id), sign);
+	adjust_count(&s->service_task_counts, ordered_map_pair_key(t->service_id, t->node_id),
+		     sign);
 	if (n == NULL)
 		return;
 	n->n_tasks += (uint64_t)sign;
@@ -156,7 +157,7 @@ void sched_account_for_task(struct sched *s, struct node_info *n, const Pb__Task
 		n->reserved_memory += requested->memory * (uint64_t)sign;
 		for (size_t i = 0; i < requested->n_generic; i++)
 			adjust_count(&n->reserved_generic_resources,
-				     omap_id_key(sw_hash_str(requested->generic[i]->kind)),
+				     ordered_map_id_key(sw_hash_str(requested->generic[i]->kind)),
 				     (int64_t)requested->generic[i]->amount * sign);
 	}
 	for (size_t i = 0; r != NULL && i < r->n_ports; i++)
@@ -171,7 +172,7 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_HOST || p->published != 0)
 			continue;
-		while (port < EPHEMERAL_PORT_LAST && omap_has(&n->ports, port_key(p, port)))
+		while (port < EPHEMERAL_PORT_LAST && ordered_map_has(&n->ports, port_key(p, port)))
 			port++;
 		if (t->n_host_ports == 0) {
 			t->n_host_ports = r->n_ports;
@@ -220,9 +221,11 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 		record_failure(s, after);
 
 	if (before != NULL && is_waiting(before))
-		omap_remove(&s->waiting, omap_pair_key(before->service_id, before->id));
+		ordered_map_remove(&s->waiting,
+				   ordered_map_pair_key(before->service_id, before->id));
 	if (after != NULL && is_waiting(after)) {
-		omap_set(&s->waiting, omap_pair_key(after->service_id, after->id), (void *)after);
+		ordered_map_set(&s->waiting, ordered_map_pair_key(after->service_id, after->id),
+				(void *)after);
 		s->must_retry_waiting_tasks |= before == NULL || !is_waiting(before);
 	}
 }
@@ -237,7 +240,7 @@ static void add_node(struct sched *s, const Pb__Node *node)
 
 	n->id = node->id;
 	n->node = node;
-	omap_set(&s->nodes, omap_id_key(node->id), n);
+	ordered_map_set(&s->nodes, ordered_map_id_key(node->id), n);
 }
 
 static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const Pb__Node *after)
@@ -248,9 +251,9 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 	if (after == NULL) {
 		if (n == NULL)
 			return;
-		omap_remove(&s->nodes, omap_id_key(n->id));
-		omap_fini(&n->ports);
-		omap_fini(&n->reserved_generic_resources);
+		ordered_map_remove(&s->nodes, ordered_map_id_key(n->id));
+		ordered_map_fini(&n->ports);
+		ordered_map_fini(&n->reserved_generic_resources);
 		free(n);
 	} else if (n == NULL) {
 		add_node(s, after);
@@ -261,12 +264,14 @@ static void sched_on_node_changed(struct sched *s, const Pb__Node *before, const
 
 static void forget_failures(struct sched *s, uint64_t revision_id)
 {
-	struct omap_iter it = omap_seek(&s->failures, omap_id_key(revision_id));
+	struct ordered_map_iter it =
+		ordered_map_seek(&s->failures, ordered_map_id_key(revision_id));
 
-	for (struct recent_failures *f; (f = omap_next_with_prefix(&it, revision_id)) != NULL;) {
-		omap_remove(&s->failures, it.key);
+	for (struct recent_failures *f;
+	     (f = ordered_map_next_with_prefix(&it, revision_id)) != NULL;) {
+		ordered_map_remove(&s->failures, it.key);
 		free(f);
-		it = omap_seek(&s->failures, omap_id_key(revision_id));
+		it = ordered_map_seek(&s->failures, ordered_map_id_key(revision_id));
 	}
 }
 

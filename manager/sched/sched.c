@@ -210,10 +210,10 @@ static struct branch *tree_build(struct pass *p, const struct task_group *g,
 				 unsigned *refusal_counts)
 {
 	struct branch *root = sw_new(struct branch);
-	struct omap_iter it = omap_begin(&p->sched->nodes);
+	struct ordered_map_iter it = ordered_map_begin(&p->sched->nodes);
 	int64_t now_ms = store_tx_now(p->tx);
 
-	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
+	for (struct node_info *n; (n = ordered_map_next(&it)) != NULL;) {
 		int refusing_filter = first_failing_filter(p->sched, g, n);
 		struct rank r = {.info = n};
 
@@ -435,7 +435,7 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
 	const struct store_object *object;
-	struct omap_iter committed_it = omap_begin(&s->waiting);
+	struct ordered_map_iter committed_it = ordered_map_begin(&s->waiting);
 	uint64_t id;
 
 	while (store_tx_next_changed_object(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {
@@ -447,7 +447,7 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
 	for (const Pb__Task *t;
-	     s->must_retry_waiting_tasks && (t = omap_next(&committed_it)) != NULL;) {
+	     s->must_retry_waiting_tasks && (t = ordered_map_next(&committed_it)) != NULL;) {
 		if (store_tx_changes_object(tx, PB__KIND__KIND_TASK, t->id) || !is_waiting(t))
 			continue;
 		sw_grow(waiting, cap, n + 1);

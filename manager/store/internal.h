@@ -5,9 +5,10 @@
 
 /* The objects of one kind. Each map holds store items, keyed as its comment shows. */
 struct table {
-	struct omap by_id;     /* (id, 0) */
-	struct omap by_name;   /* (hash of name, id) */
-	struct omap by_key[2]; /* secondary indexes: (key, id); store_kinds defines the keys */
+	struct ordered_map by_id;   /* (id, 0) */
+	struct ordered_map by_name; /* (hash of name, id) */
+	struct ordered_map
+		by_key[2]; /* secondary indexes: (key, id); store_kinds defines the keys */
 };
 
 enum { N_RECENT_DIGESTS = 256 };

@@ -29,12 +29,12 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 	size_t total = 0;
 
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++)
-		total += omap_count(&s->tables[kind].by_id);
+		total += ordered_map_count(&s->tables[kind].by_id);
 	snap->items = sw_new_n(struct store_item *, total);
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++) {
-		struct omap_iter it = omap_begin(&s->tables[kind].by_id);
+		struct ordered_map_iter it = ordered_map_begin(&s->tables[kind].by_id);
 
-		for (struct store_item *item; (item = omap_next(&it)) != NULL;) {
+		for (struct store_item *item; (item = ordered_map_next(&it)) != NULL;) {
 			item->refs++;
 			snap->items[snap->n_items++] = item;
 		}

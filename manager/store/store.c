@@ -53,14 +53,14 @@ static void clear_tables(struct store *s)
 {
 	for (int k = 0; k < STORE_KIND_COUNT; k++) {
 		struct table *t = &s->tables[k];
-		struct omap_iter it = omap_begin(&t->by_id);
+		struct ordered_map_iter it = ordered_map_begin(&t->by_id);
 
-		for (struct store_item *item; (item = omap_next(&it)) != NULL;)
+		for (struct store_item *item; (item = ordered_map_next(&it)) != NULL;)
 			store_item_unref(item);
-		omap_fini(&t->by_id);
-		omap_fini(&t->by_name);
-		omap_fini(&t->by_key[0]);
-		omap_fini(&t->by_key[1]);
+		ordered_map_fini(&t->by_id);
+		ordered_map_fini(&t->by_name);
+		ordered_map_fini(&t->by_key[0]);
+		ordered_map_fini(&t->by_key[1]);
 	}
 	s->digest = 0;
 }
@@ -105,10 +105,10 @@ static uint64_t object_digest(const struct store_item *item)
 	return sw_hash(fields, sizeof fields);
 }
 
-static struct omap_key name_key(const struct store_item *item)
+static struct ordered_map_key name_key(const struct store_item *item)
 {
-	return omap_pair_key(sw_hash_str(store_kinds[item->kind].name_of(item->object)),
-			     item->object->id);
+	return ordered_map_pair_key(sw_hash_str(store_kinds[item->kind].name_of(item->object)),
+				    item->object->id);
 }
 
 /*
@@ -122,17 +122,18 @@ static void update_indexes(struct store *s, struct store_item *item, bool add)
 
 	if (k->name_of != NULL) {
 		if (add)
-			omap_set(&t->by_name, name_key(item), item);
+			ordered_map_set(&t->by_name, name_key(item), item);
 		else
-			omap_remove(&t->by_name, name_key(item));
+			ordered_map_remove(&t->by_name, name_key(item));
 	}
 	for (int i = 0; i < 2 && k->secondary_indexes[i].key != NULL; i++) {
-		struct omap_key key = {k->secondary_indexes[i].key(item->object), item->object->id};
+		struct ordered_map_key key = {k->secondary_indexes[i].key(item->object),
+					      item->object->id};
 
 		if (add)
-			omap_set(&t->by_key[i], key, item);
+			ordered_map_set(&t->by_key[i], key, item);
 		else
-			omap_remove(&t->by_key[i], key);
+			ordered_map_remove(&t->by_key[i], key);
 	}
 	s->digest += add ? object_digest(item) : -object_digest(item);
 }
@@ -141,7 +142,7 @@ void store_put(struct store *s, struct store_item *owned_item)
 {
 	struct table *t = &s->tables[owned_item->kind];
 	struct store_item *old =
-		omap_set(&t->by_id, omap_id_key(owned_item->object->id), owned_item);
+		ordered_map_set(&t->by_id, ordered_map_id_key(owned_item->object->id), owned_item);
 
 	if (old != NULL) {
 		update_indexes(s, old, false);
@@ -152,7 +153,7 @@ void store_put(struct store *s, struct store_item *owned_item)
 
 static void remove_item(struct store *s, Pb__Kind kind, uint64_t id)
 {
-	struct store_item *old = omap_remove(&s->tables[kind].by_id, omap_id_key(id));
+	struct store_item *old = ordered_map_remove(&s->tables[kind].by_id, ordered_map_id_key(id));
 
 	if (old != NULL) {
 		update_indexes(s, old, false);
@@ -162,7 +163,7 @@ static void remove_item(struct store *s, Pb__Kind kind, uint64_t id)
 
 static struct store_item *get_item(const struct store *s, Pb__Kind kind, uint64_t id)
 {
-	return omap_get(&s->tables[kind].by_id, omap_id_key(id));
+	return ordered_map_get(&s->tables[kind].by_id, ordered_map_id_key(id));
 }
 
 /* ---- apply ---- */
@@ -390,7 +391,7 @@ bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest
 
 size_t store_count(const struct store *s, Pb__Kind kind)
 {
-	return omap_count(&s->tables[kind].by_id);
+	return ordered_map_count(&s->tables[kind].by_id);
 }
 
 const struct store_object *store_get(const struct store *s, Pb__Kind kind, uint64_t id)
@@ -404,9 +405,11 @@ const struct store_object *store_find_by_name(const struct store *s, Pb__Kind ki
 					      const char *name)
 {
 	uint64_t hash = sw_hash_str(name);
-	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id_key(hash));
+	struct ordered_map_iter it =
+		ordered_map_seek(&s->tables[kind].by_name, ordered_map_id_key(hash));
 
-	for (const struct store_item *item; (item = omap_next_with_prefix(&it, hash)) != NULL;)
+	for (const struct store_item *item;
+	     (item = ordered_map_next_with_prefix(&it, hash)) != NULL;)
 		if (sw_streq(store_kinds[kind].name_of(item->object), name))
 			return item->object;
 	return NULL;
@@ -439,7 +442,7 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
 	const char *kind_name = store_kinds[kind].name;
 	const struct store_object *found = NULL;
 	const struct store_item *first, *second;
-	struct omap_iter it;
+	struct ordered_map_iter it;
 	uint64_t min_id, max_id;
 	int rc;
 
@@ -456,9 +459,9 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
 	}
 	if (!sw_id_parse_prefix(ref, &min_id, &max_id))
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
-	it = omap_seek(&s->tables[kind].by_id, omap_id_key(min_id));
-	first = omap_next(&it);
-	second = omap_next(&it);
+	it = ordered_map_seek(&s->tables[kind].by_id, ordered_map_id_key(min_id));
+	first = ordered_map_next(&it);
+	second = ordered_map_next(&it);
 	if (first == NULL || first->object->id > max_id)
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
 	if (second != NULL && second->object->id <= max_id)
@@ -476,15 +479,16 @@ const struct store_object *store_next(const struct store *s, Pb__Kind kind, stru
 	const struct store_item *item;
 
 	if (it->n_calls++ == 0)
-		it->map_iter = omap_begin(&s->tables[kind].by_id);
-	item = omap_next(&it->map_iter);
+		it->map_iter = ordered_map_begin(&s->tables[kind].by_id);
+	item = ordered_map_next(&it->map_iter);
 	return item != NULL ? item->object : NULL;
 }
 
 const struct store_object *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&s->tables[kind].by_id, omap_pair_key(id, UINT64_MAX));
-	const struct store_item *item = omap_next(&it);
+	struct ordered_map_iter it =
+		ordered_map_seek(&s->tables[kind].by_id, ordered_map_pair_key(id, UINT64_MAX));
+	const struct store_item *item = ordered_map_next(&it);
 
 	return item != NULL ? item->object : NULL;
 }
@@ -496,8 +500,9 @@ static const struct store_object *next_by_key(const struct store *s, Pb__Kind ki
 	const struct store_item *item;
 
 	if (it->n_calls++ == 0)
-		it->map_iter = omap_seek(&s->tables[kind].by_key[index_number], omap_id_key(key));
-	item = omap_next_with_prefix(&it->map_iter, key);
+		it->map_iter = ordered_map_seek(&s->tables[kind].by_key[index_number],
+						ordered_map_id_key(key));
+	item = ordered_map_next_with_prefix(&it->map_iter, key);
 	return item != NULL ? item->object : NULL;
 }
 

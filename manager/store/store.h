@@ -11,7 +11,7 @@
 #pragma once
 
 #include "base/error.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "proto/control.pb-c.h"
 #include "proto/store.pb-c.h"
 #include "proto/types.pb-c.h"
@@ -156,7 +156,7 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
  * call. No command may be applied during the iteration.
  */
 struct store_iter {
-	struct omap_iter map_iter;
+	struct ordered_map_iter map_iter;
 	int n_calls; /* the first call positions map_iter */
 };
 /** Iterates over the objects of one kind. */

@@ -15,7 +15,7 @@ struct edit {
 
 struct store_tx {
 	const struct store *store;
-	struct omap edits; /* (kind, id) -> struct edit */
+	struct ordered_map edits; /* (kind, id) -> struct edit */
 	int64_t now_ms;
 };
 
@@ -37,20 +37,20 @@ static void edit_free(struct edit *e)
 
 void store_tx_free(struct store_tx *tx)
 {
-	struct omap_iter it;
+	struct ordered_map_iter it;
 
 	if (tx == NULL)
 		return;
-	it = omap_begin(&tx->edits);
-	for (struct edit *e; (e = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&tx->edits);
+	for (struct edit *e; (e = ordered_map_next(&it)) != NULL;)
 		edit_free(e);
-	omap_fini(&tx->edits);
+	ordered_map_fini(&tx->edits);
 	free(tx);
 }
 
-static struct omap_key edit_key(Pb__Kind kind, uint64_t id)
+static struct ordered_map_key edit_key(Pb__Kind kind, uint64_t id)
 {
-	return omap_pair_key(kind, id);
+	return ordered_map_pair_key(kind, id);
 }
 
 void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object)
@@ -62,13 +62,13 @@ void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object)
 	object->version = 0;
 	object->created_ms = object->updated_ms = tx->now_ms;
 	e->object = object;
-	SW_ASSERT(omap_set(&tx->edits, edit_key(kind, object->id), e) == NULL);
+	SW_ASSERT(ordered_map_set(&tx->edits, edit_key(kind, object->id), e) == NULL);
 	return object;
 }
 
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
-	struct edit *e = omap_get(&tx->edits, edit_key(kind, id));
+	struct edit *e = ordered_map_get(&tx->edits, edit_key(kind, id));
 	const struct store_object *old;
 
 	if (e != NULL) {
@@ -82,13 +82,13 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	/* Keep unknown fields, because the newer release that wrote them may still need them. */
 	e->object = msg_clone_with_unknown_fields(&old->base);
 	e->object->updated_ms = tx->now_ms;
-	omap_set(&tx->edits, edit_key(kind, id), e);
+	ordered_map_set(&tx->edits, edit_key(kind, id), e);
 	return e->object;
 }
 
 void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
-	struct edit *e = omap_get(&tx->edits, edit_key(kind, id));
+	struct edit *e = ordered_map_get(&tx->edits, edit_key(kind, id));
 	const struct store_object *old = store_get(tx->store, kind, id);
 
 	if (e != NULL) {
@@ -96,7 +96,7 @@ void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 			msg_free(&e->object->base);
 		e->object = NULL;
 		if (old == NULL) {
-			omap_remove(&tx->edits, edit_key(kind, id));
+			ordered_map_remove(&tx->edits, edit_key(kind, id));
 			free(e);
 		}
 		return;
@@ -105,29 +105,29 @@ void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 		return;
 	e = sw_new(struct edit);
 	e->expected_version = old->version;
-	omap_set(&tx->edits, edit_key(kind, id), e);
+	ordered_map_set(&tx->edits, edit_key(kind, id), e);
 }
 
 const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
-	const struct edit *e = omap_get(&tx->edits, edit_key(kind, id));
+	const struct edit *e = ordered_map_get(&tx->edits, edit_key(kind, id));
 
 	return e != NULL ? e->object : store_get(tx->store, kind, id);
 }
 
 bool store_tx_changes_object(const struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
-	return omap_has(&tx->edits, edit_key(kind, id));
+	return ordered_map_has(&tx->edits, edit_key(kind, id));
 }
 
 bool store_tx_is_empty(const struct store_tx *tx)
 {
-	return omap_count(&tx->edits) == 0;
+	return ordered_map_count(&tx->edits) == 0;
 }
 
 size_t store_tx_change_count(const struct store_tx *tx)
 {
-	return omap_count(&tx->edits);
+	return ordered_map_count(&tx->edits);
 }
 
 int64_t store_tx_now(const struct store_tx *tx)
@@ -143,13 +143,13 @@ const struct store *store_tx_get_store(const struct store_tx *tx)
 static const struct edit *next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it)
 {
 	if (it->n_calls++ == 0)
-		it->map_iter = omap_seek(&tx->edits, edit_key(kind, 0));
+		it->map_iter = ordered_map_seek(&tx->edits, edit_key(kind, 0));
 	else if (it->map_iter.key.first == kind)
-		omap_resume(
+		ordered_map_resume(
 			&it->map_iter); /* the caller may have added edits since the last call */
 	else
 		return NULL;
-	return omap_next_with_prefix(&it->map_iter, kind);
+	return ordered_map_next_with_prefix(&it->map_iter, kind);
 }
 
 bool store_tx_next_changed_object(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
@@ -181,11 +181,11 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 {
 	uint32_t level = level_of_cluster(store_cluster(tx->store));
-	struct omap_iter it = omap_begin(&tx->edits);
+	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
 
 	if (level >= highest_supported_level)
 		return 0;
-	for (const struct edit *e; (e = omap_next(&it)) != NULL;) {
+	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL;) {
 		const struct level_requirement *unsupported =
 			e->object != NULL ? level_find_unsupported(level_requirements, level,
 								   &e->object->base)
@@ -206,16 +206,16 @@ int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 {
-	size_t n_rows = omap_count(&tx->edits), i = 0, len;
+	size_t n_rows = ordered_map_count(&tx->edits), i = 0, len;
 	Pb__Command c = PB__COMMAND__INIT;
 	Pb__Row *rows = sw_new_n(Pb__Row, n_rows);
-	struct omap_iter it = omap_begin(&tx->edits);
+	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
 
 	SW_ASSERT(store_tx_check_level(tx, NULL) == 0);
 	c.level = level_of_cluster(store_cluster(tx->store));
 	c.rows = sw_new_n(Pb__Row *, n_rows);
 	c.n_rows = n_rows;
-	for (const struct edit *e; (e = omap_next(&it)) != NULL; i++) {
+	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL; i++) {
 		pb__row__init(&rows[i]);
 		rows[i].kind = (Pb__Kind)it.key.first;
 		rows[i].id = it.key.second;

@@ -15,7 +15,7 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/loop.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/strmap.h"
 #include "proto/rpc/rpc.h"
 
@@ -61,7 +61,7 @@ struct reactor {
 	struct sw_deferred deferred_run; /* defers reactor_run to the end of the loop iteration */
 	struct sw_timer timer;           /* fires at the earliest of the `deadlines` */
 	uint64_t timer_due_ms;           /* when `timer` fires, on uv_now's clock; 0 = not set */
-	struct omap deadlines;           /* (time, deadline ID) -> stream */
+	struct ordered_map deadlines;    /* (time, deadline ID) -> stream */
 	uint64_t last_deadline_id;       /* the IDs keep the keys of `deadlines` unique */
 	struct sw_list ready;            /* streams with events to deliver */
 	struct sw_list dirty;            /* connections with data to send */

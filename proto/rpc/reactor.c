@@ -46,8 +46,8 @@ static void reactor_on_timer(struct sw_timer *t)
 
 	r->timer_due_ms = 0;
 	for (;;) {
-		struct omap_iter it = omap_begin(&r->deadlines);
-		struct rpc_stream *s = omap_next(&it);
+		struct ordered_map_iter it = ordered_map_begin(&r->deadlines);
+		struct rpc_stream *s = ordered_map_next(&it);
 
 		if (s == NULL)
 			return;
@@ -56,7 +56,7 @@ static void reactor_on_timer(struct sw_timer *t)
 			sw_timer_set(&r->timer, s->deadline_ms - now_ms);
 			return;
 		}
-		omap_remove(&r->deadlines, it.key);
+		ordered_map_remove(&r->deadlines, it.key);
 		s->deadline_id = 0;
 		stream_on_deadline(s);
 	}
@@ -68,10 +68,11 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms)
 	uint64_t now_ms = uv_now(r->loop);
 
 	if (s->deadline_id != 0)
-		omap_remove(&r->deadlines, omap_pair_key(s->deadline_ms, s->deadline_id));
+		ordered_map_remove(&r->deadlines,
+				   ordered_map_pair_key(s->deadline_ms, s->deadline_id));
 	s->deadline_id = 0;
 	if (deadline_ms == 0) {
-		if (omap_count(&r->deadlines) == 0) {
+		if (ordered_map_count(&r->deadlines) == 0) {
 			sw_timer_stop(&r->timer);
 			r->timer_due_ms = 0;
 		}
@@ -79,7 +80,7 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline_ms)
 	}
 	s->deadline_ms = deadline_ms;
 	s->deadline_id = ++r->last_deadline_id;
-	omap_set(&r->deadlines, omap_pair_key(deadline_ms, s->deadline_id), s);
+	ordered_map_set(&r->deadlines, ordered_map_pair_key(deadline_ms, s->deadline_id), s);
 	if (r->timer_due_ms == 0 || deadline_ms < r->timer_due_ms) {
 		r->timer_due_ms = deadline_ms;
 		sw_timer_set(&r->timer, deadline_ms > now_ms ? deadline_ms - now_ms : 0);
@@ -113,6 +114,6 @@ void reactor_close(struct reactor *r)
 
 void reactor_fini(struct reactor *r)
 {
-	omap_fini(&r->deadlines);
+	ordered_map_fini(&r->deadlines);
 	free(r->read_buf);
 }

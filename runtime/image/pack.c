@@ -4,7 +4,7 @@
 #include "base/buf.h"
 #include "base/digest.h"
 #include "base/mem.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "runtime/image/split.h"
 #include "runtime/image/tar.h"
@@ -42,9 +42,10 @@ struct packer {
 	img_sink sink;
 	void *ctx;
 	uint64_t size, n_entries;
-	int64_t max_mtime;      /* upper limit for modification times, in seconds */
-	struct omap hard_links; /* (device, inode) -> path at which the file was first packed */
-	struct sw_buf path;     /* the current entry's path, relative to the layer's root */
+	int64_t max_mtime; /* upper limit for modification times, in seconds */
+	struct ordered_map
+		hard_links; /* (device, inode) -> path at which the file was first packed */
+	struct sw_buf path; /* the current entry's path, relative to the layer's root */
 	unsigned depth;
 	char *read_buf, *xattr_names, *xattr_value; /* scratch buffers, allocated once */
 	struct sw_error *err;
@@ -134,11 +135,12 @@ static const char *find_or_record_hard_link(struct packer *packer, const struct 
 {
 	if (st->st_nlink < 2 || S_ISDIR(st->st_mode))
 		return NULL;
-	const struct omap_key inode_key = {st->st_dev, st->st_ino};
-	const char *first = omap_get(&packer->hard_links, inode_key);
+	const struct ordered_map_key inode_key = {st->st_dev, st->st_ino};
+	const char *first = ordered_map_get(&packer->hard_links, inode_key);
 
 	if (first == NULL)
-		omap_set(&packer->hard_links, inode_key, sw_strdup(sw_buf_str(&packer->path)));
+		ordered_map_set(&packer->hard_links, inode_key,
+				sw_strdup(sw_buf_str(&packer->path)));
 	return first;
 }
 
@@ -349,7 +351,7 @@ int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sin
 	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 	struct xattrs xattrs = {0};
-	struct omap_iter it;
+	struct ordered_map_iter it;
 	int rc = fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
 
 	packer.tar = (struct img_tar_writer){.sink = tar_sink, .ctx = &packer};
@@ -372,10 +374,10 @@ int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sin
 	if (max_mtime != IMG_KEEP_TIMESTAMPS)
 		set_mtime(fd, ".", max_mtime);
 	sw_sha256_end(packer.hash, digest);
-	it = omap_begin(&packer.hard_links);
-	for (char *path; (path = omap_next(&it)) != NULL;)
+	it = ordered_map_begin(&packer.hard_links);
+	for (char *path; (path = ordered_map_next(&it)) != NULL;)
 		free(path);
-	omap_fini(&packer.hard_links);
+	ordered_map_fini(&packer.hard_links);
 	free(packer.read_buf);
 	free(packer.xattr_names);
 	free(packer.xattr_value);

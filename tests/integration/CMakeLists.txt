@@ -42,8 +42,8 @@ list(APPEND integration_tests integration.apps)
 set_tests_properties(${integration_tests} PROPERTIES TIMEOUT 1800 LABELS integration SKIP_RETURN_CODE 77)
 # These tests take minutes each. CI runs them, but `tests/run` skips them by default.
 set(long_tests api_cluster api_host apps atsea chaos docker dockerfile faults firewall hostile image_kills
-	ingress mishaps multistage package reboots task_access upgrade vm)
-list(APPEND long_tests autolock dashboard members monitoring pages release)
+	ingress interruptions multistage package reboots task_access upgrade vm)
+list(APPEND long_tests autolock dashboard members monitoring operations_docs release)
 list(TRANSFORM long_tests PREPEND integration.)
 set_tests_properties(${long_tests} PROPERTIES LABELS "integration;long")
 # An emulated machine is slow. This test reserves most of CTest's job slots, so that few tests run at the same time.

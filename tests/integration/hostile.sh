@@ -66,7 +66,7 @@ managers_keep_answering() {
 }
 
 echo 0 >"$work_dir/max-delay"
-python3 "$integration_dir/late.py" "$work_dir/max-delay" & # records the longest scheduling delay
+python3 "$integration_dir/scheduling_delay.py" "$work_dir/max-delay" & # records the longest scheduling delay
 background_pids+=($!)
 start_lab 5 4
 printf '\0\0\0\0\0' >"$work_dir/empty" # an empty gRPC message

@@ -51,10 +51,10 @@ exits_with() {
 	status=$?
 	[ $status = "$expected" ] || { echo "expected status $expected, got $status"; return 1; }
 }
-in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in a terminal; typist.py plays the user and follows SCRIPT
+in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in a terminal; drive_terminal.py plays the user and follows SCRIPT
 	local script=$1
 	shift
-	timeout "$(scaled_time_limit 60)" python3 "$integration_dir/typist.py" "$script" "$lab_script" ctl "$@"
+	timeout "$(scaled_time_limit 60)" python3 "$integration_dir/drive_terminal.py" "$script" "$lab_script" ctl "$@"
 }
 find_pids() { # PATTERN: lists the processes on this host whose command line matches
 	local p

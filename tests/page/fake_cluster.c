@@ -29,8 +29,8 @@ static struct {
 	struct leader *leader;
 	struct sw_rand rand;
 	uint64_t n_nodes;
-	uint64_t silent_node_id;   /* 0 until SIGUSR1 */
-	struct omap changed_tasks; /* the tasks that have changed since the last tick */
+	uint64_t silent_node_id;          /* 0 until SIGUSR1 */
+	struct ordered_map changed_tasks; /* the tasks that have changed since the last tick */
 } cluster;
 
 static int apply_tx(const struct store_tx *tx, struct sw_error *err)
@@ -92,7 +92,7 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 {
 	(void)arg, (void)index;
 	if (c->kind == PB__KIND__KIND_TASK)
-		omap_set(&cluster.changed_tasks, omap_id_key(c->id), &cluster);
+		ordered_map_set(&cluster.changed_tasks, ordered_map_id_key(c->id), &cluster);
 }
 
 /* Acts as the task's agent: reports that the task has reached its desired state, or has failed. */
@@ -123,13 +123,14 @@ static void cluster_on_tick(struct sw_timer *timer)
 			leader_record_applied_index(cluster.leader, id,
 						    store_applied_index(cluster.store));
 		}
-	for (struct omap_iter it = omap_begin(&cluster.changed_tasks); omap_next(&it) != NULL;) {
+	for (struct ordered_map_iter it = ordered_map_begin(&cluster.changed_tasks);
+	     ordered_map_next(&it) != NULL;) {
 		const Pb__Task *t = store_task(cluster.store, it.key.first);
 
 		if (t != NULL && task_holds_resources(t) && t->node_id != cluster.silent_node_id)
 			report_task_status(t);
 	}
-	omap_fini(&cluster.changed_tasks);
+	ordered_map_fini(&cluster.changed_tasks);
 	tx = leader_compute_pass(cluster.leader, sw_wall_ms(), sw_mono_ms());
 	sw_timer_set(timer, tx != NULL ? 0 : TICK_MS);
 	if (tx != NULL) {

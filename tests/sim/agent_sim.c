@@ -48,8 +48,8 @@ struct managed_task { /* the managers' record of a task */
 struct world {
 	struct sim sim;
 	struct host host;                   /* host.tasks is NULL while the agent is dead */
-	struct omap tasks;                  /* task ID -> struct managed_task */
-	struct omap former_tasks;           /* the tasks are moved here when the node leaves */
+	struct ordered_map tasks;           /* task ID -> struct managed_task */
+	struct ordered_map former_tasks;    /* the tasks are moved here when the node leaves */
 	uint64_t current_task_ids[N_SLOTS]; /* each slot's task, or 0 if it has none yet */
 	uint64_t next_step_ms;              /* when the managers act next */
 	uint64_t restart_at_ms;             /* when the agent restarts after a kill */
@@ -72,7 +72,7 @@ static void record_failure(void *arg, const char *message, uint64_t task_id)
 static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	struct world *w = arg;
-	struct managed_task *t = omap_get(&w->tasks, omap_id_key(s->task_id));
+	struct managed_task *t = ordered_map_get(&w->tasks, ordered_map_id_key(s->task_id));
 
 	if (t == NULL)
 		return;
@@ -93,8 +93,8 @@ static bool was_told_to_stop(const struct managed_task *t)
 static void host_on_task_start(void *arg, uint64_t task_id)
 {
 	struct world *w = arg;
-	const struct managed_task *t = omap_get(&w->tasks, omap_id_key(task_id));
-	struct omap_iter it = omap_begin(&w->tasks);
+	const struct managed_task *t = ordered_map_get(&w->tasks, ordered_map_id_key(task_id));
+	struct ordered_map_iter it = ordered_map_begin(&w->tasks);
 
 	if (t == NULL || !task_state_info(t->highest_state)->live)
 		record_failure(w, "a task was started after it had ended", task_id);
@@ -102,7 +102,8 @@ static void host_on_task_start(void *arg, uint64_t task_id)
 		record_failure(w, "a task was started before it was told to run", task_id);
 	else if (was_told_to_stop(t))
 		record_failure(w, "a task was started after it was told to stop", task_id);
-	for (const struct managed_task *other; t != NULL && (other = omap_next(&it)) != NULL;)
+	for (const struct managed_task *other;
+	     t != NULL && (other = ordered_map_next(&it)) != NULL;)
 		if (other != t && other->slot == t->slot && was_told_to_stop(other) &&
 		    host_is_running_task(&w->host, other->id))
 			record_failure(w,
@@ -114,9 +115,9 @@ static void host_on_task_start(void *arg, uint64_t task_id)
 
 static void start_agent(struct world *w)
 {
-	struct omap_iter it = omap_begin(&w->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&w->tasks);
 
-	for (struct managed_task *t; (t = omap_next(&it)) != NULL;)
+	for (struct managed_task *t; (t = ordered_map_next(&it)) != NULL;)
 		t->last_state = PB__TASK_STATE__TASK_NEW;
 	host_start_agent(&w->host);
 }
@@ -160,14 +161,15 @@ static void replace_task(struct world *w, uint32_t slot, struct managed_task *ol
 	t->desired =
 		sim_chance(&w->sim, 50) ? PB__TASK_STATE__TASK_READY : PB__TASK_STATE__TASK_RUNNING;
 	t->highest_state = PB__TASK_STATE__TASK_ASSIGNED;
-	omap_set(&w->tasks, omap_id_key(t->id), t);
+	ordered_map_set(&w->tasks, ordered_map_id_key(t->id), t);
 	w->current_task_ids[slot] = t->id;
 	w->n_tasks_created++;
 }
 
 static void reconcile_slot(struct world *w, uint32_t slot)
 {
-	struct managed_task *t = omap_get(&w->tasks, omap_id_key(w->current_task_ids[slot]));
+	struct managed_task *t =
+		ordered_map_get(&w->tasks, ordered_map_id_key(w->current_task_ids[slot]));
 	bool must_replace_image = w->host.faults_disabled && t != NULL &&
 				  !sw_streq(t->image, GOOD_IMAGE) &&
 				  !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
@@ -213,16 +215,16 @@ static bool should_remove(const struct world *w, const struct managed_task *t)
 static void send_assignments(struct world *w, bool is_snapshot)
 {
 	Pb__Assignments *m = sw_new(Pb__Assignments);
-	struct omap_iter it = omap_begin(&w->tasks);
-	struct omap removed = {0};
+	struct ordered_map_iter it = ordered_map_begin(&w->tasks);
+	struct ordered_map removed = {0};
 
 	pb__assignments__init(m);
 	m->snapshot = is_snapshot;
-	m->removed_tasks = sw_new_n(uint64_t, omap_count(&w->tasks));
-	for (struct managed_task *t; (t = omap_next(&it)) != NULL;) {
+	m->removed_tasks = sw_new_n(uint64_t, ordered_map_count(&w->tasks));
+	for (struct managed_task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (should_remove(w, t)) {
 			m->removed_tasks[m->n_removed_tasks++] = t->id;
-			omap_set(&removed, it.key, t);
+			ordered_map_set(&removed, it.key, t);
 		} else if (is_snapshot || t->last_sent_desired != t->desired) {
 			add_assignment(m, t);
 			t->last_sent_desired = t->desired;
@@ -230,10 +232,10 @@ static void send_assignments(struct world *w, bool is_snapshot)
 	}
 	if (is_snapshot)
 		m->n_removed_tasks = 0; /* a snapshot lists no removals */
-	it = omap_begin(&removed);
-	for (struct managed_task *t; (t = omap_next(&it)) != NULL;)
-		free(omap_remove(&w->tasks, omap_id_key(t->id)));
-	omap_fini(&removed);
+	it = ordered_map_begin(&removed);
+	for (struct managed_task *t; (t = ordered_map_next(&it)) != NULL;)
+		free(ordered_map_remove(&w->tasks, ordered_map_id_key(t->id)));
+	ordered_map_fini(&removed);
 	if (is_snapshot || m->n_tasks + m->n_removed_tasks > 0)
 		tasks_apply_assignments(w->host.tasks, m);
 	msg_free(&m->base);
@@ -284,20 +286,21 @@ static void run_for(struct world *w, uint64_t duration_ms)
 }
 
 /* Checks that each key of `host_map` is the ID of a known task. */
-static void check_no_leftovers(struct world *w, const struct omap *host_map, const char *message)
+static void check_no_leftovers(struct world *w, const struct ordered_map *host_map,
+			       const char *message)
 {
-	struct omap_iter it = omap_begin(host_map);
+	struct ordered_map_iter it = ordered_map_begin(host_map);
 
-	while (omap_next(&it) != NULL)
-		if (omap_get(&w->tasks, it.key) == NULL)
+	while (ordered_map_next(&it) != NULL)
+		if (ordered_map_get(&w->tasks, it.key) == NULL)
 			record_failure(w, message, it.key.first);
 }
 
 static void check_final_state(struct world *w)
 {
-	struct omap_iter it = omap_begin(&w->tasks);
+	struct ordered_map_iter it = ordered_map_begin(&w->tasks);
 
-	for (const struct managed_task *t; (t = omap_next(&it)) != NULL;) {
+	for (const struct managed_task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (w->current_task_ids[t->slot] != t->id)
 			record_failure(w, "a replaced task has not ended", t->id);
 		if (t->highest_state != PB__TASK_STATE__TASK_RUNNING || t->awaits_restart)
@@ -320,7 +323,7 @@ static void leave_cluster(struct world *w)
 	bool all_removed = false;
 
 	w->former_tasks = w->tasks;
-	w->tasks = (struct omap){0};
+	w->tasks = (struct ordered_map){0};
 	tasks_remove_all(w->host.tasks, tasks_on_all_removed, &all_removed);
 	while (sim_step(&w->sim, w->sim.now_ms + LEAVE_TIMEOUT_MS) && !all_removed)
 		;
@@ -331,13 +334,13 @@ static void leave_cluster(struct world *w)
 	check_no_leftovers(w, &w->host.records, "a task record remains after the node left");
 }
 
-static void free_tasks(struct omap *tasks)
+static void free_tasks(struct ordered_map *tasks)
 {
-	struct omap_iter it = omap_begin(tasks);
+	struct ordered_map_iter it = ordered_map_begin(tasks);
 
-	for (void *t; (t = omap_next(&it)) != NULL;)
+	for (void *t; (t = ordered_map_next(&it)) != NULL;)
 		free(t);
-	omap_fini(tasks);
+	ordered_map_fini(tasks);
 }
 
 static bool run_seed(void *arg, uint64_t seed)

@@ -6,13 +6,13 @@
  *	cluster_agent.c     agents with the real task code on simulated hosts, and their sessions
  *	cluster_views.c     each node's view of the networks, as applied in its kernel
  *	cluster_client.c    operators' requests
- *	cluster_files.c     versions of secrets and configs
+ *	cluster_secrets.c   versions of secrets and configs
  *	cluster_stacks.c    a stack and its generations (deployed versions)
- *	cluster_data.c      a service that keeps data in local volumes
- *	cluster_kinds.c     services that are global, need devices, or have a dependency
+ *	cluster_volumes.c   a service that keeps data in local volumes
+ *	cluster_services.c  services that are global, need devices, or have a dependency
  *	cluster_nodes.c     nodes that leave permanently, and nodes that join
  *	cluster_releases.c  upgrades, and the cluster's level (the version of its data format)
- *	cluster_calm.c      recovery from the faults, then a calm phase without random faults
+ *	cluster_recovery.c  recovery from the faults, then a calm phase without random faults
  *	cluster_check.c     invariants, and checks of the final state
  *	cluster_overview.c  the dashboard's counts, compared with a recount
  *	cluster_indexes.c   the managers' in-memory lookup tables, compared with their store
@@ -21,15 +21,15 @@
 
 #include "base/clock.h"
 #include "base/list.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "manager/consensus/core.h"
 #include "manager/control/internal.h"
 #include "manager/dispatch/assigner.h"
 #include "manager/leader/leader.h"
 #include "manager/overview/overview.h"
 #include "tests/sim/sim_host.h"
+#include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_member.h"
-#include "tests/sim/sim_work.h"
 
 #define NETWORK_NAME        "net"
 #define SECOND_NETWORK_NAME "second"
@@ -89,7 +89,7 @@ struct agent {
 	uint64_t next_attach_ms, next_report_ms;
 	uint64_t restart_at_ms; /* when it restarts after a kill */
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
-	struct omap endpoints;
+	struct ordered_map endpoints;
 	struct sw_list pending_view_changes; /* changes that the kernel has not yet applied */
 	uint64_t latest_version;       /* version of its latest assignments; 0 after a restart */
 	uint64_t highest_version_ever; /* like `latest_version`, but survives a restart */
@@ -131,22 +131,22 @@ struct world {
 	/* the number of file versions written so far; the content of version n is the number n */
 	uint64_t last_content_number;
 	/* ID of a secret or config -> its content, cast to a pointer */
-	struct omap file_contents;
+	struct ordered_map file_contents;
 	/* (stack ID, generation) -> its fingerprint, cast to a pointer */
-	struct omap generation_fingerprints;
+	struct ordered_map generation_fingerprints;
 	uint64_t n_deploys_checked; /* the number of acknowledged deploys that were checked */
 	uint64_t job_ids[2];        /* [0] is a plain job, [1] a scheduled one */
-	uint64_t data_service_id;   /* created by cluster_data.c */
+	uint64_t data_service_id;   /* created by cluster_volumes.c */
 	uint64_t global_service_id, device_service_id,
-		dependent_service_id;  /* created by cluster_kinds.c */
+		dependent_service_id;  /* created by cluster_services.c */
 	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
 	uint64_t last_node_id;         /* the highest ID that a node ever had */
 	uint64_t n_credential_changes; /* counts changes to the registry's credentials */
 	uint64_t n_extra_networks;     /* unused networks that operators have created */
 	/* task ID -> when it was first asked to stop (plus 1, and cast to a pointer) */
-	struct omap stopping_since;
+	struct ordered_map stopping_since;
 	/* task ID -> when it last started running (plus 1, and cast to a pointer) */
-	struct omap running_since;
+	struct ordered_map running_since;
 	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first digest seen at each log index */
 	uint64_t max_applied_index;                 /* the highest index applied by any manager */
 	uint64_t n_stop_checks, n_reachability_checks; /* for the run's summary */
@@ -166,7 +166,7 @@ void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
 void world_run(struct world *w, uint64_t duration_ms, bool inject_faults);
 /**
  * Stops injecting faults, waits, and checks that every acknowledged change is in effect. Then runs
- * the calm phase (cluster_calm.c).
+ * the calm phase (cluster_recovery.c).
  */
 void world_heal(struct world *w);
 
@@ -237,7 +237,7 @@ const char *random_image(struct world *w);
 /** Whether the image always fails, so that an update to it must roll back. */
 bool is_failing_image(const char *image);
 
-/* cluster_files.c */
+/* cluster_secrets.c */
 void create_secrets_and_configs(struct manager *m, struct store_tx *tx);
 /** Writes new content for one file, and checks that only the services that use it are updated. */
 void rewrite_secret_or_config(struct manager *m, struct expected_file *f);
@@ -254,13 +254,13 @@ bool is_file_used_by_service(const struct manager *m, const struct expected_file
 			     uint64_t service_id);
 void check_secrets_and_configs_at_end(struct manager *m);
 
-/* cluster_data.c */
+/* cluster_volumes.c */
 uint64_t create_stateful_service(struct store_tx *tx, struct control *c);
 void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 				    const Pb__Task *after);
 void check_local_volumes_at_end(struct manager *m);
 
-/* cluster_kinds.c: special kinds of services, and registry credentials */
+/* cluster_services.c: special kinds of services, and registry credentials */
 /** Changes the registry's credentials. */
 void change_registry_credentials(struct world *w, struct manager *leader);
 /** Records which version of the registry's credentials the agent has received. */

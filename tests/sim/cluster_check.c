@@ -34,9 +34,9 @@ static bool is_ready(const Pb__Node *n)
 static void note_stopping(struct world *w, uint64_t task_id, const Pb__Task *t)
 {
 	if ((t == NULL || t->desired > PB__TASK_STATE__TASK_RUNNING) &&
-	    !omap_has(&w->stopping_since, omap_id_key(task_id)))
-		omap_set(&w->stopping_since, omap_id_key(task_id),
-			 (void *)(uintptr_t)(w->sim.now_ms + 1));
+	    !ordered_map_has(&w->stopping_since, ordered_map_id_key(task_id)))
+		ordered_map_set(&w->stopping_since, ordered_map_id_key(task_id),
+				(void *)(uintptr_t)(w->sim.now_ms + 1));
 }
 
 const struct store *newest_store(const struct world *w)
@@ -74,9 +74,9 @@ static bool assignments_include_task(const Pb__Assignments *assignments, uint64_
  */
 void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *assignments)
 {
-	struct omap_iter it = omap_begin(&a->host.records);
+	struct ordered_map_iter it = ordered_map_begin(&a->host.records);
 
-	for (const Pb__TaskRecord *r; (r = omap_next(&it)) != NULL;) {
+	for (const Pb__TaskRecord *r; (r = ordered_map_next(&it)) != NULL;) {
 		const Pb__Task *t = store_task(newest_store(a->world), it.key.first);
 
 		if (t != NULL && task_counts_as_replica(t) && r->status == NULL &&
@@ -135,8 +135,8 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 	struct world *w = a->world;
 	const struct store *s = newest_store(w);
 	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
-	uint64_t stopping_since =
-		(uint64_t)(uintptr_t)omap_get(&w->stopping_since, omap_id_key(task_id));
+	uint64_t stopping_since = (uint64_t)(uintptr_t)ordered_map_get(&w->stopping_since,
+								       ordered_map_id_key(task_id));
 
 	if (stopping_since == 0)
 		world_fail(w, "a task that should be running was stopped", task_id, a->node_id);
@@ -158,10 +158,10 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 static void note_running(struct world *w, const Pb__Task *t)
 {
 	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting)
-		omap_remove(&w->running_since, omap_id_key(t->id));
-	else if (!omap_has(&w->running_since, omap_id_key(t->id)))
-		omap_set(&w->running_since, omap_id_key(t->id),
-			 (void *)(uintptr_t)(w->sim.now_ms + 1));
+		ordered_map_remove(&w->running_since, ordered_map_id_key(t->id));
+	else if (!ordered_map_has(&w->running_since, ordered_map_id_key(t->id)))
+		ordered_map_set(&w->running_since, ordered_map_id_key(t->id),
+				(void *)(uintptr_t)(w->sim.now_ms + 1));
 }
 
 /*
@@ -172,8 +172,8 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *befo
 				   const Pb__Task *after)
 {
 	struct world *w = m->world;
-	uint64_t running_since =
-		(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id_key(after->id));
+	uint64_t running_since = (uint64_t)(uintptr_t)ordered_map_get(
+		&w->running_since, ordered_map_id_key(after->id));
 
 	if (after->n_networks == 0 || !after->reachable || (before != NULL && before->reachable) ||
 	    after->desired > PB__TASK_STATE__TASK_RUNNING ||
@@ -234,10 +234,10 @@ bool is_updating(const Pb__Service *s)
 }
 
 /* No port may be published twice, even while an update moves it between services. */
-static void check_ports(struct manager *m, const Pb__Service *s, struct omap *ports)
+static void check_ports(struct manager *m, const Pb__Service *s, struct ordered_map *ports)
 {
 	for (size_t i = 0; i < s->n_ports; i++)
-		if (omap_set(ports, omap_id_key(s->ports[i]->published), m) != NULL)
+		if (ordered_map_set(ports, ordered_map_id_key(s->ports[i]->published), m) != NULL)
 			world_fail(m->world, "a port is published twice", s->id,
 				   s->ports[i]->published);
 }
@@ -261,7 +261,8 @@ static void check_capacity(struct manager *m, const Pb__Node *n)
 
 void check_store(struct manager *m)
 {
-	struct omap ports = {0}, addresses = {0}, slots = {0}, vnis = {0}, node_numbers = {0};
+	struct ordered_map ports = {0}, addresses = {0}, slots = {0}, vnis = {0},
+			   node_numbers = {0};
 	struct store_iter it = {0};
 
 	for (const struct store_object *object;
@@ -269,17 +270,18 @@ void check_store(struct manager *m)
 		const Pb__Task *t = (const Pb__Task *)object;
 
 		for (size_t i = 0; i < t->n_networks && !task_has_ended(t); i++)
-			if (omap_set(&addresses,
-				     omap_pair_key(t->networks[i]->network_id,
-						   t->networks[i]->address),
-				     m) != NULL)
+			if (ordered_map_set(&addresses,
+					    ordered_map_pair_key(t->networks[i]->network_id,
+								 t->networks[i]->address),
+					    m) != NULL)
 				world_fail(m->world, "a task's address is not unique", t->id,
 					   t->networks[i]->address);
 		if (task_counts_as_replica(t) && !t->moving &&
 		    !is_updating(store_service(m->store, t->service_id)) && t->job_run == 0 &&
-		    omap_set(&slots,
-			     omap_pair_key(t->service_id, t->slot != 0 ? t->slot : t->node_id),
-			     m) != NULL)
+		    ordered_map_set(&slots,
+				    ordered_map_pair_key(t->service_id,
+							 t->slot != 0 ? t->slot : t->node_id),
+				    m) != NULL)
 			world_fail(m->world, "a slot has two live tasks", t->service_id, t->slot);
 	}
 	it = (struct store_iter){0};
@@ -293,9 +295,10 @@ void check_store(struct manager *m)
 			world_fail(m->world, violation, s->id, 0);
 		check_ports(m, s, &ports);
 		for (size_t i = 0; i < s->n_vips; i++)
-			if (omap_set(&addresses,
-				     omap_pair_key(s->vips[i]->network_id, s->vips[i]->address),
-				     m) != NULL)
+			if (ordered_map_set(&addresses,
+					    ordered_map_pair_key(s->vips[i]->network_id,
+								 s->vips[i]->address),
+					    m) != NULL)
 				world_fail(m->world, "a virtual IP is not unique", s->id,
 					   s->vips[i]->address);
 	}
@@ -304,7 +307,8 @@ void check_store(struct manager *m)
 	     (object = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)object;
 
-		if (n->number != 0 && omap_set(&node_numbers, omap_id_key(n->number), m) != NULL)
+		if (n->number != 0 &&
+		    ordered_map_set(&node_numbers, ordered_map_id_key(n->number), m) != NULL)
 			world_fail(m->world, "a node number is not unique", n->id, n->number);
 		check_capacity(m, n);
 		check_device_assignments(m, n);
@@ -314,15 +318,15 @@ void check_store(struct manager *m)
 	     (object = store_next(m->store, PB__KIND__KIND_NETWORK, &it)) != NULL;) {
 		const Pb__Network *n = (const Pb__Network *)object;
 
-		if (n->vni != 0 && omap_set(&vnis, omap_id_key(n->vni), m) != NULL)
+		if (n->vni != 0 && ordered_map_set(&vnis, ordered_map_id_key(n->vni), m) != NULL)
 			world_fail(m->world, "a VNI is not unique", n->id, n->vni);
 	}
 	stacks_check_store(m);
-	omap_fini(&ports);
-	omap_fini(&addresses);
-	omap_fini(&slots);
-	omap_fini(&vnis);
-	omap_fini(&node_numbers);
+	ordered_map_fini(&ports);
+	ordered_map_fini(&addresses);
+	ordered_map_fini(&slots);
+	ordered_map_fini(&vnis);
+	ordered_map_fini(&node_numbers);
 }
 
 /* Calls `visit` with the task of each healthy container. */
@@ -330,9 +334,9 @@ static void for_each_healthy_task(struct world *w, const struct store *store,
 				  void (*visit)(void *arg, const Pb__Task *t), void *arg)
 {
 	for (int i = 0; i < N_AGENTS; i++) {
-		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
+		struct ordered_map_iter it = ordered_map_begin(&w->agents[i].host.containers);
 
-		while (omap_next(&it) != NULL) {
+		while (ordered_map_next(&it) != NULL) {
 			const Pb__Task *t = store_task(store, it.key.first);
 
 			if (t == NULL && host_is_running_task(&w->agents[i].host, it.key.first))
@@ -397,8 +401,8 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const Pb__Task *t = (const Pb__Task *)object;
-		uint64_t running_since =
-			(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id_key(t->id));
+		uint64_t running_since = (uint64_t)(uintptr_t)ordered_map_get(
+			&w->running_since, ordered_map_id_key(t->id));
 
 		if (running_since == 0 || !task_counts_as_replica(t) ||
 		    w->sim.now_ms < running_since + PROPAGATION_MS)

@@ -9,37 +9,37 @@
 
 #include <string.h>
 
-static bool same_keys(const struct omap *a, const struct omap *b)
+static bool same_keys(const struct ordered_map *a, const struct ordered_map *b)
 {
-	struct omap_iter it_a = omap_begin(a), it_b = omap_begin(b);
+	struct ordered_map_iter it_a = ordered_map_begin(a), it_b = ordered_map_begin(b);
 
-	if (omap_count(a) != omap_count(b))
+	if (ordered_map_count(a) != ordered_map_count(b))
 		return false;
-	while (omap_next(&it_a) != NULL)
-		if (omap_next(&it_b) == NULL || it_a.key.first != it_b.key.first ||
+	while (ordered_map_next(&it_a) != NULL)
+		if (ordered_map_next(&it_b) == NULL || it_a.key.first != it_b.key.first ||
 		    it_a.key.second != it_b.key.second)
 			return false;
 	return true;
 }
 
 /* Compares maps whose values are integers (counts or owner IDs) cast to pointers. */
-static bool same_keys_and_values(const struct omap *a, const struct omap *b)
+static bool same_keys_and_values(const struct ordered_map *a, const struct ordered_map *b)
 {
-	struct omap_iter it_a = omap_begin(a), it_b = omap_begin(b);
+	struct ordered_map_iter it_a = ordered_map_begin(a), it_b = ordered_map_begin(b);
 
-	for (void *v; (v = omap_next(&it_a)) != NULL;)
-		if (omap_next(&it_b) != v || it_a.key.first != it_b.key.first ||
+	for (void *v; (v = ordered_map_next(&it_a)) != NULL;)
+		if (ordered_map_next(&it_b) != v || it_a.key.first != it_b.key.first ||
 		    it_a.key.second != it_b.key.second)
 			return false;
-	return omap_count(a) == omap_count(b);
+	return ordered_map_count(a) == ordered_map_count(b);
 }
 
 /* Each map has two bitmaps: the addresses in use, and the addresses claimed by services. */
 static bool same_address_maps(const struct allocator *a, const struct allocator *b)
 {
-	struct omap_iter it = omap_begin(&a->address_maps);
+	struct ordered_map_iter it = ordered_map_begin(&a->address_maps);
 
-	for (const struct address_map *map; (map = omap_next(&it)) != NULL;) {
+	for (const struct address_map *map; (map = ordered_map_next(&it)) != NULL;) {
 		const struct address_map *other = address_map_get(b, map->network_id);
 		size_t bitmap_size = (map->size + 63) / 64 * sizeof *map->used;
 
@@ -48,14 +48,14 @@ static bool same_address_maps(const struct allocator *a, const struct allocator 
 		    memcmp(map->claimed, other->claimed, bitmap_size) != 0)
 			return false;
 	}
-	return omap_count(&a->address_maps) == omap_count(&b->address_maps);
+	return ordered_map_count(&a->address_maps) == ordered_map_count(&b->address_maps);
 }
 
 static bool same_nodes(const struct sched *a, const struct sched *b)
 {
-	struct omap_iter it = omap_begin(&a->nodes);
+	struct ordered_map_iter it = ordered_map_begin(&a->nodes);
 
-	for (const struct node_info *n; (n = omap_next(&it)) != NULL;) {
+	for (const struct node_info *n; (n = ordered_map_next(&it)) != NULL;) {
 		const struct node_info *other = node_info_get(b, n->id);
 
 		if (other == NULL || other->node != n->node || other->n_tasks != n->n_tasks ||
@@ -66,14 +66,14 @@ static bool same_nodes(const struct sched *a, const struct sched *b)
 					  &n->reserved_generic_resources))
 			return false;
 	}
-	return omap_count(&a->nodes) == omap_count(&b->nodes);
+	return ordered_map_count(&a->nodes) == ordered_map_count(&b->nodes);
 }
 
 static const char *find_alloc_difference(const struct allocator *a, const struct allocator *b)
 {
 	const struct {
 		const char *name;
-		const struct omap *a, *b;
+		const struct ordered_map *a, *b;
 	} sets[] = {
 		{"VNIs", &a->vnis, &b->vnis},
 		{"waiting tasks", &a->waiting_tasks, &b->waiting_tasks},

@@ -192,10 +192,10 @@ static bool run_seed(void *arg, uint64_t seed)
 	for (int i = 0; i < N_MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL)
 			manager_crash(&w->managers[i]);
-	omap_fini(&w->stopping_since);
-	omap_fini(&w->running_since);
-	omap_fini(&w->file_contents);
-	omap_fini(&w->generation_fingerprints);
+	ordered_map_fini(&w->stopping_since);
+	ordered_map_fini(&w->running_since);
+	ordered_map_fini(&w->file_contents);
+	ordered_map_fini(&w->generation_fingerprints);
 	sim_fini(&w->sim);
 	for (int i = 0; i < N_AGENTS; i++)
 		agent_fini(&w->agents[i]);

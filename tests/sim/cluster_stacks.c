@@ -84,9 +84,9 @@ static uint64_t current_fingerprint(const struct store *store, uint64_t stack_id
 	return n == N_SERVICES ? common_fingerprint : 0;
 }
 
-static struct omap_key generation_key(const Pb__StackGeneration *g)
+static struct ordered_map_key generation_key(const Pb__StackGeneration *g)
 {
-	return omap_pair_key(g->stack_id, g->generation);
+	return ordered_map_pair_key(g->stack_id, g->generation);
 }
 
 static void check_secrets_exist(struct manager *m, const Pb__StackGeneration *g)
@@ -118,8 +118,8 @@ static void check_generation_unchanged(struct manager *m, const Pb__StackGenerat
 					? secret_value_of(store_secret(m->store, g->secret_ids[0]))
 					: 0,
 		 image_version = parse_image_version(g->spec->services[0]->task->container->image);
-	uintptr_t previous = (uintptr_t)omap_get(&m->world->generation_fingerprints,
-						 generation_key(g)),
+	uintptr_t previous = (uintptr_t)ordered_map_get(&m->world->generation_fingerprints,
+							generation_key(g)),
 		  current = (uintptr_t)make_fingerprint(image_version, secret_value);
 
 	/* A snapshot restores rows in any order, so the secret may not exist yet. */
@@ -127,7 +127,7 @@ static void check_generation_unchanged(struct manager *m, const Pb__StackGenerat
 		return;
 	if (previous != 0 && previous != current)
 		world_fail(m->world, "a stored generation was modified", g->generation, current);
-	omap_set(&m->world->generation_fingerprints, generation_key(g), (void *)current);
+	ordered_map_set(&m->world->generation_fingerprints, generation_key(g), (void *)current);
 }
 
 void stacks_check_change(struct manager *m, const struct store_change *c)
@@ -318,9 +318,9 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 	request.generation = target->generation;
 	rc = ctl_tx_for_stack_rollback(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0)
-		propose_deploy(
-			leader, tx, reply,
-			(uintptr_t)omap_get(&w->generation_fingerprints, generation_key(target)));
+		propose_deploy(leader, tx, reply,
+			       (uintptr_t)ordered_map_get(&w->generation_fingerprints,
+							  generation_key(target)));
 	else if (rc != SW_EUNAVAIL)
 		world_fail(w, err.msg, target->generation, s->generation);
 	msg_free(&reply->base);
@@ -375,8 +375,8 @@ void stacks_check_final_state(struct manager *m)
 		world_fail(m->world, "a removed stack is still there", s->id, s->generation);
 		return;
 	}
-	expected = (uintptr_t)omap_get(&m->world->generation_fingerprints,
-				       omap_pair_key(s->id, s->generation));
+	expected = (uintptr_t)ordered_map_get(&m->world->generation_fingerprints,
+					      ordered_map_pair_key(s->id, s->generation));
 	if (expected == 0 || expected != current_fingerprint(m->store, s->id))
 		world_fail(m->world, "a stack does not match its generation", expected,
 			   current_fingerprint(m->store, s->id));

@@ -14,25 +14,25 @@ struct pending_change { /* a change to the view that the node has yet to apply *
 	struct sw_list link;
 	uint64_t due_ms, network_id, version;
 	/* the changed endpoints: (task ID, network ID) -> struct endpoint_state */
-	struct omap endpoints;
+	struct ordered_map endpoints;
 	bool is_snapshot;
 };
 
-static void free_values(struct omap *m)
+static void free_values(struct ordered_map *m)
 {
-	struct omap_iter it = omap_begin(m);
+	struct ordered_map_iter it = ordered_map_begin(m);
 
-	for (void *p; (p = omap_next(&it)) != NULL;)
+	for (void *p; (p = ordered_map_next(&it)) != NULL;)
 		free(p);
-	omap_fini(m);
+	ordered_map_fini(m);
 }
 
-static void put_endpoint(struct omap *m, struct omap_key k, bool ready)
+static void put_endpoint(struct ordered_map *m, struct ordered_map_key k, bool ready)
 {
 	struct endpoint_state *e = sw_new(struct endpoint_state);
 
 	e->ready = ready;
-	free(omap_set(m, k, e));
+	free(ordered_map_set(m, k, e));
 }
 
 static void drop_pending_change(struct pending_change *p)
@@ -44,15 +44,15 @@ static void drop_pending_change(struct pending_change *p)
 
 static void drop_network_endpoints(struct agent *a, uint64_t network_id)
 {
-	struct omap kept = {0};
-	struct omap_iter it = omap_begin(&a->endpoints);
+	struct ordered_map kept = {0};
+	struct ordered_map_iter it = ordered_map_begin(&a->endpoints);
 
-	for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
+	for (struct endpoint_state *e; (e = ordered_map_next(&it)) != NULL;)
 		if (it.key.second == network_id)
 			free(e);
 		else
-			omap_set(&kept, it.key, e);
-	omap_fini(&a->endpoints);
+			ordered_map_set(&kept, it.key, e);
+	ordered_map_fini(&a->endpoints);
 	a->endpoints = kept;
 }
 
@@ -66,11 +66,12 @@ void agent_on_network_view(void *arg, const Pb__NetworkView *v)
 	p->version = v->version;
 	p->is_snapshot = v->snapshot;
 	for (size_t i = 0; i < v->n_endpoints; i++)
-		put_endpoint(&p->endpoints, omap_pair_key(v->endpoints[i]->task_id, v->network_id),
+		put_endpoint(&p->endpoints,
+			     ordered_map_pair_key(v->endpoints[i]->task_id, v->network_id),
 			     v->endpoints[i]->ready && !v->endpoints[i]->draining);
 	for (size_t i = 0; i < v->n_removed_endpoints; i++)
-		put_endpoint(&p->endpoints, omap_pair_key(v->removed_endpoints[i], v->network_id),
-			     false);
+		put_endpoint(&p->endpoints,
+			     ordered_map_pair_key(v->removed_endpoints[i], v->network_id), false);
 	sw_list_append(&a->pending_view_changes, &p->link);
 }
 
@@ -93,13 +94,13 @@ bool apply_due_network_changes(struct agent *a)
 
 	sw_list_each_safe (l, &a->pending_view_changes) {
 		struct pending_change *p = sw_list_entry(l, struct pending_change, link);
-		struct omap_iter it = omap_begin(&p->endpoints);
+		struct ordered_map_iter it = ordered_map_begin(&p->endpoints);
 
 		if (p->due_ms > a->world->sim.now_ms || a->is_network_stuck)
 			break;
 		if (p->is_snapshot)
 			drop_network_endpoints(a, p->network_id);
-		for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
+		for (struct endpoint_state *e; (e = ordered_map_next(&it)) != NULL;)
 			put_endpoint(&a->endpoints, it.key, e->ready);
 		if (a->manager_index >= 0)
 			assigner_ack_network_view(a->world->managers[a->manager_index].assigner,
@@ -121,9 +122,9 @@ void drop_network_changes(struct agent *a, bool including_applied)
 /* Whether the host runs a container that may connect to the task. */
 static bool runs_potential_client(const struct agent *a, const struct store *s, const Pb__Task *t)
 {
-	struct omap_iter it = omap_begin(&a->host.containers);
+	struct ordered_map_iter it = ordered_map_begin(&a->host.containers);
 
-	while (t->n_networks > 0 && omap_next(&it) != NULL) {
+	while (t->n_networks > 0 && ordered_map_next(&it) != NULL) {
 		const Pb__Task *client = store_task(s, it.key.first);
 
 		if (client != NULL && client->n_networks > 0 &&
@@ -136,9 +137,10 @@ static bool runs_potential_client(const struct agent *a, const struct store *s, 
 
 static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id, bool ready)
 {
-	struct omap_iter it = omap_seek(&a->endpoints, omap_id_key(task_id));
+	struct ordered_map_iter it = ordered_map_seek(&a->endpoints, ordered_map_id_key(task_id));
 
-	for (const struct endpoint_state *e; (e = omap_next_with_prefix(&it, task_id)) != NULL;)
+	for (const struct endpoint_state *e;
+	     (e = ordered_map_next_with_prefix(&it, task_id)) != NULL;)
 		if (e->ready == ready)
 			return true;
 	return false;
@@ -152,8 +154,8 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
 bool node_has_task_endpoint(const struct agent *a, const struct store *s, const Pb__Task *t,
 			    bool ready)
 {
-	const struct endpoint_state *e =
-		omap_get(&a->endpoints, omap_pair_key(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
+	const struct endpoint_state *e = ordered_map_get(
+		&a->endpoints, ordered_map_pair_key(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
 
 	return !a->is_down &&
 	       ((e != NULL && e->ready == ready) ||

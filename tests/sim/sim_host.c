@@ -79,7 +79,8 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err)
 {
 	*ret = NULL;
-	return omap_get(&((struct host *)s)->images, omap_id_key(sw_hash_str(name))) != NULL
+	return ordered_map_get(&((struct host *)s)->images,
+			       ordered_map_id_key(sw_hash_str(name))) != NULL
 		       ? 0
 		       : sw_fail(err, SW_ENOTFOUND, "no such image");
 }
@@ -124,7 +125,7 @@ static void pull_on_due(void *arg, bool is_due)
 		p->pull_done(NULL, NULL, &err, p->ctx);
 		return;
 	}
-	omap_set(&p->host->images, omap_id_key(p->id), p->host);
+	ordered_map_set(&p->host->images, ordered_map_id_key(p->id), p->host);
 	p->pull_done(NULL, "", NULL, p->ctx);
 }
 
@@ -157,7 +158,7 @@ static void sandbox_on_due(void *arg, bool is_due)
 		p->sandbox_done(p->ctx, NULL, &err);
 		return;
 	}
-	omap_set(&p->host->sandboxes, omap_id_key(p->id), p->process);
+	ordered_map_set(&p->host->sandboxes, ordered_map_id_key(p->id), p->process);
 	p->sandbox_done(p->ctx, "/ns", NULL);
 }
 
@@ -178,7 +179,7 @@ static void drop_sandbox(struct host *h, uint64_t task_id)
 	if (host_is_running_task(h, task_id))
 		h->ops->on_violation(h->arg, "the sandbox of a running program was removed",
 				     task_id);
-	omap_remove(&h->sandboxes, omap_id_key(task_id));
+	ordered_map_remove(&h->sandboxes, ordered_map_id_key(task_id));
 }
 
 bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
@@ -197,9 +198,9 @@ const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbo
 {
 	struct host *h = (struct host *)n;
 
-	if (omap_get(&h->sandboxes, omap_id_key(s->task_id)) == NULL)
+	if (ordered_map_get(&h->sandboxes, ordered_map_id_key(s->task_id)) == NULL)
 		return NULL;
-	omap_set(&h->sandboxes, omap_id_key(s->task_id), h->agent_process);
+	ordered_map_set(&h->sandboxes, ordered_map_id_key(s->task_id), h->agent_process);
 	return "/ns";
 }
 
@@ -223,14 +224,14 @@ void net_forget_network(struct host_networking *n, uint64_t network_id)
 
 bool host_is_running_task(const struct host *h, uint64_t task_id)
 {
-	const struct rt_container *c = omap_get(&h->containers, omap_id_key(task_id));
+	const struct rt_container *c = ordered_map_get(&h->containers, ordered_map_id_key(task_id));
 
 	return c != NULL && c->state == RT_RUNNING;
 }
 
 bool host_task_is_healthy(const struct host *h, uint64_t task_id)
 {
-	const struct rt_container *c = omap_get(&h->containers, omap_id_key(task_id));
+	const struct rt_container *c = ordered_map_get(&h->containers, ordered_map_id_key(task_id));
 
 	return c != NULL && c->state == RT_RUNNING && h->sim->now_ms >= c->healthy_at_ms;
 }
@@ -247,12 +248,12 @@ static void end_program(struct rt_container *c, int code)
 void host_crash_task(struct host *h, uint64_t task_id)
 {
 	if (host_is_running_task(h, task_id))
-		end_program(omap_get(&h->containers, omap_id_key(task_id)), 1);
+		end_program(ordered_map_get(&h->containers, ordered_map_id_key(task_id)), 1);
 }
 
 bool host_make_task_unhealthy(struct host *h, uint64_t task_id)
 {
-	struct rt_container *c = omap_get(&h->containers, omap_id_key(task_id));
+	struct rt_container *c = ordered_map_get(&h->containers, ordered_map_id_key(task_id));
 
 	if (c == NULL || c->state != RT_RUNNING || rt_health_config_of(c) == NULL)
 		return false;
@@ -293,7 +294,7 @@ static void start_program(struct rt_container *c)
 			   : sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK)
 				   ? h->sim->now_ms + random_delay(h, MAX_WARM_UP_MS)
 				   : 0;
-	if (omap_get(&h->sandboxes, omap_id_key(c->task_id)) == NULL)
+	if (ordered_map_get(&h->sandboxes, ordered_map_id_key(c->task_id)) == NULL)
 		h->ops->on_violation(h->arg, "a program was started without a sandbox", c->task_id);
 	if (sw_streq(c->image, IMAGE_CRASHING))
 		schedule_exit(c, random_delay(h, MAX_PROGRAM_LIFETIME_MS / 4), 1);
@@ -307,7 +308,7 @@ static void start_program(struct rt_container *c)
 
 static void forget_container(struct rt_container *c)
 {
-	omap_remove(&c->host->containers, omap_id_key(c->task_id));
+	ordered_map_remove(&c->host->containers, ordered_map_id_key(c->task_id));
 }
 
 static void finish_op(struct rt_container *c, enum rt_state state, const struct sw_error *err)
@@ -399,7 +400,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	uint64_t task_id = 0;
 
 	(void)sw_id_parse(spec->id, &task_id);
-	if (omap_get(&h->containers, omap_id_key(task_id)) != NULL)
+	if (ordered_map_get(&h->containers, ordered_map_id_key(task_id)) != NULL)
 		return sw_fail(err, SW_EEXIST, "container %s already exists", spec->id);
 	if (h->ops->on_create != NULL)
 		h->ops->on_create(h->arg, task_id, spec);
@@ -410,7 +411,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	snprintf(c->image, sizeof c->image, "%s", spec->image);
 	c->next = h->all_containers;
 	h->all_containers = *ret = c;
-	omap_set(&h->containers, omap_id_key(task_id), c);
+	ordered_map_set(&h->containers, ordered_map_id_key(task_id), c);
 	return begin_op(c, CREATE, RT_CREATING, done, ctx);
 }
 
@@ -459,17 +460,18 @@ struct rt_container *rt_find(struct rt *rt, const char *id)
 {
 	uint64_t task_id = 0;
 
-	return sw_id_parse(id, &task_id)
-		       ? omap_get(&((struct host *)rt)->containers, omap_id_key(task_id))
-		       : NULL;
+	return sw_id_parse(id, &task_id) ? ordered_map_get(&((struct host *)rt)->containers,
+							   ordered_map_id_key(task_id))
+					 : NULL;
 }
 
 struct rt_container *rt_next_container(struct rt *rt, struct rt_container *after)
 {
-	struct omap_iter it = omap_seek(&((struct host *)rt)->containers,
-					omap_id_key(after != NULL ? after->task_id + 1 : 0));
+	struct ordered_map_iter it =
+		ordered_map_seek(&((struct host *)rt)->containers,
+				 ordered_map_id_key(after != NULL ? after->task_id + 1 : 0));
 
-	return omap_next(&it);
+	return ordered_map_next(&it);
 }
 
 const char *rt_container_id(const struct rt_container *c)
@@ -588,24 +590,24 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 		 struct sw_error *err)
 {
 	(void)last_digest, (void)err;
-	msg_free(omap_set(&host_from_dir(dir)->records, omap_id_key(r->assignment->task->id),
-			  msg_clone(&r->base)));
+	msg_free(ordered_map_set(&host_from_dir(dir)->records,
+				 ordered_map_id_key(r->assignment->task->id), msg_clone(&r->base)));
 	return 0;
 }
 
 void records_remove(const char *dir, uint64_t task_id)
 {
-	msg_free(omap_remove(&host_from_dir(dir)->records, omap_id_key(task_id)));
+	msg_free(ordered_map_remove(&host_from_dir(dir)->records, ordered_map_id_key(task_id)));
 }
 
 int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *owned_record), void *arg,
 		 unsigned *ret_n_damaged, struct sw_error *err)
 {
-	struct omap_iter it = omap_begin(&host_from_dir(dir)->records);
+	struct ordered_map_iter it = ordered_map_begin(&host_from_dir(dir)->records);
 
 	(void)err;
 	*ret_n_damaged = 0;
-	for (const Pb__TaskRecord *r; (r = omap_next(&it)) != NULL;)
+	for (const Pb__TaskRecord *r; (r = ordered_map_next(&it)) != NULL;)
 		cb(arg, msg_clone_of(Pb__TaskRecord, r));
 	return 0;
 }
@@ -627,18 +629,19 @@ static void agent_on_pulled(void *arg)
 /* Removes sandboxes that the new agent has not adopted, and reports containers that have exited. */
 static void reconcile_after_agent_start(struct host *h)
 {
-	struct omap stale_sandboxes = {0};
-	struct omap_iter it = omap_begin(&h->sandboxes);
+	struct ordered_map stale_sandboxes = {0};
+	struct ordered_map_iter it = ordered_map_begin(&h->sandboxes);
 
-	for (const void *owner; (owner = omap_next(&it)) != NULL;)
+	for (const void *owner; (owner = ordered_map_next(&it)) != NULL;)
 		if (owner != h->agent_process)
-			omap_set(&stale_sandboxes, it.key, h);
-	it = omap_begin(&stale_sandboxes);
-	while (omap_next(&it) != NULL)
+			ordered_map_set(&stale_sandboxes, it.key, h);
+	it = ordered_map_begin(&stale_sandboxes);
+	while (ordered_map_next(&it) != NULL)
 		drop_sandbox(h, it.key.first);
-	omap_fini(&stale_sandboxes);
+	ordered_map_fini(&stale_sandboxes);
 	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next)
-		if (omap_get(&h->containers, omap_id_key(c->task_id)) == c && c->state == RT_EXITED)
+		if (ordered_map_get(&h->containers, ordered_map_id_key(c->task_id)) == c &&
+		    c->state == RT_EXITED)
 			tasks_on_container_exit(h->tasks, c, &c->exit);
 }
 
@@ -716,42 +719,42 @@ void host_init(struct host *h, struct sim *sim, const struct host_ops *ops, void
 
 static void end_all_programs(struct host *h)
 {
-	struct omap_iter it = omap_begin(&h->containers);
+	struct ordered_map_iter it = ordered_map_begin(&h->containers);
 
-	for (struct rt_container *c; (c = omap_next(&it)) != NULL;) {
+	for (struct rt_container *c; (c = ordered_map_next(&it)) != NULL;) {
 		if (c->state != RT_EXITED)
 			c->exit = (struct rt_exit){.code = EXIT_SIGKILL, .status_lost = true};
 		c->state = RT_EXITED;
 		c->program_generation++;
 	}
-	omap_fini(&h->sandboxes);
+	ordered_map_fini(&h->sandboxes);
 }
 
 void host_reboot(struct host *h)
 {
-	struct omap lost_records = {0};
-	struct omap_iter it = omap_begin(&h->records);
+	struct ordered_map lost_records = {0};
+	struct ordered_map_iter it = ordered_map_begin(&h->records);
 
 	end_all_programs(h);
-	while (omap_next(&it) != NULL)
+	while (ordered_map_next(&it) != NULL)
 		if (sim_chance(h->sim, 10))
-			omap_set(&lost_records, it.key, h);
-	it = omap_begin(&lost_records);
-	while (omap_next(&it) != NULL)
-		msg_free(omap_remove(&h->records, it.key));
-	omap_fini(&lost_records);
+			ordered_map_set(&lost_records, it.key, h);
+	it = ordered_map_begin(&lost_records);
+	while (ordered_map_next(&it) != NULL)
+		msg_free(ordered_map_remove(&h->records, it.key));
+	ordered_map_fini(&lost_records);
 }
 
 void host_wipe(struct host *h)
 {
-	struct omap_iter it = omap_begin(&h->records);
+	struct ordered_map_iter it = ordered_map_begin(&h->records);
 
 	end_all_programs(h);
-	for (ProtobufCMessage *m; (m = omap_next(&it)) != NULL;)
+	for (ProtobufCMessage *m; (m = ordered_map_next(&it)) != NULL;)
 		msg_free(m);
-	omap_fini(&h->records);
-	omap_fini(&h->images);
-	omap_fini(&h->containers);
+	ordered_map_fini(&h->records);
+	ordered_map_fini(&h->images);
+	ordered_map_fini(&h->containers);
 }
 
 void host_fini(struct host *h)

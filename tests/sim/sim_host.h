@@ -10,7 +10,7 @@
 #pragma once
 
 #include "agent/task/tasks.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "tests/sim/sim_loop.h"
 
 /** Image names that select a behaviour. With any other name, the program just keeps running. */
@@ -48,10 +48,10 @@ struct host {
 	struct host_networking *net;       /* this host, cast to a struct host_networking */
 	char *address;                     /* the node's IP address */
 	char records_dir[32];              /* a fake path: this struct's memory address as text */
-	struct omap images;                /* the set of pulled images, keyed by (name hash, 0) */
-	struct omap containers;            /* (task ID, 0) -> struct rt_container */
-	struct omap sandboxes; /* (task ID, 0) -> the agent process that owns the sandbox */
-	struct omap records;   /* (task ID, 0) -> Pb__TaskRecord */
+	struct ordered_map images;         /* the set of pulled images, keyed by (name hash, 0) */
+	struct ordered_map containers;     /* (task ID, 0) -> struct rt_container */
+	struct ordered_map sandboxes; /* (task ID, 0) -> the agent process that owns the sandbox */
+	struct ordered_map records;   /* (task ID, 0) -> Pb__TaskRecord */
 	struct rt_container *all_containers; /* a list that includes removed containers */
 };
 

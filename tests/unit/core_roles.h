@@ -2,7 +2,7 @@
  * Helpers for tests that run a consensus core as a leader or a follower, and exchange Raft messages
  * (frames) with it.
  *
- * The fixture is in core_world.h. It records the core's callbacks. For example,
+ * The fixture is in core_fixture.h. It records the core's callbacks. For example,
  * fixture.membership_change_status is the result of the last membership change, or -1 if no result
  * has arrived.
  *
@@ -10,7 +10,7 @@
  * configuration. `roles` has one character per member, starting with ID 1: "V" for a voter, "s" for
  * a standby (a member without a vote), and "-" for an unused ID.
  *
- * These are the most commonly used helpers from core_world.h, with their arguments:
+ * These are the most commonly used helpers from core_fixture.h, with their arguments:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
@@ -21,7 +21,7 @@
  */
 #pragma once
 
-#include "tests/unit/core_world.h"
+#include "tests/unit/core_fixture.h"
 
 /* Starts the core as member 1 in a group of three voters. Member 2 is the leader of term 5. */
 static inline void start_as_follower(void)

@@ -6,7 +6,7 @@
 
 #include "base/listen.h"
 #include "base/mem.h"
-#include "tests/unit/rpc_frozen.h"
+#include "tests/unit/rpc_frozen_time.h"
 
 #include <netdb.h>
 #include <netinet/tcp.h>

@@ -74,7 +74,7 @@ static void compare_with_model(unsigned prefix_len)
 	assert_false(address_map_allocate_specific(map, SUBNET - 1));
 	assert_false(address_map_allocate_specific(map, SUBNET + m.size));
 	address_map_remove(&alloc, NETWORK_ID);
-	omap_fini(&alloc.address_maps);
+	ordered_map_fini(&alloc.address_maps);
 }
 
 static void round_robin_allocation_skips_used_and_claimed_addresses(void **state)

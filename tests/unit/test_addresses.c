@@ -8,7 +8,7 @@
  * is often 100 too, but it is a limit on the size of the transaction.
  */
 #include "base/cidr.h"
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 /* If `subnet` is NULL, the cluster chooses one. */
 static void add_network(struct world *w, uint64_t id, const char *subnet)

@@ -3,11 +3,11 @@
  * Tests how RPC servers and channels treat unauthenticated peers, refused peers, and peers whose
  * role has changed.
  *
- * The fixture (struct world) and the table of test methods come from rpc_world.h. The PUBLIC method
- * needs no certificate, and the SLOW method never replies. The last argument of start_unary_call is
- * a timeout in ms, or 0 for none.
+ * The fixture (struct world) and the table of test methods come from rpc_fixture.h. The PUBLIC
+ * method needs no certificate, and the SLOW method never replies. The last argument of
+ * start_unary_call is a timeout in ms, or 0 for none.
  */
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include <arpa/inet.h>
 

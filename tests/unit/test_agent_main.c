@@ -6,7 +6,7 @@
  * and then raises SIGTERM. Two host names are special: with "interrupted", the fake raises SIGINT
  * instead, and with "broken", the fake fails to start.
  */
-#include "tests/unit/daemon_world.h"
+#include "tests/unit/daemon_fixture.h"
 
 #define main daemon_main
 #include "agent/main.c"

@@ -7,7 +7,7 @@
 #include "base/fs.h"
 #include "base/listen.h"
 #include "proto/msg.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 /* An agent's server cannot be closed, so the tests share one server and never free it. */
 static struct world *fixture;

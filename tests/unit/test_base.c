@@ -12,7 +12,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/metrics.h"
-#include "base/omap.h"
+#include "base/ordered_map.h"
 #include "base/str.h"
 #include "base/strmap.h"
 
@@ -31,12 +31,12 @@
 
 #include <cmocka.h>
 
-/* Compares omap (an ordered map) with a plain array under random operations. */
-static void omap_agrees_with_a_plain_array(void **state)
+/* Compares ordered_map (an ordered map) with a plain array under random operations. */
+static void ordered_map_agrees_with_a_plain_array(void **state)
 {
 	enum { N_KEYS = 600 };
 	static char is_present[N_KEYS];
-	struct omap m = {0};
+	struct ordered_map m = {0};
 	struct sw_rand r;
 	size_t count = 0;
 
@@ -44,73 +44,73 @@ static void omap_agrees_with_a_plain_array(void **state)
 	sw_rand_init(&r, 1);
 	for (int step = 0; step < 200000; step++) {
 		uint64_t k = sw_rand_below(&r, N_KEYS);
-		struct omap_key key = {k / 10, k % 10};
+		struct ordered_map_key key = {k / 10, k % 10};
 
 		/* Vary the share of insertions, so that the map grows and shrinks. */
 		if (sw_rand_below(&r, step % 20000 < 10000 ? 3 : 2) > 0) {
-			void *old = omap_set(&m, key, &is_present[k]);
+			void *old = ordered_map_set(&m, key, &is_present[k]);
 
 			assert_ptr_equal(old, is_present[k] ? &is_present[k] : NULL);
 			count += is_present[k] == 0;
 			is_present[k] = 1;
 		} else {
-			void *old = omap_remove(&m, key);
+			void *old = ordered_map_remove(&m, key);
 
 			assert_ptr_equal(old, is_present[k] ? &is_present[k] : NULL);
 			count -= is_present[k] == 1;
 			is_present[k] = 0;
 		}
-		assert_int_equal(omap_count(&m), count);
+		assert_int_equal(ordered_map_count(&m), count);
 	}
 
-	struct omap_iter it = omap_begin(&m);
+	struct ordered_map_iter it = ordered_map_begin(&m);
 	for (size_t k = 0; k < N_KEYS; k++)
 		if (is_present[k])
-			assert_ptr_equal(omap_next(&it), &is_present[k]);
-	assert_null(omap_next(&it));
+			assert_ptr_equal(ordered_map_next(&it), &is_present[k]);
+	assert_null(ordered_map_next(&it));
 
 	for (size_t k = 0; k < N_KEYS; k += 7) {
 		size_t next = k;
 
 		while (next < N_KEYS && !is_present[next])
 			next++;
-		it = omap_seek(&m, omap_pair_key(k / 10, k % 10));
-		assert_ptr_equal(omap_next(&it), next < N_KEYS ? &is_present[next] : NULL);
+		it = ordered_map_seek(&m, ordered_map_pair_key(k / 10, k % 10));
+		assert_ptr_equal(ordered_map_next(&it), next < N_KEYS ? &is_present[next] : NULL);
 	}
-	omap_fini(&m);
+	ordered_map_fini(&m);
 }
 
 /*
  * The map stores its keys in fixed-size chunks, and this test adds enough keys to fill many chunks.
  * Each round removes a range of keys and inserts them again in reverse order. A key is a pair of
- * integers; omap_id_key(k) builds the key (k, 0).
+ * integers; ordered_map_id_key(k) builds the key (k, 0).
  */
-static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
+static void ordered_map_finds_keys_in_a_range_that_was_emptied(void **state)
 {
 	enum { N_KEYS = 2000, RANGE_LEN = 500 };
 	static char values[N_KEYS];
-	struct omap m = {0};
+	struct ordered_map m = {0};
 
 	(void)state;
 	for (size_t k = 0; k < N_KEYS; k++)
-		omap_set(&m, omap_id_key(k), &values[k]);
+		ordered_map_set(&m, ordered_map_id_key(k), &values[k]);
 	for (size_t from = 0; from + RANGE_LEN <= N_KEYS; from += 300) {
 		for (size_t k = from; k < from + RANGE_LEN; k++)
-			assert_ptr_equal(omap_remove(&m, omap_id_key(k)), &values[k]);
+			assert_ptr_equal(ordered_map_remove(&m, ordered_map_id_key(k)), &values[k]);
 		for (size_t k = from + RANGE_LEN; k-- > from;)
-			assert_null(omap_set(&m, omap_id_key(k), &values[k]));
+			assert_null(ordered_map_set(&m, ordered_map_id_key(k), &values[k]));
 		for (size_t k = 0; k < N_KEYS; k++)
-			assert_ptr_equal(omap_get(&m, omap_id_key(k)), &values[k]);
+			assert_ptr_equal(ordered_map_get(&m, ordered_map_id_key(k)), &values[k]);
 	}
-	omap_fini(&m);
+	ordered_map_fini(&m);
 }
 
-static void omap_iteration_resumes_after_any_change(void **state)
+static void ordered_map_iteration_resumes_after_any_change(void **state)
 {
 	enum { N_KEYS = 600 };
 	static char values[N_KEYS];
-	struct omap m = {0};
-	struct omap_iter it = {0};
+	struct ordered_map m = {0};
+	struct ordered_map_iter it = {0};
 	struct sw_rand r;
 	void *value = NULL;
 
@@ -118,39 +118,40 @@ static void omap_iteration_resumes_after_any_change(void **state)
 	sw_rand_init(&r, 1);
 	for (int step = 0; step < 50000; step++) {
 		uint64_t k = sw_rand_below(&r, N_KEYS);
-		struct omap_iter fresh_it = omap_seek(&m, omap_id_key(it.key.first + 1));
+		struct ordered_map_iter fresh_it =
+			ordered_map_seek(&m, ordered_map_id_key(it.key.first + 1));
 
 		if (value != NULL) {
-			omap_resume(&it);
-			value = omap_next(&it);
-			assert_ptr_equal(value, omap_next(&fresh_it));
+			ordered_map_resume(&it);
+			value = ordered_map_next(&it);
+			assert_ptr_equal(value, ordered_map_next(&fresh_it));
 		} else {
-			it = omap_begin(&m);
-			value = omap_next(&it);
+			it = ordered_map_begin(&m);
+			value = ordered_map_next(&it);
 		}
 		if (sw_rand_below(&r, 3) > 0)
-			omap_set(&m, omap_id_key(k), &values[k]);
+			ordered_map_set(&m, ordered_map_id_key(k), &values[k]);
 		else
-			omap_remove(&m, k % 2 == 0 ? it.key : omap_id_key(k));
+			ordered_map_remove(&m, k % 2 == 0 ? it.key : ordered_map_id_key(k));
 	}
-	omap_fini(&m);
+	ordered_map_fini(&m);
 }
 
-static void omap_iterates_over_key_pairs_with_the_same_first_element(void **state)
+static void ordered_map_iterates_over_key_pairs_with_the_same_first_element(void **state)
 {
-	struct omap m = {0};
-	struct omap_iter it;
+	struct ordered_map m = {0};
+	struct ordered_map_iter it;
 	char values[3];
 
 	(void)state;
-	omap_set(&m, omap_pair_key(1, 5), &values[0]);
-	omap_set(&m, omap_pair_key(2, 1), &values[1]);
-	omap_set(&m, omap_pair_key(2, 9), &values[2]);
-	it = omap_seek(&m, omap_id_key(2));
-	assert_ptr_equal(omap_next_with_prefix(&it, 2), &values[1]);
-	assert_ptr_equal(omap_next_with_prefix(&it, 2), &values[2]);
-	assert_null(omap_next_with_prefix(&it, 2));
-	omap_fini(&m);
+	ordered_map_set(&m, ordered_map_pair_key(1, 5), &values[0]);
+	ordered_map_set(&m, ordered_map_pair_key(2, 1), &values[1]);
+	ordered_map_set(&m, ordered_map_pair_key(2, 9), &values[2]);
+	it = ordered_map_seek(&m, ordered_map_id_key(2));
+	assert_ptr_equal(ordered_map_next_with_prefix(&it, 2), &values[1]);
+	assert_ptr_equal(ordered_map_next_with_prefix(&it, 2), &values[2]);
+	assert_null(ordered_map_next_with_prefix(&it, 2));
+	ordered_map_fini(&m);
 }
 
 static void ids_survive_a_round_trip(void **state)
@@ -511,15 +512,16 @@ static CURLcode record_option(CURL *handle, CURLoption option, ...)
 	va_list ap;
 
 	va_start(ap, option);
-	omap_set(handle, omap_id_key(option),
-		 option < CURLOPTTYPE_OBJECTPOINT ? (void *)va_arg(ap, long) : va_arg(ap, void *));
+	ordered_map_set(handle, ordered_map_id_key(option),
+			option < CURLOPTTYPE_OBJECTPOINT ? (void *)va_arg(ap, long)
+							 : va_arg(ap, void *));
 	va_end(ap);
 	return CURLE_OK;
 }
 
 static void reset_options(CURL *handle)
 {
-	omap_fini(handle);
+	ordered_map_fini(handle);
 }
 
 static void http_requests_have_limits_and_can_be_cancelled(void **state)
@@ -531,7 +533,7 @@ static void http_requests_have_limits_and_can_be_cancelled(void **state)
 		{CURLOPT_NOPROGRESS, 0},      {CURLOPT_PASSWORD, 0},
 	};
 	const struct curl_lib lib = {.easy_setopt = record_option, .easy_reset = reset_options};
-	sw_auto(omap) struct omap options = {0};
+	sw_auto(ordered_map) struct ordered_map options = {0};
 	char error_buffer[CURL_ERROR_SIZE];
 	curl_xferinfo_callback on_progress;
 	atomic_bool cancel = true;
@@ -539,16 +541,20 @@ static void http_requests_have_limits_and_can_be_cancelled(void **state)
 	(void)state;
 	record_option(&options, CURLOPT_PASSWORD, "left over from an earlier request");
 	sw_curl_prepare(&lib, &options, "http://a", error_buffer, &cancel);
-	assert_int_equal(omap_count(&options), 14);
+	assert_int_equal(ordered_map_count(&options), 14);
 	for (size_t i = 0; i < SW_COUNT(numeric_options); i++)
-		assert_int_equal((uintptr_t)omap_get(&options, omap_id_key(numeric_options[i][0])),
+		assert_int_equal((uintptr_t)ordered_map_get(
+					 &options, ordered_map_id_key(numeric_options[i][0])),
 				 numeric_options[i][1]);
-	assert_string_equal(omap_get(&options, omap_id_key(CURLOPT_PROTOCOLS_STR)), "http,https");
-	assert_string_equal(omap_get(&options, omap_id_key(CURLOPT_REDIR_PROTOCOLS_STR)),
+	assert_string_equal(ordered_map_get(&options, ordered_map_id_key(CURLOPT_PROTOCOLS_STR)),
 			    "http,https");
-	on_progress = (curl_xferinfo_callback)(uintptr_t)omap_get(
-		&options, omap_id_key(CURLOPT_XFERINFOFUNCTION));
-	assert_true(on_progress(omap_get(&options, omap_id_key(CURLOPT_XFERINFODATA)), 0, 0, 0, 0));
+	assert_string_equal(
+		ordered_map_get(&options, ordered_map_id_key(CURLOPT_REDIR_PROTOCOLS_STR)),
+		"http,https");
+	on_progress = (curl_xferinfo_callback)(uintptr_t)ordered_map_get(
+		&options, ordered_map_id_key(CURLOPT_XFERINFOFUNCTION));
+	assert_true(on_progress(ordered_map_get(&options, ordered_map_id_key(CURLOPT_XFERINFODATA)),
+				0, 0, 0, 0));
 	assert_false(on_progress(NULL, 0, 0, 0, 0));
 }
 
@@ -634,10 +640,10 @@ static void clocks_agree_with_the_kernel_at_full_resolution(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(omap_agrees_with_a_plain_array),
-		cmocka_unit_test(omap_finds_keys_in_a_range_that_was_emptied),
-		cmocka_unit_test(omap_iteration_resumes_after_any_change),
-		cmocka_unit_test(omap_iterates_over_key_pairs_with_the_same_first_element),
+		cmocka_unit_test(ordered_map_agrees_with_a_plain_array),
+		cmocka_unit_test(ordered_map_finds_keys_in_a_range_that_was_emptied),
+		cmocka_unit_test(ordered_map_iteration_resumes_after_any_change),
+		cmocka_unit_test(ordered_map_iterates_over_key_pairs_with_the_same_first_element),
 		cmocka_unit_test(ids_survive_a_round_trip),
 		cmocka_unit_test(strmap_is_sorted),
 		cmocka_unit_test(buf_stops_at_its_limit),

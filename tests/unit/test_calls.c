@@ -1,13 +1,13 @@
 // links: manager
 /*
  * Tests the RPCs that an operator makes to a manager. The manager is real, with its Raft log and
- * RPC server, but the agent is a fake. The fixture is a group of managers (manager_world.h), but
+ * RPC server, but the agent is a fake. The fixture is a group of managers (manager_fixture.h), but
  * these tests use only the first manager. The group's `world` field holds the event loop, the CA
  * and the RPC client. Its spare field `second_server` holds the fake agent's RPC server.
  */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"
-#include "tests/unit/manager_world.h"
+#include "tests/unit/manager_fixture.h"
 
 static const struct rpc_method *find_method(const char *path)
 {

@@ -5,7 +5,7 @@
  * Raft log. This file simulates Raft by defining its own consensus_* functions.
  */
 #include "base/clock.h"
-#include "tests/unit/manager_world.h"
+#include "tests/unit/manager_fixture.h"
 
 static struct {
 	struct manager manager;

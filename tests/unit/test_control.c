@@ -4,11 +4,11 @@
  * versions, updates and rollbacks. Each deployed version of a stack is called a generation, and
  * each version of a service's task spec is called a revision.
  *
- * The fixture (struct world) and its helpers are in control_world.h. The helper
+ * The fixture (struct world) and its helpers are in control_fixture.h. The helper
  * new_stack(image, secret_data) returns a stack named "shop" with two services, "shop_web" and
  * "shop_db". Only shop_web runs `image` and uses the secret "shop_key", which holds `secret_data`.
  */
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 static void redeploying_the_same_stack_changes_nothing(void **state)
 {

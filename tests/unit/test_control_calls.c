@@ -598,7 +598,7 @@ enum { N_EVENTS = 20000 };
 
 /* A client's copy of the set of events, kept up to date by a Watch call. */
 struct mirror {
-	struct omap ids;
+	struct ordered_map ids;
 	size_t n_received;
 };
 
@@ -627,9 +627,9 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	if (e->action == PB__WATCH_EVENT__ACTION__SYNC)
 		rpc_stream_cancel(s);
 	else if (e->action == PB__WATCH_EVENT__ACTION__PUT)
-		assert_null(omap_set(&mirror->ids, omap_id_key(e->id), mirror));
+		assert_null(ordered_map_set(&mirror->ids, ordered_map_id_key(e->id), mirror));
 	else
-		assert_non_null(omap_remove(&mirror->ids, omap_id_key(e->id)));
+		assert_non_null(ordered_map_remove(&mirror->ids, ordered_map_id_key(e->id)));
 	/*
 	 * Watch begins by sending a snapshot of the existing events. While it does so, add and
 	 * remove events at both ends of the ID range. The low IDs have already been sent, and the
@@ -663,10 +663,11 @@ static void a_watch_snapshot_larger_than_the_send_queue_arrives_intact(void **st
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	stop_manager();
-	assert_int_equal(omap_count(&mirror.ids), N_EVENTS - 1);
+	assert_int_equal(ordered_map_count(&mirror.ids), N_EVENTS - 1);
 	for (uint64_t id = 1; id <= N_EVENTS + 1; id++)
-		assert_int_equal(omap_has(&mirror.ids, omap_id_key(id)), id != 2 && id != N_EVENTS);
-	omap_fini(&mirror.ids);
+		assert_int_equal(ordered_map_has(&mirror.ids, ordered_map_id_key(id)),
+				 id != 2 && id != N_EVENTS);
+	ordered_map_fini(&mirror.ids);
 }
 
 static void reply_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

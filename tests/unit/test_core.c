@@ -7,7 +7,7 @@
  * manager/consensus/guards.c). These tests cover hostile frames, late frames, and the guards that
  * the cluster simulations never trigger.
  *
- * The fixture is in core_world.h. ENTRIES lists log entries: {term, NULL} is an ordinary
+ * The fixture is in core_fixture.h. ENTRIES lists log entries: {term, NULL} is an ordinary
  * entry, and {term, roles} is a configuration. `roles` has one character per member, starting with
  * ID 1: "V" for a voter, "s" for a standby (a non-voting member), and "-" for an unused ID. The
  * most common calls are:
@@ -18,7 +18,7 @@
  *     become_leader(peer that votes for us)
  *     advance_clock_with_acks(follower that keeps answering, milliseconds)
  */
-#include "tests/unit/core_world.h"
+#include "tests/unit/core_fixture.h"
 
 static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_index)
 {

@@ -4,7 +4,7 @@
  * elsewhere is obeyed, with a warning.
  */
 #include "manager/sched/sched.h"
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 static void add_node(struct world *w, uint64_t id, const char *hostname)
 {

@@ -47,8 +47,8 @@ static struct {
 	struct assigner *assigner; /* builds the messages to agents */
 	struct sw_rand rand;
 	struct sw_zone *zone;
-	struct omap silent_nodes;        /* IDs of the nodes that send no heartbeats */
-	struct omap nodes_with_messages; /* IDs of the nodes that have messages waiting */
+	struct ordered_map silent_nodes;        /* IDs of the nodes that send no heartbeats */
+	struct ordered_map nodes_with_messages; /* IDs of the nodes that have messages waiting */
 	uint64_t now_ms, generated_ids[MAX_GENERATED_IDS];
 	unsigned n_generated_ids, n_tasks_created;
 	bool show_events;
@@ -334,7 +334,7 @@ static void run_until_idle(void)
 
 	for (struct store_iter it = {0};
 	     (node = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (!omap_has(&fixture.silent_nodes, omap_id_key(node->id)))
+		if (!ordered_map_has(&fixture.silent_nodes, ordered_map_id_key(node->id)))
 			leader_record_heartbeat(fixture.leader, node->id, fixture.now_ms);
 	for (int i = 0; leader_has_work(fixture.leader) ||
 			leader_ms_until_next_pass(fixture.leader, (int64_t)fixture.now_ms,
@@ -647,12 +647,12 @@ static void do_describe(char *args)
 
 static void do_silence(char *args)
 {
-	omap_set(&fixture.silent_nodes, omap_id_key(parse_id(&args)), &fixture);
+	ordered_map_set(&fixture.silent_nodes, ordered_map_id_key(parse_id(&args)), &fixture);
 }
 
 static void do_revive(char *args)
 {
-	omap_remove(&fixture.silent_nodes, omap_id_key(parse_id(&args)));
+	ordered_map_remove(&fixture.silent_nodes, ordered_map_id_key(parse_id(&args)));
 }
 
 static void do_refuse_connection(char *args)
@@ -678,7 +678,7 @@ static void do_mark_applied(char *args)
 
 static void assigner_on_wake(void *arg, uint64_t node_id)
 {
-	omap_set(arg, omap_id_key(node_id), arg);
+	ordered_map_set(arg, ordered_map_id_key(node_id), arg);
 }
 
 static void do_attach(char *args)
@@ -737,8 +737,8 @@ static void do_send(char *args)
 
 	for (uint64_t node_id = 0;
 	     (node_id = assigner_next_node(fixture.assigner, node_id)) != 0;) {
-		bool has_messages =
-			omap_remove(&fixture.nodes_with_messages, omap_id_key(node_id)) != NULL;
+		bool has_messages = ordered_map_remove(&fixture.nodes_with_messages,
+						       ordered_map_id_key(node_id)) != NULL;
 
 		for (Pb__Assignments *m;
 		     has_messages &&
@@ -763,8 +763,8 @@ static void end_case(void)
 	store_free(fixture.store);
 	if (fixture.zone != NULL)
 		sw_zone_free(fixture.zone);
-	omap_fini(&fixture.silent_nodes);
-	omap_fini(&fixture.nodes_with_messages);
+	ordered_map_fini(&fixture.silent_nodes);
+	ordered_map_fini(&fixture.nodes_with_messages);
 	memset(&fixture, 0, sizeof fixture);
 }
 

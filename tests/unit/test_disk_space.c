@@ -1,7 +1,7 @@
 // links: control
 /* Tests which changes are accepted while the managers' disks are full. */
 #include "proto/methods.h"
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 enum { N_MANAGERS = 3 };
 

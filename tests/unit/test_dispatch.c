@@ -18,7 +18,7 @@
 #include "manager/dispatch/dispatcher.h"
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/assignment_world.h"
+#include "tests/unit/assignment_fixture.h"
 #include "tests/unit/shifted_time.h"
 
 #include <stdio.h>

@@ -260,7 +260,7 @@ static void no_snapshot_is_sent_until_the_leader_knows_of_the_new_agent(void **s
 	fire_timer_after(250);
 	assert_int_equal(agent3->received.len + fixture.report->n_nodes, 0);
 	send_as_agent(agent3, "hello { }");
-	assert_true(has_received(agent3, "role_set: true"));
+	assert_true(has_received(agent3, "has_role: true"));
 	assert_true(has_received(agent3, "node_id: 0000000000003"));
 	assert_true(has_received(agent3, "roster"));
 	answer_report(0);
@@ -845,7 +845,7 @@ static void agents_are_brought_up_to_date_after_a_raft_snapshot(void **state)
 	assert_int_equal(store_restore(fixture.store, data, n, NULL), 0);
 	assert_true(has_received(agent2, "snapshot: true"));
 	assert_true(has_received(agent2, "roster"));
-	assert_true(has_received(agent2, "role_set: true"));
+	assert_true(has_received(agent2, "has_role: true"));
 }
 
 static void a_manager_that_is_stopping_refuses_agents(void **state)

@@ -9,7 +9,7 @@
  * A `struct world` is a simulated manager with its store. The helper new_stack(image, secret_data)
  * returns a stack named "shop", with the services shop_web and shop_db.
  */
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 /* Builds the transaction for `request`, and returns whether it is exclusive. */
 static bool is_exclusive(struct world *w, build_tx_fn build_tx, const void *request, void *reply)

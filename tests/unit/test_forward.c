@@ -3,15 +3,15 @@
  * Tests how a follower handles calls that only the leader can serve: it forwards them, queues them
  * and retries them. The follower also tells the client when the outcome of a call is unknown.
  *
- * The fixture (struct world) is in rpc_world.h and rpc_frozen.h. The SLOW methods leave a call
- * unanswered, and store it in w->unanswered_stream. RUN_UNTIL runs the loop until a condition
+ * The fixture (struct world) is in rpc_fixture.h and rpc_frozen_time.h. The SLOW methods leave a
+ * call unanswered, and store it in w->unanswered_stream. RUN_UNTIL runs the loop until a condition
  * holds. expect_calls_ended(w, n, code, text) waits until n client calls have ended, and checks the
  * status of the last one. call_and_expect makes a call and checks its status in the same way.
  *
  * The follower answers the UNARY method itself. Once a UNARY call has ended, a test knows that all
  * earlier calls have reached the follower.
  */
-#include "tests/unit/rpc_frozen.h"
+#include "tests/unit/rpc_frozen_time.h"
 
 /*
  * The follower's copy of the method table. The RPC server forwards the LEADER_* methods to the

@@ -7,17 +7,17 @@
  * Each published port has two chains. c_PROTO_PORT chooses a node for a new connection, and
  * l_PROTO_PORT chooses a local task. A "flow" is a connection.
  *
- * The fixture is in gate_world.h. A test changes g.ingress, which is this node's view of the
- * ingress network, and then inspects the commands that gate_world_generate_commands produces. WEB
+ * The fixture is in gate_fixture.h. A test changes g.ingress, which is this node's view of the
+ * ingress network, and then inspects the commands that gate_fixture_generate_commands produces. WEB
  * and OTHER are service IDs. Each node has a number, which the rules use to mark connections; SELF
  * is both this node's ID and its number.
  *
- * After gate_world_setup_with_web, WEB publishes TCP port 8080 and has two local tasks, 1 and 2.
+ * After gate_fixture_setup_with_web, WEB publishes TCP port 8080 and has two local tasks, 1 and 2.
  * The last three arguments of put_task are the task's ID, its overlay address (unused here), and
  * whether it is draining: finishing its connections before it stops. The gate reaches task N at
  * GATEWAY + N, so task 1 is at 172.18.0.2.
  */
-#include "tests/unit/gate_world.h"
+#include "tests/unit/gate_fixture.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -29,30 +29,30 @@ static bool contains(const struct sw_buf *b, const char *fragment)
 
 static void each_map_lookup_is_followed_by_a_fallback_rule(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	assert_true(contains(&commands, "c_tcp_8080 ct mark set numgen inc mod 2 map { "));
 	assert_true(contains(&commands, "c_tcp_8080 ct mark 0 ct mark set 0x40000000\n"));
 	assert_true(contains(&commands,
 			     "dnat ip to numgen inc mod 2 map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	assert_true(contains(&commands,
 			     "meta nfproto ipv4 meta l4proto tcp dnat ip to 172.18.0.3:80\n"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /* Without brackets, nft reads the port as the last group of the address. */
 static void an_ipv6_target_is_written_in_brackets(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	assert_true(contains(&commands, "dnat ip6 to [fd6e:86b3:4c05::ac12:3]:80\n"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /* Adds a task of WEB on node SELF + 1. */
@@ -79,10 +79,10 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 	Pb__NodePeer peer = PB__NODE_PEER__INIT;
-	struct gate_world g;
+	struct gate_fixture g;
 
 	(void)state;
-	gate_world_init(&g);
+	gate_fixture_init(&g);
 	give_tcp_port_to_service(&g.ingress, WEB);
 	put_task(&g.ingress, WEB, 1, 0, false);
 	put_remote_task(&g.ingress, 2);
@@ -91,11 +91,11 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 	for (int round = 0; round < 3; round++) {
 		peer.down = round == 1;
 		feed_peer(&g.ingress, &peer);
-		gate_world_generate_commands(&g, &commands);
+		gate_fixture_generate_commands(&g, &commands);
 		assert_true(contains(&commands, "c_tcp_8080 ct mark"));
 		assert_int_equal(contains(&commands, " : 0x8,"), !peer.down);
 	}
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /*
@@ -110,16 +110,16 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(expected_maps); i++) {
 		struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
-		struct gate_world g;
+		struct gate_fixture g;
 
-		gate_world_init(&g);
+		gate_fixture_init(&g);
 		give_tcp_port_to_service(&g.ingress, WEB);
 		put_task(&g.ingress, WEB, 1, 0, false);
 		put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 		put_remote_task(&g.ingress, 2);
-		gate_world_append_commands(&g, i, &commands);
+		gate_fixture_append_commands(&g, i, &commands);
 		assert_true(contains(&commands, expected_maps[i]));
-		gate_world_teardown(&g, &commands);
+		gate_fixture_teardown(&g, &commands);
 	}
 }
 
@@ -185,28 +185,28 @@ static void the_rules_are_as_expected(void **state)
 		"type filter hook egress device \"vx\" priority 0; policy drop;\n"
 		"ether daddr set meta mark & 0x3fffffff map @nodes accept\n"
 		"}\n}\n";
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	assert_int_equal(strncmp(commands.data, tables, strlen(tables)), 0);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void a_change_to_a_task_does_not_touch_the_maps_that_all_ports_share(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_task(&g.ingress, WEB, 2, 0, true);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&commands, "element"));
 	assert_false(contains(&commands, "delete"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /*
@@ -216,11 +216,11 @@ static void a_change_to_a_task_does_not_touch_the_maps_that_all_ports_share(void
 static void the_local_state_of_a_task_overrides_the_view(void **state)
 {
 	Pb__Endpoint starting_task = PB__ENDPOINT__INIT;
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	starting_task.task_id = 3;
@@ -228,92 +228,92 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	starting_task.node_id = SELF;
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_task_accepting(g.gate, 1, false);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.3:80"));
 	assert_false(contains(&commands, "172.18.0.2"));
 
 	gate_set_task_accepting(g.gate, 2, false);
 	feed_endpoint(&g.ingress, &starting_task);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.4:80"));
 
 	starting_task.task_id = 4;
 	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_task_accepting(g.gate, 4, true);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.5:80"));
 	assert_false(contains(&commands, "172.18.0.4"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void removing_a_port_removes_its_chains(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(
 		contains(&commands, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
 	assert_false(contains(&commands, "8080"));
 	feed_service_removal(&g.ingress, WEB + 2);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete element inet gate svc { tcp . 8081 }"));
 	assert_true(contains(&commands, "delete chain inet gate l_tcp_8081"));
 	assert_false(contains(&commands, "8080"));
 	/* Deleting the chains again would make the next change fail. */
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_false(contains(&commands, "delete"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	give_tcp_port_to_service(&g.ingress, OTHER);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&commands, "delete"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void nodes_are_added_and_removed_as_map_elements(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "add element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&commands, "delete"));
 	feed_node_removal(&g.ingress, SELF + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&commands, "table"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void the_gate_is_rebuilt_when_its_node_number_changes(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete table inet gate\n"));
 	assert_true(contains(&commands, "identity { 198.18.0.57 }"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /*
@@ -327,21 +327,21 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(ids); i++) {
 		Pb__NodePeer old_node = PB__NODE_PEER__INIT;
-		struct gate_world g;
+		struct gate_fixture g;
 		struct sw_buf commands;
 		size_t n_peers;
 
-		gate_world_setup_with_web(&g, &commands);
+		gate_fixture_setup_with_web(&g, &commands);
 		old_node.node_id = ids[i];
 		old_node.number = SELF + 50;
 		old_node.address = NODE_ADDRESS;
 		old_node.down = true;
 		feed_peer(&g.ingress, &old_node);
-		gate_world_generate_commands(&g, &commands);
+		gate_fixture_generate_commands(&g, &commands);
 		assert_int_equal(gate_node_number(g.gate), SELF);
 		gate_peers(g.gate, &n_peers);
 		assert_int_equal(n_peers, 0);
-		gate_world_teardown(&g, &commands);
+		gate_fixture_teardown(&g, &commands);
 	}
 }
 
@@ -352,26 +352,26 @@ static void an_old_node_with_our_address_is_ignored(void **state)
  */
 static void existing_rules_are_taken_over_only_if_their_structure_matches(void **state)
 {
-	struct gate_world g, other;
+	struct gate_fixture g, other;
 	struct sw_buf commands, fresh_rules, takeover = SW_BUF_INIT(TEXT_MAX);
 	sw_autofree char *hash_chain_command = NULL;
 	size_t chain_text_len;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &fresh_rules);
+	gate_fixture_setup_with_web(&g, &fresh_rules);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
 	chain_text_len = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
 	hash_chain_command = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
 	assert_true(contains(&fresh_rules, hash_chain_command));
 	assert_false(contains(&takeover, "delete"));
-	gate_world_setup_with_web(&other, &commands);
+	gate_fixture_setup_with_web(&other, &commands);
 	put_node(&other.ingress, SELF + 50, NODE_ADDRESS);
-	gate_world_generate_commands(&other, &commands);
+	gate_fixture_generate_commands(&other, &commands);
 	assert_false(contains(&commands, hash_chain_command));
 	sw_buf_fini(&takeover);
-	gate_world_teardown(&other, &commands);
-	gate_world_teardown(&g, &fresh_rules);
+	gate_fixture_teardown(&other, &commands);
+	gate_fixture_teardown(&g, &fresh_rules);
 }
 
 /*
@@ -382,13 +382,13 @@ static void stale_connections_are_remembered_until_an_update_succeeds(void **sta
 {
 	struct flow_filter *filters = NULL;
 	size_t n = 0, capacity = 0;
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	gate_collect_stale_flows(g.gate, g.applied_generation, &filters, &n, &capacity);
@@ -402,7 +402,7 @@ static void stale_connections_are_remembered_until_an_update_succeeds(void **sta
 	gate_collect_stale_flows(g.gate, 0, &filters, &n, &capacity);
 	assert_int_equal(n, 0);
 	free(filters);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /*
@@ -410,7 +410,7 @@ static void stale_connections_are_remembered_until_an_update_succeeds(void **sta
  * connections with filters. In `expected`, each filter is written as "TASK/MARK/PORT/PROTOCOLS ". A
  * field that is 0 matches any value.
  */
-static void expect_stale_flows(struct gate_world *g, const char *expected)
+static void expect_stale_flows(struct gate_fixture *g, const char *expected)
 {
 	sw_auto(sw_buf) struct sw_buf actual = SW_BUF_INIT(TEXT_MAX);
 	struct flow_filter *filters = NULL;
@@ -432,11 +432,11 @@ static void expect_stale_flows(struct gate_world *g, const char *expected)
 
 static void tcp_connections_last_until_their_task_is_gone(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "");
@@ -446,33 +446,33 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 	expect_stale_flows(&g, "");
 	feed_service_removal(&g.ingress, WEB);
 	expect_stale_flows(&g, "2/0/0/all 1/0/0/all ");
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void udp_connections_end_when_their_task_starts_draining(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	expect_stale_flows(&g, "");
 	put_task(&g.ingress, WEB, 1, 0, true);
 	expect_stale_flows(&g, "1/0/0/udp ");
 	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "0/40000000/8080/udp ");
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 {
 	Pb__NodePeer peer = PB__NODE_PEER__INIT;
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	peer.node_id = peer.number = SELF + 1;
 	peer.address = NODE_ADDRESS + 1;
 	put_node(&g.ingress, SELF + 2, NODE_ADDRESS + 2);
@@ -484,17 +484,17 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 	}
 	feed_node_removal(&g.ingress, SELF + 2);
 	expect_stale_flows(&g, "0/9/0/all 0/80000009/0/all ");
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf takeover = SW_BUF_INIT(TEXT_MAX);
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	feed_service_removal(&g.ingress, WEB);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	gate_trim_history(g.gate, g.applied_generation);
@@ -505,24 +505,24 @@ static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 	sw_buf_reset(&takeover);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_false(contains(&takeover, "8080"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void each_protocol_of_a_port_is_removed_separately(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	give_port_to_service(&g.ingress, PB__PROTOCOL__SCTP, WEB);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&commands, "delete chain inet gate l_udp_8080"));
 	assert_false(contains(&commands, "delete chain inet gate l_sctp_8080"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /*
@@ -531,55 +531,55 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
  */
 static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 	uint64_t generation_before;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	generation_before = gate_generation(g.gate);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_int_equal(gate_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 3, 0, false);
 	put_service(&g.ingress, OTHER, 0, 0); /* changes nothing */
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_int_equal(gate_generation(g.gate), generation_before + 1);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	assert_false(contains(&commands, "nodes"));
 	feed_node_removal(&g.ingress, SELF + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before + 2);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void a_task_gets_connections_only_after_its_node_is_known(void **state)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_remote_task(&g.ingress, 3);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_string_equal(sw_buf_str(&commands), "");
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "mod 3 map { 0 : 0x8, "));
 	assert_false(contains(&commands, "172.18.0.4"));
 	/* A draining task still serves the connections that other nodes send here. */
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "dnat ip to 172.18.0.2:80"));
 	assert_false(contains(&commands, "172.18.0.3"));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static uint32_t task_address_in_reverse_order(void *arg, uint64_t task_id)
@@ -591,10 +591,10 @@ static uint32_t task_address_in_reverse_order(void *arg, uint64_t task_id)
 static void task_addresses_need_not_be_in_ascending_order(void **state)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
-	struct gate_world g;
+	struct gate_fixture g;
 
 	(void)state;
-	gate_world_init(&g);
+	gate_fixture_init(&g);
 	gate_free(g.gate);
 	g.gate = gate_new(task_address_in_reverse_order, NULL);
 	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
@@ -602,63 +602,63 @@ static void task_addresses_need_not_be_in_ascending_order(void **state)
 		put_task(&g.ingress, WEB, id, 0, false);
 		expect_stale_flows(&g, "");
 	}
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /* A snapshot is a message with the complete view, rather than changes to it. */
 static void a_snapshot_replaces_all_services(void **state)
 {
 	Pb__NetworkView snapshot = PB__NETWORK_VIEW__INIT;
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	snapshot.snapshot = true;
 	feed_view(&g.ingress, &snapshot);
 	put_node(&g.ingress, SELF, NODE_ADDRESS);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
 	assert_false(g.ingress.view->all_services_changed);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 {
 	struct ingress_port *ports;
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_node(&g.ingress, 0, NODE_ADDRESS);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	gate_append_takeover_commands(g.gate, &commands);
 	assert_string_equal(sw_buf_str(&commands), "");
 	assert_int_equal(gate_ports(g.gate, true, &ports), 0);
 	free(ports);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void ports_are_sorted_by_number_and_protocol(void **state)
 {
 	struct ingress_port *ports;
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	put_service(&g.ingress, OTHER, 0, PUBLISHED_PORT);
 	put_service(&g.ingress, OTHER + 1, 0, PUBLISHED_PORT - 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_int_equal(gate_ports(g.gate, true, &ports), 3);
 	assert_int_equal(ports[0].published, PUBLISHED_PORT - 1);
 	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
 	assert_int_equal(ports[2].protocol, PB__PROTOCOL__UDP);
 	assert_false(gate_service_is_accepting(g.gate, OTHER + 2));
 	free(ports);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /** Even if every update fails, the gate's list of stale connections does not keep growing. */
@@ -666,11 +666,11 @@ static void stale_connections_are_recorded_once(void **state)
 {
 	struct flow_filter *filters = NULL;
 	size_t n = 0, capacity = 0;
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	(void)state;
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	for (unsigned i = 0; i < 1000; i++) {
 		uint64_t generation_before = gate_generation(g.gate);
 
@@ -690,7 +690,7 @@ static void stale_connections_are_recorded_once(void **state)
 	sw_buf_reset(&commands);
 	gate_append_commands(g.gate, g.applied_generation, &commands);
 	assert_true(commands.len < 4096);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 /* A port is closed while no task can serve it. */
@@ -710,27 +710,27 @@ static size_t count_ports(const struct gate *gate, bool include_closed)
 static void a_port_is_claimed_only_while_a_task_can_serve_it(void **state)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
-	struct gate_world g;
+	struct gate_fixture g;
 	uint64_t layout_generation;
 
 	(void)state;
-	gate_world_init(&g);
+	gate_fixture_init(&g);
 	give_tcp_port_to_service(&g.ingress, WEB);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
 	layout_generation = gate_layout_generation(g.gate);
 	put_task(&g.ingress, WEB, 1, 0, false);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_accepting(g.gate, WEB));
 	/* Claiming the port changes the layout, which the agent saves for its next run. */
 	assert_true(gate_layout_generation(g.gate) > layout_generation);
 	put_task(&g.ingress, WEB, 1, 0, true);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_false(gate_service_is_accepting(g.gate, WEB));
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 int main(void)

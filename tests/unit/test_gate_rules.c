@@ -6,13 +6,13 @@
  * existing rules instead of recreating them.
  *
  * WEB is a service ID. Each node has a number, which the rules use to mark connections. SELF is
- * both this node's ID and its initial number. A gate_world holds the gate and its view of the
- * cluster, and generates nftables commands. A rules_world is the network namespace in which those
+ * both this node's ID and its initial number. A gate_fixture holds the gate and its view of the
+ * cluster, and generates nftables commands. A rules_fixture is the network namespace in which those
  * commands are run. The rules refer to an interface named "vx", so the tests create one.
  */
 #include "base/rand.h"
-#include "tests/unit/gate_world.h"
-#include "tests/unit/rules_world.h"
+#include "tests/unit/gate_fixture.h"
+#include "tests/unit/rules_fixture.h"
 
 /* ---- taking over the rules of an earlier run ---- */
 
@@ -20,43 +20,43 @@
  * Loads the rules of an earlier run of the agent. They publish two ports: one for the service WEB,
  * and one for a service that will be gone when the agent restarts.
  */
-static void load_old_rules(struct rules_world *w)
+static void load_old_rules(struct rules_fixture *w)
 {
-	struct gate_world g;
+	struct gate_fixture g;
 	struct sw_buf commands;
 
 	rules_enter_namespace(w);
 	run_shell("ip link add vx up type bridge");
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	rules_load(w, &commands);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	rules_load(w, &commands);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 }
 
 static void a_takeover_drops_a_port_that_was_removed_in_the_meantime(void **state)
 {
 	sw_autofree char *after_takeover = NULL, *after_republish = NULL;
 	struct sw_buf commands, takeover = SW_BUF_INIT(TEXT_MAX);
-	struct rules_world w;
-	struct gate_world g;
+	struct rules_fixture w;
+	struct gate_fixture g;
 
 	(void)state;
 	load_old_rules(&w);
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	gate_append_takeover_commands(g.gate, &takeover);
 	rules_load(&w, &takeover);
 	after_takeover = rules_dump(&w);
 	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
 	assert_null(strstr(after_takeover, "tcp . 8081"));
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	rules_load(&w, &commands);
 	after_republish = rules_dump(&w);
 	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
 	sw_buf_fini(&takeover);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 	rules_leave_namespace(&w);
 }
 
@@ -64,23 +64,23 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 {
 	sw_autofree char *before = NULL, *after = NULL;
 	struct sw_buf commands, takeover = SW_BUF_INIT(TEXT_MAX);
-	struct rules_world w;
-	struct gate_world g;
+	struct rules_fixture w;
+	struct gate_fixture g;
 	struct sw_error err;
 
 	(void)state;
 	load_old_rules(&w);
 	before = rules_dump(&w);
-	gate_world_setup_with_web(&g, &commands);
+	gate_fixture_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS); /* changes this node's number */
-	gate_world_generate_commands(&g, &commands);
+	gate_fixture_generate_commands(&g, &commands);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
 	after = rules_dump(&w);
 	assert_string_equal(before, after);
 	rules_load(&w, &commands); /* creates the rules from scratch */
 	sw_buf_fini(&takeover);
-	gate_world_teardown(&g, &commands);
+	gate_fixture_teardown(&g, &commands);
 	rules_leave_namespace(&w);
 }
 
@@ -90,7 +90,7 @@ enum { N_SERVICES = 3, N_NODES = 3, N_PORTS = 4, NO_OWNER = N_SERVICES, N_ROUNDS
 
 /* As in a real cluster, each combination of port and protocol belongs to at most one service. */
 struct fixture {
-	struct gate_world gate_world;
+	struct gate_fixture gate_fixture;
 	struct sw_rand rand;
 	/* The next two arrays have an entry for each TCP port, then one for each UDP port. */
 	unsigned port_owners[2 * N_PORTS]; /* the service's index, or NO_OWNER */
@@ -129,7 +129,7 @@ static void publish_ports(struct fixture *f)
 		if (service != NULL)
 			service->ports[service->n_ports++] = &port_configs[i];
 	}
-	feed_services(&f->gate_world.ingress, services, N_SERVICES);
+	feed_services(&f->gate_fixture.ingress, services, N_SERVICES);
 }
 
 static void reassign_random_ports(struct fixture *f)
@@ -150,7 +150,7 @@ static void remove_random_service(struct fixture *f)
 	for (size_t i = 0; i < SW_COUNT(f->port_owners); i++)
 		if (f->port_owners[i] == service)
 			f->port_owners[i] = NO_OWNER;
-	feed_service_removal(&f->gate_world.ingress, WEB + service);
+	feed_service_removal(&f->gate_fixture.ingress, WEB + service);
 }
 
 static void put_random_task(struct fixture *f)
@@ -166,12 +166,12 @@ static void put_random_task(struct fixture *f)
 	endpoint.slot = (uint32_t)endpoint.task_id;
 	endpoint.ready = random_below(f, 4) != 0;
 	endpoint.draining = random_below(f, 3) == 0;
-	feed_endpoint(&f->gate_world.ingress, &endpoint);
+	feed_endpoint(&f->gate_fixture.ingress, &endpoint);
 }
 
 static void remove_random_task(struct fixture *f)
 {
-	feed_task_removal(&f->gate_world.ingress, 1 + random_below(f, 6));
+	feed_task_removal(&f->gate_fixture.ingress, 1 + random_below(f, 6));
 }
 
 /** Adds or replaces a node, sometimes with a different number. */
@@ -179,20 +179,20 @@ static void put_random_node(struct fixture *f)
 {
 	uint32_t node = 1 + (uint32_t)random_below(f, N_NODES);
 
-	put_node(&f->gate_world.ingress, SELF + node + 10 * (uint32_t)random_below(f, 2),
+	put_node(&f->gate_fixture.ingress, SELF + node + 10 * (uint32_t)random_below(f, 2),
 		 NODE_ADDRESS + node);
 }
 
 static void remove_random_node(struct fixture *f)
 {
-	feed_node_removal(&f->gate_world.ingress, SELF + 1 + random_below(f, N_NODES));
+	feed_node_removal(&f->gate_fixture.ingress, SELF + 1 + random_below(f, N_NODES));
 }
 
 static void maybe_change_own_node_number(struct fixture *f)
 {
 	if (random_below(f, 4) == 0)
 		f->own_node_number = SELF + 100 + (uint32_t)random_below(f, 2);
-	put_node(&f->gate_world.ingress, f->own_node_number, NODE_ADDRESS);
+	put_node(&f->gate_fixture.ingress, f->own_node_number, NODE_ADDRESS);
 }
 
 static const struct {
@@ -220,13 +220,13 @@ static void make_random_change(struct fixture *f)
 	}
 }
 
-static void update_kernel_rules(struct fixture *f, struct rules_world *w)
+static void update_kernel_rules(struct fixture *f, struct rules_fixture *w)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
-	gate_world_append_commands(&f->gate_world, 0, &commands);
+	gate_fixture_append_commands(&f->gate_fixture, 0, &commands);
 	rules_load(w, &commands);
-	f->loaded_node_number = gate_node_number(f->gate_world.gate);
+	f->loaded_node_number = gate_node_number(f->gate_fixture.gate);
 	sw_buf_fini(&commands);
 }
 
@@ -234,33 +234,33 @@ static void update_kernel_rules(struct fixture *f, struct rules_world *w)
  * Takes over the rules as a restarted agent would, without knowing what the loaded nftables maps
  * contain.
  */
-static void take_over(struct fixture *f, struct rules_world *w)
+static void take_over(struct fixture *f, struct rules_fixture *w)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
-	gate_refresh(f->gate_world.gate, f->gate_world.ingress.view, SELF, 0);
-	if (gate_node_number(f->gate_world.gate) == f->loaded_node_number) {
-		gate_append_takeover_commands(f->gate_world.gate, &commands);
+	gate_refresh(f->gate_fixture.gate, f->gate_fixture.ingress.view, SELF, 0);
+	if (gate_node_number(f->gate_fixture.gate) == f->loaded_node_number) {
+		gate_append_takeover_commands(f->gate_fixture.gate, &commands);
 		rules_load(w, &commands);
-		f->gate_world.applied_generation = gate_generation(f->gate_world.gate);
+		f->gate_fixture.applied_generation = gate_generation(f->gate_fixture.gate);
 	}
 	sw_buf_fini(&commands);
 }
 
-static void change_and_compare(struct fixture *f, struct rules_world *w)
+static void change_and_compare(struct fixture *f, struct rules_fixture *w)
 {
 	sw_autofree char *updated_rules = NULL, *fresh_rules = NULL;
 
 	for (size_t n = random_below(f, 6); n > 0; n--) {
 		make_random_change(f);
 		if (random_below(f, 2) == 0) /* refresh the gate without loading its rules */
-			gate_refresh(f->gate_world.gate, f->gate_world.ingress.view, SELF, 0);
+			gate_refresh(f->gate_fixture.gate, f->gate_fixture.ingress.view, SELF, 0);
 	}
 	if (random_below(f, 4) == 0)
 		take_over(f, w);
 	update_kernel_rules(f, w);
 	updated_rules = rules_dump(w);
-	f->gate_world.applied_generation = 0; /* makes the next load start from scratch */
+	f->gate_fixture.applied_generation = 0; /* makes the next load start from scratch */
 	update_kernel_rules(f, w);
 	fresh_rules = rules_dump(w);
 	assert_string_equal(updated_rules, fresh_rules);
@@ -270,19 +270,19 @@ static void change_and_compare(struct fixture *f, struct rules_world *w)
 static void incremental_updates_give_the_same_rules_as_starting_from_scratch(void **state)
 {
 	struct fixture f = {.own_node_number = SELF};
-	struct rules_world w;
+	struct rules_fixture w;
 
 	(void)state;
 	rules_enter_namespace(&w);
 	run_shell("ip link add vx up type bridge");
-	gate_world_init(&f.gate_world);
+	gate_fixture_init(&f.gate_fixture);
 	sw_rand_init(&f.rand, 7);
 	for (size_t i = 0; i < SW_COUNT(f.port_owners); i++)
 		f.port_owners[i] = NO_OWNER;
 	update_kernel_rules(&f, &w);
 	for (unsigned round = 0; round < N_ROUNDS; round++)
 		change_and_compare(&f, &w);
-	gate_world_fini(&f.gate_world);
+	gate_fixture_fini(&f.gate_fixture);
 	rules_leave_namespace(&w);
 }
 

@@ -1,14 +1,14 @@
 // links: agent_image
 /*
  * Tests which images the garbage collector removes when disk usage exceeds a threshold called the
- * watermark. `struct world`, `setup` and the RPC helpers come from rpc_world.h.
+ * watermark. `struct world`, `setup` and the RPC helpers come from rpc_fixture.h.
  */
 #include "agent/cluster/session.h"
 #include "agent/image/image_gc.h"
 #include "base/fs.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/image/store.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include <dirent.h>
 #include <sys/statvfs.h>

@@ -2,12 +2,12 @@
 // wraps: store_next
 /*
  * Nodes report their images to the managers. These tests check which reports the managers accept
- * and which limits apply. `struct world` (from control_world.h) is a fixture that holds a manager's
- * store.
+ * and which limits apply. `struct world` (from control_fixture.h) is a fixture that holds a
+ * manager's store.
  */
 #include "base/str.h"
 #include "proto/peer.pb-c.h"
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 enum { MANAGER = 11, WORKER, OTHER_MANAGER }; /* node IDs */
 enum {

@@ -2,15 +2,15 @@
 /*
  * Tests which nodes get a certificate from the certificate authority (CA), and for which role. A
  * node asks for a certificate when it joins, and again at each renewal. `struct world`, `setup`,
- * `teardown` and the RPC helpers come from rpc_world.h.
+ * `teardown` and the RPC helpers come from rpc_fixture.h.
  */
 #include "base/clock.h"
 #include "manager/ca/ca.h"
 #include "proto/level.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 #include "tests/unit/shifted_time.h"
 
-enum { NODE_ID = 13368 /* written as "0000000000abc" in the certificates of rpc_world.h */ };
+enum { NODE_ID = 13368 /* written as "0000000000abc" in the certificates of rpc_fixture.h */ };
 
 /*
  * The CA under test, and its store. A transaction that the CA proposes is applied at once, without

@@ -4,10 +4,10 @@
  * run. The tests cover concurrency, restarts, schedules, run history, and dependencies between
  * services.
  *
- * `struct world` (from leader_world.h) is a cluster with simulated agents and a simulated clock.
+ * `struct world` (from leader_fixture.h) is a cluster with simulated agents and a simulated clock.
  * The helpers in that header act on the service "web".
  */
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 enum { ALL_NODES = 0, NO_NETWORK = 0 };
 

@@ -2,7 +2,7 @@
 /*
  * Tests how a node joins a cluster or creates one. Fake managers run in the same process.
  *
- * `struct world`, `setup`, `teardown` and the RPC helpers come from rpc_world.h.
+ * `struct world`, `setup`, `teardown` and the RPC helpers come from rpc_fixture.h.
  */
 #include "agent/join.h"
 #include "base/fs.h"
@@ -10,7 +10,7 @@
 #include "proto/level.h"
 #include "proto/msg.h"
 #include "tests/unit/loop_time.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include <sys/stat.h>
 

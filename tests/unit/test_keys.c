@@ -13,7 +13,7 @@
 #include "cli/compose/compose.h"
 #include "cli/compose/schema.h"
 #include "tests/lib/bundle.h"
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 #include <jansson.h>
 

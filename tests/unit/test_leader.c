@@ -3,13 +3,13 @@
  * Tests how the leader spreads tasks, allocates addresses, and handles node loss, updates and
  * restarts. The leader works in passes, each of which computes one transaction.
  *
- * `struct world` (from leader_world.h) is a cluster with simulated agents and a simulated clock.
+ * `struct world` (from leader_fixture.h) is a cluster with simulated agents and a simulated clock.
  * `new_service` creates the service "web" with the image "v1". `w->log_index` is the index of the
  * last Raft log entry. If `w->max_objects_per_pass` is set, a pass that changes more objects than
  * that is rejected as too large.
  */
 #include "base/str.h"
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 enum { ALL_NODES = 0, NO_NETWORK = 0, SMALL_NETWORK_ID = 77 };
 

@@ -3,12 +3,12 @@
  * Runs several managers in one event loop, to test Raft membership, authentication between
  * managers, the forwarding of agent reports, and recovery from the loss of a majority.
  *
- * `struct manager_group` and its helpers come from manager_world.h. At the start of each test, only
- * the first manager is running. `commit_node` stores a node with the given ID and role. `g->world`
- * holds the event loop and the test's RPC client.
+ * `struct manager_group` and its helpers come from manager_fixture.h. At the start of each test,
+ * only the first manager is running. `commit_node` stores a node with the given ID and role.
+ * `g->world` holds the event loop and the test's RPC client.
  */
 #include "proto/level.h"
-#include "tests/unit/manager_world.h"
+#include "tests/unit/manager_fixture.h"
 
 /* Starts the other managers one at a time, and waits until each has joined the first one. */
 static void add_other_managers(struct manager_group *g)
@@ -193,13 +193,13 @@ static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 	batch.index = store_applied_index(m->store);
 	batch.digest = store_digest(m->store);
 	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
-	assert_int_equal(omap_count(&m->diverged_nodes), 0);
+	assert_int_equal(ordered_map_count(&m->diverged_nodes), 0);
 	batch.digest++;
 	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
 	batch.digest--;
 	batch.index++; /* a digest for an entry that the leader has not applied is ignored */
 	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
-	assert_int_equal(omap_count(&m->diverged_nodes), 1);
+	assert_int_equal(ordered_map_count(&m->diverged_nodes), 1);
 	while (!has_event(m->store, "diverged"))
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 }

@@ -10,7 +10,7 @@
  *   removed       the manager reports a fatal error
  *   interrupted   reloading fails, and the process gets SIGINT instead of SIGTERM
  */
-#include "tests/unit/daemon_world.h"
+#include "tests/unit/daemon_fixture.h"
 
 #define main daemon_main
 #include "manager/main.c"

@@ -58,15 +58,15 @@ static void fixture_init(struct fixture *f)
 	f->net.underlay_mtu = f->net.smallest_mtu = 1500;
 	f->network.view = f->view_feed.view;
 	f->network.dirty = true;
-	omap_set(&f->net.networks, omap_id_key(NETWORK_ID), &f->network);
+	ordered_map_set(&f->net.networks, ordered_map_id_key(NETWORK_ID), &f->network);
 	f->batch = sync_batch_new("/run/x", "x");
 }
 
 static void fixture_fini(struct fixture *f)
 {
 	sync_batch_free(f->batch);
-	omap_fini(&f->net.networks);
-	omap_fini(&f->net.removals_in_progress);
+	ordered_map_fini(&f->net.networks);
+	ordered_map_fini(&f->net.removals_in_progress);
 	view_free(f->view_feed.view);
 }
 
@@ -107,14 +107,14 @@ static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct omap_key key = {rows[i].vni_or_id, rows[i].kind};
+		struct ordered_map_key key = {rows[i].vni_or_id, rows[i].kind};
 		struct fixture f;
 
 		fixture_init(&f);
-		omap_set(&f.net.removals_in_progress, key, (void *)1);
+		ordered_map_set(&f.net.removals_in_progress, key, (void *)1);
 		batch_add_networks(&f.net, f.batch);
 		assert_int_equal(f.batch->n_networks, !rows[i].waits);
-		omap_remove(&f.net.removals_in_progress, key);
+		ordered_map_remove(&f.net.removals_in_progress, key);
 		batch_add_networks(&f.net, f.batch);
 		assert_int_equal(f.batch->n_networks, 1);
 		fixture_fini(&f);
@@ -148,16 +148,17 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 					      .closing = true};
 
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
-			omap_set(&net.used_egress_offsets, omap_id_key(offset), &net);
+			ordered_map_set(&net.used_egress_offsets, ordered_map_id_key(offset), &net);
 		net_sandbox_create(&net, &spec, NULL, NULL);
 		assert_int_equal(sandbox_get(&net, 1)->egress_offset, rows[i].expected);
 		net.dirty = false;
 		net_sandbox_remove(&net, 1);
 		assert_true(net.dirty);
-		assert_false(omap_has(&net.used_egress_offsets, omap_id_key(rows[i].expected)));
+		assert_false(ordered_map_has(&net.used_egress_offsets,
+					     ordered_map_id_key(rows[i].expected)));
 		gate_free(net.gate);
-		omap_fini(&net.sandboxes);
-		omap_fini(&net.used_egress_offsets);
+		ordered_map_fini(&net.sandboxes);
+		ordered_map_fini(&net.used_egress_offsets);
 	}
 }
 
@@ -174,8 +175,8 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 
 	(void)state;
 	fixture_init(&f);
-	omap_set(&f.net.networks, omap_id_key(NETWORK_ID + 1), &without_view);
-	omap_set(&f.net.sandboxes, omap_id_key(1), &sandbox);
+	ordered_map_set(&f.net.networks, ordered_map_id_key(NETWORK_ID + 1), &without_view);
+	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(1), &sandbox);
 	assert_int_equal(sandbox_get_views(&f.net, 1, views, 3), 1);
 	assert_ptr_equal(views[0], f.view_feed.view);
 	assert_int_equal(sandbox_get_views(&f.net, 2, views, 3), 0);
@@ -191,7 +192,7 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	/* The network is still pending, because its sandboxes are not up to date yet. */
 	assert_int_equal(net_count_unapplied_networks(&f.net), 1);
 	view_free(without_view.view);
-	omap_fini(&f.net.sandboxes);
+	ordered_map_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
 
@@ -211,7 +212,7 @@ static void a_batch_includes_the_ports_and_rules_of_existing_sandboxes(void **st
 	fixture_init(&f);
 	f.net.name_prefix = "x";
 	f.net.next_full_update_ms = 1;
-	omap_set(&f.net.sandboxes, omap_id_key(5), &sandbox);
+	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(5), &sandbox);
 	batch_add_sandboxes(&f.net, f.batch);
 	assert_true(f.batch->update_all_sandboxes); /* no new sandbox is waiting */
 	assert_int_equal(f.batch->n_ports, 0);
@@ -227,7 +228,7 @@ static void a_batch_includes_the_ports_and_rules_of_existing_sandboxes(void **st
 	assert_false(f.batch->update_all_sandboxes);
 	assert_true(f.net.dirty); /* a later batch will update all sandboxes */
 	assert_int_equal(f.batch->n_ports, 2);
-	omap_fini(&f.net.sandboxes);
+	ordered_map_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
 
@@ -262,7 +263,7 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 						.state = SANDBOX_WAITING,
 						.dirty = true,
 						.path = (char *)"x"};
-		omap_set(&net.sandboxes, omap_id_key(i + 1), &sandboxes[i]);
+		ordered_map_set(&net.sandboxes, ordered_map_id_key(i + 1), &sandboxes[i]);
 	}
 	batch_add_sandboxes(&net, first);
 	assert_int_equal(first->n_sandboxes, MAX_PER_BATCH);
@@ -273,7 +274,7 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 	assert_false(net.dirty);
 	sync_batch_free(first);
 	sync_batch_free(second);
-	omap_fini(&net.sandboxes);
+	ordered_map_fini(&net.sandboxes);
 }
 
 static void feed_node(struct view_fixture *feed, uint64_t id, uint32_t address)
@@ -351,7 +352,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	(void)state;
 	fixture_init(&f);
 	task_network.network_id = NETWORK_ID;
-	omap_set(&f.net.sandboxes, omap_id_key(1), &sandbox);
+	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(1), &sandbox);
 	batch_add_networks(&f.net, f.batch);
 	lb->task_id = 1;
 	lb->path = sw_strdup("x");
@@ -363,7 +364,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	assert_int_equal(f.batch->networks[0].err.code, SW_EIO);
 	assert_true(f.network.sandbox_update_failed && f.net.rules_need_retry);
 	assert_int_equal(lb_generation, 0); /* 0 forces a reload of all rules */
-	omap_fini(&f.net.sandboxes);
+	ordered_map_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
 
@@ -449,7 +450,7 @@ static void lb_rules_are_rewritten_after_a_failure_or_an_external_change(void **
 	fixture_init(&f);
 	f.net.closing = true;
 	f.network.lb = lb_new(NETWORK_ID);
-	omap_set(&f.net.sandboxes, omap_id_key(1), &sandbox);
+	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(1), &sandbox);
 	feed_service(&f.view_feed);
 	feed_task(&f.view_feed, 2, REMOTE_ADDR);
 	lb_refresh(f.network.lb, f.view_feed.view, 0);
@@ -461,7 +462,7 @@ static void lb_rules_are_rewritten_after_a_failure_or_an_external_change(void **
 	assert_true(f.net.dirty);
 	assert_int_equal(sandbox.nft_generation, 0);
 	assert_true(update_lb_rules(&f, &sandbox, 0));
-	omap_fini(&f.net.sandboxes);
+	ordered_map_fini(&f.net.sandboxes);
 	lb_free(f.network.lb);
 	fixture_fini(&f);
 }
@@ -499,7 +500,7 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 	f.network.lb = lb_new(NETWORK_ID);
 	feed_service(&f.view_feed);
 	for (uint64_t i = 0; i < 2; i++) {
-		omap_set(&f.net.sandboxes, omap_id_key(i + 1), &sandboxes[i]);
+		ordered_map_set(&f.net.sandboxes, ordered_map_id_key(i + 1), &sandboxes[i]);
 		feed_task(&f.view_feed, 2 + i, REMOTE_ADDR);
 		lb_refresh(f.network.lb, f.view_feed.view, 0);
 	}
@@ -513,7 +514,7 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 	lagging_generations[0] = 1; /* older than the history */
 	batch_add_load_balancing(&f.net, &sandboxes[0], f.batch);
 	assert_non_null(strstr(f.batch->lb_updates[1].commands, "delete table"));
-	omap_fini(&f.net.sandboxes);
+	ordered_map_fini(&f.net.sandboxes);
 	lb_free(f.network.lb);
 	fixture_fini(&f);
 }
@@ -525,7 +526,8 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *reported_result)
 {
 	fixture_init(f);
-	omap_set(&f->net.networks, omap_id_key(PB__NETWORK_ID__NETWORK_INGRESS), &f->network);
+	ordered_map_set(&f->net.networks, ordered_map_id_key(PB__NETWORK_ID__NETWORK_INGRESS),
+			&f->network);
 	f->net.gate = gate_new(gate_get_local_address, &f->net);
 	f->net.run_dir = run_dir;
 	f->net.on_applied = net_on_applied;
@@ -629,7 +631,7 @@ static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(vo
 				    .state = SANDBOX_LEFTOVER,
 				    .egress_offset = 2,
 				    .path = sw_strdup("/ns")};
-	omap_set(&f.net.sandboxes, omap_id_key(3), sandbox);
+	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(3), sandbox);
 	f.network.dirty = false;
 	gate_update(&f.net);
 	assert_true(f.network.dirty && f.net.dirty);
@@ -648,7 +650,7 @@ static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(vo
 	net_sandbox_remove(&f.net, 3);
 	assert_false(gate_service_is_accepting(f.net.gate, 1));
 	sandbox_record_result(&f.net, &result); /* a late result is ignored */
-	omap_fini(&f.net.sandboxes);
+	ordered_map_fini(&f.net.sandboxes);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
 }
@@ -674,7 +676,7 @@ static void a_gate_callback_waits_for_the_batch_that_contains_its_change(void **
 	feed_task(&f.view_feed, 3, LOCAL_ADDR);
 	assert_false(net_sandbox_set_accepting(&f.net, 3, true, increment_counter,
 					       &n_calls)); /* no sandbox */
-	omap_set(&f.net.sandboxes, omap_id_key(3), &sandbox);
+	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(3), &sandbox);
 	assert_true(net_sandbox_set_accepting(&f.net, 3, true, increment_counter, &n_calls));
 	run_gate_callbacks(&f.net); /* completes a batch that began before the change */
 	assert_int_equal(n_calls, 0);
@@ -689,14 +691,14 @@ static void a_gate_callback_waits_for_the_batch_that_contains_its_change(void **
 
 	assert_true(net_sandbox_set_accepting(&f.net, 3, true, increment_counter, &n_calls));
 	attach_gate_callbacks_to_batch(&f.net);
-	omap_remove(&f.net.sandboxes, omap_id_key(3));
+	ordered_map_remove(&f.net.sandboxes, ordered_map_id_key(3));
 	run_gate_callbacks(&f.net); /* no callback: the task may have been freed */
 	assert_int_equal(n_calls, 1);
 
-	omap_set(&f.net.sandboxes, omap_id_key(3), &sandbox);
+	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(3), &sandbox);
 	f.net.gate_applied_generation = gate_generation(f.net.gate);
 	assert_false(net_sandbox_set_accepting(&f.net, 3, true, increment_counter, &n_calls));
-	omap_fini(&f.net.sandboxes);
+	ordered_map_fini(&f.net.sandboxes);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
 }

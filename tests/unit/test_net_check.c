@@ -6,7 +6,7 @@
  */
 #include "base/buf.h"
 #include "proto/probe.h"
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 enum { MAX_TASK_NODE_ID = 3 }; /* tasks run only on nodes n1 to n3 */
 

@@ -10,7 +10,7 @@
 #include "proto/probe.h"
 #include "runtime/container/attach.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 /*
  * The IDs of the two tasks. The second is a standalone container, as created by `docker run`. Its

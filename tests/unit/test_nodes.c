@@ -3,7 +3,7 @@
  * Tests how an operator changes a node's role or availability, or removes the node. The fixture,
  * struct world, holds a manager's store.
  */
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 enum { FIRST_MANAGER = 101, SECOND_MANAGER, WORKER };
 

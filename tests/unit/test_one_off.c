@@ -4,7 +4,7 @@
  * spec or copies the spec of a service. Each test uses a `struct world`, which holds a manager's
  * store.
  */
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 static void a_one_off_command_becomes_a_job(void **state)
 {

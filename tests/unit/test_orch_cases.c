@@ -11,7 +11,7 @@
  */
 #include "base/str.h"
 #include "tests/unit/cases.h"
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 #include <jansson.h>
 

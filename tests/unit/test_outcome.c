@@ -45,7 +45,7 @@ static void fixture_init(struct fixture *f)
 	f->service.spec = &f->spec;
 	f->spec.task = &f->task_spec;
 	f->spec.replicas = 2;
-	omap_set(&f->observed.services, omap_id_key(1), &f->service);
+	ordered_map_set(&f->observed.services, ordered_map_id_key(1), &f->service);
 	for (uint32_t i = 0; i < 3; i++) {
 		pb__task__init(&f->tasks[i]);
 		f->tasks[i].id = i + 1;
@@ -61,13 +61,13 @@ static void add_running_task(struct fixture *f, size_t i, int64_t since_ms)
 	f->tasks[i].state = PB__TASK_STATE__TASK_RUNNING;
 	f->tasks[i].running_ms = since_ms;
 	f->tasks[i].reachable = true;
-	omap_set(&f->observed.tasks, omap_id_key(i + 1), &f->tasks[i]);
+	ordered_map_set(&f->observed.tasks, ordered_map_id_key(i + 1), &f->tasks[i]);
 }
 
 static void fixture_fini(struct fixture *f)
 {
-	omap_fini(&f->observed.services);
-	omap_fini(&f->observed.tasks);
+	ordered_map_fini(&f->observed.services);
+	ordered_map_fini(&f->observed.tasks);
 }
 
 static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
@@ -301,7 +301,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 				"service_id: s revision_id: r state: TASK_RUNNING "
 				"desired: TASK_RUNNING running_ms: 1 reachable: true");
 			msg_text_edit(tasks[k], rows[i].task_edits[k] ?: "");
-			omap_set(&o.tasks, omap_id_key(k), tasks[k]);
+			ordered_map_set(&o.tasks, ordered_map_id_key(k), tasks[k]);
 		}
 		outcome = outcome_has_failed(&o, s) ? FAILED : outcome_has_converged(&o, s);
 		if (outcome != rows[i].outcome ||
@@ -310,7 +310,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 				 (int)outcome_count_tasks(&o, s).running);
 		msg_free(&tasks[0]->base);
 		msg_free(&tasks[1]->base);
-		omap_fini(&o.tasks);
+		ordered_map_fini(&o.tasks);
 	}
 }
 

@@ -4,7 +4,7 @@
  * fixture, struct world, runs the leader's logic with three simulated nodes. The service
  * under test is called "web".
  */
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 /*
  * Creates a cluster with the given strategy. Each node has 1000 nano-CPUs and the given amount of

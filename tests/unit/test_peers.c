@@ -13,7 +13,7 @@
 #include "runtime/image/pull.h"
 #include "runtime/image/store.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include <sqlite3.h>
 

@@ -3,7 +3,7 @@
  * Tests how Raft messages (frames) are encoded and decoded. Valid frames survive a round trip, and
  * invalid ones are refused before they can reach libraft.
  */
-#include "tests/unit/core_world.h"
+#include "tests/unit/core_fixture.h"
 
 /*
  * An append frame in term 5 with one entry and a commit index of 7. The arguments are the previous

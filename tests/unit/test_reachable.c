@@ -8,7 +8,7 @@
  * stopping task waits for the same confirmations, and is then marked `may_stop`.
  */
 #include "manager/leader/propagation.h"
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 /* MAX_EDITS limits how many tasks one call of propagation_run may change. */
 enum { NETWORK_ID = 77, MAX_EDITS = 100 };

@@ -7,7 +7,7 @@
 #include "base/str.h"
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 struct step {
 	int expected_rc;

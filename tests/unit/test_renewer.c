@@ -5,7 +5,7 @@
  */
 #include "agent/cluster/renewer.h"
 #include "base/fs.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include <unistd.h>
 

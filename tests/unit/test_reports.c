@@ -7,7 +7,7 @@
 #include "base/str.h"
 #include "manager/leader/reports.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 /* Reports a status for `t`. `text` is in the format of lib/msg_text.h. */
 static void report_status(struct reports *reports, const Pb__Task *t, const char *text)

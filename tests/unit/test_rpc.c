@@ -3,11 +3,11 @@
  * Tests all kinds of RPC calls between a server and a client, including permissions, how calls end,
  * and back-pressure.
  *
- * The fixture (struct world) and the server's `methods` come from rpc_world.h. The SLOW methods
+ * The fixture (struct world) and the server's `methods` come from rpc_fixture.h. The SLOW methods
  * leave a call unanswered, and store the server's stream in w->unanswered_stream.
  */
 #include "base/clock.h"
-#include "tests/unit/rpc_frozen.h"
+#include "tests/unit/rpc_frozen_time.h"
 #include <sys/un.h>
 
 enum { HEALTH_CHECK, HEALTH_WATCH }; /* indexes into health_methods */

@@ -4,9 +4,9 @@
  * nftables rules.
  */
 #include "overlay/rules.h"
-#include "tests/unit/rules_world.h" /* the fixture: a private network namespace */
+#include "tests/unit/rules_fixture.h" /* the fixture: a private network namespace */
 
-static void load_commands(struct rules_world *w, const char *commands)
+static void load_commands(struct rules_fixture *w, const char *commands)
 {
 	struct sw_buf text = SW_BUF_INIT(MAX_RULES_BYTES);
 
@@ -19,7 +19,7 @@ static void changes_are_counted_per_namespace(void **state)
 {
 	int fd;
 	uint32_t first_generation, second_generation;
-	struct rules_world w;
+	struct rules_fixture w;
 
 	(void)state;
 	rules_enter_namespace(&w);

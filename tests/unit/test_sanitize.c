@@ -6,7 +6,7 @@
 #include "base/str.h"
 #include "manager/dispatch/sanitize.h"
 #include "proto/generic_resources.h"
-#include "tests/unit/assignment_world.h"
+#include "tests/unit/assignment_fixture.h"
 
 #include <string.h>
 

@@ -3,7 +3,7 @@
 /* Tests how service specs are validated, and which changes to a spec start a rolling update. */
 #include "manager/sched/constraint.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 /* Fields of the service, its task and its container, in the format of lib/msg_text.h. */
 struct spec_fields {

@@ -10,7 +10,7 @@
 #include "agent/cluster/renewer.h"
 #include "agent/cluster/session.h"
 
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include "agent/cluster/identity.h"
 #include "agent/cluster/managerd.h"
@@ -390,7 +390,7 @@ static void the_manager_sets_the_heartbeat_interval_and_the_role(void **state)
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
 	run_until(*state, &node->manager.n_heartbeats, 5);
 	m.role = PB__NODE_ROLE__MANAGER;
-	m.role_set = true;
+	m.has_role = true;
 	assert_true(rpc_stream_send(node->manager.stream, &m.base));
 	run_until(*state, &node->n_role_changes, 1);
 	assert_int_equal(node->role, PB__NODE_ROLE__MANAGER);

@@ -6,7 +6,7 @@
  */
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 static Pb__Cluster *read_settings(const struct world *w)
 {

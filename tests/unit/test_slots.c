@@ -7,7 +7,7 @@
  * one node, or on all nodes if the node ID is 0. set_reservations sets the memory and CPU that
  * "web" reserves, and returns the service's task spec.
  */
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 /*
  * Gives node 1 enough memory for `n` tasks that reserve 100 bytes each. No task fits on the other

@@ -5,7 +5,7 @@
  */
 #include "base/str.h"
 #include "manager/leader/invariants.h"
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 static const char *find_broken_rule(Pb__Kind kind, void *before, void *after)
 {

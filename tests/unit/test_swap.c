@@ -13,8 +13,8 @@
  * A draining task gets no new connections.
  */
 #include "overlay/lb.h"
-#include "tests/unit/gate_world.h"
-#include "tests/unit/rules_world.h"
+#include "tests/unit/gate_fixture.h"
+#include "tests/unit/rules_fixture.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -160,7 +160,7 @@ static void connect_repeatedly(int command_fd, int reply_fd)
 /* ---- the fixture ---- */
 
 struct fixture {
-	struct rules_world rules;
+	struct rules_fixture rules;
 	struct helper client, servers[3];
 	size_t n_servers;
 	void *gate_case; /* the entry of gate_cases that this test runs, or NULL */
@@ -349,18 +349,18 @@ static void set_up_gate_network(struct fixture *f)
 	start_serving_at(&f->servers[0], in6addr_any, TARGET_PORT);
 }
 
-static void apply_gate_rules(struct fixture *f, struct gate_world *g, unsigned round)
+static void apply_gate_rules(struct fixture *f, struct gate_fixture *g, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_world_append_commands(g, round, &text);
+	gate_fixture_append_commands(g, round, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }
 
 static void toggle_task(struct fixture *f, void *arg, unsigned round)
 {
-	struct gate_world *g = arg;
+	struct gate_fixture *g = arg;
 
 	put_task(&g->ingress, WEB, 3, 0, round % 2 == 0);
 	apply_gate_rules(f, g, round);
@@ -368,7 +368,7 @@ static void toggle_task(struct fixture *f, void *arg, unsigned round)
 
 static void toggle_other_port(struct fixture *f, void *arg, unsigned round)
 {
-	struct gate_world *g = arg;
+	struct gate_fixture *g = arg;
 
 	if (round % 2 == 0)
 		put_service(&g->ingress, OTHER, 0, PUBLISHED_PORT + 1);
@@ -379,7 +379,7 @@ static void toggle_other_port(struct fixture *f, void *arg, unsigned round)
 
 static void toggle_other_node(struct fixture *f, void *arg, unsigned round)
 {
-	struct gate_world *g = arg;
+	struct gate_fixture *g = arg;
 
 	if (round % 2 == 0)
 		put_node(&g->ingress, SELF + 1, NODE_ADDRESS + 1);
@@ -391,7 +391,7 @@ static void toggle_other_node(struct fixture *f, void *arg, unsigned round)
 /** Moves the published port from one service to another in one update. */
 static void move_port(struct fixture *f, void *arg, unsigned round)
 {
-	struct gate_world *g = arg;
+	struct gate_fixture *g = arg;
 
 	give_tcp_port_to_service(&g->ingress, WEB + round % 2);
 	put_task(&g->ingress, OTHER, 4, 0, false);
@@ -401,7 +401,7 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 /** Moves the published port to a new service and removes the old service in the same update. */
 static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 {
-	struct gate_world *g = arg;
+	struct gate_fixture *g = arg;
 
 	give_tcp_port_to_service(&g->ingress, WEB + round % 2);
 	feed_service_removal(&g->ingress, WEB + (round + 1) % 2);
@@ -414,7 +414,7 @@ static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 static void take_over_gate(struct fixture *f, void *arg, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	struct gate_world *g = arg;
+	struct gate_fixture *g = arg;
 
 	put_task(&g->ingress, WEB, 3, 0, round % 2 == 0);
 	gate_refresh(g->gate, g->ingress.view, SELF, round);
@@ -440,10 +440,10 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 {
 	struct fixture *f = *state;
 	const struct gate_case *c = f->gate_case;
-	struct gate_world g;
+	struct gate_fixture g;
 
 	set_up_gate_network(f);
-	gate_world_init(&g);
+	gate_fixture_init(&g);
 	put_service(&g.ingress, WEB, 0, PUBLISHED_PORT);
 	for (uint64_t i = 1; i <= 3; i++)
 		put_task(&g.ingress, WEB, i, 0, false);
@@ -452,7 +452,7 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 			   c->change, &g);
 	expect_no_failures(f, addr_to_ipv6(node_ingress_address(SELF)), PUBLISHED_PORT, c->change,
 			   &g);
-	gate_world_fini(&g);
+	gate_fixture_fini(&g);
 }
 
 /* ---- published ports: the host ---- */

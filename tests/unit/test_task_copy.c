@@ -2,13 +2,13 @@
 /*
  * Tests the data and the status that a caller receives when it copies files out of a container. The
  * agent runs the program swarm-tar to pack the files; here, a child process of the test stands in
- * for it. The test fixture is `struct world`, from rpc_world.h.
+ * for it. The test fixture is `struct world`, from rpc_fixture.h.
  */
 #include "agent/call/call.h"
 #include "base/process.h"
 #include "proto/task_access.pb-c.h"
 #include "runtime/container/access.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include <fcntl.h>
 #include <signal.h>

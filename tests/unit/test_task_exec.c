@@ -10,7 +10,7 @@
 #include "runtime/container/access.h"
 #include "runtime/container/process.h"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 static struct {
 	const struct rt_process_ops *ops;

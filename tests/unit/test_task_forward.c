@@ -3,7 +3,7 @@
 #include "agent/call/call.h"
 #include "proto/task_access.pb-c.h"
 #include "runtime/container/access.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include <arpa/inet.h>
 #include <fcntl.h>

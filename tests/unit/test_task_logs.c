@@ -4,7 +4,7 @@
 #include "base/fs.h"
 #include "proto/peer.pb-c.h"
 #include "runtime/container/container.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 enum { MAX_TASKS = 4 };
 

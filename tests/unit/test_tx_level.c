@@ -9,7 +9,7 @@
 #define SW_NEXT_RELEASE
 #include "proto/level.c"
 #include "tests/lib/msg_text.h"
-#include "tests/unit/assignment_world.h"
+#include "tests/unit/assignment_fixture.h"
 
 static void a_new_field_needs_the_new_level(void **state)
 {

@@ -8,7 +8,7 @@
  * A revision is a version of a service's task spec; each update creates a new one. A task's
  * successor is the task that replaces it.
  */
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 enum { ANY_NODE = 0 };
 enum { ALL_AT_ONCE = 0, ONE_BY_ONE = 1 }; /* the parallelism of an update */

@@ -8,7 +8,7 @@
 
 #include "manager/leader/liveness.h"
 #include "proto/level.h"
-#include "tests/unit/leader_world.h"
+#include "tests/unit/leader_fixture.h"
 
 enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), NEWEST_LEVEL = LEVEL(0, 3) };
 

@@ -3,7 +3,7 @@
  * Tests that an invalid request changes nothing, and is refused with a message that says what was
  * expected.
  */
-#include "tests/unit/control_world.h"
+#include "tests/unit/control_fixture.h"
 
 /* If such a network were accepted, its tasks would wait forever for a node to create it. */
 static void networks_that_nodes_cannot_create_are_refused(void **state)

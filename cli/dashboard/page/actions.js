@@ -2,7 +2,7 @@
 // activating a node. Each change is first previewed as a "plan". Applying the plan fails if somebody else has changed
 // the object since the plan was made.
 import { call, getObject } from './cluster.js';
-import { h } from './dom.js'; // h() creates an HTML element
+import { html } from './dom.js';
 import { proposeChange, renderChange, renderPlanItem } from './dialog.js';
 import { formatCount, shellQuote } from './text.js';
 
@@ -18,17 +18,17 @@ function renderStackPlanItem(item, spec) {
 	const name = item.object.replace(/^service /, '');
 	const newService = item.action === 'create' && spec?.services.find(s => s.name === name);
 	const actionLabel = {
-		create: h('ins', 'new'),
-		remove: h('b.bad', 'removed'),
-		replace: h('ins', 'new content'),
+		create: html('ins', 'new'),
+		remove: html('b.bad', 'removed'),
+		replace: html('ins', 'new content'),
 	}[item.action];
 
 	if (newService)
 		return renderPlanItem(name,
-			h('div.change', actionLabel, ` image ${newService.task.container.image.split('@')[0]}`),
+			html('div.change', actionLabel, ` image ${newService.task.container.image.split('@')[0]}`),
 			newService.mode.startsWith('GLOBAL') ? 'one task per node'
 				: formatCount(newService.replicas, 'new task'));
-	return renderPlanItem(name, [h('div.change', actionLabel), item.changes.map(line => renderChange(line))],
+	return renderPlanItem(name, [html('div.change', actionLabel), item.changes.map(line => renderChange(line))],
 		describeEffect(item));
 }
 
@@ -43,9 +43,9 @@ export async function planStack(method, request, signal) {
 	return {
 		plan,
 		body: [
-			h('p.muted', changed ? 'Nothing has been changed yet.' : 'The stack is already in this state.'),
+			html('p.muted', changed ? 'Nothing has been changed yet.' : 'The stack is already in this state.'),
 			plan.map(item => renderStackPlanItem(item, request.spec)),
-			warnings.map(warning => renderPlanItem(h('span.bad', 'Warning'), warning)),
+			warnings.map(warning => renderPlanItem(html('span.bad', 'Warning'), warning)),
 		],
 		apply: changed && (dialogSignal => call(method, { ...request, expected_digest: digest }, dialogSignal)),
 	};
@@ -66,12 +66,12 @@ export const rollBackService = (id, name) => proposeChange({
 		const { spec, prev_spec, version } = await getObject('KIND_SERVICE', id, signal);
 
 		if (!prev_spec)
-			return { body: h('p', 'This service has no earlier version.') };
+			return { body: html('p', 'This service has no earlier version.') };
 		const { changes } = await call('DiffSpecs', { from: spec, to: prev_spec }, signal);
 
 		return {
 			body: [
-				h('p.muted', 'Tasks that differ from the earlier version will be replaced, ' +
+				html('p.muted', 'Tasks that differ from the earlier version will be replaced, ' +
 					`${describeParallelism(prev_spec.rollback?.parallelism ?? 1)}.`),
 				renderPlanItem(name, changes.map(line => renderChange(line))),
 			],
@@ -81,13 +81,13 @@ export const rollBackService = (id, name) => proposeChange({
 });
 
 export function scaleService(id, name) {
-	const input = h('input', { type: 'number', min: 0, required: true });
+	const input = html('input', { type: 'number', min: 0, required: true });
 
 	proposeChange({
 		title: `Scale ${name}`,
 		verb: 'Scale',
 		command: () => `swarmctl service scale ${shellQuote(`${name}=${input.value}`)}`,
-		form: h('div.form', h('label', 'Replicas', input)),
+		form: html('div.form', html('label', 'Replicas', input)),
 		async plan(signal) {
 			const { spec, version } = await getObject('KIND_SERVICE', id, signal);
 
@@ -95,7 +95,7 @@ export function scaleService(id, name) {
 			const replicas = input.valueAsNumber, delta = replicas - spec.replicas;
 
 			if (!input.validity.valid || delta === 0)
-				return { body: h('p.muted', `Currently ${formatCount(spec.replicas, 'replica')}.`) };
+				return { body: html('p.muted', `Currently ${formatCount(spec.replicas, 'replica')}.`) };
 			return {
 				body: renderPlanItem(name, renderChange(`replicas: ${spec.replicas} -> ${replicas}`),
 					delta > 0 ? formatCount(delta, 'new task')
@@ -127,7 +127,7 @@ export function setAvailability(id, name, availability) {
 			const change = `availability: ${spec.availability} -> ${availability}`.toLowerCase();
 
 			return {
-				body: [h('p.muted', effect), renderPlanItem(name, renderChange(change))],
+				body: [html('p.muted', effect), renderPlanItem(name, renderChange(change))],
 				apply: dialogSignal => call('NodeUpdate',
 					{ ref: id, version, spec: { ...spec, availability } }, dialogSignal),
 			};

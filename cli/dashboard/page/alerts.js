@@ -3,8 +3,7 @@
 // list is shown in an alert box.
 import { rollBackService } from './actions.js';
 import { canMakeChanges, cluster, select, subscribe } from './cluster.js';
-// h() creates an HTML element.
-import { button, byId, copyableCommand, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
+import { button, byId, copyableCommand, dataChanged, html, setChildren, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';
 
@@ -46,8 +45,8 @@ const alertActions = box => [
 ];
 
 function newAlertBox() {
-	const title = h('span'), age = h('small'), logLine = h('div'), details = h('div'), actions = h('div.actions');
-	const element = h('article.alert-box', h('h2', title, age), logLine, details, actions);
+	const title = html('span'), age = html('small'), logLine = html('div'), details = html('div'), actions = html('div.actions');
+	const element = html('article.alert-box', html('h2', title, age), logLine, details, actions);
 
 	return { element, title, age, logLine, details, actions };
 }
@@ -61,10 +60,10 @@ function updateAlertBox(box, problem) {
 	setText(box.title, problem.title);
 	setText(box.age, !problem.since_ms ? '' : isNotice ? `${age} ago` : `for ${age}`);
 	if (problem.task_id && dataChanged(box.logLine, [problem.task_id, problem.details[0]]))
-		lastLogLine(problem.task_id).then(line => line && setChildren(box.logLine, h('p', line)));
+		lastLogLine(problem.task_id).then(line => line && setChildren(box.logLine, html('p', line)));
 	if (dataChanged(box.details, problem.details))
 		setChildren(box.details,
-			problem.details.map((text, i) => h(i > 0 ? 'p.muted' : 'p', { title: text }, text)));
+			problem.details.map((text, i) => html(i > 0 ? 'p.muted' : 'p', { title: text }, text)));
 	if (dataChanged(box.actions, [problem.command, problem.can_roll_back, !problem.task_id]))
 		setChildren(box.actions, alertActions(box));
 }
@@ -107,12 +106,12 @@ function drawBrowserTab() {
 }
 
 function outageBanner({ code, message, manager }) {
-	const lastUpdated = cluster.overview && h('span', `Last updated at ${formatTime(cluster.overview.time_ms)}.`);
+	const lastUpdated = cluster.overview && html('span', `Last updated at ${formatTime(cluster.overview.time_ms)}.`);
 
 	if (code === 'WRONG_KEY' || code === 'NO_SERVER')
-		return [h('b', 'This link no longer works.'),
-			h('span', 'Run ', h('code', 'swarmctl dashboard'), ' again.'), lastUpdated];
-	return [h('b', `No answer from ${manager}.`), lastUpdated, h('span', 'Trying again…'), h('small', message)];
+		return [html('b', 'This link no longer works.'),
+			html('span', 'Run ', html('code', 'swarmctl dashboard'), ' again.'), lastUpdated];
+	return [html('b', `No answer from ${manager}.`), lastUpdated, html('span', 'Trying again…'), html('small', message)];
 }
 
 subscribe('overview', () => {

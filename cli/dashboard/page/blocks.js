@@ -1,6 +1,6 @@
 // Shows tasks in one of three ways: as small squares ("blocks"), as a bar, or in words. Throughout, `counts` is an
 // OverviewCell (proto/overview.proto), which holds the number of tasks in each state.
-import { h } from './dom.js'; // h() creates an HTML element
+import { html } from './dom.js';
 import { formatNumber, sum } from './text.js';
 
 const STATE_LABELS = {
@@ -22,17 +22,17 @@ export const describeTasks = counts =>
 /** Draws at most `max` blocks per state. Blocks beyond the count in `previous` are new, and are animated. */
 export const taskBlocks = (counts, max, previous = counts) => statesIn(counts).map(state =>
 	Array.from({ length: Math.min(counts[state], max) }, (_, i) =>
-		h(`i.block.${state}${i >= (previous[state] ?? 0) ? '.appearing' : ''}`)));
+		html(`i.block.${state}${i >= (previous[state] ?? 0) ? '.appearing' : ''}`)));
 
 /**
  * Draws a bar whose whole length represents `fullScale` tasks. Failing, waiting and lost tasks are not part of the bar:
  * each of those states gets one block, drawn over the bar.
  */
-export const taskBar = (counts, fullScale) => countTasks(counts) > 0 && h('span.bar', statesIn(counts).map(state =>
+export const taskBar = (counts, fullScale) => countTasks(counts) > 0 && html('span.bar', statesIn(counts).map(state =>
 	['failing', 'waiting', 'lost'].includes(state)
-		? h(`i.block.${state}`)
-		: h(`i.segment.${state}`, { style: { '--fraction': counts[state] / fullScale } })));
+		? html(`i.block.${state}`)
+		: html(`i.segment.${state}`, { style: { '--fraction': counts[state] / fullScale } })));
 
-export const legend = () => h('div.legend', { 'aria-hidden': 'true' },
+export const legend = () => html('div.legend', { 'aria-hidden': 'true' },
 	['running', 'starting', 'failing', 'updated', 'lost', 'waiting'].map(state =>
-		h('span', h(`i.block.${state}`), STATE_LABELS[state])));
+		html('span', html(`i.block.${state}`), STATE_LABELS[state])));

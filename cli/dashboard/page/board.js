@@ -5,8 +5,7 @@
 // column, its `heading.fold` is set. For a row, `heading.group` is the name of the service's stack.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
-// h() creates an HTML element.
-import { button, byId, copyableCommand, dataChanged, h, setChildren, setClasses, setText } from './dom.js';
+import { button, byId, copyableCommand, dataChanged, html, setChildren, setClasses, setText } from './dom.js';
 import { gridCell, preserveFocus } from './grid.js';
 import { computeLayout } from './layout.js';
 import {
@@ -56,18 +55,18 @@ function columnHeader(column, i) {
 		style: gridColumnStyle(position),
 		'aria-label': describeColumn(column),
 		onclick: () => selectOrExpand('nodes', column.heading),
-	}, column.manager && h('i.manager-ring', { classes: { leader: column.leader } }), h('span', position.label));
+	}, column.manager && html('i.manager-ring', { classes: { leader: column.leader } }), html('span', position.label));
 }
 
-const headerRows = () => h('div.headers', { role: 'rowgroup' },
-	h('div.row.sections', { 'aria-hidden': 'true' }, layout.sections.map(({ name, gridColumn, span }) =>
-		h('span', { style: { 'grid-column': `${gridColumn} / span ${span}` } }, name))),
-	h('div.row', { role: 'row' },
+const headerRows = () => html('div.headers', { role: 'rowgroup' },
+	html('div.row.sections', { 'aria-hidden': 'true' }, layout.sections.map(({ name, gridColumn, span }) =>
+		html('span', { style: { 'grid-column': `${gridColumn} / span ${span}` } }, name))),
+	html('div.row', { role: 'row' },
 		gridCell('columnheader', '/service', { class: 'label' },
-			h('span.visually-hidden', 'Service'), legend()),
-		h('span.networks', { 'aria-hidden': 'true' }, 'networks'),
+			html('span.visually-hidden', 'Service'), legend()),
+		html('span.networks', { 'aria-hidden': 'true' }, 'networks'),
 		gridCell('columnheader', '/', { class: 'unplaced', style: gridColumnStyle(layout.unplaced) },
-			h('span', 'no node')),
+			html('span', 'no node')),
 		columnHeaders));
 
 // ---- rows ----
@@ -90,19 +89,19 @@ function networkLines() {
  * Draws the parts of the network lines that cross one row. The row with a stack's name lies between two service rows,
  * so its `rowIndex` is fractional, such as 2.5.
  */
-const networkSegments = (lines, rowIndex, attachedNetworks) => h('span.networks',
+const networkSegments = (lines, rowIndex, attachedNetworks) => html('span.networks',
 	{ 'aria-hidden': 'true', title: attachedNetworks.join(', ') },
-	lines.filter(line => line.first <= rowIndex && rowIndex <= line.last).map(line => h('i', {
+	lines.filter(line => line.first <= rowIndex && rowIndex <= line.last).map(line => html('i', {
 		classes: { first: rowIndex === line.first, last: rowIndex === line.last,
 			attached: attachedNetworks.includes(line.name) },
 		style: { '--lane': line.lane },
 	})));
 
-const stackHeading = (row, networkCell) => h('div.row.stack-heading', { 'aria-hidden': 'true' },
-	h('span.label', h('b', row.heading.group), `generation ${row.generation}`),
+const stackHeading = (row, networkCell) => html('div.row.stack-heading', { 'aria-hidden': 'true' },
+	html('span.label', html('b', row.heading.group), `generation ${row.generation}`),
 	networkCell,
 	cluster.overview.columns.map((column, i) =>
-		isDown(column) && h('i.hatched', { style: gridColumnStyle(layout.positions[i]) })));
+		isDown(column) && html('i.hatched', { style: gridColumnStyle(layout.positions[i]) })));
 
 function newRow({ heading }, networkCell) {
 	const newCell = (column, position) => ({
@@ -117,12 +116,12 @@ function newRow({ heading }, networkCell) {
 	});
 	const cells = [newCell(null, layout.unplaced),
 		...cluster.overview.columns.map((c, i) => newCell(c, layout.positions[i]))];
-	const state = h('span.state'), taskCount = h('span.task-count');
+	const state = html('span.state'), taskCount = html('span.task-count');
 	const shortName = cluster.overview.rows.some(row => row.heading.fold) ? heading.name
 		: stripPrefix(heading.group, heading.name);
-	const name = heading.fold ? h('b.name', heading.name)
-		: h('span.name', h('span.visually-hidden', heading.name.slice(0, -shortName.length)), shortName);
-	const element = h('div.row.service',
+	const name = heading.fold ? html('b.name', heading.name)
+		: html('span.name', html('span.visually-hidden', heading.name.slice(0, -shortName.length)), shortName);
+	const element = html('div.row.service',
 		{ role: 'row', 'data-name': heading.name, onclick: () => selectOrExpand('services', heading) },
 		gridCell('rowheader', heading.key, { class: 'label' }, name, state, taskCount), networkCell,
 		cells.map(cell => cell.element));
@@ -186,15 +185,15 @@ function updateRow(view, row) {
 // ---- CPU, memory and disk ----
 
 function newMeterRow(resource) {
-	const total = h('span.state');
+	const total = html('span.state');
 	const cells = cluster.overview.columns.map((column, i) =>
 		gridCell('gridcell', `${resource.key}/${column.heading.key}`, {
 			class: isDown(column) ? 'hatched' : 'meter',
 			style: gridColumnStyle(layout.positions[i]),
 			onclick: () => selectOrExpand('nodes', column.heading),
 		}));
-	const element = h(`div.row.usage.${resource.key}`, { role: 'row', 'data-name': resource.title },
-		gridCell('rowheader', resource.key, { class: 'label' }, h('span.name', resource.title), total),
+	const element = html(`div.row.usage.${resource.key}`, { role: 'row', 'data-name': resource.title },
+		gridCell('rowheader', resource.key, { class: 'label' }, html('span.name', resource.title), total),
 		gridCell('gridcell', `${resource.key}/`, { style: gridColumnStyle(layout.unplaced) }),
 		cells);
 
@@ -234,18 +233,18 @@ function updateMeterRow({ resource, total, cells }) {
 
 // ---- the whole board ----
 
-const gettingStarted = () => h('div.getting-started',
-	h('h2', 'Begin with a stack file'),
-	h('p', 'Drop one anywhere on this page to preview its deployment, or run:'),
+const gettingStarted = () => html('div.getting-started',
+	html('h2', 'Begin with a stack file'),
+	html('p', 'Drop one anywhere on this page to preview its deployment, or run:'),
 	copyableCommand('swarmctl stack deploy -c stack.yml shop'),
-	h('p', 'This command shows how to add nodes:'),
+	html('p', 'This command shows how to add nodes:'),
 	copyableCommand('swarmctl join-token worker'));
 
-const breadcrumbs = () => cluster.expandedGroups.length > 0 && h('nav.breadcrumbs', { 'aria-label': 'Expanded groups' },
+const breadcrumbs = () => cluster.expandedGroups.length > 0 && html('nav.breadcrumbs', { 'aria-label': 'Expanded groups' },
 	['Everything', ...cluster.expandedGroups.map(group => group.heading.name)].map((name, depth) =>
 		depth < cluster.expandedGroups.length
 			? button(name, () => setExpandedGroups(cluster.expandedGroups.slice(0, depth)))
-			: h('b', name)));
+			: html('b', name)));
 
 function rebuild() {
 	const { overview } = cluster, lines = networkLines();
@@ -257,13 +256,13 @@ function rebuild() {
 	columnHeaders = overview.columns.map(columnHeader);
 	rowViews = overview.rows.map((row, i) => newRow(row, networkSegments(lines, i, row.networks)));
 	meterRows = RESOURCES.map(newMeterRow);
-	const body = h('div', { role: 'rowgroup' },
+	const body = html('div', { role: 'rowgroup' },
 		overview.rows.map((row, i) => [
 			startsStack(row, i) && stackHeading(row, networkSegments(lines, i - 0.5, [])),
 			rowViews[i].element,
 		]),
 		meterRows.map(meter => meter.element));
-	const grid = h('div.grid', {
+	const grid = html('div.grid', {
 		role: 'grid',
 		'aria-label': 'Tasks by service and node',
 		classes: { roomy: layout.roomy },

@@ -1,6 +1,6 @@
 // The "command" pane: runs a command line in a task, without a terminal.
 import { call, canMakeChanges, readOnlyReason, stream } from './cluster.js';
-import { button, copyableCommand, h, setChildren } from './dom.js'; // h() creates an HTML element
+import { button, copyableCommand, html, setChildren } from './dom.js';
 import { renderAnsi } from './logs.js';
 import { base64ToBytes, compareByName, shellQuote } from './text.js';
 
@@ -14,16 +14,16 @@ export async function commandPane(pane, { id }, signal) {
 	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(compareByName);
 
 	if (tasks.length === 0)
-		return setChildren(pane, h('p', 'This service has no running tasks.'));
-	const taskSelect = h('select', { 'aria-label': 'Task', onchange: showCliHint },
-		tasks.map(task => h('option', `${task.name} on ${task.node}`)));
-	const input = h('input.command-line', { 'aria-label': 'Command', placeholder: 'Command', required: true,
+		return setChildren(pane, html('p', 'This service has no running tasks.'));
+	const taskSelect = html('select', { 'aria-label': 'Task', onchange: showCliHint },
+		tasks.map(task => html('option', `${task.name} on ${task.node}`)));
+	const input = html('input.command-line', { 'aria-label': 'Command', placeholder: 'Command', required: true,
 		disabled: !canMakeChanges(), spellcheck: 'false' });
-	const output = h('pre.lines', { role: 'log', tabindex: 0, 'aria-label': 'Output' },
+	const output = html('pre.lines', { role: 'log', tabindex: 0, 'aria-label': 'Output' },
 		!canMakeChanges() && readOnlyReason());
-	const runButton = h('button.primary', { disabled: !canMakeChanges() }, 'Run');
+	const runButton = html('button.primary', { disabled: !canMakeChanges() }, 'Run');
 	const stopButton = button('Stop', () => finish('stopped'), { hidden: true });
-	const cliHint = h('div.align-right');
+	const cliHint = html('div.align-right');
 	let execController, outputText = '', pendingFrame;
 
 	function showCliHint() {
@@ -67,7 +67,7 @@ export async function commandPane(pane, { id }, signal) {
 	}
 
 	signal.addEventListener('abort', () => execController?.abort());
-	setChildren(pane, h('div.console', output,
-		h('form.controls', { onsubmit: run }, taskSelect, input, runButton, stopButton, cliHint)));
+	setChildren(pane, html('div.console', output,
+		html('form.controls', { onsubmit: run }, taskSelect, input, runButton, stopButton, cliHint)));
 	showCliHint();
 }

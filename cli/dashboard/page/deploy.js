@@ -2,7 +2,7 @@
 // the stack files refer to.
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
-import { byId, h } from './dom.js'; // h() creates an HTML element
+import { byId, html } from './dom.js';
 import { proposeChange, showDialog } from './dialog.js';
 import { formatBytes, formatCount, shellQuote, sum } from './text.js';
 
@@ -50,16 +50,16 @@ function proposeDeploy(fileList) {
 	const files = new Map(fileList.map(file => [file.name, file])), stackFiles = pickStackFiles([...files.keys()]);
 	// In the cluster overview, each row is a service, and `heading.group` is the name of its stack.
 	const stacks = [...new Set(cluster.overview?.rows.map(row => row.heading.group))].filter(Boolean);
-	const nameInput = h('input', { list: 'stacks', spellcheck: 'false' });
-	const pruneCheckbox = h('input', { type: 'checkbox' });
-	const form = h('div.form', h('label', 'Stack name', nameInput),
-		h('label', 'Remove services that are not in the file', pruneCheckbox),
-		h('datalist', { id: 'stacks' }, stacks.map(value => h('option', { value }))));
+	const nameInput = html('input', { list: 'stacks', spellcheck: 'false' });
+	const pruneCheckbox = html('input', { type: 'checkbox' });
+	const form = html('div.form', html('label', 'Stack name', nameInput),
+		html('label', 'Remove services that are not in the file', pruneCheckbox),
+		html('datalist', { id: 'stacks' }, stacks.map(value => html('option', { value }))));
 	const fieldLabels = new Set(), variables = {};
 
 	function addField(label, attributes) {
 		if (!fieldLabels.has(label))
-			form.append(h('label', h('code', label), h('input', attributes)));
+			form.append(html('label', html('code', label), html('input', attributes)));
 		fieldLabels.add(label);
 	}
 
@@ -67,7 +67,7 @@ function proposeDeploy(fileList) {
 		const loaded = await call('LoadStack',
 			{ name: nameInput.value, stack_files: stackFiles, files: await encodeFiles(files), variables },
 			signal);
-		const diagnostics = loaded.diagnostics && h('pre.diagnostics', loaded.diagnostics);
+		const diagnostics = loaded.diagnostics && html('pre.diagnostics', loaded.diagnostics);
 
 		for (const variable of Object.keys(loaded.variables))
 			addField(`$${variable}`,
@@ -100,12 +100,12 @@ function proposeDeploy(fileList) {
 }
 
 export function chooseFilesToDeploy() {
-	const input = h('input', { type: 'file', multiple: true, onchange: () => proposeDeploy([...input.files]) });
+	const input = html('input', { type: 'file', multiple: true, onchange: () => proposeDeploy([...input.files]) });
 
 	showDialog('Deploy a stack file', [
-		h('p.muted', 'Choose the stack file and any files it refers to, ' +
+		html('p.muted', 'Choose the stack file and any files it refers to, ' +
 			'or drop or paste them anywhere on the page. You will see the changes before they are made.'),
-		h('div.form', h('label', 'Files', input)),
+		html('div.form', html('label', 'Files', input)),
 	]);
 	input.focus();
 }

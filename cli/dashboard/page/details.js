@@ -2,7 +2,7 @@
 // a function that takes (element, selection, signal); aborting the signal cancels the pane's requests and listeners.
 import { cluster, select, subscribe } from './cluster.js';
 import { commandPane } from './command.js';
-import { button, byId, errorElement, h, setChildren, setClasses } from './dom.js'; // h() creates an HTML element
+import { button, byId, errorElement, html, setChildren, setClasses } from './dom.js';
 import { focusBoard } from './grid.js';
 import { lastHourPane } from './hour.js';
 import { logsPane } from './logs.js';
@@ -28,7 +28,7 @@ function tabList(currentTab) {
 			showTab(names.at((names.indexOf(currentTab) + step) % names.length));
 	};
 
-	return h('div', { role: 'tablist', onkeydown }, names.map(name => button(name, () => showTab(name), {
+	return html('div', { role: 'tablist', onkeydown }, names.map(name => button(name, () => showTab(name), {
 		role: 'tab',
 		tabindex: name === currentTab ? 0 : -1,
 		'aria-selected': String(name === currentTab),
@@ -38,16 +38,16 @@ function tabList(currentTab) {
 function draw() {
 	const { selection } = cluster, tab = selection?.kind === 'service' && (selection.tab ?? 'why');
 	const title = selection?.name ?? 'The last hour', hadFocus = detailArea.contains(document.activeElement);
-	const pane = h('div.pane', { role: tab ? 'tabpanel' : 'group', tabindex: 0, 'aria-label': tab || title });
+	const pane = html('div.pane', { role: tab ? 'tabpanel' : 'group', tabindex: 0, 'aria-label': tab || title });
 	const cornerItem = selection
 		? button('Back to the last hour', () => select(null), { class: 'quiet align-right' })
-		: h('span.align-right.hint.muted', h('kbd', '↑'), ' ', h('kbd', '↓'), ' to move around the board, ',
-			h('kbd', '?'), ' for all shortcuts');
+		: html('span.align-right.hint.muted', html('kbd', '↑'), ' ', html('kbd', '↓'), ' to move around the board, ',
+			html('kbd', '?'), ' for all shortcuts');
 
 	paneAbortController.abort();
 	paneAbortController = new AbortController();
 	setClasses(detailArea, { tall: selection });
-	setChildren(detailArea, h('div.tabs', h('h2', title), tab && tabList(tab), cornerItem), pane);
+	setChildren(detailArea, html('div.tabs', html('h2', title), tab && tabList(tab), cornerItem), pane);
 	if (hadFocus)
 		selection ? (detailArea.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
 	(PANE_BY_TAB[tab] ?? (selection ? nodePane : lastHourPane))(pane, selection, paneAbortController.signal)

@@ -1,7 +1,6 @@
 // The dialog that asks the user to confirm a change. It shows the change's effect and the equivalent command.
 import { canMakeChanges, readOnlyReason, subscribe } from './cluster.js';
-// h() creates an HTML element.
-import { button, byId, copyableCommand, errorElement, h, setChildren, setText } from './dom.js';
+import { button, byId, copyableCommand, errorElement, html, setChildren, setText } from './dom.js';
 
 const dialog = byId('dialog');
 let dialogController = new AbortController();
@@ -16,8 +15,8 @@ export function showDialog(title, body, footer = {}) {
 
 	dialogController.abort();
 	dialogController = new AbortController();
-	setChildren(dialog, h('h2', { id: 'dialog-title' }, title), body,
-		h('div.footer', footer.content, closeButton, footer.confirmButton));
+	setChildren(dialog, html('h2', { id: 'dialog-title' }, title), body,
+		html('div.footer', footer.content, closeButton, footer.confirmButton));
 	if (!dialog.open)
 		dialog.showModal();
 	closeButton.focus({ preventScroll: true });
@@ -43,13 +42,13 @@ export function renderChange(line, prefix) {
 	const [from, ...to] = value.split(' -> ');
 
 	if (sign)
-		return h('div.change', prefix, `${path} ${sign} `, h(sign === '+' ? 'ins' : 'del', value));
-	return h('div.change', prefix, `${path} `,
-		to.length > 0 ? [h('del', from), ' → ', h('ins', to.join(' -> '))] : value);
+		return html('div.change', prefix, `${path} ${sign} `, html(sign === '+' ? 'ins' : 'del', value));
+	return html('div.change', prefix, `${path} `,
+		to.length > 0 ? [html('del', from), ' → ', html('ins', to.join(' -> '))] : value);
 }
 
 export const renderPlanItem = (name, changes, effect) =>
-	h('div.plan-item', h('b', name), h('div', changes), h('span.muted', effect));
+	html('div.plan-item', html('b', name), html('div', changes), html('span.muted', effect));
 
 /**
  * Shows a change, and applies it when the user confirms. `verb` is the label of the confirmation button, and
@@ -58,8 +57,8 @@ export const renderPlanItem = (name, changes, effect) =>
  * edited, and when applying it fails.
  */
 export function proposeChange({ title, verb, command, form, plan }) {
-	const body = h('div'), errorSlot = h('div.full-width'), readOnlyNote = h('p.full-width.muted'),
-		commandSlot = h('div.command-slot');
+	const body = html('div'), errorSlot = html('div.full-width'), readOnlyNote = html('p.full-width.muted'),
+		commandSlot = html('div.command-slot');
 	const confirmButton = button(verb, applyPlan, { class: 'primary' });
 	const signal = showDialog(title, [form, body],
 		{ content: [errorSlot, readOnlyNote, commandSlot], confirmButton: canMakeChanges() && confirmButton });
@@ -114,6 +113,6 @@ export function proposeChange({ title, verb, command, form, plan }) {
 	});
 	subscribe('overview', () => setApplyFunction(apply), signal);
 	subscribe('connection', () => setApplyFunction(apply), signal);
-	setChildren(body, h('p.muted', 'Asking the managers what would change…'));
+	setChildren(body, html('p.muted', 'Asking the managers what would change…'));
 	makePlan();
 }

@@ -8,10 +8,10 @@ const toNodes = children => children.flat(Infinity)
 	.map(child => child instanceof Node ? child : escapeControlChars(String(child)));
 
 /**
- * Creates an element, as in h('p.muted', { title: 'a' }, 'text'). The name `h` is the usual abbreviation of
- * "hyperscript". The attributes are optional. Falsy children, other than 0, are left out.
+ * Creates an element, as in html('p.muted', { title: 'a' }, 'text'). The attributes are optional. Falsy
+ * children, other than 0, are left out.
  */
-export function h(selector, ...children) {
+export function html(selector, ...children) {
 	const [tag, ...classes] = selector.split('.');
 	const element = document.createElement(tag);
 	const attributes = children[0]?.constructor === Object ? children.shift() : {};
@@ -62,16 +62,16 @@ export function setText(element, text) {
 		setChildren(element, text);
 }
 
-export const button = (text, onclick, attributes) => h('button', { type: 'button', onclick, ...attributes }, text);
+export const button = (text, onclick, attributes) => html('button', { type: 'button', onclick, ...attributes }, text);
 
-export const errorElement = error => h('p.error', { role: 'alert' }, error.message);
+export const errorElement = error => html('p.error', { role: 'alert' }, error.message);
 
 /** Shows a command line, with a button that copies it to the clipboard. */
 export function copyableCommand(command) {
-	const code = h('code', command);
+	const code = html('code', command);
 	const copy = button('Copy', () => navigator.clipboard.writeText(code.textContent).then(
 		() => setChildren(copy, 'Copied'),
 		() => getSelection().selectAllChildren(code)));
 
-	return h('div.command', code, copy);
+	return html('div.command', code, copy);
 }

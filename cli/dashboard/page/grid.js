@@ -1,7 +1,7 @@
 // Keyboard and pointer navigation of the board (the grid of services and nodes). Only one cell, the tab stop, can be
 // reached with the Tab key. The arrow keys move the tab stop to other cells. A tooltip shows the label of the cell most
 // recently reached with the keyboard or the mouse.
-import { byId, h, setChildren } from './dom.js'; // h() creates an HTML element
+import { byId, html, setChildren } from './dom.js';
 
 const board = byId('board'), tooltip = byId('tooltip');
 // Key -> [rows down, columns to the right]
@@ -16,7 +16,7 @@ const clampedItem = (list, index) => list[Math.max(0, Math.min(list.length - 1, 
 
 /** Creates a focusable cell. `id` is used to find the same cell again after the board is rebuilt. */
 export const gridCell = (role, id, attributes, ...children) =>
-	h('div', { role, tabindex: -1, 'data-cell': id, ...attributes }, children);
+	html('div', { role, tabindex: -1, 'data-cell': id, ...attributes }, children);
 
 function moveTabStop(cell) {
 	if (tabStop)
@@ -45,7 +45,7 @@ function showTooltip(cell) {
 		return;
 	const rect = cell.getBoundingClientRect();
 
-	setChildren(tooltip, h('b', cell.parentElement.dataset.name), cell.ariaLabel);
+	setChildren(tooltip, html('b', cell.parentElement.dataset.name), cell.ariaLabel);
 	tooltip.style.translate =
 		`${Math.max(0, Math.min(rect.left, innerWidth - tooltip.offsetWidth - 16))}px ${rect.bottom + 6}px`;
 }

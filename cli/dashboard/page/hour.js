@@ -1,7 +1,7 @@
 // This pane appears when nothing is selected. It shows the last hour's events in a list and on a timeline.
 // The timeline has one lane per stack and one for the nodes. Each lane has one or more rows, called tracks.
 import { cluster, serviceRow, sleep, stream, subscribe } from './cluster.js';
-import { h, setChildren } from './dom.js'; // h() creates an HTML element
+import { html, setChildren } from './dom.js';
 import { formatTime, shorten, stripPrefix } from './text.js';
 
 const HOUR_MS = 3600e3, REDRAW_INTERVAL_MS = 5000, EVENTS_MAX = 500, LINES_MAX = 60, LANES_MAX = 5, TRACKS_MAX = 3;
@@ -38,12 +38,12 @@ function eventLine(events) {
 		: `${mainEvent.kind} ${mainEvent.name} ${actionText(mainEvent)}`;
 	const title = events.slice(0, 20).map(event => `${event.name} ${actionText(event)}`).join('\n');
 
-	return h('li', h('time.muted', formatTime(mainEvent.created_ms)),
-		h('span', { classes: { bad: events.some(isFailure) } },
+	return html('li', html('time.muted', formatTime(mainEvent.created_ms)),
+		html('span', { classes: { bad: events.some(isFailure) } },
 			subject,
 			mainEvent.message && `: ${messageText(mainEvent)}`,
 			mainEvent.actor && `, by ${mainEvent.actor}`,
-			events.length > 1 && h('span.muted', { title }, ` and ${events.length - 1} more`)));
+			events.length > 1 && html('span.muted', { title }, ` and ${events.length - 1} more`)));
 }
 
 // ---- the timeline ----
@@ -103,13 +103,13 @@ function laneElement(marks, now, percentPerCharacter) {
 		if (!track)
 			continue;
 		const labelBefore = !labelInside && left >= labelWidth && isFree(track, left - labelWidth, left);
-		const element = h(`span.${mark.endMs ? 'period' : 'point'}.${mark.cssClass}`,
+		const element = html(`span.${mark.endMs ? 'period' : 'point'}.${mark.cssClass}`,
 			{ title: mark.label, style: { left: `${left}%`, width: `${right - left}%` } },
-			labelInside ? mark.label : labelBefore && h('span.outside-label', mark.label));
+			labelInside ? mark.label : labelBefore && html('span.outside-label', mark.label));
 
 		track.push({ left: labelBefore ? left - labelWidth : left, right, element });
 	}
-	return h('div.lane', tracks.map(track => h('div.track', track.map(placed => placed.element))));
+	return html('div.lane', tracks.map(track => html('div.track', track.map(placed => placed.element))));
 }
 
 function timeline(events, now, width) {
@@ -122,15 +122,15 @@ function timeline(events, now, width) {
 	const lanes = [...Map.groupBy(marks, mark => mark.lane)].slice(0, LANES_MAX).sort(([a], [b]) => a < b ? -1 : 1);
 
 	return [
-		lanes.map(([name, group]) => [h('span.muted', shorten(name, 9)),
+		lanes.map(([name, group]) => [html('span.muted', shorten(name, 9)),
 			laneElement(group, now, 100 * CHARACTER_WIDTH_PX / (width - LANE_NAME_WIDTH_PX))]),
-		h('div.axis.muted', TICKS.map(([minutes, label]) =>
-			h('span', { style: { left: `${ageToPercent(minutes * 60e3)}%` } }, label))),
+		html('div.axis.muted', TICKS.map(([minutes, label]) =>
+			html('span', { style: { left: `${ageToPercent(minutes * 60e3)}%` } }, label))),
 	];
 }
 
 export async function lastHourPane(pane, _selection, signal) {
-	const timelineBox = h('div.timeline', { 'aria-hidden': 'true' }), list = h('ol.event-list');
+	const timelineBox = html('div.timeline', { 'aria-hidden': 'true' }), list = html('ol.event-list');
 	let events, hasSnapshot = false, idRangeInList, drawnAtMs = 0;
 
 	function draw() {
@@ -146,7 +146,7 @@ export async function lastHourPane(pane, _selection, signal) {
 		idRangeInList = `${events[0]?.id} ${events.at(-1)?.id}`;
 		setChildren(list,
 			[...Map.groupBy(events.toReversed(), lineKey).values()].slice(0, LINES_MAX).map(eventLine),
-			events.length === 0 && h('li.muted', 'Nothing has happened in the last hour.'));
+			events.length === 0 && html('li.muted', 'Nothing has happened in the last hour.'));
 	}
 
 	function handleEvent({ action, object }) {
@@ -159,7 +159,7 @@ export async function lastHourPane(pane, _selection, signal) {
 		}
 	}
 
-	setChildren(pane, h('div.hour', timelineBox, list));
+	setChildren(pane, html('div.hour', timelineBox, list));
 	subscribe('overview', draw, signal);
 	// The watch stream ends if the leader changes or the page reads it too slowly, so keep restarting it.
 	while (!signal.aborted) {

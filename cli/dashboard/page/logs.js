@@ -1,6 +1,6 @@
 // The "logs" pane: the output of a service's tasks, merged in chronological order.
 import { call, serviceRow, stream } from './cluster.js';
-import { copyableCommand, h, setChildren } from './dom.js'; // h() creates an HTML element
+import { copyableCommand, html, setChildren } from './dom.js';
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;
@@ -29,7 +29,7 @@ export function renderAnsi(text) {
 
 	return text.replace(/\r(?=\n|$)/g, '').split(/\x1b\[([\d;]*)m/).map((part, i) => {
 		if (i % 2 === 0)
-			return part && h('span', { 'data-colour': style.colour, classes: { bold: style.bold } }, part);
+			return part && html('span', { 'data-colour': style.colour, classes: { bold: style.bold } }, part);
 		style = applyStyleCodes(style, part);
 		return null;
 	});
@@ -39,7 +39,7 @@ export function renderAnsi(text) {
 export async function lastLogLine(taskId, signal) {
 	const reply = await call('ServiceLogs', { ref: taskId, tail: 1 }, signal).catch(() => null);
 
-	return reply?.line && h('samp', renderAnsi(shorten(base64ToText(reply.line), 200)));
+	return reply?.line && html('samp', renderAnsi(shorten(base64ToText(reply.line), 200)));
 }
 
 export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
@@ -47,18 +47,18 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	const { tasks, running } = await call('Explain', { ref: id }, signal).catch(() => ({ tasks: [], running: [] }));
 	const failingTasks = tasks.filter(t => t.failing),
 		failingTaskIds = new Set([failedTaskId, ...failingTasks.map(t => t.location.task_id)]);
-	const taskOption = t => h('option', { value: t.location.task_id }, `${t.name} on ${t.node}`,
+	const taskOption = t => html('option', { value: t.location.task_id }, `${t.name} on ${t.node}`,
 		t.failing && ' (failed)');
-	const sourceSelect = h('select', { 'aria-label': 'Tasks', onchange: openStream },
-		failedTaskId && h('option', { value: failedTaskId }, 'The task that failed'),
+	const sourceSelect = html('select', { 'aria-label': 'Tasks', onchange: openStream },
+		failedTaskId && html('option', { value: failedTaskId }, 'The task that failed'),
 		Math.max(running.length, serviceRow(id)?.desired ?? 0) < TASKS_MAX &&
-			h('option', { value: name }, 'All tasks'),
+			html('option', { value: name }, 'All tasks'),
 		failingTasks.map(taskOption), running.toSorted(compareByName).map(taskOption));
-	const filterInput = h('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
+	const filterInput = html('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
 		oninput: applyFilter });
-	const followCheckbox = h('input', { type: 'checkbox', checked: true, onchange: showPendingLines });
-	const lines = h('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off', 'aria-label': 'Log lines' });
-	const notices = h('span.muted'), cliHint = h('div.align-right'), lineTimestamps = new WeakMap();
+	const followCheckbox = html('input', { type: 'checkbox', checked: true, onchange: showPendingLines });
+	const lines = html('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off', 'aria-label': 'Log lines' });
+	const notices = html('span.muted'), cliHint = html('div.align-right'), lineTimestamps = new WeakMap();
 	let streamController, pendingEntries = [], renderTimer;
 
 	const matchesFilter = line => line.textContent.toLowerCase().includes(filterInput.value.toLowerCase());
@@ -70,9 +70,9 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 
 	// Each task's lines arrive in order, but lines from different tasks may arrive out of order.
 	function insertLine(entry) {
-		const line = h('div', { classes: { failed: failingTaskIds.has(entry.task_id) } },
-			h('span.muted', formatTime(entry.time_ms)), h('span', entry.task), h('span.muted', entry.node),
-			h('span', renderAnsi(entry.line)));
+		const line = html('div', { classes: { failed: failingTaskIds.has(entry.task_id) } },
+			html('span.muted', formatTime(entry.time_ms)), html('span', entry.task), html('span.muted', entry.node),
+			html('span', renderAnsi(entry.line)));
 		let previous = lines.lastChild;
 
 		while (previous && lineTimestamps.get(previous) > entry.time_ms)
@@ -95,7 +95,7 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	}
 
 	function showNotice(text) {
-		notices.append(h('span', text, ' '));
+		notices.append(html('span', text, ' '));
 		if (notices.children.length > NOTICES_MAX)
 			notices.firstChild.remove();
 	}
@@ -125,8 +125,8 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	}
 
 	signal.addEventListener('abort', () => streamController.abort());
-	setChildren(pane, h('div.console',
-		h('div.controls', filterInput, sourceSelect, h('label', followCheckbox, ' follow'), notices, cliHint),
+	setChildren(pane, html('div.console',
+		html('div.controls', filterInput, sourceSelect, html('label', followCheckbox, ' follow'), notices, cliHint),
 		lines));
 	openStream();
 }

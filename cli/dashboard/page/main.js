@@ -3,7 +3,7 @@ import { matchesSearch, selectOrExpand } from './board.js';
 import { call, canMakeChanges, cluster, connect, getObject, select, setExpandedGroups, setSearch } from './cluster.js';
 import { chooseFilesToDeploy } from './deploy.js';
 import { showTab } from './details.js';
-import { byId, copyableCommand, h } from './dom.js'; // h() creates an HTML element
+import { byId, copyableCommand, html } from './dom.js';
 import { focusBoard } from './grid.js';
 import { openNextAlert } from './alerts.js';
 import { showDialog } from './dialog.js';
@@ -90,7 +90,7 @@ function showShortcuts() {
 		...Object.entries(SHORTCUTS)];
 
 	showDialog('Keyboard shortcuts',
-		h('dl.facts', keys.map(([key, [meaning]]) => [h('dt', h('kbd', key)), h('dd', meaning)])));
+		html('dl.facts', keys.map(([key, [meaning]]) => [html('dt', html('kbd', key)), html('dd', meaning)])));
 }
 
 addEventListener('keydown', event => {
@@ -109,9 +109,9 @@ addEventListener('keydown', event => {
 byId('deploy').onclick = chooseFilesToDeploy;
 byId('access-mode').onclick = () => canMakeChanges()
 	? showDialog('This page can make changes',
-		h('p', 'You will see the effect of each change, and be asked to confirm it.'))
+		html('p', 'You will see the effect of each change, and be asked to confirm it.'))
 	: showDialog('This page is read-only', [
-		h('p', 'Instead of making a change, each button shows the command that would make it. ' +
+		html('p', 'Instead of making a change, each button shows the command that would make it. ' +
 			'To make changes here, run the following command, using a context that is not read-only:'),
 		copyableCommand('swarmctl dashboard --write'),
 	]);

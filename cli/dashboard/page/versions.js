@@ -3,7 +3,7 @@
 // pane shows the last change.
 import { rollBackService, rollBackStack } from './actions.js';
 import { call, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
-import { button, dataChanged, errorElement, h, setChildren } from './dom.js'; // h() creates an HTML element
+import { button, dataChanged, errorElement, html, setChildren } from './dom.js';
 import { renderChange } from './dialog.js';
 import { formatCount, formatDuration, stripPrefix } from './text.js';
 
@@ -13,35 +13,35 @@ async function describeGenerationChanges(generation, previous, signal) {
 	const { name: stack, services } = generation.spec, lines = [];
 
 	if (!previous)
-		return [h('div.change', formatCount(services.length, 'service'))];
+		return [html('div.change', formatCount(services.length, 'service'))];
 	for (const name of new Set([...services, ...previous.spec.services].map(service => service.name))) {
 		const [from, to] = [previous, generation].map(({ spec }) =>
 			spec.services.find(service => service.name === name));
 		const prefix = `${stripPrefix(stack, name)}: `;
 
 		if (!from || !to)
-			lines.push(h('div.change', prefix, to ? 'added' : 'no longer in the file'));
+			lines.push(html('div.change', prefix, to ? 'added' : 'no longer in the file'));
 		else if (JSON.stringify(from) !== JSON.stringify(to))
 			lines.push(...(await call('DiffSpecs', { from, to }, signal)).changes
 				.map(line => renderChange(line, prefix)));
 	}
 	for (const kind of ['secret', 'config'])
 		if (String(generation[`${kind}_ids`]) !== String(previous[`${kind}_ids`]))
-			lines.push(h('div.change', `${kind}s changed`));
+			lines.push(html('div.change', `${kind}s changed`));
 	return lines;
 }
 
 async function generationRow(generation, previous, isCurrent, signal) {
 	const lines = (await describeGenerationChanges(generation, previous, signal)).filter(Boolean);
 
-	return h('tr',
-		h('th', { scope: 'row' }, h('b', generation.generation)),
-		h('td', `${formatDuration(cluster.overview.time_ms - generation.created_ms)} ago`,
+	return html('tr',
+		html('th', { scope: 'row' }, html('b', generation.generation)),
+		html('td', `${formatDuration(cluster.overview.time_ms - generation.created_ms)} ago`,
 			generation.actor && `, by ${generation.actor}`),
-		h('td', lines.slice(0, CHANGES_MAX),
+		html('td', lines.slice(0, CHANGES_MAX),
 			lines.length > CHANGES_MAX && `and ${lines.length - CHANGES_MAX} more`,
-			generation.failed && h('div.bad', 'Failed and was rolled back.')),
-		h('td', isCurrent ? 'current'
+			generation.failed && html('div.bad', 'Failed and was rolled back.')),
+		html('td', isCurrent ? 'current'
 			: button('Roll back…', () => rollBackStack(generation.spec.name, generation.generation))));
 }
 
@@ -52,18 +52,18 @@ async function versionHistory(id, signal) {
 		await stream('List', { kind: 'KIND_STACK_GENERATION', stack_id },
 			page => generations.push(...page.objects), signal);
 	if (generations.length === 0 && !prev_spec)
-		return h('p', 'This service has no earlier version.');
+		return html('p', 'This service has no earlier version.');
 	if (generations.length === 0)
 		return [
-			h('h3', 'The last change'),
+			html('h3', 'The last change'),
 			(await call('DiffSpecs', { from: prev_spec, to: spec }, signal)).changes
 				.map(line => renderChange(line)),
-			h('div.actions', button('Roll back…', () => rollBackService(id, spec.name))),
+			html('div.actions', button('Roll back…', () => rollBackService(id, spec.name))),
 		];
 	generations.sort((a, b) => b.generation - a.generation);
-	return h('table.generations',
-		h('tr.muted', ['Generation', 'When', 'What changed', h('span.visually-hidden', 'Action')].map(title =>
-			h('th', { scope: 'col' }, title))),
+	return html('table.generations',
+		html('tr.muted', ['Generation', 'When', 'What changed', html('span.visually-hidden', 'Action')].map(title =>
+			html('th', { scope: 'col' }, title))),
 		await Promise.all(generations.map((generation, i) =>
 			generationRow(generation, generations[i + 1], i === 0, signal))));
 }

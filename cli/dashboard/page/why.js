@@ -2,7 +2,7 @@
 import { rollBackService, scaleService, setAvailability } from './actions.js';
 import { countTasks, describeTasks, taskBlocks } from './blocks.js';
 import { call, cluster, getObject, select, serviceRow, subscribe } from './cluster.js';
-import { button, dataChanged, errorElement, h, setChildren } from './dom.js'; // h() creates an HTML element
+import { button, dataChanged, errorElement, html, setChildren } from './dom.js';
 import { lastLogLine } from './logs.js';
 import {
 	compareByName, formatBytes, formatCount, formatCpus, formatEnum, formatNumber, formatTime, shorten,
@@ -16,7 +16,7 @@ const TASK_BLOCKS_MAX = 96, REFRESH_INTERVAL_MS = 10e3, LOG_PREVIEWS_MAX = 3;
  * periodically, and whenever the result of `watchedState()` changes.
  */
 function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
-	const errorBox = h('div');
+	const errorBox = html('div');
 	let isFetching = false;
 
 	async function refresh() {
@@ -41,7 +41,7 @@ function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
 }
 
 const factList = pairs =>
-	h('dl.facts', pairs.filter(([, value]) => value).map(([term, value]) => [h('dt', term), h('dd', value)]));
+	html('dl.facts', pairs.filter(([, value]) => value).map(([term, value]) => [html('dt', term), html('dd', value)]));
 
 // ---- a service ----
 
@@ -52,9 +52,9 @@ function tasksByVersion(row) {
 		: [[row.image.split(':').at(-1), row.total]];
 
 	return groups.filter(([, counts]) => countTasks(counts) > 0).map(([name, counts]) =>
-		h('div.version', h('b', shorten(name, 20)),
-			h('div.task-blocks', taskBlocks(counts, TASK_BLOCKS_MAX)),
-			h('small.muted', describeTasks(counts))));
+		html('div.version', html('b', shorten(name, 20)),
+			html('div.task-blocks', taskBlocks(counts, TASK_BLOCKS_MAX)),
+			html('small.muted', describeTasks(counts))));
 }
 
 /**
@@ -69,15 +69,15 @@ function shortageChart({ reservation: requested, nodes, count: nodeCount }) {
 			? ['memory', formatBytes]
 			: ['nano_cpus', formatCpus];
 
-	return freeToRequestedRatio(nodes[0], resource) < 1 && h('div.shortage',
-		h('small.requested', `${format(requested[resource])} requested`),
+	return freeToRequestedRatio(nodes[0], resource) < 1 && html('div.shortage',
+		html('small.requested', `${format(requested[resource])} requested`),
 		nodes.map(node => [
-			h('span', node.name),
-			h('i', { style: { '--fraction': Math.min(freeToRequestedRatio(node, resource), 1) } }),
-			h('small.muted', `${format(node[`free_${resource}`])} free`),
+			html('span', node.name),
+			html('i', { style: { '--fraction': Math.min(freeToRequestedRatio(node, resource), 1) } }),
+			html('small.muted', `${format(node[`free_${resource}`])} free`),
 		]),
-		nodeCount > nodes.length && [h('span', `${formatNumber(nodeCount - nodes.length)} more`),
-			h('small.muted', 'with at most this much free')]);
+		nodeCount > nodes.length && [html('span', `${formatNumber(nodeCount - nodes.length)} more`),
+			html('small.muted', 'with at most this much free')]);
 }
 
 /** Shows why a group of nodes can't run a task. `refusal` is an ExplainRefusal (proto/control.proto). */
@@ -93,21 +93,21 @@ function refusalDetails(refusal) {
 }
 
 function taskExplanation(task, showLastLogLine, signal) {
-	const hasLogs = task.failing && task.state !== 'TASK_REJECTED', output = h('p');
+	const hasLogs = task.failing && task.state !== 'TASK_REJECTED', output = html('p');
 	const state = task.refusals.length > 0 ? 'no suitable node' : task.failing ? 'failed' : formatEnum(task.state);
 
 	if (hasLogs && showLastLogLine)
 		lastLogLine(task.location.task_id, signal).then(line => setChildren(output, line));
-	return h('div.reason',
-		h('h3', task.name, task.node && ` on ${task.node}`,
+	return html('div.reason',
+		html('h3', task.name, task.node && ` on ${task.node}`,
 			task.similar_tasks > 0 && ` and ${formatNumber(task.similar_tasks)} more`, `: ${state} `,
 			hasLogs && button('Logs', () =>
 				select({ ...cluster.selection, tab: 'logs', task: task.location.task_id }))),
 		output,
 		task.refusals.length > 0
 			? task.refusals.toSorted((a, b) => !a.reservation - !b.reservation).map(refusalDetails)
-			: [h('p.muted', task.message),
-				task.waits_for && h('p.muted', `Waiting for ${task.waits_for}.`)]);
+			: [html('p.muted', task.message),
+				task.waits_for && html('p.muted', `Waiting for ${task.waits_for}.`)]);
 }
 
 const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job }) => [
@@ -122,10 +122,10 @@ const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job 
 ];
 
 export async function explanationPane(pane, { id, name }, signal) {
-	const versionsBox = h('div'), actions = h('div.actions'), reasons = h('div'), factsBox = h('div');
+	const versionsBox = html('div'), actions = html('div.actions'), reasons = html('div'), factsBox = html('div');
 	const watchedState = () => [serviceRow(id)?.total, serviceRow(id)?.version];
 
-	setChildren(pane, h('div.why', h('div', versionsBox, actions), h('div', reasons, factsBox)));
+	setChildren(pane, html('div.why', html('div', versionsBox, actions), html('div', reasons, factsBox)));
 	keepPaneUpdated(pane, 'KIND_SERVICE', id, signal, watchedState, (service, { tasks, omitted: omittedCount }) => {
 		setChildren(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
 		if (dataChanged(actions, !service.prev_spec))
@@ -135,8 +135,8 @@ export async function explanationPane(pane, { id, name }, signal) {
 			setChildren(reasons, tasks.toSorted((a, b) => b.failing - a.failing).map((task, i) =>
 				taskExplanation(task, i < LOG_PREVIEWS_MAX, signal)),
 				omittedCount > 0 &&
-					h('p.reason', `${formatCount(omittedCount, 'more task')} not shown`),
-				tasks.length === 0 && h('h3', 'No task is waiting or failing'));
+					html('p.reason', `${formatCount(omittedCount, 'more task')} not shown`),
+				tasks.length === 0 && html('h3', 'No task is waiting or failing'));
 		if (dataChanged(factsBox, serviceFacts(service)))
 			setChildren(factsBox, factList(serviceFacts(service)));
 	});
@@ -154,30 +154,30 @@ const nodeFacts = ({ spec, role, description: host = {}, message }) => [
 ];
 
 export async function nodePane(pane, { id, name }, signal) {
-	const factsBox = h('div'), list = h('div.node-tasks');
+	const factsBox = html('div'), list = html('div.node-tasks');
 	const watchedState = () => [
 		cluster.overview.summary,
 		cluster.overview.columns.find(column => column.heading.key === id),
 		cluster.overview.rows.map(row => row.cells.find(cell => cell.column === id)),
 	];
 
-	setChildren(pane, h('div.why', factsBox, list));
+	setChildren(pane, html('div.why', factsBox, list));
 	keepPaneUpdated(pane, 'KIND_NODE', id, signal, watchedState, (node, { tasks, omitted: omittedCount }) => {
 		const isUp = node.state === 'NODE_READY', { availability } = node.spec;
 		const outcome = task => task.moved_to ? `now on ${task.moved_to}`
 			: isUp ? task.message || formatEnum(task.state) : 'not replaced';
 
 		if (dataChanged(factsBox, node))
-			setChildren(factsBox, h('h3', isUp ? 'Ready' : `Down since ${formatTime(node.state_ms)}`),
-				factList(nodeFacts(node)), h('div.actions',
+			setChildren(factsBox, html('h3', isUp ? 'Ready' : `Down since ${formatTime(node.state_ms)}`),
+				factList(nodeFacts(node)), html('div.actions',
 					availability !== 'DRAIN' &&
 						button('Drain…', () => setAvailability(id, name, 'DRAIN')),
 					availability !== 'ACTIVE' &&
 						button('Activate…', () => setAvailability(id, name, 'ACTIVE'))));
 		if (dataChanged(list, [isUp, tasks, omittedCount]))
-			setChildren(list, h('h3', tasks.length === 0 ? 'No tasks'
+			setChildren(list, html('h3', tasks.length === 0 ? 'No tasks'
 				: isUp ? 'Tasks on this node' : 'Tasks that were on this node'),
 				factList(tasks.toSorted(compareByName).map(task => [task.name, outcome(task)])),
-				omittedCount > 0 && h('p', `and ${formatNumber(omittedCount)} more`));
+				omittedCount > 0 && html('p', `and ${formatNumber(omittedCount)} more`));
 	});
 }

@@ -1,4 +1,4 @@
-#include "tests/sim/sim_work.h"
+#include "tests/sim/sim_jobs.h"
 
 #include "base/id.h"
 #include "base/mem.h"
@@ -125,20 +125,20 @@ const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new)
 
 const char *sim_job_check_concurrency(const struct store *s, const Pb__Service *svc)
 {
-	struct omap live_tasks_per_run = {0};
+	struct ordered_map live_tasks_per_run = {0};
 	struct store_iter it = {0};
 	const char *violation = NULL;
 
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
-		const struct omap_key run = {t->job_run, 0};
-		uintptr_t n = (uintptr_t)omap_get(&live_tasks_per_run, run);
+		const struct ordered_map_key run = {t->job_run, 0};
+		uintptr_t n = (uintptr_t)ordered_map_get(&live_tasks_per_run, run);
 
 		if (task_counts_as_replica(t))
-			omap_set(&live_tasks_per_run, run, (void *)(n + 1));
+			ordered_map_set(&live_tasks_per_run, run, (void *)(n + 1));
 		if (task_counts_as_replica(t) && n + 1 > svc->spec->max_concurrent)
 			violation = "a job exceeds its concurrency limit";
 	}
-	omap_fini(&live_tasks_per_run);
+	ordered_map_fini(&live_tasks_per_run);
 	return violation;
 }
 

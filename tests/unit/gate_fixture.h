@@ -21,7 +21,7 @@ enum {
 	GATEWAY = 0xac120001,      /* 172.18.0.1; the gate reaches a task at GATEWAY + task ID */
 };
 
-struct gate_world {
+struct gate_fixture {
 	struct view_fixture ingress; /* this node's view of the ingress network */
 	struct gate *gate;
 	uint64_t applied_generation;
@@ -111,14 +111,14 @@ static inline void give_tcp_port_to_service(struct view_fixture *fixture, uint64
 }
 
 /** Creates this node's gate, with no rules applied yet. */
-static inline void gate_world_init(struct gate_world *g)
+static inline void gate_fixture_init(struct gate_fixture *g)
 {
-	*g = (struct gate_world){.gate = gate_new(task_address_in_gate, NULL)};
+	*g = (struct gate_fixture){.gate = gate_new(task_address_in_gate, NULL)};
 	feed_network(&g->ingress, INGRESS_NETWORK_ID);
 	put_node(&g->ingress, SELF, NODE_ADDRESS);
 }
 
-static inline void gate_world_fini(struct gate_world *g)
+static inline void gate_fixture_fini(struct gate_fixture *g)
 {
 	gate_free(g->gate);
 	view_free(g->ingress.view);
@@ -128,8 +128,8 @@ static inline void gate_world_fini(struct gate_world *g)
  * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
  * applied. `round_robin_offset` is passed to gate_refresh.
  */
-static inline void gate_world_append_commands(struct gate_world *g, uint64_t round_robin_offset,
-					      struct sw_buf *text)
+static inline void gate_fixture_append_commands(struct gate_fixture *g, uint64_t round_robin_offset,
+						struct sw_buf *text)
 {
 	gate_refresh(g->gate, g->ingress.view, SELF, round_robin_offset);
 	gate_append_commands(g->gate, g->applied_generation, text);
@@ -138,25 +138,25 @@ static inline void gate_world_append_commands(struct gate_world *g, uint64_t rou
 }
 
 /** Sets up and applies a state in which WEB owns the published port and has two local tasks. */
-static inline void gate_world_setup_with_web(struct gate_world *g, struct sw_buf *text)
+static inline void gate_fixture_setup_with_web(struct gate_fixture *g, struct sw_buf *text)
 {
 	*text = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
-	gate_world_init(g);
+	gate_fixture_init(g);
 	give_tcp_port_to_service(&g->ingress, WEB);
 	put_task(&g->ingress, WEB, 1, 0, false);
 	put_task(&g->ingress, WEB, 2, 0, false);
-	gate_world_append_commands(g, 0, text);
+	gate_fixture_append_commands(g, 0, text);
 }
 
-/** Like gate_world_append_commands, but replaces the contents of `text`. */
-static inline void gate_world_generate_commands(struct gate_world *g, struct sw_buf *text)
+/** Like gate_fixture_append_commands, but replaces the contents of `text`. */
+static inline void gate_fixture_generate_commands(struct gate_fixture *g, struct sw_buf *text)
 {
 	sw_buf_reset(text);
-	gate_world_append_commands(g, 0, text);
+	gate_fixture_append_commands(g, 0, text);
 }
 
-static inline void gate_world_teardown(struct gate_world *g, struct sw_buf *text)
+static inline void gate_fixture_teardown(struct gate_fixture *g, struct sw_buf *text)
 {
 	sw_buf_fini(text);
-	gate_world_fini(g);
+	gate_fixture_fini(g);
 }

@@ -1,8 +1,8 @@
-/** The fixture of rpc_world.h, with a clock that moves only when the test advances it. */
+/** The fixture of rpc_fixture.h, with a clock that moves only when the test advances it. */
 #pragma once
 
 #include "tests/unit/loop_time.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 /* Runs the loop of the fixture `w` until the condition holds. */
 #define RUN_UNTIL(condition) LOOP_UNTIL(&w->loop, condition)

@@ -1,4 +1,4 @@
-"""late.py FILE: measures this machine's scheduling delays. FILE always holds the longest one so far, in ms."""
+"""scheduling_delay.py FILE: measures this machine's scheduling delays. FILE always holds the longest one so far, in ms."""
 import sys
 import time
 

@@ -8,7 +8,7 @@
 #include "manager/internal.h"
 #include "manager/manager.h"
 #include "proto/msg.h"
-#include "tests/unit/rpc_world.h"
+#include "tests/unit/rpc_fixture.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -24,7 +24,7 @@ struct member {
 };
 
 struct manager_group {
-	struct world *world; /* the loop, the CA and the client (rpc_world.h) */
+	struct world *world; /* the loop, the CA and the client (rpc_fixture.h) */
 	char dir[64];
 	struct member members[N_MANAGERS];
 	unsigned n_writes, n_replies;
@@ -210,7 +210,7 @@ static inline int manager_group_setup(void **state)
 	void *world;
 
 	*state = g;
-	setup(&world); /* from rpc_world.h */
+	setup(&world); /* from rpc_fixture.h */
 	g->world = world;
 	free(g->world->ca);
 	pki_free_secret(g->world->ca_key);

@@ -21,7 +21,7 @@
 
 enum { MAX_RULE_LINES = 1024, MAX_RULES_BYTES = 1 << 20 };
 
-struct rules_world {
+struct rules_fixture {
 	int original_ns; /* a descriptor of the original network namespace */
 	struct nft_ctx *nft;
 };
@@ -39,7 +39,7 @@ __attribute__((format(printf, 1, 2))) static inline void run_shell(const char *f
 		fail_msg("command failed: %s", command);
 }
 
-static inline void rules_enter_namespace(struct rules_world *w)
+static inline void rules_enter_namespace(struct rules_fixture *w)
 {
 	w->original_ns = ns_open_current();
 	assert_true(w->original_ns >= 0);
@@ -48,7 +48,7 @@ static inline void rules_enter_namespace(struct rules_world *w)
 	run_shell("ip link set lo up");
 }
 
-static inline void rules_leave_namespace(struct rules_world *w)
+static inline void rules_leave_namespace(struct rules_fixture *w)
 {
 	nft_ctx_free(w->nft);
 	ns_switch_back(w->original_ns);
@@ -56,7 +56,7 @@ static inline void rules_leave_namespace(struct rules_world *w)
 }
 
 /* Runs the nftables commands in `text`, and empties the buffer. */
-static inline void rules_load(struct rules_world *w, struct sw_buf *text)
+static inline void rules_load(struct rules_fixture *w, struct sw_buf *text)
 {
 	struct sw_error err;
 
@@ -73,7 +73,7 @@ static inline int rules_compare_lines(const void *a, const void *b)
 /**
  * Returns the rules as nftables prints them, one per line and sorted. The caller frees the text.
  */
-static inline char *rules_dump(struct rules_world *w)
+static inline char *rules_dump(struct rules_fixture *w)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_RULES_BYTES);
 	sw_autofree char *ruleset = NULL;

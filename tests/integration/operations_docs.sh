@@ -14,7 +14,7 @@ list_examples() { # prints the indented lines in docs/operate; each is a command
 untested_commands() { # prints the commands that appear neither in this file nor in tests/machines/run
 	local line
 	list_examples | grep -v '^[a-z-]* = ' | while read -r line; do
-		grep -qF "'$line'" "$integration_dir/pages.sh" "$repo_dir/tests/machines/run" || echo "$line"
+		grep -qF "'$line'" "$integration_dir/operations_docs.sh" "$repo_dir/tests/machines/run" || echo "$line"
 	done
 }
 # run_doc_example NODE LINE [ANSWER]: runs a documented command in a terminal, with its placeholders filled in. Types

@@ -1,4 +1,4 @@
-#include "base/omap.h"
+#include "base/ordered_map.h"
 
 #include "base/mem.h"
 
@@ -7,7 +7,7 @@
 enum { CHUNK_ENTRIES = 128 };
 
 struct entry {
-	struct omap_key key;
+	struct ordered_map_key key;
 	void *value;
 };
 
@@ -21,31 +21,31 @@ struct chunk {
  * Points to one chunk. The lower bound of the chunk's keys is stored here too, so that find_chunk
  * need not read the chunks themselves. The first chunk's bound is unused.
  */
-struct omap_chunk_ref {
-	struct omap_key lower_bound;
+struct ordered_map_chunk_ref {
+	struct ordered_map_key lower_bound;
 	struct chunk *chunk;
 };
 
-static int compare_keys(struct omap_key x, struct omap_key y)
+static int compare_keys(struct ordered_map_key x, struct ordered_map_key y)
 {
 	if (x.first != y.first)
 		return x.first < y.first ? -1 : 1;
 	return x.second < y.second ? -1 : x.second > y.second;
 }
 
-void omap_fini(struct omap *m)
+void ordered_map_fini(struct ordered_map *m)
 {
 	for (size_t i = 0; i < m->n_chunks; i++)
 		free(m->chunk_refs[i].chunk);
 	free(m->chunk_refs);
-	*m = (struct omap){0};
+	*m = (struct ordered_map){0};
 }
 
 /*
  * Returns the index of the chunk in which `k` belongs: the last one whose lower bound is <= k, or
  * else 0.
  */
-static size_t find_chunk(const struct omap *m, struct omap_key k)
+static size_t find_chunk(const struct ordered_map *m, struct ordered_map_key k)
 {
 	size_t lo = 1, hi = m->n_chunks;
 
@@ -61,7 +61,7 @@ static size_t find_chunk(const struct omap *m, struct omap_key k)
 }
 
 /* Returns the position in the chunk of the first entry whose key is >= k. */
-static uint32_t find_slot(const struct chunk *chunk, struct omap_key k)
+static uint32_t find_slot(const struct chunk *chunk, struct ordered_map_key k)
 {
 	uint32_t lo = 0, hi = chunk->n;
 
@@ -76,13 +76,13 @@ static uint32_t find_slot(const struct chunk *chunk, struct omap_key k)
 	return lo;
 }
 
-static void insert_chunk(struct omap *m, size_t chunk_index, struct omap_key lower_bound,
-			 struct chunk *chunk)
+static void insert_chunk(struct ordered_map *m, size_t chunk_index,
+			 struct ordered_map_key lower_bound, struct chunk *chunk)
 {
 	sw_grow(m->chunk_refs, m->chunk_refs_capacity, m->n_chunks + 1);
 	memmove(&m->chunk_refs[chunk_index + 1], &m->chunk_refs[chunk_index],
 		(m->n_chunks - chunk_index) * sizeof *m->chunk_refs);
-	m->chunk_refs[chunk_index] = (struct omap_chunk_ref){lower_bound, chunk};
+	m->chunk_refs[chunk_index] = (struct ordered_map_chunk_ref){lower_bound, chunk};
 	m->n_chunks++;
 }
 
@@ -90,7 +90,7 @@ static void insert_chunk(struct omap *m, size_t chunk_index, struct omap_key low
  * Splits a full chunk. If the new key goes at the end of the map, the old chunk is left almost
  * full, so that keys inserted in ascending order (as when sorted data is loaded) waste no space.
  */
-static void split_chunk(struct omap *m, size_t chunk_index, bool appending)
+static void split_chunk(struct ordered_map *m, size_t chunk_index, bool appending)
 {
 	struct chunk *chunk = m->chunk_refs[chunk_index].chunk;
 	struct chunk *upper = sw_alloc(sizeof *upper);
@@ -102,7 +102,7 @@ static void split_chunk(struct omap *m, size_t chunk_index, bool appending)
 	insert_chunk(m, chunk_index + 1, upper->entries[0].key, upper);
 }
 
-void *omap_set(struct omap *m, struct omap_key k, void *v)
+void *ordered_map_set(struct ordered_map *m, struct ordered_map_key k, void *v)
 {
 	struct chunk *chunk;
 	size_t chunk_index;
@@ -135,7 +135,7 @@ void *omap_set(struct omap *m, struct omap_key k, void *v)
 	return NULL;
 }
 
-void *omap_get(const struct omap *m, struct omap_key k)
+void *ordered_map_get(const struct ordered_map *m, struct ordered_map_key k)
 {
 	const struct chunk *chunk;
 	uint32_t slot;
@@ -149,7 +149,7 @@ void *omap_get(const struct omap *m, struct omap_key k)
 		       : NULL;
 }
 
-void *omap_remove(struct omap *m, struct omap_key k)
+void *ordered_map_remove(struct ordered_map *m, struct ordered_map_key k)
 {
 	struct chunk *chunk;
 	size_t chunk_index;
@@ -177,9 +177,9 @@ void *omap_remove(struct omap *m, struct omap_key k)
 	return old;
 }
 
-struct omap_iter omap_seek(const struct omap *m, struct omap_key k)
+struct ordered_map_iter ordered_map_seek(const struct ordered_map *m, struct ordered_map_key k)
 {
-	struct omap_iter it = {.map = m};
+	struct ordered_map_iter it = {.map = m};
 
 	if (m->n_chunks > 0) {
 		it.chunk_index = find_chunk(m, k);
@@ -189,7 +189,7 @@ struct omap_iter omap_seek(const struct omap *m, struct omap_key k)
 }
 
 /* Whether the iterator still points just past the entry that it last returned. */
-static bool is_still_positioned(const struct omap_iter *it)
+static bool is_still_positioned(const struct ordered_map_iter *it)
 {
 	const struct chunk *chunk = it->chunk_index < it->map->n_chunks
 					    ? it->map->chunk_refs[it->chunk_index].chunk
@@ -199,18 +199,18 @@ static bool is_still_positioned(const struct omap_iter *it)
 	       compare_keys(chunk->entries[it->slot - 1].key, it->key) == 0;
 }
 
-void omap_resume(struct omap_iter *it)
+void ordered_map_resume(struct ordered_map_iter *it)
 {
-	struct omap_key key = it->key;
+	struct ordered_map_key key = it->key;
 
 	if (is_still_positioned(it))
 		return;
-	*it = omap_seek(it->map, key);
+	*it = ordered_map_seek(it->map, key);
 	it->key = key;
-	it->slot += omap_has(it->map, key);
+	it->slot += ordered_map_has(it->map, key);
 }
 
-void *omap_next(struct omap_iter *it)
+void *ordered_map_next(struct ordered_map_iter *it)
 {
 	while (it->chunk_index < it->map->n_chunks) {
 		const struct chunk *chunk = it->map->chunk_refs[it->chunk_index].chunk;
@@ -225,9 +225,9 @@ void *omap_next(struct omap_iter *it)
 	return NULL;
 }
 
-void *omap_next_with_prefix(struct omap_iter *it, uint64_t first)
+void *ordered_map_next_with_prefix(struct ordered_map_iter *it, uint64_t first)
 {
-	void *v = omap_next(it);
+	void *v = ordered_map_next(it);
 
 	return v != NULL && it->key.first == first ? v : NULL;
 }

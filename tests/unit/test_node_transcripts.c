@@ -3,8 +3,8 @@
 /*
  * Tests several parts of a node in virtual time: the session with a manager, the metrics, the host
  * configuration check, the Docker sockets, and the search for an OCI runtime. The test replays the
- * transcripts (test scripts with their expected results) in data/node_parts; see lib/script.h. The
- * non-static functions below are fakes that replace the real ones.
+ * transcripts (test scripts with their expected results) in data/node_transcripts; see
+ * lib/script.h. The non-static functions below are fakes that replace the real ones.
  */
 #include "agent/docker_socket.h"
 #include "agent/host/facts.h"
@@ -401,5 +401,5 @@ int main(void)
 						    .on_assignments = session_on_assignments,
 						    .on_roster = session_on_roster,
 						    .on_cert_rejected = session_on_cert_rejected});
-	return script_replay(&(struct script){"node_parts", methods, commands, NULL});
+	return script_replay(&(struct script){"node_transcripts", methods, commands, NULL});
 }

@@ -273,9 +273,9 @@ static void drain_two_nodes(struct world *w)
 	run_and_check_budgets(w, 60000);
 	leader = find_leader(w);
 	for (int i = 0; i < 2; i++) {
-		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
+		struct ordered_map_iter it = ordered_map_begin(&w->agents[i].host.containers);
 
-		while (leader != NULL && omap_next(&it) != NULL) {
+		while (leader != NULL && ordered_map_next(&it) != NULL) {
 			const Pb__Task *t = store_task(leader->store, it.key.first);
 
 			/* Tasks of jobs (`job_run` is not 0) may stay on a drained node. */

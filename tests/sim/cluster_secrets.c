@@ -182,12 +182,13 @@ static uint64_t parse_number(const void *data, size_t n)
 
 static void check_version_unchanged(struct world *w, const Pb__Secret *s)
 {
-	uintptr_t previous = (uintptr_t)omap_get(&w->file_contents, omap_id_key(s->id)),
+	uintptr_t previous =
+			  (uintptr_t)ordered_map_get(&w->file_contents, ordered_map_id_key(s->id)),
 		  current = (uintptr_t)parse_number(s->spec->data.data, s->spec->data.len);
 
 	if (previous != 0 && previous != current)
 		world_fail(w, "a version's content changed", s->id, current);
-	omap_set(&w->file_contents, omap_id_key(s->id), (void *)current);
+	ordered_map_set(&w->file_contents, ordered_map_id_key(s->id), (void *)current);
 }
 
 static void check_refs(struct manager *m, const Pb__Revision *r)
@@ -296,7 +297,8 @@ static void check_file(const struct agent *a, uint64_t task_id, const struct rt_
 		world_fail(a->world, "a container lacks a file listed in its revision", task_id,
 			   ref->object_id);
 	else if (parse_number(file->data, file->size) !=
-		 (uintptr_t)omap_get(&a->world->file_contents, omap_id_key(ref->object_id)))
+		 (uintptr_t)ordered_map_get(&a->world->file_contents,
+					    ordered_map_id_key(ref->object_id)))
 		world_fail(a->world, "a container got the wrong version of a file", task_id,
 			   ref->object_id);
 }

@@ -160,19 +160,19 @@ static inline void agents_tick(struct world *w)
 static inline void assert_addresses_unique(struct world *w)
 {
 	struct store_iter it = {0};
-	struct omap addresses = {0};
+	struct ordered_map addresses = {0};
 
 	for (const struct store_object *object;
 	     (object = store_next(w->store, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const Pb__Task *t = (const Pb__Task *)object;
 
 		for (size_t i = 0; i < t->n_networks && !task_has_ended(t); i++)
-			assert_null(omap_set(
-				&addresses,
-				omap_pair_key(t->networks[i]->network_id, t->networks[i]->address),
-				w));
+			assert_null(ordered_map_set(&addresses,
+						    ordered_map_pair_key(t->networks[i]->network_id,
+									 t->networks[i]->address),
+						    w));
 	}
-	omap_fini(&addresses);
+	ordered_map_fini(&addresses);
 }
 
 /* Runs the agents and the leader for `ms`, in ticks of 10 ms. */

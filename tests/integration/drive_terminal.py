@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs a command in a new terminal, and types into it: typist.py SCRIPT COMMAND...
+"""Runs a command in a new terminal, and types into it: drive_terminal.py SCRIPT COMMAND...
 
 Exits with the command's status. SCRIPT is a string with one of these actions on each line:
 
