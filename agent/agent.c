@@ -157,10 +157,10 @@ static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
 	/* The gate is the network namespace that routes outbound traffic and published ports. */
-	sw_autofree char *gate_interface = net_gate_interface_name(a->interface_prefix);
+	sw_autofree char *interface_to_gate = net_name_of_interface_to_gate(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
-			 ? egress_choose_and_save_subnet(a->identity_dir, gate_interface,
+			 ? egress_choose_and_save_subnet(a->identity_dir, interface_to_gate,
 							 chosen_subnet, err)
 			 : 0;
 	const struct net_options options = {
@@ -333,7 +333,7 @@ static void agent_on_net_destroyed(void *arg)
 	if (t->permanent) {
 		forget_cluster(t->agent);
 	} else {
-		t->agent->identity.stopped = true;
+		t->agent->identity.node_stopped = true;
 		sw_info("node stopped");
 	}
 	t->cb(t->arg);

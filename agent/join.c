@@ -134,7 +134,7 @@ static struct enrollment *enrollment_new(const struct join_env *env, struct rpc_
 static int check_not_in_cluster(const struct join_env *env, struct sw_error *err)
 {
 	const char *reason =
-		env->identity->leaving && !env->identity->stopped
+		env->identity->leaving && !env->identity->node_stopped
 			? "this node is still leaving its cluster: try again in a moment"
 			: "this node is already in a cluster: leave it first (swarmctl leave)";
 

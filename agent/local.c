@@ -133,7 +133,7 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 			  "this node's state");
 		return;
 	}
-	if (env->identity->stopped) {
+	if (env->identity->node_stopped) {
 		fail_call(s, SW_EPRECOND, "this node is stopped: restart its agent first");
 		return;
 	}
@@ -166,7 +166,7 @@ static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, 
 		fail_call(s, SW_EPRECOND, "Swarm is encrypted and locked. Unlock it first");
 		return;
 	}
-	if (!identity_in_cluster(env->identity) && !env->identity->stopped) {
+	if (!identity_in_cluster(env->identity) && !env->identity->node_stopped) {
 		fail_call(s, SW_EPRECOND,
 			  env->identity->leaving ? "this node is already stopping"
 						 : "this node is not in a cluster");
@@ -175,7 +175,7 @@ static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, 
 	call = sw_new(struct shutdown_call);
 	call->stream = s;
 	rpc_stream_set_ops(s, &shutdown_call_ops, call);
-	if (env->identity->stopped)
+	if (env->identity->node_stopped)
 		reply_to_shutdown_call(call);
 	else
 		env->stop(env->arg, reply_to_shutdown_call, call);
@@ -203,7 +203,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	r.locked = env->identity->locked;
 	if (r.locked)
 		r.state = (char *)"locked";
-	if (env->identity->stopped)
+	if (env->identity->node_stopped)
 		r.state = (char *)"stopped";
 	r.running_tasks = (uint32_t)tasks_count_running(env->tasks);
 	rpc_stream_reply(s, &r.base);

@@ -173,7 +173,7 @@ void server_start(struct server *s)
 	const struct rpc_server_options o = {
 		.tables = tables,
 		.arg = s,
-		.admit = admit_peer,
+		.admit_peer = admit_peer,
 		.max_connections = MAX_CONNECTIONS,
 		.require_certificate = true,
 	};

@@ -11,15 +11,15 @@
 void sw_refcount_acquire(struct sw_refcount *refcount)
 {
 	if (refcount != NULL)
-		refcount->n_open++;
+		refcount->n_open_handles++;
 }
 
 void sw_refcount_release(struct sw_refcount *refcount)
 {
 	if (refcount == NULL)
 		return;
-	SW_ASSERT(refcount->n_open > 0);
-	if (--refcount->n_open == 0 && refcount->closing)
+	SW_ASSERT(refcount->n_open_handles > 0);
+	if (--refcount->n_open_handles == 0 && refcount->closing)
 		refcount->cb(refcount);
 }
 
@@ -28,7 +28,7 @@ void sw_refcount_call_when_zero(struct sw_refcount *refcount, void (*cb)(struct 
 	SW_ASSERT(!refcount->closing);
 	refcount->closing = true;
 	refcount->cb = cb;
-	if (refcount->n_open == 0)
+	if (refcount->n_open_handles == 0)
 		cb(refcount);
 }
 

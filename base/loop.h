@@ -18,7 +18,7 @@
  * a callback with sw_refcount_call_when_zero. The callback fires exactly once.
  */
 struct sw_refcount {
-	unsigned n_open;
+	unsigned n_open_handles;
 	bool closing; /* true once the owner has called sw_refcount_call_when_zero */
 	void (*cb)(struct sw_refcount *);
 };

@@ -42,8 +42,8 @@ struct template_options {
 };
 
 /**
- * Renders a template in a container's configuration. A missing field or map key is an error. Error
- * messages never quote the template, because it may contain secrets.
+ * Renders a template that is part of a container's configuration. A missing field or map key is an
+ * error. Error messages never quote the template, because it may contain secrets.
  */
 int template_render_strict(const char *text, const struct template_options *options,
 			   const json_t *data, struct sw_buf *out,

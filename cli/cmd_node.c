@@ -259,7 +259,8 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
 /*
  * Before a drain, warns about tasks whose volumes are on the node. Those tasks can't run until the
  * node is active again. A VolumeCopy records that a particular node holds a volume's data. Its
- * `users` are the service replicas that use the data, and `last_user` is a task's name.
+ * `users` are the service replicas that use the data, and `last_user` names the task that used it
+ * last.
  */
 static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct sw_error *err)
 {

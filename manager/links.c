@@ -97,7 +97,7 @@ static struct member_link *link_add(struct manager *m, uint64_t raft_id, const c
 		.max_message_bytes = 16 << 20,
 		.connect_timeout_ms = 1000,
 		.on_state_change = link_on_state_change,
-		.admit = admit_link_peer,
+		.admit_peer = admit_link_peer,
 		.arg = l,
 	};
 
@@ -174,9 +174,9 @@ static void link_change_address(struct member_link *l, const char *address)
 }
 
 /*
- * Adopts the configured address only if it has changed. A new configuration that concerns other
- * members still lists this member's old address, which must not override an address that the member
- * has announced since.
+ * Adopts the configured address only if it has changed. When the configuration changes for another
+ * reason, it may still list this member's old address. That address must not override one that the
+ * member has announced since.
  */
 static void apply_configured_address(struct manager *m, const struct consensus_member *member,
 				     uint64_t conf_index)

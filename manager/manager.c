@@ -599,7 +599,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 		.arg = m,
 		.max_message_bytes = 16 << 20,
 		.leader_channel = links_leader_channel,
-		.admit = admit_caller,
+		.admit_peer = admit_caller,
 	};
 	int rc;
 

@@ -20,7 +20,7 @@ typedef size_t dns_get_views_fn(void *arg, uint64_t task_id, const struct view *
 
 /**
  * `upstreams` is a NULL-terminated list. If it is NULL, the servers in /etc/resolv.conf are used.
- * The server holds a reference on `refcount` until it is freed, so the caller can wait for the
+ * Until the server is freed, it holds a reference on `refcount`. This lets the caller wait for the
  * server to finish closing.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,

@@ -188,7 +188,7 @@ static bool is_already_permitted(const struct firewall *f, const struct chain *c
 		    sw_streq(other->name, config->chain_name))
 			continue;
 		for (size_t k = 0; k < other->n_rules; k++)
-			if (sw_streq(other->rules[k].in_interface, config->gate_interface) &&
+			if (sw_streq(other->rules[k].in_interface, config->interface_to_gate) &&
 			    accepts_or_jumps(f, other, &other->rules[k]))
 				return true;
 	}
@@ -242,7 +242,7 @@ static bool get_desired_rule(const struct firewall_config *config, size_t i, str
 
 	*ret = (struct rule){.verdict = VERDICT_ACCEPT};
 	snprintf(i == 0 ? ret->out_interface : ret->in_interface, IF_NAMESIZE, "%s",
-		 config->gate_interface);
+		 config->interface_to_gate);
 	if (i > 0 && i <= n_bridges) {
 		ret->verdict = VERDICT_RETURN;
 		snprintf(ret->out_interface, IF_NAMESIZE, "%s", config->foreign_bridges[i - 1]);

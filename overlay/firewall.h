@@ -39,7 +39,7 @@ bool firewall_next_table(const struct firewall *f, size_t *cursor, struct firewa
 /** The desired state of our chain: its name, and the traffic that it accepts. */
 struct firewall_config {
 	/* The host interface that leads to our routing namespace, which is called the gate. */
-	const char *gate_interface;
+	const char *interface_to_gate;
 	const char *chain_name; /* name of our chain */
 	/*
 	 * Bridges that lead to other programs' containers. Our containers may reach those

@@ -75,7 +75,7 @@ const struct remote_endpoint *gate_peers(const struct gate *g, size_t *ret_n)
 	return g->peers;
 }
 
-uint64_t gate_generation(const struct gate *g)
+uint64_t gate_rules_generation(const struct gate *g)
 {
 	return g->generation;
 }
@@ -156,8 +156,8 @@ static void record_stale_node_flows(struct gate *g, uint32_t number)
 
 /**
  * Updates the list of other nodes' gates. Returns true if the list or this node's number has
- * changed. If another node has the same address as this host, it is skipped: its entry dates from
- * before the host was reinstalled, and it no longer has a gate.
+ * changed. Any other node with this host's address is skipped. Such a node is left over from before
+ * the host was reinstalled, and no longer has a gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {

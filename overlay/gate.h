@@ -53,7 +53,7 @@ uint32_t gate_node_number(const struct gate *g);
 /** Returns the sorted list of other nodes' gates, which is valid until the next refresh. */
 const struct remote_endpoint *gate_peers(const struct gate *g, size_t *ret_n);
 /** Returns the number of the current generation. It starts at 0 and increases with each change. */
-uint64_t gate_generation(const struct gate *g);
+uint64_t gate_rules_generation(const struct gate *g);
 /**
  * Returns the last generation that changed the ports, the nodes, or the set of services that accept
  * connections.

@@ -157,7 +157,7 @@ static void append_node_elements(uint32_t node_number, const char *verb, struct 
 {
 	uint8_t mac[6];
 
-	plan_mac_from_ipv4(node_ingress_address(node_number), mac);
+	mac_from_ipv4(node_ingress_address(node_number), mac);
 	sw_buf_addf(out,
 		    "%s element inet gate entry { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
 		    "%s element netdev gate nodes { 0x%x : %02x:%02x:%02x:%02x:%02x:%02x }\n",

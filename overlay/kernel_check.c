@@ -71,7 +71,7 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 	const struct host_net_config host = {.gateway = 0xac120001, /* 172.18.0.1 */
 					     .prefix_len = 16,
 					     .underlay_address = 0xc0000201, /* 192.0.2.1 */
-					     .gate_interface = "up",
+					     .interface_to_gate = "up",
 					     .wireguard_interface = "wg",
 					     .agent_port = 1,
 					     .vxlan_port = 2,

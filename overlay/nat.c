@@ -194,15 +194,15 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 		    "chain raw { type filter hook prerouting priority raw;\n"
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
-		    host->gate_interface, host->wireguard_interface, families[f].name,
+		    host->interface_to_gate, host->wireguard_interface, families[f].name,
 		    addr_format(f, node_ingress_address(0)).text,
-		    INGRESS_AND_MESH_PREFIX_LEN + extra_prefix_bits, host->gate_interface,
+		    INGRESS_AND_MESH_PREFIX_LEN + extra_prefix_bits, host->interface_to_gate,
 		    families[f].name, addr_format(f, node_mesh_address(0)).text,
 		    16 + extra_prefix_bits);
 	if (host->agent_port != 0)
 		sw_buf_addf(out,
 			    "iifname \"%s\" tcp dport %u tcp flags & (syn | ack) == syn drop\n",
-			    host->gate_interface, host->agent_port);
+			    host->interface_to_gate, host->agent_port);
 	if (f == ADDR_IPV4)
 		/*
 		 * We enable route_localnet on the link to the gate, so that the host can reach a
@@ -220,7 +220,7 @@ static void append_drop_rules(const struct host_net_config *host, enum addr_fami
 			    "iifname != \"%s\" udp dport %u drop\n}\n"
 			    "chain guard { type filter hook output priority filter;\n"
 			    "oifname != \"%s\" udp dport %u drop\n",
-			    host->gate_interface, host->gate_interface, host->vxlan_port,
+			    host->interface_to_gate, host->interface_to_gate, host->vxlan_port,
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port, host->wireguard_interface,
 			    host->encrypted_vxlan_port);
@@ -247,17 +247,17 @@ static void append_forward_and_snat_chains(const struct host_net_config *host, e
 		    "chain forward { type filter hook forward priority filter;\n"
 		    "oifname \"%s\" ct state new ct status & dnat == 0 drop\n}\n"
 		    "chain post { type nat hook postrouting priority srcnat - 10;\n",
-		    host->gate_interface);
+		    host->interface_to_gate);
 	if (f == ADDR_IPV4)
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
 			    "oifname \"%s\" ip saddr @others snat to %s\n",
-			    host->gate_interface, host_address.text, host->gate_interface,
+			    host->interface_to_gate, host_address.text, host->interface_to_gate,
 			    host_address.text);
 	sw_buf_addf(out,
 		    "oifname \"%s\" %s saddr %s snat to %s\n"
 		    "%s saddr %s masquerade\n}\n",
-		    host->gate_interface, families[f].name, subnet_text, host_address.text,
+		    host->interface_to_gate, families[f].name, subnet_text, host_address.text,
 		    families[f].name, subnet_text);
 }
 

@@ -535,7 +535,7 @@ static void net_free(struct host_networking *n)
 }
 
 /* The suffix "up" stands for "uplink". */
-char *net_gate_interface_name(const char *prefix)
+char *net_name_of_interface_to_gate(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);
 }
@@ -543,7 +543,7 @@ char *net_gate_interface_name(const char *prefix)
 static int net_setup(struct host_networking *n, const struct net_options *options,
 		     struct sw_error *err)
 {
-	sw_autofree char *gate_interface = net_gate_interface_name(n->name_prefix);
+	sw_autofree char *interface_to_gate = net_name_of_interface_to_gate(n->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
 		[MAIN_APPLIER] = net_on_batch_done,
 		[CLEANUP_APPLIER] = net_on_cleanup_done,
@@ -561,7 +561,8 @@ static int net_setup(struct host_networking *n, const struct net_options *option
 	n->host.underlay_address = n->underlay_address;
 	n->host.underlay_mtu = n->underlay_mtu;
 	net_set_smallest_mtu(n, n->underlay_mtu);
-	snprintf(n->host.gate_interface, sizeof n->host.gate_interface, "%s", gate_interface);
+	snprintf(n->host.interface_to_gate, sizeof n->host.interface_to_gate, "%s",
+		 interface_to_gate);
 	snprintf(n->host.wireguard_interface, sizeof n->host.wireguard_interface, "%.5swg",
 		 n->name_prefix);
 	n->host.agent_port = options->agent_port;

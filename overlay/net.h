@@ -69,7 +69,7 @@ void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg);
  * The name of the interface that links the host to the gate (the namespace that routes egress and
  * published ports). The caller frees the name.
  */
-char *net_gate_interface_name(const char *prefix);
+char *net_name_of_interface_to_gate(const char *prefix);
 
 /* ---- networks ---- */
 
@@ -79,7 +79,7 @@ uint32_t net_underlay_mtu(const struct host_networking *n);
  * This host's public key for encrypted networks. If the host can't encrypt, returns "" and sets
  * *ret_error.
  */
-const char *net_wireguard_key(const struct host_networking *n, const char **ret_error);
+const char *net_wireguard_public_key(const struct host_networking *n, const char **ret_error);
 
 /** Why the host's firewall may block container traffic, or "" if no problem was found. */
 const char *net_firewall_error(const struct host_networking *n);

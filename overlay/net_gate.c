@@ -163,7 +163,7 @@ void batch_add_gate(struct host_networking *n, struct sync_batch *batch)
 	}
 	batch->gate.nft_generation = n->gate_nft_generation;
 	batch->gate.ingress_version = ingress != NULL ? ingress->view->version : 0;
-	batch->gate.rules_generation = gate_generation(n->gate);
+	batch->gate.rules_generation = gate_rules_generation(n->gate);
 	if (batch->gate.rules_generation == n->gate_applied_generation)
 		return;
 	gate_append_commands(n->gate, n->gate_applied_generation, &commands);

@@ -1,7 +1,7 @@
 /*
  * Creates, tracks and removes sandboxes, which are the network namespaces of containers. This code
- * runs on the event loop. It collects changes into batches, which another thread applies to the
- * kernel, and then records the results.
+ * runs on the event loop, and collects changes into batches. Another thread applies each batch to
+ * the kernel, and this code then records the results.
  *
  * A view is the managers' description of a network. The gate is the namespace that routes outbound
  * traffic (egress) and traffic to published ports.
@@ -208,7 +208,8 @@ bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool
 	if (sandbox == NULL)
 		return false;
 	gate_set_task_accepting(n->gate, task_id, accepting);
-	if (!gate_update_task(n, task_id) || gate_generation(n->gate) == n->gate_applied_generation)
+	if (!gate_update_task(n, task_id) ||
+	    gate_rules_generation(n->gate) == n->gate_applied_generation)
 		return false;
 	sandbox->on_gate_updated = on_updated;
 	sandbox->on_gate_updated_arg = arg;

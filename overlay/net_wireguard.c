@@ -21,7 +21,7 @@ void wireguard_init_key(struct host_networking *n)
 		n->wireguard_error = sw_strdup(err.msg);
 }
 
-const char *net_wireguard_key(const struct host_networking *n, const char **ret_error)
+const char *net_wireguard_public_key(const struct host_networking *n, const char **ret_error)
 {
 	*ret_error = n->wireguard_error != NULL ? n->wireguard_error : "";
 	return n->wireguard_error == NULL ? n->wireguard_key.public : "";

@@ -65,7 +65,7 @@ const char *plan_op_name(enum plan_op op)
 	return names[op];
 }
 
-void plan_mac_from_ipv4(uint32_t address, uint8_t mac[6])
+void mac_from_ipv4(uint32_t address, uint8_t mac[6])
 {
 	mac[0] = 0x02;
 	mac[1] = 0x42;
@@ -259,11 +259,11 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 
 	s->index = PLAN_NET_VXLAN_INDEX;
 	s->address = address;
-	plan_mac_from_ipv4(address, s->mac);
+	mac_from_ipv4(address, s->mac);
 }
 
 /**
- * Our MAC addresses (plan_mac_from_ipv4) sort in the same order as their IP addresses, so the peers
+ * Our MAC addresses (mac_from_ipv4) sort in the same order as their IP addresses, so the peers
  * and the actual entries can be compared in a single scan.
  */
 static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers, const char *device,
@@ -283,7 +283,7 @@ static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers,
 			continue;
 		}
 		if (i < n_peers)
-			plan_mac_from_ipv4(peers[i].address, mac);
+			mac_from_ipv4(peers[i].address, mac);
 		cmp = i >= n_peers ? 1 : j >= n_actual ? -1 : memcmp(mac, actual[j].mac, 6);
 		if (cmp < 0 || (cmp == 0 && actual[j].node_address != peers[i].node_address))
 			add_fdb_step(p, PLAN_PUT_FDB, device, mac, peers[i].node_address);
@@ -363,7 +363,7 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 	struct plan_step *s;
 
 	snprintf(name, sizeof name, "eth%zu", i);
-	plan_mac_from_ipv4(desired->address, mac);
+	mac_from_ipv4(desired->address, mac);
 	inner_link = netns_state_find_link(inner_state, name);
 	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {

@@ -145,7 +145,7 @@ struct host_net_config {
 	uint8_t prefix_len; /* in bits */
 	uint32_t mtu;       /* of the gate's bridges and VXLAN device */
 	uint32_t underlay_address, underlay_mtu;  /* of the host interface that carries VXLAN */
-	char gate_interface[PLAN_NAME_SIZE];      /* name of the host's end of the link */
+	char interface_to_gate[PLAN_NAME_SIZE];   /* name of the host's end of the link */
 	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
 	bool has_ipv6;                            /* this host has IPv6 */
 	/* the port that all nodes' agents listen on, which is blocked for containers; 0 = none */
@@ -247,7 +247,7 @@ bool plan_invalidates_netns_state(const struct plan *p);
 const char *plan_op_name(enum plan_op op);
 
 /** Builds a MAC address: 02:42, followed by the IPv4 address. */
-void plan_mac_from_ipv4(uint32_t address, uint8_t mac[6]);
+void mac_from_ipv4(uint32_t address, uint8_t mac[6]);
 
 /** Appends a step and returns it. `name` may be NULL. */
 struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side side,

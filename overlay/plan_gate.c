@@ -80,7 +80,7 @@ static void diff_gate_bridge(const struct host_net_config *h, const struct netns
 		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER_NETNS, "gw0");
 		s->index = PLAN_BRIDGE_INDEX;
 		s->mtu = h->mtu;
-		plan_mac_from_ipv4(h->gateway, s->mac);
+		mac_from_ipv4(h->gateway, s->mac);
 	} else if (link->mtu != h->mtu || !link->up) {
 		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "gw0")->mtu = h->mtu;
 	}
@@ -96,7 +96,7 @@ static bool diff_gate_vxlan(const struct host_net_config *h, const struct netns_
 	uint8_t mac[6];
 	struct plan_step *s;
 
-	plan_mac_from_ipv4(node_ingress_address(h->node_number), mac);
+	mac_from_ipv4(node_ingress_address(h->node_number), mac);
 	if (link != NULL && h->node_number != 0 && link->kind == LINK_KIND_VXLAN &&
 	    link->vni == h->vni && link->port == h->vxlan_port &&
 	    link->local_address == h->underlay_address && link->index == PLAN_GATE_VXLAN_INDEX &&
@@ -131,7 +131,7 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 	s->family = f;
 	s->index = PLAN_GATE_VXLAN_INDEX;
 	s->address = DUMMY_NEXT_HOP;
-	plan_mac_from_ipv4(DUMMY_NEXT_HOP, s->mac);
+	mac_from_ipv4(DUMMY_NEXT_HOP, s->mac);
 	s = plan_add_step(p, PLAN_PUT_ROUTE, PLAN_OUTER_NETNS, "vx");
 	s->family = f;
 	s->index = PLAN_GATE_VXLAN_INDEX;
@@ -168,7 +168,7 @@ static void diff_branch_link(const struct host_net_config *h, unsigned branch,
 		s->inner_index = PLAN_BRANCH_LINK_BASE_INDEX + (int)branch;
 		s->mtu = h->mtu;
 		/* Derive a unique MAC address from the branch's number. */
-		plan_mac_from_ipv4(~branch, s->mac);
+		mac_from_ipv4(~branch, s->mac);
 	}
 	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
 		return;
@@ -281,7 +281,7 @@ const char *plan_find_conflicting_interface(const struct host_net_config *h,
 			continue;
 		for (size_t k = 0; k < host_state->n_links; k++)
 			if (host_state->links[k].index == a->index &&
-			    strcmp(host_state->links[k].name, h->gate_interface) != 0)
+			    strcmp(host_state->links[k].name, h->interface_to_gate) != 0)
 				return host_state->links[k].name;
 	}
 	return NULL;
@@ -295,7 +295,8 @@ const char *plan_find_conflicting_interface(const struct host_net_config *h,
 void plan_uplink_changes(const struct host_net_config *h, const struct netns_state *host_state,
 			 const struct netns_state *gate_state, struct plan *p)
 {
-	const struct kernel_link *host_end = netns_state_find_link(host_state, h->gate_interface),
+	const struct kernel_link *host_end =
+					 netns_state_find_link(host_state, h->interface_to_gate),
 				 *gate_end = netns_state_find_link(gate_state, "up0");
 	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix_len));
 	struct plan_step *s;
@@ -304,17 +305,17 @@ void plan_uplink_changes(const struct host_net_config *h, const struct netns_sta
 		if (gate_end != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER_NETNS, "up0");
 		else if (host_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, h->gate_interface);
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, h->gate_interface);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, h->interface_to_gate);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, h->interface_to_gate);
 		snprintf(s->inner_name, sizeof s->inner_name, "up0");
 		s->inner_index = PLAN_UPLINK_INDEX;
 		s->mtu = h->underlay_mtu;
-		plan_mac_from_ipv4(uplink_gate_address(h), s->mac);
+		mac_from_ipv4(uplink_gate_address(h), s->mac);
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, "up0")->mtu = h->underlay_mtu;
 		return;
 	}
 	if (!host_end->up || host_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, h->gate_interface)->mtu =
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, h->interface_to_gate)->mtu =
 			h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, "up0")->mtu = h->underlay_mtu;

@@ -1,9 +1,9 @@
 /**
  * An applier is a thread that changes the kernel's state, one batch at a time.
  *
- * A batch of changes (struct sync_batch) is plain data, which the applier owns while
- * executing it and then hands back with its results filled in. The appliers are the only threads
- * that switch to other network namespaces.
+ * A batch of changes (struct sync_batch) is plain data. The applier owns the batch while executing
+ * it, and hands it back with the results filled in. The appliers are the only threads that switch
+ * to other network namespaces.
  *
  * A sandbox is a container's network namespace. The gate is the namespace that routes published
  * ports and outbound traffic (egress). An `nft_generation` is the kernel's count of the nftables

@@ -66,13 +66,13 @@ static int fail_with_advice(const struct firewall_table *table,
 			       "firewalld does not accept rules from other programs; run "
 			       "firewall-cmd --permanent --zone=trusted --add-interface=%s && "
 			       "firewall-cmd --reload",
-			       config->gate_interface);
+			       config->interface_to_gate);
 	return sw_fail(
 		err, SW_EPRECOND,
 		"table %s %s can't be changed (%.*s); add rules that accept traffic forwarded "
 		"to and from interface %s",
 		table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg,
-		config->gate_interface);
+		config->interface_to_gate);
 }
 
 static int allow_traffic_in_table(struct sync_context *ctx, const struct firewall_table *table,
@@ -163,7 +163,7 @@ int apply_firewall(struct sync_context *ctx, struct sync_batch *batch, bool remo
 	sw_autofree char *chain_name = firewall_chain_name(batch->name_prefix);
 	sw_autofree char *own_table_name = sw_asprintf("%s_net", batch->name_prefix);
 	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&ctx->host.state);
-	const struct firewall_config config = {.gate_interface = batch->host.gate_interface,
+	const struct firewall_config config = {.interface_to_gate = batch->host.interface_to_gate,
 					       .chain_name = chain_name,
 					       .foreign_bridges = foreign_bridges,
 					       .remove_all = remove_all};

@@ -111,13 +111,13 @@ static void enable_ipv6_forwarding(void)
  */
 static void write_host_settings(const struct host_net_config *h)
 {
-	set_interface_sysctl("ipv4", h->gate_interface, "route_localnet", "1");
+	set_interface_sysctl("ipv4", h->interface_to_gate, "route_localnet", "1");
 	ns_set_sysctl("/proc/sys/net/ipv4/ip_forward", "1");
 	if (!h->has_ipv6)
 		return;
-	set_interface_sysctl("ipv6", h->gate_interface, "disable_ipv6", "0");
-	set_interface_sysctl("ipv6", h->gate_interface, "accept_ra", "0");
-	set_interface_sysctl("ipv6", h->gate_interface, "accept_dad", "0");
+	set_interface_sysctl("ipv6", h->interface_to_gate, "disable_ipv6", "0");
+	set_interface_sysctl("ipv6", h->interface_to_gate, "accept_ra", "0");
+	set_interface_sysctl("ipv6", h->interface_to_gate, "accept_dad", "0");
 	enable_ipv6_forwarding();
 }
 
@@ -162,7 +162,7 @@ static int set_up_uplink(struct sync_context *ctx, const struct host_net_config 
 	for (int round = 0; round < 2 && rc == 0; round++) {
 		bool link_existed =
 			netns_state_find_link(&ctx->gate.state, "up0") != NULL &&
-			netns_state_find_link(&ctx->host.state, h->gate_interface) != NULL;
+			netns_state_find_link(&ctx->host.state, h->interface_to_gate) != NULL;
 		struct plan p = {0};
 
 		write_host_settings(h);
@@ -244,7 +244,7 @@ int tear_down_gate(struct sync_context *ctx, const struct sync_batch *batch, str
 	if (ctx->gate.fd < 0 && netns_open(ctx, &ctx->gate, path, NETNS_OPEN_EXISTING, NULL) < 0)
 		return ns_remove(path, err);
 	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
-	snprintf(step.name, sizeof step.name, "%s", batch->host.gate_interface);
+	snprintf(step.name, sizeof step.name, "%s", batch->host.interface_to_gate);
 	if (rc == 0)
 		rc = execute_plan(ctx, &ctx->host, NULL, &p, err);
 	netns_fini(&ctx->gate);

@@ -106,7 +106,7 @@ struct sync_context {
 	 * nftables printed afterwards; NULL = not known.
 	 */
 	char *nat_base_commands, *nat_port_commands, *nat_listing;
-	bool known_to_have_no_udp_ports; /* the loaded NAT rules publish no UDP ports */
+	bool can_skip_udp_cleanup; /* the loaded NAT rules publish no UDP ports */
 };
 
 int sync_context_init(struct sync_context *ctx, struct sw_error *err) SW_MUST_CHECK;

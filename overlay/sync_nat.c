@@ -73,10 +73,9 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch
 					.n_ports = batch->n_ports,
 					.n_ingress_ports = batch->n_ingress_ports};
 	bool has_udp = publishes_udp(batch);
-	int rc = has_udp || !ctx->known_to_have_no_udp_ports ? nat_end_stale_flows(&mappings, err)
-							     : 0;
+	int rc = has_udp || !ctx->can_skip_udp_cleanup ? nat_end_stale_flows(&mappings, err) : 0;
 
-	ctx->known_to_have_no_udp_ports = rc == 0 && !has_udp;
+	ctx->can_skip_udp_cleanup = rc == 0 && !has_udp;
 	return rc;
 }
 

@@ -80,7 +80,7 @@ static void add_routes(Pb__NodeDescription *d)
 static void add_wireguard_key(Pb__NodeDescription *d, const struct host_networking *net)
 {
 	const char *reason = "";
-	const char *key = net_wireguard_key(net, &reason);
+	const char *key = net_wireguard_public_key(net, &reason);
 
 	msg_set_str(&d->wireguard_key, key);
 	msg_set_str(&d->wireguard_error, reason);

@@ -25,12 +25,12 @@ struct identity {
 	 * to disk.
 	 */
 	char **fallback_managers;
-	char *advertise; /* the address or interface given to `init` or `join`, or "" */
-	char *address;   /* the address of this host that `advertise` resolves to */
-	char *listen;    /* address:port to listen on while this node is a manager */
-	bool locked;     /* the node is waiting for its unlock key; no other field is set */
-	bool leaving;    /* the node is leaving: nothing more may be written or renewed */
-	bool stopped;    /* `swarmctl host stop` has finished; implies `leaving` */
+	char *advertise;   /* the address or interface given to `init` or `join`, or "" */
+	char *address;     /* the address of this host that `advertise` resolves to */
+	char *listen;      /* address:port to listen on while this node is a manager */
+	bool locked;       /* the node is waiting for its unlock key; no other field is set */
+	bool leaving;      /* the node is leaving: nothing more may be written or renewed */
+	bool node_stopped; /* `swarmctl host stop` has finished; implies `leaving` */
 };
 
 void identity_fini(struct identity *identity);

@@ -64,11 +64,11 @@ static void managerd_on_stopped(void *arg)
 static void apply_role(const struct renewer_env *env)
 {
 	if (env->identity->role == PB__NODE_ROLE__MANAGER) {
-		if (managerd_should_run(env->managerd))
+		if (managerd_is_started(env->managerd))
 			managerd_reload(env->managerd);
 		else
 			managerd_start(env->managerd);
-	} else if (managerd_should_run(env->managerd)) {
+	} else if (managerd_is_started(env->managerd)) {
 		managerd_stop(env->managerd, true /* wipe */, managerd_on_stopped, NULL);
 	}
 }
@@ -208,7 +208,7 @@ static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 		.tls = tls,
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.fail_fast = true,
-		.admit = env->verify_manager,
+		.admit_peer = env->verify_manager,
 		.arg = env->arg,
 	};
 	renewal->channel = rpc_channel_new(env->loop, &o);

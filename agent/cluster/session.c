@@ -396,7 +396,7 @@ static void connect_to_manager(struct session *s)
 		 */
 		.keepalive_ms = 1000,
 		.fail_fast = true, /* try another manager instead of retrying this one */
-		.admit = s->env.verify_manager,
+		.admit_peer = s->env.verify_manager,
 		.arg = s->env.arg,
 	};
 	s->channel = rpc_channel_new(s->env.loop, &o);

@@ -83,7 +83,7 @@ static void free_chunks(struct chunk *p)
 	}
 }
 
-static void receiver_destroy(struct receiver *r)
+static void receiver_free_now(struct receiver *r)
 {
 	for (size_t i = 0; i < r->n_contexts; i++) {
 		bld_context_free(r->contexts[i]);
@@ -103,7 +103,7 @@ void receiver_free(struct receiver *r)
 	r->free_pending = true;
 	atomic_store(&r->stop_requested, true);
 	if (!r->job_running)
-		receiver_destroy(r);
+		receiver_free_now(r);
 }
 
 void receiver_take_contexts(struct receiver *r, struct bld_context **ret)
@@ -120,7 +120,7 @@ static bool end_job(struct receiver *r)
 {
 	r->job_running = false;
 	if (r->free_pending)
-		receiver_destroy(r);
+		receiver_free_now(r);
 	else if (r->err.code != 0)
 		r->on_done(r->arg, &r->err);
 	else

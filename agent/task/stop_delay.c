@@ -14,13 +14,14 @@ static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_
 	return d->idle_ms + (gap_ms < 2 * STOP_DELAY_POLL_MS ? gap_ms : 2 * STOP_DELAY_POLL_MS);
 }
 
-bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
+bool stop_delay_needs_accept_queue_length(const struct stop_delay *d, uint64_t now_ms,
+					  uint64_t n_accepted)
 {
 	return n_accepted != 0 && idle_ms(d, now_ms, n_accepted) >= STOP_DELAY_IDLE_MS;
 }
 
 bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
-		     unsigned queue_length)
+		     unsigned accept_queue_length)
 {
 	if (d->deadline_ms == 0)
 		d->deadline_ms = now_ms + STOP_DELAY_MAX_MS;
@@ -28,7 +29,7 @@ bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
 	d->n_accepted = n_accepted;
 	d->last_poll_ms = now_ms;
 	if (n_accepted == 0 || now_ms >= d->deadline_ms ||
-	    (queue_length == 0 && d->idle_ms >= STOP_DELAY_IDLE_MS))
+	    (accept_queue_length == 0 && d->idle_ms >= STOP_DELAY_IDLE_MS))
 		d->next_poll_ms = 0;
 	else
 		d->next_poll_ms = now_ms + STOP_DELAY_POLL_MS;

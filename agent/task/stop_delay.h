@@ -30,15 +30,16 @@ struct stop_delay {
 };
 
 /**
- * Whether stop_delay_poll needs `queue_length` now; if not, pass 0. Counting the queued connections
- * is slow (it takes milliseconds), because the kernel scans all connections on the host.
+ * Whether stop_delay_poll needs `accept_queue_length` now; if not, pass 0. Counting the queued
+ * connections is slow (it takes milliseconds), because the kernel scans all connections on the
+ * host.
  */
-bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms,
-				   uint64_t n_accepted);
+bool stop_delay_needs_accept_queue_length(const struct stop_delay *d, uint64_t now_ms,
+					  uint64_t n_accepted);
 /**
  * Returns true if the signal should be sent now. `n_accepted` is the number of connections that the
- * task has had so far, and `queue_length` is the number waiting in its accept queues
+ * task has had so far, and `accept_queue_length` is the number waiting in its accept queues
  * (runtime/container/connections.h).
  */
 bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
-		     unsigned queue_length);
+		     unsigned accept_queue_length);

@@ -386,7 +386,7 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
  */
 static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_error *err)
 {
-	const struct template_inputs template_values = task_template_inputs(t);
+	const struct template_placeholders template_values = task_template_placeholders(t);
 	Pb__ContainerSpec *container_spec = task_spec->container;
 	struct sw_id_text id = sw_id_format(t->id);
 	json_t *template_data = template_data_new(&template_values);
@@ -770,11 +770,12 @@ static void begin_cleanup(struct task *t)
 static bool connections_have_drained(struct task *t, pid_t pid)
 {
 	uint64_t now_ms = sw_mono_ms(), n_accepted = rt_total_connection_count(pid);
-	unsigned queue_length = stop_delay_needs_queue_length(&t->stop_delay, now_ms, n_accepted)
-					? rt_accept_queue_length(pid)
-					: 0;
+	unsigned accept_queue_length =
+		stop_delay_needs_accept_queue_length(&t->stop_delay, now_ms, n_accepted)
+			? rt_accept_queue_length(pid)
+			: 0;
 
-	return stop_delay_poll(&t->stop_delay, now_ms, n_accepted, queue_length);
+	return stop_delay_poll(&t->stop_delay, now_ms, n_accepted, accept_queue_length);
 }
 
 void task_stop_when_idle(struct task *t)

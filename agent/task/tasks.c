@@ -2,9 +2,9 @@
  * Keeps this node's tasks in line with the assignments that the managers send; see tasks.h. A
  * revision is one version of a service's task spec.
  *
- * Some of the ordered maps (ordered_maps) in this file are used as sets. Their values must not be
- * NULL, so they store a pointer to the `struct tasks` as a dummy value. In a map that is keyed by
- * ID, `key.first` is the ID.
+ * Some of the ordered maps in this file are used as sets. A map's values must not be NULL, so these
+ * sets store a pointer to the `struct tasks` as a dummy value. In a map that is keyed by ID,
+ * `key.first` is the ID.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -134,6 +134,7 @@ void tasks_release_permit(struct tasks *tasks, struct task *t)
 		sw_deferred_schedule(&tasks->deferred_wakeup);
 }
 
+/* Also stores the result in t->awaits_slot, so that the task is woken when the slot is free. */
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
 {
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);

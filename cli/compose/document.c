@@ -127,7 +127,7 @@ void resolve_all_service_environments(struct compose_loader *l, struct yaml_node
 	}
 }
 
-/* Each file is read in a scope, which supplies its variables and its base folder. */
+/* The variables come from the scope in which the file was read. */
 struct yaml_node *document_expand(struct compose_loader *l, const struct yaml_node *raw)
 {
 	const struct scope *scope = scope_of_yaml_node(l, raw);
@@ -138,13 +138,13 @@ struct yaml_node *document_expand(struct compose_loader *l, const struct yaml_no
 
 bool document_normalize(struct compose_loader *l, struct yaml_node *root)
 {
-	struct schema_checker check = {.pool = l->pool,
-				       .diag = l->diag,
-				       .uses_stack_deploy_rules = l->uses_stack_deploy_rules};
+	struct schema_checker checker = {.pool = l->pool,
+					 .diag = l->diag,
+					 .uses_stack_deploy_rules = l->uses_stack_deploy_rules};
 
-	if (!read_version(l, root, &check.minor_version))
+	if (!read_version(l, root, &checker.minor_version))
 		return false;
-	check_file(&check, root);
+	check_file(&checker, root);
 	convert_external_names(l, root);
 	/*
 	 * Under the rules of `docker stack deploy`, a later file's env_file overrides an earlier

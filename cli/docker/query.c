@@ -63,6 +63,7 @@ static int add_values(json_t *list, const struct query_filter *f, json_t *values
 	for (size_t i = 0; i < json_array_size(values); i++)
 		if (add_value(list, f, json_string_value(json_array_get(values, i)), err) != 0)
 			return err->code;
+	/* In the object form, such as {"web": true}, the keys are the filter's values. */
 	json_object_foreach (values, value, unused) {
 		if (add_value(list, f, value, err) != 0)
 			return err->code;

@@ -104,8 +104,8 @@ void swarm_update(struct request *r)
 	if (current == NULL)
 		return;
 	/*
-	 * The client sends the version of the cluster object that it read. That version may be out
-	 * of date, as long as the settings are unchanged. They last changed at spec_version.
+	 * The client sends the version of the cluster object that it read. An outdated version is
+	 * accepted if it is not older than spec_version, when the settings last changed.
 	 */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))

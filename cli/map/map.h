@@ -79,7 +79,7 @@ int check_type_at_path(const json_t *j, const char *path, json_type type,
 /** Sets the value, creating any missing parent objects. */
 void set_json_at_path(json_t *j, const char *path, json_t *owned_value);
 void set_json_text_at_path(json_t *j, const char *path, const char *text);
-/** Represents an absent value: writes null at `path`, but only if `include_unset` is true. */
+/** Writes null at `path` if `json_context->include_unset` is true. Otherwise does nothing. */
 void mark_absent_at_path(json_t *j, const char *path,
 			 const struct docker_json_context *json_context);
 

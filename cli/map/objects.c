@@ -78,7 +78,7 @@ static void write_network(json_t *j, const void *message,
 					   address_to_json(n->subnet, n->prefix_len), "Gateway",
 					   address_to_json(n->gateway, 0)));
 	set_json_at_path(j, "Containers", json_object());
-	/* A --format template may use .ID instead of .Id, so provide both spellings. */
+	/* `include_unset` is true for --format templates, which may use .ID as well as .Id. */
 	if (json_context->include_unset)
 		set_json_text_at_path(j, "ID", sw_id_format(n->id).text);
 }

@@ -33,8 +33,9 @@ struct ca *ca_new(const struct ca_env *env);
 void ca_free(struct ca *c);
 
 /**
- * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed from the cluster.
- * If the peer was demoted after its certificate was issued, lowers peer->role to that of a worker.
+ * Implements rpc_server_options.admit_peer. Returns SW_EAUTH if the peer was removed from the
+ * cluster. If the peer was demoted after its certificate was issued, lowers peer->role to that of a
+ * worker.
  */
 int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err) SW_MUST_CHECK;
 

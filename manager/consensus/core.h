@@ -185,7 +185,7 @@ void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now);
 
 /**
  * Proposes n entries (commands or barriers) as one batch. They get consecutive indexes starting at
- * *ret_first_index, and their term is set to *ret_term. The caller keeps its references. Returns
+ * *ret_first_index, and *ret_term receives their term. The caller keeps its references. Returns
  * SW_ENOTLEADER if this member is not the leader, or SW_EUNAVAIL while the term or vote can't be
  * written.
  */
@@ -225,23 +225,23 @@ uint64_t consensus_core_applied_conf_index(const struct consensus_core *c);
 uint8_t *consensus_core_initial_conf(uint64_t id, const char *address, size_t *ret_n);
 
 /*
- * Bits for consensus_core_disable_guards, which only tests use. Each bit is named after a guard's
- * number (S1, S2 and so on; see guards.c).
+ * Bits for consensus_core_disable_guards, which only tests use. S1, S2 and so on are the guards'
+ * numbers (see guards.c).
  */
 enum {
-	CONSENSUS_S1 = 1 << 1,
-	CONSENSUS_S2 = 1 << 2,
-	CONSENSUS_S3 = 1 << 3,
-	CONSENSUS_S4 = 1 << 4,
-	CONSENSUS_S5 = 1 << 5,
-	CONSENSUS_S6 = 1 << 6,
-	CONSENSUS_S7_BARRIER = 1 << 7,
-	CONSENSUS_S7_VOTERS = 1 << 8,
-	CONSENSUS_S9 = 1 << 10,
-	CONSENSUS_S12 = 1 << 12,
-	CONSENSUS_S13 = 1 << 13,
-	CONSENSUS_S14 = 1 << 14,
-	CONSENSUS_S16 = 1 << 16,
-	CONSENSUS_S17 = 1 << 17,
+	GUARD_S1_REJECT_OLD_LEADER = 1 << 1,
+	GUARD_S2_TRIM_COMMITTED = 1 << 2,
+	GUARD_S3_CONF_FIRST_IN_BATCH = 1 << 3,
+	GUARD_S4_TRIM_PENDING_WRITES = 1 << 4,
+	GUARD_S5_SOLE_VOTER_NEW_TERM = 1 << 5,
+	GUARD_S6_PRE_VOTE_TERM = 1 << 6,
+	GUARD_S7_WAIT_FOR_BARRIER = 1 << 7,
+	GUARD_S7_WAIT_FOR_VOTERS = 1 << 8,
+	GUARD_S9_NO_TRANSFER_RESTART = 1 << 10,
+	GUARD_S12_TWO_VOTER_DELAY = 1 << 12,
+	GUARD_S13_STALE_REJECTION = 1 << 13,
+	GUARD_S14_DROP_LATE_VOTE = 1 << 14,
+	GUARD_S16_SKIP_CONFLICTING_TERM = 1 << 16,
+	GUARD_S17_LOST_SNAPSHOT = 1 << 17,
 };
 void consensus_core_disable_guards(struct consensus_core *c, uint32_t mask);

@@ -142,7 +142,7 @@ static void begin_change(struct consensus_core *c)
 	else if (s->role == RAFT_VOTER && strcmp(s->address, c->membership_change.address) == 0)
 		end_change(c, 0, c->applied_conf.conf_index);
 	else if (s->role == RAFT_VOTER)
-		/* Only the address changes. As with a promotion, no catch-up step follows. */
+		/* Only the address changes, so skip straight to the last step. */
 		try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 	else
 		c->membership_change.step =

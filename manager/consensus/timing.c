@@ -51,7 +51,7 @@ static void tick_election(struct consensus_core *c)
 	 * Guard S5 (see guards.c): libraft would let a sole voter lead again in its old term.
 	 * Restarting libraft begins a new term.
 	 */
-	if (core_is_sole_voter(c) && guard_enabled(c, CONSENSUS_S5))
+	if (core_is_sole_voter(c) && guard_enabled(c, GUARD_S5_SOLE_VOTER_NEW_TERM))
 		core_schedule_raft_restart(c);
 	else
 		deliver_timeout(c);

@@ -132,7 +132,7 @@ static void apply_image_change(struct store_tx *tx, const Pb__ImageChange *chang
 	const Pb__Image *old = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
 	Pb__Image *image;
 
-	/* If two different IDs share their first 64 bits, the new one must be forged. */
+	/* If two different IDs share their first 64 bits, assume that the new one is forged. */
 	if (old != NULL && !sw_streq(old->image_id, change->image_id))
 		return;
 	if (change->removed) { /* the node has removed the image */

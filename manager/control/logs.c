@@ -20,7 +20,7 @@
 
 enum {
 	RETRY_MS = 1000,
-	/* the longest wait for this manager's store to catch up with the reader */
+	/* how long to wait for our store to reach the Raft index given in the request */
 	STATE_WAIT_TIMEOUT_MS = 5000,
 	MAX_CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };

@@ -2,8 +2,8 @@
  * Shared by assigner.c, which handles sessions and tasks, and views.c, which builds network views
  * (what a node needs to know about a network).
  *
- * An ordered_map is an ordered map whose keys are pairs of IDs. The comments below describe each
- * map as "(first ID, second ID) -> value". If no value is shown, the map is used as a set.
+ * Each key of an ordered_map is a pair of IDs. The comments below describe each map as
+ * "(first ID, second ID) -> value". If no value is shown, the map is used as a set.
  */
 #pragma once
 

@@ -62,6 +62,7 @@ static void begin_run(struct service_view *v, int64_t tick_ms)
 	r->scheduled_ms = tick_ms;
 	r->started_ms = v->now_ms;
 	r->revision_id = v->service->revision_id;
+	/* `total` is the number of tasks that must complete; 0 means one on each node. */
 	r->total = service_is_global(v->service) ? 0 : v->service->spec->replicas;
 	msg_add(&job->history, &job->n_history, r);
 }
@@ -88,11 +89,11 @@ static void ensure_run_for_revision(struct service_view *v)
 	const Pb__JobStatus *job = v->service->job;
 	const Pb__JobRun *last =
 		job != NULL && job->n_history > 0 ? job->history[job->n_history - 1] : NULL;
-	uint64_t total = service_is_global(v->service) ? 0 : v->service->spec->replicas;
+	uint64_t total_tasks = service_is_global(v->service) ? 0 : v->service->spec->replicas;
 
 	if (last != NULL && last->revision_id == v->service->revision_id) {
-		if (last->state == PB__JOB_STATE__JOB_ACTIVE && last->total != total)
-			job_edit_run(v, last->number)->total = total;
+		if (last->state == PB__JOB_STATE__JOB_ACTIVE && last->total != total_tasks)
+			job_edit_run(v, last->number)->total = total_tasks;
 		return;
 	}
 	mark_active_runs_replaced(v);

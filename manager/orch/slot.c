@@ -116,6 +116,7 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
+	/* A task that is `moving` to another node keeps running until its successor runs. */
 	return update_uses_start_first(v) ||
 	       (outdated != NULL && outdated->moving &&
 		service_view_task_in_current_family(v, outdated) &&

@@ -1,7 +1,7 @@
 /*
- * Rolls out a new revision (version of a service's task spec), and moves tasks off nodes where they
- * are no longer allowed. In both cases tasks are replaced, as many at a time as the update settings
- * allow.
+ * Rolls out a new revision, which is a version of a service's task spec. Also moves tasks off nodes
+ * where they are no longer allowed. In both cases tasks are replaced, as many at a time as the
+ * update settings allow.
  *
  * A "current" task has the new revision and is allowed on its node. Any other task is "outdated",
  * or "old" for short. Revisions that differ only in placement or pull policy form a family, and are
@@ -362,10 +362,7 @@ static void fail_update(struct service_view *v, const struct slot_tally *tally)
 	msg_set_str(&edit_update_status(v)->message, text);
 }
 
-/*
- * If old tasks remain when an update ends, marks them as moving, so that each is replaced later,
- * once its successor is running.
- */
+/* Marks the old tasks that remain after an update as moving, so that they are replaced later. */
 static void mark_leftovers_moving(struct service_view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++) {

@@ -30,8 +30,8 @@ struct overview *overview_new(struct store *s, const Pb__OverviewRequest *reques
 void overview_free(struct overview *o);
 
 /**
- * Builds a complete reply, which the caller frees. If the function has counted more than
- * `max_tasks` tasks, it stops early and returns NULL; call it again to continue.
+ * Builds a complete reply, which the caller frees. A call that needs to count more than `max_tasks`
+ * tasks may stop early and return NULL. In that case, call the function again to continue.
  */
 Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
 					size_t max_tasks);

@@ -1,9 +1,9 @@
 /*
  * Assigns waiting tasks to nodes. The tasks are placed one group at a time. A group's tasks have
- * the same service and the same revision (version of the service's task spec). The cluster nodes
- * that pass all filters are arranged in a tree, which has one level for each spread preference.
- * Each leaf is a heap of cluster nodes, ordered by rank. Each task goes to the best node in the
- * emptiest branch.
+ * the same service and the same revision, which is a version of the service's task spec. The
+ * cluster nodes that pass all filters are arranged in a tree, which has one level for each spread
+ * preference. Each leaf is a heap of cluster nodes, ordered by rank. Each task goes to the best
+ * node in the emptiest branch.
  *
  * During a pass (one call to sched_run), each task's resources are reserved tentatively. They are
  * released at the end of the pass, and reserved for real when the committed transaction is applied.
@@ -272,8 +272,8 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 
 /*
  * Leaves the task waiting because a filter has refused its home node (the one with its data).
- * A task's `home_node_id` is set only while that node is unavailable, so `unavailable_node_id` is 0
- * if the node was refused for any other reason.
+ * `unavailable_node_id` is that node's ID if the node is unavailable, or 0 if it was refused for
+ * another reason. The value is stored in the task's `home_node_id`.
  */
 static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
 			       const char *reason)

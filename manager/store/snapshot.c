@@ -40,7 +40,7 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 		}
 	}
 	pb__snapshot_header__init(&snap->header);
-	snap->header.level = level_of_cluster(store_cluster(s));
+	snap->header.level = level_of_cluster(store_cluster(s)); /* the data format's version */
 	snap->header.index = s->index;
 	snap->header.digest = s->digest;
 	snap->header.rows = total;

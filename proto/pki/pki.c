@@ -20,7 +20,7 @@
 
 enum {
 	MAX_PEM_BYTES = 64 * 1024,
-	HOUR_S = 3600 /* also how far certificates are backdated, to allow for clock skew */
+	HOUR_S = 3600 /* certificates are backdated by an hour to allow for clock skew */
 };
 #define ROOT_LIFETIME_S (20LL * 365 * 24 * HOUR_S)
 

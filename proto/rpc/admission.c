@@ -7,8 +7,8 @@
  * one is evicted. It is unlikely to be legitimate, because a handshake takes only milliseconds.
  *
  * A certificate records the role that its owner had at the time of signing. The current role is
- * determined by the server's `admit` callback, which is called when a connection begins, and again
- * for all connections when roles or root certificates may have changed.
+ * determined by the server's `admit_peer` callback, which is called when a connection begins, and
+ * again for all connections when roles or root certificates may have changed.
  */
 #include "base/str.h"
 #include "proto/rpc/internal.h"
@@ -102,7 +102,8 @@ static int check_connections_per_peer(const struct conn *c, struct sw_error *err
 }
 
 /*
- * Resets the peer's role to the one in its certificate, and lets `admit` demote or refuse the peer.
+ * Resets the peer's role to the one in its certificate, and lets `admit_peer` demote or refuse the
+ * peer.
  */
 static int apply_admit_callback(struct conn *c, struct sw_error *err)
 {
@@ -110,7 +111,8 @@ static int apply_admit_callback(struct conn *c, struct sw_error *err)
 
 	c->peer.role = c->cert_role;
 	c->peer.is_unconfirmed_manager = false;
-	return s->options.admit != NULL ? s->options.admit(s->options.arg, &c->peer, err) : 0;
+	return s->options.admit_peer != NULL ? s->options.admit_peer(s->options.arg, &c->peer, err)
+					     : 0;
 }
 
 void admission_on_handshake_done(struct conn *c)

@@ -59,9 +59,9 @@ int channel_admit_server(struct conn *conn, struct sw_error *err)
 	const struct rpc_channel_options *o = &conn->channel->options;
 	enum rpc_role cert_role = conn->peer.role;
 
-	if (o->admit == NULL)
+	if (o->admit_peer == NULL)
 		return 0;
-	if (o->admit(o->arg, &conn->peer, err) != 0)
+	if (o->admit_peer(o->arg, &conn->peer, err) != 0)
 		return err->code;
 	if (conn->peer.role != cert_role)
 		return sw_fail(err, SW_EDENIED, "node %s is no longer a %s", conn->name,

@@ -189,7 +189,7 @@ void admission_on_handshake_done(struct conn *c);
 void admission_remove_anonymous_conn(struct conn *c);
 /** The length of the host in "host:port". */
 size_t address_host_length(const char *address);
-/** Calls the server's `admit` callback again for every connection. */
+/** Calls the server's `admit_peer` callback again for every connection. */
 void admission_recheck_now(struct rpc_server *s);
 
 /* ---- h2.c ---- */
@@ -415,7 +415,7 @@ struct rpc_stream *channel_start_call(struct rpc_channel *c, const struct rpc_me
 				      uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
 				      const struct rpc_stream_ops *ops, void *arg);
 /**
- * After the handshake: asks the channel's `admit` callback whether to accept the server.
+ * After the handshake: asks the channel's `admit_peer` callback whether to accept the server.
  */
 int channel_admit_server(struct conn *conn, struct sw_error *err) SW_MUST_CHECK;
 /** Call this when a stream ends while it is still waiting for a connection. */

@@ -55,9 +55,9 @@ struct rpc_peer {
 	const char *serial;
 	int64_t issued_ms, not_after_ms;
 	/*
-	 * Set by the `admit` callback if the peer has a manager's certificate, but our copy of the
-	 * cluster's state does not list the node as a manager yet. Such a peer can't make calls on
-	 * behalf of others.
+	 * Set by the `admit_peer` callback if the peer has a manager's certificate, but our copy of
+	 * the cluster's state does not list the node as a manager yet. Such a peer can't make calls
+	 * on behalf of others.
 	 */
 	bool is_unconfirmed_manager;
 };
@@ -191,7 +191,7 @@ struct rpc_server_options {
 	 * give it a lower role than its certificate states. Called when a connection begins, and by
 	 * rpc_server_recheck_admission. May be NULL.
 	 */
-	int (*admit)(void *arg, struct rpc_peer *peer, struct sw_error *err);
+	int (*admit_peer)(void *arg, struct rpc_peer *peer, struct sw_error *err);
 };
 
 /**
@@ -219,9 +219,9 @@ void rpc_server_leader_changed(struct rpc_server *s);
 void rpc_server_set_serving(struct rpc_server *s, bool serving); /* for health checks */
 /**
  * Call this when a node or an operator has been removed, a role has changed, or a root certificate
- * is no longer trusted. `admit` is called again for every connection. If it refuses a peer, the
- * connection is closed and the peer sees SW_EREVOKED. If it lowers a peer's role, calls that the
- * new role does not allow are ended. A peer whose root certificate is no longer trusted is
+ * is no longer trusted. `admit_peer` is called again for every connection. If it refuses a peer,
+ * the connection is closed and the peer sees SW_EREVOKED. If it lowers a peer's role, calls that
+ * the new role does not allow are ended. A peer whose root certificate is no longer trusted is
  * disconnected after a minute.
  */
 void rpc_server_recheck_admission(struct rpc_server *s);
@@ -257,10 +257,10 @@ struct rpc_channel_options {
 	bool allow_any_node;
 	uint64_t node_id;
 	/**
-	 * Decides whether to accept the server, like rpc_server_options.admit. If it refuses the
-	 * server or lowers its role, no call is sent to that server. May be NULL.
+	 * Decides whether to accept the server, like rpc_server_options.admit_peer. If it refuses
+	 * the server or lowers its role, no call is sent to that server. May be NULL.
 	 */
-	int (*admit)(void *arg, struct rpc_peer *peer, struct sw_error *err);
+	int (*admit_peer)(void *arg, struct rpc_peer *peer, struct sw_error *err);
 	/** Called when the connection is established or lost. May be NULL. */
 	void (*on_state_change)(struct rpc_channel *c, bool up, const struct sw_error *reason,
 				void *arg);

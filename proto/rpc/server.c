@@ -45,8 +45,8 @@ static void register_methods(struct rpc_server *s, const struct rpc_method *m, v
 }
 
 /*
- * Runs any pending check that the connected peers are still allowed in. During shutdown, this
- * function also closes the reactor once no listeners, connections or streams are left.
+ * If a recheck was requested, checks whether the connected peers are still authorized. During
+ * shutdown, also closes the reactor once no listeners, connections or streams are left.
  */
 static void server_after_reactor_run(struct reactor *reactor)
 {

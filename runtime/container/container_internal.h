@@ -21,6 +21,7 @@ struct rt_op_queue {
 	unsigned n_running, max_running; /* current and maximum number of running operations */
 };
 
+/** Manages all the containers on this node. rt_open creates it. */
 struct rt {
 	uv_loop_t *loop;
 	char *state_dir, *run_dir, *runtime, *shim, *cgroup_parent; /* as in struct rt_options */

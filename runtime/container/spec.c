@@ -355,7 +355,8 @@ static int add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
  * d->spec, and the bind mounts from d->input. The volumes and bind mounts in d->spec are skipped,
- * because d->input already includes them. The loop counts them as done on its first pass.
+ * because d->input already includes them. Skipped mounts are subtracted from n_remaining on the
+ * first pass.
  */
 static void add_requested_mounts(const struct config_draft *d)
 {

@@ -151,7 +151,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = sw_read_file("/proc/sys/kernel/random/boot_id", 100, &boot_id, &n, err);
 	if (rc == 0)
-		rc = img_db_remove_leftovers(s->db, layers_dir, boot_id, err);
+		rc = img_db_recover_from_crash(s->db, layers_dir, boot_id, err);
 	if (rc == 0)
 		rc = remove_orphaned_split_files(dir, err);
 	if (rc == 0)
@@ -214,8 +214,8 @@ static int find_image_id(struct img_store *s, const char *name, char **ret_id, c
 	}
 	/*
 	 * A NAME@DIGEST reference can match an image that was never pulled under that name. The
-	 * digest is looked up as a manifest digest, and then as an image ID, which identifies an
-	 * image that was loaded without a manifest.
+	 * digest is looked up first as a manifest digest. It is then tried as an image ID, because
+	 * the image may have been loaded without a manifest.
 	 */
 	if (hex == NULL && full_name != NULL && strchr(full_name, '@') != NULL) {
 		const char *digest = strchr(full_name, '@') + 1;
@@ -362,7 +362,7 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
  * Discards the layers that no image or build step uses: renames their folders, and adds the new
  * paths to *trash for empty_trash to delete. Skips layers that are held, are listed in `keep`, or
  * were added after `before_ms`. Database rows are deleted first, so at worst a crash leaves
- * orphaned folders, which img_db_remove_leftovers removes.
+ * orphaned folders, which img_db_recover_from_crash removes.
  */
 static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 			       char ***trash, struct sw_error *err)

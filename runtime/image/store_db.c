@@ -271,8 +271,8 @@ uint64_t img_db_total_layer_bytes(struct img_db *db)
 		db_prepare(db, "SELECT coalesce(sum(size), 0) FROM layers", ""));
 }
 
-int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const char *boot_id,
-			    struct sw_error *err)
+int img_db_recover_from_crash(struct img_db *db, const char *layers_dir, const char *boot_id,
+			      struct sw_error *err)
 {
 	int rc = drop_unsynced_layers_after_reboot(db, boot_id, err);
 	DIR *d = rc == 0 ? opendir(layers_dir) : NULL;

@@ -16,8 +16,8 @@ void img_db_close(struct img_db *db);
  * from the stored value), recent layers may be incomplete. In that case, this function first drops
  * the cached build steps whose layers were never synced to disk. Then it drops all unused layers.
  */
-int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const char *boot_id,
-			    struct sw_error *err) SW_MUST_CHECK;
+int img_db_recover_from_crash(struct img_db *db, const char *layers_dir, const char *boot_id,
+			      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the newest layer's number. Call this before syncing the file system, and pass the result
  * to img_db_add_image, which records the layers up to that number as durable.

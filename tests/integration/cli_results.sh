@@ -2,7 +2,7 @@
 # Checks that swarmctl's output and exit status can be trusted: a command must never exit with 0 if its output is wrong.
 # The variable RUNS (default: 60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
-LAB=${LAB:-tanswer}
+LAB=${LAB:-results}
 # Before swarmctl reports success, it watches new tasks for a while (the monitoring period). Most tests skip that wait.
 SWARM_MONITOR= # use the default period
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

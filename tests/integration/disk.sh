@@ -35,7 +35,7 @@ start_lab 2 1
 check "a small image is built" build n1 -q -t small "$work_dir/small"
 build_random_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
-check "the large image is copied to a second name that exists only in the registry" \
+check "the registry gets a copy of the large image, under a name that no node knows" \
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 	--dest-tls-verify=false "docker://$registry/disk/big:1" "docker://$registry/other/big:1"
 ctl n1 service create -q -d --name steady --constraint node.hostname==n2 small >/dev/null

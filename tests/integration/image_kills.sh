@@ -80,7 +80,7 @@ def base36(n):
         s, n = "0123456789abcdefghijklmnopqrstuvwxyz"[n % 36] + s, n // 36
     return s or "0"
 rows = {base36(n) for (n,) in db.execute("SELECT n FROM layers")}
-for kind in "l", "s":  # "l" holds each layer's unpacked files, and "s" holds the rest of its tar archive
+for kind in "l", "s":  # "l" holds each layer's unpacked files; "s" holds the data needed to rebuild its tar archive
     on_disk = set(os.listdir(f"{store}/{kind}"))
     for name in sorted(on_disk ^ rows):
         print(f"{kind}/{name}: " + ("not in the database" if name in on_disk else "not on disk"))

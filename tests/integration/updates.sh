@@ -71,7 +71,7 @@ check "the variable is gone" not output_matches '"A=1"' ctl n1 service inspect s
 check "there is no earlier version to roll back to" output_matches "no earlier version" ctl n1 service rollback shop_web
 check "removing a variable that is not set only gives a warning" \
 	output_matches 'warning.*nothing matches "B"' ctl n1 service update --env-rm B shop_web
-check "no task is replaced" \
+check "removing a port, constraint or resource that is not set replaces no tasks" \
 	output_is "" \
 	tasks_replaced_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
 ctl n1 service create -q -d --name contended busybox sleep 100000 >/dev/null

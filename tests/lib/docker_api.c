@@ -159,7 +159,7 @@ static json_t *hosts_json(char *const *hosts, size_t n)
 	return list;
 }
 
-static json_t *add_mounts_files_and_ulimits(const Pb__ContainerSpec *c, json_t *object)
+static json_t *add_mounts_secrets_configs_and_ulimits(const Pb__ContainerSpec *c, json_t *object)
 {
 	json_t *mounts = json_array(), *secrets = json_array(), *configs = json_array();
 	json_t *ulimits = json_array();
@@ -212,7 +212,7 @@ static json_t *container_json(const Pb__ContainerSpec *c)
 	put_json(object, "CapabilityAdd", strings_json(c->cap_add, c->n_cap_add));
 	put_json(object, "CapabilityDrop", strings_json(c->cap_drop, c->n_cap_drop));
 	put_json(object, "OomScoreAdj", json_integer(c->oom_score_adj));
-	return add_mounts_files_and_ulimits(c, object);
+	return add_mounts_secrets_configs_and_ulimits(c, object);
 }
 
 /* ---- the task ---- */

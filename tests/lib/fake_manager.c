@@ -43,7 +43,10 @@ static uint64_t get_id_field(const ProtobufCMessage *object, const char *field)
 	return f != NULL ? *(const uint64_t *)((const char *)object + f->offset) : 0;
 }
 
-/* Returns object.parent.field, or object.field if `parent` is NULL, or "" if there is none. */
+/*
+ * Returns object.parent.field, or object.field if `parent` is NULL. Returns "" if there is no such
+ * field.
+ */
 static const char *get_text_field(const ProtobufCMessage *object, const char *parent,
 				  const char *field)
 {
@@ -407,8 +410,8 @@ static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *
 /* ---- dispatching ---- */
 
 /*
- * Returns the rest of the first line "KEYWORD METHOD …", and blanks out that line so that it is
- * used only once. The caller frees the result.
+ * Finds the first line that starts with "KEYWORD METHOD", and returns the rest of it. The line is
+ * blanked out, so that it is used only once. The caller frees the result.
  */
 static char *consume_line(const char *keyword, const char *method)
 {

@@ -116,13 +116,13 @@ void mock_loop_advance_time(char *ms_text)
 /* A refcount tracks an object's open handles, and calls `cb` once the object can be freed. */
 void sw_refcount_acquire(struct sw_refcount *refcount)
 {
-	refcount->n_open++;
+	refcount->n_open_handles++;
 }
 
 void sw_refcount_release(struct sw_refcount *refcount)
 {
-	SW_ASSERT(refcount->n_open > 0);
-	if (--refcount->n_open == 0 && refcount->closing)
+	SW_ASSERT(refcount->n_open_handles > 0);
+	if (--refcount->n_open_handles == 0 && refcount->closing)
 		refcount->cb(refcount);
 }
 
@@ -130,7 +130,7 @@ void sw_refcount_call_when_zero(struct sw_refcount *refcount, void (*cb)(struct 
 {
 	refcount->closing = true;
 	refcount->cb = cb;
-	if (refcount->n_open == 0)
+	if (refcount->n_open_handles == 0)
 		cb(refcount);
 }
 

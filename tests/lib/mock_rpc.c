@@ -362,7 +362,8 @@ void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage
 	s->peer = server.caller;
 	s->send_capacity = server.send_capacity;
 	server.send_capacity = -1;
-	if (s->peer.node_id != 0 && server.options.admit(server.options.arg, &s->peer, &err) != 0)
+	if (s->peer.node_id != 0 &&
+	    server.options.admit_peer(server.options.arg, &s->peer, &err) != 0)
 		rpc_stream_finish(s, &err);
 	else
 		s->method->handle(s, s->method->kind & RPC_CLIENT_STREAM ? NULL : request, arg);
@@ -466,8 +467,8 @@ void mock_rpc_complete_handshake(char *args)
 
 		if (!sw_streq(c->address, args))
 			continue;
-		c->is_down = c->options.admit != NULL &&
-			     c->options.admit(c->options.arg, &peer, &err) != 0;
+		c->is_down = c->options.admit_peer != NULL &&
+			     c->options.admit_peer(c->options.arg, &peer, &err) != 0;
 		if (c->is_down)
 			mock_print("%s is refused: %s", args, err.msg);
 		else if (c->options.on_state_change != NULL)

@@ -199,7 +199,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 {
 	script_print("connect to %s%s%s%s%s%s", o->address, o->tls != NULL ? ", TLS" : "",
 		     o->fail_fast ? ", fail fast" : "", o->allow_any_node ? ", any node" : "",
-		     o->admit != NULL ? ", admission check" : "",
+		     o->admit_peer != NULL ? ", admission check" : "",
 		     o->keepalive_ms != 0 ? ", keepalive" : "");
 	return (struct rpc_channel *)loop;
 }

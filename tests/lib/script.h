@@ -4,9 +4,9 @@
  * command advances the clock. After each command, the event loop runs until it is idle and all
  * background jobs have ended.
  *
- * Each command is followed in the transcript by its results. There, ">" marks the messages that the
- * agent sends. Results from threads other than the main one are listed first, marked with "*". The
- * commands that all tests share are listed at the end of script.c.
+ * Each command is followed in the transcript by its results. Messages that the agent sends are
+ * marked with ">". Results from threads other than the main one are listed first, marked with "*".
+ * The commands that all tests share are listed at the end of script.c.
  */
 #pragma once
 

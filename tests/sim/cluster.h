@@ -65,7 +65,7 @@ struct manager {
 	struct store *store;
 	struct store_watcher watcher;
 	struct leader *leader;
-	struct assigner *assigner; /* computes the assignments that it sends to its agents */
+	struct assigner *assigner; /* computes the assignments for this manager's agents */
 	struct overview *overview;
 	struct sw_list proposals;
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
@@ -153,7 +153,7 @@ struct world {
 	uint64_t last_epoch;
 	bool may_downgrade; /* hosts may be downgraded, so the level must not rise */
 	bool faults_ended;  /* faults and random requests have ended */
-	bool calm;          /* everything has recovered, and nothing fails any more */
+	bool calm;          /* the cluster has recovered, and the calm phase has begun */
 	char failure[600];  /* empty until a check fails */
 };
 

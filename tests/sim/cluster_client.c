@@ -133,14 +133,14 @@ static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec 
 {
 	struct control c = control_context_of(m);
 	struct sw_error err;
-	int ignored_change;
+	int unused_result;
 
 	if (ctl_resolve_names(tx, owned_spec, &err) != 0) {
 		world_fail(m->world, err.msg, 0, 0);
 		msg_free(&owned_spec->base);
 		return;
 	}
-	ctl_put_service(&c, tx, owned_spec, 0, &ignored_change);
+	ctl_put_service(&c, tx, owned_spec, 0, &unused_result);
 }
 
 /* Creates a network for the service in the same write, as deploying a stack does. */

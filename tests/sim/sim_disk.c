@@ -68,12 +68,12 @@ static void op_apply(struct sim_disk *d, struct op *op)
 
 static void start_next_op(struct sim_disk *d);
 
-/* `is_due` is false if the simulation ended before the write could complete. */
-static void op_on_complete(void *arg, bool is_due)
+/* `should_run` is false if the simulation ended before the write could complete. */
+static void op_on_complete(void *arg, bool should_run)
 {
 	struct completion *c = arg;
 	struct sim_disk *d = c->disk;
-	bool is_current = is_due && c->n_crashes == d->n_crashes;
+	bool is_current = should_run && c->n_crashes == d->n_crashes;
 
 	free(c);
 	if (!is_current)

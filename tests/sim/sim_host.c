@@ -2,8 +2,8 @@
  * Simulates the functions that the agent calls for images, networks, containers and task records.
  *
  * A container's process is called its "program". Each *_on_due function runs after a simulated
- * delay. If the simulation ends first, the function is called with `is_due` set to false, only to
- * clean up.
+ * delay. If the simulation ends first, the function is called with `should_run` set to false, only
+ * to clean up.
  */
 #include "tests/sim/sim_host.h"
 
@@ -104,7 +104,7 @@ struct pending_result {
 };
 
 static void schedule_result(struct pending_result result, uint64_t delay_ms,
-			    void (*fn)(void *arg, bool is_due))
+			    void (*fn)(void *arg, bool should_run))
 {
 	struct pending_result *p = sw_new(struct pending_result);
 
@@ -113,12 +113,12 @@ static void schedule_result(struct pending_result result, uint64_t delay_ms,
 	sim_schedule(p->host->sim, delay_ms, fn, p);
 }
 
-static void pull_on_due(void *arg, bool is_due)
+static void pull_on_due(void *arg, bool should_run)
 {
 	sw_autofree struct pending_result *p = arg;
 	struct sw_error err;
 
-	if (!is_due || p->process->dead)
+	if (!should_run || p->process->dead)
 		return;
 	if (should_fail(p->host, 10)) {
 		(void)sw_fail(&err, SW_EUNAVAIL, "the registry is unreachable");
@@ -146,12 +146,12 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 /* ---- networks ---- */
 
-static void sandbox_on_due(void *arg, bool is_due)
+static void sandbox_on_due(void *arg, bool should_run)
 {
 	sw_autofree struct pending_result *p = arg;
 	struct sw_error err;
 
-	if (!is_due || p->process->dead)
+	if (!should_run || p->process->dead)
 		return;
 	if (should_fail(p->host, 3)) {
 		(void)sw_fail(&err, SW_ETIMEOUT, "timed out waiting for a network's state");
@@ -267,11 +267,11 @@ struct pending_exit {
 	int code;
 };
 
-static void exit_on_due(void *arg, bool is_due)
+static void exit_on_due(void *arg, bool should_run)
 {
 	sw_autofree struct pending_exit *e = arg;
 
-	if (is_due && e->container->program_generation == e->program_generation &&
+	if (should_run && e->container->program_generation == e->program_generation &&
 	    e->container->state == RT_RUNNING)
 		end_program(e->container, e->code);
 }
@@ -355,13 +355,13 @@ static void finish_removal(struct rt_container *c)
 	}
 }
 
-static void op_on_due(void *arg, bool is_due)
+static void op_on_due(void *arg, bool should_run)
 {
 	struct op *op = arg;
 	struct rt_container *c = op->container;
 	struct sw_error err;
 
-	if (!is_due || c->op != op) { /* the agent has died in the meantime */
+	if (!should_run || c->op != op) { /* the agent has died in the meantime */
 		free(op);
 		return;
 	}
@@ -545,12 +545,12 @@ struct rt_exec {
 	void *ctx;
 };
 
-static void exec_on_due(void *arg, bool is_due)
+static void exec_on_due(void *arg, bool should_run)
 {
 	sw_autofree struct rt_exec *e = arg;
 	struct rt_exec_result r = {0};
 
-	if (!is_due || e->process->dead || e->done == NULL)
+	if (!should_run || e->process->dead || e->done == NULL)
 		return;
 	r.code = should_fail(e->container->host, 20) ||
 		 e->container->host->sim->now_ms < e->container->healthy_at_ms;

@@ -62,12 +62,12 @@ struct loop_event {
  */
 static struct loop_event *orphaned_events;
 
-/* `is_due` is false if the simulation ended before the event could fire. */
-static void loop_event_on_fire(void *arg, bool is_due)
+/* `should_run` is false if the simulation ended before the event could fire. */
+static void loop_event_on_fire(void *arg, bool should_run)
 {
 	struct loop_event *event = arg;
 
-	if (event->owner != NULL && (!is_due || event->process->dead)) {
+	if (event->owner != NULL && (!should_run || event->process->dead)) {
 		event->next = orphaned_events;
 		orphaned_events = event;
 		return;

@@ -11,12 +11,12 @@ struct packet {
 	uint8_t data[];
 };
 
-/* `is_due` is false if the simulation ended before the packet could arrive. */
-static void deliver_packet(void *arg, bool is_due)
+/* `should_run` is false if the simulation ended before the packet could arrive. */
+static void deliver_packet(void *arg, bool should_run)
 {
 	struct packet *packet = arg;
 
-	if (is_due && !packet->net->blocked[packet->from][packet->to])
+	if (should_run && !packet->net->blocked[packet->from][packet->to])
 		packet->net->deliver(packet->net->arg, packet->from, packet->to, packet->data,
 				     packet->len);
 	free(packet);

@@ -4,7 +4,7 @@
 
 struct sim_event {
 	uint64_t due_ms, sequence;
-	void (*fn)(void *arg, bool is_due); /* is_due is false if the simulation ends first */
+	void (*fn)(void *arg, bool should_run); /* see sim_schedule */
 	void *arg;
 };
 
@@ -27,7 +27,8 @@ static void swap(struct sim_event *a, struct sim_event *b)
 	*b = t;
 }
 
-void sim_schedule(struct sim *s, uint64_t delay_ms, void (*fn)(void *arg, bool is_due), void *arg)
+void sim_schedule(struct sim *s, uint64_t delay_ms, void (*fn)(void *arg, bool should_run),
+		  void *arg)
 {
 	size_t i = s->n_events;
 

@@ -25,9 +25,10 @@ void sim_init(struct sim *s, uint64_t seed);
 void sim_fini(struct sim *s);
 /**
  * Schedules a call of fn(arg, true) after `delay_ms`. If the simulation ends first, `fn` is called
- * with `is_due` set to false, and must only clean up.
+ * with `should_run` set to false, and must only clean up.
  */
-void sim_schedule(struct sim *s, uint64_t delay_ms, void (*fn)(void *arg, bool is_due), void *arg);
+void sim_schedule(struct sim *s, uint64_t delay_ms, void (*fn)(void *arg, bool should_run),
+		  void *arg);
 /**
  * Fires the next event that is due by `until_ms`, and advances the clock to the event's time. If
  * there is no such event, advances the clock to `until_ms` and returns false.

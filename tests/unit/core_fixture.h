@@ -27,7 +27,7 @@ struct sent_frame {
 	char address[16];
 };
 
-static struct core_world {
+static struct core_fixture {
 	struct consensus_core *core;
 	uint64_t now_ms, id;                          /* `id` is the core's Raft ID */
 	uint64_t term, vote;                          /* as stored on disk */
@@ -492,7 +492,7 @@ static inline void advance_clock_with_acks(uint64_t follower, uint64_t ms)
 }
 
 /* Advances the clock. Meanwhile, `follower` answers AppendEntries frames but sends nothing else. */
-static inline void advance_clock_answering_appends(uint64_t follower, uint64_t ms)
+static inline void advance_clock_acking_only_appends(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(1);

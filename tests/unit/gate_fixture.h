@@ -133,7 +133,7 @@ static inline void gate_fixture_append_commands(struct gate_fixture *g, uint64_t
 {
 	gate_refresh(g->gate, g->ingress.view, SELF, round_robin_offset);
 	gate_append_commands(g->gate, g->applied_generation, text);
-	g->applied_generation = gate_generation(g->gate);
+	g->applied_generation = gate_rules_generation(g->gate);
 	gate_trim_history(g->gate, g->applied_generation);
 }
 

@@ -33,7 +33,7 @@ struct world {
 	bool node_is_silent[N_NODES + 1]; /* indexed by node ID, from 1 to N_NODES */
 	const char *failing_image;        /* tasks with this image fail to start */
 	bool fails_while_preparing;       /* tasks with `failing_image` fail while preparing */
-	const char *hanging_image;        /* tasks with this image remain in preparation */
+	const char *hanging_image;        /* tasks with this image hang while preparing */
 	const char *short_lived_image;    /* tasks with this image end after `short_lifetime_ms` */
 	uint64_t short_lifetime_ms;
 	size_t max_objects_per_pass; /* how many objects a pass may change; 0 means no limit */

@@ -28,9 +28,9 @@ struct manager_group {
 	char dir[64];
 	struct member members[N_MANAGERS];
 	unsigned n_writes, n_replies;
-	int write_rc;     /* the result of the last write to the store */
-	uint64_t node_id; /* put_node_with_role reads node_id and role */
-	Pb__NodeRole role;
+	int write_rc;                /* the result of the last write to the store */
+	uint64_t node_id;            /* the node that put_node_with_role creates or edits */
+	Pb__NodeRole role;           /* the role to give that node */
 	struct sw_error last_status; /* the status of the last reply */
 };
 

@@ -410,7 +410,7 @@ static inline void listen_on(struct world *w, struct rpc_server *s, const char *
 static inline void start_server(struct world *w)
 {
 	const struct rpc_method_table tables[] = {{methods, w}, {0}};
-	const struct rpc_server_options options = {.tables = tables, .arg = w, .admit = admit};
+	const struct rpc_server_options options = {.tables = tables, .arg = w, .admit_peer = admit};
 
 	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, w->address[0] != 0 ? w->address : "127.0.0.1:0");

@@ -1,4 +1,4 @@
-/** The fixture of rpc_fixture.h, with a clock that moves only when the test advances it. */
+/** The fixture from rpc_fixture.h, with a clock that moves only when the test advances it. */
 #pragma once
 
 #include "tests/unit/loop_time.h"

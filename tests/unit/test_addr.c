@@ -197,7 +197,7 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 				       .node_number = 3,
 				       .vni = 4096,
 				       .vxlan_port = 4789,
-				       .gate_interface = "xup"};
+				       .interface_to_gate = "xup"};
 	struct plan plan = {0};
 
 	(void)state;

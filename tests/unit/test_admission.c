@@ -181,7 +181,7 @@ static void expect_call_on_new_channel(struct world *w, uint64_t node_id, int co
 {
 	struct rpc_channel_options options = {.address = w->address,
 					      .node_id = node_id,
-					      .admit = admit,
+					      .admit_peer = admit,
 					      .arg = w,
 					      .fail_fast = true};
 	unsigned n = w->n_ended_client_calls + 1;
@@ -215,7 +215,7 @@ static void a_channel_refuses_a_former_manager(void **state)
 	struct world *w = *state;
 
 	start_server(w);
-	w->server->options.admit = NULL;
+	w->server->options.admit_peer = NULL;
 	expect_call_on_new_channel(w, 0, 0);
 	w->role_override = RPC_ROLE_WORKER;
 	expect_call_on_new_channel(w, 0, SW_EUNAVAIL);

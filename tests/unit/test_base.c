@@ -31,7 +31,7 @@
 
 #include <cmocka.h>
 
-/* Compares ordered_map (an ordered map) with a plain array under random operations. */
+/* Compares an ordered_map with a plain array under random operations. */
 static void ordered_map_agrees_with_a_plain_array(void **state)
 {
 	enum { N_KEYS = 600 };

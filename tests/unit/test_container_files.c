@@ -114,10 +114,10 @@ static void the_system_resolv_conf_is_copied_only_on_the_host_network(void **sta
 		assert_null(host_network_conf);
 }
 
-static void template_inputs_describe_the_task_its_service_and_its_node(void **state)
+static void template_placeholders_describe_the_task_its_service_and_its_node(void **state)
 {
 	Pb__KeyValue *labels[2] = {0};
-	struct template_inputs inputs;
+	struct template_placeholders values;
 
 	(void)state;
 	fixture.pb_task.service_id = 6;
@@ -125,17 +125,17 @@ static void template_inputs_describe_the_task_its_service_and_its_node(void **st
 	fixture.assignment.node_hostname = (char *)"n1";
 	fixture.assignment.service_labels = labels;
 	fixture.assignment.n_service_labels = SW_COUNT(labels);
-	inputs = task_template_inputs(&fixture.task);
-	assert_int_equal(inputs.task_id, 5);
-	assert_int_equal(inputs.service_id, 6);
-	assert_int_equal(inputs.node_id, 7);
-	assert_int_equal(inputs.slot, 2);
-	assert_string_equal(inputs.service_name, "web");
-	assert_string_equal(inputs.node_hostname, "n1");
-	assert_string_equal(inputs.os, "linux");
-	assert_string_equal(inputs.arch, "x86_64");
-	assert_ptr_equal(inputs.service_labels, labels);
-	assert_int_equal(inputs.n_service_labels, SW_COUNT(labels));
+	values = task_template_placeholders(&fixture.task);
+	assert_int_equal(values.task_id, 5);
+	assert_int_equal(values.service_id, 6);
+	assert_int_equal(values.node_id, 7);
+	assert_int_equal(values.slot, 2);
+	assert_string_equal(values.service_name, "web");
+	assert_string_equal(values.node_hostname, "n1");
+	assert_string_equal(values.os, "linux");
+	assert_string_equal(values.arch, "x86_64");
+	assert_ptr_equal(values.service_labels, labels);
+	assert_int_equal(values.n_service_labels, SW_COUNT(labels));
 }
 
 static void containers_have_the_same_labels_as_in_docker(void **state)
@@ -188,8 +188,8 @@ int main(void)
 				       setup),
 		cmocka_unit_test_setup(the_system_resolv_conf_is_copied_only_on_the_host_network,
 				       setup),
-		cmocka_unit_test_setup(template_inputs_describe_the_task_its_service_and_its_node,
-				       setup),
+		cmocka_unit_test_setup(
+			template_placeholders_describe_the_task_its_service_and_its_node, setup),
 		cmocka_unit_test_setup(containers_have_the_same_labels_as_in_docker, setup),
 		cmocka_unit_test_setup(
 			each_kind_of_generic_resource_becomes_one_environment_variable, setup),

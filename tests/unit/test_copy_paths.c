@@ -5,7 +5,7 @@
  * source and destination. A copy runs the swarm-tar program twice: once for the source and once for
  * the destination. swarm-tar treats the folder that is open on file descriptor 3 as its root. These
  * tests use the folder "a" for the source and "b" for the destination. The program's arguments are
- * a mode and a path:
+ * a command and a path:
  *
  *     out PATH        writes PATH to stdout as a tar stream
  *     follow PATH     does the same, but follows PATH if it is a symlink

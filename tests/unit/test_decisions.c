@@ -725,6 +725,7 @@ static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 				       : "-version -network -vxlan_port",
 			       b);
 	}
+	/* The remaining fields are shown on a final line that begins with "and". */
 	if (m->snapshot || m->n_removed_tasks + m->n_removed_networks > 0)
 		format_message("and", m,
 			       "-version -tasks -revisions -secrets -configs -registries -networks",

@@ -68,7 +68,7 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 	assert_false(all_handles_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_true(all_handles_closed);
-	assert_int_equal(refcount.n_open, 0);
+	assert_int_equal(refcount.n_open_handles, 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 

@@ -17,7 +17,7 @@
 static Pb__KeyValue tier_label = {PROTOBUF_C_MESSAGE_INIT(&pb__key_value__descriptor),
 				  (char *)"tier", (char *)"front"};
 static Pb__KeyValue *const labels[] = {&tier_label};
-static const struct template_inputs placeholder_values = {
+static const struct template_placeholders placeholder_values = {
 	.service_id = 1,
 	.task_id = 2,
 	.node_id = 3,
@@ -78,7 +78,7 @@ static void each_placeholder_expands_to_its_value(void **state)
 /* A slot is a replica number. A global service has one task per node, and no replica numbers. */
 static void the_slot_of_a_global_task_is_its_node_id(void **state)
 {
-	struct template_inputs global_values = placeholder_values;
+	struct template_placeholders global_values = placeholder_values;
 	Pb__ContainerSpec *c = make_container_spec();
 	sw_autofree char *expected = sw_strdup(sw_id_format(3).text);
 	struct sw_error err = {0};

@@ -22,7 +22,7 @@ enum { TEXT_MAX = 1 << 16 };
  * The gate is the namespace that routes our containers' traffic. The interface "abcup" connects the
  * host to the gate.
  */
-static const struct firewall_config our_config = {.gate_interface = "abcup",
+static const struct firewall_config our_config = {.interface_to_gate = "abcup",
 						  .chain_name = "swarm-abc"};
 
 /* Returns the changes that are needed, given a listing (the output of `iptables -S`). */

@@ -295,7 +295,7 @@ static void nodes_are_added_and_removed_as_map_elements(void **state)
 	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "add element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&commands, "delete"));
-	feed_node_removal(&g.ingress, SELF + 1);
+	feed_peer_removal(&g.ingress, SELF + 1);
 	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&commands, "table"));
@@ -397,7 +397,7 @@ static void stale_connections_are_remembered_until_an_update_succeeds(void **sta
 	n = 0; /* assume that the update failed, so the next one starts from generation 0 */
 	gate_collect_stale_flows(g.gate, 0, &filters, &n, &capacity);
 	assert_int_equal(n, 1);
-	gate_trim_history(g.gate, gate_generation(g.gate));
+	gate_trim_history(g.gate, gate_rules_generation(g.gate));
 	n = 0;
 	gate_collect_stale_flows(g.gate, 0, &filters, &n, &capacity);
 	assert_int_equal(n, 0);
@@ -427,7 +427,7 @@ static void expect_stale_flows(struct gate_fixture *g, const char *expected)
 	}
 	free(filters);
 	assert_string_equal(sw_buf_str(&actual), expected);
-	g->applied_generation = gate_generation(g->gate);
+	g->applied_generation = gate_rules_generation(g->gate);
 }
 
 static void tcp_connections_last_until_their_task_is_gone(void **state)
@@ -440,7 +440,7 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 	put_task(&g.ingress, WEB, 1, 0, true);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "");
-	feed_task_removal(&g.ingress, 2);
+	feed_endpoint_removal(&g.ingress, 2);
 	expect_stale_flows(&g, "2/0/0/all ");
 	put_task(&g.ingress, WEB, 2, 0, false);
 	expect_stale_flows(&g, "");
@@ -482,7 +482,7 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 		expect_stale_flows(&g, peer.down ? "0/8/0/all 0/80000008/0/all " : "");
 		expect_stale_flows(&g, "");
 	}
-	feed_node_removal(&g.ingress, SELF + 2);
+	feed_peer_removal(&g.ingress, SELF + 2);
 	expect_stale_flows(&g, "0/9/0/all 0/80000009/0/all ");
 	gate_fixture_teardown(&g, &commands);
 }
@@ -539,18 +539,18 @@ static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 	gate_fixture_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 	gate_fixture_generate_commands(&g, &commands);
-	generation_before = gate_generation(g.gate);
+	generation_before = gate_rules_generation(g.gate);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 1, 0, false);
 	gate_fixture_generate_commands(&g, &commands);
-	assert_int_equal(gate_generation(g.gate), generation_before);
+	assert_int_equal(gate_rules_generation(g.gate), generation_before);
 	put_task(&g.ingress, WEB, 3, 0, false);
 	put_service(&g.ingress, OTHER, 0, 0); /* changes nothing */
 	gate_fixture_generate_commands(&g, &commands);
-	assert_int_equal(gate_generation(g.gate), generation_before + 1);
+	assert_int_equal(gate_rules_generation(g.gate), generation_before + 1);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	assert_false(contains(&commands, "nodes"));
-	feed_node_removal(&g.ingress, SELF + 1);
+	feed_peer_removal(&g.ingress, SELF + 1);
 	gate_fixture_generate_commands(&g, &commands);
 	assert_int_equal(gate_layout_generation(g.gate), generation_before + 2);
 	gate_fixture_teardown(&g, &commands);
@@ -672,12 +672,12 @@ static void stale_connections_are_recorded_once(void **state)
 	(void)state;
 	gate_fixture_setup_with_web(&g, &commands);
 	for (unsigned i = 0; i < 1000; i++) {
-		uint64_t generation_before = gate_generation(g.gate);
+		uint64_t generation_before = gate_rules_generation(g.gate);
 
 		put_task(&g.ingress, WEB, 1, 0, i % 2 == 0);
 		give_port_to_service(&g.ingress, PB__PROTOCOL__UDP, i % 2 == 0 ? OTHER : WEB);
 		gate_refresh(g.gate, g.ingress.view, SELF, 0);
-		assert_true(gate_generation(g.gate) > generation_before);
+		assert_true(gate_rules_generation(g.gate) > generation_before);
 	}
 	gate_collect_stale_flows(g.gate, g.applied_generation, &filters, &n, &capacity);
 	assert_in_range(n, 1, 8);

@@ -171,7 +171,7 @@ static void put_random_task(struct fixture *f)
 
 static void remove_random_task(struct fixture *f)
 {
-	feed_task_removal(&f->gate_fixture.ingress, 1 + random_below(f, 6));
+	feed_endpoint_removal(&f->gate_fixture.ingress, 1 + random_below(f, 6));
 }
 
 /** Adds or replaces a node, sometimes with a different number. */
@@ -185,7 +185,7 @@ static void put_random_node(struct fixture *f)
 
 static void remove_random_node(struct fixture *f)
 {
-	feed_node_removal(&f->gate_fixture.ingress, SELF + 1 + random_below(f, N_NODES));
+	feed_peer_removal(&f->gate_fixture.ingress, SELF + 1 + random_below(f, N_NODES));
 }
 
 static void maybe_change_own_node_number(struct fixture *f)
@@ -242,7 +242,7 @@ static void take_over(struct fixture *f, struct rules_fixture *w)
 	if (gate_node_number(f->gate_fixture.gate) == f->loaded_node_number) {
 		gate_append_takeover_commands(f->gate_fixture.gate, &commands);
 		rules_load(w, &commands);
-		f->gate_fixture.applied_generation = gate_generation(f->gate_fixture.gate);
+		f->gate_fixture.applied_generation = gate_rules_generation(f->gate_fixture.gate);
 	}
 	sw_buf_fini(&commands);
 }

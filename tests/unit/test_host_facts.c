@@ -75,7 +75,7 @@ uint32_t net_underlay_mtu(const struct host_networking *net)
  * Instead of a real struct host_networking, the tests pass a string. This fake returns it as the
  * key.
  */
-const char *net_wireguard_key(const struct host_networking *net, const char **ret_error)
+const char *net_wireguard_public_key(const struct host_networking *net, const char **ret_error)
 {
 	*ret_error = "a reason";
 	return (const char *)net;

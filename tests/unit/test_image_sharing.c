@@ -26,7 +26,7 @@ static uint64_t change_count;
 static unsigned used_percent;
 static bool has_session;    /* the node is connected to a manager */
 static struct peers *peers; /* the module that exchanges images with other nodes */
-/* Stands for the node's TLS certificate. Any non-NULL pointer will do. */
+/* Stands in for the node's TLS certificate. Any non-NULL pointer will do. */
 static struct rpc_tls *tls = (struct rpc_tls *)&peers;
 static struct image_gc *gc;
 static struct {

@@ -97,13 +97,13 @@ static void print_result(const struct rt_container *c, const char *text)
 
 /* ---- asynchronous operations ---- */
 
-/* Completes the operation in progress. `is_due` is false if the simulation is over. */
-static void op_on_due(void *arg, bool is_due)
+/* Completes the operation in progress. `should_run` is false if the simulation is over. */
+static void op_on_due(void *arg, bool should_run)
 {
 	struct rt_container *c = arg;
 	const struct sw_error broken_error = {.code = SW_EIO, .msg = "broken"};
 
-	if (!is_due || c->op == NULL || sw_streq(c->op, host.held_op))
+	if (!should_run || c->op == NULL || sw_streq(c->op, host.held_op))
 		return;
 	const char *op = c->op;
 	const struct sw_error *err = sw_streq(op, host.failing_op) ? &broken_error : NULL;
@@ -306,13 +306,13 @@ int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 	return 0;
 }
 
-static void probe_on_due(void *arg, bool is_due)
+static void probe_on_due(void *arg, bool should_run)
 {
 	struct rt_container *c = arg;
 	rt_exec_done_fn done = c->on_probe_done;
 
 	c->on_probe_done = NULL;
-	if (is_due && done != NULL)
+	if (should_run && done != NULL)
 		done(&host.probe_result, c->probe_ctx);
 }
 

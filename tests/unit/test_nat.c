@@ -31,7 +31,7 @@ static const struct host_net_config host = {.gateway = 0xac120001, /* 172.18.0.1
 					    .node_number = 3, /* determines the gate's address */
 					    .vxlan_port = 4789,
 					    .encrypted_vxlan_port = 4790,
-					    .gate_interface = "xup",
+					    .interface_to_gate = "xup",
 					    .wireguard_interface = "xwg"};
 
 static bool buf_contains(const struct sw_buf *b, const char *text)

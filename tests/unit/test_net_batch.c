@@ -504,7 +504,7 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 		feed_task(&f.view_feed, 2 + i, REMOTE_ADDR);
 		lb_refresh(f.network.lb, f.view_feed.view, 0);
 	}
-	feed_task_removal(&f.view_feed, 2);
+	feed_endpoint_removal(&f.view_feed, 2);
 	lb_refresh(f.network.lb, f.view_feed.view, 0);
 	net_lb_trim_history(&f.net);
 	batch_add_load_balancing(&f.net, &sandboxes[0], f.batch);
@@ -625,7 +625,7 @@ static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(vo
 	f.net.closing = true;
 	f.net.node_id = 1;
 	f.net.host.gateway = 0xac120001;
-	feed_task_removal(&f.view_feed, 2);
+	feed_endpoint_removal(&f.view_feed, 2);
 	feed_task(&f.view_feed, 3, LOCAL_ADDR);
 	*sandbox = (struct sandbox){.task_id = 3,
 				    .state = SANDBOX_LEFTOVER,
@@ -696,7 +696,7 @@ static void a_gate_callback_waits_for_the_batch_that_contains_its_change(void **
 	assert_int_equal(n_calls, 1);
 
 	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(3), &sandbox);
-	f.net.gate_applied_generation = gate_generation(f.net.gate);
+	f.net.gate_applied_generation = gate_rules_generation(f.net.gate);
 	assert_false(net_sandbox_set_accepting(&f.net, 3, true, increment_counter, &n_calls));
 	ordered_map_fini(&f.net.sandboxes);
 	gate_free(f.net.gate);
@@ -709,7 +709,7 @@ static void a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone(void 
 
 	(void)state;
 	fixture_init_with_gate(&f, "/nonexistent", NULL);
-	feed_task_removal(&f.view_feed, 2);
+	feed_endpoint_removal(&f.view_feed, 2);
 	gate_refresh(f.net.gate, f.view_feed.view, 1, 0);
 	f.net.gate_uses_saved_state = true;
 	batch_add_gate(&f.net, f.batch);

@@ -92,13 +92,14 @@ static void print_host(const struct sync_batch *batch)
 
 static void print_network(const struct sync_network *network)
 {
-	const struct desired_network_state *p = &network->desired;
+	const struct desired_network_state *desired = &network->desired;
 
-	PRINT("network %s: mtu %u%s", sw_id_format(p->id).text, p->mtu,
+	PRINT("network %s: mtu %u%s", sw_id_format(desired->id).text, desired->mtu,
 	      network->is_encrypted ? " encrypted" : "");
-	if (p->has_vxlan)
-		PRINT(" vni %u from %s:%u", p->vni, IP_TEXT(p->local_address), p->port);
-	print_peers(p->peers, p->n_peers);
+	if (desired->has_vxlan)
+		PRINT(" vni %u from %s:%u", desired->vni, IP_TEXT(desired->local_address),
+		      desired->port);
+	print_peers(desired->peers, desired->n_peers);
 }
 
 static void print_sandbox(const struct sync_sandbox *sandbox)
@@ -394,7 +395,7 @@ static void do_remove_leftovers(char *args)
 /* pending|firewall|key: prints what the agent would report. */
 static void do_report(char *args)
 {
-	const char *error, *key = net_wireguard_key(fixture.net, &error);
+	const char *error, *key = net_wireguard_public_key(fixture.net, &error);
 
 	if (sw_streq(args, "pending"))
 		PRINT("%u pending\n", net_count_unapplied_networks(fixture.net));

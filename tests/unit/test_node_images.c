@@ -388,8 +388,8 @@ static Pb__NodeDescription *fake_describe(void *arg)
 static void set_node_state(const char *name)
 {
 	fixture.identity.locked = sw_streq(name, "LOCKED");
-	fixture.identity.stopped = sw_streq(name, "STOPPED");
-	fixture.identity.leaving = fixture.identity.stopped || sw_streq(name, "LEAVING");
+	fixture.identity.node_stopped = sw_streq(name, "STOPPED");
+	fixture.identity.leaving = fixture.identity.node_stopped || sw_streq(name, "LEAVING");
 	fixture.identity.cert = fixture.identity.locked ? NULL : (char *)"a certificate";
 	fixture.identity.node_id = 7;
 	fixture.identity.role =

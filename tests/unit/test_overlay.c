@@ -56,7 +56,7 @@ static void put_task(struct fixture *f, uint64_t task_id, uint64_t service_id,
 
 static void remove_task(struct fixture *f, uint64_t task_id)
 {
-	feed_task_removal(&f->view_feed, task_id);
+	feed_endpoint_removal(&f->view_feed, task_id);
 	refresh_lb(f);
 }
 
@@ -511,7 +511,7 @@ static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 	feed_peer(&f->view_feed, &legacy_node);
 	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &rejected_node_id), 1400);
 	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1280, &rejected_node_id), 1280);
-	feed_node_removal(&f->view_feed, 2);
+	feed_peer_removal(&f->view_feed, 2);
 	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &rejected_node_id), 1500);
 	assert_int_equal(rejected_node_id, 0);
 }

@@ -42,7 +42,7 @@ static void expect_steps(const struct remote_endpoint *desired, size_t n_desired
 	char text[40] = "";
 
 	for (size_t i = 0; i < n_existing; i++) {
-		plan_mac_from_ipv4(existing[i].address, fdb[i].mac);
+		mac_from_ipv4(existing[i].address, fdb[i].mac);
 		fdb[i].node_address = existing[i].node_address;
 	}
 	plan_fdb_changes(desired, n_desired, "vxlan0", &actual, true, &p);
@@ -133,8 +133,8 @@ static void the_order_of_entries_does_not_matter(void **state)
 
 	(void)state;
 	expect_steps(peers, 2, reversed, 2, "");
-	plan_mac_from_ipv4(ADDR_B, neighs[0].mac);
-	plan_mac_from_ipv4(ADDR_A, neighs[1].mac);
+	mac_from_ipv4(ADDR_B, neighs[0].mac);
+	mac_from_ipv4(ADDR_A, neighs[1].mac);
 	neighs[0].mac[0] = 6; /* a wrong MAC address */
 	plan_net_changes(&desired, &actual, &p);
 	assert_int_equal(p.n_steps,
@@ -191,8 +191,10 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 		{{.name = "gu1", .kind = LINK_KIND_VETH, .up = true}, PLAN_SET_LINK},
 		{{.name = "gu1", .kind = LINK_KIND_VETH, .isolated = true}, PLAN_SET_LINK},
 	};
-	const struct host_net_config host = {
-		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup", .node_number = 3};
+	const struct host_net_config host = {.gateway = 0xac130001,
+					     .prefix_len = 16,
+					     .interface_to_gate = "xup",
+					     .node_number = 3};
 	const struct desired_network_state net = {.has_vxlan = true};
 
 	(void)state;
@@ -230,7 +232,7 @@ static void an_address_on_another_link_does_not_count(void **state)
 static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 {
 	const struct host_net_config host = {
-		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "absent"};
+		.gateway = 0xac130001, .prefix_len = 16, .interface_to_gate = "absent"};
 	struct kernel_link uplink = {
 		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct netns_state gate = {.links = &uplink, .n_links = 1};
@@ -268,7 +270,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 							.n_links = rows[i].has_outer_end};
 		struct plan p = {0};
 
-		plan_mac_from_ipv4(ADDR_A, inner.mac);
+		mac_from_ipv4(ADDR_A, inner.mac);
 		plan_interface_changes(&sandbox, 0, &inner_state, &outer_state, &p);
 		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
 			    has_step(&p, PLAN_ADD_VETH, "va"));
@@ -284,9 +286,9 @@ static void foreign_routes_are_left_alone(void **state)
 {
 	/* The first subnet, 172.18.0.0/16, is already used by docker_gwbridge. */
 	struct host_net_config with_conflict = {
-		.gateway = 0xac120001, .prefix_len = 16, .gate_interface = "xup"};
+		.gateway = 0xac120001, .prefix_len = 16, .interface_to_gate = "xup"};
 	struct host_net_config without_conflict = {
-		.gateway = 0xac130001, .prefix_len = 16, .gate_interface = "xup"};
+		.gateway = 0xac130001, .prefix_len = 16, .interface_to_gate = "xup"};
 	struct kernel_link uplink = {
 		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct netns_state gate = {.links = &uplink, .n_links = 1};

@@ -162,9 +162,9 @@ static void remove_link_or_pair(struct netns_state *outer, struct netns_state *i
 			remove_link(outer, fixture.interfaces[i].outer_veth_name);
 		}
 	}
-	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.gate_interface)) {
+	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.interface_to_gate)) {
 		remove_link(inner, "up0");
-		remove_link(outer, fixture.desired_host.gate_interface);
+		remove_link(outer, fixture.desired_host.interface_to_gate);
 	}
 }
 
@@ -434,7 +434,7 @@ static void begin_file(const char *file)
 							.mtu = 1450,
 							.underlay_address = 0x0a000001,
 							.underlay_mtu = 1500,
-							.gate_interface = "swup",
+							.interface_to_gate = "swup",
 							.peers = fixture.peer_gates};
 	fixture.desired_net = (struct desired_network_state){.id = NETWORK_ID,
 							     .has_vxlan = true,

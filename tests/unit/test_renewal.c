@@ -101,7 +101,7 @@ struct rpc_channel *session_channel(const struct session *s)
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
 {
 	(void)loop;
-	assert_non_null(o->admit);
+	assert_non_null(o->admit_peer);
 	assert_non_null(o->tls);
 	assert_true(o->fail_fast);
 	assert_int_equal(o->connect_timeout_ms, 2000);
@@ -147,7 +147,7 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
 	fixture.reply_arg = arg;
 }
 
-bool managerd_should_run(const struct managerd *m)
+bool managerd_is_started(const struct managerd *m)
 {
 	(void)m;
 	return true;

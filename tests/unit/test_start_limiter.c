@@ -71,7 +71,7 @@ static void a_task_that_asks_again_is_queued_only_once(void **state)
 	assert_null(start_limiter_next(&limiter));
 }
 
-static void a_task_that_no_longer_needs_its_permit_is_skipped(void **state)
+static void a_task_that_has_left_the_queue_is_skipped(void **state)
 {
 	struct start_permit tasks[MAX_CONCURRENT + 2] = {0};
 	struct start_limiter limiter;
@@ -95,7 +95,7 @@ int main(void)
 		cmocka_unit_test(permits_are_limited_in_number_and_granted_in_order),
 		cmocka_unit_test(the_limit_is_four_permits_per_processor_with_a_minimum_of_eight),
 		cmocka_unit_test(a_task_that_asks_again_is_queued_only_once),
-		cmocka_unit_test(a_task_that_no_longer_needs_its_permit_is_skipped),
+		cmocka_unit_test(a_task_that_has_left_the_queue_is_skipped),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -127,8 +127,8 @@ static void start_serving_at(const struct helper *h, struct in6_addr address, ui
 }
 
 /**
- * Reads an address from `command_fd` and connects to it repeatedly until the test sends another
- * byte, which means "stop". Then sends an acknowledgement and waits for the next address.
+ * Reads an address from `command_fd` and connects to it repeatedly until the test sends a "stop"
+ * byte. Then sends an acknowledgement and waits for the next address.
  */
 static void connect_repeatedly(int command_fd, int reply_fd)
 {
@@ -384,7 +384,7 @@ static void toggle_other_node(struct fixture *f, void *arg, unsigned round)
 	if (round % 2 == 0)
 		put_node(&g->ingress, SELF + 1, NODE_ADDRESS + 1);
 	else
-		feed_node_removal(&g->ingress, SELF + 1);
+		feed_peer_removal(&g->ingress, SELF + 1);
 	apply_gate_rules(f, g, round);
 }
 
@@ -420,7 +420,7 @@ static void take_over_gate(struct fixture *f, void *arg, unsigned round)
 	gate_refresh(g->gate, g->ingress.view, SELF, round);
 	gate_append_takeover_commands(g->gate, &text);
 	rules_load(&f->rules, &text);
-	g->applied_generation = gate_generation(g->gate);
+	g->applied_generation = gate_rules_generation(g->gate);
 	sw_buf_fini(&text);
 }
 
@@ -470,7 +470,7 @@ static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned
 						    .node_number = SELF,
 						    .vxlan_port = 4789,
 						    .encrypted_vxlan_port = 4790,
-						    .gate_interface = "xup",
+						    .interface_to_gate = "xup",
 						    .wireguard_interface = "xwg"};
 	struct ingress_port ports[] = {{.published = PUBLISHED_PORT},
 				       {.published = PUBLISHED_PORT + 1}};

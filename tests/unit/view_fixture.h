@@ -50,7 +50,7 @@ static inline void feed_endpoint(struct view_fixture *f, Pb__Endpoint *e)
 	feed_view(f, &update);
 }
 
-static inline void feed_task_removal(struct view_fixture *f, uint64_t task_id)
+static inline void feed_endpoint_removal(struct view_fixture *f, uint64_t task_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
@@ -86,7 +86,7 @@ static inline void feed_peer(struct view_fixture *f, Pb__NodePeer *p)
 	feed_view(f, &update);
 }
 
-static inline void feed_node_removal(struct view_fixture *f, uint64_t node_id)
+static inline void feed_peer_removal(struct view_fixture *f, uint64_t node_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 

@@ -79,6 +79,7 @@ function drawAlerts() {
 	}
 	if (dataChanged(byId('alerts'), [...alertBoxes.keys()]))
 		setChildren(byId('alerts'), [...alertBoxes.values()].map(box => box.element));
+	// Screen readers read out the text of the hidden "announcer" element whenever it changes.
 	if (dataChanged(byId('announcer'), problems.map(subjectIdOf)))
 		setChildren(byId('announcer'), cluster.overview.headline,
 			problems.map(problem => ` ${problem.title}.`));

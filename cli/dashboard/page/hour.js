@@ -131,7 +131,7 @@ function timeline(events, now, width) {
 
 export async function lastHourPane(pane, _selection, signal) {
 	const timelineBox = html('div.timeline', { 'aria-hidden': 'true' }), list = html('ol.event-list');
-	let events, hasSnapshot = false, idRangeInList, drawnAtMs = 0;
+	let events, hasSnapshot = false, renderedIdRange, drawnAtMs = 0;
 
 	function draw() {
 		const now = cluster.overview.time_ms;
@@ -141,9 +141,9 @@ export async function lastHourPane(pane, _selection, signal) {
 		drawnAtMs = now;
 		events = events.filter(event => now - event.created_ms < HOUR_MS);
 		setChildren(timelineBox, timeline(events, now, timelineBox.clientWidth));
-		if (idRangeInList === `${events[0]?.id} ${events.at(-1)?.id}`)
+		if (renderedIdRange === `${events[0]?.id} ${events.at(-1)?.id}`)
 			return;
-		idRangeInList = `${events[0]?.id} ${events.at(-1)?.id}`;
+		renderedIdRange = `${events[0]?.id} ${events.at(-1)?.id}`;
 		setChildren(list,
 			[...Map.groupBy(events.toReversed(), lineKey).values()].slice(0, LINES_MAX).map(eventLine),
 			events.length === 0 && html('li.muted', 'Nothing has happened in the last hour.'));

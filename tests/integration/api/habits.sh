@@ -99,6 +99,7 @@ for s in a b; do
 	echo "{ version: '3.9', services: { $s: { image: '$registry/app', deploy: { replicas: 0 } } } }" >$s.yml
 done
 
+# Each line of habits.txt begins with the number of the command that it tests, or with "-" for a setup step.
 while read -r number line; do
 	case $number in
 	"" | "#") ;;
@@ -110,7 +111,7 @@ while read -r number line; do
 	fi ;;
 	esac
 done <"$integration_dir/api/habits.txt"
-check "habits.txt has every command number from 1 to 180" \
+check "habits.txt covers all 180 numbered commands" \
 	output_is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$integration_dir/api/habits.txt" | tr , '\n')
 check_dockerd_never_crashed
 finish_test

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Reads the payment token from a secret, as the shop's real gateway does. Serves only the token's digest.
+# A stand-in for the payment gateway of AtSea, Docker's sample shop. Like the real gateway, it reads the payment token
+# from a secret. It serves only the token's digest.
 mkdir -p /www
 echo "payment gateway: token $(sha256sum </run/secrets/payment_token | cut -c 1-16)" >/www/index.html
 cat /www/index.html
