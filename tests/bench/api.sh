@@ -10,7 +10,7 @@
 #   within SECONDS COMMAND...   retries the command until it succeeds
 #   api PATH [CURL-OPTION...]   sends a request to the Docker API
 set -uo pipefail
-LAB=${LAB:-bapi}
+LAB=${LAB:-benchapi}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 . "$integration_dir/api/lib.sh"
 services=${SERVICES:-1000} tasks=${TASKS:-10000}

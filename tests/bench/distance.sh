@@ -8,7 +8,7 @@
 #   check TITLE COMMAND...      passes if the command succeeds
 #   within SECONDS COMMAND...   retries the command until it succeeds
 set -uo pipefail
-LAB=${LAB:-bdist}
+LAB=${LAB:-distance}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 writes=${WRITES:-200}
 

@@ -9,7 +9,7 @@
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
 #   within SECONDS COMMAND...   retries the command until it succeeds
 set -uo pipefail
-LAB=${LAB:-bimg}
+LAB=${LAB:-images}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 . "$integration_dir/storefront/bases.sh"

@@ -9,7 +9,7 @@
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
 #   within SECONDS COMMAND...   retries the command until it succeeds
 set -uo pipefail
-LAB=${LAB:-bnet}
+LAB=${LAB:-benchnet}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 # "lab" and "peer" are sections of deploy/packages.list.
 "$repo_dir/deploy/install-deps" lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }

@@ -9,7 +9,7 @@
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
 #   ctl NODE ARGUMENT...        runs swarmctl on the node
 set -uo pipefail
-LAB=${LAB:-b1000}
+LAB=${LAB:-thousand}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 replicas=${REPLICAS:-1000} stacks=${STACKS:-100}
 

@@ -13,7 +13,7 @@
 #   has_running_tasks NODE SERVICE COUNT
 #                               succeeds if NODE reports that the service has COUNT running tasks
 set -uo pipefail
-LAB=${LAB:-bupd} # the name of the lab, short for "benchmark of updates"
+LAB=${LAB:-rollouts}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 updates=${UPDATES:-100} rate=${RATE:-1000}
 

@@ -3,7 +3,7 @@
 # makes a file server unreachable, keeps the disk busy, and makes the node leave the cluster during a build. Nothing may
 # hang, and no task may run twice.
 set -uo pipefail
-LAB=${LAB:-iagent}
+LAB=${LAB:-agent}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 RANDOM=${SEED:=$RANDOM}
 

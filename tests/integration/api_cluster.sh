@@ -2,7 +2,7 @@
 # Uses Docker's own clients to create a cluster of three managers and a worker, and to inspect and change it.
 # `python_client NAME` imitates the API calls of a third-party tool. The helpers are defined in api/lib.sh.
 set -uo pipefail
-LAB=${LAB:-apic}
+LAB=${LAB:-apiswarm}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$integration_dir/api/lib.sh"
 

@@ -3,7 +3,7 @@
 # Also tests misbehaving clients, and kills managers and the agent while clients are connected.
 # Most helpers are in api/lib.sh.
 set -uo pipefail
-LAB=${LAB:-apih}
+LAB=${LAB:-apihost}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$integration_dir/api/lib.sh"
 

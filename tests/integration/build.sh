@@ -2,7 +2,7 @@
 # Builds images on real nodes to test Dockerfile features, error messages, and cleanup after kill -9. All base images
 # are made locally. KILLS (default: 8) sets how many times the agent is killed.
 set -uo pipefail
-LAB=${LAB:-tbuild}
+LAB=${LAB:-build}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 

@@ -2,7 +2,7 @@
 # Everyday operations and failures on a cluster of 3 managers and 2 workers. CHAOS_SECONDS (default: 20) sets the
 # length of the phase in which leaders are killed during writes.
 set -uo pipefail
-LAB=${LAB:-itest}
+LAB=${LAB:-cluster}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 cat >"$work_dir/stack.yml" <<'YML'

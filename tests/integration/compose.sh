@@ -3,7 +3,7 @@
 # It also has two YAML documents in one file, bind mounts of folders that don't exist yet, a service that runs once,
 # and an image with several tags.
 set -uo pipefail
-LAB=${LAB:-tcompose}
+LAB=${LAB:-compose}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start_lab 2 1

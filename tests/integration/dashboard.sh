@@ -2,7 +2,7 @@
 # Tests `swarmctl status`, read-only contexts, and the dashboard's server.
 # The dashboard's web page is tested by tests/page/run.
 set -uo pipefail
-LAB=${LAB:-idash}
+LAB=${LAB:-browser}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start_lab 3 3

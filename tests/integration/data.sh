@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests how local volumes affect placement. A task must run on the node that has its data, or else wait and report why.
 set -uo pipefail
-LAB=${LAB:-tdata}
+LAB=${LAB:-data}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start_lab 3 1

@@ -2,7 +2,7 @@
 # Pulls, loads, builds and pushes images on n2, whose image store has only 96 MiB of disk space. Checks the error
 # messages and the garbage collection.
 set -uo pipefail
-LAB=${LAB:-tdisk}
+LAB=${LAB:-disk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 

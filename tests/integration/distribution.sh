@@ -3,7 +3,7 @@
 # (default: 6) sets how many times an agent is killed during a pull.
 set -uo pipefail
 
-LAB=${LAB:-tdist}
+LAB=${LAB:-sharing}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 

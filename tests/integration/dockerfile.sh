@@ -2,7 +2,7 @@
 # Tests each Dockerfile feature on a node: mounts, ADD from URLs, ONBUILD, named contexts, heredocs, arguments,
 # ignore files, links, and the resulting container configuration.
 set -uo pipefail
-LAB=${LAB:-dockfile} # the name of the test cluster; at most 8 characters
+LAB=${LAB:-builder}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 

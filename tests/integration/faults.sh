@@ -2,7 +2,7 @@
 # Provokes failures in registries, containers and the runtime. Each failure must be reported by the commands that a
 # user would try first, and must not block other work.
 set -uo pipefail
-LAB=${LAB:-ifault}
+LAB=${LAB:-faults}
 export SWARM_AGENT_OPTIONS="--insecure-registry 192.168.77.250:5001"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start_lab 2 1 # two nodes: the manager n1 and the worker n2

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Checks how secrets, configs and template placeholders appear inside a container. Uses one manager and one worker.
 set -uo pipefail
-LAB=${LAB:-ifiles}
+LAB=${LAB:-files}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }

@@ -4,7 +4,7 @@
 # node whose disk is full and the task that filled it.
 # Set MANAGERS=1 to test a single node.
 set -uo pipefail
-LAB=${LAB:-ifull}
+LAB=${LAB:-fulldisk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 n_managers=${MANAGERS:-3}
 

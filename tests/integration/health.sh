@@ -2,7 +2,7 @@
 # Tests health checks, which decide when a task gets traffic and when it is replaced. The checks must resume after the
 # agent crashes. Helpers such as `check`, `within` and `ctl` (which runs swarmctl on a node) come from lib.sh.
 set -uo pipefail
-LAB=${LAB:-ihealth}
+LAB=${LAB:-health}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 # These two functions print the state and error of each task of a service; `all_task_states` includes tasks that have ended.

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests `swarmctl host check`, which looks for problems on a host. `swarmctl init` and `swarmctl join` run it too.
 set -uo pipefail
-LAB=${LAB:-hostchk}
+LAB=${LAB:-host}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 occupy_port() { # NODE tcp|udp PORT: starts a program that binds to the port

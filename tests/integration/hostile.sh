@@ -4,7 +4,7 @@
 # its role.
 # n4 is the manager that is demoted and removed; n5 is the worker whose key is stolen.
 set -uo pipefail
-LAB=${LAB:-ihostile}
+LAB=${LAB:-hostile}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 node_ip() { echo "192.168.77.$1"; }

@@ -3,7 +3,7 @@
 # anything behind, and the image must still have the correct digests afterwards.
 # KILLS (default: 20) sets the number of kills. Set SEED to repeat a run.
 set -uo pipefail
-LAB=${LAB:-tkill}
+LAB=${LAB:-kills}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 

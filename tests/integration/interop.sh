@@ -2,7 +2,7 @@
 # Checks that images from this project's builder work with skopeo, umoci, podman and Docker. Also checks the reverse:
 # for every format that those tools write, our nodes must be able to pull or load the image and run it.
 set -uo pipefail
-LAB=${LAB:-tinter}
+LAB=${LAB:-interop}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 

@@ -3,7 +3,7 @@
 # loses its only node, managers stall, or a stack file is invalid. Also tests reusing the name and the port of a service
 # that is still being removed.
 set -uo pipefail
-LAB=${LAB:-mishap}
+LAB=${LAB:-failures}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 port_answers_on() { # NODE: succeeds if the published port answers on that node

@@ -3,7 +3,7 @@
 # an error that gives its file, line and column. This test also covers one-off tasks, and services that request the
 # same port at the same time.
 set -uo pipefail
-LAB=${LAB:-ikeys}
+LAB=${LAB:-keys}
 export SWARM_AGENT_OPTIONS="--allow unconfined"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 

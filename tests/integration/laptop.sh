@@ -2,7 +2,7 @@
 # Deploys, inspects and removes a stack from a simulated laptop. The laptop has only swarmctl and a context, which holds
 # the managers' addresses and an operator's credentials.
 set -uo pipefail
-LAB=${LAB:-ilaptop}
+LAB=${LAB:-laptop}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 # Run the programs from a folder that only root can enter. This must work even though the manager does not run as root.

@@ -3,7 +3,7 @@
 # example when the manager loses its state. The cluster must then recover by itself.
 # ROUNDS (default: 4) sets how many times the leader is demoted and promoted again.
 set -uo pipefail
-LAB=${LAB:-imembers}
+LAB=${LAB:-members}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node

@@ -3,7 +3,7 @@
 # front end with npm, another compiles a server, and the last copies both into a small image. The base images are made
 # from Debian packages. The test stops its cluster's registry, so that nothing can be pulled from it.
 set -uo pipefail
-LAB=${LAB:-tatsea} # the name of the test cluster
+LAB=${LAB:-stages}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 . "$integration_dir/storefront/bases.sh"

@@ -2,7 +2,7 @@
 # Checks that containers on different nodes can reach each other by name over an overlay network, and that outsiders
 # can't reach them. Also checks that control-plane traffic can't be read on the wire.
 set -uo pipefail
-LAB=${LAB:-inet}
+LAB=${LAB:-network}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start_lab 3 1
 

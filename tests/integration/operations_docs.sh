@@ -2,7 +2,7 @@
 # Tests that the commands in docs/operate work as written. firewall.sh covers firewall.md, and tests/machines/run covers
 # the commands that need apt, ssh or systemd.
 set -uo pipefail
-LAB=${LAB:-pages}
+LAB=${LAB:-docs}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 list_examples() { # prints the indented lines in docs/operate; each is a command or an agent.conf setting

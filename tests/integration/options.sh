@@ -2,7 +2,7 @@
 # Tests the container options of a stack file by looking inside the running containers. Some options are privileged, and
 # work only on a node that allows them. Node n1 allows them all, and n2 allows none.
 set -uo pipefail
-LAB=${LAB:-opts}
+LAB=${LAB:-options}
 export SWARM_AGENT_OPTIONS="--allow privileged --allow devices=/dev/fuse --allow pid-host --allow ipc-host --allow unconfined"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 

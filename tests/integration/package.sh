@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds the Debian packages, installs them on a minimal Debian 12, and checks that purging them leaves no trace.
 set -uo pipefail
-LAB=${LAB:-tpackage}
+LAB=${LAB:-package}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 "$repo_dir/deploy/install-deps" build package || exit 1
 

@@ -3,7 +3,7 @@
 # virtual addresses match the managers' state. If the node was marked as down in the meantime, it gets new tasks.
 # CUTS lists how long the node is cut off in each round, in seconds (for example, CUTS="5 60").
 set -uo pipefail
-LAB=${LAB:-views}
+LAB=${LAB:-cutoff}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 cat >"$work_dir/stack.yml" <<'YML'

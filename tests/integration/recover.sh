@@ -2,7 +2,7 @@
 # Two of three managers are lost. A single command on the third manager recovers the cluster.
 # The variable ROUNDS (default: 1) sets the number of repetitions.
 set -uo pipefail
-LAB=${LAB:-trecover}
+LAB=${LAB:-recover}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 cat >"$work_dir/stack.yml" <<'YML'

@@ -2,7 +2,7 @@
 # A registry that uses a private CA and requires client certificates. The agent finds the CA and its own certificate
 # in a Docker-style certs.d folder.
 set -uo pipefail
-LAB=${LAB:-ttls}
+LAB=${LAB:-tls}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 registry_ip=192.168.77.250
 registry=$registry_ip:5003 cert_dir=$work_dir/certs.d/$registry_ip:5003

@@ -1,7 +1,7 @@
 #!/bin/bash
 # A node is marked as down when its host loses power, but not while its agent restarts.
 set -uo pipefail
-LAB=${LAB:-trestart}
+LAB=${LAB:-restart}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start_lab 3 1

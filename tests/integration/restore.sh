@@ -1,7 +1,7 @@
 #!/bin/bash
 # All managers are gone, and a new machine restores the cluster from a backup.
 set -uo pipefail
-LAB=${LAB:-trestore}
+LAB=${LAB:-restore}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 cat >"$work_dir/stack.yml" <<'YML'

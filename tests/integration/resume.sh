@@ -4,7 +4,7 @@
 # 8 MiB layer, but only on the first request. The layer holds one file, named "noise". In addition, "norange" ignores
 # Range headers, and "twolayers" has a small layer before the large one.
 set -uo pipefail
-LAB=${LAB:-tres}
+LAB=${LAB:-resume}
 registry=192.168.77.250:5001
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

@@ -2,7 +2,7 @@
 # Tests the cluster-wide settings that `init` and `update` accept: placement, task history, heartbeats and address
 # pools. Also tests the agent's options that reserve resources for the host.
 set -uo pipefail
-LAB=${LAB:-iset}
+LAB=${LAB:-settings}
 export SWARM_AGENT_OPTIONS="--reserve-memory 300M --reserve-cpus 0.5"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 

@@ -3,7 +3,7 @@
 # every node. Otherwise, deploying changes nothing.
 # The service "app" uses an image from the registry. The service "built" uses an image that is built in the cluster.
 set -uo pipefail
-LAB=${LAB:-ttags}
+LAB=${LAB:-tags}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$repo_dir/deploy/lib/images.sh"
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests exec, cp, port-forward, top and logs, from every manager to tasks on every node. Also tests access control.
 set -uo pipefail
-LAB=${LAB:-iaccess}
+LAB=${LAB:-access}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start_lab 4 3 # n4 is a worker
 

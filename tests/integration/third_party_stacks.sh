@@ -2,7 +2,7 @@
 # Unmodified stack files from other projects must either deploy or be refused with the expected error. A single
 # stand-in image replaces all their images, and provides the programs and ports that their health checks need.
 set -uo pipefail
-LAB=${LAB:-wild}
+LAB=${LAB:-stacks}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 cases=$repo_dir/../shared/cases/compose/wild
 [ -d "$cases" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }

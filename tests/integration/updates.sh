@@ -2,7 +2,7 @@
 # Tests service updates, automatic rollbacks, stack generations (the deployed versions of a stack), secrets, node
 # drains, dependencies, jobs, schedules and one-off tasks. The lab has three managers, which also run tasks.
 set -uo pipefail
-LAB=${LAB:-iupd}
+LAB=${LAB:-updates}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 write_stack() { # IMAGE SECRET GREETING: the tasks of the service "web" print the greeting and the secret

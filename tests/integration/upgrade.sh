@@ -5,7 +5,7 @@
 # The old and the new release are both built from this source tree. In the new release, proto/level.c is compiled
 # differently, so that changing the placement strategy requires level 0.2.
 set -uo pipefail
-LAB=${LAB:-tupgrade}
+LAB=${LAB:-upgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 cat >"$work_dir/stack.yml" <<'YML'

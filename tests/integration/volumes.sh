@@ -1,7 +1,7 @@
 #!/bin/bash
 # Volumes: driver options, initial contents, lifetime, and errors.
 set -uo pipefail
-LAB=${LAB:-ivolumes}
+LAB=${LAB:-volumes}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 # task_root SERVICE: prints the root folder of the service's first task, as this host sees it

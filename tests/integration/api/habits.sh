@@ -2,7 +2,7 @@
 # Checks that familiar Docker command lines also work with swarmctl. Runs each line of habits.txt with swarmctl
 # and with the docker CLI, which must be version 23 or later.
 set -uo pipefail
-LAB=${LAB:-apib}
+LAB=${LAB:-habits}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 . "$integration_dir/api/lib.sh"
 

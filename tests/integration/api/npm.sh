@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests the Docker API with two npm packages: dockerode and Testcontainers.
 set -uo pipefail
-LAB=${LAB:-apin} # the name of the test cluster
+LAB=${LAB:-npm}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 . "$integration_dir/api/lib.sh"
 npm_prefix=$repo_dir/build/npm

@@ -5,7 +5,7 @@
 #   micromamba create -p build/tools -c conda-forge traefik docker-compose
 #   PATH=$PWD/build/tools/bin:$PATH tests/integration/api/tools.sh
 set -uo pipefail
-LAB=${LAB:-apit}
+LAB=${LAB:-tools}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 . "$integration_dir/api/lib.sh"
 "$repo_dir/deploy/install-deps" tools || { echo "skipped: sen can't be installed"; exit 77; }
