@@ -45,17 +45,17 @@ void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusB
 {
 	if (batch->index == store_applied_index(m->store) &&
 	    batch->digest == store_digest(m->store))
-		ordered_map_remove(&m->diverged_nodes,
+		ordered_map_remove(&m->diverged_managers,
 				   ordered_map_id_key(node_id)); /* the states agree again */
 	if (!store_digest_differs(m->store, batch->index, batch->digest) ||
-	    ordered_map_has(&m->diverged_nodes, ordered_map_id_key(node_id)))
+	    ordered_map_has(&m->diverged_managers, ordered_map_id_key(node_id)))
 		return;
-	ordered_map_set(&m->diverged_nodes, ordered_map_id_key(node_id), m);
+	ordered_map_set(&m->diverged_managers, ordered_map_id_key(node_id), m);
 	report_divergence(m, node_id, batch->index);
 }
 
-void forget_diverged_nodes(struct manager *m)
+void forget_diverged_managers(struct manager *m)
 {
-	ordered_map_fini(&m->diverged_nodes);
-	m->diverged_nodes = (struct ordered_map){0};
+	ordered_map_fini(&m->diverged_managers);
+	m->diverged_managers = (struct ordered_map){0};
 }

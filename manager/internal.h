@@ -93,9 +93,10 @@ struct manager {
 
 	/* leader only: decides which manager may restart next after an upgrade */
 	struct restart_turns restart_turns;
-	struct ordered_map diverged_nodes; /* node IDs of managers whose state differs from ours */
-	struct sw_list probes;             /* probes of hosts that miss heartbeats */
-	struct sw_strmap zones;            /* time zone name -> struct sw_zone */
+	/* node IDs of managers whose state differs from ours */
+	struct ordered_map diverged_managers;
+	struct sw_list probes;  /* probes of hosts that miss heartbeats */
+	struct sw_strmap zones; /* time zone name -> struct sw_zone */
 	void (*close_cb)(void *);
 	void *close_arg;
 };
@@ -211,7 +212,7 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 /** Compares the digest of another manager's state with our own. Only the leader calls this. */
 void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
 /** Forgets which managers had a different state, so that they can be reported again. */
-void forget_diverged_nodes(struct manager *m);
+void forget_diverged_managers(struct manager *m);
 
 /* restarts.c */
 extern const struct rpc_method restart_methods[]; /* the handlers take a struct manager */

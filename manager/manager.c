@@ -321,10 +321,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 
 	if (is_leader != m->is_leader)
 		sw_info(is_leader ? "leading" : "following", SW_ID("leader", leader_id));
-	/*
-	 * The new leader's ID is reported some time before `is_leader` becomes true, even on the
-	 * leader itself.
-	 */
+	/* A newly elected leader first sees `leader_id` set, and only later `is_leader`. */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->had_long_leaderless_period =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
@@ -334,8 +331,9 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 		manager_fatal(m, &err);
 	if (is_leader && !m->is_leader) {
 		leader_begin_term(m->leader, sw_mono_ms());
+		/* After an upgrade, the managers take turns restarting. */
 		restart_turns_begin_term(&m->restart_turns, sw_mono_ms());
-		forget_diverged_nodes(m);
+		forget_diverged_managers(m);
 		if (m->had_long_leaderless_period)
 			leader_allow_time_to_reconnect(m->leader);
 	} else if (!is_leader && m->is_leader) {
@@ -669,7 +667,7 @@ static void manager_on_all_closed(struct sw_refcount *c)
 		free(failure);
 	ordered_map_fini(&m->apply_errors);
 	ordered_map_fini(&m->links);
-	forget_diverged_nodes(m);
+	forget_diverged_managers(m);
 	ca_free(m->ca);
 	webhooks_free(m->webhooks);
 	cluster_metrics_fini(&m->cluster_metrics);

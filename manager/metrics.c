@@ -43,7 +43,7 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 		n_voters += members[i].voter;
 		n_reachable += members[i].voter && (members[i].self || members[i].reachable);
 		n_diverged += ordered_map_has(
-			&m->diverged_nodes,
+			&m->diverged_managers,
 			ordered_map_id_key(membership_node_id(m, members[i].raft_id)));
 	}
 	metric = sw_metric_begin(out, "swarm_raft_members", "gauge", "Voting managers.");

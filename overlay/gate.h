@@ -4,8 +4,8 @@
  * task. Each version of those rules is called a generation. This module produces the nftables
  * commands that update the rules from an earlier generation to the current one. It does no I/O.
  *
- * The first gate that a connection reaches chooses a node, favoring those with more tasks, and
- * marks the connection. The chosen node's gate then picks one of its own tasks and translates the
+ * The first gate on a connection's path chooses a node, favoring those with more tasks, and marks
+ * the connection. The chosen node's gate then picks one of its own tasks and translates the
  * destination address. The client's address does not change. To route replies back, the second gate
  * sets a mark of its own, based on the first gate's MAC address. For details and pitfalls, see
  * docs/protocols/ingress.md.

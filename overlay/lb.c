@@ -104,8 +104,8 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 }
 
 /*
- * If an identical entry exists, it is updated and no new one is added. Otherwise the list could
- * grow without limit, since it can't be trimmed while a sandbox keeps failing to apply its rules.
+ * Adds an entry, or updates an identical one. Duplicates could make the list grow without limit,
+ * because it can't be trimmed while a sandbox keeps failing to apply its rules.
  */
 static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {

@@ -69,7 +69,7 @@ void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg);
  * The name of the interface that links the host to the gate (the namespace that routes egress and
  * published ports). The caller frees the name.
  */
-char *net_name_of_interface_to_gate(const char *prefix);
+char *net_host_uplink_name(const char *prefix);
 
 /* ---- networks ---- */
 

@@ -89,8 +89,8 @@ struct host_networking {
 	bool has_configured_mtu;
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
-	uint64_t low_mtu_warning_node_id; /* a node whose MTU is too small to use, or 0 */
-	struct host_net_config host;      /* its list of peers is left empty */
+	uint64_t low_mtu_node_id;    /* a node whose MTU is too small to use, or 0 */
+	struct host_net_config host; /* its list of peers is left empty */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
@@ -134,8 +134,8 @@ struct host_networking {
 	struct sw_rand rand;
 	uint64_t batch_started_ms; /* monotonic time at which the last batch began */
 	/*
-	 * A full update covers all sandboxes. Until this monotonic time, it is postponed if new
-	 * sandboxes are waiting.
+	 * A full update covers all sandboxes. While new sandboxes are waiting, the next full
+	 * update does not start before this monotonic time.
 	 */
 	uint64_t next_full_update_ms;
 	bool needs_host_check;  /* the next batch must also check the gate and host rules */

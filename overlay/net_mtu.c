@@ -24,12 +24,12 @@ void net_update_cluster_mtu(struct host_networking *n, const struct view *ingres
 	uint64_t low_mtu_node_id;
 	uint32_t mtu = view_smallest_mtu(ingress, n->underlay_mtu, &low_mtu_node_id);
 
-	if (low_mtu_node_id != n->low_mtu_warning_node_id && low_mtu_node_id != 0)
+	if (low_mtu_node_id != n->low_mtu_node_id && low_mtu_node_id != 0)
 		sw_warn("a node's underlay MTU is below 1330 bytes, too small for overlay "
 			"networks; "
 			"large packets to that node will be lost until its MTU is raised",
 			SW_ID("node", low_mtu_node_id));
-	n->low_mtu_warning_node_id = low_mtu_node_id;
+	n->low_mtu_node_id = low_mtu_node_id;
 	if (mtu == n->smallest_mtu)
 		return;
 	sw_info("overlay MTU adjusted to the smallest underlay MTU", SW_INT("mtu", mtu),

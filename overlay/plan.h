@@ -100,9 +100,9 @@ struct netns_state {
 void netns_state_fini(struct netns_state *s);
 const struct kernel_link *netns_state_find_link(const struct netns_state *s, const char *name);
 /**
- * Whether the interface is another program's bridge for containers, such as docker0. A bridge does
- * not count if it leads to other hosts, that is, if one of the host's own interfaces is attached to
- * it or it is on the same subnet as the host's gateway.
+ * Whether the interface is another program's bridge for containers, such as docker0. Bridges that
+ * lead to other hosts don't count. Such a bridge either has one of the host's own interfaces as a
+ * port, or shares a subnet with the host's gateway.
  */
 bool link_is_foreign_bridge(const struct netns_state *host_state, int index);
 

@@ -64,8 +64,9 @@ enum netns_mode { NETNS_OPEN_EXISTING, NETNS_CREATE, NETNS_CREATE_WITH_IPV6 };
 int netns_open(struct sync_context *ctx, struct netns *netns, const char *path,
 	       enum netns_mode mode, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Executes each step in the namespace `outer` or `inner`, depending on the step's `side`. VXLAN
- * devices are created through the host's netlink socket.
+ * Executes the plan. A plan may span two namespaces, such as a bridge's (`outer`) and a sandbox's
+ * (`inner`). Each step's `side` selects one of them. VXLAN devices are created through the host's
+ * netlink socket.
  */
 int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *inner,
 		 const struct plan *p, struct sw_error *err) SW_MUST_CHECK;

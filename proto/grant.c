@@ -103,7 +103,7 @@ int grant_validate(const char *text, struct sw_error *err)
 	}
 	if (!is_known)
 		rc = sw_fail(err, SW_EINVAL,
-			     "invalid allow setting \"%.80s\": expected %s%s or devices=/PATTERN",
+			     "invalid --allow value \"%.80s\": expected %s%s or devices=/PATTERN",
 			     text, sw_buf_str(&known_names), devices_grant);
 	sw_buf_fini(&known_names);
 	return rc;

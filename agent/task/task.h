@@ -50,7 +50,7 @@ struct task {
 	bool stopped_manually; /* tasks_stop_container was called since the task started */
 	bool desired_running;  /* for `docker run` containers: the user wants it to be running */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
-	bool awaits_slot;      /* it is waiting for the task that it replaces to stop */
+	bool awaits_slot;      /* it must wait until its predecessor has stopped */
 	/*
 	 * Monotonic times. `up_since_ms` is when the task last started; for a task with a health
 	 * check, it is when the task became healthy. `restart_at_ms` is when its next restart is

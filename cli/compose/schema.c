@@ -26,7 +26,7 @@
 #define SECTION(...)            SECTION_WITH_POLICY(SECTION_REJECTS_UNKNOWN_KEYS, __VA_ARGS__)
 #define EXTENSIBLE_SECTION(...) SECTION_WITH_POLICY(SECTION_ALLOWS_X_KEYS, __VA_ARGS__)
 #define SPEC                    SCHEMA_SINCE_COMPOSE_SPEC
-#define SUBSECTION(l)           .subsection = &(l)
+#define SUBSECTION(section)     .subsection = &(section)
 #define NORMALIZE(f)            .normalize = (f)
 #define WARN(text)              .support = SCHEMA_IGNORED, .note = (text)
 #define WARN_IN_STACK_DEPLOY(text) \

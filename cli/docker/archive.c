@@ -1,9 +1,9 @@
 /*
  * Handles the requests of `docker cp`, which copies files to and from a container as a tar archive.
  *
- * The first time a handler calls await_rpc, the call starts an RPC and returns NULL. When the
- * answer arrives, the handler runs again from the top, and this time the call returns the answer
- * (see request.h).
+ * await_rpc starts an RPC and returns NULL the first time a handler calls it. When the answer
+ * arrives, the handler runs again from the top, and this time await_rpc returns the answer (see
+ * request.h).
  */
 #include "cli/docker/find.h"
 

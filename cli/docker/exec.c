@@ -294,7 +294,7 @@ void exec_attach(struct request *r)
 	start.input = request_bool_param(r, "stdin");
 	if (!request_bool_param(r, "stream") || (replay_logs && !start.input)) {
 		reply_hijack(r, spec->tty);
-		logs_stream_found_container(r, &found, request_bool_param(r, "stream"));
+		reply_with_container_logs(r, &found, request_bool_param(r, "stream"));
 	} else if (find_local_container(r) != NULL) {
 		r->state = sw_memdup(&spec->tty, sizeof spec->tty);
 		open_exec_stream(r, &callbacks, METHOD_ContainerAttach, &start);

@@ -74,7 +74,7 @@ void check_requested_platform(struct request *r);
 /* ---- logs.c ---- */
 
 /** Responds with the container's log. The caller may already have sent the headers. */
-void logs_stream_found_container(struct request *r, const struct found_container *c, bool follow);
+void reply_with_container_logs(struct request *r, const struct found_container *c, bool follow);
 
 /* ---- system.c ---- */
 

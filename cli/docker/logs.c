@@ -143,7 +143,7 @@ void logs_stream_task(struct request *r)
 		send_service_logs(r, s, t->id, t->version);
 }
 
-void logs_stream_found_container(struct request *r, const struct found_container *c, bool follow)
+void reply_with_container_logs(struct request *r, const struct found_container *c, bool follow)
 {
 	const struct log_options *options = begin_logs(r, c->info->revision->task, &follow);
 	Pb__TaskLogsRequest req = PB__TASK_LOGS_REQUEST__INIT;
@@ -169,5 +169,5 @@ void logs_stream_container(struct request *r)
 	struct found_container found;
 
 	if (find_container(r, &found))
-		logs_stream_found_container(r, &found, request_bool_param(r, "follow"));
+		reply_with_container_logs(r, &found, request_bool_param(r, "follow"));
 }

@@ -33,8 +33,8 @@ struct consensus_member {
 
 /**
  * The replicated state machine. All of its functions except `snapshot_next` are called on the
- * loop's thread. A consensus_* function never calls them directly, unless it opens, creates or
- * recovers a member.
+ * loop's thread. They may be called during consensus_open, consensus_bootstrap_from_state and
+ * consensus_recover, but never from inside any other function in this header.
  */
 struct consensus_fsm {
 	/** Applies the committed entry `index`. Must not fail. */

@@ -303,7 +303,7 @@ void ctl_warn_if_volume_left_behind(const struct control *c, const struct store_
 				    uint64_t service_id, char ***warnings, size_t *n);
 int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *new_spec,
 			     struct sw_error *err) SW_MUST_CHECK;
-/** Makes every service that uses the secret or config switch to its new version, `id`. */
+/** Updates the services that use a secret or config, so that they use its new version, `id`. */
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id);
 /**

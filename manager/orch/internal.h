@@ -146,7 +146,7 @@ Pb__JobRun *job_edit_run(struct service_view *v, uint64_t run_number);
 /** Creates and stops the tasks of an active run, and ends the run when it is finished. */
 void job_reconcile_run(struct service_view *v, const Pb__JobRun *run);
 /** Stops the live tasks of a run that has ended. */
-void job_stop_run_tasks(struct service_view *v, uint64_t run_number, Pb__TaskState desired);
+void job_stop_tasks_of_run(struct service_view *v, uint64_t run_number, Pb__TaskState desired);
 
 /* slot.c */
 /**

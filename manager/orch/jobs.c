@@ -255,7 +255,7 @@ static void trim_history(struct service_view *v)
 		if (succeeded ? ++n_succeeded <= history_limit(v->service, succeeded)
 			      : ++n_failed <= history_limit(v->service, succeeded))
 			continue;
-		job_stop_run_tasks(v, r->number, PB__TASK_STATE__TASK_REMOVE);
+		job_stop_tasks_of_run(v, r->number, PB__TASK_STATE__TASK_REMOVE);
 		Pb__JobStatus *edited = edit_job(v);
 		msg_free(&edited->history[i]->base);
 		memmove(&edited->history[i], &edited->history[i + 1],
@@ -300,7 +300,7 @@ void job_reconcile(struct service_view *v)
 		if (r->state == PB__JOB_STATE__JOB_ACTIVE)
 			job_reconcile_run(v, r);
 		else
-			job_stop_run_tasks(v, r->number, PB__TASK_STATE__TASK_SHUTDOWN);
+			job_stop_tasks_of_run(v, r->number, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	trim_history(v);
 	for (size_t i = 0; i < v->n_tasks && !service_view_tx_is_full(v); i++)

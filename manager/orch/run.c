@@ -302,7 +302,7 @@ void job_reconcile_run(struct service_view *v, const Pb__JobRun *run)
  * Unless `desired` is REMOVE, completed tasks are left alone, so that their containers and logs
  * stay available.
  */
-void job_stop_run_tasks(struct service_view *v, uint64_t run_number, Pb__TaskState desired)
+void job_stop_tasks_of_run(struct service_view *v, uint64_t run_number, Pb__TaskState desired)
 {
 	for (size_t i = 0; i < v->n_tasks && !service_view_tx_is_full(v); i++) {
 		const Pb__Task *t = v->tasks[i];

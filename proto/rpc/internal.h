@@ -275,8 +275,8 @@ struct rpc_stream {
 	struct sw_error *status;           /* how the call ended; NULL = OK */
 	struct sw_error *trailer_status;   /* server: what to put in the trailers; NULL = OK */
 	uint64_t deadline_ms, deadline_id; /* the stream's key in reactor->deadlines */
-	/* size limits for outgoing and incoming messages, respectively */
-	size_t max_message_bytes, max_incoming_bytes;
+	/* size limits for a single message */
+	size_t max_outgoing_bytes, max_incoming_bytes;
 
 	/* Request and response headers. */
 	size_t headers_size;

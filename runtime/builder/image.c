@@ -505,8 +505,8 @@ static int (*const apply_functions[BLD_INSTR_KIND_COUNT])(struct apply_ctx *) = 
 	[BLD_ONBUILD] = apply_onbuild,
 };
 
-bool bld_image_try_config_instr(struct bld_image *image, const struct bld_instr *instr, char escape,
-				const char *created_at, int *ret_rc, struct sw_error *err)
+bool bld_image_try_apply_instr(struct bld_image *image, const struct bld_instr *instr, char escape,
+			       const char *created_at, int *ret_rc, struct sw_error *err)
 {
 	struct apply_ctx a = {
 		.image = image,

@@ -54,12 +54,12 @@ const char *bld_image_workdir(const struct bld_image *image);
 void bld_image_record_step(struct bld_image *image, const char *created_by, const char *created_at,
 			   const char *diff_id);
 /**
- * Executes an instruction that changes only the configuration, sets `*ret_rc` to 0 or an error
- * code, and returns true. Returns false for any other instruction. `escape` is the Dockerfile's
- * escape character, and `created_at` is the timestamp of the history entry.
+ * If `instr` changes only the configuration, this function executes it, sets `*ret_rc` to 0 or an
+ * error code, and returns true. Otherwise it returns false. `escape` is the Dockerfile's escape
+ * character, and `created_at` is the timestamp of the history entry.
  */
-bool bld_image_try_config_instr(struct bld_image *image, const struct bld_instr *instr, char escape,
-				const char *created_at, int *ret_rc, struct sw_error *err);
+bool bld_image_try_apply_instr(struct bld_image *image, const struct bld_instr *instr, char escape,
+			       const char *created_at, int *ret_rc, struct sw_error *err);
 /** Removes and returns the image's ONBUILD triggers; the caller frees the result. */
 char **bld_image_take_onbuild_triggers(struct bld_image *image);
 /** Serializes the document deterministically; the caller frees the result. */

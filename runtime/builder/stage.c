@@ -266,8 +266,8 @@ static int execute_instr(struct step *s)
 	case BLD_WORKDIR:
 		return step_execute_workdir(s);
 	default:
-		if (!bld_image_try_config_instr(s->image, s->instr, s->escape,
-						step_history_timestamp(s), &rc, s->err))
+		if (!bld_image_try_apply_instr(s->image, s->instr, s->escape,
+					       step_history_timestamp(s), &rc, s->err))
 			rc = sw_fail(s->err, SW_EINTERNAL, "this instruction is not supported");
 		return rc;
 	}

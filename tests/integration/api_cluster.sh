@@ -337,5 +337,5 @@ check "the node is removed" within 120 docker_cli node rm n5
 "$lab_script" kill n4 all
 check "a node goes down" within 120 node_is n4 down
 check "service logs still succeeds" docker_cli service logs app
-check_dockerd_never_crashed
+check_swarm_dockerd_never_crashed
 finish_test

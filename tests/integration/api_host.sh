@@ -290,7 +290,7 @@ check "the event stream continues without duplicates" \
 	within 120 output_is "before after" xargs -a "$work_dir/events.out"
 
 echo "== swarm-dockerd exits"
-check_dockerd_never_crashed
+check_swarm_dockerd_never_crashed
 kill -9 "$(swarm_dockerd_pid n4)"
 check "if swarm-dockerd is killed, the next client starts it again" within 60 output_is OK via_node n4 api /_ping
 run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running after that time

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tests each Dockerfile feature on a node: mounts, ADD from URLs, ONBUILD, named contexts, heredocs, arguments,
-# ignore files, links, and the resulting container configuration.
+# .dockerignore, links, and the resulting container configuration.
 set -uo pipefail
 LAB=${LAB:-builder}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

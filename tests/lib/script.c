@@ -121,7 +121,7 @@ void script_run_until_idle(void)
 	}
 }
 
-/* ---- proto/rpc ---- */
+/* ---- fakes that replace the RPC layer (proto/rpc) ---- */
 
 static struct rpc_stream *open_stream(const ProtobufCMessageDescriptor *incoming_type)
 {

@@ -64,7 +64,7 @@ struct manager {
 	struct sim_member raft;
 	struct store *store;
 	struct store_watcher watcher;
-	struct leader *leader;
+	struct leader *leader_logic;
 	struct assigner *assigner; /* computes the assignments for this manager's agents */
 	struct overview *overview;
 	struct sw_list proposals;

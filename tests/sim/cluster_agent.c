@@ -35,7 +35,7 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 	struct manager *leader = reachable_leader(a);
 
 	if (leader != NULL && a->statuses_sent_epoch == leader->epoch)
-		leader_record_status(leader->leader, a->node_id, s);
+		leader_record_status(leader->leader_logic, a->node_id, s);
 	else
 		a->statuses_sent_epoch = 0;
 }
@@ -50,12 +50,12 @@ static void send_report(struct agent *a)
 
 	if (leader == NULL)
 		return;
-	leader_record_heartbeat(leader->leader, a->node_id, a->world->sim.now_ms);
+	leader_record_heartbeat(leader->leader_logic, a->node_id, a->world->sim.now_ms);
 	assigner_set_leader_raft_index(a->world->managers[a->manager_index].assigner, a->node_id,
 				       store_applied_index(leader->store));
 	if (!a->is_network_stuck)
 		leader_record_applied_index(
-			leader->leader, a->node_id,
+			leader->leader_logic, a->node_id,
 			assigner_acked_index(a->world->managers[a->manager_index].assigner,
 					     a->node_id));
 	if (a->statuses_sent_epoch == leader->epoch)
@@ -112,7 +112,8 @@ static void report_refused_connection(const struct agent *a)
 	struct manager *leader = find_leader(a->world);
 
 	if (leader != NULL && !a->is_cut_off)
-		leader_record_connection_refused(leader->leader, a->node_id, a->world->sim.now_ms);
+		leader_record_connection_refused(leader->leader_logic, a->node_id,
+						 a->world->sim.now_ms);
 }
 
 void agent_tick(struct agent *a)

@@ -68,7 +68,7 @@ bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(v
 struct control control_context_of(struct manager *m)
 {
 	return (struct control){.env = {.store = m->store,
-					.leader = m->leader,
+					.leader = m->leader_logic,
 					.proposer = {.rand = &m->world->sim.rand}}};
 }
 

@@ -104,15 +104,16 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 	return same_keys(&a->waiting, &b->waiting) ? NULL : "pending tasks";
 }
 
-/* m->leader holds the allocator and the scheduler. It exists on followers too. */
+/* m->leader_logic holds the allocator and the scheduler. It exists on followers too. */
 void check_allocator_and_scheduler(struct manager *m)
 {
 	struct allocator *alloc = allocator_new(m->store);
 	struct sched *sched = sched_new(m->store);
-	const char *difference = find_alloc_difference(leader_get_allocator(m->leader), alloc);
+	const char *difference =
+		find_alloc_difference(leader_get_allocator(m->leader_logic), alloc);
 
 	if (difference == NULL)
-		difference = find_sched_difference(leader_get_scheduler(m->leader), sched);
+		difference = find_sched_difference(leader_get_scheduler(m->leader_logic), sched);
 	if (difference != NULL) {
 		char text[100];
 

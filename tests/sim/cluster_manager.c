@@ -125,7 +125,7 @@ void manager_boot(struct manager *m)
 	store_set_supported_level(m->store, m->max_supported_level);
 	m->watcher = (struct store_watcher){.on_change = check_store_change, .arg = m};
 	store_watch(m->store, &m->watcher);
-	m->leader = leader_new(m->store, sw_rand_u64(&m->world->sim.rand));
+	m->leader_logic = leader_new(m->store, sw_rand_u64(&m->world->sim.rand));
 	m->assigner = assigner_new(m->store);
 	m->overview = overview_new(m->store, &sim_overview_request);
 	m->is_leader = m->was_leader = false;
@@ -145,7 +145,7 @@ void manager_crash(struct manager *m)
 	}
 	overview_free(m->overview);
 	assigner_free(m->assigner);
-	leader_free(m->leader);
+	leader_free(m->leader_logic);
 	store_free(m->store);
 }
 
@@ -173,29 +173,29 @@ bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(
 
 static void proposal_on_done(void *arg, int rc)
 {
-	leader_finish_pass(((struct manager *)arg)->leader, rc);
+	leader_finish_pass(((struct manager *)arg)->leader_logic, rc);
 }
 
 static void run_pass(struct manager *m)
 {
 	uint64_t now = m->world->sim.now_ms;
-	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), now);
-	uint64_t delay_ms = leader_ms_until_next_pass(m->leader, sw_wall_ms(), now);
+	struct store_tx *tx = leader_compute_pass(m->leader_logic, sw_wall_ms(), now);
+	uint64_t delay_ms = leader_ms_until_next_pass(m->leader_logic, sw_wall_ms(), now);
 
 	m->next_pass_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;
-	if (leader_last_rule_violation(m->leader) != NULL)
-		world_fail(m->world, leader_last_rule_violation(m->leader)->rule,
-			   leader_last_rule_violation(m->leader)->id, now);
+	if (leader_last_rule_violation(m->leader_logic) != NULL)
+		world_fail(m->world, leader_last_rule_violation(m->leader_logic)->rule,
+			   leader_last_rule_violation(m->leader_logic)->id, now);
 	if (tx == NULL)
 		return;
 	if (!manager_propose(m, tx, proposal_on_done, m))
-		leader_finish_pass(m->leader, SW_ENOTLEADER);
+		leader_finish_pass(m->leader_logic, SW_ENOTLEADER);
 	store_tx_free(tx);
 }
 
 static void end_leadership(struct manager *m)
 {
-	leader_end_term(m->leader);
+	leader_end_term(m->leader_logic);
 	for (struct sw_list *l; (l = sw_list_pop(&m->proposals)) != NULL;) {
 		struct pending_proposal *p = sw_list_entry(l, struct pending_proposal, link);
 
@@ -212,14 +212,14 @@ void manager_tick(struct manager *m)
 		return;
 	sim_member_tick(&m->raft);
 	if (m->is_leader && !m->was_leader) {
-		leader_begin_term(m->leader, now);
+		leader_begin_term(m->leader_logic, now);
 		m->epoch = ++m->world->last_epoch; /* identifies this period of leadership */
 	} else if (!m->is_leader && m->was_leader) {
 		end_leadership(m);
 	}
 	m->was_leader = m->is_leader;
-	if (m->is_leader && (leader_has_work(m->leader) || now >= m->next_pass_ms ||
-			     leader_ms_until_next_pass(m->leader, sw_wall_ms(), now) == 0))
+	if (m->is_leader && (leader_has_work(m->leader_logic) || now >= m->next_pass_ms ||
+			     leader_ms_until_next_pass(m->leader_logic, sw_wall_ms(), now) == 0))
 		run_pass(m);
 }
 

@@ -79,7 +79,7 @@ void report_supported_format_level(const struct agent *a, struct manager *leader
 		return;
 	d = msg_clone_of(Pb__NodeDescription, n->description);
 	d->level = a->max_supported_level;
-	leader_record_description(leader->leader, a->node_id, d);
+	leader_record_description(leader->leader_logic, a->node_id, d);
 	msg_free(&d->base);
 }
 

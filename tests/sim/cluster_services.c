@@ -1,10 +1,10 @@
 /*
  * Creates and checks three services, each of which tests a different feature:
  *
- *	"global"     runs on every node, and is on the second of the cluster's two networks
+ *	"global"     runs on every node, and uses the second of the cluster's two networks
  *	"device"     needs one device per task (each node has one); its image is in a
  *	             registry that requires credentials
- *	"dependent"  depends on "device", spreads over zones, and is on both networks
+ *	"dependent"  depends on "device", is spread across zones, and uses both networks
  *
  * The invariants:
  * - No device is assigned twice.

@@ -128,7 +128,7 @@ static struct desired_sandbox_state make_sandbox(struct desired_interface_state 
 					      .has_ipv6 = ipv6};
 }
 
-static void a_sandbox_has_ipv6_only_for_outbound_traffic(void **state)
+static void only_the_outbound_interface_of_a_sandbox_gets_ipv6(void **state)
 {
 	static const struct netns_state empty;
 	struct desired_interface_state interfaces[2];
@@ -223,7 +223,7 @@ int main(void)
 		cmocka_unit_test(a_bind_address_selects_its_address_families),
 		cmocka_unit_test(bind_addresses_conflict_only_if_they_overlap),
 		cmocka_unit_test(interface_names_are_validated_and_compared),
-		cmocka_unit_test(a_sandbox_has_ipv6_only_for_outbound_traffic),
+		cmocka_unit_test(only_the_outbound_interface_of_a_sandbox_gets_ipv6),
 		cmocka_unit_test(existing_addresses_are_not_added_again),
 		cmocka_unit_test(a_gate_without_ipv6_gets_no_ipv6_addresses),
 	};

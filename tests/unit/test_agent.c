@@ -122,7 +122,7 @@ FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
 FAKE_RETURNING(is_disk_full ? "disk full" : NULL,
 	       const char *disk_full_message(const struct disk_monitor *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
-FAKE_RETURNING(NULL, char *net_name_of_interface_to_gate(const char *prefix))
+FAKE_RETURNING(NULL, char *net_host_uplink_name(const char *prefix))
 FAKE_RETURNING("no runtime", const char *oci_runtime_problem(const struct oci_finder *oci))
 FAKE_RETURNING("crun 1", const char *oci_runtime_version(const struct oci_finder *oci))
 FAKE_RETURNING((const void *)p,

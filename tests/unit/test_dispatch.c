@@ -54,7 +54,7 @@ struct fixture {
 	size_t max_report_bytes;         /* packed size of the largest report */
 	unsigned n_statuses_received;    /* statuses in the reports */
 	bool fail_next_report;           /* makes the next report with statuses fail */
-	bool current_report_fails;       /* makes the report in flight fail */
+	bool current_report_fails;       /* makes the in-flight report fail */
 	size_t status_text_length;       /* the length of the last reported status text */
 	bool autolock_enabled, has_unlock_key;
 	bool leader_unreachable; /* makes all reports fail */
@@ -62,8 +62,7 @@ struct fixture {
 	struct sw_buf agent_log, leader_log;
 	bool session_ended;
 	struct sw_error end_status;
-	struct sw_buf
-		assignment_parts; /* the parts received so far of a large Assignments message */
+	struct sw_buf assignment_parts; /* collects the parts of a large Assignments message */
 };
 
 static void test_on_timeout(struct sw_timer *t)

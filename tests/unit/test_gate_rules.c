@@ -20,18 +20,18 @@
  * Loads the rules of an earlier run of the agent. They publish two ports: one for the service WEB,
  * and one for a service that will be gone when the agent restarts.
  */
-static void load_old_rules(struct rules_fixture *w)
+static void load_old_rules(struct rules_fixture *netns)
 {
 	struct gate_fixture g;
 	struct sw_buf commands;
 
-	rules_enter_namespace(w);
+	rules_enter_namespace(netns);
 	run_shell("ip link add vx up type bridge");
 	gate_fixture_setup_with_web(&g, &commands);
-	rules_load(w, &commands);
+	rules_load(netns, &commands);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
 	gate_fixture_generate_commands(&g, &commands);
-	rules_load(w, &commands);
+	rules_load(netns, &commands);
 	gate_fixture_teardown(&g, &commands);
 }
 
@@ -39,49 +39,49 @@ static void a_takeover_drops_a_port_that_was_removed_in_the_meantime(void **stat
 {
 	sw_autofree char *after_takeover = NULL, *after_republish = NULL;
 	struct sw_buf commands, takeover = SW_BUF_INIT(TEXT_MAX);
-	struct rules_fixture w;
+	struct rules_fixture netns;
 	struct gate_fixture g;
 
 	(void)state;
-	load_old_rules(&w);
+	load_old_rules(&netns);
 	gate_fixture_setup_with_web(&g, &commands);
 	gate_append_takeover_commands(g.gate, &takeover);
-	rules_load(&w, &takeover);
-	after_takeover = rules_dump(&w);
+	rules_load(&netns, &takeover);
+	after_takeover = rules_dump(&netns);
 	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
 	assert_null(strstr(after_takeover, "tcp . 8081"));
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
 	gate_fixture_generate_commands(&g, &commands);
-	rules_load(&w, &commands);
-	after_republish = rules_dump(&w);
+	rules_load(&netns, &commands);
+	after_republish = rules_dump(&netns);
 	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
 	sw_buf_fini(&takeover);
 	gate_fixture_teardown(&g, &commands);
-	rules_leave_namespace(&w);
+	rules_leave_namespace(&netns);
 }
 
 static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 {
 	sw_autofree char *before = NULL, *after = NULL;
 	struct sw_buf commands, takeover = SW_BUF_INIT(TEXT_MAX);
-	struct rules_fixture w;
+	struct rules_fixture netns;
 	struct gate_fixture g;
 	struct sw_error err;
 
 	(void)state;
-	load_old_rules(&w);
-	before = rules_dump(&w);
+	load_old_rules(&netns);
+	before = rules_dump(&netns);
 	gate_fixture_setup_with_web(&g, &commands);
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS); /* changes this node's number */
 	gate_fixture_generate_commands(&g, &commands);
 	gate_append_takeover_commands(g.gate, &takeover);
-	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
-	after = rules_dump(&w);
+	assert_int_not_equal(nftables_run(netns.nft, sw_buf_str(&takeover), NULL, &err), 0);
+	after = rules_dump(&netns);
 	assert_string_equal(before, after);
-	rules_load(&w, &commands); /* creates the rules from scratch */
+	rules_load(&netns, &commands); /* creates the rules from scratch */
 	sw_buf_fini(&takeover);
 	gate_fixture_teardown(&g, &commands);
-	rules_leave_namespace(&w);
+	rules_leave_namespace(&netns);
 }
 
 /* ---- random changes ---- */
@@ -220,12 +220,12 @@ static void make_random_change(struct fixture *f)
 	}
 }
 
-static void update_kernel_rules(struct fixture *f, struct rules_fixture *w)
+static void update_kernel_rules(struct fixture *f, struct rules_fixture *netns)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
 	gate_fixture_append_commands(&f->gate_fixture, 0, &commands);
-	rules_load(w, &commands);
+	rules_load(netns, &commands);
 	f->loaded_node_number = gate_node_number(f->gate_fixture.gate);
 	sw_buf_fini(&commands);
 }
@@ -234,20 +234,20 @@ static void update_kernel_rules(struct fixture *f, struct rules_fixture *w)
  * Takes over the rules as a restarted agent would, without knowing what the loaded nftables maps
  * contain.
  */
-static void take_over(struct fixture *f, struct rules_fixture *w)
+static void take_over(struct fixture *f, struct rules_fixture *netns)
 {
 	struct sw_buf commands = SW_BUF_INIT(TEXT_MAX);
 
 	gate_refresh(f->gate_fixture.gate, f->gate_fixture.ingress.view, SELF, 0);
 	if (gate_node_number(f->gate_fixture.gate) == f->loaded_node_number) {
 		gate_append_takeover_commands(f->gate_fixture.gate, &commands);
-		rules_load(w, &commands);
+		rules_load(netns, &commands);
 		f->gate_fixture.applied_generation = gate_rules_generation(f->gate_fixture.gate);
 	}
 	sw_buf_fini(&commands);
 }
 
-static void change_and_compare(struct fixture *f, struct rules_fixture *w)
+static void change_and_compare(struct fixture *f, struct rules_fixture *netns)
 {
 	sw_autofree char *updated_rules = NULL, *fresh_rules = NULL;
 
@@ -257,12 +257,12 @@ static void change_and_compare(struct fixture *f, struct rules_fixture *w)
 			gate_refresh(f->gate_fixture.gate, f->gate_fixture.ingress.view, SELF, 0);
 	}
 	if (random_below(f, 4) == 0)
-		take_over(f, w);
-	update_kernel_rules(f, w);
-	updated_rules = rules_dump(w);
+		take_over(f, netns);
+	update_kernel_rules(f, netns);
+	updated_rules = rules_dump(netns);
 	f->gate_fixture.applied_generation = 0; /* makes the next load start from scratch */
-	update_kernel_rules(f, w);
-	fresh_rules = rules_dump(w);
+	update_kernel_rules(f, netns);
+	fresh_rules = rules_dump(netns);
 	assert_string_equal(updated_rules, fresh_rules);
 }
 
@@ -270,20 +270,20 @@ static void change_and_compare(struct fixture *f, struct rules_fixture *w)
 static void incremental_updates_give_the_same_rules_as_starting_from_scratch(void **state)
 {
 	struct fixture f = {.own_node_number = SELF};
-	struct rules_fixture w;
+	struct rules_fixture netns;
 
 	(void)state;
-	rules_enter_namespace(&w);
+	rules_enter_namespace(&netns);
 	run_shell("ip link add vx up type bridge");
 	gate_fixture_init(&f.gate_fixture);
 	sw_rand_init(&f.rand, 7);
 	for (size_t i = 0; i < SW_COUNT(f.port_owners); i++)
 		f.port_owners[i] = NO_OWNER;
-	update_kernel_rules(&f, &w);
+	update_kernel_rules(&f, &netns);
 	for (unsigned round = 0; round < N_ROUNDS; round++)
-		change_and_compare(&f, &w);
+		change_and_compare(&f, &netns);
 	gate_fixture_fini(&f.gate_fixture);
-	rules_leave_namespace(&w);
+	rules_leave_namespace(&netns);
 }
 
 int main(void)

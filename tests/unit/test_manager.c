@@ -112,7 +112,7 @@ static void a_follower_forwards_agent_reports(void **state)
 
 /* ---- after a power failure ---- */
 
-/* Returns true if every manager knows who the leader is, and lists the current address of `m`. */
+/* Returns true if every manager knows both the leader and the current address of `m`. */
 static bool is_known_everywhere(const struct manager_group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
@@ -193,13 +193,13 @@ static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 	batch.index = store_applied_index(m->store);
 	batch.digest = store_digest(m->store);
 	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
-	assert_int_equal(ordered_map_count(&m->diverged_nodes), 0);
+	assert_int_equal(ordered_map_count(&m->diverged_managers), 0);
 	batch.digest++;
 	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
 	batch.digest--;
 	batch.index++; /* a digest for an entry that the leader has not applied is ignored */
 	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
-	assert_int_equal(ordered_map_count(&m->diverged_nodes), 1);
+	assert_int_equal(ordered_map_count(&m->diverged_managers), 1);
 	while (!has_event(m->store, "diverged"))
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 }

@@ -157,9 +157,9 @@ static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state
 	store_free(s);
 }
 
-static void prefix_matching_includes_the_highest_id_and_ids_win_over_names(void **state)
+static void ids_win_over_names_and_a_prefix_matches_even_its_highest_id(void **state)
 {
-	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
+	enum { HIGHEST_ID = 2 * 36 - 1 }; /* the highest ID that starts with 000000000001 */
 	struct store *s = store_with_service(HIGHEST_ID, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
 	const struct store_object *object;
@@ -705,7 +705,7 @@ int main(void)
 		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
 		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
 		cmocka_unit_test(a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix),
-		cmocka_unit_test(prefix_matching_includes_the_highest_id_and_ids_win_over_names),
+		cmocka_unit_test(ids_win_over_names_and_a_prefix_matches_even_its_highest_id),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),

@@ -213,11 +213,11 @@ function meanFraction(fractionOf) {
 }
 
 function updateMeterRow({ resource, total, cells }) {
-	const usedOf = column => usedFraction(column, resource.key);
+	const usedFractionOf = column => usedFraction(column, resource.key);
 
-	setText(total, describeUsage(meanFraction(usedOf), meanFraction(resource.reservedFraction)));
+	setText(total, describeUsage(meanFraction(usedFractionOf), meanFraction(resource.reservedFraction)));
 	cluster.overview.columns.forEach((column, i) => {
-		const used = usedOf(column), reserved = resource.reservedFraction(column);
+		const used = usedFractionOf(column), reserved = resource.reservedFraction(column);
 		const sampleNote = column.heading.fold && used >= 0
 			? ` (usage is sampled on ${formatCount(column.sample_nodes.length, 'node')})` : '';
 		const label = `${column.heading.name}: ${describeUsage(used, reserved) || 'unknown'}${sampleNote}`;

@@ -352,24 +352,24 @@ static int lex_until(struct lexer *lex, char terminator, bool keep_escapes, stru
 	return rc;
 }
 
-static int lex_text(const struct bld_shell_options *s, const char *text, struct output *o,
+static int lex_text(const struct bld_shell_options *options, const char *text, struct output *o,
 		    struct sw_error *err)
 {
-	struct lexer lex = {.options = s, .cursor = text, .err = err};
+	struct lexer lex = {.options = options, .cursor = text, .err = err};
 	int rc;
 
 	output_init(o);
-	rc = lex_until(&lex, 0, s->keep_escapes, o);
+	rc = lex_until(&lex, 0, options->keep_escapes, o);
 	if (rc == 0)
 		end_word(o);
 	return rc < 0 ? sw_wrap(err, "failed to process \"%.160s\"", text) : 0;
 }
 
-int bld_shell_expand(const struct bld_shell_options *s, const char *text, char **ret,
+int bld_shell_expand(const struct bld_shell_options *options, const char *text, char **ret,
 		     struct sw_error *err)
 {
 	struct output o;
-	int rc = lex_text(s, text, &o, err);
+	int rc = lex_text(options, text, &o, err);
 
 	if (rc == 0)
 		*ret = sw_strdup(sw_buf_str(&o.text));
@@ -377,11 +377,11 @@ int bld_shell_expand(const struct bld_shell_options *s, const char *text, char *
 	return rc;
 }
 
-int bld_shell_expand_words(const struct bld_shell_options *s, const char *text, char ***ret,
+int bld_shell_expand_words(const struct bld_shell_options *options, const char *text, char ***ret,
 			   struct sw_error *err)
 {
 	struct output o;
-	int rc = lex_text(s, text, &o, err);
+	int rc = lex_text(options, text, &o, err);
 
 	if (rc == 0)
 		*ret = take_ptr(&o.words);

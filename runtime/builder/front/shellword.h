@@ -31,11 +31,11 @@ struct bld_shell_options {
 };
 
 /** Expands the whole text as one word. The caller frees the result. */
-int bld_shell_expand(const struct bld_shell_options *s, const char *text, char **ret,
+int bld_shell_expand(const struct bld_shell_options *options, const char *text, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Expands the text and splits it at unquoted white space. The values of unquoted variables are
  * split too. The result is NULL-terminated, or NULL if there are no words.
  */
-int bld_shell_expand_words(const struct bld_shell_options *s, const char *text, char ***ret,
+int bld_shell_expand_words(const struct bld_shell_options *options, const char *text, char ***ret,
 			   struct sw_error *err) SW_MUST_CHECK;

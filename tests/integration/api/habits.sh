@@ -113,5 +113,5 @@ while read -r number line; do
 done <"$integration_dir/api/habits.txt"
 check "habits.txt covers all 180 numbered commands" \
 	output_is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$integration_dir/api/habits.txt" | tr , '\n')
-check_dockerd_never_crashed
+check_swarm_dockerd_never_crashed
 finish_test

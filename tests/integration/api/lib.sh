@@ -35,4 +35,4 @@ swarm_dockerd_pid() { pgrep -f "swarm-dockerd --run-dir $run_dir/$1/run "; } # N
 crash_log_lines() {
 	grep -hE 'swarm-dockerd exited|Sanitizer|runtime error' "$run_dir"/n*/agent.log | grep -v '"status":137'
 }
-check_dockerd_never_crashed() { check "swarm-dockerd never crashed" output_is "" crash_log_lines; }
+check_swarm_dockerd_never_crashed() { check "swarm-dockerd never crashed" output_is "" crash_log_lines; }

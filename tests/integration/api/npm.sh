@@ -14,5 +14,5 @@ start_lab 4 3
 for package in dockerode testcontainers; do
 	check "$package works" outside_cluster timeout 300 node "$integration_dir/api/npm.js" $package
 done
-check_dockerd_never_crashed
+check_swarm_dockerd_never_crashed
 finish_test

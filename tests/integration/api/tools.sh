@@ -95,5 +95,5 @@ check "the container is still running" output_is running docker_cli inspect -f '
 check "compose down succeeds" compose down -v
 check "nothing is left behind" output_is "" echo "$(docker_cli ps -aq -f label=com.docker.compose.project)$(
 	docker_cli network ls -q -f name=^c_)$(docker_cli volume ls -q)"
-check_dockerd_never_crashed
+check_swarm_dockerd_never_crashed
 finish_test
