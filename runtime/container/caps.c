@@ -126,15 +126,15 @@ int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, s
 		return rc;
 	for (size_t c = 0; c < SW_COUNT(all_caps); c++)
 		cap_set[c] = all_caps[c].is_default || privileged;
-	/* "drop ALL, add X" leaves only X, and "add ALL, drop X" leaves everything but X. */
-	if (includes_keyword_all(cap_drop, n_drop)) {
-		rc = update_cap_set(cap_drop, n_drop, false, cap_set, err);
-		if (rc == 0)
-			rc = update_cap_set(cap_add, n_add, true, cap_set, err);
-	} else {
+	/* As in Docker, cap_add wins over cap_drop, except that "add ALL, drop X" drops X. */
+	if (includes_keyword_all(cap_add, n_add) && !includes_keyword_all(cap_drop, n_drop)) {
 		rc = update_cap_set(cap_add, n_add, true, cap_set, err);
 		if (rc == 0)
 			rc = update_cap_set(cap_drop, n_drop, false, cap_set, err);
+	} else {
+		rc = update_cap_set(cap_drop, n_drop, false, cap_set, err);
+		if (rc == 0)
+			rc = update_cap_set(cap_add, n_add, true, cap_set, err);
 	}
 	if (rc < 0)
 		return rc;

@@ -44,6 +44,8 @@ static void capabilities_are_added_and_dropped(void **state)
 	assert_false(has_cap("CHOWN", "ALL", ALL_CAPS, "CAP_KILL"));
 	assert_true(has_cap("ALL", "CHOWN", ALL_CAPS, "CAP_SYS_ADMIN"));
 	assert_false(has_cap("ALL", "CHOWN", ALL_CAPS, "CAP_CHOWN"));
+	/* As in Docker, a capability that is named in both lists is kept. */
+	assert_true(has_cap("CHOWN", "CHOWN", ALL_CAPS, "CAP_CHOWN"));
 }
 
 /* The OCI runtime refuses to start a container that asks for a capability the host lacks. */
