@@ -757,8 +757,8 @@ static void durations_are_parsed_as_in_go(void **state)
 		    {"0", 0},
 		    {"1.5\xc2\xb5s", 1500},
 		    {"2\xce\xbcs", 2000}};
-	static const char *const invalid[] = {"",  "1",        "1d",
-					      "s", "2600000h", "9999999999999999999ns"};
+	static const char *const invalid[] = {"1.2.3s", ".s", "",         "1",
+					      "1d",     "s",  "2600000h", "9999999999999999999ns"};
 	uint64_t ns;
 
 	(void)state;

@@ -227,9 +227,10 @@ int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "time: invalid duration \"\"");
 	while (*cursor != 0) {
 		size_t number_len = strspn(cursor, "0123456789."), k = 0, unit_len;
-		double value = strtod(cursor, NULL);
+		char *number_end;
+		double value = strtod(cursor, &number_end);
 
-		if (number_len == 0 || number_len > 18)
+		if (number_len == 0 || number_len > 18 || number_end < cursor + number_len)
 			return sw_fail(err, SW_EINVAL, "time: invalid duration \"%.40s\"", s);
 		cursor += number_len;
 		if (*cursor == 0)
