@@ -141,6 +141,15 @@ static void pull_image(struct request *r)
 	stream_open(r, &callbacks, METHOD_ImagePull, &req);
 }
 
+/* Whether `platform`, in the form [linux/]ARCH[/VARIANT], names the architecture `arch`. */
+static bool platform_has_arch(const char *platform, const char *arch)
+{
+	const char *after_os = sw_skip_prefix(platform, "linux/");
+	const char *after_arch = sw_skip_prefix(after_os != NULL ? after_os : platform, arch);
+
+	return after_arch != NULL && (*after_arch == 0 || *after_arch == '/');
+}
+
 void check_requested_platform(struct request *r)
 {
 	const char *requested = request_param(r, "platform");
@@ -148,7 +157,8 @@ void check_requested_platform(struct request *r)
 						 ? await_host_info(r, true /* with_description */)
 						 : NULL;
 
-	if (host_info != NULL && strstr(requested, host_info->description->platform->arch) == NULL)
+	if (host_info != NULL &&
+	    !platform_has_arch(requested, host_info->description->platform->arch))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"platform %.40s is not supported: this node only has images for linux/%s",
 			requested, host_info->description->platform->arch);
