@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { CHUNK_ENTRIES = 128 };
+enum { CHUNK_ENTRIES = 128, PREFETCH_STRIDE = 8 };
 
 struct entry {
 	struct ordered_map_key key;
@@ -65,6 +65,9 @@ static uint32_t find_slot(const struct chunk *chunk, struct ordered_map_key k)
 {
 	uint32_t lo = 0, hi = chunk->n;
 
+	/* In a large map, each step of the search would otherwise wait for its own cache miss. */
+	for (size_t i = 0; i < CHUNK_ENTRIES; i += PREFETCH_STRIDE)
+		__builtin_prefetch(&chunk->entries[i]);
 	while (lo < hi) {
 		uint32_t mid = (lo + hi) / 2;
 

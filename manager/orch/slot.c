@@ -145,8 +145,11 @@ static void start_in_update_order(struct service_view *v, const struct slot *s, 
  */
 static void stop_duplicates(struct service_view *v, const struct slot *s, bool want_current)
 {
-	const Pb__Task *keep = slot_live_task(v, s, want_current);
+	const Pb__Task *keep;
 
+	if (s->n_tasks < 2)
+		return;
+	keep = slot_live_task(v, s, want_current);
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
@@ -185,12 +188,12 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 	slot_retire_dead_tasks(v, s);
 	current = slot_live_task(v, s, WANT_CURRENT_TASK);
 	stop_duplicates(v, s, WANT_OUTDATED_TASK);
-	outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 	if (current != NULL) {
 		start_in_update_order(v, s, current);
 		stop_duplicates(v, s, WANT_CURRENT_TASK);
 		return;
 	}
+	outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 	last_dead = last_dead_task(v, s);
 	if (last_dead != NULL && !restart_is_needed(v, s, last_dead, &not_before_ms, &attempt))
 		return;

@@ -26,6 +26,8 @@ struct store {
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object);
 void store_item_unref(struct store_item *item);
+/** Returns NULL if there is no such object. The caller does not receive a reference. */
+struct store_item *store_get_item(const struct store *s, Pb__Kind kind, uint64_t id);
 /** Inserts or replaces an object, without notifying the watchers. */
 void store_put(struct store *s, struct store_item *owned_item);
 /** Empties the store and sets its index, without notifying the watchers. */

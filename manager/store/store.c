@@ -161,7 +161,7 @@ static void remove_item(struct store *s, Pb__Kind kind, uint64_t id)
 	}
 }
 
-static struct store_item *get_item(const struct store *s, Pb__Kind kind, uint64_t id)
+struct store_item *store_get_item(const struct store *s, Pb__Kind kind, uint64_t id)
 {
 	return ordered_map_get(&s->tables[kind].by_id, ordered_map_id_key(id));
 }
@@ -292,7 +292,7 @@ static int decode_and_check_command(const struct store *s, uint64_t index, const
 
 		if (rc != 0)
 			return rc;
-		d->old[i] = get_item(s, r->kind, r->id);
+		d->old[i] = store_get_item(s, r->kind, r->id);
 		if (d->old[i] != NULL)
 			d->old[i]->refs++;
 	}
@@ -396,7 +396,7 @@ size_t store_count(const struct store *s, Pb__Kind kind)
 
 const struct store_object *store_get(const struct store *s, Pb__Kind kind, uint64_t id)
 {
-	const struct store_item *item = get_item(s, kind, id);
+	const struct store_item *item = store_get_item(s, kind, id);
 
 	return item != NULL ? item->object : NULL;
 }

@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "base/mem.h"
+#include "manager/store/internal.h"
 #include "proto/level.h"
 #include "proto/msg.h"
 
@@ -9,7 +10,8 @@
 
 /* A change to one object. store_tx_pack turns each edit into one row of a Raft command. */
 struct edit {
-	uint64_t expected_version;   /* the version that was read, or 0 for a new object */
+	struct store_item
+		*original; /* a reference to the version that was read; NULL for a new object */
 	struct store_object *object; /* NULL if the object is removed */
 };
 
@@ -28,8 +30,18 @@ struct store_tx *store_tx_new(const struct store *s, int64_t now_ms)
 	return tx;
 }
 
+static struct edit *edit_new(struct store_item *original)
+{
+	struct edit *e = sw_new(struct edit);
+
+	e->original = original;
+	original->refs++;
+	return e;
+}
+
 static void edit_free(struct edit *e)
 {
+	store_item_unref(e->original);
 	if (e->object != NULL)
 		msg_free(&e->object->base);
 	free(e);
@@ -69,18 +81,17 @@ void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *owned_object)
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	struct edit *e = ordered_map_get(&tx->edits, edit_key(kind, id));
-	const struct store_object *old;
+	struct store_item *old;
 
 	if (e != NULL) {
 		SW_ASSERT(e->object != NULL);
 		return e->object;
 	}
-	old = store_get(tx->store, kind, id);
+	old = store_get_item(tx->store, kind, id);
 	SW_ASSERT(old != NULL);
-	e = sw_new(struct edit);
-	e->expected_version = old->version;
+	e = edit_new(old);
 	/* Keep unknown fields, because the newer release that wrote them may still need them. */
-	e->object = msg_clone_with_unknown_fields(&old->base);
+	e->object = msg_clone_with_unknown_fields(&old->object->base);
 	e->object->updated_ms = tx->now_ms;
 	ordered_map_set(&tx->edits, edit_key(kind, id), e);
 	return e->object;
@@ -89,7 +100,7 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
 	struct edit *e = ordered_map_get(&tx->edits, edit_key(kind, id));
-	const struct store_object *old = store_get(tx->store, kind, id);
+	struct store_item *old = store_get_item(tx->store, kind, id);
 
 	if (e != NULL) {
 		if (e->object != NULL)
@@ -97,14 +108,13 @@ void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 		e->object = NULL;
 		if (old == NULL) {
 			ordered_map_remove(&tx->edits, edit_key(kind, id));
-			free(e);
+			edit_free(e);
 		}
 		return;
 	}
 	if (old == NULL)
 		return;
-	e = sw_new(struct edit);
-	e->expected_version = old->version;
+	e = edit_new(old);
 	ordered_map_set(&tx->edits, edit_key(kind, id), e);
 }
 
@@ -172,8 +182,8 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 	if (e == NULL)
 		return false;
 	*ret = (struct store_change){.kind = kind, .id = it->map_iter.key.second, .new = e->object};
-	if (e->expected_version != 0)
-		ret->old = store_get(tx->store, kind, ret->id);
+	if (e->original != NULL)
+		ret->old = e->original->object;
 	return true;
 }
 
@@ -219,7 +229,7 @@ size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 		pb__row__init(&rows[i]);
 		rows[i].kind = (Pb__Kind)it.key.first;
 		rows[i].id = it.key.second;
-		rows[i].expected_version = e->expected_version;
+		rows[i].expected_version = e->original != NULL ? e->original->object->version : 0;
 		if (e->object != NULL)
 			rows[i].object.len = msg_pack(&e->object->base, &rows[i].object.data);
 		c.rows[i] = &rows[i];

@@ -45,8 +45,8 @@ const struct store *store_tx_get_store(const struct store_tx *tx);
 bool store_tx_next_changed_object(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 				  uint64_t *ret_id, const struct store_object **ret);
 /**
- * Like store_tx_next_changed_object, but also returns the object as it is in the store (NULL if it
- * is new).
+ * Like store_tx_next_changed_object, but also returns the object as it was before the change (NULL
+ * if it is new).
  */
 bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 			  struct store_change *ret);
