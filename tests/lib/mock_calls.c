@@ -226,6 +226,7 @@ void mock_calls_preset_reply(char *args)
 
 void mock_calls_disable_auto_reply(char *args)
 {
+	preset_replies = preset_replies ?: json_object();
 	json_object_set_new(preset_replies, args, json_null());
 }
 
