@@ -7,7 +7,9 @@ LAB=${LAB:-apihost}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$integration_dir/api/lib.sh"
 
-docker_in_terminal() { timeout 300 python3 "$integration_dir/drive_terminal.py" "$1" "$docker" "${@:2}"; } # SCRIPT ARG...
+docker_in_terminal() { # SCRIPT ARG...
+	timeout 300 python3 "$integration_dir/drive_terminal.py" "$1" "$docker" "${@:2}"
+}
 faulty_client() { timeout 300 python3 "$integration_dir/api/faults.py" "$@"; } # FUNCTION [ARG...]
 container_state() { docker_cli inspect -f '{{.State.Status}}' "$1"; }
 docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE; $! is its pid
@@ -15,8 +17,8 @@ docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE;
 	"$docker" "${@:2}" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
 }
-# drive_terminal.py types into a terminal. The commands below tell it to resize the terminal, wait until the shell sees the new
-# size, and type "exit 3".
+# drive_terminal.py types into a terminal. The commands below tell it to resize the terminal, wait until the shell sees
+# the new size, and type "exit 3".
 resize_script='expect / #
 size 31 101
 type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n

@@ -6,8 +6,8 @@ set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 n_deploys=${1:-25}
-# The latency limit is scaled up on a busy machine. Even then, a lost packet fails the test, because the client (request_client.py)
-# detects the loss.
+# The latency limit is scaled up on a busy machine. Even then, a lost packet fails the test, because the client
+# (request_client.py) detects the loss.
 AT_MOST_MS=${AT_MOST_MS:-900}
 
 cat >"$work_dir/caller.yml" <<'YML'
@@ -39,7 +39,8 @@ start_clients() {
 	mkfifo "$work_dir"/{in,out}{1,2,3,4}
 	for n in 1 2 3; do
 		ns=$(task_netns n$n caller_client)
-		on_node n$n nsenter --net="$ns" python3 "$integration_dir/request_client.py" <"$work_dir/in$n" >"$work_dir/out$n" &
+		on_node n$n nsenter --net="$ns" python3 "$integration_dir/request_client.py" \
+			<"$work_dir/in$n" >"$work_dir/out$n" &
 		background_pids+=($!)
 	done
 	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/request_client.py" <"$work_dir/in4" >"$work_dir/out4" &

@@ -1,4 +1,7 @@
-"""scheduling_delay.py FILE: measures this machine's scheduling delays. FILE always holds the longest one so far, in ms."""
+"""scheduling_delay.py FILE: measures this machine's scheduling delays.
+
+FILE always holds the longest delay so far, in milliseconds.
+"""
 import sys
 import time
 

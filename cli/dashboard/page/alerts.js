@@ -45,7 +45,8 @@ const alertActions = box => [
 ];
 
 function newAlertBox() {
-	const title = html('span'), age = html('small'), logLine = html('div'), details = html('div'), actions = html('div.actions');
+	const title = html('span'), age = html('small'), logLine = html('div'), details = html('div');
+	const actions = html('div.actions');
 	const element = html('article.alert-box', html('h2', title, age), logLine, details, actions);
 
 	return { element, title, age, logLine, details, actions };
@@ -112,7 +113,8 @@ function outageBanner({ code, message, manager }) {
 	if (code === 'WRONG_KEY' || code === 'NO_SERVER')
 		return [html('b', 'This link no longer works.'),
 			html('span', 'Run ', html('code', 'swarmctl dashboard'), ' again.'), lastUpdated];
-	return [html('b', `No answer from ${manager}.`), lastUpdated, html('span', 'Trying again…'), html('small', message)];
+	return [html('b', `No answer from ${manager}.`), lastUpdated, html('span', 'Trying again…'),
+		html('small', message)];
 }
 
 subscribe('overview', () => {

@@ -240,7 +240,8 @@ const gettingStarted = () => html('div.getting-started',
 	html('p', 'This command shows how to add nodes:'),
 	copyableCommand('swarmctl join-token worker'));
 
-const breadcrumbs = () => cluster.expandedGroups.length > 0 && html('nav.breadcrumbs', { 'aria-label': 'Expanded groups' },
+const breadcrumbs = () => cluster.expandedGroups.length > 0 && html('nav.breadcrumbs',
+	{ 'aria-label': 'Expanded groups' },
 	['Everything', ...cluster.expandedGroups.map(group => group.heading.name)].map((name, depth) =>
 		depth < cluster.expandedGroups.length
 			? button(name, () => setExpandedGroups(cluster.expandedGroups.slice(0, depth)))

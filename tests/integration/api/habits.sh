@@ -32,12 +32,13 @@ push_new_image() {
 	printf 'FROM busybox\nLABEL v=%s\n' "$(date +%s%N)" | quiet docker_cli build -t $registry/app - &&
 		quiet docker_cli push $registry/app && quiet docker_cli rmi $registry/app
 }
-# try_interactive_shell ARG...: runs the tool in a terminal, with arguments that start a shell. drive_terminal.py then types a
-# command that calculates 6 * 7. Prints 42 if the shell answers correctly.
+# try_interactive_shell ARG...: runs the tool in a terminal, with arguments that start a shell. drive_terminal.py then
+# types a command that calculates 6 * 7. Prints 42 if the shell answers correctly.
 try_interactive_shell() {
 	local program=("$docker")
 	[ "$tool" = docker ] || program=("$lab_script" ctl n1)
-	timeout 300 python3 "$integration_dir/drive_terminal.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' "${program[@]}" "$@" && echo 42
+	timeout 300 python3 "$integration_dir/drive_terminal.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' \
+		"${program[@]}" "$@" && echo 42
 }
 docker_until_output() { # ARG...: runs $tool until it has printed something, then kills it and prints that output
 	local program=("$docker")
