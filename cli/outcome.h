@@ -1,8 +1,8 @@
 /**
  * Decides whether a new or changed service has converged, has failed, or is still in progress. A
- * new task counts as ready once it is reachable and healthy. A reachable task also counts as ready
- * once it has stayed up for its service's monitor period (--update-monitor). This module does no
- * I/O; wait.c supplies the data.
+ * task counts as ready once it is reachable and has either passed its health check or stayed up for
+ * its service's monitor period (--update-monitor). This module does no I/O; wait.c supplies the
+ * data.
  */
 #pragma once
 

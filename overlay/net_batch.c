@@ -91,10 +91,9 @@ void batch_add_networks(struct host_networking *n, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The exception is the ingress network, which also needs rules for published ports.
-		 * net_gate.c reports the result after those rules have been applied. However, there
-		 * are no such rules until this node has a node number, which determines its ingress
-		 * address.
+		 * The ingress network is different once this node has a node number, and therefore
+		 * an ingress address. It then needs rules for published ports, so net_gate.c
+		 * reports the result after those rules have been applied.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||

@@ -488,8 +488,8 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
  * Removes the sandboxes' egress interfaces, all at once. Their other interfaces are removed along
  * with the sandbox or the network.
  *
- * `egress_offset_or_vni` holds a VNI only for networks. For a sandbox, it is the position of the
- * sandbox's address in the egress subnet, or 0 if the sandbox has no egress interface.
+ * For a sandbox, `egress_offset_or_vni` is the position of its address in the egress subnet, or 0
+ * if the sandbox has no egress interface.
  */
 static void remove_egress_links(struct sync_context *ctx, const struct sync_batch *batch)
 {

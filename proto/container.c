@@ -58,10 +58,10 @@ int container_compare_newest_first(const void *a, const void *b)
 
 static char *task_name(const Pb__TaskAssignment *a)
 {
-	return expand_task_name(&(struct template_placeholders){.service_name = a->service_name,
-								.slot = a->task->slot,
-								.node_id = a->task->node_id,
-								.task_id = a->task->id});
+	return expand_task_name(&(struct placeholder_values){.service_name = a->service_name,
+							     .slot = a->task->slot,
+							     .node_id = a->task->node_id,
+							     .task_id = a->task->id});
 }
 
 char *container_name(const Pb__Container *c)

@@ -17,7 +17,7 @@ enum {
 
 static const struct template_options check_only_options = {.check_only = true};
 
-char *expand_task_name(const struct template_placeholders *values)
+char *expand_task_name(const struct placeholder_values *values)
 {
 	if (values->slot != 0)
 		return sw_asprintf("%s.%u.%s", values->service_name, values->slot,
@@ -26,7 +26,7 @@ char *expand_task_name(const struct template_placeholders *values)
 			   sw_id_format(values->task_id).text);
 }
 
-json_t *template_data_new(const struct template_placeholders *values)
+json_t *template_data_new(const struct placeholder_values *values)
 {
 	sw_autofree char *name = NULL, *slot = NULL;
 	json_t *labels;

@@ -16,7 +16,7 @@
 #include <jansson.h>
 
 /** The values of the placeholders for one task. */
-struct template_placeholders {
+struct placeholder_values {
 	uint64_t service_id, task_id, node_id;
 	const char *service_name, *node_hostname, *os, *arch;
 	Pb__KeyValue *const *service_labels;
@@ -28,13 +28,13 @@ struct template_placeholders {
  * Returns "SERVICE.SLOT.TASK", or "SERVICE.NODE.TASK" for a global service. The caller frees the
  * result.
  */
-char *expand_task_name(const struct template_placeholders *values);
+char *expand_task_name(const struct placeholder_values *values);
 
 /**
  * Builds the JSON object in which placeholders are looked up: the `data` argument of the functions
  * below. If `values` is NULL, all the object's fields are empty. The caller owns the reference.
  */
-json_t *template_data_new(const struct template_placeholders *values);
+json_t *template_data_new(const struct placeholder_values *values);
 /** Expands one string; the caller frees *ret. */
 int expand_text(const char *text, const json_t *data, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;

@@ -35,15 +35,15 @@ bool spec_uses_local_volumes(const Pb__TaskSpec *spec)
 static char *expand_volume_name(const char *source, const Pb__Service *service,
 				const Pb__Task *task)
 {
-	const struct template_placeholders values = {.service_id = task->service_id,
-						     .service_name = service->spec->name,
-						     .service_labels = service->spec->labels,
-						     .n_service_labels = service->spec->n_labels,
-						     .task_id = task->id,
-						     .node_hostname = "",
-						     .os = "",
-						     .arch = "",
-						     .slot = task->slot};
+	const struct placeholder_values values = {.service_id = task->service_id,
+						  .service_name = service->spec->name,
+						  .service_labels = service->spec->labels,
+						  .n_service_labels = service->spec->n_labels,
+						  .task_id = task->id,
+						  .node_hostname = "",
+						  .os = "",
+						  .arch = "",
+						  .slot = task->slot};
 	struct sw_error ignored;
 	char *name = NULL;
 	json_t *data;

@@ -81,11 +81,11 @@ char *task_resolv_conf(const struct task *t)
 }
 
 /* Returns the values that replace template placeholders such as {{.Task.Slot}}. */
-struct template_placeholders task_template_placeholders(const struct task *t)
+struct placeholder_values task_placeholder_values(const struct task *t)
 {
 	const Pb__Task *task = t->assignment->task;
 
-	return (struct template_placeholders){
+	return (struct placeholder_values){
 		.service_id = task->service_id,
 		.task_id = task->id,
 		.node_id = task->node_id,

@@ -386,7 +386,7 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
  */
 static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_error *err)
 {
-	const struct template_placeholders template_values = task_template_placeholders(t);
+	const struct placeholder_values template_values = task_placeholder_values(t);
 	Pb__ContainerSpec *container_spec = task_spec->container;
 	struct sw_id_text id = sw_id_format(t->id);
 	json_t *template_data = template_data_new(&template_values);

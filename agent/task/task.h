@@ -238,7 +238,7 @@ char **task_labels(const struct task *t);
  */
 char **task_resource_env_vars(const struct task *t);
 /** Returns the values for template placeholders. The result points into the task. */
-struct template_placeholders task_template_placeholders(const struct task *t);
+struct placeholder_values task_placeholder_values(const struct task *t);
 
 /* secret_files.c */
 /**

@@ -335,8 +335,8 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
 
 /*
  * A null does not replace a list or a mapping, because it is often accidental: for example,
- * `deploy:` is null if all of its contents are commented out. An empty mapping that was generated
- * from a short form is treated like a null.
+ * `deploy:` is null if all of its contents are commented out. The schema check turns some
+ * nulls, such as a network with no settings, into empty mappings. These still count as nulls.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {

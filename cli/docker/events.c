@@ -62,7 +62,7 @@ static bool matches_filters(const struct request *r, const json_t *event)
 
 	for (size_t i = 0; (image = filters_value(r->filters, "image", i)) != NULL; i++)
 		matches_image |= image_matches(json_text_at_path(event, "from"), image);
-	return matches_image && request_filters_match(r, event) && matches_actor(r, event) &&
+	return matches_image && passes_route_filters(r, event) && matches_actor(r, event) &&
 	       (filters_match(r->filters, "event", FILTER_EQUAL, action) ||
 		filters_match(r->filters, "event", FILTER_EQUAL, base_action));
 }
@@ -197,6 +197,7 @@ void events_start_stream(struct request *r)
 	bool only_containers = filters_value(r->filters, "type", 1) == NULL &&
 			       sw_streq(filters_value(r->filters, "type", 0) ?: "", "container");
 
+	/* If the node's role is not known yet, we return, and are called again once it is. */
 	state.include_cluster_events = await_is_manager(r) && !only_containers;
 	if (!request_can_continue(r))
 		return;

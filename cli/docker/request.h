@@ -131,7 +131,7 @@ uint64_t request_get_object_version(struct request *r);
 /** Returns the credentials in X-Registry-Auth, or "". The caller frees the result. */
 char *request_get_registry_auth(struct request *r);
 /** Whether the object passes the route's filters. */
-bool request_filters_match(const struct request *r, const json_t *object);
+bool passes_route_filters(const struct request *r, const json_t *object);
 /** Runs the handler. */
 void request_run(struct request *r);
 

@@ -81,7 +81,7 @@ void volumes_list(struct request *r)
 	const char *name;
 
 	json_object_foreach (all, name, j) {
-		if (request_filters_match(r, j) &&
+		if (passes_route_filters(r, j) &&
 		    filters_match_bool(r->filters, "dangling", !is_in_use(j)))
 			json_array_append(list, j);
 	}
@@ -171,7 +171,7 @@ void volumes_prune(struct request *r)
 	const char *name;
 
 	json_object_foreach (all, name, j) {
-		if (is_in_use(j) || !request_filters_match(r, j) ||
+		if (is_in_use(j) || !passes_route_filters(r, j) ||
 		    (!include_named && sw_skip_prefix(name, "anon-") == NULL))
 			continue;
 		remove_volume(r, j);

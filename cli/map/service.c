@@ -163,8 +163,8 @@ static void normalize_networks(json_t *j, const struct docker_json_context *json
 /*
  * A client's changes are merged into the stored spec. If the client removes UpdateConfig or
  * RollbackConfig, that section may still survive the merge, because it also holds the progress
- * deadline, a field that Docker lacks. Its parallelism would then be 0, which means "all at once",
- * so this function restores the default.
+ * deadline, a field that Docker lacks. The section's parallelism would then be 0, which means "all
+ * at once", so this function restores the default.
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {

@@ -53,7 +53,7 @@ int allocator_check_network(const struct allocator *a, const struct store_tx *tx
 int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
 			      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that the fixed addresses that a service requests are available for its tasks.
+ * Checks that the fixed addresses in `spec` are available for the service's tasks.
  * `service_id` is 0 for a new service. The network names in `spec` must already be resolved to IDs.
  */
 int allocator_check_fixed_addresses(const struct allocator *a, const struct store_tx *tx,

@@ -411,7 +411,7 @@ static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task
 	if (ordered_map_has(&s->sent_tasks, ordered_map_id_key(t->id)))
 		return;
 	if (task_has_ended(t)) {
-		/* `s` is a placeholder value, which means that the task holds no reference. */
+		/* The task holds no reference, so store `s` in place of a revision ID. */
 		ordered_map_set(&s->sent_tasks, ordered_map_id_key(t->id), s);
 		return;
 	}

@@ -56,7 +56,7 @@ struct session_stream {
 	uint64_t node_id;
 	uint64_t started_at_ms;    /* monotonic time */
 	bool has_hello;            /* the agent's hello has arrived */
-	bool must_send_role;       /* see send_role */
+	bool must_send_settings;   /* see send_node_settings */
 	bool must_send_roster;     /* see send_roster */
 	bool heartbeat_pending;    /* the node's heartbeat has yet to be sent to the leader */
 	bool heard_from_agent;     /* a message has arrived since the last report */
@@ -90,7 +90,7 @@ struct dispatcher {
 /* ---- messages to agents ---- */
 
 /* Sends the node's role, the managers' addresses and the heartbeat interval. */
-static bool send_role(struct session_stream *s)
+static bool send_node_settings(struct session_stream *s)
 {
 	const Pb__Node *n = store_node(s->dispatcher->env.store, s->node_id);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
@@ -222,10 +222,10 @@ static void session_send_pending(struct session_stream *s)
 {
 	if (!s->has_hello)
 		return;
-	if (s->must_send_role) {
-		if (!send_role(s))
+	if (s->must_send_settings) {
+		if (!send_node_settings(s))
 			return;
-		s->must_send_role = false;
+		s->must_send_settings = false;
 	}
 	if (s->must_send_roster) {
 		if (!send_roster(s))
@@ -514,7 +514,7 @@ static void handle_hello(struct session_stream *s, const Pb__AgentHello *h)
 	s->heartbeat_pending = s->has_unsent_data = true;
 	if (s->has_hello)
 		return;
-	s->has_hello = s->must_send_role = s->must_send_roster = true;
+	s->has_hello = s->must_send_settings = s->must_send_roster = true;
 	assigner_attach(s->dispatcher->assigner, s->node_id,
 			h->last_version != 0 ? h->last_version : ASSIGNER_INDEX_UNKNOWN);
 	sw_info("agent attached", SW_ID("node", s->node_id));
@@ -655,12 +655,12 @@ const struct rpc_method dispatcher_methods[] = {
 
 /* ---- changes in the cluster ---- */
 
-static void broadcast_role(struct dispatcher *d)
+static void broadcast_node_settings(struct dispatcher *d)
 {
 	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
 	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;)
-		s->must_send_role = true;
+		s->must_send_settings = true;
 	if (!d->refcount.closing)
 		sw_deferred_schedule(&d->flush);
 }
@@ -686,14 +686,14 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 	if (c->kind == PB__KIND__KIND_CLUSTER &&
 	    !cluster_equal_ignoring_webhooks((const Pb__Cluster *)c->old,
 					     (const Pb__Cluster *)c->new))
-		broadcast_role(d); /* this message also carries the heartbeat interval */
+		broadcast_node_settings(d); /* the heartbeat interval may have changed */
 	if (c->kind == PB__KIND__KIND_NODE &&
 	    (s = ordered_map_get(&d->sessions, ordered_map_id_key(c->id))) != NULL) {
 		const Pb__Node *old = (const Pb__Node *)c->old, *updated = (const Pb__Node *)c->new;
 
 		if (updated == NULL ||
 		    (old != NULL && access_effective_role(old) != access_effective_role(updated))) {
-			s->must_send_role = true;
+			s->must_send_settings = true;
 			sw_deferred_schedule(&d->flush);
 		}
 	}
@@ -708,7 +708,7 @@ static void dispatcher_on_change(void *arg, const struct store_change *c, uint64
 /* Loading a Raft snapshot may have changed roles, keys and revocations. */
 static void dispatcher_on_reset(void *arg)
 {
-	broadcast_role(arg);
+	broadcast_node_settings(arg);
 	broadcast_roster(arg);
 }
 
@@ -743,7 +743,7 @@ void dispatcher_resend_reports(struct dispatcher *d)
 
 void dispatcher_managers_changed(struct dispatcher *d)
 {
-	broadcast_role(d);
+	broadcast_node_settings(d);
 }
 
 /* ---- lifecycle ---- */

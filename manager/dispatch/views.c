@@ -380,15 +380,15 @@ static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Serv
 				       : "";
 	const Pb__Node *n = store_node(st, t->node_id);
 	const Pb__NodeDescription *d = n != NULL ? n->description : NULL;
-	const struct template_placeholders values = {.service_id = t->service_id,
-						     .service_name =
-							     svc != NULL ? svc->spec->name : "",
-						     .task_id = t->id,
-						     .node_id = t->node_id,
-						     .node_hostname = d != NULL ? d->hostname : "",
-						     .os = "",
-						     .arch = "",
-						     .slot = t->slot};
+	const struct placeholder_values values = {.service_id = t->service_id,
+						  .service_name =
+							  svc != NULL ? svc->spec->name : "",
+						  .task_id = t->id,
+						  .node_id = t->node_id,
+						  .node_hostname = d != NULL ? d->hostname : "",
+						  .os = "",
+						  .arch = "",
+						  .slot = t->slot};
 	struct sw_error ignored;
 	char *expanded = NULL;
 	json_t *data;

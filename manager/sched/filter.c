@@ -184,7 +184,7 @@ static bool encryption_ok(const struct sched *s, const struct task_group *g,
 	return true;
 }
 
-/* Whether the node's administrator has allowed the privileges that the task needs. */
+/* Whether the node's administrator has allowed the privileges ("grants") that the task needs. */
 static bool privileges_ok(const struct sched *s, const struct task_group *g,
 			  const struct node_info *n)
 {

@@ -326,8 +326,8 @@ static void retire_conn_after_goaway(struct rpc_channel *c)
 
 	if (conn == NULL || !conn->going_away)
 		return;
-	if (conn->rejection_error.code != 0) {
-		conn_fail(conn, &conn->rejection_error);
+	if (conn->refusal_reason.code != 0) {
+		conn_fail(conn, &conn->refusal_reason);
 		return;
 	}
 	sw_fail(&c->last_error, SW_EUNAVAIL, "%s is going away", c->address);

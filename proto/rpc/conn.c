@@ -75,12 +75,12 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	c->dead = true;
 	c->ready = false;
 	sw_fail(&err, SW_EUNAVAIL, "connection to %s lost: %s", c->address,
-		c->rejection_error.code != 0 ? c->rejection_error.msg : reason->msg);
+		c->refusal_reason.code != 0 ? c->refusal_reason.msg : reason->msg);
 	sw_list_remove(&c->dirty_link);
 	while (!sw_list_is_empty(&c->streams))
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			     NGHTTP2_NO_ERROR);
-	c->ops->on_gone(c, c->rejection_error.code != 0 ? &c->rejection_error : reason);
+	c->ops->on_gone(c, c->refusal_reason.code != 0 ? &c->refusal_reason : reason);
 	sw_timer_close(&c->timer);
 	if (!c->is_in_memory && !uv_is_closing(&c->uv.handle)) {
 		sw_refcount_acquire(&c->refcount);
@@ -294,7 +294,7 @@ void conn_refuse(struct conn *c, const struct sw_error *reason)
 		conn_fail(c, reason);
 		return;
 	}
-	c->rejection_error = *reason;
+	c->refusal_reason = *reason;
 	c->refused = true;
 	while (!sw_list_is_empty(&c->streams))
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), reason,

@@ -68,8 +68,8 @@ static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
 
 	c->going_away = true;
 	/* The peer is authenticated, so we can trust the reason that it gives for refusing us. */
-	if (goaway->error_code != NGHTTP2_NO_ERROR && c->rejection_error.code == 0)
-		sw_fail(&c->rejection_error,
+	if (goaway->error_code != NGHTTP2_NO_ERROR && c->refusal_reason.code == 0)
+		sw_fail(&c->refusal_reason,
 			goaway->error_code == NGHTTP2_INADEQUATE_SECURITY ? SW_EREVOKED
 									  : SW_EUNAVAIL,
 			"refused by the other end: %.*s",

@@ -150,8 +150,8 @@ struct conn {
 	struct rpc_peer peer;
 	enum rpc_role cert_role; /* from the certificate; peer.role is the effective role */
 	char name[65], serial[41], address[300]; /* storage for the strings in `peer` */
-	/* why one end rejected the other; more precise than OpenSSL's error */
-	struct sw_error rejection_error;
+	/* why one end refused the other; more precise than OpenSSL's error */
+	struct sw_error refusal_reason;
 };
 
 struct conn *conn_new(struct reactor *r, const struct conn_ops *ops);

@@ -238,8 +238,8 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 	enum rpc_role role;
 
 	if (!ok) {
-		if (c->rejection_error.code == 0)
-			sw_fail(&c->rejection_error, SW_EAUTH,
+		if (c->refusal_reason.code == 0)
+			sw_fail(&c->refusal_reason, SW_EAUTH,
 				"cannot verify the other end's certificate: %s",
 				X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));
 		return 0;
@@ -247,7 +247,7 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 	if (X509_STORE_CTX_get_error_depth(store) > 0) /* a CA's certificate, not the peer's own */
 		return 1;
 	if (check_subject(c, X509_STORE_CTX_get_current_cert(store), &subject, &role,
-			  &c->rejection_error) == 0)
+			  &c->refusal_reason) == 0)
 		return 1;
 	X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
 	return 0;

@@ -23,7 +23,7 @@ static void try_as_config_content(const uint8_t *p, size_t n)
 	static const Pb__ContainerSpec container = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__container_spec__descriptor),
 	};
-	const struct template_placeholders values = {
+	const struct placeholder_values values = {
 		.service_name = "web", .node_hostname = "n1", .os = "linux", .arch = "x86_64"};
 	const struct template_sources sources = {&container, stub_get_content, NULL};
 	const ProtobufCBinaryData in = {n, (uint8_t *)p};

@@ -134,7 +134,7 @@ check "stop succeeds" docker_cli stop w.1
 check "the container has exited" output_is exited container_state w.1
 check "cp fails, and suggests starting the container" fails_with "start w.1 again" docker_cli cp w.1:/kept "$work_dir/"
 check "a second stop gives 304 (not modified)" output_is 304 http_status /containers/w.1/stop -X POST
-check "a container with --restart always is started" \
+check "a container with --restart=always is started" \
 	docker_cli run -d --restart always --name always busybox sleep 100000
 "$lab_script" kill n1 agent
 "$lab_script" start n1
@@ -144,7 +144,7 @@ check "the stopped container is still stopped" output_is exited container_state 
 "$lab_script" kill n1 all
 check "the node is marked as down" within 120 node_is n1 down n2
 "$lab_script" reboot n1
-check "after a reboot, the container with --restart always runs again" within 120 docker_cli exec always true
+check "after a reboot, the container with --restart=always runs again" within 120 docker_cli exec always true
 check "the node is ready" within 120 node_is n1 ready
 check "the stopped container can be started" docker_cli start w.1
 check "restart succeeds" docker_cli restart w.1

@@ -2,6 +2,8 @@
 /*
  * Tests access control on the port where an agent accepts calls from other nodes. The agent checks
  * each caller against the roster, which lists the managers and the revoked certificates.
+ *
+ * The fixture (struct world), `setup` and the RPC helpers come from rpc_fixture.h.
  */
 #include "agent/server.h"
 #include "base/fs.h"

@@ -117,7 +117,7 @@ static void the_system_resolv_conf_is_copied_only_on_the_host_network(void **sta
 static void template_placeholders_describe_the_task_its_service_and_its_node(void **state)
 {
 	Pb__KeyValue *labels[2] = {0};
-	struct template_placeholders values;
+	struct placeholder_values values;
 
 	(void)state;
 	fixture.pb_task.service_id = 6;
@@ -125,7 +125,7 @@ static void template_placeholders_describe_the_task_its_service_and_its_node(voi
 	fixture.assignment.node_hostname = (char *)"n1";
 	fixture.assignment.service_labels = labels;
 	fixture.assignment.n_service_labels = SW_COUNT(labels);
-	values = task_template_placeholders(&fixture.task);
+	values = task_placeholder_values(&fixture.task);
 	assert_int_equal(values.task_id, 5);
 	assert_int_equal(values.service_id, 6);
 	assert_int_equal(values.node_id, 7);

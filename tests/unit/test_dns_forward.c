@@ -82,8 +82,8 @@ static void answer_query(int fd, uint8_t rcode)
 /*
  * A container has egress if it may reach hosts outside the cluster.
  *
- * In the last two test cases, the container has three upstream servers of its own. The first has a
- * closed port, the second never answers, and the third works.
+ * `container_servers` lists the container's own upstream servers. The first has a closed port, the
+ * second never answers, and the third works.
  */
 static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 {

@@ -17,7 +17,7 @@
 static Pb__KeyValue tier_label = {PROTOBUF_C_MESSAGE_INIT(&pb__key_value__descriptor),
 				  (char *)"tier", (char *)"front"};
 static Pb__KeyValue *const labels[] = {&tier_label};
-static const struct template_placeholders placeholder_values = {
+static const struct placeholder_values example_values = {
 	.service_id = 1,
 	.task_id = 2,
 	.node_id = 3,
@@ -45,7 +45,7 @@ static Pb__ContainerSpec *make_container_spec(void)
 static void each_placeholder_expands_to_its_value(void **state)
 {
 	Pb__ContainerSpec *c = make_container_spec();
-	json_t *template_data = template_data_new(&placeholder_values);
+	json_t *template_data = template_data_new(&example_values);
 	sw_autofree char *task_id = sw_strdup(sw_id_format(2).text),
 			 *service_id = sw_strdup(sw_id_format(1).text);
 	sw_autofree char *node_id = sw_strdup(sw_id_format(3).text);
@@ -78,7 +78,7 @@ static void each_placeholder_expands_to_its_value(void **state)
 /* A slot is a replica number. A global service has one task per node, and no replica numbers. */
 static void the_slot_of_a_global_task_is_its_node_id(void **state)
 {
-	struct template_placeholders global_values = placeholder_values;
+	struct placeholder_values global_values = example_values;
 	Pb__ContainerSpec *c = make_container_spec();
 	sw_autofree char *expected = sw_strdup(sw_id_format(3).text);
 	struct sw_error err = {0};
@@ -97,7 +97,7 @@ static void the_slot_of_a_global_task_is_its_node_id(void **state)
 static void errors_say_which_setting_is_wrong(void **state)
 {
 	Pb__ContainerSpec *c = make_container_spec();
-	json_t *template_data = template_data_new(&placeholder_values);
+	json_t *template_data = template_data_new(&example_values);
 	struct sw_error err = {0};
 
 	(void)state;
@@ -126,7 +126,7 @@ static void errors_say_which_setting_is_wrong(void **state)
 static void long_hostnames_are_refused(void **state)
 {
 	Pb__ContainerSpec *c = make_container_spec();
-	json_t *template_data = template_data_new(&placeholder_values);
+	json_t *template_data = template_data_new(&example_values);
 	struct sw_error err = {0};
 
 	(void)state;
@@ -170,7 +170,7 @@ static int render(const char *text, char **ret, size_t *ret_len, struct sw_error
 	Pb__ContainerSpec *c = make_container_spec();
 	const struct template_sources sources = {c, get_fake_file_data, NULL};
 	const ProtobufCBinaryData content = {strlen(text), (uint8_t *)text};
-	json_t *template_data = template_data_new(&placeholder_values);
+	json_t *template_data = template_data_new(&example_values);
 	int rc;
 
 	msg_add_str(&c->env, &c->n_env, "PORT=overridden");
