@@ -236,11 +236,14 @@ static bool should_stop_old(const struct service_view *v, const struct slot *s, 
 static void stop_replaced_tasks(struct service_view *v)
 {
 	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++) {
-		const Pb__Task *current = slot_live_task(v, &v->slots[i], WANT_CURRENT_TASK);
-		const Pb__Task *old = slot_live_task(v, &v->slots[i], WANT_OUTDATED_TASK);
+		const struct slot *s = &v->slots[i];
+		const Pb__Task *current, *old;
 
-		if (current != NULL && old != NULL &&
-		    should_stop_old(v, &v->slots[i], old, current))
+		if (s->n_tasks < 2)
+			continue;
+		current = slot_live_task(v, s, WANT_CURRENT_TASK);
+		old = slot_live_task(v, s, WANT_OUTDATED_TASK);
+		if (current != NULL && old != NULL && should_stop_old(v, s, old, current))
 			service_view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 }

@@ -221,10 +221,9 @@ static struct branch *tree_build(struct pass *p, const struct task_group *g,
 			refusal_counts[refusing_filter]++;
 			continue;
 		}
-		r.n_family_tasks = g->revision != NULL
-					   ? sched_family_task_count(p->sched, g->revision, n->id)
-					   : 0;
 		r.n_service_tasks = sched_service_task_count(p->sched, g->service_id, n->id);
+		if (r.n_service_tasks > 0 && g->revision != NULL)
+			r.n_family_tasks = sched_family_task_count(p->sched, g->revision, n->id);
 		r.n_all_tasks = n->n_tasks;
 		rank_update_shares(&r, g->binpack);
 		r.is_faulty = g->revision != NULL &&
