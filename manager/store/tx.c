@@ -10,8 +10,8 @@
 
 /* A change to one object. store_tx_pack turns each edit into one row of a Raft command. */
 struct edit {
-	struct store_item
-		*original; /* a reference to the version that was read; NULL for a new object */
+	/* A reference to the version that was read, or NULL for a new object. */
+	struct store_item *original;
 	struct store_object *object; /* NULL if the object is removed */
 };
 
