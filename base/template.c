@@ -564,7 +564,7 @@ static int compare_keys(const void *a, const void *b)
 }
 
 /*
- * Returns the keys of `v` sorted, because Go's `range` visits them in that order. Returns NULL if
+ * Returns the keys of `v` in sorted order, which is how Go's `range` visits them. Returns NULL if
  * `v` is not a map.
  */
 static char **sorted_keys(json_t *v)

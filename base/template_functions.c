@@ -144,39 +144,40 @@ static json_t *fn_print(json_t *const *args, size_t n)
 }
 
 /*
- * Formats the argument `v` and appends it to `b`. `v` is NULL if the argument is missing. `p`
- * points to a format specifier such as "%-5s", whose final letter is called the verb. Every verb
- * other than d, f and q is treated as s. Returns the text that follows the specifier.
+ * Formats one printf argument and appends it to `b`. A missing argument is passed as NULL. The text
+ * at `p` begins with a format specifier such as "%-5s", whose final letter is called the verb.
+ * Every verb other than d, f and q is treated as s. Returns the text that follows the specifier.
  */
 static const char *append_printf_arg(const char *p, const json_t *v, struct sw_buf *b)
 {
 	char c_format[16] = "%";
-	/* At first, `len` covers only the % and any flags. */
-	size_t len = 1 + strspn(p + 1, "-+ 0"), width_digits = strspn(p + len, "0123456789");
-	size_t precision_len = p[len + width_digits] == '.'
-				       ? 1 + strspn(p + len + width_digits + 1, "0123456789")
+	/* The % and any flags are scanned first. */
+	size_t n_scanned = 1 + strspn(p + 1, "-+ 0"),
+	       width_digits = strspn(p + n_scanned, "0123456789");
+	size_t precision_len = p[n_scanned + width_digits] == '.'
+				       ? 1 + strspn(p + n_scanned + width_digits + 1, "0123456789")
 				       : 0;
-	size_t verb_index = len + width_digits + precision_len;
+	size_t verb_index = n_scanned + width_digits + precision_len;
 	sw_autofree char *text = NULL, *formatted = NULL;
 
-	if (len + width_digits > 6 || precision_len > 4 || p[verb_index] == 0) {
+	if (n_scanned + width_digits > 6 || precision_len > 4 || p[verb_index] == 0) {
 		sw_buf_add_str(b, "%!(BADFORMAT)");
 		return p + verb_index;
 	}
-	len = verb_index;
-	memcpy(c_format, p, len);
+	n_scanned = verb_index;
+	memcpy(c_format, p, n_scanned);
 	if (v == NULL) {
 		sw_buf_addf(b, "%%!%c(MISSING)", p[verb_index]);
 	} else if (p[verb_index] == 'd' && json_is_integer(v)) {
-		snprintf(c_format + len, sizeof c_format - len, "lld");
+		snprintf(c_format + n_scanned, sizeof c_format - n_scanned, "lld");
 		formatted = sw_asprintf(c_format, (long long)json_integer_value(v));
 	} else if (p[verb_index] == 'f' && json_is_number(v)) {
-		snprintf(c_format + len, sizeof c_format - len, "f");
+		snprintf(c_format + n_scanned, sizeof c_format - n_scanned, "f");
 		formatted = sw_asprintf(c_format, json_number_value(v));
 	} else if (p[verb_index] == 'q') {
 		formatted = dump_json(v);
 	} else {
-		snprintf(c_format + len, sizeof c_format - len, "s");
+		snprintf(c_format + n_scanned, sizeof c_format - n_scanned, "s");
 		text = value_text(v);
 		formatted = sw_asprintf(c_format, text);
 	}

@@ -225,7 +225,7 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 
 	if (rc != 0)
 		return rc;
-	if (cli_format_is_template(cli))
+	if (cli_has_format_template(cli))
 		return render_template(cli_option_value(cli, "format"), &f, &inspection->text, err);
 	if (cli_flag_is_on(cli, "pretty")) {
 		sw_buf_add_str(&inspection->text, inspection->text.len > 0 ? "\n" : "");

@@ -299,7 +299,7 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 		/* A held level does not rise, so hide the time at which it would. */
 		if (r->cluster->level_held)
 			r->cluster->next_level_ms = 0;
-		json_array_append_new(results, describe_cluster(r, cli_format_is_template(cli)));
+		json_array_append_new(results, describe_cluster(r, cli_has_format_template(cli)));
 		rc = cli_print_inspect_output(cli, results, err);
 	}
 	return rc;

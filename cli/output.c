@@ -120,7 +120,7 @@ int cli_for_each_arg_in_parallel(struct cli *cli, cli_arg_fn *begin, cli_arg_fn 
 	return await_rc;
 }
 
-bool cli_format_is_template(const struct cli *cli)
+bool cli_has_format_template(const struct cli *cli)
 {
 	const char *format = cli_option_value(cli, "format");
 
@@ -132,7 +132,7 @@ int cli_print_inspect_output(struct cli *cli, const json_t *objects, struct sw_e
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	int rc = 0;
 
-	if (!cli_format_is_template(cli)) {
+	if (!cli_has_format_template(cli)) {
 		json_dumpf(objects, stdout, JSON_INDENT(4) | JSON_REAL_PRECISION(15));
 		putchar('\n');
 	} else if ((rc = table_render(objects, cli_option_value(cli, "format"), "", NULL, &out,

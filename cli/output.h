@@ -40,7 +40,7 @@ int cli_call_rpc(struct cli *cli, enum cli_method m, const ProtobufCMessage *req
 int cli_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 		   const char *const *headers, struct sw_error *err) SW_MUST_CHECK;
 /** Whether --format is given and is a template rather than "json". */
-bool cli_format_is_template(const struct cli *cli);
+bool cli_has_format_template(const struct cli *cli);
 /** Prints objects for `inspect`: as JSON, or according to --format. */
 int cli_print_inspect_output(struct cli *cli, const json_t *objects,
 			     struct sw_error *err) SW_MUST_CHECK;

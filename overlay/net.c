@@ -158,11 +158,11 @@ static void batch_add_removals(struct sync_batch *batch, struct sync_removal *ow
  */
 static void queue_cleanup(struct host_networking *n, const struct sync_batch *batch)
 {
-	size_t count = n->n_current_removals;
+	size_t count = n->n_removals_after_batch;
 
-	n->n_current_removals = 0;
+	n->n_removals_after_batch = 0;
 	if (count > 0)
-		batch_add_removals(get_cleanup_batch(n), take_ptr(&n->current_removals), count);
+		batch_add_removals(get_cleanup_batch(n), take_ptr(&n->removals_after_batch), count);
 	for (size_t i = 0; i < batch->sockets_to_close.n_fds; i++) {
 		struct sync_close_list *list = &get_cleanup_batch(n)->sockets_to_close;
 
@@ -225,8 +225,8 @@ static void maybe_submit_batch(struct host_networking *n)
 	batch_add_sandboxes(n, batch);
 	if (batch->update_all_sandboxes) {
 		/* This batch deletes the rules that refer to the namespaces queued for removal. */
-		n->current_removals = take_ptr(&n->queued_removals);
-		n->n_current_removals = n->n_queued_removals;
+		n->removals_after_batch = take_ptr(&n->queued_removals);
+		n->n_removals_after_batch = n->n_queued_removals;
 		n->n_queued_removals = n->cap_queued_removals = 0;
 	}
 	batch_add_gate(n, batch);

@@ -117,13 +117,13 @@ struct host_networking {
 	struct ordered_map used_egress_offsets; /* the offsets that sandboxes occupy */
 	/*
 	 * A namespace is removed in three stages. It first waits in `queued_removals`. It moves to
-	 * `current_removals` while a batch deletes the rules that refer to it. Finally it is added
-	 * to `cleanup_batch`, which deletes the namespace itself.
+	 * `removals_after_batch` while a batch deletes the rules that refer to it. Finally it is
+	 * added to `cleanup_batch`, which deletes the namespace itself.
 	 */
 	struct sync_removal *queued_removals;
 	size_t n_queued_removals, cap_queued_removals;
-	struct sync_removal *current_removals;
-	size_t n_current_removals;
+	struct sync_removal *removals_after_batch;
+	size_t n_removals_after_batch;
 	struct sync_batch *cleanup_batch; /* not submitted yet; may be NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
 	struct ordered_map removals_in_progress;

@@ -5,7 +5,7 @@
 #include "proto/types.pb-c.h"
 
 enum {
-	CLUSTER_DEFAULT_HEARTBEAT_MS = 1000, /* a period; agents send two heartbeats per period */
+	CLUSTER_DEFAULT_HEARTBEAT_MS = 1000, /* agents send two heartbeats in this period */
 	CLUSTER_DEFAULT_TASK_HISTORY = 5,    /* tasks kept per replica, including the current one */
 	CLUSTER_DEFAULT_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
 	CLUSTER_DEFAULT_CERT_EXPIRY_HOURS = 90 * 24,

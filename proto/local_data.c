@@ -9,7 +9,8 @@
 /*
  * Whether the mount is a volume whose content exists on one node only. A volume does not count if
  * its name contains a node placeholder such as {{.Node.ID}}, because the name then refers to a
- * different volume on each node.
+ * different volume on each node. A volume that is marked as a cache does not count either, because
+ * tasks can do without its content.
  */
 static bool is_local_volume(const Pb__Mount *m)
 {

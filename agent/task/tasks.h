@@ -6,7 +6,7 @@
  * asynchronous, and their callbacks run on the loop. Each task is recorded on disk, so a restarted
  * agent can continue without a manager. Secrets and configs are kept only in memory, and the
  * managers send them again whenever the agent reconnects. A single `struct tasks` lasts for the
- * life of the program. When the agent exits, the containers keep running until a restarted agent
+ * life of the program. When the agent exits, the containers keep running. A restarted agent
  * takes them over.
  */
 #pragma once

@@ -3,8 +3,8 @@
  * messages for the two have the same layout (see manager/control/files.c), so the handlers use the
  * Pb__Secret message types for both.
  *
- * At first, a call to an await_* function only starts an RPC. When the answer arrives, the handler
- * runs again from the top, and this time the call returns the answer (see request.h).
+ * The first call to an await_* function only starts an RPC. When the answer arrives, the handler
+ * runs again from the top, and this time the same call returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"

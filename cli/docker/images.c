@@ -187,7 +187,7 @@ void images_prune(struct request *r)
 		const Pb__ImageSummary *image = all->images[i];
 		sw_autojson json_t *summary = docker_image_summary(image);
 
-		if (image->created_ms < cutoff_ms && passes_route_filters(r, summary) &&
+		if (image->created_ms < cutoff_ms && passes_request_filters(r, summary) &&
 		    (include_tagged || !is_set_at_path(summary, "RepoTags")) &&
 		    !is_image_in_use(image, containers) && remove_image(r, image->id, report))
 			reclaimed_bytes += image->size;

@@ -4,8 +4,8 @@
  * Most handlers need several answers from the agent or the manager, each depending on the previous
  * one. Even so, handlers are written as sequential code. A handler makes each RPC with one of the
  * await_* functions. The first time, the function starts the call and returns NULL, and the handler
- * returns. When the answer arrives, the handler runs again from the top, and every await_* call
- * that it made before returns its stored answer, so no call is made twice.
+ * returns. When the answer arrives, the handler runs again from the top. Each await_* call that
+ * has already been answered returns its stored answer, so no RPC is made twice.
  *
  *     const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_from_url);
  *
@@ -130,8 +130,8 @@ int64_t request_time_param(struct request *r, const char *name);
 uint64_t request_get_object_version(struct request *r);
 /** Returns the credentials in X-Registry-Auth, or "". The caller frees the result. */
 char *request_get_registry_auth(struct request *r);
-/** Whether the object passes the route's filters. */
-bool passes_route_filters(const struct request *r, const json_t *object);
+/** Whether the object passes the request's filters. Filters without a json_path are skipped. */
+bool passes_request_filters(const struct request *r, const json_t *object);
 /** Runs the handler. */
 void request_run(struct request *r);
 

@@ -105,7 +105,8 @@ void swarm_update(struct request *r)
 		return;
 	/*
 	 * The client sends the version of the cluster object that it read. An outdated version is
-	 * accepted if it is not older than spec_version, when the settings last changed.
+	 * still accepted if the settings have not changed since then. spec_version is the version
+	 * at which they last changed.
 	 */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))

@@ -1,9 +1,9 @@
 /*
  * The /volumes endpoints. As in Docker, they never delete data on another node.
  *
- * The await_* functions never block. At first, each one only starts its RPC and returns no result.
- * When the answer arrives, the handler runs again from the top, and this time the function returns
- * the answer (see request.h).
+ * The await_* functions never block. The first call only starts an RPC and returns no result. When
+ * the answer arrives, the handler runs again from the top, and this time the same call returns the
+ * answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -81,7 +81,7 @@ void volumes_list(struct request *r)
 	const char *name;
 
 	json_object_foreach (all, name, j) {
-		if (passes_route_filters(r, j) &&
+		if (passes_request_filters(r, j) &&
 		    filters_match_bool(r->filters, "dangling", !is_in_use(j)))
 			json_array_append(list, j);
 	}
@@ -171,7 +171,7 @@ void volumes_prune(struct request *r)
 	const char *name;
 
 	json_object_foreach (all, name, j) {
-		if (is_in_use(j) || !passes_route_filters(r, j) ||
+		if (is_in_use(j) || !passes_request_filters(r, j) ||
 		    (!include_named && sw_skip_prefix(name, "anon-") == NULL))
 			continue;
 		remove_volume(r, j);

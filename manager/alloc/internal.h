@@ -32,8 +32,8 @@ struct address_map {
 };
 
 /*
- * An ordered_map is an ordered map whose keys are pairs of integers. Below, an ordered_map whose
- * comment has no "->" is used as a set: its values are arbitrary non-NULL pointers.
+ * The keys of an ordered_map are pairs of integers. Below, a map whose comment has no "->" is used
+ * as a set: its values are arbitrary non-NULL pointers.
  */
 struct allocator {
 	struct store *store;

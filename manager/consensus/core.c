@@ -855,7 +855,7 @@ void consensus_core_free(struct consensus_core *c)
 	snapshot_transfer_stop_all(c);
 	if (c->started)
 		raft_close(&c->raft, NULL);
-	/* While the core is stalled, it holds back the entries and addresses of the last step. */
+	/* A stalled core still holds log entries and the addresses of its unsent messages. */
 	for (size_t i = 0; i < c->n_held_entries; i++)
 		consensus_entry_unref(c->held_entries[i]);
 	free(c->held_entries);

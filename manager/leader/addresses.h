@@ -1,7 +1,7 @@
 /**
  * Resolves conflicts between nodes that report the same address. Among the nodes that are up, the
- * one that has had the address longest owns it. A node that is up therefore never loses its
- * address. A reinstalled host joins as a new node, and gets its address back as soon as the old
+ * one that has had the address longest owns it. As a result, a node never loses its address while
+ * it is up. A reinstalled host joins as a new node, and gets its address back as soon as the old
  * node is marked as down.
  */
 #pragma once

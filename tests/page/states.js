@@ -103,7 +103,7 @@ async function testFortyNodes() {
 		await pressKeys(page, 'Enter');
 		await page.waitForVisible('#details h2', 'ops_logs');
 	});
-	await step('searching for a task opens its service, whose stack generations show who changed what', async () => {
+	await step('searching for a task opens its service, and the stack history shows who changed what', async () => {
 		await pressKeys(page, '/');
 		await page.keyboard.type('shop_web.12\n');
 		await page.waitForVisible('#details h2', 'shop_web');

@@ -90,14 +90,14 @@ struct agent {
 	uint64_t restart_at_ms; /* when it restarts after a kill */
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct ordered_map endpoints;
-	struct sw_list pending_view_changes; /* changes that the kernel has not yet applied */
-	uint64_t latest_version;       /* version of its latest assignments; 0 after a restart */
-	uint64_t highest_version_ever; /* like `latest_version`, but survives a restart */
-	uint64_t last_not_ready_ms;    /* when a manager last considered this node not ready */
-	bool is_down;                  /* the host is down */
-	bool is_cut_off;               /* cut off from all managers */
-	uint64_t credentials_version;  /* identifies its latest registry credentials, or 0 */
-	bool is_network_stuck;         /* it applies no network changes, but otherwise works */
+	struct sw_list pending_view_changes;  /* changes that the kernel has not yet applied */
+	uint64_t assignments_version;         /* the latest version received; 0 after a restart */
+	uint64_t highest_assignments_version; /* survives a restart */
+	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
+	bool is_down;                 /* the host is down */
+	bool is_cut_off;              /* cut off from all managers */
+	uint64_t credentials_version; /* identifies its latest registry credentials, or 0 */
+	bool is_network_stuck;        /* it applies no network changes, but otherwise works */
 };
 
 struct expected_service { /* what operators expect of a service after their acknowledged writes */
@@ -260,7 +260,7 @@ void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 				    const Pb__Task *after);
 void check_local_volumes_at_end(struct manager *m);
 
-/* cluster_services.c: special kinds of services, and registry credentials */
+/* cluster_services.c: the services "global", "dependent" and "device"; registry credentials */
 /** Changes the registry's credentials. */
 void change_registry_credentials(struct world *w, struct manager *leader);
 /** Records which version of the registry's credentials the agent has received. */
@@ -270,12 +270,13 @@ void record_received_credentials(struct agent *a, const Pb__Assignments *assignm
  * the agent.
  */
 void check_pull_credentials(void *arg, const char *image, const char *auth);
-void create_special_services(struct world *w, struct store_tx *tx, struct control *c);
+void create_global_dependent_and_device_services(struct world *w, struct store_tx *tx,
+						 struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void check_dependency_order(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void check_device_assignments(struct manager *m, const Pb__Node *n);
-void check_special_services_at_end(struct manager *m);
+void check_global_dependent_and_device_services(struct manager *m);
 
 /* cluster_nodes.c */
 void add_simulated_node(struct store_tx *tx, uint64_t id);

@@ -69,13 +69,13 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 {
 	if (assignments->snapshot)
 		check_assignment_snapshot(a, assignments);
-	if (assignments->version < a->highest_version_ever)
+	if (assignments->version < a->highest_assignments_version)
 		world_fail(a->world, "a node received assignments out of order", a->node_id,
-			   a->highest_version_ever - assignments->version);
-	a->highest_version_ever = assignments->version;
+			   a->highest_assignments_version - assignments->version);
+	a->highest_assignments_version = assignments->version;
 	record_received_credentials(a, assignments);
-	if (assignments->version > a->latest_version)
-		a->latest_version = assignments->version;
+	if (assignments->version > a->assignments_version)
+		a->assignments_version = assignments->version;
 	tasks_apply_assignments(a->host.tasks, assignments);
 	check_tasks_accepted(a, assignments);
 }
@@ -99,7 +99,8 @@ static void attach(struct agent *a)
 		return;
 	a->manager_index = manager_index;
 	assigner_attach(a->world->managers[manager_index].assigner, a->node_id,
-			a->latest_version != 0 ? a->latest_version : ASSIGNER_INDEX_UNKNOWN);
+			a->assignments_version != 0 ? a->assignments_version
+						    : ASSIGNER_INDEX_UNKNOWN);
 	send_report(a);
 }
 
@@ -149,7 +150,7 @@ void agent_kill(struct agent *a, uint64_t downtime_ms)
 {
 	detach(a);
 	host_kill_agent(&a->host);
-	a->latest_version = a->credentials_version = 0;
+	a->assignments_version = a->credentials_version = 0;
 	a->restart_at_ms = a->world->sim.now_ms + downtime_ms;
 }
 

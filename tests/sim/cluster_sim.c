@@ -146,7 +146,7 @@ static void bootstrap_cluster(struct world *w)
 		control = control_context_of(leader);
 		w->data_service_id = create_stateful_service(tx, &control);
 		/* One service is global, one needs a device, and one has a dependency. */
-		create_special_services(w, tx, &control);
+		create_global_dependent_and_device_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, false);
 		store_tx_free(tx);

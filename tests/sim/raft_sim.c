@@ -131,7 +131,7 @@ static void node_on_fatal(void *arg, const struct sw_error *reason)
 		record_failure(node->cluster, reason->msg, (uint64_t)node->host_number, 0);
 }
 
-static void node_on_change_done(void *arg, int status, uint64_t index)
+static void node_on_membership_change_done(void *arg, int status, uint64_t index)
 {
 	const struct node *node = arg;
 	struct node *target = &node->cluster->nodes[node->change.target_host_number];
@@ -161,10 +161,13 @@ static void check_one_leader_per_term(void *arg)
 	node->cluster->leader_ids[term] = (uint64_t)node->host_number + 1;
 }
 
-static const struct sim_member_ops member_ops = {take_snapshot,      apply_entry,
-						 restore_snapshot,   node_on_leader_changed,
-						 node_on_fatal,      check_one_leader_per_term,
-						 node_on_change_done};
+static const struct sim_member_ops member_ops = {take_snapshot,
+						 apply_entry,
+						 restore_snapshot,
+						 node_on_leader_changed,
+						 node_on_fatal,
+						 check_one_leader_per_term,
+						 node_on_membership_change_done};
 
 static void boot_node(struct node *node)
 {

@@ -183,7 +183,7 @@ static void fake_on_members_changed(void *arg)
 	fixture.n_members_changed_calls++;
 }
 
-static void fake_on_change_done(void *arg, int status, uint64_t index)
+static void fake_on_membership_change_done(void *arg, int status, uint64_t index)
 {
 	(void)arg;
 	(void)index;
@@ -372,7 +372,7 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 					fake_restore,
 					fake_on_leader_changed,
 					fake_on_members_changed,
-					fake_on_change_done,
+					fake_on_membership_change_done,
 					fake_on_fatal,
 					NULL};
 	struct consensus_core_options options = initial_options;
@@ -492,7 +492,7 @@ static inline void advance_clock_with_acks(uint64_t follower, uint64_t ms)
 }
 
 /* Advances the clock. Meanwhile, `follower` answers AppendEntries frames but sends nothing else. */
-static inline void advance_clock_acking_only_appends(uint64_t follower, uint64_t ms)
+static inline void advance_clock_while_follower_replies(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(1);

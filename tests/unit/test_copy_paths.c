@@ -1,7 +1,7 @@
 // links: base
 // runs: swarm-tar
 /*
- * Checks that copies to and from containers obey the rules of `docker cp` for each kind of
+ * Checks that copying to and from containers follows the rules of `docker cp` for each kind of
  * source and destination. A copy runs the swarm-tar program twice: once for the source and once for
  * the destination. swarm-tar treats the folder that is open on file descriptor 3 as its root. These
  * tests use the folder "a" for the source and "b" for the destination. The program's arguments are

@@ -525,7 +525,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	start_core(1, 5, ENTRIES({1, "VV"}));
 	become_leader(2);
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
-		advance_clock_acking_only_appends(2, idle_ms);
+		advance_clock_while_follower_replies(2, idle_ms);
 		propose();
 		assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND, &f));
 		assert_int_equal(f.append.n_entries, 1);

@@ -22,7 +22,8 @@
  *     down vx            brings an interface down
  *     detach swe7        takes an interface out of its bridge
  *
- * In the code, a `struct kernel_link` is any network interface.
+ * The `link` command refers to one particular veth pair. In the code, however, a link is any
+ * network interface.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -197,7 +197,7 @@ static void unsupported_profiles_are_left_to_the_runtime(void **state)
 	rt_seccomp_cache_free(cache);
 }
 
-static bool profile_with_cap_mentions(const char *cap, const char *word)
+static bool default_profile_mentions(const char *cap, const char *word)
 {
 	json_t *profile = profile_with_cap(cap);
 	sw_autofree char *text = json_dumps(profile, 0), *quoted = sw_asprintf("\"%s\"", word);
@@ -234,16 +234,16 @@ static void dangerous_syscalls_require_the_matching_capability(void **state)
 		sw_autostrv char **calls = sw_strv_split(rows[i][1], ' ');
 
 		for (char **call = calls; *call != NULL; call++) {
-			assert_false(profile_with_cap_mentions(NULL, *call));
+			assert_false(default_profile_mentions(NULL, *call));
 			assert_true(rows[i][0] == NULL ||
-				    profile_with_cap_mentions(rows[i][0], *call));
+				    default_profile_mentions(rows[i][0], *call));
 		}
 	}
 	/*
 	 * CAP_SYS_ADMIN allows clone3, so the profile has no rule that makes clone3 fail with
 	 * ENOSYS.
 	 */
-	assert_false(profile_with_cap_mentions("CAP_SYS_ADMIN", "errnoRet"));
+	assert_false(default_profile_mentions("CAP_SYS_ADMIN", "errnoRet"));
 }
 
 int main(void)
