@@ -9,6 +9,7 @@
 #include "base/str.h"
 #include "cli/backup_file.h"
 #include "cli/passphrase.h"
+#include "proto/cluster.h"
 #include "proto/msg.h"
 
 #include <fcntl.h>
@@ -19,7 +20,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { MAX_MANAGERS = 16, CONNECT_TIMEOUT_MS = 2000 };
+enum { CONNECT_TIMEOUT_MS = 2000 };
 
 /* Starts a non-blocking connect. Returns a socket to poll for the result, or -1 on failure. */
 static int start_connect(const char *address)
@@ -45,7 +46,7 @@ static int start_connect(const char *address)
 /* Returns the index of a manager that accepts a connection, or -1 if none does. */
 static int find_reachable_manager(char *const *managers, size_t n)
 {
-	struct pollfd fds[MAX_MANAGERS];
+	struct pollfd fds[CLUSTER_MANAGERS_MAX];
 	int found = -1, n_pending = 0;
 
 	for (size_t i = 0; i < n; i++) {
@@ -73,9 +74,9 @@ static int fail_if_original_cluster_is_up(const ProtobufCBinaryData *packed_boot
 {
 	sw_automsg Pb__ManagerBootstrap *bootstrap = msg_unpack(
 		&pb__manager_bootstrap__descriptor, packed_bootstrap->data, packed_bootstrap->len);
-	size_t n = bootstrap == NULL                      ? 0
-		   : bootstrap->n_managers < MAX_MANAGERS ? bootstrap->n_managers
-							  : MAX_MANAGERS;
+	size_t n = bootstrap == NULL                              ? 0
+		   : bootstrap->n_managers < CLUSTER_MANAGERS_MAX ? bootstrap->n_managers
+								  : CLUSTER_MANAGERS_MAX;
 	int reachable_index =
 		bootstrap == NULL ? -1 : find_reachable_manager(bootstrap->managers, n);
 

@@ -6,6 +6,7 @@
 #include "cli/backup_file.h"
 #include "cli/passphrase.h"
 #include "cli/restore.h"
+#include "proto/cluster.h"
 #include "proto/msg.h"
 
 #include <arpa/inet.h>
@@ -92,13 +93,13 @@ static int prepare_and_check(struct sw_error *err)
 	return rc;
 }
 
-/* The original cluster must be down. swarmctl probes only the first 16 managers in the backup. */
-static void a_restore_is_refused_if_any_of_the_first_16_managers_is_running(void **state)
+/* The original cluster must be down. swarmctl probes up to CLUSTER_MANAGERS_MAX managers. */
+static void a_restore_is_refused_if_any_manager_is_running(void **state)
 {
 	struct sockaddr_in listen_addr = {.sin_family = AF_INET,
 					  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	sw_autoclose int listener = socket(AF_INET, SOCK_STREAM, 0);
-	char address[32], *managers[17];
+	char address[32], *managers[CLUSTER_MANAGERS_MAX + 1];
 	struct sw_error err;
 
 	(void)state;
@@ -109,7 +110,7 @@ static void a_restore_is_refused_if_any_of_the_first_16_managers_is_running(void
 	snprintf(address, sizeof address, "127.0.0.1:%u", ntohs(listen_addr.sin_port));
 	for (size_t i = 0; i < SW_COUNT(managers); i++)
 		managers[i] = (char *)(i % 2 == 0 ? "no port" : "127.0.0.1:no-number");
-	managers[15] = address;
+	managers[CLUSTER_MANAGERS_MAX - 1] = address;
 	bootstrap.managers = managers;
 	bootstrap.n_managers = SW_COUNT(managers);
 	assert_int_equal(prepare_and_check(&err), 0); /* nothing listens yet */
@@ -119,8 +120,8 @@ static void a_restore_is_refused_if_any_of_the_first_16_managers_is_running(void
 	is_forced = true;
 	assert_int_equal(prepare_and_check(&err), 0);
 	is_forced = false;
-	managers[15] = managers[0];
-	managers[16] = address;
+	managers[CLUSTER_MANAGERS_MAX - 1] = managers[0];
+	managers[CLUSTER_MANAGERS_MAX] = address;
 	assert_int_equal(prepare_and_check(&err), 0);
 	bootstrap.n_managers = 0;
 }
@@ -140,7 +141,7 @@ static void a_cluster_is_not_restored_through_a_remote_context(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_restore_is_refused_if_any_of_the_first_16_managers_is_running),
+		cmocka_unit_test(a_restore_is_refused_if_any_manager_is_running),
 		cmocka_unit_test(a_cluster_is_not_restored_through_a_remote_context),
 	};
 
