@@ -97,12 +97,12 @@ static int run_sql(struct disk_db *d, const char *sql, struct sw_error *err)
 
 static int run_query(struct disk_db *d, int query, struct sw_error *err)
 {
-	int rc = sqlite3_step(d->queries[query]);
+	int rc = 0;
 
-	if (rc != SQLITE_DONE)
-		fail_with_db_error(d, err, query_texts[query]);
+	if (sqlite3_step(d->queries[query]) != SQLITE_DONE)
+		rc = fail_with_db_error(d, err, query_texts[query]);
 	sqlite3_reset(d->queries[query]);
-	return rc == SQLITE_DONE ? 0 : SW_EIO;
+	return rc;
 }
 
 /* Encrypts a record into d->sealed, and returns its encrypted size. */
