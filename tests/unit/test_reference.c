@@ -82,9 +82,9 @@ static void names_are_normalized(void **state)
 }
 
 /*
- * Two sets of cases are not run. refs/match.json does not apply because `image ls` cannot filter by
- * name pattern. oci/chainid.json does not apply because we identify layers by diff ID, and never
- * compute chain IDs.
+ * Two sets of cases are not run. refs/match.json covers name patterns, which test_image_name.c
+ * tests. oci/chainid.json does not apply because we identify layers by diff ID, and never compute
+ * chain IDs.
  */
 
 /*

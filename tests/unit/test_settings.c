@@ -207,7 +207,9 @@ static void the_revocation_of_a_removed_node_lasts_as_long_as_its_certificate(vo
 	set_one_hour_cert_lifetime(c);
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
-	request.ref = (char *)sw_id_format(99).text;
+	struct sw_id_text node_id = sw_id_format(99);
+
+	request.ref = node_id.text;
 	assert_int_equal(handle_request(w, ctl_tx_for_node_remove, &request, &reply), 0);
 	const Pb__Revocation *r =
 		(const Pb__Revocation *)store_next(w->store, PB__KIND__KIND_REVOCATION, &it);
