@@ -2,7 +2,7 @@
  * A relay reads from and writes to a file, which may be a pipe, a terminal or a socket. The relay
  * runs on an event loop, and has bounded buffers and flow control in both directions.
  *
- * A relay is embedded in its owner, which must not be freed before on_closed is called.
+ * A relay is embedded in its owner's struct. Do not free that struct before on_closed is called.
  */
 #pragma once
 

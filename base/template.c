@@ -275,13 +275,13 @@ static bool eval_boolean(struct eval *e, json_t **ret)
 /* Evaluates a variable and any fields after it. A lone $ refers to the template's data. */
 static int eval_variable(struct eval *e, json_t **ret)
 {
-	size_t n = variable_name_length(e->p);
-	const struct variable *v = n > 1 ? find_variable(e, e->p) : NULL;
+	size_t name_len = variable_name_length(e->p);
+	const struct variable *variable = name_len > 1 ? find_variable(e, e->p) : NULL;
 
-	if (n > 1 && v == NULL)
+	if (name_len > 1 && variable == NULL)
 		return SW_EINVAL;
-	e->p += n;
-	return eval_field_path(e, v != NULL ? v->value : e->root, ret);
+	e->p += name_len;
+	return eval_field_path(e, variable != NULL ? variable->value : e->root, ret);
 }
 
 static int eval_parentheses(struct eval *e, const json_t *dot, json_t **ret)
@@ -335,12 +335,13 @@ static bool is_extra_function(const struct eval *e, const char *name)
 	return extra != NULL && *extra != NULL;
 }
 
-static int call_extra_function(struct eval *e, const char *name, json_t *const *args, size_t n,
+static int call_extra_function(struct eval *e, const char *name, json_t *const *args, size_t n_args,
 			       json_t **ret)
 {
 	struct sw_error err = {0};
 
-	if (n != 1 || !(json_is_string(args[0]) || (json_is_null(args[0]) && is_check_only(e))))
+	if (n_args != 1 ||
+	    !(json_is_string(args[0]) || (json_is_null(args[0]) && is_check_only(e))))
 		return fail_at(e, "%s: expected one string", name);
 	if (e->skipping || is_check_only(e)) {
 		*ret = json_string("");
@@ -357,25 +358,25 @@ static size_t value_cost(const json_t *v)
 	return json_string_length(v) / BYTES_PER_STEP + json_array_size(v);
 }
 
-static int apply_function(struct eval *e, const char *name, json_t *const *args, size_t n,
+static int apply_function(struct eval *e, const char *name, json_t *const *args, size_t n_args,
 			  json_t **ret)
 {
 	const struct template_function *f = template_find_function(name);
 
 	if (is_extra_function(e, name))
-		return call_extra_function(e, name, args, n, ret);
+		return call_extra_function(e, name, args, n_args, ret);
 	if (f == NULL)
 		return fail_at(e, "function \"%s\" not defined", name);
-	if (n < f->min_args || n > f->max_args)
+	if (n_args < f->min_args || n_args > f->max_args)
 		return fail_at(e, "wrong number of args for %s", name);
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_args; i++) {
 		if (json_string_length(args[i]) > TEMPLATE_MAX_STRING_BYTES)
 			return fail_at(e, "an argument of %s is too long", name);
 		e->n_steps += value_cost(args[i]);
 	}
 	if (e->n_steps > MAX_STEPS)
 		return fail_at(e, "too complex to evaluate");
-	if ((*ret = f->call(args, n)) != NULL) {
+	if ((*ret = f->call(args, n_args)) != NULL) {
 		e->n_steps += value_cost(*ret);
 		return 0;
 	}
@@ -608,7 +609,7 @@ static int eval_range(struct eval *e, const json_t *dot)
 	sw_autojson json_t *v = NULL;
 	sw_autofree char **keys = NULL;
 	const char *keyword = "", *body;
-	size_t n = 0;
+	size_t n_iterations = 0;
 	int rc;
 
 	if ((rc = eval_pipeline(e, dot, &v)) != 0 || (rc = read_action_end(e)) != 0)
@@ -616,9 +617,9 @@ static int eval_range(struct eval *e, const json_t *dot)
 	body = e->p;
 	if (!e->skipping && !is_check_only(e)) {
 		keys = sorted_keys(v);
-		n = keys != NULL ? json_object_size(v) : json_array_size(v);
+		n_iterations = keys != NULL ? json_object_size(v) : json_array_size(v);
 	}
-	for (size_t i = 0; i < n && rc == 0; i++) {
+	for (size_t i = 0; i < n_iterations && rc == 0; i++) {
 		sw_autojson json_t *key = keys != NULL
 						  ? template_new_string(keys[i], strlen(keys[i]))
 						  : json_integer((json_int_t)i);
@@ -629,10 +630,10 @@ static int eval_range(struct eval *e, const json_t *dot)
 						 : json_array_get(v, i),
 				    true, &keyword);
 	}
-	if (n == 0) /* the body must still be parsed, to find its end */
+	if (n_iterations == 0) /* the body must still be parsed, to find its end */
 		rc = eval_iteration(e, &assignees, json_null(), json_null(), false, &keyword);
 	if (rc == 0 && sw_streq(keyword, "else"))
-		rc = eval_branch(e, dot, n == 0, &keyword);
+		rc = eval_branch(e, dot, n_iterations == 0, &keyword);
 	return rc == 0 && !sw_streq(keyword, "end") ? fail_at(e, "{{range}} without {{end}}") : rc;
 }
 

@@ -32,7 +32,7 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupHeade
 int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);
-/** Appends a packed ManagerBootstrap message to `content`. It must be the first thing added. */
+/** Appends a packed ManagerBootstrap message to `content`, which must still be empty. */
 void backup_append_bootstrap_message(struct sw_buf *content, const void *p, size_t n);
 /**
  * Returns a summary for the user: the cluster's ID, and the backup's age and contents. The caller

@@ -21,7 +21,7 @@ struct step {
 	unsigned number; /* matches the `step_number` field of the step's events */
 	enum step_state state;
 	char *name;
-	char *tail[TAIL_LINES]; /* the last lines of its output, oldest first */
+	char *tail[TAIL_LINES]; /* the last lines of the step's output, oldest first */
 	uint64_t started_ms, duration_ms;
 };
 
@@ -118,11 +118,12 @@ static void draw_step(struct sw_buf *b, int *n_lines, int columns, const struct 
 {
 	static const char *const state_prefixes[] = {
 		[RUNNING] = "=>", [CACHED] = "=> CACHED", [DONE] = "=>", [FAILED] = "=> ERROR"};
-	uint64_t ms = step->state == RUNNING ? sw_mono_ms() - step->started_ms : step->duration_ms;
+	uint64_t elapsed_ms =
+		step->state == RUNNING ? sw_mono_ms() - step->started_ms : step->duration_ms;
 	sw_autofree char *left = sw_asprintf(" %s %s", state_prefixes[step->state], step->name);
 	char right[32];
 
-	snprintf(right, sizeof right, "%.1fs", (double)ms / 1000);
+	snprintf(right, sizeof right, "%.1fs", (double)elapsed_ms / 1000);
 	add_line(b, n_lines, columns, left, right);
 	for (int k = 0; k < TAIL_LINES && (step->state == RUNNING || step->state == FAILED); k++) {
 		sw_autofree char *text =

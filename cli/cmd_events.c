@@ -67,10 +67,11 @@ static bool matches_filters(const struct event_watcher *watcher, json_t *row, co
 
 static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 {
-	static const char key_list[] = "type, event, action, id, name, message, by, service, task, "
-				       "node, network, secret, config, volume, stack";
+	static const char known_keys_text[] =
+		"type, event, action, id, name, message, by, service, task, "
+		"node, network, secret, config, volume, stack";
 	sw_autojson json_t *known_keys = json_object();
-	sw_autostrv char **keys = sw_strv_split(key_list, ',');
+	sw_autostrv char **keys = sw_strv_split(known_keys_text, ',');
 
 	for (char **key = keys; *key != NULL; key++)
 		json_object_set_new(known_keys, *key + strspn(*key, " "), json_true());
@@ -82,7 +83,7 @@ static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 			return sw_fail(err, SW_EINVAL,
 				       "invalid filter \"%s\": expected KEY=VALUE, "
 				       "where KEY is one of %s",
-				       filter, key_list);
+				       filter, known_keys_text);
 		watcher->filters[watcher->n_filters++] = filter;
 	}
 	return 0;

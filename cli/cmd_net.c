@@ -56,15 +56,15 @@ struct report {
 
 static int compare_ports(const Pb__NetCheckPort *a, const Pb__NetCheckPort *b)
 {
-	int c = human_compare_names(a->service, b->service);
+	int order = human_compare_names(a->service, b->service);
 
-	if (c == 0)
-		c = a->port < b->port ? -1 : a->port > b->port;
-	if (c == 0)
-		c = a->protocol < b->protocol ? -1 : a->protocol > b->protocol;
-	if (c == 0)
-		c = strcmp(a->address, b->address);
-	return c;
+	if (order == 0)
+		order = a->port < b->port ? -1 : a->port > b->port;
+	if (order == 0)
+		order = a->protocol < b->protocol ? -1 : a->protocol > b->protocol;
+	if (order == 0)
+		order = strcmp(a->address, b->address);
+	return order;
 }
 
 static int by_port(const void *a, const void *b)
@@ -75,11 +75,11 @@ static int by_port(const void *a, const void *b)
 static int by_port_and_node(const void *a, const void *b)
 {
 	const struct probe *x = a, *y = b;
-	int c = compare_ports(x->port, y->port);
+	int order = compare_ports(x->port, y->port);
 
-	if (c == 0)
-		c = human_compare_names(x->to->name, y->to->name);
-	return c != 0 ? c : human_compare_names(x->from->name, y->from->name);
+	if (order == 0)
+		order = human_compare_names(x->to->name, y->to->name);
+	return order != 0 ? order : human_compare_names(x->from->name, y->from->name);
 }
 
 static const struct outcome_info *outcome_of(const Pb__ProbeResult *r)
@@ -214,19 +214,19 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 }
 
 /*
- * Adds rows for problems with the node itself: a firewall warning, or an error. n->error says why
- * the node sent no results; it completes a sentence that begins with "node NAME".
+ * Adds rows for problems with the node itself: a firewall warning, or an error. `node->error` says
+ * why the node sent no results; it completes a sentence that begins with "node NAME".
  */
-static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
+static void add_node_rows(struct report *r, const Pb__NetCheckNode *node)
 {
-	sw_autofree char *text = sw_asprintf("node %s %s", n->name, n->error);
+	sw_autofree char *text = sw_asprintf("node %s %s", node->name, node->error);
 
-	if (*n->firewall_warning != 0)
-		add_row(r, NULL, "-", n->name, n->firewall_warning);
-	if (*n->error == 0)
+	if (*node->firewall_warning != 0)
+		add_row(r, NULL, "-", node->name, node->firewall_warning);
+	if (*node->error == 0)
 		return;
 	r->n_unresponsive_nodes++;
-	add_row(r, NULL, n->name, "-", text);
+	add_row(r, NULL, node->name, "-", text);
 }
 
 static void add_all_rows(struct report *r, const Pb__NetCheckReply *reply)

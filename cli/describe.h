@@ -10,8 +10,8 @@
 
 /**
  * Converts a message to a JSON object, with field names in Docker's style ("CreatedAt", "Spec").
- * Unset fields are normally omitted. With `include_unset`, they get their default value instead, so
- * that a --format template can distinguish them from fields that don't exist.
+ * Unset fields are normally omitted. With `include_unset`, they appear with their default values,
+ * so that a --format template can tell an unset field from one that doesn't exist.
  */
 json_t *describe_object(const ProtobufCMessage *m, bool include_unset);
 /**

@@ -45,11 +45,11 @@ static char *format_option(const struct cli_option *o)
 			   o->placeholder != NULL ? o->placeholder : "");
 }
 
-/* Returns the greater of `width` and the width of the widest option in the array `o`. */
-static size_t max_option_width(const struct cli_option *o, size_t width)
+/* Returns the greatest width in the array that starts at `option`, but at least `width`. */
+static size_t max_option_width(const struct cli_option *option, size_t width)
 {
-	for (; o != NULL && o->name != NULL; o++) {
-		sw_autofree char *text = format_option(o);
+	for (; option != NULL && option->name != NULL; option++) {
+		sw_autofree char *text = format_option(option);
 
 		if (strlen(text) > width)
 			width = strlen(text);
@@ -57,14 +57,18 @@ static size_t max_option_width(const struct cli_option *o, size_t width)
 	return width;
 }
 
-/* Returns the next option after `name` in alphabetical order, or NULL. `o` is an array. */
-static const struct cli_option *option_after(const struct cli_option *o, const char *name)
+/*
+ * Searches the array that starts at `option`. Returns the option that follows `name` in
+ * alphabetical order, or NULL.
+ */
+static const struct cli_option *option_after(const struct cli_option *option, const char *name)
 {
 	const struct cli_option *next = NULL;
 
-	for (; o != NULL && o->name != NULL; o++)
-		if (strcmp(o->name, name) > 0 && (next == NULL || strcmp(o->name, next->name) < 0))
-			next = o;
+	for (; option != NULL && option->name != NULL; option++)
+		if (strcmp(option->name, name) > 0 &&
+		    (next == NULL || strcmp(option->name, next->name) < 0))
+			next = option;
 	return next;
 }
 
@@ -160,11 +164,12 @@ const char *cli_completion_script(const char *shell)
 	return NULL;
 }
 
-static void complete_options(const struct cli_option *o, const char *prefix, struct sw_buf *out)
+static void complete_options(const struct cli_option *option, const char *prefix,
+			     struct sw_buf *out)
 {
-	for (; o != NULL && o->name != NULL; o++)
-		if (strncmp(o->name, prefix, strlen(prefix)) == 0)
-			sw_buf_addf(out, "--%s\n", o->name);
+	for (; option != NULL && option->name != NULL; option++)
+		if (strncmp(option->name, prefix, strlen(prefix)) == 0)
+			sw_buf_addf(out, "--%s\n", option->name);
 }
 
 /*

@@ -20,17 +20,18 @@ const struct cli_option cli_global_options[] = {
 int cli_match_words(const char *words, int argc, char **argv)
 {
 	const char *rest = words;
-	int n = 0;
+	int n_words = 0;
 
 	while (*rest != 0) {
 		size_t len = strcspn(rest, " ");
 
-		if (n >= argc || strlen(argv[n]) != len || strncmp(rest, argv[n], len) != 0)
+		if (n_words >= argc || strlen(argv[n_words]) != len ||
+		    strncmp(rest, argv[n_words], len) != 0)
 			return 0;
-		n++;
+		n_words++;
 		rest += len + (rest[len] == ' ');
 	}
-	return n;
+	return n_words;
 }
 
 const struct command *cli_find_command(int argc, char **argv, int *ret_n_words)
@@ -39,11 +40,11 @@ const struct command *cli_find_command(int argc, char **argv, int *ret_n_words)
 
 	*ret_n_words = 0;
 	for (const struct command *c = cli_commands; c->name != NULL; c++) {
-		int n = cli_match_words(c->name, argc, argv);
+		int n_words = cli_match_words(c->name, argc, argv);
 
-		if (n > *ret_n_words) {
+		if (n_words > *ret_n_words) {
 			best = c;
-			*ret_n_words = n;
+			*ret_n_words = n_words;
 		}
 	}
 	return best;

@@ -33,7 +33,8 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Fetches a stack's deployed services, and calls resolve_images for the services in its stack file.
+ * Fetches the stack's deployed services, then calls resolve_images for the services in
+ * `loaded_stack`.
  */
 int resolve_images_for_stack(struct cli *cli, const struct compose_result *loaded_stack,
 			     enum resolve_policy policy, struct sw_error *err) SW_MUST_CHECK;

@@ -147,6 +147,6 @@ int service_flags_set_image(Pb__ServiceSpec *spec, const char *image,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Sets the container's command. If `n_words` is 0, the image's command is used. */
 void service_flags_set_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words);
-/** Applies the options to the spec in command-line order, but those ending in -rm come first. */
+/** Applies the -rm options to the spec first, then the other options in command-line order. */
 int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec,
 			struct sw_error *err) SW_MUST_CHECK;

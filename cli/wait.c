@@ -48,7 +48,7 @@ struct wait {
 	bool snapshot_complete;           /* the whole snapshot has arrived */
 	bool needs_redraw;
 	bool done, timed_out, interrupted;
-	bool is_terminal, quiet;
+	bool stdout_is_terminal, quiet;
 	char *last_printed; /* the progress table as it was last printed */
 };
 
@@ -177,7 +177,7 @@ static void show_progress(struct wait *w)
 		rows[n++] = progress_row(w, s);
 	if (n > 1)
 		qsort(rows, n, sizeof *rows, compare_by_name);
-	if (w->is_terminal)
+	if (w->stdout_is_terminal)
 		redraw_in_place(w, rows, n);
 	else
 		print_changes(w, rows, n);
@@ -191,13 +191,13 @@ static void print_why_not_converged(const struct wait *w)
 
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
 		struct outcome_tally tally = outcome_count_tasks(&w->observed, s);
-		struct ordered_map_iter tasks = ordered_map_begin(&w->observed.tasks);
+		struct ordered_map_iter task_it = ordered_map_begin(&w->observed.tasks);
 
 		if (s->blocked_reason[0] != 0)
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->blocked_reason);
 		if (s->update != NULL && outcome_has_failed(&w->observed, s))
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->update->message);
-		for (const Pb__Task *t; (t = ordered_map_next(&tasks)) != NULL;)
+		for (const Pb__Task *t; (t = ordered_map_next(&task_it)) != NULL;)
 			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 			    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
 			    t != tally.problem_task)
@@ -373,7 +373,7 @@ static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 		rc = read_monitor_override(&w->observed.monitor_ms, err);
 	w->cli = cli;
 	w->deadline_ms = sw_mono_ms() + timeout_ms;
-	w->is_terminal = isatty(STDOUT_FILENO) == 1;
+	w->stdout_is_terminal = isatty(STDOUT_FILENO) == 1;
 	w->quiet = cli_flag_is_on(cli, "quiet");
 	return rc != 0 ? rc : cli_get_client(cli, &w->client, err);
 }

@@ -1,7 +1,7 @@
 /*
  * Compares the managers' states. When a manager forwards agents' heartbeats to the leader, it
- * includes a digest of its own state. The leader compares that digest with its own at the same Raft
- * index. If they differ, one of the two managers has applied the log incorrectly, and the leader
+ * includes a digest of its own state. The leader looks up its own digest for the same Raft index.
+ * If the digests differ, one of the two managers has applied the log incorrectly, and the leader
  * records an event to alert the operators.
  */
 #include "manager/internal.h"

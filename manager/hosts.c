@@ -1,7 +1,8 @@
 /*
  * A node is overdue if its heartbeats are late. For each overdue node, this file finds out whether
- * the whole host is down or only its agent. A host that refuses connections to the agent's port is
- * up, and its containers keep running; the leader gives its agent time to restart.
+ * the whole host is down or only its agent, by connecting to the agent's port. Only a running host
+ * can refuse a connection, so a refusal means that the node's containers are still running. The
+ * leader then gives the agent time to restart.
  */
 #include "manager/internal.h"
 

@@ -94,7 +94,7 @@ int main(int argc, char **argv)
 	static struct program program;
 	struct manager_options manager_options = {.on_fatal = main_on_fatal, .arg = &program};
 	char *state_dir = NULL, *identity_dir = NULL, *socket_path = NULL, *disk_key_path = NULL;
-	char *listen = NULL, *advertise = NULL, **join = NULL;
+	char *listen_address = NULL, *advertise_address = NULL, **join_addresses = NULL;
 	bool debug = false;
 	const struct sw_option cli_options[] = {
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm/manager",
@@ -103,10 +103,11 @@ int main(int argc, char **argv)
 		 "Folder with this node's cert.pem, key.pem and ca.pem"},
 		{"socket", SW_OPTION_STRING, &socket_path, "/run/swarm/manager.sock",
 		 "Socket for local operators"},
-		{"listen", SW_OPTION_STRING, &listen, "0.0.0.0:2377", "Address to listen on"},
-		{"advertise", SW_OPTION_STRING, &advertise, NULL,
+		{"listen", SW_OPTION_STRING, &listen_address, "0.0.0.0:2377",
+		 "Address to listen on"},
+		{"advertise", SW_OPTION_STRING, &advertise_address, NULL,
 		 "Address that other nodes use to reach this manager"},
-		{"join", SW_OPTION_LIST, &join, NULL,
+		{"join", SW_OPTION_LIST, &join_addresses, NULL,
 		 "Address of a manager to join through (can be repeated)"},
 		{"disk-key", SW_OPTION_STRING, &disk_key_path, "/run/swarm/disk-key",
 		 "File with the key that decrypts this node's keys when autolock is on"},
@@ -131,9 +132,10 @@ int main(int argc, char **argv)
 	manager_options.state_dir = state_dir;
 	manager_options.identity_dir = identity_dir;
 	manager_options.socket_path = socket_path;
-	manager_options.listen_address = listen;
-	manager_options.advertise_address = advertise != NULL ? advertise : listen;
-	manager_options.join_addresses = join;
+	manager_options.listen_address = listen_address;
+	manager_options.advertise_address =
+		advertise_address != NULL ? advertise_address : listen_address;
+	manager_options.join_addresses = join_addresses;
 	uv_loop_init(&program.loop);
 	if (manager_new(&program.loop, &manager_options, &program.manager, &err) != 0) {
 		sw_err("manager can't start", SW_ERR(&err));
@@ -153,9 +155,9 @@ int main(int argc, char **argv)
 	free(state_dir);
 	free(identity_dir);
 	free(socket_path);
-	free(listen);
-	free(advertise);
+	free(listen_address);
+	free(advertise_address);
 	free(disk_key_path);
-	sw_strv_free(join);
+	sw_strv_free(join_addresses);
 	return program.exit_status;
 }

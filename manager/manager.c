@@ -321,7 +321,7 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 
 	if (is_leader != m->is_leader)
 		sw_info(is_leader ? "leading" : "following", SW_ID("leader", leader_id));
-	/* A newly elected leader first sees `leader_id` set, and only later `is_leader`. */
+	/* On a newly elected leader, `leader_id` is set in an earlier call than `is_leader`. */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->had_long_leaderless_period =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
@@ -653,7 +653,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 
 /*
  * The remaining functions shut the manager down, and appear in reverse order of execution.
- * manager_close closes the RPC server first, followed by the agents' sessions (dispatch), the
+ * manager_close closes the RPC server first, followed by the agents' sessions (dispatcher), the
  * operators' API (control), and finally Raft (consensus).
  */
 static void manager_on_all_closed(struct sw_refcount *c)

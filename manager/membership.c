@@ -3,9 +3,9 @@
  *
  * Every manager sends a join request when it starts. It may send the request to any manager, which
  * notes the caller's address and forwards the request to the leader, if there is one. The leader
- * adds the caller to the group, unless it is already a member. The leader also stores the caller's
- * address and the highest cluster level that the caller supports. A cluster level is a version of
- * the data format (see proto/level.h).
+ * adds the caller to the group, unless the caller is already a member. The leader also stores the
+ * caller's address and the highest cluster level that the caller supports. A cluster level is a
+ * version of the data format (see proto/level.h).
  *
  * The node objects in the store determine who should be a member. A demoted node is removed from
  * the group. So is an orphan: a member whose Raft ID is not in any node object. For example, a
@@ -127,9 +127,9 @@ static const struct rpc_stream_ops join_ops = {.on_end = join_on_stream_end};
 static struct consensus_member find_member(const struct manager *m, uint64_t raft_id)
 {
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
-	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_members; i++)
 		if (members[i].raft_id == raft_id)
 			return members[i];
 	return (struct consensus_member){0};
@@ -164,10 +164,10 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 static void forward_to_leader(struct manager *m, struct rpc_stream *s, const ProtobufCMessage *msg)
 {
 	struct sw_error err = {0};
-	struct rpc_channel *leader = links_leader_channel(m, &err);
+	struct rpc_channel *leader_channel = links_leader_channel(m, &err);
 
-	if (leader != NULL && rpc_stream_metadata(s, "swarm-forwarded") == NULL) {
-		rpc_forward(s, leader, msg);
+	if (leader_channel != NULL && rpc_stream_metadata(s, "swarm-forwarded") == NULL) {
+		rpc_forward(s, leader_channel, msg);
 		return;
 	}
 	if (err.code == 0)
@@ -278,14 +278,14 @@ static void join_on_timer(struct sw_timer *t)
 
 void membership_join(struct manager *m)
 {
-	size_t n = sw_strv_len(m->options.join_addresses);
+	size_t n_addresses = sw_strv_len(m->options.join_addresses);
 	Pb__RaftJoinRequest req = PB__RAFT_JOIN_REQUEST__INIT;
 
-	if (n == 0 || m->joining)
+	if (n_addresses == 0 || m->joining)
 		return;
 	/* Each attempt goes to the next manager in the list. */
 	const struct rpc_channel_options options = {
-		.address = m->options.join_addresses[m->join_address_index++ % n],
+		.address = m->options.join_addresses[m->join_address_index++ % n_addresses],
 		.tls = m->tls,
 		.connect_timeout_ms = 1000,
 		.fail_fast = true};
@@ -371,9 +371,9 @@ static void clear_membership(struct manager *m, const Pb__Node *n)
 static uint64_t find_orphan(const struct manager *m)
 {
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
-	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_members; i++)
 		if (!members[i].self && membership_node_id(m, members[i].raft_id) == 0)
 			return members[i].raft_id;
 	return 0;
@@ -416,10 +416,10 @@ char **membership_addresses(void *arg)
 {
 	struct manager *m = arg;
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
-	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	char **addresses = NULL;
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_members; i++)
 		addresses = sw_strv_add(addresses, members[i].self
 							   ? m->options.advertise_address
 							   : links_member_address(m, &members[i]));
@@ -441,10 +441,10 @@ size_t membership_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	struct manager *m = arg;
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
-	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	static char addresses[CLUSTER_MANAGERS_MAX][128];
 
-	for (size_t i = 0; i < n && i < cap; i++) {
+	for (size_t i = 0; i < n_members && i < cap; i++) {
 		pb__manager_status__init(&out[i]);
 		snprintf(addresses[i], sizeof addresses[i], "%s", members[i].address);
 		out[i].raft_id = members[i].raft_id;
@@ -453,5 +453,5 @@ size_t membership_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 		out[i].leader = members[i].leader;
 		out[i].reachable = members[i].reachable || members[i].self;
 	}
-	return n < cap ? n : cap;
+	return n_members < cap ? n_members : cap;
 }

@@ -35,11 +35,11 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 {
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
-	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	unsigned n_voters = 0, n_reachable = 0, n_diverged = 0;
 	struct sw_metric metric;
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_members; i++) {
 		n_voters += members[i].voter;
 		n_reachable += members[i].voter && (members[i].self || members[i].reachable);
 		n_diverged += ordered_map_has(

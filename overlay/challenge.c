@@ -17,12 +17,12 @@ struct packet {
 	struct tcphdr tcp;
 };
 
-static uint32_t sum_words(const void *p, size_t n)
+static uint32_t sum_words(const void *p, size_t n_bytes)
 {
 	const uint8_t *bytes = p;
 	uint32_t sum = 0;
 
-	for (size_t i = 0; i < n; i += 2)
+	for (size_t i = 0; i < n_bytes; i += 2)
 		sum += (uint32_t)(bytes[i] << 8 | bytes[i + 1]);
 	return sum;
 }

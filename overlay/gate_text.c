@@ -264,7 +264,8 @@ static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n"
 
 /**
  * Appends commands for the nodes and services that were added or changed after generation `since`.
- * A service's ports are created only if its layout, which includes its list of ports, has changed.
+ * The commands that create port chains are needed only if the service's layout (its list of ports,
+ * for example) has changed.
  */
 static void append_updates(const struct gate *g, uint64_t since, struct sw_buf *out)
 {

@@ -3,7 +3,7 @@
  *
  * Changes are collected in batches (struct sync_batch). Threads called appliers apply the batches
  * to the kernel. A view is the managers' description of a network. The gate is the namespace that
- * routes outbound traffic (egress) and published ports.
+ * routes outbound traffic (egress) and traffic to published ports.
  */
 #pragma once
 
@@ -25,7 +25,10 @@ struct network {
 	struct view *view; /* empty for a leftover network, until its view arrives */
 	bool dirty;        /* must be included in the next batch */
 	bool is_leftover;  /* left by an earlier run, and not yet known to be needed */
-	/* a view version that has reached the namespace but not yet all sandboxes; 0 = none */
+	/*
+	 * A version of the view that has been applied to the network's own namespace, but not yet
+	 * to all of its sandboxes. 0 if there is none.
+	 */
 	uint64_t partly_applied_version;
 	bool apply_failed;          /* the last attempt to apply the view failed */
 	bool sandbox_update_failed; /* a sandbox could not be updated */

@@ -16,8 +16,8 @@
 #include <stdio.h>
 
 enum { VIEW_WAIT_MS = 30000 };
-/* An offset is the position of an address in the egress subnet. The gateway has offset 1. */
-enum { OFFSET_FIRST = 2, OFFSET_MAX = 60000 };
+/* An egress offset is an address's position in the egress subnet. The gateway has offset 1. */
+enum { EGRESS_OFFSET_MIN = 2, EGRESS_OFFSET_MAX = 60000 };
 
 struct sandbox *sandbox_get(const struct host_networking *n, uint64_t task_id)
 {
@@ -89,19 +89,20 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_
  * only when the main bridge is full. Offsets on the main bridge are assigned in rotation, to delay
  * the reuse of addresses.
  */
-static int allocate_offset(struct host_networking *n, uint32_t *ret, struct sw_error *err)
+static int allocate_egress_offset(struct host_networking *n, uint32_t *ret, struct sw_error *err)
 {
 	/* The end of the subnet is reserved for the link between the host and the gate. */
-	uint32_t max_offset =
-		n->host.prefix_len >= 17 ? (1u << (32 - n->host.prefix_len)) - 6 : OFFSET_MAX;
+	uint32_t max_offset = n->host.prefix_len >= 17 ? (1u << (32 - n->host.prefix_len)) - 6
+						       : EGRESS_OFFSET_MAX;
 	uint32_t main_bridge_max =
 		max_offset < PLAN_SANDBOXES_PER_BRIDGE ? max_offset : PLAN_SANDBOXES_PER_BRIDGE - 1;
 	uint32_t offset = n->last_egress_offset;
 
-	for (uint32_t i = OFFSET_FIRST; i <= main_bridge_max + max_offset; i++) {
+	for (uint32_t i = EGRESS_OFFSET_MIN; i <= main_bridge_max + max_offset; i++) {
 		if (i <= main_bridge_max)
-			offset = offset < OFFSET_FIRST || offset >= main_bridge_max ? OFFSET_FIRST
-										    : offset + 1;
+			offset = offset < EGRESS_OFFSET_MIN || offset >= main_bridge_max
+					 ? EGRESS_OFFSET_MIN
+					 : offset + 1;
 		else
 			offset = i - main_bridge_max + 1;
 		if (offset > max_offset ||
@@ -122,8 +123,8 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
 }
 
 /**
- * Checks for conflicts with the ports of other sandboxes. Those ports are published with NAT rules,
- * not sockets, so trying to bind a port would not reveal a conflict.
+ * Checks for conflicts with the ports of other sandboxes. Ports are published with NAT rules, not
+ * sockets, so trying to bind a port would not reveal a conflict.
  */
 static int check_port_conflicts(struct host_networking *n, const struct net_sandbox_spec *spec,
 				struct sw_error *err)
@@ -170,7 +171,7 @@ void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec
 	if (rc == 0)
 		rc = check_port_conflicts(n, spec, &err);
 	if (rc == 0 && spec->has_egress)
-		rc = allocate_offset(n, &sandbox->egress_offset, &err);
+		rc = allocate_egress_offset(n, &sandbox->egress_offset, &err);
 	if (rc < 0) {
 		fail_creation(n, sandbox, &err);
 		sandbox_free(n, sandbox);

@@ -43,8 +43,8 @@ void ns_switch_back(int original_ns_fd);
 
 /**
  * Turns the folder that holds the namespace mounts into a private mount point. This helps the shims
- * (the containers' parent processes), each of which has its own mount namespace. Later mounts in
- * the folder are not propagated to the shims, and a shim needs only one call to remove all the
+ * (the containers' parent processes), each of which has its own mount namespace. New mounts in the
+ * folder are not propagated to running shims, and a shim needs only one call to remove all the
  * mounts that it inherited. This is only an optimization, so failures are ignored. A folder that is
  * not empty is left as it is.
  */

@@ -100,9 +100,9 @@ struct netns_state {
 void netns_state_fini(struct netns_state *s);
 const struct kernel_link *netns_state_find_link(const struct netns_state *s, const char *name);
 /**
- * Whether the interface is another program's bridge for containers, such as docker0. Bridges that
- * lead to other hosts don't count. Such a bridge either has one of the host's own interfaces as a
- * port, or shares a subnet with the host's gateway.
+ * Whether the interface is another program's bridge for containers, such as docker0. A bridge
+ * doesn't count if it leads to other hosts: that is, if one of the host's own interfaces is among
+ * its ports, or if it shares a subnet with the host's gateway.
  */
 bool link_is_foreign_bridge(const struct netns_state *host_state, int index);
 
@@ -275,9 +275,9 @@ void plan_gate_changes(const struct host_net_config *desired, const struct netns
 void plan_branch_changes(const struct host_net_config *desired, const char *name,
 			 const struct netns_state *gate_state, struct plan *p);
 /**
- * Returns the name of a host interface, other than the link to the gate, that has an address in the
- * egress subnet and so would receive replies meant for the sandboxes. Returns NULL if there is
- * none.
+ * Returns the name of a host interface that has an address in the egress subnet, or NULL if there
+ * is none. Such an interface would receive replies meant for the sandboxes. The link to the gate
+ * doesn't count.
  */
 const char *plan_find_conflicting_interface(const struct host_net_config *desired,
 					    const struct netns_state *host_state);

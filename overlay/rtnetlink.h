@@ -3,7 +3,7 @@
  * batches of rtnetlink messages. Also reads the current network state.
  *
  * A socket always acts on the namespace in which it was opened, even if the thread later moves to
- * another one. That namespace can't be destroyed until the socket is closed. These functions block,
+ * another one. A namespace can't be destroyed while it has an open socket. These functions block,
  * so call them from a helper thread.
  */
 #pragma once

@@ -142,9 +142,9 @@ static bool flush_unsent_line(struct subscription *sub)
 static int read_next_line(struct subscription *sub, struct task_log *log)
 {
 	/*
-	 * If the request sets `until_end`, a log is followed only until its task ends. Check for
-	 * that first, and then read. If we read first, the container could write more and exit
-	 * between the two steps, and its last lines would be lost.
+	 * If the request sets `until_end`, a log is followed only until its task ends. Check
+	 * whether the task has ended, and only then read. If we read first, the container could
+	 * write more and exit between the two steps, and its last lines would be lost.
 	 */
 	bool stop_at_eof =
 		!sub->request->follow ||

@@ -103,7 +103,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 {
 	sw_autofree char *cert_path = sw_asprintf("%s/cert.pem", dir);
 	sw_autofree char *ca_path = sw_asprintf("%s/ca.pem", dir);
-	sw_autofree char *managers = read_text_file(dir, "managers");
+	sw_autofree char *managers_text = read_text_file(dir, "managers");
 	sw_autofree char *key_path = sw_asprintf("%s/key.pem", dir);
 	struct identity identity = {0};
 	int rc = sw_read_file(cert_path, MAX_FILE_BYTES, &identity.cert, NULL, err);
@@ -127,8 +127,8 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 		sw_wrap(err, "failed to load the identity from %s", dir);
 		return rc;
 	}
-	if (managers != NULL) {
-		char **lines = sw_strv_split(managers, '\n');
+	if (managers_text != NULL) {
+		char **lines = sw_strv_split(managers_text, '\n');
 
 		for (size_t i = 0; lines[i] != NULL; i++)
 			if (lines[i][0] != 0)

@@ -1,6 +1,6 @@
 /**
  * Renews the node's certificate before it expires, and also whenever the node's role changes. The
- * role in the certificate decides whether swarm-managerd runs.
+ * role in the certificate decides whether the node runs the manager daemon, swarm-managerd.
  *
  * A certificate may have expired (for example, if the host was off for months), or may predate a CA
  * rotation. Managers accept such a certificate only for renewal, so the node must renew it before

@@ -228,10 +228,10 @@ static int produce_archive(void *arg, img_sink sink, void *ctx, const atomic_boo
 
 static bool send_archive_chunk(struct rpc_stream *s, const void *p, size_t n)
 {
-	Pb__ImageData d = PB__IMAGE_DATA__INIT;
+	Pb__ImageData chunk = PB__IMAGE_DATA__INIT;
 
-	d.data = (ProtobufCBinaryData){n, (uint8_t *)p};
-	return rpc_stream_send(s, &d.base);
+	chunk.data = (ProtobufCBinaryData){n, (uint8_t *)p};
+	return rpc_stream_send(s, &chunk.base);
 }
 
 static void save_job_free(void *arg)

@@ -113,7 +113,7 @@ static void run_probe(struct probes *p, struct task *t)
 		schedule_probe(p, t);
 }
 
-static void probe_on_due(struct sw_timer *timer)
+static void probes_on_timer(struct sw_timer *timer)
 {
 	struct probes *p = container_of(timer, struct probes, timer);
 	uint64_t now_ms = sw_mono_ms();
@@ -135,7 +135,7 @@ struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand)
 	struct probes *p = sw_new(struct probes);
 
 	p->rand = rand;
-	sw_timer_init(&p->timer, loop, NULL, probe_on_due);
+	sw_timer_init(&p->timer, loop, NULL, probes_on_timer);
 	return p;
 }
 

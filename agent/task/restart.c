@@ -7,10 +7,11 @@
  * a minute. If a task is restarted too many times in a row, this node gives up, and the managers
  * replace the task.
  *
- * Two kinds of task are never restarted in place: a job's task, because each attempt is a new task;
- * and a task whose policy limits the attempts per time window, because the managers count those
- * attempts. A standalone container (one that belongs to no service) is never replaced, so its node
- * never gives up.
+ * A job's task is never restarted in place, because each attempt is a new task. Nor is a task whose
+ * policy limits the attempts per time window, because the managers count those attempts.
+ *
+ * A standalone container (one that belongs to no service) is never replaced, so its node never
+ * gives up.
  */
 #include "agent/task/task.h"
 

@@ -4,7 +4,7 @@
  * A node may be assigned a thousand tasks at once. If all of them joined their networks before the
  * first container was created, nothing would run for a long time, and they would all need open
  * files and memory at the same time. So each task needs a permit to proceed. There are only a few
- * permits per CPU, and the remaining tasks wait in a queue.
+ * permits per CPU, and tasks without a permit wait in a queue.
  */
 #pragma once
 

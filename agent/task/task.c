@@ -72,9 +72,9 @@ static void send_status(void *arg)
 }
 
 /*
- * Tells the network layer whether the task accepts connections. Returns true if the task accepts
- * them but the published ports do not forward to it yet. In that case, send_status is called as
- * soon as forwarding begins.
+ * Tells the network layer whether the task accepts connections. Returns true if `accepting` is set
+ * but the published ports do not forward to the task yet. The status report must then wait:
+ * send_status will be called as soon as forwarding begins.
  */
 static bool set_accepting(struct task *t, bool accepting)
 {
@@ -454,8 +454,8 @@ static void begin_container_creation(struct task *t)
 static const char health_wait_message[] = "waiting for its health check";
 
 /*
- * Until a probe succeeds, a service's task keeps its reported state: STARTING on the first start,
- * or RUNNING with `restarting` set after its container was restarted.
+ * The reported state of a service's task does not change until a probe succeeds. A new task stays
+ * STARTING. A task that was RUNNING before a restart stays RUNNING, with `restarting` set.
  */
 static void begin_health_checks(struct task *t)
 {
@@ -607,9 +607,11 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 	t->step = STEP_AWAITING_RESTART;
 	t->status.restarting = true;
 	/*
-	 * A task that was healthy must pass its health check again after the restart; an unhealthy
-	 * one stays unhealthy until the restart. If the task has a health check, its reported state
-	 * is left unchanged, because a task that was never healthy must not appear as RUNNING.
+	 * A task that was healthy must pass its health check again after the restart. An unhealthy
+	 * task stays unhealthy until the restart.
+	 *
+	 * A task that was never healthy must not appear as RUNNING, so a task with a health check
+	 * keeps its reported state.
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;

@@ -93,7 +93,7 @@ struct compose_result {
 };
 
 /**
- * Returns 0, or SW_EINVAL if there are errors. `ret` is filled in either way; free it with
+ * Returns 0, or SW_EINVAL if there are errors. In both cases, the caller must free `ret` with
  * compose_result_fini.
  */
 int compose_load(const struct compose_options *options, struct compose_result *ret);

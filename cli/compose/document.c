@@ -147,8 +147,9 @@ bool document_normalize(struct compose_loader *l, struct yaml_node *root)
 	check_file(&checker, root);
 	convert_external_names(l, root);
 	/*
-	 * Under the rules of `docker stack deploy`, a later file's env_file overrides an earlier
-	 * file's `environment`, so the env files are read before the stack files are merged.
+	 * Under the rules of `docker stack deploy`, `env_file` in a later stack file overrides
+	 * `environment` in an earlier one. Each `env_file` must therefore be resolved before the
+	 * stack files are merged.
 	 */
 	if (l->uses_stack_deploy_rules)
 		resolve_all_service_environments(l, root);
@@ -177,7 +178,7 @@ bool document_read(struct compose_loader *l, const struct scope *scope, const ch
 	struct yaml_reader *reader;
 	struct yaml_node *root = NULL;
 	size_t len = 0, n_docs_before = docs->n_children;
-	uint16_t file;
+	uint16_t file_index;
 	bool parsed_ok;
 
 	if (referrer && l->n_source_files >= LOAD_FILES_MAX) {
@@ -189,8 +190,8 @@ bool document_read(struct compose_loader *l, const struct scope *scope, const ch
 		report_unreadable(l, scope, path, referrer, err.msg);
 		return false;
 	}
-	file = loader_add_source(l, scope, path, text, len);
-	reader = yaml_open(l->pool, l->diag, file, text, len);
+	file_index = loader_add_source(l, scope, path, text, len);
+	reader = yaml_open(l->pool, l->diag, file_index, text, len);
 	while ((parsed_ok = yaml_next_document(reader, &root)) && root != NULL) {
 		if (root->kind != YAML_MAP) {
 			diag_report(l->diag, DIAG_ERROR, root, NULL,
@@ -210,6 +211,6 @@ bool document_read(struct compose_loader *l, const struct scope *scope, const ch
 	}
 	yaml_close(reader);
 	if (parsed_ok && docs->n_children == n_docs_before)
-		diag_report_at(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
+		diag_report_at(l->diag, DIAG_ERROR, file_index, 0, 0, NULL, "the file is empty");
 	return parsed_ok && docs->n_children > n_docs_before;
 }

@@ -37,18 +37,19 @@ static char *find_first_existing_file(struct compose_loader *l, const char *fold
 }
 
 /*
- * Returns the files listed in COMPOSE_FILE. If that variable is not set, returns the nearest file
- * that has a default name, followed by its override file if there is one. `cwd_scope` holds the
- * variables from the environment and from the current folder's .env.
+ * Returns the files listed in COMPOSE_FILE. If that variable is not set, searches upward from the
+ * current folder for a file with a default name. Returns that file, followed by its override file
+ * if there is one. `cwd_scope` holds the variables from the environment and from the current
+ * folder's .env.
  */
 char **find_default_stack_files(const struct scope *cwd_scope)
 {
-	const char *compose_file = scope_get_var(cwd_scope, "COMPOSE_FILE");
+	const char *file_list = scope_get_var(cwd_scope, "COMPOSE_FILE");
 	const char *separator = scope_get_var(cwd_scope, "COMPOSE_PATH_SEPARATOR");
 	sw_autofree char *folder = sw_strdup("");
 
-	if (!sw_is_empty(compose_file))
-		return sw_strv_split(compose_file, sw_is_empty(separator) ? ':' : *separator);
+	if (!sw_is_empty(file_list))
+		return sw_strv_split(file_list, sw_is_empty(separator) ? ':' : *separator);
 	for (int i = 0; i < SEARCH_DEPTH_MAX; i++) {
 		sw_autofree char *file = find_first_existing_file(cwd_scope->loader, folder,
 								  default_names),

@@ -53,19 +53,19 @@ static void check_dependencies(struct compose_loader *l, const struct yaml_pair 
 
 	for (size_t i = 0; depends_on && i < depends_on->n_children; i++) {
 		const char *name = depends_on->pairs[i].key->text;
-		const struct yaml_node *dependency = yaml_get(inactive_services, name);
+		const struct yaml_node *inactive_dependency = yaml_get(inactive_services, name);
 		const char *required = yaml_get_text(depends_on->pairs[i].value, "required");
 		struct compose_path dependency_path = {&depends_on_path, name, 0};
 
-		if (dependency == NULL)
+		if (inactive_dependency == NULL)
 			depends_on->pairs[n_kept++] = depends_on->pairs[i];
-		if (dependency == NULL || (required && sw_streq(required, "false")))
+		if (inactive_dependency == NULL || (required && sw_streq(required, "false")))
 			continue;
 		diag_report(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &dependency_path,
 			    "%.60s belongs to profile %.60s, which is not active: "
 			    "add --profile %.60s, or set required: false",
-			    name, yaml_get(dependency, "profiles")->items[0]->text,
-			    yaml_get(dependency, "profiles")->items[0]->text);
+			    name, yaml_get(inactive_dependency, "profiles")->items[0]->text,
+			    yaml_get(inactive_dependency, "profiles")->items[0]->text);
 	}
 	if (depends_on)
 		depends_on->n_children = n_kept;

@@ -14,10 +14,10 @@
  * 4 means 3.4. SPEC marks a key that is not tied to a version. Most such keys come from the Compose
  * specification.
  *
- * By default, a key is supported and optional, and its value has no short form. Modifiers at the
- * end of the row change that. For example, WARN ignores the key with a warning, and REFUSE makes it
- * an error. NOTE only documents the key; a note that begins with "our extension" marks a key that
- * Docker does not have.
+ * By default, a key is supported and optional. Modifiers at the end of the row change that. For
+ * example, WARN ignores the key with a warning, and REFUSE makes it an error. NORMALIZE names a
+ * function that expands a value written in short form, such as the port "80:80". NOTE only
+ * documents the key; a note that begins with "our extension" marks a key that Docker does not have.
  */
 #define SECTION_WITH_POLICY(unknown_keys, variable, title, ...)                \
 	static const struct schema_key variable##_keys[] = {__VA_ARGS__};      \

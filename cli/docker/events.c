@@ -197,7 +197,7 @@ void events_start_stream(struct request *r)
 	bool only_containers = filters_value(r->filters, "type", 1) == NULL &&
 			       sw_streq(filters_value(r->filters, "type", 0) ?: "", "container");
 
-	/* If the node's role is not known yet, we return, and are called again once it is. */
+	/* This handler may have to wait for the node's role. It then runs again from the top. */
 	state.include_cluster_events = await_is_manager(r) && !only_containers;
 	if (!request_can_continue(r))
 		return;

@@ -124,8 +124,8 @@ int64_t request_int_param(struct request *r, const char *name, int64_t fallback)
  */
 int64_t request_time_param(struct request *r, const char *name);
 /**
- * Returns the required parameter `version`: the version of the object that the client has read
- * and wants to update.
+ * Returns the required parameter `version`: the object version on which the client's update is
+ * based.
  */
 uint64_t request_get_object_version(struct request *r);
 /** Returns the credentials in X-Registry-Auth, or "". The caller frees the result. */
@@ -162,7 +162,7 @@ const void *await_rpc_with_timeout(struct request *r, enum cli_method method, co
 				   uint64_t timeout_ms);
 /** Like await_rpc, for the methods whose only argument is an object's name, ID or ID prefix. */
 const Pb__IdReply *await_rpc_for_object(struct request *r, enum cli_method method, const char *ref);
-/** Discards the last answer, so that the next run repeats its call. */
+/** Discards the last answer, so that the handler makes that RPC again on its next run. */
 void request_discard_last_answer(struct request *r);
 /** Discards the last answer, and runs the handler again after `delay_ms`. */
 void request_retry_in(struct request *r, uint64_t delay_ms);

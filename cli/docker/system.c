@@ -1,9 +1,9 @@
 /*
- * System requests: ping, version, info, disk usage and plugins.
+ * Handlers for the system requests: ping, version, info, disk usage and plugins.
  *
- * The first call to an await_* function starts its RPC and returns an empty result. When the answer
- * arrives, the handler runs again from the top, and this time the function returns the answer (see
- * request.h).
+ * When a handler first calls an await_* function, that function starts an RPC and returns an empty
+ * result. Once the answer arrives, the handler runs again from the top, and this time the await_*
+ * function returns the answer (see request.h).
  */
 #include "base/clock.h"
 #include "cli/docker/find.h"

@@ -119,8 +119,7 @@ void set_json_text_at_path(json_t *j, const char *path, const char *text)
 	set_json_at_path(j, path, sanitized_json_string(text));
 }
 
-void set_null_if_include_unset(json_t *j, const char *path,
-			       const struct docker_json_context *json_context)
+void write_unset_field(json_t *j, const char *path, const struct docker_json_context *json_context)
 {
 	if (json_context->include_unset)
 		set_json_at_path(j, path, json_null());
@@ -261,7 +260,7 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 					 write_list(row, f, FIELD_AT(void *, m, f->offset), n,
 						    json_context));
 	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
-		set_null_if_include_unset(j, row->json_path, json_context);
+		write_unset_field(j, row->json_path, json_context);
 	} else {
 		value = write_value(row, f, (const char *)m + f->offset, json_context);
 		if (write_if_empty || is_optional(f) || is_set(value) || json_is_object(value))
@@ -503,11 +502,11 @@ int map_merge_from_json(const struct map *map, const json_t *j, const void *stor
 	const ProtobufCMessageDescriptor *d = ((const ProtobufCMessage *)stored)->descriptor;
 	sw_autojson json_t *stored_json =
 		map_to_json(map, stored, &(struct docker_json_context){0});
-	sw_automsg ProtobufCMessage *visible_part = msg_new(d), *sent = msg_new(d);
+	sw_automsg ProtobufCMessage *shown_to_client = msg_new(d), *sent = msg_new(d);
 	int rc = map_from_json(map, j, sent, err);
 
 	if (rc == 0)
-		rc = map_from_json(map, stored_json, visible_part, err);
-	*(void **)ret = rc == 0 ? msg_merge(stored, visible_part, sent) : NULL;
+		rc = map_from_json(map, stored_json, shown_to_client, err);
+	*(void **)ret = rc == 0 ? msg_merge(stored, shown_to_client, sent) : NULL;
 	return rc;
 }

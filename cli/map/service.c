@@ -1,5 +1,5 @@
 /*
- * Converts services to and from Docker's JSON. Tasks are only converted to JSON.
+ * Converts services to and from Docker's JSON. Tasks are converted to JSON, but never back.
  *
  * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
  * "Write" means converting to JSON, and "read" means converting from JSON. A row whose path is NULL
@@ -79,7 +79,7 @@ static void write_spec(json_t *j, const void *message,
 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
-			set_null_if_include_unset(j, modes[i].json_path, json_context);
+			write_unset_field(j, modes[i].json_path, json_context);
 		else if (json_context->include_unset && modes[i].map == &global_mode_map)
 			set_json_text_at_path(j, modes[i].json_path, "{}");
 		else
@@ -245,7 +245,7 @@ static void write_service(json_t *j, const void *message,
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
 		write_job_status(j, s);
 	else
-		set_null_if_include_unset(j, "JobStatus", json_context);
+		write_unset_field(j, "JobStatus", json_context);
 }
 
 static const struct map_row update_status_rows[] = {
@@ -305,7 +305,7 @@ static void write_status(json_t *j, const Pb__Task *t,
 				 json_pack("{sssIsi}", "ContainerID", container_id(t->id).text,
 					   "PID", (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
-		set_null_if_include_unset(j, "Status.ContainerStatus", json_context);
+		write_unset_field(j, "Status.ContainerStatus", json_context);
 }
 
 static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,

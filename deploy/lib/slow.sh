@@ -29,10 +29,10 @@ slow() {
 }
 
 remove_delay() {
-	local dir=$run_dir/$1/slow name
+	local dir=$run_dir/$1/slow name prefix
 	[ -d "$dir" ] || return 0
 	ip -n "$switch_ns" link set "p$1" master br0 2>/dev/null || true
 	for name in wire a b; do kill -9 "$(cat "$dir/$name.pid" 2>/dev/null)" 2>/dev/null || true; done
-	for name in s a b; do ip -n "$switch_ns" link del "$name$1" 2>/dev/null || true; done
+	for prefix in s a b; do ip -n "$switch_ns" link del "$prefix$1" 2>/dev/null || true; done
 	rm -rf "$dir"
 }

@@ -81,8 +81,8 @@ static void allocator_task_changed(struct allocator *a, const Pb__Task *old, con
 }
 
 /*
- * Whether the user chose the network's subnet. Services can claim addresses only in such a subnet.
- * A claim is a request for a fixed task address.
+ * Whether the user chose the network's subnet. Only in such a subnet can a service claim fixed
+ * addresses for its tasks.
  */
 static bool has_explicit_subnet(const Pb__NetworkSpec *spec)
 {
@@ -120,9 +120,9 @@ static void allocator_network_changed(struct allocator *a, const Pb__Network *ol
 }
 
 /*
- * Each node has a number that identifies it in the ingress network. Numbers are reused as late as
- * possible, because the remaining nodes may still be tracking a removed node's connections, and
- * must not attribute them to a new node.
+ * Each node has a number that identifies it in the ingress network. A removed node's number is
+ * reused as late as possible. The other nodes may still be tracking the removed node's connections,
+ * and must not attribute them to a new node.
  */
 static void allocator_node_changed(struct allocator *a, const Pb__Node *old, const Pb__Node *new)
 {
@@ -413,16 +413,16 @@ bool allocator_run(struct allocator *a, struct store_tx *tx, uint64_t max_change
 	bool has_more = false;
 
 	for (size_t k = 0; k < SW_COUNT(steps); k++) {
-		size_t n;
+		size_t n_ids;
 		/*
 		 * Tasks that could not get an address are retried only when an address may have
 		 * become available.
 		 */
 		bool should_retry = steps[k].kind != PB__KIND__KIND_TASK || a->should_retry_tasks;
-		sw_autofree uint64_t *ids =
-			collect_candidates(tx, steps[k].kind, should_retry ? waiting[k] : NULL, &n);
+		sw_autofree uint64_t *ids = collect_candidates(
+			tx, steps[k].kind, should_retry ? waiting[k] : NULL, &n_ids);
 
-		for (size_t i = 0; i < n; i++) {
+		for (size_t i = 0; i < n_ids; i++) {
 			if (steps[k].kind == PB__KIND__KIND_TASK &&
 			    store_tx_change_count(tx) > max_changes * 2) {
 				has_more = true;

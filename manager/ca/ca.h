@@ -6,8 +6,8 @@
  * for the token's role. A renewed certificate carries the role that is recorded in the node object;
  * this is how promotions and demotions take effect.
  *
- * A node renews its certificate by presenting the latest one. That certificate is accepted even if
- * it has expired (for example, because all hosts were off for months), and even if the CA was
+ * To get a new certificate, a node presents its most recent one. That certificate is accepted even
+ * if it has expired (for example, because all hosts were off for months), and even if the CA was
  * rotated while the node was offline.
  */
 #pragma once
@@ -50,7 +50,7 @@ struct ca_bootstrap {
 	const char *ca_cert, *ca_key; /* PEM */
 	const char *manager_address;  /* host:port of the first manager */
 	char *const *address_pools;   /* NULL-terminated; defaults to 10.0.0.0/8 */
-	/* subnet_size is a prefix length. In both fields, 0 selects the default (/20 and 4789). */
+	/* If 0, subnet_size (a prefix length) defaults to 20, and vxlan_port to 4789. */
 	uint32_t subnet_size, vxlan_port;
 	Pb__Availability availability;
 };

@@ -16,7 +16,7 @@
 
 #include <stdlib.h>
 
-enum { MAX_POOLS = 64, MAX_URL_LEN = 2048, MAX_WEBHOOK_EVENTS = 64 };
+enum { MAX_ADDRESS_POOLS = 64, MAX_URL_LEN = 2048, MAX_WEBHOOK_EVENTS = 64 };
 
 static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *err)
 {
@@ -51,10 +51,10 @@ static int check_settings(const Pb__Cluster *c, struct sw_error *err)
 		rc = check_webhook(c, i, err);
 	if (rc != 0)
 		return rc;
-	if (c->n_address_pools == 0 || c->n_address_pools > MAX_POOLS)
+	if (c->n_address_pools == 0 || c->n_address_pools > MAX_ADDRESS_POOLS)
 		return sw_fail(err, SW_EINVAL,
 			       "invalid number of address pools (%zu): expected 1 to %d",
-			       c->n_address_pools, MAX_POOLS);
+			       c->n_address_pools, MAX_ADDRESS_POOLS);
 	return 0;
 }
 
@@ -105,14 +105,14 @@ uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c)
 static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *requested,
 				  bool *ret_unchanged, struct sw_error *err)
 {
-	Pb__Cluster *copy = (Pb__Cluster *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
-							     (const struct store_object *)old);
+	Pb__Cluster *old_copy = (Pb__Cluster *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
+								 (const struct store_object *)old);
 	bool only_settings_differ;
 
-	*ret_unchanged = msg_equal(&copy->base, &requested->base);
-	copy_settings(copy, requested);
-	only_settings_differ = msg_equal(&copy->base, &requested->base);
-	msg_free(&copy->base);
+	*ret_unchanged = msg_equal(&old_copy->base, &requested->base);
+	copy_settings(old_copy, requested);
+	only_settings_differ = msg_equal(&old_copy->base, &requested->base);
+	msg_free(&old_copy->base);
 	return only_settings_differ
 		       ? 0
 		       : sw_fail(err, SW_EINVAL,

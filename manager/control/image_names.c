@@ -1,6 +1,6 @@
 /*
- * Assigns names to images. A name belongs to one image at a time, so assigning it takes it away
- * from any other image.
+ * Assigns names to images. A name belongs to one image at a time: when one image gets the name,
+ * the previous owner loses it.
  */
 #include "manager/control/internal.h"
 

@@ -1,6 +1,6 @@
 /*
  * Updates and removes nodes, hands out join tokens, and adds and removes operators (the users who
- * may manage the cluster). Each ctl_tx_for_ function builds the transaction for one RPC method.
+ * may manage the cluster). Each ctl_tx_for_* function builds the transaction for one RPC method.
  */
 #include "manager/control/internal.h"
 
@@ -89,11 +89,11 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 }
 
 /*
- * A VolumeCopy records that a node has data for a volume. When the node is removed, this function
- * deletes those records, so that tasks stop waiting for the data. It fails if a service still uses
- * any of the volumes, unless `force` is set.
+ * Deletes the VolumeCopy records of a node that is being removed, so that tasks stop waiting for
+ * its data. Each record says that the node has data for one volume. Fails if a service still uses
+ * any of those volumes, unless `force` is set.
  */
-static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *n,
+static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *node,
 				bool force, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf volumes_in_use = SW_BUF_INIT(400);
@@ -105,7 +105,7 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)object;
 		bool used = false;
 
-		if (copy->node_id != n->id)
+		if (copy->node_id != node->id)
 			continue;
 		for (size_t i = 0; i < copy->n_users; i++)
 			used |= store_service(c->env.store, copy->users[i]->service_id) != NULL;
@@ -116,11 +116,12 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
 	}
 	if (volumes_in_use.len > 0 && !force)
-		rc = sw_fail(err, SW_EPRECOND,
-			     "node %s has volumes that are in use: %s. If you remove it with "
-			     "--force, the services will start elsewhere with empty volumes",
-			     store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)n),
-			     sw_buf_str(&volumes_in_use));
+		rc = sw_fail(
+			err, SW_EPRECOND,
+			"node %s has volumes that are in use: %s. If you remove it with "
+			"--force, the services will start elsewhere with empty volumes",
+			store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)node),
+			sw_buf_str(&volumes_in_use));
 	return rc;
 }
 

@@ -129,6 +129,7 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 	}
 }
 
+/* A retired network will be removed once nothing uses it, so the plan lists it as removed. */
 static void plan_networks_or_volumes(const struct store_tx *tx, Pb__Kind kind,
 				     Pb__StackApplyReply *reply)
 {

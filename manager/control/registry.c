@@ -16,12 +16,13 @@ enum { MAX_AUTH_LEN = 16 * 1024 }; /* some cloud registries issue long tokens */
 static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
 {
 	sw_autofree char *decoded = NULL;
-	size_t n;
+	size_t len;
 
 	if (s == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
-	n = strspn(s->name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]_");
-	if (n == 0 || n > MAX_HOST_LEN || s->name[n] != 0)
+	len = strspn(s->name,
+		     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]_");
+	if (len == 0 || len > MAX_HOST_LEN || s->name[len] != 0)
 		return sw_fail(err, SW_EINVAL, "registry \"%.80s\": expected HOST or HOST:PORT",
 			       s->name);
 	if (strlen(s->auth) > MAX_AUTH_LEN)
@@ -29,12 +30,12 @@ static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
 			err, SW_EINVAL,
 			"the credentials for registry %s are too long (%zu bytes; the limit is %d)",
 			s->name, strlen(s->auth), MAX_AUTH_LEN);
-	decoded = sw_unbase64(s->auth, &n);
-	if (decoded == NULL || memchr(decoded, ':', n) == NULL || decoded[0] == ':')
+	decoded = sw_unbase64(s->auth, &len);
+	if (decoded == NULL || memchr(decoded, ':', len) == NULL || decoded[0] == ':')
 		return sw_fail(err, SW_EINVAL,
 			       "the credentials for registry %s are not USER:PASSWORD in base64",
 			       s->name);
-	explicit_bzero(decoded, n);
+	explicit_bzero(decoded, len);
 	return 0;
 }
 
@@ -43,7 +44,7 @@ int ctl_tx_for_registry_set(struct control *c, struct store_tx *tx, const Protob
 {
 	const Pb__RegistrySpec *spec = ((const Pb__RegistrySetRequest *)m)->spec;
 	const Pb__Registry *old;
-	Pb__Registry *r;
+	Pb__Registry *registry;
 	uint64_t id;
 	int rc = check_registry(spec, err);
 
@@ -53,17 +54,17 @@ int ctl_tx_for_registry_set(struct control *c, struct store_tx *tx, const Protob
 		old = store_tx_get(tx, PB__KIND__KIND_REGISTRY, id);
 		((Pb__IdReply *)reply)->id = id;
 		if (!sw_streq(old->spec->auth, spec->auth)) {
-			r = store_tx_edit(tx, PB__KIND__KIND_REGISTRY, id);
-			msg_set_str(&r->spec->auth, spec->auth);
+			registry = store_tx_edit(tx, PB__KIND__KIND_REGISTRY, id);
+			msg_set_str(&registry->spec->auth, spec->auth);
 		}
 		return 0;
 	}
-	r = sw_new(Pb__Registry);
-	pb__registry__init(r);
-	r->id = ctl_new_id(c);
-	r->spec = msg_clone_of(Pb__RegistrySpec, spec);
-	((Pb__IdReply *)reply)->id = r->id;
-	store_tx_create(tx, PB__KIND__KIND_REGISTRY, r);
+	registry = sw_new(Pb__Registry);
+	pb__registry__init(registry);
+	registry->id = ctl_new_id(c);
+	registry->spec = msg_clone_of(Pb__RegistrySpec, spec);
+	((Pb__IdReply *)reply)->id = registry->id;
+	store_tx_create(tx, PB__KIND__KIND_REGISTRY, registry);
 	return 0;
 }
 

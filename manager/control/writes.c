@@ -4,8 +4,8 @@
  * again. If the method's `build` function returns SW_EUNAVAIL, the write waits for the store to
  * change.
  *
- * An exclusive write (see exclusive.c) must not overlap with any other. It waits until no writes
- * are in flight, and it blocks later writes. A waiting write is dropped when its stream ends.
+ * An exclusive write (see exclusive.c) must run alone. It waits until no writes are in flight, and
+ * it blocks later writes. Any waiting write is dropped if its caller disconnects.
  */
 #include "manager/control/internal.h"
 
@@ -145,7 +145,7 @@ static void op_attempt(struct write_op *op)
 	if (rc == 0)
 		rc = op->write_method->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
-		rc = store_tx_check_level(tx, &err); /* does the cluster's data format allow it? */
+		rc = store_tx_check_level(tx, &err); /* level = version of the data format */
 	is_exclusive = rc == 0 && ctl_write_is_exclusive(tx);
 	if (is_exclusive)
 		c->exclusive_write = op;

@@ -10,9 +10,9 @@ void restart_turns_begin_term(struct restart_turns *t, uint64_t mono_ms)
 }
 
 /*
- * A manager restarts in order to run a new release. It may do so if all the other managers have
- * caught up with the Raft log, or if those that have caught up form a majority. Otherwise it must
- * wait, because the cluster would lose its quorum if the new release failed to start.
+ * A manager may restart if all the other managers have caught up with the Raft log, or if those
+ * that have caught up form a majority. Otherwise it must wait, because the cluster would lose its
+ * quorum if the manager failed to come back after the upgrade.
  */
 static bool is_safe_to_restart(const struct turn_request *r)
 {

@@ -61,7 +61,8 @@ static void write_nodes(const struct store *s, struct sw_buf *out)
 static void write_tasks(const struct store *s, struct sw_buf *out)
 {
 	const ProtobufCEnumDescriptor *state_enum = &pb__task_state__descriptor;
-	unsigned counts[PB__TASK_STATE__TASK_ORPHANED + 1] = {0}, blocked[SCHED_N_REASONS] = {0};
+	unsigned state_counts[PB__TASK_STATE__TASK_ORPHANED + 1] = {0},
+							      blocked_counts[SCHED_N_REASONS] = {0};
 	struct store_iter it = {0};
 	struct sw_metric m;
 
@@ -69,20 +70,20 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 	     (object = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const Pb__Task *t = (const Pb__Task *)object;
 
-		counts[task_state_info(t->state)->state]++;
+		state_counts[task_state_info(t->state)->state]++;
 		if (task_counts_as_replica(t) && t->state <= PB__TASK_STATE__TASK_PENDING &&
 		    t->message[0] != 0)
-			blocked[sched_wait_reason(t)]++;
+			blocked_counts[sched_wait_reason(t)]++;
 	}
 	m = sw_metric_begin(out, "swarm_manager_tasks_total", "gauge", "Tasks by state.");
 	for (unsigned i = 0; i < state_enum->n_values; i++) {
 		const struct task_state *state = task_state_info(state_enum->values[i].value);
 
-		sw_metric_add(m, counts[state->state], "state", state->name, NULL);
+		sw_metric_add(m, state_counts[state->state], "state", state->name, NULL);
 	}
 	m = sw_metric_begin(out, "swarm_tasks_blocked", "gauge", "Tasks that no node can take.");
 	for (size_t i = 0; i < SCHED_N_REASONS; i++)
-		sw_metric_add(m, blocked[i], "reason", sched_reason_name(i), NULL);
+		sw_metric_add(m, blocked_counts[i], "reason", sched_reason_name(i), NULL);
 }
 
 /*
@@ -108,22 +109,22 @@ static void write_replicas(const struct store *s, struct sw_buf *out)
 	struct store_iter it = {0};
 
 	for (const Pb__Service *svc; (svc = next_service(s, &it)) != NULL;) {
-		bool global = svc->spec->mode == PB__SERVICE_MODE__GLOBAL;
-		unsigned desired = 0, running = 0;
-		struct store_iter tasks = {0};
+		bool is_global = svc->spec->mode == PB__SERVICE_MODE__GLOBAL;
+		unsigned n_desired = 0, n_running = 0;
+		struct store_iter task_it = {0};
 
-		if (!global && svc->spec->mode != PB__SERVICE_MODE__REPLICATED)
+		if (!is_global && svc->spec->mode != PB__SERVICE_MODE__REPLICATED)
 			continue;
 		for (const Pb__Task *t;
-		     (t = store_next_service_task(s, svc->id, &tasks)) != NULL;) {
+		     (t = store_next_service_task(s, svc->id, &task_it)) != NULL;) {
 			if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 				continue;
-			desired++;
-			running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
+			n_desired++;
+			n_running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 		}
-		sw_metric_add(m, (double)(global ? desired : svc->spec->replicas), "service",
+		sw_metric_add(m, (double)(is_global ? n_desired : svc->spec->replicas), "service",
 			      svc->spec->name, "kind", "wanted", NULL);
-		sw_metric_add(m, running, "service", svc->spec->name, "kind", "running", NULL);
+		sw_metric_add(m, n_running, "service", svc->spec->name, "kind", "running", NULL);
 	}
 }
 

@@ -31,7 +31,7 @@ static int64_t count_ended_tasks_to_keep(const struct service_view *v)
 
 /*
  * Whether the task has ended, was never assigned, or is on a node that is down or no longer exists.
- * A node that reconnects learns from its assignments that the task has been removed.
+ * If a node that is down reconnects later, it finds the task missing from its assignments.
  */
 static bool can_remove(const struct service_view *v, const Pb__Task *t)
 {

@@ -42,13 +42,13 @@ static uint64_t attempts_so_far(const struct service_view *v, const struct slot 
 	return n;
 }
 
-static uint64_t restart_delay_ms(const Pb__RestartPolicy *p, uint32_t streak)
+static uint64_t restart_delay_ms(const Pb__RestartPolicy *p, uint32_t n_doublings)
 {
 	uint64_t delay_ms = FIRST_DELAY_MS;
 
 	if (p != NULL && p->_delay_case == PB__RESTART_POLICY___DELAY_DELAY_MS)
 		return p->delay_ms;
-	for (uint32_t i = 0; i < streak && delay_ms < MAX_DELAY_MS; i++)
+	for (uint32_t i = 0; i < n_doublings && delay_ms < MAX_DELAY_MS; i++)
 		delay_ms *= 2;
 	return delay_ms < MAX_DELAY_MS ? delay_ms : MAX_DELAY_MS;
 }
@@ -60,11 +60,11 @@ static int64_t lifetime_ms(const Pb__Task *t)
 }
 
 /*
- * Counts the consecutive tasks that died within STABLE_LIFETIME_MS, going back from the slot's
- * newest task. Returns one less than that count (but at least 0), so that the first failure gets
- * the shortest delay.
+ * Returns how many times to double the delay. Counts the consecutive tasks that died within
+ * STABLE_LIFETIME_MS, going back from the slot's newest task. Each failure after the first doubles
+ * the delay.
  */
-static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
+static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead)
 {
 	uint32_t n = 0;
 	bool is_only_dead_task = true;
@@ -111,7 +111,8 @@ bool restart_is_needed(const struct service_view *v, const struct slot *s, const
 	*ret_attempt = lost                                                     ? dead->attempt
 		       : ran_long_enough && (p == NULL || p->max_attempts == 0) ? 1
 										: dead->attempt + 1;
-	*ret_not_before_ms =
-		lost ? 0 : dead->state_ms + (int64_t)restart_delay_ms(p, failure_streak(s, dead));
+	*ret_not_before_ms = lost ? 0
+				  : dead->state_ms + (int64_t)restart_delay_ms(
+							     p, count_delay_doublings(s, dead));
 	return true;
 }

@@ -1,4 +1,4 @@
-/* Arranges the nodes or services of the dashboard's grid in lines (columns or rows). */
+/* Assigns nodes or services to the lines (columns or rows) of the dashboard's grid. */
 #include "manager/overview/axis.h"
 
 #include "base/mem.h"
@@ -67,8 +67,8 @@ static void add_line_for_item(struct axis *a, size_t i)
 }
 
 /*
- * Adds a fold (one line shared by the span's items), followed by a line for each item in the span
- * that is marked in `has_own_line`. If the fold would hold only one item, that item gets its own
+ * Adds a fold, which is one line shared by the span's items. Items marked in `has_own_line` get
+ * separate lines after the fold. If only one item would be left in the fold, that item gets its own
  * line too.
  */
 static void add_fold(struct axis *a, struct span span, size_t fold_number, const bool *has_own_line)

@@ -162,7 +162,7 @@ static void row_describe_service(Pb__OverviewRow *row, const struct service_verd
 		.converged = service_is_job(s)
 				     ? service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED)
 				     : v->running == v->desired && !service_is_updating(s),
-		.failed = v->persistent_failure != NULL ||
+		.failed = v->persistently_failing_task != NULL ||
 			  (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED) &&
 			   s->spec->schedule == NULL),
 	};

@@ -10,7 +10,7 @@
 
 enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name */
 
-/** A near miss is the node that comes closest to having room for a waiting task. */
+/** A cache entry for a near miss: the node that is closest to having room for a waiting task. */
 struct near_miss {
 	uint64_t task_id;
 	int64_t expires_ms;        /* wall-clock time at which this cache entry expires */
@@ -40,7 +40,7 @@ struct service_verdict {
 	const Pb__Task **failing_tasks; /* one for each failing slot (replica) */
 	size_t n_failing_tasks, cap_failing_tasks;
 	/* a task whose slot has failed often or has been failing for a while, or NULL */
-	const Pb__Task *persistent_failure;
+	const Pb__Task *persistently_failing_task;
 	const Pb__Task *waiting_task; /* a task without a suitable node, or NULL */
 };
 

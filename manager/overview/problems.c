@@ -138,7 +138,7 @@ static void add_problem_for_paused_update(struct reply_builder *b, const struct 
 
 	problem->can_roll_back = can_roll_back;
 	problem->task_id = task_id_for_logs(v->n_failing_tasks > 0 ? v->failing_tasks[0]
-								   : v->persistent_failure);
+								   : v->persistently_failing_task);
 	problem_add_sentence(problem, sw_skip_prefix(s->update->message, "update paused: ")
 					      ?: s->update->message);
 	problem_add_running_count(problem, v);
@@ -146,7 +146,7 @@ static void add_problem_for_paused_update(struct reply_builder *b, const struct 
 
 static void add_problem_for_failing_tasks(struct reply_builder *b, const struct service_verdict *v)
 {
-	const Pb__Task *t = v->persistent_failure;
+	const Pb__Task *t = v->persistently_failing_task;
 	uint32_t restarts = t->restarts + t->attempt;
 	Pb__Problem *problem = insert_service_problem(
 		b, v->service,
@@ -245,7 +245,7 @@ static void add_service_problems(struct reply_builder *b, const struct service_v
 		return;
 	if (service_update_is_paused(s))
 		add_problem_for_paused_update(b, v);
-	else if (v->persistent_failure != NULL)
+	else if (v->persistently_failing_task != NULL)
 		add_problem_for_failing_tasks(b, v);
 	else if (v->waiting_task != NULL &&
 		 b->context->now_ms - v->waiting_task->created_ms >= PLACEMENT_GRACE_MS)
@@ -275,17 +275,17 @@ static void problem_add_lost_tasks(Pb__Problem *problem, const struct tally *tal
 				   uint64_t node_id)
 {
 	struct store_iter it = {0};
-	uint64_t lost = 0, replaced = 0;
+	uint64_t n_lost = 0, n_replaced = 0;
 
 	for (const Pb__Task *t; (t = store_next_node_task(tally->store, node_id, &it)) != NULL;)
 		if (t->slot != 0 && tally_class_of(t) != TALLY_ENDED &&
 		    t->desired != PB__TASK_STATE__TASK_REMOVE) {
-			lost++;
-			replaced += tally_task_is_superseded(tally, t);
+			n_lost++;
+			n_replaced += tally_task_is_superseded(tally, t);
 		}
-	if (lost > 0)
+	if (n_lost > 0)
 		problem_add_detail(problem, "Tasks replaced on other nodes: %s of %s.",
-				   format_number(replaced).text, format_number(lost).text);
+				   format_number(n_replaced).text, format_number(n_lost).text);
 }
 
 /*
@@ -346,36 +346,38 @@ static const char *manager_name(const struct reply_builder *b, const Pb__Manager
 static void add_quorum_problem(struct reply_builder *b)
 {
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
-	size_t total = b->context->n_managers, unreachable = 0;
-	const char *leader = NULL;
+	size_t n_managers = b->context->n_managers, n_unreachable = 0;
+	const char *leader_name = NULL;
 	Pb__Problem *problem;
 
-	for (const Pb__ManagerStatus *m = b->context->managers; m < b->context->managers + total;
-	     m++)
+	for (const Pb__ManagerStatus *m = b->context->managers;
+	     m < b->context->managers + n_managers; m++)
 		if (m->leader)
-			leader = manager_name(b, m);
+			leader_name = manager_name(b, m);
 		else if (!m->reachable)
-			sw_buf_addf(&names, "%s%s", unreachable++ > 0 ? ", " : "",
+			sw_buf_addf(&names, "%s%s", n_unreachable++ > 0 ? ", " : "",
 				    manager_name(b, m));
-	b->reply->has_leader = leader != NULL;
-	b->reply->quorum = sw_asprintf("%zu manager%s, %s%s", total, total == 1 ? "" : "s",
-				       leader != NULL ? "led by " : "no leader", leader ?: "");
-	if (leader != NULL && unreachable == 0)
+	b->reply->has_leader = leader_name != NULL;
+	b->reply->quorum =
+		sw_asprintf("%zu manager%s, %s%s", n_managers, n_managers == 1 ? "" : "s",
+			    leader_name != NULL ? "led by " : "no leader", leader_name ?: "");
+	if (leader_name != NULL && n_unreachable == 0)
 		return;
 	problem = insert_problem(b, PB__PROBLEM_KIND__PROBLEM_QUORUM, 0,
-				 leader == NULL ? sw_strdup("No leader: nothing can be changed now")
-						: sw_asprintf("%zu of %zu managers %s unreachable",
-							      unreachable, total,
-							      unreachable == 1 ? "is" : "are"));
-	if (unreachable > 0)
+				 leader_name == NULL
+					 ? sw_strdup("No leader: nothing can be changed now")
+					 : sw_asprintf("%zu of %zu managers %s unreachable",
+						       n_unreachable, n_managers,
+						       n_unreachable == 1 ? "is" : "are"));
+	if (n_unreachable > 0)
 		problem_add_detail(problem, "No answer from %s.", sw_buf_str(&names));
-	if (leader == NULL)
+	if (leader_name == NULL)
 		problem_add_detail(
 			problem, "Tasks keep running. Start the missing managers; if they are lost "
 				 "for good, see swarmctl cluster recover --help.");
-	else if (2 * (total - unreachable - 1) <= total) /* no majority after another failure */
+	else if (2 * (n_managers - n_unreachable - 1) <= n_managers) /* a bare majority */
 		problem_add_detail(problem, "If one more fails, the cluster will lose quorum.");
-	if (leader != NULL)
+	if (leader_name != NULL)
 		problem->command = sw_strdup("swarmctl node ls");
 }
 
@@ -413,19 +415,20 @@ static char *summarize_tasks(const struct reply_builder *b)
 
 static char *summarize_nodes(const struct store *s)
 {
-	size_t total = store_count(s, PB__KIND__KIND_NODE), ready = 0;
+	size_t n_nodes = store_count(s, PB__KIND__KIND_NODE), n_ready = 0;
 	struct store_iter it = {0};
 
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		ready += ((const Pb__Node *)object)->state == PB__NODE_STATE__NODE_READY;
-	return sw_asprintf("%s of %s %s up.", format_number(ready).text, format_number(total).text,
-			   total == 1 ? "node is" : "nodes are");
+		n_ready += ((const Pb__Node *)object)->state == PB__NODE_STATE__NODE_READY;
+	return sw_asprintf("%s of %s %s up.", format_number(n_ready).text,
+			   format_number(n_nodes).text, n_nodes == 1 ? "node is" : "nodes are");
 }
 
 void reply_builder_add_problems(struct reply_builder *b)
 {
-	sw_autofree char *tasks = summarize_tasks(b), *nodes = summarize_nodes(b->overview->store);
+	sw_autofree char *task_summary = summarize_tasks(b),
+			 *node_summary = summarize_nodes(b->overview->store);
 	Pb__OverviewReply *r = b->reply;
 
 	r->problems = sw_new_n(Pb__Problem *, PROBLEMS_MAX + 1);
@@ -436,6 +439,8 @@ void reply_builder_add_problems(struct reply_builder *b)
 		add_service_problems(b, &b->verdicts[i]);
 	if (r->n_problems > PROBLEMS_MAX)
 		msg_free(&r->problems[--r->n_problems]->base);
-	r->summary = r->total_problems > 0 ? sw_asprintf("%s %s", tasks, nodes) : take_ptr(&nodes);
-	r->headline = r->total_problems > 0 ? format_headline(r->total_problems) : take_ptr(&tasks);
+	r->summary = r->total_problems > 0 ? sw_asprintf("%s %s", task_summary, node_summary)
+					   : take_ptr(&node_summary);
+	r->headline = r->total_problems > 0 ? format_headline(r->total_problems)
+					    : take_ptr(&task_summary);
 }

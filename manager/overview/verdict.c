@@ -67,9 +67,9 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 		sw_grow(v->failing_tasks, v->cap_failing_tasks, v->n_failing_tasks + 1);
 		v->failing_tasks[v->n_failing_tasks++] = task;
 	}
-	if (persistent && (v->persistent_failure == NULL ||
-			   tally_class_of(v->persistent_failure) == TALLY_RUNNING))
-		v->persistent_failure = task;
+	if (persistent && (v->persistently_failing_task == NULL ||
+			   tally_class_of(v->persistently_failing_task) == TALLY_RUNNING))
+		v->persistently_failing_task = task;
 }
 
 static void verdict_add_revision(struct service_verdict *v, const struct tally *tally,
@@ -121,6 +121,6 @@ void verdict_fini(struct service_verdict *v)
 
 bool verdict_has_problem(const struct service_verdict *v)
 {
-	return v->n_failing_tasks > 0 || v->persistent_failure != NULL || v->waiting_task != NULL ||
-	       service_update_is_paused(v->service);
+	return v->n_failing_tasks > 0 || v->persistently_failing_task != NULL ||
+	       v->waiting_task != NULL || service_update_is_paused(v->service);
 }

@@ -4,7 +4,8 @@
  * A connection is anonymous until it has presented a certificate. Anybody can open anonymous
  * connections, so their number is limited. When the limit is reached, the oldest anonymous
  * connection that has sent nothing is evicted. If there is no such connection, the oldest anonymous
- * one is evicted. It is unlikely to be legitimate, because a handshake takes only milliseconds.
+ * one is evicted. That connection is unlikely to be legitimate, because a handshake takes only
+ * milliseconds.
  *
  * A certificate records the role that its owner had at the time of signing. The current role is
  * determined by the server's `admit_peer` callback, which is called when a connection begins, and
@@ -33,13 +34,14 @@ size_t address_host_length(const char *address)
 
 static bool is_same_host(const struct conn *a, const struct conn *b)
 {
-	size_t n = address_host_length(a->address);
+	size_t host_len = address_host_length(a->address);
 
-	return n == address_host_length(b->address) && memcmp(a->address, b->address, n) == 0;
+	return host_len == address_host_length(b->address) &&
+	       memcmp(a->address, b->address, host_len) == 0;
 }
 
-/* Returns true unless the older connection has sent data and the newer one has not. */
-static bool prefer_evicting_older(const struct conn *older, const struct conn *newer)
+/* The older connection is evicted first, unless it has sent data and the newer one has not. */
+static bool should_evict_older_first(const struct conn *older, const struct conn *newer)
 {
 	return !older->received_data || newer->received_data;
 }
@@ -54,11 +56,11 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 	sw_list_each (l, &s->anonymous_conns) {
 		struct conn *other = sw_list_entry(l, struct conn, anonymous_link);
 
-		if (victim == NULL || !prefer_evicting_older(victim, other))
+		if (victim == NULL || !should_evict_older_first(victim, other))
 			victim = other;
 		if (!is_same_host(c, other))
 			continue;
-		if (same_host_victim == NULL || !prefer_evicting_older(same_host_victim, other))
+		if (same_host_victim == NULL || !should_evict_older_first(same_host_victim, other))
 			same_host_victim = other;
 		n_same_host++;
 	}
@@ -87,15 +89,15 @@ void admission_remove_anonymous_conn(struct conn *c)
 
 static int check_connections_per_peer(const struct conn *c, struct sw_error *err)
 {
-	unsigned n = 0;
+	unsigned n_peer_conns = 0;
 
 	sw_list_each (l, &c->server->conns) {
 		const struct conn *other = sw_list_entry(l, struct conn, link);
 
-		n += !other->dead && other->cert_role == c->cert_role &&
-		     sw_streq(other->name, c->name);
+		n_peer_conns += !other->dead && other->cert_role == c->cert_role &&
+				sw_streq(other->name, c->name);
 	}
-	if (n <= CONNECTIONS_PER_PEER_MAX)
+	if (n_peer_conns <= CONNECTIONS_PER_PEER_MAX)
 		return 0;
 	return sw_fail(err, SW_EFULL, "%s has more than %d connections", c->name,
 		       CONNECTIONS_PER_PEER_MAX);

@@ -169,7 +169,7 @@ static nghttp2_session_callbacks *new_session_callbacks(void)
 
 static unsigned max_streams(const struct conn *c)
 {
-	return c->peer.role == RPC_ROLE_NONE ? RPC_MAX_STREAMS_ANONYMOUS : RPC_MAX_STREAMS;
+	return c->peer.role == RPC_ROLE_NONE ? RPC_MAX_ANONYMOUS_STREAMS : RPC_MAX_STREAMS;
 }
 
 int h2_start(struct conn *c)

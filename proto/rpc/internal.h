@@ -31,7 +31,7 @@ enum {
 	 * A peer without a certificate has a lower limit, because a joining node makes only one
 	 * call at a time.
 	 */
-	RPC_MAX_STREAMS_ANONYMOUS = 4,
+	RPC_MAX_ANONYMOUS_STREAMS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
 	RPC_MAX_UNHANDLED_BYTES = 64 << 20, /* bytes received but not yet handled, per connection */
 	RPC_MAX_MESSAGE_BYTES = 4 << 20,
@@ -117,7 +117,7 @@ struct conn {
 	struct sw_refcount refcount;
 	SSL *ssl; /* NULL on unix sockets */
 	struct rpc_tls *tls;
-	/* tls->version when the peer was last verified. Loading new certificates changes it. */
+	/* tls->version when the peer was last verified; used to detect new certificates */
 	unsigned tls_config_version;
 	BIO *in;                   /* from the wire; owned by ssl */
 	BIO *out;                  /* to the wire; owned by ssl if there is one */
@@ -227,7 +227,7 @@ enum phase {
 
 /** The state of one direction of a stream. */
 enum direction_state {
-	DIRECTION_SENDING,
+	DIRECTION_OPEN,
 	/*
 	 * For outgoing data, the last message is queued but not yet sent. For incoming data, it has
 	 * been received but not yet handled.
@@ -259,12 +259,12 @@ struct rpc_stream {
 	ProtobufCMessage *request; /* server: the request, if the method takes just one */
 
 	enum phase phase;
-	enum direction_state local, remote; /* the outgoing and the incoming direction */
+	enum direction_state outgoing, incoming;
 	bool server_side;
 	bool dispatched;    /* server: the call was passed to its handler, or is being forwarded */
 	bool owner_done;    /* the owner has finished or cancelled the call */
 	bool headers_sent;  /* used only by servers */
-	bool send_deferred; /* nghttp2 found the send queue empty, and waits to be resumed */
+	bool send_deferred; /* the send queue ran empty, so nghttp2 is waiting to be resumed */
 	bool paused;
 	bool queue_full;        /* call on_writable when the queue has room */
 	bool notify_when_empty; /* call on_writable when the queue is empty */

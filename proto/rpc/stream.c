@@ -15,8 +15,8 @@
  *
  * Each direction of an open stream also has a state, which advances as follows:
  *
- *	local:  SENDING -- half_close, finish --> ENDING -- the queue is empty ------> ENDED
- *	remote: SENDING -- END_STREAM ----------> ENDING -- all messages handled ----> ENDED
+ *	outgoing: OPEN -- half_close, finish --> ENDING -- the queue is empty ------> ENDED
+ *	incoming: OPEN -- END_STREAM ----------> ENDING -- all messages handled ----> ENDED
  *
  * nghttp2's callbacks and the rpc_stream_* functions only record events. At the end of the loop
  * iteration, stream_deliver_events delivers them to the stream's owner (the code that set its
@@ -167,8 +167,8 @@ static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 		nv[n++] = HEADER("grpc-message", message);
 		nv[n++] = HEADER("swarm-code", code_name);
 	}
-	SW_ASSERT(s->local == DIRECTION_ENDING);
-	s->local = DIRECTION_ENDED;
+	SW_ASSERT(s->outgoing == DIRECTION_ENDING);
+	s->outgoing = DIRECTION_ENDED;
 	if (trailers_only)
 		nghttp2_submit_response(s->conn->h2, s->id, nv, n, NULL);
 	else
@@ -200,13 +200,13 @@ ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint
 		if (should_notify_writable(s))
 			stream_schedule_delivery(s);
 	}
-	if (count == n_queued && s->local != DIRECTION_SENDING) {
+	if (count == n_queued && s->outgoing != DIRECTION_OPEN) {
 		*flags |= NGHTTP2_DATA_FLAG_EOF;
 		if (s->server_side) {
 			*flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
 			submit_trailers(s, false);
 		}
-		s->local = DIRECTION_ENDED;
+		s->outgoing = DIRECTION_ENDED;
 		return (ssize_t)count;
 	}
 	if (count == 0) {
@@ -279,7 +279,7 @@ int stream_start_request(struct rpc_stream *s)
 
 bool stream_can_send(const struct rpc_stream *s)
 {
-	return s->phase < PHASE_CLOSED && s->local == DIRECTION_SENDING;
+	return s->phase < PHASE_CLOSED && s->outgoing == DIRECTION_OPEN;
 }
 
 static void fail_call(struct rpc_stream *s, const struct sw_error *err);
@@ -359,7 +359,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
 {
 	if (!stream_can_send(s))
 		return;
-	s->local = DIRECTION_ENDING;
+	s->outgoing = DIRECTION_ENDING;
 	schedule_send(s);
 }
 
@@ -369,7 +369,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
  */
 static void send_status(struct rpc_stream *s, const struct sw_error *err)
 {
-	s->local = DIRECTION_ENDING;
+	s->outgoing = DIRECTION_ENDING;
 	s->trailer_status = copy_error(err);
 	if (s->conn == NULL)
 		return;
@@ -430,14 +430,14 @@ void rpc_stream_cancel(struct rpc_stream *s)
 
 void stream_on_remote_end(struct rpc_stream *s)
 {
-	if (s->remote == DIRECTION_SENDING)
-		s->remote = DIRECTION_ENDING;
+	if (s->incoming == DIRECTION_OPEN)
+		s->incoming = DIRECTION_ENDING;
 }
 
 /* After answering, a server does not read the rest of the request. */
 static bool wants_input(const struct rpc_stream *s)
 {
-	return s->phase < PHASE_ABORTED && !(s->server_side && s->local != DIRECTION_SENDING);
+	return s->phase < PHASE_ABORTED && !(s->server_side && s->outgoing != DIRECTION_OPEN);
 }
 
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
@@ -575,7 +575,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 {
 	struct sw_error err;
 
-	if (s->server_side && s->local != DIRECTION_SENDING) {
+	if (s->server_side && s->outgoing != DIRECTION_OPEN) {
 		stream_set_phase(s, PHASE_CLOSED);
 		stream_detach(s);
 		stream_schedule_delivery(s);
@@ -606,7 +606,7 @@ void stream_on_deadline(struct rpc_stream *s)
 			channel_last_error(s->channel));
 	else
 		sw_fail(&err, SW_ETIMEOUT, "%s: timed out waiting for an answer", s->method->path);
-	if (s->server_side && s->local == DIRECTION_SENDING && s->conn != NULL)
+	if (s->server_side && s->outgoing == DIRECTION_OPEN && s->conn != NULL)
 		stream_finish_with_error(s, &err);
 	else
 		stream_abort(s, &err, NGHTTP2_CANCEL);
@@ -623,7 +623,7 @@ static void notify_end(struct rpc_stream *s)
 	 * If the handler has already finished the call, report success to it, even if the client
 	 * disconnected before receiving the status.
 	 */
-	bool ended_normally = s->server_side && s->owner_done && s->local != DIRECTION_SENDING;
+	bool ended_normally = s->server_side && s->owner_done && s->outgoing != DIRECTION_OPEN;
 
 	stream_set_phase(s, PHASE_NOTIFIED);
 	if (ops != NULL && ops->on_end != NULL)
@@ -638,9 +638,9 @@ static void notify_end(struct rpc_stream *s)
 
 static void notify_half_close(struct rpc_stream *s)
 {
-	if (s->remote != DIRECTION_ENDING || !wants_input(s) || s->paused)
+	if (s->incoming != DIRECTION_ENDING || !wants_input(s) || s->paused)
 		return;
-	s->remote = DIRECTION_ENDED;
+	s->incoming = DIRECTION_ENDED;
 	if (s->ops != NULL && s->ops->on_half_close != NULL)
 		s->ops->on_half_close(s, s->arg);
 }
@@ -651,7 +651,7 @@ static void dispatch_single_request(struct rpc_stream *s)
 	ProtobufCMessage *m = s->request;
 	struct sw_error err;
 
-	if (s->remote == DIRECTION_SENDING || s->dispatched || !wants_input(s))
+	if (s->incoming == DIRECTION_OPEN || s->dispatched || !wants_input(s))
 		return;
 	if (m == NULL) {
 		sw_fail(&err, SW_EINVAL, "%s expects a message, but got none", s->method->path);

@@ -32,7 +32,8 @@ struct bld_copy_options {
 int bld_copy_path(const struct bld_copy_options *options, const char *source, const char *dest,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes `n` bytes from `p` to the file `dest`. Its permissions are `mode`, as modified by --chmod.
+ * Writes `n` bytes from `p` to the file `dest`. The file gets the permissions in `mode`, with any
+ * --chmod option applied to them.
  */
 int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mode_t mode,
 		   const char *dest, struct sw_error *err) SW_MUST_CHECK;

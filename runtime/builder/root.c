@@ -1,7 +1,7 @@
 /*
  * A "root" is the root file system that a Dockerfile instruction sees, usually an overlay mount of
- * image layers. The functions here mount such a file system and resolve paths inside it, so that no
- * path can escape.
+ * image layers. The functions here mount such a file system and resolve paths inside it. A path
+ * never resolves to a file outside the root.
  */
 #include "runtime/builder/root.h"
 

@@ -107,7 +107,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 					.host_caps = rt_host_caps(),
 					.host_open_files_limit = rt_host_open_files_limit(),
 					.apparmor_profile = rt_apparmor_profile()};
-	int rc = rt_user_resolve(bld_image_config_string(s->image, "User"), NULL, passwd, group,
+	int rc = rt_user_resolve(bld_image_run_config_string(s->image, "User"), NULL, passwd, group,
 				 &user, s->err);
 
 	fill_task_spec(r, &task, &container, &limits, mounts, mount_ptrs);

@@ -481,7 +481,7 @@ int step_execute_copy(struct step *s)
 /* Creates the folder whose path is `arg`. */
 static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 {
-	const char *user = bld_image_config_string(s->image, "User");
+	const char *user = bld_image_run_config_string(s->image, "User");
 	uid_t uid = 0;
 	gid_t gid = 0;
 	int fd = -1, rc = 0;
@@ -513,9 +513,9 @@ int step_execute_workdir(struct step *s)
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
 	step_cache_key_add(s, "kind", "WORKDIR");
 	step_cache_key_add(s, "path", path);
-	step_cache_key_add(s, "user", bld_image_config_string(s->image, "User"));
+	step_cache_key_add(s, "user", bld_image_run_config_string(s->image, "User"));
 	step_cache_key_add(s, "epoch", epoch);
-	json_object_set_new(bld_image_config(s->image), "WorkingDir", json_string(path));
+	json_object_set_new(bld_image_run_config(s->image), "WorkingDir", json_string(path));
 	return step_add_layer(s, /* from_scratch */ false, s->instr->node->original, create_workdir,
 			      path);
 }

@@ -125,7 +125,7 @@ static int compute_cache_key(struct run *r)
 	step_cache_key_add_list(s, "environment", r->env);
 	step_cache_key_add(s, "script", r->script != NULL ? r->script : "");
 	step_cache_key_add(s, "folder", bld_image_workdir(s->image));
-	step_cache_key_add(s, "user", bld_image_config_string(s->image, "User"));
+	step_cache_key_add(s, "user", bld_image_run_config_string(s->image, "User"));
 	step_cache_key_add(s, "network", r->network);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
 	step_cache_key_add(s, "epoch", epoch);

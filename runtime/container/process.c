@@ -82,7 +82,7 @@ static void env_set(json_t *env, const char *entry)
 	json_array_append_new(env, json_string_nocheck(entry));
 }
 
-static json_t *number_array(const uint32_t *numbers, size_t n)
+static json_t *numbers_to_json(const uint32_t *numbers, size_t n)
 {
 	json_t *a = json_array();
 
@@ -111,7 +111,7 @@ static int set_user(json_t *process, const struct rt_container *c, int root_fd, 
 	json_object_set_new(process, "user",
 			    json_pack("{s:I, s:I, s:o}", "uid", (json_int_t)u.uid, "gid",
 				      (json_int_t)u.gid, "additionalGids",
-				      number_array(u.groups, u.n_groups)));
+				      numbers_to_json(u.groups, u.n_groups)));
 	env_set(json_object_get(process, "env"), home);
 	for (size_t i = 0; i < 2; i++) {
 		const char *cap_set = i == 0 ? "effective" : "permitted";
@@ -370,7 +370,7 @@ static bool signal_process(const struct rt_process *p, int sig)
 
 /*
  * Sends SIGHUP once, and then sends SIGKILL repeatedly until the process is gone. If the runtime's
- * exec command is still running after that, it is killed too.
+ * exec command outlives the process, the exec command is killed too.
  */
 static void process_on_stop_timer(struct sw_timer *t)
 {

@@ -1,7 +1,8 @@
 /*
- * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. The runtime needs such a copy
- * for security, and would otherwise make a new one each time it runs. Our copy is executed through
- * a symbolic link to /proc/PID/fd/N.
+ * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. The runtime runs from such a
+ * copy so that a container can't overwrite the installed program. Without our copy, the runtime
+ * would make its own each time it runs. Our copy is executed through a symbolic link to
+ * /proc/PID/fd/N.
  */
 #include "runtime/container/sealed.h"
 
@@ -42,7 +43,7 @@ static bool is_same_file_version(const struct stat *a, const struct stat *b)
  * Copies the file into a sealed (unmodifiable) memfd. Returns the memfd, or -1 if the file can't be
  * read completely or the kernel can't execute a memfd.
  */
-static int copy_to_memfd(const char *path, struct stat *st)
+static int copy_to_memfd(const char *path, struct stat *ret_stat)
 {
 	sw_autoclose int source_fd = open(path, O_RDONLY | O_CLOEXEC);
 	const char *slash = strrchr(path, '/');
@@ -50,17 +51,18 @@ static int copy_to_memfd(const char *path, struct stat *st)
 	off_t offset = 0;
 	int fd;
 
-	if (source_fd < 0 || fstat(source_fd, st) < 0)
+	if (source_fd < 0 || fstat(source_fd, ret_stat) < 0)
 		return -1;
 	fd = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING | MFD_EXEC);
 	if (fd < 0 && errno == EINVAL)
 		fd = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING);
 	if (fd < 0)
 		return -1;
-	while (offset < st->st_size &&
-	       sendfile(fd, source_fd, &offset, (size_t)(st->st_size - offset)) > 0)
+	while (offset < ret_stat->st_size &&
+	       sendfile(fd, source_fd, &offset, (size_t)(ret_stat->st_size - offset)) > 0)
 		;
-	if (offset != st->st_size || fchmod(fd, 0755) < 0 || fcntl(fd, F_ADD_SEALS, SEALS) < 0)
+	if (offset != ret_stat->st_size || fchmod(fd, 0755) < 0 ||
+	    fcntl(fd, F_ADD_SEALS, SEALS) < 0)
 		sw_close_fd(&fd);
 	return fd;
 }

@@ -171,7 +171,7 @@ static void extend_array(json_t *array, json_t *owned_items)
  * Combines the entrypoint and the command. If the spec sets an entrypoint, the image's command is
  * ignored.
  */
-static int build_args(const struct config_draft *d, json_t **ret, struct sw_error *err)
+static int build_process_args(const struct config_draft *d, json_t **ret, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = d->spec;
 	bool sets_entrypoint = c->entrypoint_set || c->n_entrypoint > 0;
@@ -280,7 +280,7 @@ static int build_process(const struct config_draft *d, const json_t *caps, json_
 		*d->spec->workdir != 0 ? d->spec->workdir : d->input->image_config->workdir;
 	json_t *args = NULL, *groups = json_array(), *process;
 	bool is_root = u->uid == 0;
-	int rc = build_args(d, &args, err);
+	int rc = build_process_args(d, &args, err);
 
 	if (rc < 0) {
 		json_decref(groups);

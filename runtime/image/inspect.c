@@ -125,17 +125,17 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 {
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_image *image = NULL;
-	json_t *doc, *entries, *history = json_array();
+	json_t *parsed_config, *config_history, *history = json_array();
 	size_t config_len, manifest_len, layer_index = 0;
 	int rc = img_store_get(s, name, &image, err);
 
 	if (rc == 0)
 		rc = img_store_get_config_and_manifest(s, image->id, &config, &config_len,
 						       &manifest, &manifest_len, err);
-	doc = rc == 0 ? json_loadb(config, config_len, 0, NULL) : NULL;
-	entries = json_object_get(doc, "history");
-	for (size_t i = 0; rc == 0 && i < json_array_size(entries); i++) {
-		json_t *entry = json_array_get(entries, i);
+	parsed_config = rc == 0 ? json_loadb(config, config_len, 0, NULL) : NULL;
+	config_history = json_object_get(parsed_config, "history");
+	for (size_t i = 0; rc == 0 && i < json_array_size(config_history); i++) {
+		json_t *entry = json_array_get(config_history, i);
 		const char *created_by = json_string_value(json_object_get(entry, "created_by"));
 		const char *created = json_string_value(json_object_get(entry, "created"));
 		const char *comment = json_string_value(json_object_get(entry, "comment"));
@@ -156,7 +156,7 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 		json_object_set_new(json_array_get(history, 0), "ID", json_string(image->id));
 	if (rc == 0)
 		*ret = json_dumps(history, JSON_COMPACT);
-	json_decref(doc);
+	json_decref(parsed_config);
 	json_decref(history);
 	img_image_free(image);
 	return rc;

@@ -3,7 +3,7 @@
  * (an image layer from a registry or from another node). The file is kept until the layer is in the
  * image store, so an interrupted pull can resume where it left off, even after a crash.
  *
- * The pull continues even if the file can't be written. The saved bytes are not trusted until the
+ * A failure to write the file does not stop the pull. The saved bytes are not trusted until the
  * digest of the whole blob has been verified.
  */
 #pragma once

@@ -167,7 +167,7 @@ static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 		p += n_skipped;
 		len -= n_skipped;
 	}
-	if (c->blob_size > 0 && (int64_t)len > c->blob_size - c->received)
+	if (c->blob_size > 0 && (int64_t)len > c->blob_size - c->received_bytes)
 		c->sink_rc = sw_fail(&c->sink_err, SW_ECORRUPT,
 				     "%s sent more than the expected %lld bytes", c->url,
 				     (long long)c->blob_size);
@@ -175,7 +175,7 @@ static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 		c->sink_rc = c->sink(c->sink_ctx, p, len, &c->sink_err);
 	if (c->sink_rc < 0)
 		return 0;
-	c->received += (int64_t)len;
+	c->received_bytes += (int64_t)len;
 	return size * n;
 }
 
@@ -509,7 +509,7 @@ static int fetch_with_retry(struct registry_call *c, const char *kind, const cha
 			struct sw_error url_err = {0};
 
 			c->url = url;
-			rc = img_registry_request(c, i, accept, c->received, &url_err);
+			rc = img_registry_request(c, i, accept, c->received_bytes, &url_err);
 			if (rc == 0)
 				return 0;
 			*err = url_err;
@@ -610,14 +610,15 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
 	struct registry_call c = {.registry = r,
 				  .sink = sink,
 				  .sink_ctx = ctx,
-				  .received = offset,
+				  .received_bytes = offset,
 				  .blob_size = size,
 				  .response_body = SW_BUF_INIT(1 << 20)};
 	int rc = fetch_with_retry(&c, "blobs", digest, NULL, err);
 
-	if (rc == 0 && size >= 0 && c.received != size)
+	if (rc == 0 && size >= 0 && c.received_bytes != size)
 		rc = sw_fail(err, SW_ECORRUPT, "registry %s: blob %s has %lld bytes, expected %lld",
-			     r->urls[r->url_index], digest, (long long)c.received, (long long)size);
+			     r->urls[r->url_index], digest, (long long)c.received_bytes,
+			     (long long)size);
 	img_registry_call_fini(&c);
 	return rc;
 }

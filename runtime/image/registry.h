@@ -52,8 +52,8 @@ int img_registry_get_manifest(struct img_registry *r, const char *tag_or_digest,
 			      size_t *ret_len, char **ret_media_type,
 			      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns the digest that the tag currently points to. For a multi-platform image, this is the
- * digest of the index. The caller frees the result.
+ * Sets *ret to the digest that the tag currently points to. For a multi-platform image, this is the
+ * digest of the index. The caller frees *ret.
  */
 int img_registry_resolve_tag(struct img_registry *r, const char *tag, char **ret,
 			     struct sw_error *err) SW_MUST_CHECK;

@@ -1,8 +1,8 @@
 /**
  * When a layer's tar archive is unpacked, the headers, the padding and the order of the entries
- * would normally be lost. They are saved in a "split file" instead, so that the archive can be
- * rebuilt byte for byte from that file and the unpacked files. A layer is thus stored only once,
- * yet can still be sent as an archive.
+ * would normally be lost. A "split file" preserves this information, so that the archive can be
+ * rebuilt byte for byte from the split file and the unpacked files. A layer is thus stored only
+ * once, yet can still be sent as an archive.
  *
  * The file is one zstd stream of records, each with a type letter, a varint `size` and a payload:
  *	R  `size` raw bytes of the archive

@@ -50,12 +50,12 @@ static int report_child_death(const struct img_unpack *u, struct sw_error *err)
 static int wait_for_child(const struct img_unpack *u, short events, struct sw_error *err)
 {
 	struct pollfd p = {.fd = u->sock, .events = events};
-	int n;
+	int n_ready;
 
 	do
-		n = poll(&p, 1, (int)u->limits.stall_timeout_ms);
-	while (n < 0 && errno == EINTR);
-	if (n > 0)
+		n_ready = poll(&p, 1, (int)u->limits.stall_timeout_ms);
+	while (n_ready < 0 && errno == EINTR);
+	if (n_ready > 0)
 		return 0;
 	return sw_fail(err, SW_ETIMEOUT, "%s made no progress for %u s; the disk may be stalled",
 		       TAR_PROGRAM, u->limits.stall_timeout_ms / 1000);
@@ -65,25 +65,25 @@ static int wait_for_child(const struct img_unpack *u, short events, struct sw_er
 static int read_child_result(const struct img_unpack *u, struct sw_error *err)
 {
 	char msg[400];
-	size_t n = 0;
+	size_t msg_len = 0;
 
-	while (n < sizeof msg - 1) {
+	while (msg_len < sizeof msg - 1) {
 		int rc = wait_for_child(u, POLLIN, err);
 		ssize_t n_read;
 
 		if (rc < 0)
 			return rc;
-		n_read = recv(u->sock, msg + n, sizeof msg - 1 - n, 0);
+		n_read = recv(u->sock, msg + msg_len, sizeof msg - 1 - msg_len, 0);
 		if (n_read < 0 && errno == EINTR)
 			continue;
 		if (n_read <= 0)
 			break;
-		n += (size_t)n_read;
+		msg_len += (size_t)n_read;
 	}
-	msg[n] = 0;
+	msg[msg_len] = 0;
 	if (*msg == TAR_DONE)
 		return 0;
-	if (n > 0)
+	if (msg_len > 0)
 		return sw_fail(err, *msg == TAR_DISK_FULL ? SW_EFULL : SW_ECORRUPT, "unpack: %s",
 			       msg + 1);
 	return report_child_death(u, err);

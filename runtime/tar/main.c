@@ -23,7 +23,7 @@ static int unpack_main(char **argv)
 
 int main(int argc, char **argv)
 {
-	/* Exit when the parent does, since no one would be left to read the result. */
+	/* Die if the parent exits, since no one would be left to read the result. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	signal(SIGPIPE, SIG_IGN);
 	/*

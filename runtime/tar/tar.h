@@ -6,8 +6,8 @@
  *	swarm-tar out|follow|stat PATH                fd 1: the output; fd 2: errors
  *	swarm-tar in|extract PATH                     fd 0: the archive; fd 2: errors
  *
- * "unpack" is for image layers and archives. The other commands copy files out of a container or
- * into it (see copy.c).
+ * "unpack" extracts image layers, saved images, and the archives named by a Dockerfile's ADD
+ * instructions. The other commands copy files out of a container or into it (see copy.c).
  *
  * swarm-tar is a separate program because a plain fork() would be unsafe: the child of a
  * multi-threaded process can deadlock on a C library lock that another thread was holding.

@@ -16,23 +16,24 @@ LAB=${LAB:-benchnet}
 duration_s=${SECONDS_EACH:-3}
 
 print_row() { printf '%-64s %18s   %s\n' "$1" "$2" "${3:-}"; }
-in_netns() { local n=$1 ns=$2; shift 2; on_node "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
+in_netns() { local node=$1 ns=$2; shift 2; on_node "$node" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
 format_gbit_per_s() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
 iperf_is_listening() { "$@" ss -ltn | grep -q :5201; }
 # measure LABEL GOAL ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
 # Measures throughput and round-trip time to ADDRESS. The prefixes, such as "on_node n2", say where each side runs.
 measure() {
-	local label=$1 goal=$2 address=$3 server=() client rate rtt
+	local label=$1 goal=$2 address=$3 server_prefix=() client_prefix rate rtt
 	shift 3
-	while [ "$1" != -- ]; do server+=("$1"); shift; done
+	while [ "$1" != -- ]; do server_prefix+=("$1"); shift; done
 	shift
-	client=("$@")
-	"${server[@]}" iperf3 -s -1 >/dev/null 2>&1 &
-	within 5 iperf_is_listening "${server[@]}"
-	rate=$("${client[@]}" iperf3 -c "$address" -t "$duration_s" -J 2>/dev/null |
+	client_prefix=("$@")
+	"${server_prefix[@]}" iperf3 -s -1 >/dev/null 2>&1 &
+	within 5 iperf_is_listening "${server_prefix[@]}"
+	rate=$("${client_prefix[@]}" iperf3 -c "$address" -t "$duration_s" -J 2>/dev/null |
 		jq '.end.sum_received.bits_per_second // 0')
 	wait $!
-	rtt=$("${client[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null | sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
+	rtt=$("${client_prefix[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null |
+		sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
 	print_row "$label" "$(format_gbit_per_s "$rate")" "round trip ${rtt:-?} ms   $goal"
 }
 connection_rate() { # COMMAND-PREFIX... URL: prints the rate of sequential connections
@@ -61,7 +62,7 @@ networks:
 YML
 ctl n1 stack deploy -q -c "$work_dir/s.yml" s >/dev/null || record_failure "the deploy failed"
 client_ns=$(task_netns n1 s_client) server_ns=$(task_netns n2 s_server)
-addresses=$(in_netns n2 "$server_ns" ip -o -4 addr show | sed -n 's/.* inet \(10\.[0-9.]*\)\/.*/\1/p')
+server_addresses=$(in_netns n2 "$server_ns" ip -o -4 addr show | sed -n 's/.* inet \(10\.[0-9.]*\)\/.*/\1/p')
 
 echo
 measure "plain veth" "" 192.168.77.2 on_node n2 -- on_node n1
@@ -72,18 +73,21 @@ on_node n2 ip addr add 10.99.99.2/24 dev vx0 && on_node n2 ip link set vx0 up
 measure "the kernel's VXLAN, set up by hand" "" 10.99.99.2 on_node n2 -- on_node n1
 on_node n1 ip link del vx0
 on_node n2 ip link del vx0
-for a in $addresses; do
-	mtu=$(in_netns n1 "$client_ns" tracepath -n "$a" 2>/dev/null | sed -n 's/.*pmtu \([0-9]*\).*/\1/p' | head -n 1)
-	measure "overlay network, MTU ${mtu:-?}, task to task ($a)" ">= 0.98 of the kernel's VXLAN, unless encrypted" \
-		"$a" in_netns n2 "$server_ns" -- in_netns n1 "$client_ns"
+for address in $server_addresses; do
+	mtu=$(in_netns n1 "$client_ns" tracepath -n "$address" 2>/dev/null |
+		sed -n 's/.*pmtu \([0-9]*\).*/\1/p' | head -n 1)
+	measure "overlay network, MTU ${mtu:-?}, task to task ($address)" \
+		">= 0.98 of the kernel's VXLAN, unless encrypted" \
+		"$address" in_netns n2 "$server_ns" -- in_netns n1 "$client_ns"
 done
 
 echo
 # Find the task's address and the service's virtual IP on the unencrypted network (the one with the larger MTU).
 interface_for_address() { in_netns n1 "$client_ns" ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/'; }
 is_unencrypted() { in_netns n1 "$client_ns" ip -o link show "$(interface_for_address "$1")" | grep -q 'mtu 1450'; }
-task_address=$(for a in $addresses; do is_unencrypted "$a" && echo "$a"; done | head -n 1)
-vip=$(ctl n1 service inspect s_server | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | sort -u | grep -vxF "$addresses" |
+task_address=$(for address in $server_addresses; do is_unencrypted "$address" && echo "$address"; done | head -n 1)
+vip=$(ctl n1 service inspect s_server | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | sort -u |
+	grep -vxF "$server_addresses" |
 	while read -r ip; do
 		is_unencrypted "$ip" && in_netns n1 "$client_ns" curl -s -m 1 -o /dev/null "http://$ip/" && echo "$ip"
 	done | head -n 1)

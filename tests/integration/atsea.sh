@@ -108,8 +108,9 @@ openssl rand -hex 16 >"$work_dir/token"
 check "a deploy without the secrets is refused, and the error names them" \
 	output_matches "postgres_password" ctl n1 stack deploy -c "$shop_dir/docker-stack.yml" atsea
 check "no service was created" output_is "" ctl n1 service ls -q
-for s in revprox_cert=cert revprox_key=key postgres_password=password staging_token=token; do
-	check "secret ${s%=*} is created" ctl n1 secret create "${s%=*}" "$work_dir/${s#*=}"
+for name_and_file in revprox_cert=cert revprox_key=key postgres_password=password staging_token=token; do
+	check "secret ${name_and_file%=*} is created" \
+		ctl n1 secret create "${name_and_file%=*}" "$work_dir/${name_and_file#*=}"
 done
 
 echo "== deploying the shop"

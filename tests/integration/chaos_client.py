@@ -1,7 +1,7 @@
-"""The client of chaos.sh. Until it is stopped, it sends requests to random services, which answer with their own names.
+"""The client for chaos.sh. Keeps sending requests to random services. Each service answers with its own name.
 A request goes either from outside the cluster to a published port, or from inside a container to a service's name.
-The client prints "wrong ..." when the wrong service answers, and "error ..." when a request fails. When it is stopped,
-it prints the number of requests.
+The client prints "wrong ..." when the wrong service answers, and "error ..." when a request fails. On SIGTERM, the
+client prints the number of requests and exits.
 
 Usage: chaos_client.py RUN-DIR OUTSIDE-NETNS NODE-COUNT SERVICE=PORT...
 
@@ -52,16 +52,16 @@ def container_pids():
 
 
 def resolve(name):
-    labels = b"".join(bytes([len(w)]) + w.encode() for w in name.split("."))
+    labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.settimeout(TIMEOUT_S)
         # A recursive query with an arbitrary ID and one question, of type A and class IN.
         query = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">2H", 1, 1)
         s.sendto(query, ("127.0.0.11", 53))
-        answer = s.recv(4096)
-    if struct.unpack(">H", answer[6:8])[0] == 0:  # the number of answer records
+        response = s.recv(4096)
+    if struct.unpack(">H", response[6:8])[0] == 0:  # the number of answer records
         raise OSError(f"no address for {name}")
-    return socket.inet_ntoa(answer[-4:])
+    return socket.inet_ntoa(response[-4:])
 
 
 def fetch(address, port):

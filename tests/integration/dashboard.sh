@@ -32,7 +32,7 @@ for name in ann viewer; do
 	check "context $name is imported" "${laptop_ctl[@]}" context import "$work_dir/$name.ctx"
 done
 check "a service is created" within 60 with_context ann service create -d --name web --init busybox sh -c 'echo hello; exec sleep 100000'
-check "the event names the operator who created the service" \
+check "the event identifies the operator who created the service" \
 	within 60 output_matches "service create .* web \(by ann\)" with_context viewer events --since 1h --until now
 check "the viewer can read logs" within 120 output_matches hello with_context viewer service logs web
 check "status exits with 0" within 60 with_context viewer status
@@ -69,16 +69,16 @@ check "loading a stack file pins its images to digests, and ignores the environm
 	within 60 output_matches 'busybox:latest@sha256:.*A=unset' \
 	call_dashboard readonly LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$stack_base64"'"}}'
 check "the service is removed" with_context ann service rm web
-check "the event names the operator who removed the service" \
+check "the event identifies the operator who removed the service" \
 	within 120 output_matches "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
 
 echo "== node failures"
 "$lab_script" kill n3 all
 for node in n1 n2; do
-	check "status on $node names the manager that does not answer" \
+	check "status on $node reports the manager that does not answer" \
 		within 120 output_matches "No answer from n3\." ctl $node status
 done
-check "status names the node that is down" within 120 output_matches "^n3 is down" ctl n1 status
+check "status reports the node that is down" within 120 output_matches "^n3 is down" ctl n1 status
 check "status exits with 1" not ctl n1 status
 check "the viewer is removed" within 60 ctl n1 operator rm viewer
 check "the viewer's access is revoked" within 60 output_matches revoked with_context viewer status

@@ -101,7 +101,7 @@ check "n2 builds an image that no other node has" \
 	build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
 for i in one two three; do check "there is room for image $i:1" ctl n2 image pull $i:1; done
 for i in one two three; do check "image $i:1 is present" has_image $i:1; done
-check "a fourth image is pulled, which crosses the watermark" ctl n2 image pull four:1
+check "pulling a fourth image takes disk usage above the watermark" ctl n2 image pull four:1
 check "three:1, the oldest unreferenced image, is removed" within 20 lacks_image three:1
 check "the cache folder is removed too" within 5 cached_file_is_gone
 for i in one two four small own; do

@@ -9,9 +9,10 @@ ldd "${SWARM_BIN:-$repo_dir/build/release/bin}/swarm-agentd" 2>/dev/null | grep 
 
 future_env="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=+100d FAKETIME_DONT_FAKE_MONOTONIC=1"
 days_left() { # NODE: prints the days until the node's certificate expires, according to the faked clock
-	local end
-	end=$(date -d "$(openssl x509 -noout -enddate -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" | cut -d= -f2)" +%s)
-	echo $(((end - $(date +%s)) / 86400 - 100))
+	local expires_at
+	expires_at=$(date -d "$(openssl x509 -noout -enddate -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" |
+		cut -d= -f2)" +%s)
+	echo $(((expires_at - $(date +%s)) / 86400 - 100))
 }
 # A new certificate is valid for 90 days.
 certificates_are_renewed() { for n; do [ "$(days_left "$n")" -ge 88 ] || return 1; done; }

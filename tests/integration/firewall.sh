@@ -59,12 +59,12 @@ in_docker_container() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
 
 # Unpacks Debian's ufw and firewalld without installing them.
 unpack_firewalls() {
-	local d
+	local deb
 	mkdir -p "$work_dir/debs" "$work_dir/root" "$work_dir/upper" &&
 		(cd "$work_dir/debs" &&
 		apt-get download ufw firewalld python3-firewall python3-nftables python3-gi python3-dbus \
 			python3-cap-ng gir1.2-glib-2.0 libgirepository-1.0-1 libcap-ng0 dbus-daemon libdbus-1-3) >"$work_dir/apt" 2>&1 || return 1
-	for d in "$work_dir"/debs/*.deb; do dpkg -x "$d" "$work_dir/root"; done
+	for deb in "$work_dir"/debs/*.deb; do dpkg -x "$deb" "$work_dir/root"; done
 	cp -r "$work_dir/root/lib/." "$work_dir/root/usr/lib/" && rm -r "$work_dir/root/lib"
 	cp "$work_dir"/root/usr/share/ufw/{iptables/*.rules,ufw.conf,*.init} "$work_dir/root/etc/ufw/"
 }
@@ -86,13 +86,13 @@ documented_commands() {
 		sed 's|192.0.2.0/24|192.168.77.0/24|; s/8080/9000/; s/^ *//'
 }
 run_documented_commands() { # PREFIX
-	local line n=0
+	local line n_commands=0
 	while read -r line; do
-		n=$((n + 1))
+		n_commands=$((n_commands + 1))
 		# shellcheck disable=SC2086
 		in_firewall_ns $line || return 1
 	done < <(documented_commands "$1")
-	[ $n -gt 0 ]
+	[ $n_commands -gt 0 ]
 }
 
 start_lab 3 3

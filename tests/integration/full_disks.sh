@@ -1,5 +1,5 @@
 #!/bin/bash
-# In this test, containers fill the disks of three managers. While only one disk is full, the other nodes must work as
+# In this test, containers fill the disks of three managers. When only one disk is full, the other nodes must work as
 # usual. When all disks are full, it must still be possible to remove services, and error messages must name a
 # node whose disk is full and the task that filled it.
 # Set MANAGERS=1 to test a single node.

@@ -15,7 +15,7 @@ node_and_pid() {
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}} {{.Node}}')
 	list_containers "$node" | awk -v id="$id" -v n="$node" '$1 == id { print n, $2 }'
 }
-container_root() { local p; p=$(node_and_pid "$1"); echo "/proc/${p#* }/root"; }
+container_root() { local location; location=$(node_and_pid "$1"); echo "/proc/${location#* }/root"; }
 # touch_in_container SERVICE FILE: creates the file in the service's container. Fails while the container is being
 # created, because at that stage its process still uses the host's root directory.
 touch_in_container() {
@@ -27,15 +27,17 @@ has_container() { [ -n "$(node_and_pid "$1")" ]; }
 exit_status_of() { "$@" >"$work_dir/output" 2>&1; echo $?; }
 # count_addresses SERVICE CLIENT: prints how many addresses tasks.SERVICE resolves to in a task of the service CLIENT
 count_addresses() {
-	local p
-	p=$(node_and_pid "$2")
-	nsenter -t "${p#* }" -n -m busybox nslookup "tasks.$1" 127.0.0.11 2>/dev/null | awk '/^Address/ && !/127.0.0.11/ { print $NF }' | wc -l
+	local location
+	location=$(node_and_pid "$2")
+	nsenter -t "${location#* }" -n -m busybox nslookup "tasks.$1" 127.0.0.11 2>/dev/null | awk '/^Address/ && !/127.0.0.11/ { print $NF }' | wc -l
 }
 # count_processes WORD: counts the processes whose command line contains WORD, in all of this lab's containers
 count_processes() {
-	local n=0 p
-	for p in $(for p in $(cat "$run_dir"/n*/run/cgroup); do cat /sys/fs/cgroup/pids/"$p"/*/cgroup.procs /sys/fs/cgroup/"$p"/*/cgroup.procs 2>/dev/null; done); do
-		tr '\0' ' ' <"/proc/$p/cmdline" 2>/dev/null | grep -qF -- "$1" && n=$((n + 1))
+	local n=0 pid prefix
+	for pid in $(for prefix in $(cat "$run_dir"/n*/run/cgroup); do
+		cat /sys/fs/cgroup/pids/"$prefix"/*/cgroup.procs /sys/fs/cgroup/"$prefix"/*/cgroup.procs 2>/dev/null
+	done); do
+		tr '\0' ' ' <"/proc/$pid/cmdline" 2>/dev/null | grep -qF -- "$1" && n=$((n + 1))
 	done
 	echo $n
 }

@@ -16,11 +16,12 @@ run_podman() {
 }
 run_docker() { DOCKER_CONFIG=$work_dir/docker/config docker -H "unix://$work_dir/docker/sock" "$@"; }
 stop_docker() {
-	local p
-	for p in $(cat "$work_dir/docker/pid" 2>/dev/null); do
-		kill "$p" && within 20 not kill -0 "$p" 2>/dev/null
+	local pid
+	for pid in $(cat "$work_dir/docker/pid" 2>/dev/null); do
+		kill "$pid" && within 20 not kill -0 "$pid" 2>/dev/null
 	done
-	grep -F " $work_dir/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r | while read -r p; do umount -l "$p"; done
+	grep -F " $work_dir/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r |
+		while read -r mount_point; do umount -l "$mount_point"; done
 }
 trap 'stop_docker; clean_up' EXIT
 

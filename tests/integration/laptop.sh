@@ -24,7 +24,7 @@ services:
 configs:
   c: { content: "a config" }
 YML
-# Runs swarmctl as if on a laptop, outside the nodes. /run and /var/lib are hidden, so it finds no local socket.
+# Runs swarmctl as if on a laptop, outside the nodes. /run and /var/lib are hidden, so swarmctl finds no local socket.
 # The two "x" arguments are placeholders: the first becomes $0, and `shift` drops the second.
 laptop_ctl() {
 	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && shift && exec "$@"' \

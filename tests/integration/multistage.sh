@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds and deploys the application in storefront/, which is modeled on Docker's AtSea sample app. One stage builds a
-# front end with npm, another compiles a server, and the last copies both into a small image. The base images are made
+# front end with npm, another compiles a server, and a third copies both into a small image. The base images are made
 # from Debian packages. The test stops its cluster's registry, so that nothing can be pulled from it.
 set -uo pipefail
 LAB=${LAB:-stages}

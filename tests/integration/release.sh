@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests that apt accepts the repository that deploy/release writes, and rejects a repository that has been tampered
-# with. See also tests/machines/run.
+# Tests the package repository written by deploy/release: apt must accept it, unless it has been tampered with.
+# See also tests/machines/run.
 set -uo pipefail
 LAB=${LAB:-release}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

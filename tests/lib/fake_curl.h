@@ -9,8 +9,9 @@
 #include <stdbool.h>
 
 /**
- * Overrides the default reply. `args` is "COUNT SUBSTRING STATUS|ITEM|…". The override applies to
- * the next COUNT requests whose "METHOD URL" contains SUBSTRING. Each ITEM is one of:
+ * Overrides the default reply. `args` is "COUNT SUBSTRING REPLY". The override applies to the next
+ * COUNT requests whose "METHOD URL" contains SUBSTRING. REPLY is an HTTP status followed by any
+ * number of items, separated by "|", as in "429|Retry-After: 100|=busy". Each item is one of:
  *
  *     NAME: VALUE    a header
  *     =TEXT          a body with this text

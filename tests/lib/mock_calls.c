@@ -201,8 +201,9 @@ void mock_calls_reset(void)
 
 void mock_calls_put_object(char *args)
 {
-	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_next_word(&args));
-	int kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name)->value;
+	sw_autofree char *kind_name = sw_asprintf("KIND_%s", transcript_next_word(&args));
+	int kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, kind_name)
+			   ->value;
 	ProtobufCMessage *object = msg_text_read(client_descriptor_for_kind((Pb__Kind)kind), args);
 	size_t i = 0;
 

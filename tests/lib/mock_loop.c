@@ -1,6 +1,6 @@
 /*
- * Replaces base/loop.c with a queue of callbacks in virtual time, and makes random numbers
- * repeatable.
+ * Replaces base/loop.c with a queue of callbacks that is driven by a fake clock. Also makes random
+ * numbers repeatable.
  */
 #include "base/assert.h"
 #include "base/list.h"

@@ -46,12 +46,12 @@ static uint64_t snapshot_index;
 
 static void save_snapshot(const struct consensus_fsm *fsm, uint64_t index)
 {
-	static uint8_t part[256 << 10];
+	static uint8_t chunk[256 << 10];
 	void *snapshot = fsm->snapshot_begin(fsm->arg);
 
 	sw_buf_reset(&mock_raft_last_snapshot);
-	for (size_t n; (n = fsm->snapshot_next(snapshot, part, sizeof part)) > 0;)
-		sw_buf_add(&mock_raft_last_snapshot, part, n);
+	for (size_t n; (n = fsm->snapshot_next(snapshot, chunk, sizeof chunk)) > 0;)
+		sw_buf_add(&mock_raft_last_snapshot, chunk, n);
 	fsm->snapshot_end(snapshot);
 	snapshot_index = index;
 }

@@ -378,7 +378,7 @@ static const struct transcript_command commands[] = {
 	{"reply", do_reply},             /* FIELDS: replies to the agent's latest unary call */
 	{"refuse", do_refuse},           /* TEXT: fails the agent's latest unary call */
 	{"wait", do_advance_clock},      /* MS: advances the clock */
-	{"fail", do_inject_failure},     /* OPERATION: makes it fail for the rest of the line */
+	{"fail", do_inject_failure},     /* OPERATION: injects failures for the rest of the line */
 	{"busy", do_ignore_threads},     /* ignores running threads for the rest of the line */
 	/* TEXT: waits until TEXT is printed; "until blocked" waits for a send to be refused */
 	{"until", do_wait_until},

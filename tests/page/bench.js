@@ -46,7 +46,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 		deploy(`team${i}`, stackOfIdenticalServices(10, replicas));
 	// Polls with `service ls`, because `swarmctl status` would inflate the manager's memory use, which we measure.
 	await waitUntil(() => ctl('service', 'ls', '--format', '{{.Replicas}}').trim().split('\n')
-		.every(n => n === `${replicas}/${replicas}`), 600e3);
+		.every(line => line === `${replicas}/${replicas}`), 600e3);
 	// The manager is measured twice: first without the dashboard, then with it open.
 	const usageWithoutPage = { memory: memoryMiB(manager.pid), cpu: await cpuMsPerSecond(manager.pid) };
 	const server = await startDashboard();

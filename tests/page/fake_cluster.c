@@ -88,11 +88,11 @@ static void create_cluster(unsigned n_zones)
 
 /* ---- simulated agents ---- */
 
-static void store_on_change(void *arg, const struct store_change *c, uint64_t index)
+static void store_on_change(void *arg, const struct store_change *change, uint64_t index)
 {
 	(void)arg, (void)index;
-	if (c->kind == PB__KIND__KIND_TASK)
-		ordered_map_set(&cluster.changed_tasks, ordered_map_id_key(c->id), &cluster);
+	if (change->kind == PB__KIND__KIND_TASK)
+		ordered_map_set(&cluster.changed_tasks, ordered_map_id_key(change->id), &cluster);
 }
 
 /* Acts as the task's agent: reports that the task has reached its desired state, or has failed. */

@@ -90,9 +90,9 @@ struct agent {
 	uint64_t restart_at_ms; /* when it restarts after a kill */
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct ordered_map endpoints;
-	struct sw_list pending_view_changes;  /* changes that the kernel has not yet applied */
-	uint64_t assignments_version;         /* the latest version received; 0 after a restart */
-	uint64_t highest_assignments_version; /* survives a restart */
+	struct sw_list pending_view_changes; /* changes that the kernel has not yet applied */
+	uint64_t assignments_version;        /* the latest version received; 0 after a restart */
+	uint64_t highest_version_ever_seen;  /* the same, but kept across restarts */
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
 	bool is_down;                 /* the host is down */
 	bool is_cut_off;              /* cut off from all managers */
@@ -109,7 +109,7 @@ struct expected_service { /* what operators expect of a service after their ackn
 	bool had_failing_image; /* it had a failing image when the calm phase began */
 	uint64_t min_running;   /* the fewest running tasks allowed in the calm phase */
 	uint64_t tasks_digest;  /* a saved hash of its live tasks, to detect replacements */
-	bool task_failed; /* the calm phase has made one of its tasks crash or turn unhealthy */
+	bool task_failed; /* the simulator has made one of its tasks crash or turn unhealthy */
 };
 
 struct expected_file { /* what operators expect of a secret or config */
@@ -134,9 +134,9 @@ struct world {
 	struct ordered_map file_contents;
 	/* (stack ID, generation) -> its fingerprint, cast to a pointer */
 	struct ordered_map generation_fingerprints;
-	uint64_t n_deploys_checked; /* the number of acknowledged deploys that were checked */
-	uint64_t job_ids[2];        /* [0] is a plain job, [1] a scheduled one */
-	uint64_t data_service_id;   /* created by cluster_volumes.c */
+	uint64_t n_deploys_checked;   /* the number of acknowledged deploys that were checked */
+	uint64_t job_ids[2];          /* [0] is a plain job, [1] a scheduled one */
+	uint64_t stateful_service_id; /* created by cluster_volumes.c */
 	uint64_t global_service_id, device_service_id,
 		dependent_service_id;  /* created by cluster_services.c */
 	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
@@ -270,8 +270,8 @@ void record_received_credentials(struct agent *a, const Pb__Assignments *assignm
  * the agent.
  */
 void check_pull_credentials(void *arg, const char *image, const char *auth);
-void create_global_dependent_and_device_services(struct world *w, struct store_tx *tx,
-						 struct control *c);
+/* Creates a global service, a service that needs a device, and a service with a dependency. */
+void create_special_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void check_dependency_order(struct manager *m, const Pb__Task *before, const Pb__Task *after);
@@ -326,7 +326,7 @@ void check_task_may_start(void *arg, uint64_t task_id);
 void check_task_may_stop(void *arg, uint64_t task_id);
 void report_violation(void *arg, const char *message, uint64_t task_id);
 void check_final_state(struct world *w);
-bool is_updating(const Pb__Service *s);
+bool is_updating_or_gone(const Pb__Service *s);
 bool has_failing_image(const struct store *store, const Pb__Service *s);
 /** Counts the healthy containers of a service. */
 uint64_t count_healthy_tasks(struct world *w, const struct store *store, uint64_t service_id);

@@ -69,10 +69,10 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 {
 	if (assignments->snapshot)
 		check_assignment_snapshot(a, assignments);
-	if (assignments->version < a->highest_assignments_version)
+	if (assignments->version < a->highest_version_ever_seen)
 		world_fail(a->world, "a node received assignments out of order", a->node_id,
-			   a->highest_assignments_version - assignments->version);
-	a->highest_assignments_version = assignments->version;
+			   a->highest_version_ever_seen - assignments->version);
+	a->highest_version_ever_seen = assignments->version;
 	record_received_credentials(a, assignments);
 	if (assignments->version > a->assignments_version)
 		a->assignments_version = assignments->version;

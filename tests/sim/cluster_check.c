@@ -87,9 +87,9 @@ void check_assignment_snapshot(const struct agent *a, const Pb__Assignments *ass
 }
 
 /*
- * Checks that the agent has accepted each task. An agent rejects a task if it lacks the task's
- * revision (a version of the task spec). This is a risk because managers send each revision only
- * once (manager/dispatch/assigner.c).
+ * Checks that the agent has accepted each task. An agent can accept a task only after receiving the
+ * task's revision (a version of the task spec), and managers send each revision only once
+ * (manager/dispatch/assigner.c).
  */
 void check_tasks_accepted(const struct agent *a, const Pb__Assignments *assignments)
 {
@@ -225,7 +225,7 @@ void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 	}
 }
 
-bool is_updating(const Pb__Service *s)
+bool is_updating_or_gone(const Pb__Service *s)
 {
 	return s == NULL ||
 	       (s->update != NULL && s->update->state != PB__UPDATE_STATE__UPDATE_NONE &&
@@ -277,7 +277,8 @@ void check_store(struct manager *m)
 				world_fail(m->world, "a task's address is not unique", t->id,
 					   t->networks[i]->address);
 		if (task_counts_as_replica(t) && !t->moving &&
-		    !is_updating(store_service(m->store, t->service_id)) && t->job_run == 0 &&
+		    !is_updating_or_gone(store_service(m->store, t->service_id)) &&
+		    t->job_run == 0 &&
 		    ordered_map_set(&slots,
 				    ordered_map_pair_key(t->service_id,
 							 t->slot != 0 ? t->slot : t->node_id),
@@ -472,15 +473,15 @@ void check_final_state(struct world *w)
 		if (svc->n_vips != svc->spec->task->n_networks)
 			world_fail(w, "a service lacks a virtual IP", expected->id, svc->n_vips);
 		/*
-		 * A service can keep a failing image: if the service has no tasks, nothing fails,
-		 * so the update is never rolled back.
+		 * A service can end up with a failing image. If it is updated while it has no
+		 * tasks, nothing fails, so the update is never rolled back.
 		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
 		    count_healthy_tasks(w, leader->store, expected->id) != svc->spec->replicas)
 			world_fail(w, "the number of running tasks differs from the spec",
 				   count_healthy_tasks(w, leader->store, expected->id),
 				   svc->spec->replicas);
-		if (is_updating(svc) && !rollback_waits_for_restarts(leader->store, svc))
+		if (is_updating_or_gone(svc) && !rollback_waits_for_restarts(leader->store, svc))
 			world_fail(w, "an update did not finish", expected->id, i);
 	}
 }

@@ -39,7 +39,7 @@ static void reinstall_as(struct agent *a, uint64_t node_id)
 {
 	host_wipe(&a->host);
 	a->node_id = node_id;
-	a->next_node_id = a->assignments_version = a->highest_assignments_version = 0;
+	a->next_node_id = a->assignments_version = a->highest_version_ever_seen = 0;
 	a->last_not_ready_ms = a->world->sim.now_ms;
 }
 

@@ -192,7 +192,7 @@ static void restart_agents(struct world *w)
  */
 static void rewrite_and_check_secret_or_config(struct world *w)
 {
-	struct expected_file *f = &w->files[sw_rand_below(&w->sim.rand, N_FILES)];
+	struct expected_file *secret_or_config = &w->files[sw_rand_below(&w->sim.rand, N_FILES)];
 	struct manager *leader = find_leader(w);
 
 	for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
@@ -204,7 +204,7 @@ static void rewrite_and_check_secret_or_config(struct world *w)
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 	}
 	if (leader != NULL)
-		rewrite_secret_or_config(leader, f);
+		rewrite_secret_or_config(leader, secret_or_config);
 	run_and_check_budgets(w, 60000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
@@ -212,10 +212,10 @@ static void rewrite_and_check_secret_or_config(struct world *w)
 
 		if (s == NULL || s->removing || s->spec->replicas == 0)
 			continue;
-		if (is_file_used_by_service(leader, f, s->id) ==
+		if (is_file_used_by_service(leader, secret_or_config, s->id) ==
 		    (live_tasks_digest(leader->store, s->id) == w->services[i].tasks_digest))
 			world_fail(w, "new content caused the wrong set of services to be updated",
-				   s->id, f->acked_version_id);
+				   s->id, secret_or_config->acked_version_id);
 	}
 }
 
@@ -327,8 +327,8 @@ static void run_calm_phase(struct world *w)
 	if (w->failure[0] == 0)
 		check_final_state(w);
 	restart_agents(w);
-	fail_one_task_per_service(w, false, 10000);
-	fail_one_task_per_service(w, true, 25000);
+	fail_one_task_per_service(w, /* make_unhealthy */ false, 10000);
+	fail_one_task_per_service(w, /* make_unhealthy */ true, 25000);
 	rewrite_and_check_secret_or_config(w);
 	if (w->failure[0] == 0)
 		check_final_state(w);

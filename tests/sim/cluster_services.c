@@ -50,8 +50,7 @@ void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id)
 	msg_add(&t->networks, &t->n_networks, attachment);
 }
 
-void create_global_dependent_and_device_services(struct world *w, struct store_tx *tx,
-						 struct control *c)
+void create_special_services(struct world *w, struct store_tx *tx, struct control *c)
 {
 	Pb__ServiceSpec *global = new_spec("global", 0),
 			*device = new_spec("device", DEVICE_REPLICAS);

@@ -1,8 +1,8 @@
 /*
- * Simulates whole clusters in virtual time; a seed determines the run. Managers run the real code
- * for Raft, the store, the leader's loop and task assignment. Their network is unreliable, and
- * their disks lose unsynced data. Agents run the real task code on hosts where any operation can
- * fail. cluster.h lists the simulator's source files.
+ * Simulates whole clusters in virtual time. Each run is determined by its seed. Managers run the
+ * real code for Raft, the store, the leader's loop and task assignment. Their network is
+ * unreliable, and their disks lose unsynced data. Agents run the real task code on hosts where any
+ * operation can fail. cluster.h lists the simulator's source files.
  *
  *	cluster_sim [--seeds N --from S]
  *
@@ -144,9 +144,9 @@ static void bootstrap_cluster(struct world *w)
 		w->job_ids[0] = sim_job_create(tx, &w->sim.rand, "job", false);
 		w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
 		control = control_context_of(leader);
-		w->data_service_id = create_stateful_service(tx, &control);
+		w->stateful_service_id = create_stateful_service(tx, &control);
 		/* One service is global, one needs a device, and one has a dependency. */
-		create_global_dependent_and_device_services(w, tx, &control);
+		create_special_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, false);
 		store_tx_free(tx);

@@ -61,7 +61,7 @@ void check_placement_follows_volume(struct manager *m, const Pb__Task *before,
 {
 	uint64_t data_node_id;
 
-	if (after->service_id != m->world->data_service_id || after->node_id == 0 ||
+	if (after->service_id != m->world->stateful_service_id || after->node_id == 0 ||
 	    (before != NULL && before->node_id == after->node_id))
 		return;
 	data_node_id = find_node_with_slot_data(m->store, after);
@@ -80,7 +80,7 @@ void check_local_volumes_at_end(struct manager *m)
 	uint64_t n_ok_slots = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(m->store, m->world->data_service_id, &it)) != NULL;)
+	     (t = store_next_service_task(m->store, m->world->stateful_service_id, &it)) != NULL;)
 		n_ok_slots +=
 			task_counts_as_replica(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
 						      strstr(t->message, "its data") != NULL);

@@ -1,16 +1,15 @@
 /*
  * Simulates a Raft group in virtual time, with an unreliable network and unreliable disks. Each
  * node runs the real consensus core, and is a member of the group unless it is joining or has been
- * removed. A seed determines the run.
+ * removed. A node's Raft ID is its `host_number` plus 1. Host numbers are not reused, so a removed
+ * member's ID never reappears. A seed determines the run.
  *
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
  * Modes: `hostile`, the default; `inorder`, where links neither lose nor reorder packets; `members`
- * and `members-inorder`, where members also join and leave. A node's Raft ID is its
- * `host_number` plus 1. Host numbers are not reused, so a removed member's ID never reappears.
+ * and `members-inorder`, where members also join and leave.
  *
- * MASK is a bitmask of the core's guards (safety checks) to disable (see
- * consensus_core_disable_guards).
+ * MASK selects which of the core's safety checks to disable (see consensus_core_disable_guards).
  */
 #include "base/list.h"
 #include "base/mem.h"

@@ -2,8 +2,8 @@
  * Simulates the functions that the agent calls for images, networks, containers and task records.
  *
  * A container's process is called its "program". Each *_on_due function runs after a simulated
- * delay. If the simulation ends first, the function is called with `should_run` set to false, only
- * to clean up.
+ * delay. If the simulation ends first, the function is called with `should_run` set to false, and
+ * does nothing but clean up.
  */
 #include "tests/sim/sim_host.h"
 
@@ -361,7 +361,7 @@ static void op_on_due(void *arg, bool should_run)
 	struct rt_container *c = op->container;
 	struct sw_error err;
 
-	if (!should_run || c->op != op) { /* the agent has died in the meantime */
+	if (!should_run || c->op != op) { /* the simulation has ended, or the agent has died */
 		free(op);
 		return;
 	}

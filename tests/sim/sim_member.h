@@ -8,7 +8,7 @@
 #include "tests/sim/sim_net.h"
 
 struct sim_member_ops {
-	/** Returns a snapshot of the state, which the member frees. Sets *ret_n to its size. */
+	/** Returns a snapshot, which the member frees. Sets *ret_n to the snapshot's size. */
 	uint8_t *(*take_snapshot)(void *arg, size_t *ret_n);
 	void (*apply)(void *arg, uint64_t index, const struct consensus_entry *e);
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);

@@ -20,5 +20,5 @@ struct sim_net {
 	void *arg;
 };
 
-/** Returns false if the link is blocked. A packet that is lost counts as sent. */
+/** Returns false if the link is blocked. Otherwise returns true, even if the packet is lost. */
 bool sim_net_send(struct sim_net *net, int from, int to, const uint8_t *p, size_t len);

@@ -53,7 +53,7 @@ struct world {
 	enum rpc_role caller_role;
 	char caller_name[65];
 	/* Recorded by the client's callbacks. */
-	unsigned n_ended_client_calls, n_client_messages, writable_events, n_half_closes;
+	unsigned n_ended_client_calls, n_client_messages, n_writable_events, n_half_closes;
 	struct sw_error client_status;
 	size_t bytes_received;
 	unsigned n_connects, n_disconnects;
@@ -471,7 +471,7 @@ static inline void client_on_writable(struct rpc_stream *s, void *arg)
 	struct world *w = arg;
 
 	(void)s;
-	w->writable_events++;
+	w->n_writable_events++;
 }
 
 static inline void client_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

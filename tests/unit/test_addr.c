@@ -20,25 +20,25 @@ enum { TASK_ADDRESS = 0xac120005 }; /* 172.18.0.5 */
 
 static void an_ipv6_address_embeds_the_ipv4_address(void **state)
 {
-	struct in6_addr ipv6 = addr_to_ipv6(TASK_ADDRESS), other;
+	struct in6_addr ipv6 = addr_to_ipv6(TASK_ADDRESS), other_ipv6;
 
 	(void)state;
 	assert_string_equal(addr_format(ADDR_IPV4, TASK_ADDRESS).text, "172.18.0.5");
 	assert_string_equal(addr_format(ADDR_IPV6, TASK_ADDRESS).text, "fd6e:86b3:4c05::ac12:5");
 	assert_int_equal(addr_from_ipv6(&ipv6), TASK_ADDRESS);
-	assert_int_equal(inet_pton(AF_INET6, "fd6e:86b3:4c05:1::ac12:5", &other), 1);
-	assert_int_equal(addr_from_ipv6(&other), 0);
-	assert_int_equal(addr_embedded_ipv4(&other), 0);
+	assert_int_equal(inet_pton(AF_INET6, "fd6e:86b3:4c05:1::ac12:5", &other_ipv6), 1);
+	assert_int_equal(addr_from_ipv6(&other_ipv6), 0);
+	assert_int_equal(addr_embedded_ipv4(&other_ipv6), 0);
 	assert_int_equal(addr_embedded_ipv4(&ipv6), TASK_ADDRESS);
-	other = addr_to_v4_mapped(TASK_ADDRESS);
-	assert_int_equal(addr_embedded_ipv4(&other), TASK_ADDRESS);
+	other_ipv6 = addr_to_v4_mapped(TASK_ADDRESS);
+	assert_int_equal(addr_embedded_ipv4(&other_ipv6), TASK_ADDRESS);
 }
 
 static void a_bind_address_selects_its_address_families(void **state)
 {
 	static const struct {
 		const char *text;
-		bool ipv4, ipv6, specific;
+		bool covers_ipv4, covers_ipv6, is_specific;
 	} cases[] = {
 		{"", true, true, false},
 		{"0.0.0.0", true, false, false},
@@ -52,10 +52,10 @@ static void a_bind_address_selects_its_address_families(void **state)
 	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		assert_true(addr_binding_parse(cases[i].text, "", &b));
-		assert_int_equal(addr_binding_covers_family(&b, ADDR_IPV4), cases[i].ipv4);
-		assert_int_equal(addr_binding_covers_family(&b, ADDR_IPV6), cases[i].ipv6);
-		assert_int_equal(addr_binding_is_specific(&b), cases[i].specific);
-		if (cases[i].specific)
+		assert_int_equal(addr_binding_covers_family(&b, ADDR_IPV4), cases[i].covers_ipv4);
+		assert_int_equal(addr_binding_covers_family(&b, ADDR_IPV6), cases[i].covers_ipv6);
+		assert_int_equal(addr_binding_is_specific(&b), cases[i].is_specific);
+		if (cases[i].is_specific)
 			assert_string_equal(addr_binding_text(&b).text, cases[i].text);
 	}
 	assert_false(addr_binding_parse("localhost", "", &b));
@@ -115,7 +115,7 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 
 /* Interface 0 is on an overlay network. Interface 1 leads to the gate, for outbound traffic. */
 static struct desired_sandbox_state make_sandbox(struct desired_interface_state interfaces[2],
-						 bool ipv6)
+						 bool has_ipv6)
 {
 	interfaces[0] = (struct desired_interface_state){
 		.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix_len = 20};
@@ -125,7 +125,7 @@ static struct desired_sandbox_state make_sandbox(struct desired_interface_state 
 					      .interfaces = interfaces,
 					      .n_interfaces = 2,
 					      .gateway = 0xac120001,
-					      .has_ipv6 = ipv6};
+					      .has_ipv6 = has_ipv6};
 }
 
 static void only_the_outbound_interface_of_a_sandbox_gets_ipv6(void **state)

@@ -29,8 +29,8 @@
 
 #pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
 
-/* Agents are never freed, so this array keeps them all. `agent` points to the newest entry. */
-static struct agent *agents[32], **agent = agents;
+/* Agents are never freed, so this array keeps them all. */
+static struct agent *agents[32], **newest_agent = agents;
 static bool is_locked, is_disk_full;
 /* The options and callbacks that the agent passed to some of its parts. */
 static struct net_options net_options;
@@ -93,7 +93,7 @@ FAKE_RECORDING(autolock_discard_secrets, struct autolock *a)
 FAKE_RECORDING(images_remove_build_leftovers, const char *run_dir, const char *program)
 FAKE_RECORDING(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
 FAKE_RECORDING(image_gc_run_now, struct image_gc *gc)
-FAKE_RECORDING(event_history_add, struct event_history *h, uint64_t task, enum task_event event)
+FAKE_RECORDING(event_history_add, struct event_history *h, uint64_t task_id, enum task_event event)
 FAKE_RECORDING(managerd_mark_outdated, const struct managerd *m)
 FAKE_RECORDING(managerd_reload, struct managerd *m)
 FAKE_RECORDING(managerd_restart, struct managerd *m)
@@ -250,7 +250,7 @@ struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program, void (*o
 				  void *arg)
 {
 	on_runtime_found = on_found;
-	*++agent = arg;
+	*++newest_agent = arg;
 	return NULL;
 }
 
@@ -289,10 +289,10 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	return script_injected_error("runtime", err);
 }
 
-void session_send_network_ack(struct session *s, uint64_t network, uint64_t version,
+void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t version,
 			      const struct sw_error *err)
 {
-	script_print("session_send_network_ack %d %d %s", (int)network, (int)version, err->msg);
+	script_print("session_send_network_ack %d %d %s", (int)network_id, (int)version, err->msg);
 }
 
 int tasks_load(struct tasks *t, struct sw_error *err)
@@ -472,7 +472,7 @@ static void start_after_join(void)
 	struct sw_error err;
 
 	SW_ASSERT(identity_load("state/identity", session.identity, &err) == 0);
-	if (local_env->join->start_node(*agent, &err) != 0)
+	if (local_env->join->start_node(*newest_agent, &err) != 0)
 		script_print("%s", err.msg);
 }
 
@@ -483,19 +483,20 @@ static void do_operator_request(char *args)
 
 	SW_ASSERT(sw_write_file_nosync("state/tasks/a", "", 0, 0600, NULL) == 0);
 	if (sw_streq(verb, "unlock"))
-		SW_ASSERT(local_env->unlock(*agent, args, &err) == 0);
+		SW_ASSERT(local_env->unlock(*newest_agent, args, &err) == 0);
 	else if (sw_streq(verb, "rejoin"))
-		SW_ASSERT(local_env->rejoin(*agent, (char *[]){"new", "old:2", NULL}, &err) == 0);
+		SW_ASSERT(local_env->rejoin(*newest_agent, (char *[]){"new", "old:2", NULL},
+					    &err) == 0);
 	else if (sw_streq(verb, "join"))
 		start_after_join();
 	else
 		(sw_streq(verb, "stop") ? local_env->stop
-					: local_env->leave)(*agent, request_on_done, NULL);
+					: local_env->leave)(*newest_agent, request_on_done, NULL);
 }
 
 static void do_report_removal(char *args)
 {
-	(sw_streq(args, "renewer") ? renewer.on_removed : session.on_removed)(*agent);
+	(sw_streq(args, "renewer") ? renewer.on_removed : session.on_removed)(*newest_agent);
 }
 
 static void do_report_disk(char *args)
@@ -525,7 +526,7 @@ static void do_invoke_callbacks(char *args)
 	TRACE_CALL(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));
 	TRACE_CALL(tasks.on_docker_socket_mount(tasks.arg, NULL));
 	TRACE_CALL(rt_options.on_exit(NULL, NULL, rt_options.ctx));
-	TRACE_CALL(on_runtime_found(*agent));
+	TRACE_CALL(on_runtime_found(*newest_agent));
 	TRACE_CALL(net_options.on_mtu_change(net_options.arg));
 	TRACE_CALL(net_options.on_applied(net_options.arg, 3, 4, &broken));
 }
@@ -563,7 +564,7 @@ static void do_terminate(char *args)
 
 	exit_point = &jump_buffer;
 	if (setjmp(jump_buffer) == 0)
-		agent_exit(*agent);
+		agent_exit(*newest_agent);
 }
 
 /* Each comment gives the command's arguments, if any, and then what the command does. */

@@ -244,10 +244,10 @@ static void an_agent_is_not_sent_its_own_status_reports(void **state)
 
 	assigner_attach(f->assigner, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "");
-	for (int i = PB__TASK_STATE__TASK_PREPARING; i <= PB__TASK_STATE__TASK_RUNNING;
-	     i += TASK_STATE_STEP) {
+	for (int task_state = PB__TASK_STATE__TASK_PREPARING;
+	     task_state <= PB__TASK_STATE__TASK_RUNNING; task_state += TASK_STATE_STEP) {
 		tx = store_tx_new(f->store, 1);
-		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->state = i;
+		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->state = task_state;
 		commit(f, tx);
 		expect_auth_sent(f, PULLING_NODE, "-");
 	}

@@ -12,7 +12,7 @@
  *     refuse TEXT         like "build", but expects the build to fail
  *     file [TEXT]         builds TEXT without adding FROM; if TEXT is omitted, builds ./Dockerfile
  *     stack N             mounts an overlay in which the last image's first layer appears N times
- *     show KEY…           looks up nested keys in the last image's configuration; prints the value
+ *     show KEY…           prints the value at this key path in the last image's configuration
  *     image FIELDS        stores an image named "foreign", with these fields in its configuration
  *     use-cache ID        locks the cache mount with this ID, as another build would
  *     prune               prunes the cached steps and the unused images
@@ -219,14 +219,14 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 
 static void add_entry(struct bld_context *c, const char *path, const struct stat *st)
 {
-	char hex[SW_SHA256_HEX_SIZE] = "", target[100] = "";
+	char digest[SW_SHA256_HEX_SIZE] = "", target[100] = "";
 	sw_autofree char *data = NULL;
 	size_t n = 0;
 
 	if (S_ISREG(st->st_mode) && sw_read_file(path, MAX_FILE_BYTES, &data, &n, NULL) == 0)
-		sw_sha256_hex(data, n, hex);
+		sw_sha256_hex(data, n, digest);
 	(void)!readlink(path, target, sizeof target - 1);
-	SW_ASSERT(bld_context_add(c, strchr(path, '/') + 1, st->st_mode, n, st->st_mtime, hex,
+	SW_ASSERT(bld_context_add(c, strchr(path, '/') + 1, st->st_mode, n, st->st_mtime, digest,
 				  target, NULL) == 0);
 }
 

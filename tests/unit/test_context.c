@@ -317,15 +317,15 @@ static void the_total_length_of_paths_is_bounded(void **state)
 	struct bld_context *c = bld_context_new(pool_dir);
 	char path[BLD_CONTEXT_PATH_MAX + 1];
 	struct sw_error err;
-	size_t n = 0;
+	size_t n_added = 0;
 
 	(void)state;
 	memset(path, 'a', sizeof path - 1);
 	path[sizeof path - 1] = 0;
-	while (n <= BLD_CONTEXT_PATH_BYTES_QUOTA / BLD_CONTEXT_PATH_MAX &&
+	while (n_added <= BLD_CONTEXT_PATH_BYTES_QUOTA / BLD_CONTEXT_PATH_MAX &&
 	       bld_context_add(c, path, S_IFDIR | 0755, 0, 0, "", "", &err) == 0)
-		n++;
-	assert_int_equal(n, BLD_CONTEXT_PATH_BYTES_QUOTA / BLD_CONTEXT_PATH_MAX);
+		n_added++;
+	assert_int_equal(n_added, BLD_CONTEXT_PATH_BYTES_QUOTA / BLD_CONTEXT_PATH_MAX);
 	assert_int_equal(err.code, SW_ETOOBIG);
 	/* A link's target counts too, and a total exactly at the limit is allowed. */
 	path[BLD_CONTEXT_PATH_BYTES_QUOTA % BLD_CONTEXT_PATH_MAX] = 0;

@@ -861,7 +861,7 @@ static const struct transcript_command commands[] = {
 	{"check-network", do_check_network}, /* SPEC: checks the subnet */
 	/* SERVICE…: checks that no two of them request the same port or address */
 	{"check-together", do_check_conflicts},
-	/* SERVICE: checks that its constraints allow the node that holds its data */
+	/* SERVICE: checks that the node that holds its data satisfies its constraints */
 	{"check-data", do_check_stranded_data},
 	{"check-events", do_check_event_names}, /* NAME…: checks that each is an event name */
 };

@@ -1,10 +1,10 @@
 // links: dispatch
 // with: lib/msg_text.c
 /*
- * Tests the dispatcher's session with one agent, over a real connection. The dispatcher is the part
- * of a manager that sends assignments (tasks and the data they need) to agents. It also reports the
- * agents' heartbeats and task statuses to the leader. The tests also cover size limits and the end
- * of the session.
+ * The dispatcher is the part of a manager that sends assignments (tasks and the data they need) to
+ * agents, and reports the agents' heartbeats and task statuses to the leader. These tests run a
+ * session with one agent over a real connection. They cover both directions, the size limits, and
+ * the ways in which a session ends.
  *
  * To trigger new assignments, a test changes the registry credentials that the agent's task needs.
  * The credentials consist of one repeated letter. Each change uses a different letter, so that the
@@ -478,13 +478,13 @@ static void a_flood_of_empty_statuses_is_refused(void **state)
 {
 	enum { N_EMPTY = 1000000 };
 	struct fixture *f = *state;
-	sw_autofree uint8_t *p = sw_alloc(2 * N_EMPTY);
+	sw_autofree uint8_t *encoded = sw_alloc(2 * N_EMPTY);
 
 	for (size_t i = 0; i < N_EMPTY; i++) {
-		p[2 * i] = 2 << 3 | 2; /* field 2, length-delimited */
-		p[2 * i + 1] = 0;
+		encoded[2 * i] = 2 << 3 | 2; /* field 2, length-delimited */
+		encoded[2 * i + 1] = 0;
 	}
-	assert_true(rpc_stream_send_packed(f->stream, p, 2 * N_EMPTY));
+	assert_true(rpc_stream_send_packed(f->stream, encoded, 2 * N_EMPTY));
 	expect_end(f, SW_EINVAL);
 }
 

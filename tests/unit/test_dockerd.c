@@ -483,6 +483,7 @@ static int wait_for_exit_or_n_calls(unsigned n)
 static void an_idle_server_exits_if_no_container_mounts_its_socket(void **state)
 {
 	(void)state;
+	/* A "once" line is like an "answer" line, but applies only to the first call. */
 	set_answers("once Containers more: true containers { assignment { task { id: t } } "
 		    "revision { task { container { mounts { source: \"/a\" } } } } }\n");
 	start_dockerd("1ms");

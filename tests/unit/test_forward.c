@@ -619,7 +619,7 @@ static void anonymous_callers_share_the_quota_of_their_address(void **state)
 	for (size_t i = 0; i < SW_COUNT(old_channels); i++) {
 		old_channels[i] = w->channel;
 		start_channel(w, rpc_tls_new(NULL, NULL, NULL, NULL));
-		for (int k = 0; k < RPC_MAX_STREAMS_ANONYMOUS; k++)
+		for (int k = 0; k < RPC_MAX_ANONYMOUS_STREAMS; k++)
 			start_call(w, &methods[PUBLIC]);
 	}
 	expect_calls_ended(w, 4, SW_EFULL, "16 calls from 127.0.0.1 to");

@@ -54,8 +54,8 @@ static void failures_do_not_count_until_one_interval_has_passed(void **state)
 }
 
 /*
- * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, that time
- * is the start period plus one interval for each retry.
+ * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, it takes
+ * the start period plus one interval for each retry.
  */
 static uint64_t ms_until_unhealthy(const struct rt_health_config *config, uint64_t start_ms)
 {

@@ -269,9 +269,9 @@ static const struct transcript_command commands[] = {
 	{"reply", mock_calls_reply},             /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                 /* METHOD [CODE MESSAGE] */
 	{"queue", mock_calls_set_queued_bytes},  /* METHOD BYTES: sets the amount of unsent data */
-	{"held-bytes", add_read_only_cache_bytes}, /* N: adds to read_only_cache_bytes */
-	{"exec-bytes", add_exec_bytes},            /* N: adds to the memory used by execs */
-	{"build-prints", deliver_build_output},    /* TEXT, in which ~ is a newline */
+	{"cache-bytes", add_read_only_cache_bytes}, /* N: adds to read_only_cache_bytes */
+	{"exec-bytes", add_exec_bytes},             /* N: adds to the memory used by execs */
+	{"build-prints", deliver_build_output},     /* TEXT, in which ~ is a newline */
 	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},

@@ -57,8 +57,8 @@ static void append_zstd(struct sw_buf *b, size_t from, size_t to)
 static void (*const compressors[])(struct sw_buf *, size_t, size_t) = {append_gzip, append_zstd};
 
 /*
- * Decompresses `b` in chunks. Output longer than `expected_size` gives SW_ETOOBIG. On success, the
- * output must equal the first `expected_size` bytes of `original`.
+ * Decompresses `b` in chunks. Returns SW_ETOOBIG if the output is longer than `expected_size`. On
+ * success, the output must equal the first `expected_size` bytes of `original`.
  */
 static int decompress(const struct sw_buf *b, size_t chunk_size, size_t expected_size)
 {

@@ -54,12 +54,13 @@ static void the_mtu_leaves_room_for_vxlan_and_encryption_headers(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text = sw_asprintf("version: 1 snapshot: true network { %s }",
 						     rows[i].network_text);
-		sw_automsg Pb__NetworkView *m = msg_text_read(&pb__network_view__descriptor, text);
-		struct view *v = view_new(7);
+		sw_automsg Pb__NetworkView *message =
+			msg_text_read(&pb__network_view__descriptor, text);
+		struct view *view = view_new(7);
 
-		assert_true(view_merge(v, m));
-		assert_int_equal(view_mtu(v, 1500), rows[i].mtu);
-		view_free(v);
+		assert_true(view_merge(view, message));
+		assert_int_equal(view_mtu(view, 1500), rows[i].mtu);
+		view_free(view);
 	}
 }
 

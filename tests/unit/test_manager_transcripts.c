@@ -73,11 +73,11 @@ static char *abbreviate(const char *s)
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	for (size_t n; *s != 0; s += n) {
-		size_t zeros = strspn(s, "0");
+		size_t n_zeros = strspn(s, "0");
 
 		n = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz") ?: 1;
-		if (n == SW_ID_LEN && zeros > 4 && zeros < n)
-			sw_buf_add(&b, s + zeros, n - zeros);
+		if (n == SW_ID_LEN && n_zeros > 4 && n_zeros < n)
+			sw_buf_add(&b, s + n_zeros, n - n_zeros);
 		else if (n >= 17 || (n == SW_ID_LEN && *s <= '3')) /* IDs start with 0, 1, 2 or 3 */
 			sw_buf_add_str(&b, "…");
 		else
@@ -564,19 +564,19 @@ static void manager_on_fatal(void *arg, const struct sw_error *reason)
 
 static void do_start(char *args)
 {
-	struct manager_options o = {.state_dir = "state",
-				    .identity_dir = "identity",
-				    .socket_path = "manager.sock",
-				    .listen_address = "0.0.0.0:1",
-				    .advertise_address = "m1:1",
-				    .on_fatal = manager_on_fatal};
+	struct manager_options options = {.state_dir = "state",
+					  .identity_dir = "identity",
+					  .socket_path = "manager.sock",
+					  .listen_address = "0.0.0.0:1",
+					  .advertise_address = "m1:1",
+					  .on_fatal = manager_on_fatal};
 	struct sw_error err;
 
 	while (*args != 0)
 		fixture.join_addresses =
 			sw_strv_add(fixture.join_addresses, transcript_next_word(&args));
-	o.join_addresses = fixture.join_addresses;
-	if (manager_new(NULL, &o, &fixture.manager, &err) != 0)
+	options.join_addresses = fixture.join_addresses;
+	if (manager_new(NULL, &options, &fixture.manager, &err) != 0)
 		fail_msg("%s", err.msg);
 	fixture.watcher =
 		(struct store_watcher){.on_change = store_on_change, .on_reset = store_on_reset};
@@ -589,14 +589,14 @@ static void do_start(char *args)
  */
 static void do_show_start_error(char *args)
 {
-	const struct manager_options o = {.state_dir = args, .identity_dir = "identity"};
+	const struct manager_options options = {.state_dir = args, .identity_dir = "identity"};
 	struct sw_error *err =
 		mmap(NULL, sizeof *err, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	pid_t child = fork();
 	int status;
 
 	if (child == 0)
-		_exit(manager_new(NULL, &o, &fixture.manager, err) == 0);
+		_exit(manager_new(NULL, &options, &fixture.manager, err) == 0);
 	assert_true(child > 0);
 	assert_int_equal(waitpid(child, &status, 0), child);
 	assert_int_equal(status, 0);
@@ -702,12 +702,12 @@ static char *expand_line(const char *s)
 	for (const char *bracket; (bracket = strchr(s, '<')) != NULL;
 	     s = strchr(bracket, '>') + 1) {
 		char *star;
-		long times = strtol(bracket + 1, &star, 10);
+		long n_repeats = strtol(bracket + 1, &star, 10);
 
 		sw_buf_add(&b, s, (size_t)(bracket - s));
 		if (sw_skip_prefix(bracket, "<csr>") != NULL)
 			sw_buf_addf(&b, "\"%s\"", fixture.csr);
-		for (long i = 1; i <= times; i++)
+		for (long i = 1; i <= n_repeats; i++)
 			for (const char *p = star + 1; *p != '>'; p++)
 				if (*p == '%')
 					sw_buf_addf(&b, "%ld", i);
@@ -721,15 +721,15 @@ static char *expand_line(const char *s)
 static void run_line(struct transcript *t, const char *line)
 {
 	const char *bar = strstr(line, " | ");
-	sw_autofree char *script =
+	sw_autofree char *unexpanded =
 		sw_strndup(line, bar != NULL ? (size_t)(bar - line) : strlen(line));
-	sw_autofree char *text = expand_line(script), *results = NULL;
+	sw_autofree char *expanded = expand_line(unexpanded), *results = NULL;
 	regex_t filter;
 
 	assert_int_equal(regcomp(&filter, bar != NULL ? bar + 3 : ".", REG_EXTENDED | REG_NOSUB),
 			 0);
 	sw_buf_reset(&fixture.out);
-	for (char *rest = text, *command; !sw_is_empty(command = strsep(&rest, ";"));) {
+	for (char *rest = expanded, *command; !sw_is_empty(command = strsep(&rest, ";"));) {
 		transcript_run_commands(command, commands, SW_COUNT(commands));
 		mock_loop_run_due_callbacks();
 	}

@@ -5,6 +5,7 @@
  *
  * Traffic to ingress ports goes to the "gate", a network namespace that has the address 198.18.0.3
  * in these tests. A port's "binding" restricts it to one host address, one interface, or both.
+ * The names of our tables and interfaces start with a prefix, which is "x" in these tests.
  */
 #include "overlay/nat_flows.h"
 

@@ -1,9 +1,9 @@
 // links: agent
 // with: lib/msg_text.c lib/registry.c lib/transcript.c
 /*
- * Tests the calls on an agent's socket that manage the node's images, volumes and cluster
- * membership. The image registry is a fake (lib/registry.h). The test replays the transcripts in
- * data/node. A transcript lists commands and their expected results. The commands are:
+ * Tests the agent's local API for managing the node's images, volumes and cluster membership. The
+ * image registry is a fake (lib/registry.h). The test replays the transcripts in data/node. A
+ * transcript lists commands and their expected results. The commands are:
  *
  *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
  *   drop NAME          removes a file from the current archive
@@ -13,10 +13,10 @@
  *
  * The test keeps a "current" tar archive, which it sends with each ImageLoad call. Whenever a reply
  * contains an archive, that archive becomes the current one. The initial archive contains only the
- * file "a", which begins with the word "one". Builds also use "a" as their context.
+ * file "a", which begins with the word "one". The build context contains the same file.
  *
  * In a transcript, HOST stands for the registry's address, AUTH for its credentials, and #N for the
- * Nth distinct digest that has appeared.
+ * Nth distinct digest that has appeared. SHORT_ID stands for the first 12 digits of #1.
  */
 #include "agent/local.h"
 #include "base/digest.h"
@@ -142,7 +142,7 @@ static char *expand_placeholders(const char *s)
 			sw_buf_add_str(&b, fixture.registry_address);
 		} else if ((rest = sw_skip_prefix(s, "AUTH")) != NULL) {
 			sw_buf_add_str(&b, REGISTRY_AUTH);
-		} else if ((rest = sw_skip_prefix(s, "SHORT_ID")) != NULL) { /* of image #1 */
+		} else if ((rest = sw_skip_prefix(s, "SHORT_ID")) != NULL) {
 			sw_buf_addf(&b, "%.12s", fixture.digests[0]);
 		} else if (*s == '#') {
 			char *end;

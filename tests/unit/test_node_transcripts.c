@@ -342,7 +342,7 @@ static void do_prepare_mount(char *args)
 
 /* ---- the OCI runtime ---- */
 
-static struct oci_finder *oci;
+static struct oci_finder *oci_finder;
 
 int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error *err)
 {
@@ -352,16 +352,16 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error
 
 static void print_runtime(void *arg)
 {
-	SW_ASSERT(arg == &oci);
-	script_print("version \"%s\", %s", oci_runtime_version(oci),
-		     oci_runtime_problem(oci) ?: "no problem");
+	SW_ASSERT(arg == &oci_finder);
+	script_print("version \"%s\", %s", oci_runtime_version(oci_finder),
+		     oci_runtime_problem(oci_finder) ?: "no problem");
 }
 
 static void do_search_for_runtime(char *args)
 {
 	(void)args;
-	oci = oci_finder_new(&script_loop, "crun", print_runtime, &oci);
-	print_runtime(&oci);
+	oci_finder = oci_finder_new(&script_loop, "crun", print_runtime, &oci_finder);
+	print_runtime(&oci_finder);
 }
 
 static const struct transcript_command commands[] = {

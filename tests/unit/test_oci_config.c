@@ -473,15 +473,15 @@ static void open_files_are_limited_as_in_docker(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		Pb__Ulimit u = PB__ULIMIT__INIT, *ulimits[] = {&u};
+		Pb__Ulimit ulimit = PB__ULIMIT__INIT, *ulimits[] = {&ulimit};
 		struct fixture f;
 		json_t *config;
 
 		fixture_init(&f);
 		f.input.host_open_files_limit = rows[i].host_limit;
-		u.name = (char *)rows[i].ulimit_name;
-		u.soft = 5;
-		u.hard = 6;
+		ulimit.name = (char *)rows[i].ulimit_name;
+		ulimit.soft = 5;
+		ulimit.hard = 6;
 		f.container.ulimits = ulimits;
 		f.container.n_ulimits = rows[i].ulimit_name != NULL;
 		config = make_config(&f);
@@ -511,7 +511,7 @@ static void a_service_can_override_or_remove_env_variables_set_by_its_image(void
 
 static void a_device_gets_only_the_requested_permissions(void **state)
 {
-	Pb__Device d = PB__DEVICE__INIT;
+	Pb__Device device = PB__DEVICE__INIT;
 	struct sw_error err;
 	json_t *config, *rules;
 	struct fixture f;
@@ -519,27 +519,27 @@ static void a_device_gets_only_the_requested_permissions(void **state)
 
 	(void)state;
 	fixture_init(&f);
-	f.container.devices = (Pb__Device *[]){&d};
+	f.container.devices = (Pb__Device *[]){&device};
 	f.container.n_devices = 1;
-	d.source = "/dev/null";
-	d.target = "/dev/other";
-	d.permissions = "r";
+	device.source = "/dev/null";
+	device.target = "/dev/other";
+	device.permissions = "r";
 	config = make_config(&f);
 	rules = json_at(config, "linux.resources.devices");
 	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/other\"");
 	expect_json(json_array_get(rules, json_array_size(rules) - 1), "access", "\"r\"");
 	expect_json(json_array_get(rules, json_array_size(rules) - 1), "minor", "3");
 	json_decref(config);
-	d.target = "";
+	device.target = "";
 	config = make_config(&f);
 	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/null\"");
 	json_decref(config);
-	d.source = "/dev/no-such-device";
+	device.source = "/dev/no-such-device";
 	assert_int_equal(rt_generate_config_json(&f.input, &text, &err), SW_ENOTFOUND);
-	d.permissions = "x";
+	device.permissions = "x";
 	assert_int_equal(rt_generate_config_json(&f.input, &text, &err), SW_EINVAL);
-	d.permissions = "";
-	d.source = "/";
+	device.permissions = "";
+	device.source = "/";
 	assert_int_equal(rt_generate_config_json(&f.input, &text, &err), SW_ENOTFOUND);
 }
 
@@ -548,16 +548,16 @@ static void a_block_device_keeps_its_attributes(void **state)
 	char dir[] = "/tmp/test_oci_config.XXXXXX";
 	sw_autofree char *path = sw_asprintf("%s/disk", mkdtemp(dir));
 	bool created = mknod(path, S_IFBLK | 0600, makedev(7, 9)) == 0 && chown(path, 5, 6) == 0;
-	Pb__Device d = PB__DEVICE__INIT;
+	Pb__Device device = PB__DEVICE__INIT;
 	struct fixture f;
 	json_t *config;
 
 	(void)state;
 	fixture_init(&f);
-	f.container.devices = (Pb__Device *[]){&d};
+	f.container.devices = (Pb__Device *[]){&device};
 	f.container.n_devices = 1;
-	d.source = path;
-	d.target = "/dev/disk";
+	device.source = path;
+	device.target = "/dev/disk";
 	config = created ? make_config(&f) : NULL;
 	unlink(path);
 	rmdir(dir);
@@ -596,7 +596,7 @@ static void setting_a_namespace_mode_to_host_shares_only_that_namespace(void **s
 static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 {
 	static const struct {
-		const char *netns, *task, *json_path, *expected;
+		const char *netns, *task_text, *json_path, *expected;
 	} rows[] = {
 		{"", "container { sysctls { key: a value: 1 } sysctls { key: b value: 2 } }",
 		 "linux.sysctl", "{\"a\": \"1\", \"b\": \"2\"}"},
@@ -632,7 +632,7 @@ static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		Pb__TaskSpec *task = msg_text_read(&pb__task_spec__descriptor, rows[i].task);
+		Pb__TaskSpec *task = msg_text_read(&pb__task_spec__descriptor, rows[i].task_text);
 		struct fixture f;
 		json_t *config;
 

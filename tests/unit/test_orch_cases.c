@@ -259,7 +259,7 @@ static void settle(struct scenario_run *r)
 	uint64_t duration_ms = r->world->tasks_never_stop ? 400000 : 12000, last_start_ms = 0;
 	size_t n_running_before = r->world->tasks_never_stop ? 0 : count_running(r->world, 0);
 	const char *image = expected_string(r, "all_images");
-	size_t n_updated_before =
+	size_t previous_n_updated =
 		image != NULL ? count_tasks(r->world, 0, image, PB__TASK_STATE__TASK_RUNNING) : 0;
 
 	if (expected_int(r, "max_unavailable", 0) > 0)
@@ -270,10 +270,10 @@ static void settle(struct scenario_run *r)
 		size_t n_updated = image != NULL ? count_tasks(r->world, 0, image,
 							       PB__TASK_STATE__TASK_RUNNING)
 						 : 0;
-		if (n_updated > n_updated_before && last_start_ms != 0)
+		if (n_updated > previous_n_updated && last_start_ms != 0)
 			assert_true(ms - last_start_ms >= (uint64_t)min_gap_ms);
-		last_start_ms = n_updated > n_updated_before ? ms : last_start_ms;
-		n_updated_before = n_updated;
+		last_start_ms = n_updated > previous_n_updated ? ms : last_start_ms;
+		previous_n_updated = n_updated;
 	}
 }
 

@@ -6,8 +6,8 @@
  * condensed.
  *
  * A "fold" is a single row or column that stands for several services or nodes. A request can
- * expand a fold by giving its range. Nodes with the same zone label form a "group". Nodes without
- * that label form a group if their names differ only by a number.
+ * expand a fold by giving the fold's range. Nodes with the same zone label form a "group". Nodes
+ * without that label form a group if their names differ only by a number.
  *
  * The fixture has three managers, n1 to n3, and the service "web" with two running tasks.
  */
@@ -286,12 +286,12 @@ static void a_row_shows_the_state_of_its_service(void **state)
 
 static void lost_tasks_are_shown_for_ten_minutes(void **state)
 {
-	const int64_t down_ms = fixture.now_ms;
+	const int64_t went_down_at_ms = fixture.now_ms;
 
 	(void)state;
 	put_node(2, "DOWN", "");
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
-	fixture.now_ms = down_ms + 10 * 60 * 1000 - 1;
+	fixture.now_ms = went_down_at_ms + 10 * 60 * 1000 - 1;
 	assert_string_equal(cells_text(), "1:r 2:l");
 	fixture.now_ms++;
 	assert_string_equal(cells_text(), "1:r");
@@ -621,7 +621,7 @@ static void only_tasks_that_need_replacing_are_counted_when_a_node_is_down(void 
 	assert_non_null(strstr(details_text(), ": 1 of 2."));
 }
 
-static void a_problem_names_at_most_five_nodes_that_are_down(void **state)
+static void at_most_five_down_nodes_are_listed_by_name(void **state)
 {
 	(void)state;
 	for (unsigned id = 2; id <= 6; id++)
@@ -762,7 +762,7 @@ int main(void)
 		TEST(a_fold_shows_a_generation_only_if_it_covers_a_single_stack),
 		TEST(only_changes_are_sent),
 		TEST(only_tasks_that_need_replacing_are_counted_when_a_node_is_down),
-		TEST(a_problem_names_at_most_five_nodes_that_are_down),
+		TEST(at_most_five_down_nodes_are_listed_by_name),
 		TEST(no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
 		TEST(a_single_restart_is_reported_in_the_singular),

@@ -1,6 +1,6 @@
 // links: base
 /*
- * Tests which descriptors and signal settings child processes inherit, and how their exits are
+ * Tests what a child process inherits (descriptors and signal settings), and how its exit is
  * reported.
  */
 #include "base/mem.h"

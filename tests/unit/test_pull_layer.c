@@ -31,11 +31,11 @@ static struct {
 	struct sw_buf layer;
 	struct img_pack_result packed;
 	struct img_puller puller;
-	unsigned registry_calls;
+	unsigned n_registry_calls;
 	int64_t last_offset; /* the offset in the last request to the registry */
 	int registry_rc;     /* if not 0, the registry fails with this code */
 	const char *script;  /* one letter per request to a node: see fake_get_layer */
-	/* Records which node got each request. A "!" follows if it was blamed for corrupt data. */
+	/* Each request's node, followed by "!" if that node was blamed for corrupt data. */
 	char node_log[32];
 	int paused_ms; /* the total time spent waiting between retries */
 } fixture;
@@ -51,7 +51,7 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
 	(void)r;
 	assert_string_equal(digest, fixture.packed.diff_id);
 	assert_int_equal(size, fixture.layer.len);
-	fixture.registry_calls++;
+	fixture.n_registry_calls++;
 	fixture.last_offset = offset;
 	if (fixture.registry_rc != 0)
 		return sw_fail(err, fixture.registry_rc, "refused");
@@ -206,7 +206,7 @@ static void only_the_missing_bytes_are_requested(void **state)
 {
 	(void)state;
 	pull_with_part(0);
-	assert_int_equal(fixture.registry_calls, 1);
+	assert_int_equal(fixture.n_registry_calls, 1);
 	assert_int_equal(fixture.last_offset, PART_SIZE);
 }
 
@@ -257,7 +257,7 @@ static void no_other_source_is_tried_if_the_disk_is_full(void **state)
 	(void)state;
 	assert_int_equal(pull_from_nodes("f", FAKE_REGISTRY), SW_EFULL);
 	assert_string_equal(fixture.node_log, "a");
-	assert_int_equal(fixture.registry_calls, 0);
+	assert_int_equal(fixture.n_registry_calls, 0);
 	assert_int_equal(pull_from_nodes("uf", NULL), SW_EFULL);
 	assert_string_equal(fixture.node_log, "ab");
 	fixture.registry_rc = SW_EFULL;
@@ -292,14 +292,14 @@ static void a_fully_downloaded_layer_is_verified_without_a_request(void **state)
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), SW_ECANCELED);
 	atomic_store(&pull.should_stop, false);
 	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), 0);
-	assert_int_equal(fixture.registry_calls, 0);
+	assert_int_equal(fixture.n_registry_calls, 0);
 }
 
 static void a_corrupt_part_is_downloaded_again(void **state)
 {
 	(void)state;
 	pull_with_part(PART_SIZE / 2);
-	assert_int_equal(fixture.registry_calls, 2);
+	assert_int_equal(fixture.n_registry_calls, 2);
 	assert_int_equal(fixture.last_offset, 0);
 }
 

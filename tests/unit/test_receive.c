@@ -1,9 +1,9 @@
 // links: agent_image
 /*
- * Tests how a build context (the files that an image is built from) is received over a simulated
- * stream. A build may have several contexts. The sender first sends one entry (path, size and
- * digest) per file, and the receiver then requests the files that it lacks. The receiver does its
- * disk work in background jobs.
+ * Tests how the agent receives build contexts, using a simulated stream. A context is a set of
+ * files that an image is built from, and a build may have several. The sender first sends one entry
+ * (path, size and digest) per file, and the receiver then requests the files that it lacks. The
+ * receiver does its disk work in background jobs.
  */
 #include "agent/image/receive.h"
 #include "base/digest.h"
@@ -109,18 +109,18 @@ static void run_jobs(struct fixture *f)
 static void send_all_entries(struct fixture *f)
 {
 	uint8_t digests[N_FILES][32];
-	Pb__BuildEntry files[N_FILES], *entries[N_FILES];
+	Pb__BuildEntry entries[N_FILES], *entry_pointers[N_FILES];
 	Pb__BuildEntries m = PB__BUILD_ENTRIES__INIT;
 
 	for (size_t i = 0; i < N_FILES; i++) {
-		pb__build_entry__init(entries[i] = &files[i]);
+		pb__build_entry__init(entry_pointers[i] = &entries[i]);
 		sw_sha256_of(file_names[i], strlen(file_names[i]), digests[i]);
-		files[i].path = (char *)file_names[i];
-		files[i].mode = S_IFREG | 0644;
-		files[i].size = strlen(file_names[i]);
-		files[i].digest = (ProtobufCBinaryData){32, digests[i]};
+		entries[i].path = (char *)file_names[i];
+		entries[i].mode = S_IFREG | 0644;
+		entries[i].size = strlen(file_names[i]);
+		entries[i].digest = (ProtobufCBinaryData){32, digests[i]};
 	}
-	m.entries = entries;
+	m.entries = entry_pointers;
 	m.n_entries = N_FILES;
 	m.last = true;
 	assert_int_equal(receiver_add_entries(f->receiver, &m, &f->err), 0);
@@ -141,15 +141,15 @@ static void send_file(struct fixture *f, uint32_t i)
 static int send_entry(struct fixture *f, uint32_t context_index, ProtobufCBinaryData data,
 		      uint64_t size, bool last)
 {
-	Pb__BuildEntry file = PB__BUILD_ENTRY__INIT, *entries[] = {&file};
+	Pb__BuildEntry entry = PB__BUILD_ENTRY__INIT, *entries[] = {&entry};
 	Pb__BuildEntries m = PB__BUILD_ENTRIES__INIT;
 	uint8_t digest[32];
 
 	sw_sha256_of(data.data, data.len, digest);
-	file.path = (char *)"file";
-	file.mode = S_IFREG | 0644;
-	file.size = size;
-	file.digest = (ProtobufCBinaryData){sizeof digest, digest};
+	entry.path = (char *)"file";
+	entry.mode = S_IFREG | 0644;
+	entry.size = size;
+	entry.digest = (ProtobufCBinaryData){sizeof digest, digest};
 	m.context = context_index;
 	m.entries = entries;
 	m.n_entries = 1;

@@ -135,11 +135,11 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 }
 
 void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
-		    const ProtobufCMessage *request, uint64_t ms,
+		    const ProtobufCMessage *request, uint64_t deadline_ms,
 		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
 		    void *arg)
 {
-	(void)m, (void)ms;
+	(void)m, (void)deadline_ms;
 	assert_null(fixture.request);
 	fixture.call_is_anonymous = c != session_channel(NULL);
 	fixture.request = msg_clone(request);
@@ -256,7 +256,7 @@ static void grant_request(enum request_kind expected)
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)fixture.request;
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
-	unsigned installs_before = fixture.n_tls_installs;
+	unsigned n_installs_before = fixture.n_tls_installs;
 	struct identity saved_identity;
 
 	assert_non_null(request);
@@ -269,7 +269,7 @@ static void grant_request(enum request_kind expected)
 			 expected == NEW_KEY);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	answer_call(&r.base, 0);
-	assert_int_equal(fixture.n_tls_installs, installs_before + 1);
+	assert_int_equal(fixture.n_tls_installs, n_installs_before + 1);
 	assert_int_equal(fixture.n_manager_reloads, fixture.n_tls_installs);
 	assert_int_equal(fixture.n_root_changes, fixture.n_tls_installs);
 	assert_int_equal(identity_load(fixture.identity_dir, &saved_identity, NULL), 0);
@@ -314,11 +314,11 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	static struct renewer *volatile kept_renewers[32]; /* never freed, as in the agent */
-	static size_t n;
+	static size_t n_kept;
 
 	(void)state;
-	kept_renewers[n] = fixture.renewer;
-	renewer_stop(kept_renewers[n++]);
+	kept_renewers[n_kept] = fixture.renewer;
+	renewer_stop(kept_renewers[n_kept++]);
 	identity_fini(&fixture.identity);
 	free(fixture.ca);
 	pki_free_secret(fixture.ca_key);

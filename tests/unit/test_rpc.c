@@ -94,20 +94,20 @@ static void a_sender_can_ask_to_be_notified_when_its_queue_is_empty(void **state
 
 	assert_true(send_request(s, 1));
 	run_until(w, &w->n_client_messages, 1);
-	assert_int_equal(w->writable_events, 0);
+	assert_int_equal(w->n_writable_events, 0);
 	assert_true(send_request(s, 2));
 	assert_true(rpc_stream_queued_bytes(s) > 0);
 	rpc_stream_notify_when_empty(s);
-	assert_int_equal(w->writable_events, 0);
-	run_until(w, &w->writable_events, 1);
+	assert_int_equal(w->n_writable_events, 0);
+	run_until(w, &w->n_writable_events, 1);
 	assert_int_equal(rpc_stream_queued_bytes(s), 0);
 	run_until(w, &w->n_client_messages, 2);
 	rpc_stream_notify_when_empty(s);
-	assert_int_equal(w->writable_events, 1);
-	run_until(w, &w->writable_events, 2);
+	assert_int_equal(w->n_writable_events, 1);
+	run_until(w, &w->n_writable_events, 2);
 	rpc_stream_half_close(s);
 	run_until(w, &w->n_ended_client_calls, 1);
-	assert_int_equal(w->writable_events, 2);
+	assert_int_equal(w->n_writable_events, 2);
 }
 
 static void errors_keep_their_code_and_text(void **state)

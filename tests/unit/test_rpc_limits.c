@@ -176,18 +176,18 @@ static void a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent(vo
 	assert_false(send_request(s, 1));
 	stream_dequeue_output(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
 	advance_clock(w, 0);
-	assert_int_equal(w->writable_events, 0);
+	assert_int_equal(w->n_writable_events, 0);
 	stream_dequeue_output(s, bytes, 1, &flags);
 	advance_clock(w, 0);
-	assert_int_equal(w->writable_events, 1);
+	assert_int_equal(w->n_writable_events, 1);
 	rpc_stream_notify_when_empty(s);
 	stream_dequeue_output(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
 	advance_clock(w, 0);
-	assert_int_equal(w->writable_events, 1);
+	assert_int_equal(w->n_writable_events, 1);
 	assert_int_equal(s->out.len, 1); /* The bytes that were sent have been freed. */
 	stream_dequeue_output(s, bytes, 1, &flags);
 	advance_clock(w, 0);
-	assert_int_equal(w->writable_events, 2);
+	assert_int_equal(w->n_writable_events, 2);
 	assert_int_equal(s->out.len, 0);
 	stream_send_ignoring_queue_limit(s, bytes, 1);
 	assert_false(s->queue_full);
@@ -352,7 +352,7 @@ static void packed_messages_respect_the_queue_limit(void **state)
 
 	assert_true(send_request(s, RPC_QUEUE_BYTES));
 	assert_false(rpc_stream_send_packed(s, "", 0));
-	RUN_UNTIL(w->writable_events == 1);
+	RUN_UNTIL(w->n_writable_events == 1);
 }
 
 /* ---- Frame size and unconfirmed peers ---- */

@@ -3,11 +3,15 @@
  * Tests how RPC connections and calls time out, and how channels and servers close. The clock moves
  * only when a test calls advance_clock().
  *
- * The helpers come from rpc_connections.h. RUN_UNTIL runs the event loop until a condition holds.
- * REOPEN_CHANNEL replaces the client's channel with one that has the given options. call_and_expect
- * makes a call, and checks its error code and message. expect_calls_ended waits until the given
- * number of calls have ended, and checks the last of them in the same way. start_held_call starts a
- * call that the server leaves unanswered, and stores the server's stream in w->unanswered_stream.
+ * These helpers come from rpc_connections.h:
+ * - RUN_UNTIL runs the event loop until a condition holds.
+ * - REOPEN_CHANNEL replaces the client's channel with one that has the given options.
+ * - call_and_expect makes a call and checks its error code and message.
+ * - expect_calls_ended waits until the given number of calls have ended, and checks the last
+ *   call's error code and message.
+ * - start_held_call starts a call that the server leaves unanswered. It stores the server's stream
+ *   in w->unanswered_stream.
+ *
  * Some tests use the invalid address "no port" to keep a channel from connecting.
  */
 #include "tests/unit/rpc_connections.h"

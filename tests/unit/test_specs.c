@@ -592,7 +592,7 @@ static void the_mode_of_a_file_reference_is_at_most_7777(void **state)
 	assert_int_equal(r->mode, 07777);
 }
 
-static void file_references_networks_and_ulimits_are_parsed(void **state)
+static void secret_config_network_and_ulimit_flags_are_parsed(void **state)
 {
 	(void)state;
 	run_cases("specs/secret-config.json", NULL, 6, check_file_ref);
@@ -643,7 +643,7 @@ int main(void)
 		cmocka_unit_test(image_references_follow_the_same_grammar_as_in_docker),
 		cmocka_unit_test(a_device_needs_an_absolute_source_and_at_most_three_parts),
 		cmocka_unit_test(the_mode_of_a_file_reference_is_at_most_7777),
-		cmocka_unit_test(file_references_networks_and_ulimits_are_parsed),
+		cmocka_unit_test(secret_config_network_and_ulimit_flags_are_parsed),
 		cmocka_unit_test(every_ulimit_that_docker_knows_is_accepted),
 		cmocka_unit_test(unknown_options_in_a_file_reference_are_refused),
 	};

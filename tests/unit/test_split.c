@@ -79,18 +79,19 @@ static void an_archive_is_rebuilt_byte_for_byte(void **state)
 		sw_autofree char *tar = NULL;
 		struct img_split *s;
 		struct sw_error err;
-		size_t n;
+		size_t tar_len;
 
 		assert_int_equal(system("rm -f split; echo one >files/a") ?: system(commands[i]),
 				 0);
-		assert_int_equal(sw_read_file("tar", rebuilt.max, &tar, &n, &err), 0);
+		assert_int_equal(sw_read_file("tar", rebuilt.max, &tar, &tar_len, &err), 0);
 		assert_int_equal(img_split_new("split", &s, &err), 0);
-		for (size_t offset = 0; offset < n; offset += 100)
-			img_split_add(s, tar + offset, n - offset < 100 ? n - offset : 100);
+		for (size_t offset = 0; offset < tar_len; offset += 100)
+			img_split_add(s, tar + offset,
+				      tar_len - offset < 100 ? tar_len - offset : 100);
 		assert_int_equal(img_split_end(s, &err), 0);
 		assert_int_equal(img_split_rebuild("split", "files", buf_sink, &rebuilt, &err), 0);
-		assert_int_equal(rebuilt.len, n);
-		assert_memory_equal(rebuilt.data, tar, n);
+		assert_int_equal(rebuilt.len, tar_len);
+		assert_memory_equal(rebuilt.data, tar, tar_len);
 		assert_int_equal(truncate("files/a", 1), 0);
 		assert_int_not_equal(img_split_rebuild("split", "files", buf_sink, &rebuilt, &err),
 				     0);
@@ -129,8 +130,9 @@ static int rebuild_and_remove(struct sw_error *err)
 }
 
 /*
- * Each row gives the first entry of an archive. An empty file called "last" follows it. Each row is
- * also tried with "last" added twice, which always makes the archive impossible to rebuild.
+ * Each row gives the first entry of an archive. The second entry is an empty file called "last".
+ * Each row is also tried with "last" added twice: an archive with a duplicate name can never be
+ * rebuilt.
  */
 static void archives_that_cannot_be_rebuilt_are_recognized(void **state)
 {
@@ -265,22 +267,23 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 	/* A record with a path of 4096 bytes, which is too long. */
 	sw_autofree char *long_path_record = sw_asprintf("F\4\200\40%04096d", 1);
 	struct sw_error err;
-	size_t n;
+	size_t compressed_len;
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	assert_int_equal(sw_write_file_nosync("a", "one\n", 4, 0600, NULL) ?: mkfifo("fifo", 0600),
 			 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		n = ZSTD_compress(compressed, sizeof compressed, rows[i].records,
-				  strlen(rows[i].records), 1);
-		assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
+		compressed_len = ZSTD_compress(compressed, sizeof compressed, rows[i].records,
+					       strlen(rows[i].records), 1);
+		assert_int_equal(
+			sw_write_file_nosync("split", compressed, compressed_len, 0600, NULL), 0);
 		assert_int_equal(rebuild_and_remove(&err), rows[i].expected_rc);
 		assert_non_null(strstr(err.msg, rows[i].message));
 	}
-	n = ZSTD_compress(compressed, sizeof compressed, long_path_record, strlen(long_path_record),
-			  1);
-	assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
+	compressed_len = ZSTD_compress(compressed, sizeof compressed, long_path_record,
+				       strlen(long_path_record), 1);
+	assert_int_equal(sw_write_file_nosync("split", compressed, compressed_len, 0600, NULL), 0);
 	assert_int_equal(rebuild_and_remove(&err), SW_ECORRUPT);
 	assert_int_equal(img_split_rebuild("a", ".", buf_sink, NULL, &err), SW_ECORRUPT);
 	assert_non_null(strstr(err.msg, "split file is damaged"));

@@ -45,7 +45,8 @@ static void the_signal_is_delayed_until_connections_stop_arriving(void **state)
 
 /*
  * A long gap between polls may mean that the whole host has stalled. If we treated the entire gap
- * as idle time, the task would stop too early, and delayed connections would be refused.
+ * as idle time, the task would stop too early, and connections held up by the stall would be
+ * refused.
  */
 static void only_part_of_a_long_gap_between_polls_counts_as_idle_time(void **state)
 {
@@ -69,8 +70,8 @@ static void the_signal_is_delayed_while_connections_are_queued(void **state)
 }
 
 /*
- * Counting queued connections is slow. When a thousand tasks were stopped together, the agent once
- * spent five seconds counting.
+ * Counting queued connections is slow. An earlier version of the agent spent five seconds on it
+ * when a thousand tasks were stopped together.
  */
 static void queued_connections_are_counted_only_when_needed(void **state)
 {

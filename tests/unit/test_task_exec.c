@@ -69,7 +69,7 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 	process.n_stops++;
 }
 
-/* Counts the output. The fixture's `bytes_received` is reused to hold the exit code. */
+/* Counts the bytes of output. The fixture's `bytes_received` is reused to hold the exit code. */
 static void client_on_exec_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ExecReply *r = (const Pb__ExecReply *)m;

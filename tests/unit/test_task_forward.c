@@ -51,7 +51,7 @@ static void open_listener(bool fill_queue)
 /* Sends a greeting, half-closes the connection, and then reads what the client sends. */
 static void *serve(void *arg)
 {
-	size_t n = 0;
+	size_t n_received = 0;
 	int fd;
 
 	(void)arg;
@@ -64,9 +64,9 @@ static void *serve(void *arg)
 	memset(task_server.received, 0, sizeof task_server.received);
 	assert_int_equal(write(fd, "hello", 5), 5);
 	shutdown(fd, SHUT_WR);
-	for (ssize_t r;
-	     (r = read(fd, task_server.received + n, sizeof task_server.received - 1 - n)) > 0;)
-		n += (size_t)r;
+	for (ssize_t n_read; (n_read = read(fd, task_server.received + n_received,
+					    sizeof task_server.received - 1 - n_received)) > 0;)
+		n_received += (size_t)n_read;
 	close(fd);
 	return NULL;
 }

@@ -1,6 +1,6 @@
 // The changes that the user can make from the page: rolling back a stack or service, scaling a service, and draining or
 // activating a node. Each change is first previewed as a "plan". Applying the plan fails if somebody else has changed
-// the object since the plan was made.
+// the stack, service or node since the plan was made.
 import { call, getObject } from './cluster.js';
 import { html } from './dom.js';
 import { proposeChange, renderChange, renderPlanItem } from './dialog.js';

@@ -91,17 +91,17 @@ function drawAlerts() {
 
 function drawBrowserTab() {
 	const { total_problems: problemCount = 0, cluster: clusterName } = cluster.overview ?? {};
-	const name = clusterName && clusterName !== 'default' ? clusterName : 'swarm';
+	const displayName = clusterName && clusterName !== 'default' ? clusterName : 'swarm';
 	const state = cluster.outage ? 'disconnected' : problemCount > 0 ? 'alert' : 'healthy',
 		[colour, shape] = ICONS[state];
 
-	if (!dataChanged(document.head, [state, problemCount, name]))
+	if (!dataChanged(document.head, [state, problemCount, displayName]))
 		return;
 	document.title = {
 		disconnected: 'not connected · ', alert: `${formatNumber(problemCount)} · `, healthy: '',
-	}[state] + name;
+	}[state] + displayName;
 	document.body.dataset.state = state;
-	setChildren(byId('cluster'), name);
+	setChildren(byId('cluster'), displayName);
 	byId('icon').href = 'data:image/svg+xml,' + encodeURIComponent(
 		'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16">' +
 		`<rect width="16" height="16" rx="3" fill="${colour}"/><path d="${shape}" fill="#fff"/></svg>`);

@@ -1,4 +1,4 @@
-// The board: services are rows, nodes are columns. It is rebuilt when the rows or columns change,
+// The board has a row for each service and a column for each node. It is rebuilt when the rows or columns change,
 // and otherwise updated cell by cell. Its data comes from `cluster.overview`, the latest summary from a manager.
 //
 // Each row and column has a `heading` that describes it. If several services or nodes are collapsed into one row or
@@ -119,11 +119,11 @@ function newRow({ heading }, networkCell) {
 	const state = html('span.state'), taskCount = html('span.task-count');
 	const shortName = cluster.overview.rows.some(row => row.heading.fold) ? heading.name
 		: stripPrefix(heading.group, heading.name);
-	const name = heading.fold ? html('b.name', heading.name)
+	const nameElement = heading.fold ? html('b.name', heading.name)
 		: html('span.name', html('span.visually-hidden', heading.name.slice(0, -shortName.length)), shortName);
 	const element = html('div.row.service',
 		{ role: 'row', 'data-name': heading.name, onclick: () => selectOrExpand('services', heading) },
-		gridCell('rowheader', heading.key, { class: 'label' }, name, state, taskCount), networkCell,
+		gridCell('rowheader', heading.key, { class: 'label' }, nameElement, state, taskCount), networkCell,
 		cells.map(cell => cell.element));
 
 	return { element, state, taskCount, cells };
@@ -185,7 +185,7 @@ function updateRow(view, row) {
 // ---- CPU, memory and disk ----
 
 function newMeterRow(resource) {
-	const total = html('span.state');
+	const summary = html('span.state');
 	const cells = cluster.overview.columns.map((column, i) =>
 		gridCell('gridcell', `${resource.key}/${column.heading.key}`, {
 			class: isDown(column) ? 'hatched' : 'meter',
@@ -193,11 +193,11 @@ function newMeterRow(resource) {
 			onclick: () => selectOrExpand('nodes', column.heading),
 		}));
 	const element = html(`div.row.usage.${resource.key}`, { role: 'row', 'data-name': resource.title },
-		gridCell('rowheader', resource.key, { class: 'label' }, html('span.name', resource.title), total),
+		gridCell('rowheader', resource.key, { class: 'label' }, html('span.name', resource.title), summary),
 		gridCell('gridcell', `${resource.key}/`, { style: gridColumnStyle(layout.unplaced) }),
 		cells);
 
-	return { resource, element, total, cells };
+	return { resource, element, summary, cells };
 }
 
 const describeUsage = (used, reserved) =>
@@ -212,10 +212,10 @@ function meanFraction(fractionOf) {
 		sum(knownColumns, column => column.heading.count);
 }
 
-function updateMeterRow({ resource, total, cells }) {
+function updateMeterRow({ resource, summary, cells }) {
 	const usedFractionOf = column => usedFraction(column, resource.key);
 
-	setText(total, describeUsage(meanFraction(usedFractionOf), meanFraction(resource.reservedFraction)));
+	setText(summary, describeUsage(meanFraction(usedFractionOf), meanFraction(resource.reservedFraction)));
 	cluster.overview.columns.forEach((column, i) => {
 		const used = usedFractionOf(column), reserved = resource.reservedFraction(column);
 		const sampleNote = column.heading.fold && used >= 0

@@ -15,7 +15,7 @@ export const narrowScreen = matchMedia('(max-width: 760px)');
  */
 export function computeLayout(columns, width) {
 	const fixedWidths = narrowScreen.matches ? [16] : [LABEL_PX, NETWORKS_PX, UNPLACED_PX];
-	const gap = narrowScreen.matches ? 4 : 12;
+	const sectionGapPx = narrowScreen.matches ? 4 : 12;
 	const gridTracks = fixedWidths.map(px => `${px}px`), sections = [];
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
 	// Normally there is one section per group. A group is a zone, or a common hostname prefix such as "fra-b".
@@ -28,13 +28,13 @@ export function computeLayout(columns, width) {
 
 		if (sections.at(-1)?.name !== sectionName) {
 			if (sections.length > 0)
-				gridTracks.push(`${gap}px`);
+				gridTracks.push(`${sectionGapPx}px`);
 			sections.push({ name: sectionName, gridColumn: gridTracks.length + 1, span: 0 });
 		}
 		sections.at(-1).span++;
 		return { label: roomy ? heading.name : shortName, gridColumn: gridTracks.push('minmax(0, 1fr)') };
 	});
-	const columnWidth = (freeWidth - gap * (sections.length - 1)) / columns.length;
+	const columnWidth = (freeWidth - sectionGapPx * (sections.length - 1)) / columns.length;
 	const taskBlockPx = roomy ? 13 : columnWidth >= 30 ? 11 : columnWidth >= 21 ? 9 : columnWidth >= 7 ? 6 : 4;
 
 	for (const position of positions)

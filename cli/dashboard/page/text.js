@@ -10,7 +10,7 @@ export const escapeControlChars = text => text.replace(CONTROL_CHARACTERS, chara
 		: `<U+${code.toString(16).toUpperCase().padStart(4, '0')}>`;
 });
 
-export const shorten = (text, max) => text.length > max ? `${text.slice(0, max)}…` : text;
+export const shorten = (text, maxLength) => text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
 export const formatNumber = n => String(n).replace(/\B(?=(\d{3})+$)/g, ',');
 export const formatCount = (n, noun) => `${formatNumber(n)} ${noun}${n === 1 ? '' : 's'}`;
 export const formatPercent = fraction => `${Math.round(fraction * 100)}%`;
@@ -37,7 +37,7 @@ export function formatBytes(bytes) {
 
 export function formatDuration(ms) {
 	const units = [[86400e3, 'd'], [3600e3, 'h'], [60e3, 'min']];
-	const [unitMs, unit] = units.find(([length]) => ms >= length) ?? [1e3, 's'];
+	const [unitMs, unit] = units.find(([lengthMs]) => ms >= lengthMs) ?? [1e3, 's'];
 
 	return `${Math.max(0, Math.floor(ms / unitMs))} ${unit}`;
 }

@@ -26,5 +26,5 @@ struct bld_mode {
 };
 
 int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err) SW_MUST_CHECK;
-/** Returns the permission bits that result from applying `m` to a file or folder with `mode`. */
+/** Applies `m` to `mode`, the current mode of a file or folder. Returns the new permissions. */
 mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder);

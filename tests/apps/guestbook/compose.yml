@@ -19,6 +19,7 @@ services:
       db: {condition: service_healthy}
       cache: {condition: service_started}
     healthcheck:
+      # /edition returns the application's version.
       test: curl -sf http://localhost:8000/edition
       interval: 5s
       start_period: 60s

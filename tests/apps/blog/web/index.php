@@ -1,6 +1,6 @@
 <?php
 // The blog's web service. It stores rows in MariaDB and files in a volume. Its client is tests/apps/client.py.
-const EDITION = 'edition 1'; // the application's version, which the test edits to trigger an update
+const EDITION = 'edition 1'; // the application's version; the test changes it to trigger an update
 $path = parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH);
 $is_write = in_array($_SERVER['REQUEST_METHOD'], ['POST', 'PUT']);
 
