@@ -92,6 +92,7 @@ check "a worker builds a different image under the services' image names" \
 	sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n2 image build -q -t built/app:1 -t '$image' '$work_dir/ctx'"
 check "the stack is deployed" deploy
 check "no task runs the worker's image" output_is "b " running_versions st_built
+check "no task is restarted" output_is "$tasks_before" task_ids st_built
 check "the service that uses the registry is unaffected too" output_is "three " running_versions st_app
 
 echo "== an imported image, which has no manifest"
