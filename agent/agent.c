@@ -86,7 +86,7 @@ struct agent {
 static void init_names_and_paths(struct agent *a)
 {
 	uint64_t hash = sw_hash_str(a->options.state_dir);
-	const char *configured = a->options.hostname;
+	const char *configured_hostname = a->options.hostname;
 
 	/* The prefix begins with a letter, as nftables requires. */
 	a->interface_prefix = sw_asprintf("%c%s", (char)('a' + hash % 26),
@@ -95,8 +95,8 @@ static void init_names_and_paths(struct agent *a)
 	a->identity_dir = sw_asprintf("%s/identity", a->options.state_dir);
 	a->records_dir = sw_asprintf("%s/tasks", a->options.state_dir);
 	a->manager_dir = sw_asprintf("%s/manager", a->options.state_dir);
-	if (configured != NULL)
-		snprintf(a->hostname, sizeof a->hostname, "%s", configured);
+	if (configured_hostname != NULL)
+		snprintf(a->hostname, sizeof a->hostname, "%s", configured_hostname);
 	else
 		(void)gethostname(a->hostname, sizeof a->hostname - 1);
 }
@@ -502,7 +502,7 @@ static void create_cluster_modules(struct agent *a)
 		.manager_dir = a->manager_dir,
 		.run_dir = a->options.run_dir,
 		.manager_gid = a->manager_gid,
-		.on_disk_key_available = reload_manager,
+		.on_enabled = reload_manager,
 		.arg = a,
 	};
 
@@ -536,9 +536,10 @@ static void create_cluster_modules(struct agent *a)
  */
 static void configure_registries(struct agent *a)
 {
-	size_t n = sw_strv_len(a->options.mirrors) + sw_strv_len(a->options.insecure_registries),
+	size_t max_hosts = sw_strv_len(a->options.mirrors) +
+			   sw_strv_len(a->options.insecure_registries),
 	       n_hosts = 0;
-	struct img_registry_host *hosts = sw_new_n(struct img_registry_host, n);
+	struct img_registry_host *hosts = sw_new_n(struct img_registry_host, max_hosts);
 
 	for (size_t i = 0; a->options.mirrors != NULL && a->options.mirrors[i] != NULL; i++) {
 		const char *eq = strchr(a->options.mirrors[i], '=');
@@ -841,7 +842,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 /*
  * The agent exits without cleaning up. When it starts again, it recovers its state from the disk
  * and the kernel, as it would after a crash. Before exiting, it kills only the processes started by
- * `exec`, because their clients would have no way to reconnect.
+ * exec requests, because their clients would have no way to reconnect.
  */
 void agent_exit(struct agent *a)
 {

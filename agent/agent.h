@@ -25,7 +25,7 @@ struct agent_options {
 	const char *hostname;             /* overrides the host's name; may be NULL */
 	const char *egress_subnet;        /* subnet for outbound traffic; NULL means automatic */
 	bool serve_docker_api;            /* listen on docker.sock and docker-ro.sock */
-	const char *docker_group;         /* group that may use that API, or NULL for root only */
+	const char *docker_group;         /* group that may use the Docker API; NULL: only root */
 	char *const *mirrors;             /* registry mirrors, "REGISTRY=URL" */
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
 	char *const *registry_certs;      /* folders laid out like Docker's certs.d */

@@ -29,7 +29,7 @@ struct docker_socket {
 	char *paths[N_SOCKETS];
 	int fds[N_SOCKETS];
 	uv_poll_t polls[N_SOCKETS];
-	struct sw_child child;
+	struct sw_child dockerd;
 	struct sw_timer restart_timer;
 	bool dockerd_running;
 };
@@ -56,7 +56,7 @@ static void docker_socket_on_restart_timer(struct sw_timer *t)
 
 static void dockerd_on_exit(struct sw_child *c, int status)
 {
-	struct docker_socket *d = container_of(c, struct docker_socket, child);
+	struct docker_socket *d = container_of(c, struct docker_socket, dockerd);
 
 	d->dockerd_running = false;
 	if (status != 0)
@@ -82,7 +82,7 @@ static void start_dockerd(struct docker_socket *d)
 	for (int i = 0; i < N_SOCKETS; i++)
 		uv_poll_stop(&d->polls[i]);
 	d->dockerd_running = sw_spawn(argv, child_fds, SW_COUNT(child_fds), &pid, &err) == 0 &&
-			     sw_child_watch(&d->child, d->loop, NULL, pid, dockerd_on_exit);
+			     sw_child_watch(&d->dockerd, d->loop, NULL, pid, dockerd_on_exit);
 	if (d->dockerd_running)
 		return;
 	sw_warn("failed to start swarm-dockerd", SW_ERR(&err));
@@ -140,7 +140,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 {
 	const struct group *group = o->docker_group != NULL ? getgrnam(o->docker_group) : NULL;
 	struct docker_socket *d;
-	bool taken_over;
+	bool reused_sockets;
 
 	if (o->docker_group != NULL && group == NULL)
 		return sw_fail(
@@ -153,16 +153,16 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	sw_timer_init(&d->restart_timer, loop, NULL, docker_socket_on_restart_timer);
 	for (int i = 0; i < N_SOCKETS; i++)
 		d->paths[i] = sw_asprintf("%s/%s", o->run_dir, socket_names[i]);
-	taken_over = take_over_sockets(d);
+	reused_sockets = take_over_sockets(d);
 	for (int i = 0; i < N_SOCKETS; i++) {
-		if (!taken_over && sw_listen_unix(d->paths[i], 0660, &d->fds[i], err) != 0)
+		if (!reused_sockets && sw_listen_unix(d->paths[i], 0660, &d->fds[i], err) != 0)
 			return err->code;
 		if (chown(d->paths[i], (uid_t)-1, group != NULL ? group->gr_gid : getegid()) < 0)
 			return sw_fail_sys(err, errno, "chown %s", d->paths[i]);
 		uv_poll_init(loop, &d->polls[i], d->fds[i]);
 		d->polls[i].data = d;
 	}
-	if (taken_over)
+	if (reused_sockets)
 		start_dockerd(d);
 	else
 		watch_for_connections(d);

@@ -1,7 +1,7 @@
 /**
  * The Docker API has two sockets: docker.sock and the read-only docker-ro.sock. The agent keeps
- * them open, but does not serve the API itself. On the first connection, it starts swarm-dockerd,
- * which serves the API and exits when idle.
+ * them open, but does not serve the API itself. On the first connection, the agent starts
+ * swarm-dockerd, which serves the API and exits when idle.
  *
  * A container that mounts a socket is tied to that socket's inode, and would be cut off if a
  * restarted agent recreated the socket. To prevent this, swarm-dockerd keeps running while any

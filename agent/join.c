@@ -53,14 +53,14 @@ struct enrollment {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct rpc_channel *channel;
 	struct rpc_tls *tls;
-	char host[64];              /* this host's advertised address */
+	char address[64];           /* this host's advertised address */
 	unsigned port;              /* the advertised port of this node's manager */
 	char *advertise;            /* the address or interface that the user gave, or "" */
 	char *listen;               /* listen address of this node's manager */
 	char *token;                /* the join token */
 	char *key, *ca;             /* this node's private key and the cluster's root certificate */
 	char **managers;            /* addresses of the managers to try */
-	size_t current_manager;     /* index into `managers` */
+	size_t manager_index;       /* index into `managers` */
 	struct sw_timer poll_timer; /* `init` polls the new manager until it answers */
 	uint64_t deadline_ms;       /* when `init` stops polling */
 	uint64_t node_id;
@@ -155,7 +155,7 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
 			     const char *listen, struct sw_error *err)
 {
 	const char *requested = !sw_is_empty(advertise) ? advertise : enrollment->env->advertise;
-	int rc = host_address_parse(requested, 0, enrollment->host, &enrollment->port, err);
+	int rc = host_address_parse(requested, 0, enrollment->address, &enrollment->port, err);
 
 	if (rc != 0)
 		return rc;
@@ -209,7 +209,7 @@ static int install_identity(struct enrollment *enrollment, char *owned_cert, cha
 	free(env->identity->address);
 	free(env->identity->listen);
 	env->identity->advertise = sw_strdup(enrollment->advertise);
-	env->identity->address = sw_strdup(enrollment->host);
+	env->identity->address = sw_strdup(enrollment->address);
 	env->identity->listen = sw_strdup(enrollment->listen);
 	(void)identity_set_managers(env->identity, managers, n_managers);
 	rc = identity_write_addresses(env->identity, env->identity_dir, err);
@@ -290,7 +290,7 @@ static int bootstrap_cluster(struct enrollment *enrollment, const Pb__ManagerBoo
 		free(cert);
 		return rc;
 	}
-	sw_autofree char *own_address = sw_asprintf("%s:%u", enrollment->host, enrollment->port);
+	sw_autofree char *own_address = sw_asprintf("%s:%u", enrollment->address, enrollment->port);
 	char *managers[] = {own_address};
 	return install_identity(enrollment, cert, managers, 1, err);
 }
@@ -364,7 +364,7 @@ static void init_on_token(const ProtobufCMessage *reply, const struct sw_error *
 		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
-	sw_autofree char *own_address = sw_asprintf("%s:%u", enrollment->host, enrollment->port);
+	sw_autofree char *own_address = sw_asprintf("%s:%u", enrollment->address, enrollment->port);
 	r.node_id = enrollment->node_id;
 	r.worker_token = ((const Pb__JoinTokenReply *)reply)->token;
 	r.address = own_address;
@@ -422,7 +422,7 @@ static void handle_failed_attempt(struct enrollment *enrollment, const struct sw
 	enrollment->last_error = *reason;
 	/* Another manager may succeed, unless the error is permanent. */
 	if (sw_code_is_retryable(reason->code) &&
-	    enrollment->managers[++enrollment->current_manager] != NULL &&
+	    enrollment->managers[++enrollment->manager_index] != NULL &&
 	    enrollment->stream != NULL) {
 		contact_current_manager(enrollment);
 		return;
@@ -478,8 +478,7 @@ static void request_certificate(struct enrollment *enrollment)
 		return;
 	}
 	const struct rpc_channel_options o = {
-		.address = enrollment->managers[enrollment->current_manager],
-		.tls = enrollment->tls};
+		.address = enrollment->managers[enrollment->manager_index], .tls = enrollment->tls};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	request.token = enrollment->token;
 	/* A level is a version of the cluster's data format. */
@@ -516,7 +515,7 @@ static void join_on_root_certs(const ProtobufCMessage *reply, const struct sw_er
 	if (pki_check_received_root(received_roots, digest, &enrollment->ca, &reason) != 0) {
 		sw_fail(&err, SW_EAUTH,
 			"the manager at %s is not in the cluster that issued the join token: %s",
-			enrollment->managers[enrollment->current_manager], reason.msg);
+			enrollment->managers[enrollment->manager_index], reason.msg);
 		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}
@@ -534,10 +533,10 @@ static void contact_current_manager(struct enrollment *enrollment)
 		return;
 	}
 	const struct rpc_channel_options o = {
-		.address = enrollment->managers[enrollment->current_manager],
+		.address = enrollment->managers[enrollment->manager_index],
 		.tls = enrollment->tls,
-		/* Keep trying if this is the last manager, because it may still be starting. */
-		.fail_fast = enrollment->managers[enrollment->current_manager + 1] != NULL};
+		/* Keep trying the last manager in the list, because it may still be starting. */
+		.fail_fast = enrollment->managers[enrollment->manager_index + 1] != NULL};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	rpc_call_unary(enrollment->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
 		       join_on_root_certs, enrollment);

@@ -40,7 +40,7 @@ struct local_env {
 	void *arg;
 };
 
-/* In each table, the handlers' `arg` points to the struct named on the right. */
+/* The comment after each table names the struct that its handlers receive as `arg`. */
 extern const struct rpc_method local_methods[];       /* struct local_env */
 extern const struct rpc_method local_image_methods[]; /* struct images_env */
 extern const struct rpc_method local_task_methods[];  /* struct call_env */

@@ -141,7 +141,8 @@ static int open_notify_socket(void)
 int main(int argc, char **argv)
 {
 	static struct program program;
-	char *state_dir = NULL, *run_dir = NULL, *advertise = NULL, *listen = NULL, *runtime = NULL;
+	char *state_dir = NULL, *run_dir = NULL, *advertise_addr = NULL, *listen_addr = NULL,
+	     *runtime = NULL;
 	char *shim = NULL, *managerd = NULL, *manager_user = NULL, *hostname = NULL,
 	     *egress_subnet = NULL;
 	char *peer_port = NULL, *disk_watermark = NULL, *reserve_cpus = NULL,
@@ -156,11 +157,11 @@ int main(int argc, char **argv)
 		 "Folder for persistent state"},
 		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
 		 "Folder for sockets and namespaces"},
-		{"advertise-addr", SW_OPTION_STRING, &advertise, NULL,
+		{"advertise-addr", SW_OPTION_STRING, &advertise_addr, NULL,
 		 "Address or interface to advertise to other nodes"},
 		{"manager", SW_OPTION_LIST, &managers, NULL,
 		 "Manager (name or address) to try if no known manager answers (can be repeated)"},
-		{"listen-addr", SW_OPTION_STRING, &listen, NULL,
+		{"listen-addr", SW_OPTION_STRING, &listen_addr, NULL,
 		 "Address that this node's manager listens on"},
 		{"runtime", SW_OPTION_STRING, &runtime, "crun", "OCI runtime"},
 		{"shim", SW_OPTION_STRING, &shim, NULL, "Path of swarm-shim"},
@@ -240,9 +241,9 @@ int main(int argc, char **argv)
 		.peer_port = (unsigned)peer_port_number,
 		.state_dir = state_dir,
 		.run_dir = run_dir,
-		.advertise = advertise,
+		.advertise = advertise_addr,
 		.managers = managers,
-		.listen = listen,
+		.listen = listen_addr,
 		.runtime = runtime,
 		.shim = shim != NULL ? shim : sw_path_beside_executable("swarm-shim"),
 		.managerd =

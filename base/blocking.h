@@ -1,9 +1,9 @@
 /**
  * Keeps blocking calls off the event loop. Put SW_WARN_IF_ON_LOOP_THREAD() at the start of every
  * function that may wait for a disk, a server or another program. If such a function is called on
- * an event loop's thread, it logs a warning, which makes the integration tests fail. On a slow
- * disk, a blocking call on the loop would make the node miss its heartbeats, and the managers would
- * start the node's tasks elsewhere.
+ * an event loop's thread, the macro logs a warning, which makes the integration tests fail. On a
+ * slow disk, a blocking call on the loop would make the node miss its heartbeats, and the managers
+ * would start the node's tasks elsewhere.
  */
 #pragma once
 

@@ -1,4 +1,4 @@
-/** A growable byte buffer with a fixed size limit. The content is always followed by a NUL. */
+/** A byte buffer that grows up to a fixed limit. The content is always followed by a NUL. */
 #pragma once
 
 #include "base/error.h"

@@ -48,8 +48,8 @@ int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_prefix_len, s
 			       "subnet size %u: expected a prefix length of %d to %d",
 			       subnet_prefix_len, PREFIX_LEN_MIN, PREFIX_LEN_MAX);
 	for (size_t i = 0; i < n; i++) {
-		uint32_t pool, other;
-		unsigned pool_prefix_len, other_prefix_len;
+		uint32_t pool, earlier_pool;
+		unsigned pool_prefix_len, earlier_prefix_len;
 		int rc = cidr_parse(pools[i], &pool, &pool_prefix_len, err);
 
 		if (rc != 0)
@@ -61,8 +61,8 @@ int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_prefix_len, s
 				       "smaller (swarmctl init --subnet-size)",
 				       pools[i], subnet_prefix_len);
 		for (size_t k = 0; k < i; k++)
-			if (cidr_parse(pools[k], &other, &other_prefix_len, NULL) == 0 &&
-			    cidr_overlaps(pool, pool_prefix_len, other, other_prefix_len))
+			if (cidr_parse(pools[k], &earlier_pool, &earlier_prefix_len, NULL) == 0 &&
+			    cidr_overlaps(pool, pool_prefix_len, earlier_pool, earlier_prefix_len))
 				return sw_fail(err, SW_EINVAL,
 					       "address pool %s overlaps address pool %s", pools[i],
 					       pools[k]);

@@ -52,7 +52,8 @@ int sw_fail(struct sw_error *err, int code, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 
 /**
- * Like sw_fail, but derives the code from `errnum` (an errno value) and appends its description.
+ * Like sw_fail, but derives the code from `errnum` (an errno value), and appends the errno's
+ * description to the message.
  */
 int sw_fail_sys(struct sw_error *err, int errnum, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));

@@ -26,7 +26,7 @@ int sw_openat2(int dir_fd, const char *path, const struct open_how *how)
 	return fd;
 }
 
-static int read_to_end(int fd, const char *path, size_t max, char **ret, size_t *ret_n,
+static int read_to_end(int fd, const char *path, size_t max_bytes, char **ret, size_t *ret_n,
 		       struct sw_error *err)
 {
 	sw_autofree char *data = NULL;
@@ -44,8 +44,9 @@ static int read_to_end(int fd, const char *path, size_t max, char **ret, size_t 
 		if (n_read == 0)
 			break;
 		n += (size_t)n_read;
-		if (n > max)
-			return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", path, max);
+		if (n > max_bytes)
+			return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", path,
+				       max_bytes);
 	}
 	data[n] = 0;
 	*ret = take_ptr(&data);
@@ -54,13 +55,14 @@ static int read_to_end(int fd, const char *path, size_t max, char **ret, size_t 
 	return 0;
 }
 
-int sw_read_file(const char *path, size_t max, char **ret, size_t *ret_n, struct sw_error *err)
+int sw_read_file(const char *path, size_t max_bytes, char **ret, size_t *ret_n,
+		 struct sw_error *err)
 {
 	sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open %s", path);
-	return read_to_end(fd, path, max, ret, ret_n, err);
+	return read_to_end(fd, path, max_bytes, ret, ret_n, err);
 }
 
 int sw_open_regular_file(int root_fd, const char *path, enum sw_follow_links follow)
@@ -84,12 +86,13 @@ int sw_open_regular_file(int root_fd, const char *path, enum sw_follow_links fol
 	return open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
-char *sw_read_regular_file(int root_fd, const char *path, enum sw_follow_links follow, size_t max)
+char *sw_read_regular_file(int root_fd, const char *path, enum sw_follow_links follow,
+			   size_t max_bytes)
 {
 	sw_autoclose int fd = sw_open_regular_file(root_fd, path, follow);
 	char *text = NULL;
 
-	if (fd >= 0 && read_to_end(fd, path, max, &text, NULL, NULL) < 0)
+	if (fd >= 0 && read_to_end(fd, path, max_bytes, &text, NULL, NULL) < 0)
 		errno = EIO;
 	return text;
 }
@@ -126,25 +129,25 @@ static int sync_parent(const char *path)
 static int write_file(const char *path, const void *p, size_t n, mode_t mode, bool should_sync,
 		      struct sw_error *err)
 {
-	sw_autofree char *tmp = sw_asprintf("%s.tmp", path);
+	sw_autofree char *tmp_path = sw_asprintf("%s.tmp", path);
 	sw_autoclose int fd = -1;
 	int rc;
 
-	unlink(tmp);
-	fd = open(tmp, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+	unlink(tmp_path);
+	fd = open(tmp_path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "create %s", tmp);
+		return sw_fail_sys(err, errno, "create %s", tmp_path);
 	rc = sw_write_all(fd, p, n);
 	if (rc == 0 && fchmod(fd, mode) < 0)
 		rc = -errno;
 	if (rc == 0 && should_sync && fsync(fd) < 0)
 		rc = -errno;
-	if (rc == 0 && rename(tmp, path) < 0)
+	if (rc == 0 && rename(tmp_path, path) < 0)
 		rc = -errno;
 	if (rc == 0 && should_sync)
 		rc = sync_parent(path);
 	if (rc < 0) {
-		unlink(tmp);
+		unlink(tmp_path);
 		return sw_fail_sys(err, -rc, "write %s", path);
 	}
 	return 0;

@@ -9,9 +9,9 @@
 
 /**
  * Reads the whole file into a NUL-terminated buffer, which the caller frees. Returns SW_ETOOBIG if
- * the file is larger than `max`.
+ * the file is larger than `max_bytes`.
  */
-int sw_read_file(const char *path, size_t max, char **ret, size_t *ret_n,
+int sw_read_file(const char *path, size_t max_bytes, char **ret, size_t *ret_n,
 		 struct sw_error *err) SW_MUST_CHECK;
 
 /** Replaces the file atomically: writes PATH.tmp, fsyncs it, renames it and fsyncs the folder. */
@@ -70,7 +70,8 @@ enum sw_follow_links { SW_FOLLOW_ALL, SW_FOLLOW_ALL_BUT_LAST, SW_FOLLOW_NONE };
 int sw_open_regular_file(int root_fd, const char *path, enum sw_follow_links follow);
 /**
  * Opens a file with sw_open_regular_file and returns its contents, which the caller frees. On
- * failure, returns NULL and sets errno. If the read fails or the file is larger than `max`, errno
- * is EIO.
+ * failure, returns NULL and sets errno. If the read fails or the file is larger than `max_bytes`,
+ * errno is EIO.
  */
-char *sw_read_regular_file(int root_fd, const char *path, enum sw_follow_links follow, size_t max);
+char *sw_read_regular_file(int root_fd, const char *path, enum sw_follow_links follow,
+			   size_t max_bytes);

@@ -41,12 +41,12 @@ bool sw_id_parse_prefix(const char *s, uint64_t *ret_lo, uint64_t *ret_hi)
 	if (n == 0 || n > SW_ID_LEN)
 		return false;
 	for (size_t i = 0; i < SW_ID_LEN; i++) {
-		int d = i < n ? digit_value(s[i]) : 0;
+		int digit = i < n ? digit_value(s[i]) : 0;
 
-		if (d < 0)
+		if (digit < 0)
 			return false;
-		lo = lo * 36 + (unsigned)d;
-		hi = hi * 36 + (i < n ? (unsigned)d : 35U);
+		lo = lo * 36 + (unsigned)digit;
+		hi = hi * 36 + (i < n ? (unsigned)digit : 35U);
 	}
 	if (lo > UINT64_MAX)
 		return false;

@@ -2,10 +2,10 @@
  * Wraps the libuv features that we use, other than streams: one-shot timers, callbacks deferred to
  * the end of the current loop iteration, and jobs that run on another thread.
  *
- * Each of these structs is embedded in the object that owns it. Setting a timer or starting a job
- * never runs its callback synchronously. After sw_timer_close or sw_deferred_close, the struct must
- * stay valid until the next loop iteration. Use a struct sw_refcount to learn when the owner can be
- * freed.
+ * Each struct in this header is embedded in the object that owns it. Setting a timer or starting a
+ * job never runs its callback synchronously. After sw_timer_close or sw_deferred_close, the struct
+ * must stay valid until the next loop iteration. Use a struct sw_refcount to learn when the owner
+ * can be freed.
  */
 #pragma once
 

@@ -3,8 +3,8 @@
  *
  * sw_alloc and related functions are for small, bounded sizes. They abort when memory runs out.
  * Carrying on would be unsafe: if an allocation failed while a manager was applying a Raft log
- * entry, that manager's state would diverge from that of the others. For sizes that come from
- * untrusted input, use sw_try_alloc, which takes a limit and does not abort.
+ * entry, that manager would end up with a different state from the others. For sizes that come
+ * from untrusted input, use sw_try_alloc, which takes a limit and does not abort.
  */
 #pragma once
 
@@ -42,8 +42,8 @@ void *sw_try_alloc(size_t max, size_t n);
 	} while (0)
 
 /**
- * Functions whose names end in _p take the address of a variable, as the cleanup attribute
- * requires.
+ * Frees the pointer that `pp` points to. Throughout the code, the suffix _p marks a function that
+ * takes the address of a variable, as the cleanup attribute requires.
  */
 static inline void sw_free_p(void *pp)
 {

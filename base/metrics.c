@@ -61,15 +61,16 @@ void sw_histogram_observe(struct sw_histogram *h, double seconds)
 void sw_histogram_write(const struct sw_histogram *h, struct sw_buf *out, const char *name,
 			const char *help)
 {
-	uint64_t count = 0;
+	uint64_t cumulative_count = 0;
 
 	sw_metric_begin(out, name, "histogram", help);
 	for (size_t i = 0; i < SW_COUNT(upper_bounds); i++) {
-		count += h->counts[i];
+		cumulative_count += h->counts[i];
 		sw_buf_addf(out, "%s_bucket{le=\"%g\"} %" PRIu64 "\n", name, upper_bounds[i],
-			    count);
+			    cumulative_count);
 	}
-	count += h->counts[SW_COUNT(upper_bounds)];
-	sw_buf_addf(out, "%s_bucket{le=\"+Inf\"} %" PRIu64 "\n", name, count);
-	sw_buf_addf(out, "%s_sum %.15g\n%s_count %" PRIu64 "\n", name, h->sum, name, count);
+	cumulative_count += h->counts[SW_COUNT(upper_bounds)];
+	sw_buf_addf(out, "%s_bucket{le=\"+Inf\"} %" PRIu64 "\n", name, cumulative_count);
+	sw_buf_addf(out, "%s_sum %.15g\n%s_count %" PRIu64 "\n", name, h->sum, name,
+		    cumulative_count);
 }

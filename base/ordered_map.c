@@ -13,7 +13,7 @@ struct entry {
 
 /* The map's entries are kept sorted, in chunks. A slot is a position within a chunk. */
 struct chunk {
-	uint32_t n;
+	uint32_t n_entries;
 	struct entry entries[CHUNK_ENTRIES];
 };
 
@@ -63,9 +63,9 @@ static size_t find_chunk(const struct ordered_map *m, struct ordered_map_key k)
 /* Returns the position in the chunk of the first entry whose key is >= k. */
 static uint32_t find_slot(const struct chunk *chunk, struct ordered_map_key k)
 {
-	uint32_t lo = 0, hi = chunk->n;
+	uint32_t lo = 0, hi = chunk->n_entries;
 
-	/* In a large map, each step of the search would otherwise wait for its own cache miss. */
+	/* Prefetch the chunk: in a large map, each step of the search would miss the cache. */
 	for (size_t i = 0; i < CHUNK_ENTRIES; i += PREFETCH_STRIDE)
 		__builtin_prefetch(&chunk->entries[i]);
 	while (lo < hi) {
@@ -99,9 +99,9 @@ static void split_chunk(struct ordered_map *m, size_t chunk_index, bool appendin
 	struct chunk *upper = sw_alloc(sizeof *upper);
 	uint32_t n_kept = appending ? CHUNK_ENTRIES - 1 : CHUNK_ENTRIES / 2;
 
-	upper->n = chunk->n - n_kept;
-	memcpy(upper->entries, chunk->entries + n_kept, upper->n * sizeof *upper->entries);
-	chunk->n = n_kept;
+	upper->n_entries = chunk->n_entries - n_kept;
+	memcpy(upper->entries, chunk->entries + n_kept, upper->n_entries * sizeof *upper->entries);
+	chunk->n_entries = n_kept;
 	insert_chunk(m, chunk_index + 1, upper->entries[0].key, upper);
 }
 
@@ -116,13 +116,13 @@ void *ordered_map_set(struct ordered_map *m, struct ordered_map_key k, void *v)
 	chunk_index = find_chunk(m, k);
 	chunk = m->chunk_refs[chunk_index].chunk;
 	slot = find_slot(chunk, k);
-	if (slot < chunk->n && compare_keys(chunk->entries[slot].key, k) == 0) {
+	if (slot < chunk->n_entries && compare_keys(chunk->entries[slot].key, k) == 0) {
 		void *old = chunk->entries[slot].value;
 
 		chunk->entries[slot].value = v;
 		return old;
 	}
-	if (chunk->n == CHUNK_ENTRIES) {
+	if (chunk->n_entries == CHUNK_ENTRIES) {
 		split_chunk(m, chunk_index,
 			    chunk_index + 1 == m->n_chunks && slot == CHUNK_ENTRIES);
 		if (compare_keys(m->chunk_refs[chunk_index + 1].lower_bound, k) <= 0)
@@ -131,9 +131,9 @@ void *ordered_map_set(struct ordered_map *m, struct ordered_map_key k, void *v)
 		slot = find_slot(chunk, k);
 	}
 	memmove(&chunk->entries[slot + 1], &chunk->entries[slot],
-		(chunk->n - slot) * sizeof *chunk->entries);
+		(chunk->n_entries - slot) * sizeof *chunk->entries);
 	chunk->entries[slot] = (struct entry){k, v};
-	chunk->n++;
+	chunk->n_entries++;
 	m->count++;
 	return NULL;
 }
@@ -147,7 +147,7 @@ void *ordered_map_get(const struct ordered_map *m, struct ordered_map_key k)
 		return NULL;
 	chunk = m->chunk_refs[find_chunk(m, k)].chunk;
 	slot = find_slot(chunk, k);
-	return slot < chunk->n && compare_keys(chunk->entries[slot].key, k) == 0
+	return slot < chunk->n_entries && compare_keys(chunk->entries[slot].key, k) == 0
 		       ? chunk->entries[slot].value
 		       : NULL;
 }
@@ -164,14 +164,14 @@ void *ordered_map_remove(struct ordered_map *m, struct ordered_map_key k)
 	chunk_index = find_chunk(m, k);
 	chunk = m->chunk_refs[chunk_index].chunk;
 	slot = find_slot(chunk, k);
-	if (slot >= chunk->n || compare_keys(chunk->entries[slot].key, k) != 0)
+	if (slot >= chunk->n_entries || compare_keys(chunk->entries[slot].key, k) != 0)
 		return NULL;
 	old = chunk->entries[slot].value;
 	memmove(&chunk->entries[slot], &chunk->entries[slot + 1],
-		(chunk->n - slot - 1) * sizeof *chunk->entries);
-	chunk->n--;
+		(chunk->n_entries - slot - 1) * sizeof *chunk->entries);
+	chunk->n_entries--;
 	m->count--;
-	if (chunk->n == 0) {
+	if (chunk->n_entries == 0) {
 		free(chunk);
 		memmove(&m->chunk_refs[chunk_index], &m->chunk_refs[chunk_index + 1],
 			(m->n_chunks - chunk_index - 1) * sizeof *m->chunk_refs);
@@ -198,7 +198,7 @@ static bool is_still_positioned(const struct ordered_map_iter *it)
 					    ? it->map->chunk_refs[it->chunk_index].chunk
 					    : NULL;
 
-	return chunk != NULL && it->slot > 0 && it->slot <= chunk->n &&
+	return chunk != NULL && it->slot > 0 && it->slot <= chunk->n_entries &&
 	       compare_keys(chunk->entries[it->slot - 1].key, it->key) == 0;
 }
 
@@ -218,7 +218,7 @@ void *ordered_map_next(struct ordered_map_iter *it)
 	while (it->chunk_index < it->map->n_chunks) {
 		const struct chunk *chunk = it->map->chunk_refs[it->chunk_index].chunk;
 
-		if (it->slot < chunk->n) {
+		if (it->slot < chunk->n_entries) {
 			it->key = chunk->entries[it->slot].key;
 			return chunk->entries[it->slot++].value;
 		}

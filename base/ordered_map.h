@@ -68,11 +68,11 @@ static inline struct ordered_map_iter ordered_map_begin(const struct ordered_map
 {
 	return (struct ordered_map_iter){.map = m};
 }
-/** Makes an iterator valid again after the map has changed: it continues after `it->key`. */
+/** Makes an iterator valid again after a change to the map. Iteration resumes after `it->key`. */
 void ordered_map_resume(struct ordered_map_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *ordered_map_next(struct ordered_map_iter *it);
 /**
- * Like ordered_map_next, but returns NULL unless the next entry's key begins with `first`.
+ * Like ordered_map_next, but returns NULL unless the first half of the next key equals `first`.
  */
 void *ordered_map_next_with_prefix(struct ordered_map_iter *it, uint64_t first);

@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 /*
- * The maximum size of the write queue. It can be reached only if the relay's owner keeps writing
- * after relay_write has returned false.
+ * The maximum size of the write queue. The queue grows this large only if the relay's owner keeps
+ * writing after relay_write has returned false.
  */
 enum { WRITE_QUEUE_MAX = 64 << 20 };
 

@@ -56,7 +56,7 @@ static const char *parse_duration_unit(const char *p, double *ret_ns)
 bool unit_parse_duration(const char *s, int64_t *ret_ns)
 {
 	bool negative = *s == '-';
-	double total_ns = 0, value, unit_ns;
+	double total_ns = 0, value, ns_per_unit;
 
 	if (*s == '-' || *s == '+')
 		s++;
@@ -69,10 +69,10 @@ bool unit_parse_duration(const char *s, int64_t *ret_ns)
 	while (*s) {
 		s = parse_decimal(s, &value);
 		if (s)
-			s = parse_duration_unit(s, &unit_ns);
+			s = parse_duration_unit(s, &ns_per_unit);
 		if (s == NULL)
 			return false;
-		total_ns += value * unit_ns;
+		total_ns += value * ns_per_unit;
 		if (total_ns > MAX_DOUBLE_IN_INT64)
 			return false;
 	}
@@ -306,17 +306,17 @@ bool unit_parse_float(const char *s, double *ret)
 }
 
 /*
- * Writes the shortest text that parses back to `v`. Like Go's %v, it uses an exponent only for very
- * large or very small values.
+ * Writes the shortest text that parses back to `v`. As with Go's %v, an exponent is used only for
+ * very large or very small values.
  */
 static void format_float(double v, char out[64])
 {
-	char digits[40];
+	char candidate[40];
 	int precision = 1;
 
 	for (; precision < 17; precision++) {
-		snprintf(digits, sizeof digits, "%.*g", precision, v);
-		if (strtod(digits, NULL) == v)
+		snprintf(candidate, sizeof candidate, "%.*g", precision, v);
+		if (strtod(candidate, NULL) == v)
 			break;
 	}
 	if (v == 0 || (fabs(v) >= 1e-4 && fabs(v) < 1e21)) {
@@ -398,17 +398,17 @@ char **split_shell_words(const char *s)
 unsigned edit_distance(const char *a, const char *b)
 {
 	enum { LENGTH_MAX = 40, NOT_SIMILAR = 100 };
-	size_t n = strlen(a), m = strlen(b);
+	size_t len_a = strlen(a), len_b = strlen(b);
 	/* d[i][j] is the distance between the first i bytes of `a` and the first j bytes of `b`. */
 	unsigned d[LENGTH_MAX + 1][LENGTH_MAX + 1];
 
-	if (n > LENGTH_MAX || m > LENGTH_MAX)
+	if (len_a > LENGTH_MAX || len_b > LENGTH_MAX)
 		return NOT_SIMILAR;
-	for (size_t j = 0; j <= m; j++)
+	for (size_t j = 0; j <= len_b; j++)
 		d[0][j] = (unsigned)j;
-	for (size_t i = 1; i <= n; i++) {
+	for (size_t i = 1; i <= len_a; i++) {
 		d[i][0] = (unsigned)i;
-		for (size_t j = 1; j <= m; j++) {
+		for (size_t j = 1; j <= len_b; j++) {
 			unsigned best = d[i - 1][j - 1] + (a[i - 1] != b[j - 1]);
 			bool swapped =
 				i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1];
@@ -422,5 +422,5 @@ unsigned edit_distance(const char *a, const char *b)
 			d[i][j] = best;
 		}
 	}
-	return d[n][m];
+	return d[len_a][len_b];
 }

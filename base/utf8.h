@@ -14,8 +14,8 @@
 /** Checks one string. The error message is `description` followed by "is not valid UTF-8". */
 int sw_utf8_check(const char *text, const char *description, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks `n` arguments. The error message gives the position of the invalid one, counting from 1,
- * and the `description` of the whole list, such as "the command".
+ * Checks `n` arguments. `description` names the whole list, such as "the command". The error
+ * message includes that description and the position of the invalid argument, counting from 1.
  */
 int sw_utf8_check_args(char *const *args, size_t n, const char *description,
 		       struct sw_error *err) SW_MUST_CHECK;

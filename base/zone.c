@@ -126,12 +126,12 @@ static bool accept_char(struct cursor *c, char ch)
 
 static bool parse_number(struct cursor *c, int max, int *ret)
 {
-	int n = 0, digits = 0;
+	int n = 0, n_digits = 0;
 
-	for (; c->p < c->end && isdigit((unsigned char)*c->p) && digits < 4; c->p++, digits++)
+	for (; c->p < c->end && isdigit((unsigned char)*c->p) && n_digits < 4; c->p++, n_digits++)
 		n = n * 10 + (*c->p - '0');
 	*ret = n;
-	return digits > 0 && n <= max;
+	return n_digits > 0 && n <= max;
 }
 
 /* Skips a zone abbreviation, such as EST or <+0330>. */

@@ -81,13 +81,13 @@ static void format_row(struct sw_buf *b, const struct board_row *r, unsigned nam
 		       unsigned width)
 {
 	struct line l = {.out = b, .width = width};
-	char tasks[48];
+	char task_counts[48];
 
-	snprintf(tasks, sizeof tasks, " %3llu/%-3llu ", (unsigned long long)r->running,
+	snprintf(task_counts, sizeof task_counts, " %3llu/%-3llu ", (unsigned long long)r->running,
 		 (unsigned long long)r->desired);
 	line_put(&l, r->name);
 	line_pad(&l, name_width);
-	line_put(&l, tasks);
+	line_put(&l, task_counts);
 	line_put(&l, r->state);
 	if (r->reason[0] != 0) {
 		line_put(&l, ": ");
@@ -137,15 +137,15 @@ static unsigned name_column_width(const struct board_row *rows, size_t n)
 static size_t choose_rows_to_show(const struct board_row *rows, size_t n, size_t max_rows,
 				  bool *is_shown)
 {
-	size_t count = 0;
+	size_t n_shown = 0;
 
 	for (int converged = 0; converged <= 1; converged++)
-		for (size_t i = 0; i < n && count < max_rows; i++)
+		for (size_t i = 0; i < n && n_shown < max_rows; i++)
 			if (rows[i].converged == (converged == 1)) {
 				is_shown[i] = true;
-				count++;
+				n_shown++;
 			}
-	return count;
+	return n_shown;
 }
 
 static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, size_t n,
@@ -196,7 +196,7 @@ void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n
 
 unsigned board_count_lines(const char *text, unsigned width)
 {
-	unsigned lines = 0, column = 0;
+	unsigned n_lines = 0, column = 0;
 
 	width = width < 1 ? 1 : width;
 	for (; *text != 0; text += utf8_length(text)) {
@@ -204,8 +204,8 @@ unsigned board_count_lines(const char *text, unsigned width)
 			column++;
 			continue;
 		}
-		lines += column == 0 ? 1 : (column + width - 1) / width;
+		n_lines += column == 0 ? 1 : (column + width - 1) / width;
 		column = 0;
 	}
-	return lines;
+	return n_lines;
 }

@@ -165,12 +165,12 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 			      struct sw_error *err)
 {
 	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
-	Pb__InfoReply *r = NULL;
+	Pb__InfoReply *info = NULL;
 	int rc = connect_agent(c, err);
 
 	*ret_starting = false;
 	if (rc == 0)
-		rc = client_call(c, METHOD_Info, &request.base, &r, err);
+		rc = client_call(c, METHOD_Info, &request.base, &info, err);
 	if (rc != 0)
 		return sw_fail(
 			err, SW_EUNAVAIL,
@@ -178,10 +178,10 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 			"is swarm-agentd running on this host? "
 			"To manage a remote cluster, use a context (swarmctl context --help)",
 			c->run_dir);
-	*ret_starting = r->in_cluster && r->role == PB__NODE_ROLE__MANAGER;
-	if (r->locked)
+	*ret_starting = info->in_cluster && info->role == PB__NODE_ROLE__MANAGER;
+	if (info->locked)
 		sw_fail(err, SW_EPRECOND, CLUSTER_LOCKED_TEXT);
-	else if (!r->in_cluster)
+	else if (!info->in_cluster)
 		sw_fail(err, SW_EPRECOND,
 			"this node is not in a cluster: run swarmctl init or swarmctl join first");
 	else if (*ret_starting)
@@ -190,8 +190,9 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 	else
 		sw_fail(err, SW_EPRECOND,
 			"this node is not a manager: run this command on %s%s, or use a context",
-			sw_is_empty(r->manager) ? "a manager" : "the manager at ", r->manager);
-	msg_free(&r->base);
+			sw_is_empty(info->manager) ? "a manager" : "the manager at ",
+			info->manager);
+	msg_free(&info->base);
 	return err->code;
 }
 
@@ -318,7 +319,7 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 {
 	const Pb__QuorumReply *r = (const Pb__QuorumReply *)reply;
 	struct client *c = arg;
-	struct sw_buf names = {.max = 4096};
+	struct sw_buf lost_names = {.max = 4096};
 
 	(void)status;
 	if (r == NULL || r->n_lost_managers == 0 || c->finished || c->warned_about_quorum)
@@ -326,14 +327,14 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 	c->warned_about_quorum = true;
 	for (size_t i = 0; i < r->n_lost_managers; i++) {
 		if (i > 0)
-			sw_buf_add_str(&names, i + 1 < r->n_lost_managers ? ", " : " and ");
-		sw_buf_add_str(&names, r->lost_managers[i]);
+			sw_buf_add_str(&lost_names, i + 1 < r->n_lost_managers ? ", " : " and ");
+		sw_buf_add_str(&lost_names, r->lost_managers[i]);
 	}
 	cli_warn("the managers have no majority: %s %s not answering. "
 		 "To continue without %s, run: swarmctl cluster recover",
-		 sw_buf_str(&names), r->n_lost_managers == 1 ? "is" : "are",
+		 sw_buf_str(&lost_names), r->n_lost_managers == 1 ? "is" : "are",
 		 r->n_lost_managers == 1 ? "it" : "them");
-	sw_buf_fini(&names);
+	sw_buf_fini(&lost_names);
 }
 
 /*
@@ -461,10 +462,10 @@ struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **
 
 void client_backoff_sleep(struct sw_backoff *b)
 {
-	struct sw_rand r;
+	struct sw_rand rng;
 
-	sw_rand_init(&r, sw_rand_new_seed());
-	usleep((useconds_t)sw_backoff_next(b, &r) * 1000);
+	sw_rand_init(&rng, sw_rand_new_seed());
+	usleep((useconds_t)sw_backoff_next(b, &rng) * 1000);
 }
 
 /*
@@ -505,13 +506,13 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 		return false;
 	client_backoff_sleep(&retry->backoff);
 	if (c->is_remote) {
-		struct rpc_channel *old = c->manager;
+		struct rpc_channel *old_channel = c->manager;
 
 		c->manager = NULL;
 		if (connect_remote_manager(c, &ignored_err) == 0)
-			rpc_channel_close(old, NULL, NULL);
+			rpc_channel_close(old_channel, NULL, NULL);
 		else
-			c->manager = old;
+			c->manager = old_channel;
 	}
 	return true;
 }
@@ -556,7 +557,7 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 
 const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind)
 {
-	static const ProtobufCMessageDescriptor *const kinds[] = {
+	static const ProtobufCMessageDescriptor *const descriptors[] = {
 		[PB__KIND__KIND_CLUSTER] = &pb__cluster__descriptor,
 		[PB__KIND__KIND_NODE] = &pb__node__descriptor,
 		[PB__KIND__KIND_STACK] = &pb__stack__descriptor,
@@ -575,7 +576,7 @@ const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind)
 		[PB__KIND__KIND_STACK_GENERATION] = &pb__stack_generation__descriptor,
 	};
 
-	return kind > 0 && (size_t)kind < SW_COUNT(kinds) ? kinds[kind] : NULL;
+	return kind > 0 && (size_t)kind < SW_COUNT(descriptors) ? descriptors[kind] : NULL;
 }
 
 struct page_collector {

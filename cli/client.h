@@ -23,8 +23,8 @@ int client_new(const struct client_options *o, struct client **ret,
 void client_free(struct client *c);
 
 /**
- * Sends one request and waits for the reply. `ret` is the address of a pointer that receives the
- * reply, such as a Pb__InfoReply **. The caller frees the reply with msg_free.
+ * Sends one request and waits for the reply. The reply is stored in *ret, so `ret` must have a type
+ * such as Pb__InfoReply **. The caller frees the reply with msg_free.
  */
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err) SW_MUST_CHECK;
@@ -94,8 +94,8 @@ struct object_list {
 int client_list(struct client *c, const Pb__ListRequest *request, struct object_list *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 /**
- * Fetches the object whose name or ID is `ref`. `ret` is the address of a pointer that receives the
- * object, such as a Pb__Node **. The caller frees the object with msg_free.
+ * Fetches the object whose name or ID is `ref`. The object is stored in *ret, so `ret` must have a
+ * type such as Pb__Node **. The caller frees the object with msg_free.
  */
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;

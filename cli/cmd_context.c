@@ -34,21 +34,21 @@ static int write_context(struct cli *cli, const char *text, struct sw_error *err
 
 int cmd_operator_issue_cert(struct cli *cli, struct sw_error *err)
 {
-	struct context ctx = {0};
+	struct context context = {0};
 	struct client *c;
 	/* --look is an alias for --read-only. */
 	bool read_only = cli_flag_is_on(cli, "read-only") || cli_flag_is_on(cli, "look");
 	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = operator_issue_certificate(c, cli->args[0], read_only, &ctx, err);
+		rc = operator_issue_certificate(c, cli->args[0], read_only, &context, err);
 	if (rc == 0) {
-		char *text = context_serialize(&ctx);
+		char *text = context_serialize(&context);
 
 		rc = write_context(cli, text, err);
 		pki_free_secret(text); /* wipes the text, which contains the private key */
 	}
-	context_fini(&ctx);
+	context_fini(&context);
 	return rc;
 }
 

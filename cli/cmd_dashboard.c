@@ -1,6 +1,6 @@
 /*
  * The `dashboard` command starts the web server (implemented in cli/dashboard/) and gives it access
- * to the managers. It runs until a signal terminates the process.
+ * to the managers. The command runs until a signal terminates the process.
  */
 #include "base/str.h"
 #include "cli/cmd.h"
@@ -23,9 +23,9 @@ static int resolve_stack_images(void *arg, const struct compose_result *stack,
 				struct sw_buf *warnings, struct sw_error *err)
 {
 	struct cli cli = *(const struct cli *)arg;
-	sw_autofree char *text = NULL;
-	size_t n = 0;
-	FILE *warning_stream = open_memstream(&text, &n);
+	sw_autofree char *warning_text = NULL;
+	size_t warning_len = 0;
+	FILE *warning_stream = open_memstream(&warning_text, &warning_len);
 	int rc;
 
 	if (warning_stream == NULL)
@@ -40,7 +40,7 @@ static int resolve_stack_images(void *arg, const struct compose_result *stack,
 	rc = resolve_images_for_stack(&cli, stack, RESOLVE_ALWAYS, err);
 	cli_redirect_warnings(NULL);
 	fclose(warning_stream);
-	sw_buf_add(warnings, text, n);
+	sw_buf_add(warnings, warning_text, warning_len);
 	client_free(cli.client);
 	return rc;
 }

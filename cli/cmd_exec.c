@@ -24,8 +24,8 @@ struct exec {
 	struct relay input;        /* reads standard input */
 	bool input_is_open, use_tty;
 	uv_signal_t resize_signal;
-	struct sw_error status; /* the final status of the call */
-	bool exited;            /* if true, exit_code and error_text are valid */
+	struct sw_error call_status; /* how the call ended */
+	bool exited;                 /* if true, exit_code and error_text are valid */
 	int exit_code;
 	char error_text[400]; /* an error message from the node, or "" */
 };
@@ -80,18 +80,18 @@ static void exec_on_resize(uv_signal_t *h, int signum)
 
 static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
-	const Pb__ExecReply *m = (const Pb__ExecReply *)msg;
+	const Pb__ExecReply *reply = (const Pb__ExecReply *)msg;
 	struct exec *e = arg;
 
 	/* These writes block, so if our output is read slowly, the command is slowed down too. */
-	if (terminal_write(STDOUT_FILENO, m->out.data, m->out.len, &e->status) != 0 ||
-	    terminal_write(STDERR_FILENO, m->err.data, m->err.len, &e->status) != 0)
+	if (terminal_write(STDOUT_FILENO, reply->out.data, reply->out.len, &e->call_status) != 0 ||
+	    terminal_write(STDERR_FILENO, reply->err.data, reply->err.len, &e->call_status) != 0)
 		rpc_stream_cancel(s);
-	if (!m->ended)
+	if (!reply->ended)
 		return;
 	e->exited = true;
-	e->exit_code = m->exit_code;
-	snprintf(e->error_text, sizeof e->error_text, "%s", m->reason);
+	e->exit_code = reply->exit_code;
+	snprintf(e->error_text, sizeof e->error_text, "%s", reply->reason);
 }
 
 static void exec_on_writable(struct rpc_stream *s, void *arg)
@@ -109,8 +109,8 @@ static void exec_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 
 	(void)s;
 	e->stream = NULL;
-	if (e->status.code == 0)
-		e->status = *status;
+	if (e->call_status.code == 0)
+		e->call_status = *status;
 }
 
 /* ---- the session ---- */
@@ -209,8 +209,8 @@ static void run_session(struct exec *e)
 
 static int set_exit_status(struct exec *e, struct sw_error *err)
 {
-	if (e->status.code != 0) {
-		*err = e->status;
+	if (e->call_status.code != 0) {
+		*err = e->call_status;
 		return err->code;
 	}
 	if (!e->exited)

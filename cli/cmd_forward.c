@@ -121,9 +121,9 @@ static void open_conn(struct forwarder *f, unsigned task_port, int fd)
 {
 	static const struct relay_ops relay_ops = {socket_on_data, socket_on_eof, socket_on_drained,
 						   socket_on_closed};
-	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
-						  .on_writable = stream_on_writable,
-						  .on_end = stream_on_end};
+	static const struct rpc_stream_ops stream_ops = {.on_message = stream_on_message,
+							 .on_writable = stream_on_writable,
+							 .on_end = stream_on_end};
 	Pb__ForwardRequest request = PB__FORWARD_REQUEST__INIT;
 	Pb__ForwardStart start = PB__FORWARD_START__INIT;
 	struct forwarded_conn *c = sw_new(struct forwarded_conn);
@@ -140,8 +140,8 @@ static void open_conn(struct forwarder *f, unsigned task_port, int fd)
 	start.port = task_port;
 	request.part_case = PB__FORWARD_REQUEST__PART_START;
 	request.start = &start;
-	c->stream = rpc_call(f->channel, &cli_methods[METHOD_Forward], 0, &ops, c);
-	(void)!rpc_stream_send(c->stream, &request.base); /* the first message always fits */
+	c->stream = rpc_call(f->channel, &cli_methods[METHOD_Forward], 0, &stream_ops, c);
+	(void)!rpc_stream_send(c->stream, &request.base); /* the queue is still empty */
 }
 
 /* ---- listening ---- */

@@ -63,9 +63,9 @@ static bool matches_name_argument(const struct cli *cli, const char *full_name)
 
 /*
  * Checks the image against each `--filter reference=PATTERN`, and returns the first pattern that
- * matches, or "" if none does. This is needed because the general filtering code (filter.c) does
- * not support wildcards. The caller puts the returned pattern in the row's "Reference" field, where
- * filter.c finds an exact match.
+ * matches, or "" if none does. The general filtering code (filter.c) does not support wildcards, so
+ * the caller puts the returned pattern in the row's "Reference" field, where filter.c finds an
+ * exact match.
  */
 static const char *matching_reference_pattern(const struct cli *cli, const char *full_name)
 {

@@ -22,10 +22,10 @@ struct json_forms {
 	json_t *compact, *full;
 };
 
-static void json_forms_fini(struct json_forms *f)
+static void json_forms_fini(struct json_forms *forms)
 {
-	json_decref(f->compact);
-	json_decref(f->full);
+	json_decref(forms->compact);
+	json_decref(forms->full);
 }
 
 /* The state of one inspect command. Related objects are fetched once and cached here. */
@@ -73,7 +73,8 @@ static int load_related_objects(struct inspection *inspection, Pb__Kind kind, st
  * Adds the attached containers to a network's JSON. As in Docker, only the containers on this host
  * are listed. Does nothing if the host has no agent.
  */
-static void add_network_containers(struct cli *cli, ProtobufCMessage *network, struct json_forms *f)
+static void add_network_containers(struct cli *cli, ProtobufCMessage *network,
+				   struct json_forms *forms)
 {
 	const struct docker_json_context json_context = {.networks = {&network, 1}};
 	sw_automsg Pb__ContainersReply *reply = NULL;
@@ -82,8 +83,8 @@ static void add_network_containers(struct cli *cli, ProtobufCMessage *network, s
 	if (host_list_containers(cli, "" /* all containers */, &reply, &ignored_err) != 0)
 		return;
 	for (size_t i = 0; i < reply->n_containers; i++) {
-		docker_network_add_container(f->compact, reply->containers[i], &json_context);
-		docker_network_add_container(f->full, reply->containers[i], &json_context);
+		docker_network_add_container(forms->compact, reply->containers[i], &json_context);
+		docker_network_add_container(forms->full, reply->containers[i], &json_context);
 	}
 }
 
@@ -203,12 +204,12 @@ static int render_object(const char *format, json_t *object, struct sw_buf *out,
  * first tried on the compact form. If that fails, for example because the template names an unset
  * field, the full form is used. All other templates use the full form.
  */
-static int render_template(const char *format, const struct json_forms *f, struct sw_buf *out,
+static int render_template(const char *format, const struct json_forms *forms, struct sw_buf *out,
 			   struct sw_error *err)
 {
-	if (strstr(format, "json") != NULL && render_object(format, f->compact, out, err) == 0)
+	if (strstr(format, "json") != NULL && render_object(format, forms->compact, out, err) == 0)
 		return 0;
-	return render_object(format, f->full, out, err);
+	return render_object(format, forms->full, out, err);
 }
 
 static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
@@ -216,22 +217,23 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 	/* The command is either plain `inspect`, or begins with a type, as in `node inspect`. */
 	sw_autofree char *first_word =
 		sw_strndup(cli->command->name, strcspn(cli->command->name, " "));
-	sw_auto(json_forms) struct json_forms f = {0};
+	sw_auto(json_forms) struct json_forms forms = {0};
 	struct inspection *inspection = ctx;
 	int rc = find_by_type(inspection,
 			      sw_streq(first_word, "inspect") ? cli_option_value(cli, "type")
 							      : first_word,
-			      cli->args[i], &f, err);
+			      cli->args[i], &forms, err);
 
 	if (rc != 0)
 		return rc;
 	if (cli_has_format_template(cli))
-		return render_template(cli_option_value(cli, "format"), &f, &inspection->text, err);
+		return render_template(cli_option_value(cli, "format"), &forms, &inspection->text,
+				       err);
 	if (cli_flag_is_on(cli, "pretty")) {
 		sw_buf_add_str(&inspection->text, inspection->text.len > 0 ? "\n" : "");
-		pretty_print(first_word, f.compact, &inspection->text);
+		pretty_print(first_word, forms.compact, &inspection->text);
 	} else {
-		json_array_append(inspection->results, f.compact);
+		json_array_append(inspection->results, forms.compact);
 	}
 	return 0;
 }
@@ -284,21 +286,21 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 {
 	Pb__ImageListRequest list_request = PB__IMAGE_LIST_REQUEST__INIT;
 	Pb__Empty empty = PB__EMPTY__INIT;
-	sw_automsg Pb__InfoReply *host = NULL;
+	sw_automsg Pb__InfoReply *host_info = NULL;
 	sw_automsg Pb__ImageListReply *images = NULL;
 	sw_automsg Pb__ClusterReply *cluster = NULL;
 	sw_auto(object_list) struct object_list nodes = {0};
-	int rc = get_host_info(cli, &host, err);
+	int rc = get_host_info(cli, &host_info, err);
 	json_t *info;
 
 	if (rc != 0 ||
 	    (rc = cli_call_rpc(cli, METHOD_ImageList, &list_request.base, &images, err)) != 0)
 		return rc;
-	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER &&
+	if (host_info->in_cluster && host_info->role == PB__NODE_ROLE__MANAGER &&
 	    (rc = cli_call_rpc(cli, METHOD_ClusterGet, &empty.base, &cluster, err)) == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
 	info = docker_info_json(
-		host, images->n_images, nodes.n_items,
+		host_info, images->n_images, nodes.n_items,
 		&(struct docker_json_context){.cluster = cluster, .include_unset = true});
 	if (rc != 0)
 		set_json_text_at_path(info, "Swarm.Error", err->msg);
@@ -307,14 +309,14 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 
 int cmd_version_formatted(struct cli *cli, struct sw_error *err)
 {
-	sw_automsg Pb__InfoReply *host = NULL;
-	int rc = get_host_info(cli, &host, err);
+	sw_automsg Pb__InfoReply *host_info = NULL;
+	int rc = get_host_info(cli, &host_info, err);
 	json_t *version;
 
 	if (rc != 0)
 		return rc;
 	version = json_pack("{s{ss}so}", "Client", "Version", SW_VERSION, "Server",
-			    docker_version_json(host));
+			    docker_version_json(host_info));
 	/* Docker's JSON says ApiVersion, but its templates say APIVersion. */
 	set_json_text_at_path(version, "Server.APIVersion", DOCKER_API_VERSION);
 	return print_formatted(cli, version, err);

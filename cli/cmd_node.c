@@ -88,7 +88,7 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *cluster, 
 		days_until_cert_expiry(n));
 }
 
-static int by_hostname(const void *a, const void *b)
+static int compare_by_hostname(const void *a, const void *b)
 {
 	const Pb__Node *x = *(Pb__Node *const *)a, *y = *(Pb__Node *const *)b;
 
@@ -110,7 +110,7 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 	    (rc = client_call(c, METHOD_ClusterGet, &request.base, &cluster_reply, err)) == 0)
 		rc = cli_fetch_all(cli, PB__KIND__KIND_NODE, &nodes, err);
 	if (nodes.n_items > 0)
-		qsort(nodes.items, nodes.n_items, sizeof *nodes.items, by_hostname);
+		qsort(nodes.items, nodes.n_items, sizeof *nodes.items, compare_by_hostname);
 	for (size_t i = 0; rc == 0 && i < nodes.n_items; i++) {
 		const Pb__Node *n = (const Pb__Node *)nodes.items[i];
 		json_t *row = node_row(cli, cluster_reply, local_id, n);
@@ -258,9 +258,11 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
 
 /*
  * Before a drain, warns about tasks whose volumes are on the node. Those tasks can't run until the
- * node is active again. A VolumeCopy records that a particular node holds a volume's data. Its
- * `users` are the service replicas that use the data, and `last_user` names the task that used it
- * last.
+ * node is active again.
+ *
+ * A VolumeCopy records that a particular node holds a volume's data. In that record, `users` lists
+ * the service replicas that use the data, and `last_user` names the task that used the data most
+ * recently.
  */
 static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct sw_error *err)
 {

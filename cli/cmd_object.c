@@ -232,17 +232,17 @@ static int read_file_or_stdin(const char *path, char **ret, size_t *ret_len, str
 static int create_object(struct cli *cli, const struct object_kind *k,
 			 const ProtobufCMessage *request, struct sw_error *err)
 {
-	Pb__IdReply *r = NULL;
+	Pb__IdReply *reply = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_call(c, k->create_method, request, &r, err);
+		rc = client_call(c, k->create_method, request, &reply, err);
 	if (rc != 0)
 		return rc;
 	printf("%s\n",
-	       k->pb_kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id_format(r->id).text);
-	msg_free(&r->base);
+	       k->pb_kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id_format(reply->id).text);
+	msg_free(&reply->base);
 	return 0;
 }
 
@@ -340,7 +340,7 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 	Pb__SecretUpdateRequest secret_request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__ConfigUpdateRequest config_request = PB__CONFIG_UPDATE_REQUEST__INIT;
 	bool is_secret = k->pb_kind == PB__KIND__KIND_SECRET;
-	sw_automsg Pb__IdReply *r = NULL;
+	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
@@ -349,9 +349,10 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 	config_request.spec = (Pb__ConfigSpec *)s;
 	if (rc == 0)
 		rc = client_call(c, is_secret ? METHOD_SecretUpdate : METHOD_ConfigUpdate,
-				 is_secret ? &secret_request.base : &config_request.base, &r, err);
+				 is_secret ? &secret_request.base : &config_request.base, &reply,
+				 err);
 	if (rc == 0)
-		printf("%s\n", sw_id_format(r->id).text);
+		printf("%s\n", sw_id_format(reply->id).text);
 	return rc;
 }
 
@@ -360,11 +361,11 @@ static void remove_labels(struct cli *cli, Pb__SecretSpec *s)
 	const char *key;
 
 	for (size_t i = 0; (key = cli_option_nth_value(cli, "label-rm", i)) != NULL; i++) {
-		for (size_t k = 0; k < s->n_labels; k++) {
-			if (!sw_streq(s->labels[k]->key, key))
+		for (size_t j = 0; j < s->n_labels; j++) {
+			if (!sw_streq(s->labels[j]->key, key))
 				continue;
-			msg_free(&s->labels[k]->base);
-			s->labels[k] = s->labels[--s->n_labels];
+			msg_free(&s->labels[j]->base);
+			s->labels[j] = s->labels[--s->n_labels];
 			break;
 		}
 	}

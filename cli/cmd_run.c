@@ -246,11 +246,11 @@ static int run_one_off(struct cli *cli, int (*start)(struct one_off_run *r, stru
 		printf("%s\n", sw_id_format(r.job_id).text);
 		return 0;
 	}
-	rc = wait_for_task(&r, false, err); /* until it starts */
+	rc = wait_for_task(&r, /* wait_for_exit */ false, err);
 	if (rc == 0 && r.wait_is_over && !r.interrupted)
 		rc = follow_output(&r, err);
 	if (rc == 0 && !r.interrupted)
-		rc = wait_for_task(&r, true, err); /* until it ends */
+		rc = wait_for_task(&r, /* wait_for_exit */ true, err);
 	if (rc == 0)
 		rc = set_exit_status(&r, err);
 	if (!cli_flag_is_on(cli, "keep") && remove_job(&r, &remove_err) != 0)

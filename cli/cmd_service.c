@@ -73,7 +73,7 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s,
 			s->spec->name, "Mode", mode_name(s), "Replicas", replicas, "Image", image,
 			"Ports", ports);
 	/*
-	 * These two fields are never printed. They let --filter match the labels and the full ID.
+	 * The next two fields are never printed. They let --filter match the labels and full ID.
 	 */
 	json_object_set_new(row, "LabelMap",
 			    cli_labels_to_json(s->spec->labels, s->spec->n_labels));

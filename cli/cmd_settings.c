@@ -220,15 +220,15 @@ static int try_update(struct cli *cli, struct sw_error *err)
 {
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	sw_automsg Pb__ClusterReply *cluster_reply = NULL;
-	sw_automsg Pb__IdReply *r = NULL;
-	struct client *c;
-	int rc = get_cluster(cli, &c, &cluster_reply, err);
+	sw_automsg Pb__IdReply *update_reply = NULL;
+	struct client *client;
+	int rc = get_cluster(cli, &client, &cluster_reply, err);
 
 	if (rc == 0)
 		rc = apply_options(cli, cluster_reply->cluster, err);
 	if (rc == 0) {
 		request.cluster = cluster_reply->cluster;
-		rc = client_call(c, METHOD_ClusterUpdate, &request.base, &r, err);
+		rc = client_call(client, METHOD_ClusterUpdate, &request.base, &update_reply, err);
 	}
 	return rc;
 }
@@ -292,11 +292,11 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_automsg Pb__ClusterReply *r = NULL;
 	sw_autojson json_t *results = json_array();
-	struct client *c;
-	int rc = get_cluster(cli, &c, &r, err);
+	struct client *client;
+	int rc = get_cluster(cli, &client, &r, err);
 
 	if (rc == 0) {
-		/* A held level does not rise, so hide the time at which it would. */
+		/* With --level hold, the scheduled level increase will not happen, so hide it. */
 		if (r->cluster->level_held)
 			r->cluster->next_level_ms = 0;
 		json_array_append_new(results, describe_cluster(r, cli_has_format_template(cli)));

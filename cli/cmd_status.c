@@ -60,22 +60,22 @@ static void print_problem(struct client *c, const Pb__Problem *problem, int64_t 
 int cmd_status(struct cli *cli, struct sw_error *err)
 {
 	Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
-	sw_automsg Pb__OverviewReply *r = NULL;
+	sw_automsg Pb__OverviewReply *overview = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
 	request.once = true; /* ask for a single reply, not a stream of updates */
 	if (rc == 0)
-		rc = client_call(c, METHOD_Overview, &request.base, &r, err);
+		rc = client_call(c, METHOD_Overview, &request.base, &overview, err);
 	if (rc != 0)
 		return rc;
-	print_line("", r->headline);
-	print_line("", r->summary);
-	for (size_t i = 0; i < r->n_problems; i++)
-		print_problem(c, r->problems[i], r->time_ms);
-	if (r->total_problems > r->n_problems)
-		printf("\n… and %zu more\n", r->total_problems - r->n_problems);
-	if (r->total_problems > 0)
+	print_line("", overview->headline);
+	print_line("", overview->summary);
+	for (size_t i = 0; i < overview->n_problems; i++)
+		print_problem(c, overview->problems[i], overview->time_ms);
+	if (overview->total_problems > overview->n_problems)
+		printf("\n… and %zu more\n", overview->total_problems - overview->n_problems);
+	if (overview->total_problems > 0)
 		cli->exit_status = EXIT_FAILED;
 	return 0;
 }

@@ -24,14 +24,15 @@ struct row {
 };
 
 /* Returns the task's usage, or NULL. Sets *ret_time_ns to the time of the measurement. */
-static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t task_id,
+static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *reading, uint64_t task_id,
 					    uint64_t node_id, uint64_t *ret_time_ns)
 {
-	for (size_t i = 0; i < r->n_nodes; i++) {
-		*ret_time_ns = r->nodes[i]->time_ns;
-		for (size_t k = 0; r->nodes[i]->node_id == node_id && k < r->nodes[i]->n_tasks; k++)
-			if (r->nodes[i]->tasks[k]->task_id == task_id)
-				return r->nodes[i]->tasks[k];
+	for (size_t i = 0; i < reading->n_nodes; i++) {
+		*ret_time_ns = reading->nodes[i]->time_ns;
+		for (size_t k = 0;
+		     reading->nodes[i]->node_id == node_id && k < reading->nodes[i]->n_tasks; k++)
+			if (reading->nodes[i]->tasks[k]->task_id == task_id)
+				return reading->nodes[i]->tasks[k];
 	}
 	return NULL;
 }
@@ -72,11 +73,11 @@ static bool is_selected(const struct cli *cli, const Pb__NodeUsage *n, const Pb_
 	return cli->n_args == 0;
 }
 
-static int fail_if_ref_matches_nothing(const char *ref, const Pb__UsageReply *r,
+static int fail_if_ref_matches_nothing(const char *ref, const Pb__UsageReply *reading,
 				       struct sw_error *err)
 {
-	for (size_t i = 0; i < r->n_nodes; i++) {
-		const Pb__NodeUsage *n = r->nodes[i];
+	for (size_t i = 0; i < reading->n_nodes; i++) {
+		const Pb__NodeUsage *n = reading->nodes[i];
 
 		/* If a node did not answer, a matching task may be running there. */
 		if (sw_streq(n->node, ref) || *n->error != 0)
@@ -93,13 +94,13 @@ static int fail_if_ref_matches_nothing(const char *ref, const Pb__UsageReply *r,
 
 /* ---- sorting ---- */
 
-static double sort_key(const struct row *r, const char *sort_by)
+static double sort_key(const struct row *row, const char *sort_by)
 {
 	if (sw_streq(sort_by, "memory"))
-		return (double)r->task->memory;
+		return (double)row->task->memory;
 	if (sw_streq(sort_by, "net"))
-		return (double)(r->task->bytes_received + r->task->bytes_sent);
-	return r->cpu_percent;
+		return (double)(row->task->bytes_received + row->task->bytes_sent);
+	return row->cpu_percent;
 }
 
 static int compare_rows(const void *a, const void *b, void *arg)
@@ -115,27 +116,27 @@ static int compare_rows(const void *a, const void *b, void *arg)
 
 /* ---- printing ---- */
 
-static json_t *row_to_json(const struct cli *cli, const struct row *r)
+static json_t *row_to_json(const struct cli *cli, const struct row *row)
 {
-	uint64_t limit = r->task->memory_limit != 0 ? r->task->memory_limit : r->node->memory;
+	uint64_t limit = row->task->memory_limit != 0 ? row->task->memory_limit : row->node->memory;
 	char id[16], used_text[32], limit_text[32], received[32], sent[32];
 	sw_autofree char *cpu =
-		r->cpu_percent < 0 ? sw_strdup("--") : sw_asprintf("%.2f%%", r->cpu_percent);
+		row->cpu_percent < 0 ? sw_strdup("--") : sw_asprintf("%.2f%%", row->cpu_percent);
 	sw_autofree char *memory =
-		sw_asprintf("%s / %s", human_binary_size(r->task->memory, used_text),
+		sw_asprintf("%s / %s", human_binary_size(row->task->memory, used_text),
 			    human_binary_size(limit, limit_text));
 	sw_autofree char *memory_percent = sw_asprintf(
-		"%.2f%%", limit != 0 ? 100.0 * (double)r->task->memory / (double)limit : 0.0);
+		"%.2f%%", limit != 0 ? 100.0 * (double)row->task->memory / (double)limit : 0.0);
 	sw_autofree char *net =
-		r->task->own_network
-			? sw_asprintf("%s / %s", human_size(r->task->bytes_received, received),
-				      human_size(r->task->bytes_sent, sent))
+		row->task->own_network
+			? sw_asprintf("%s / %s", human_size(row->task->bytes_received, received),
+				      human_size(row->task->bytes_sent, sent))
 			: sw_strdup("host network");
 
-	return json_pack("{sssssssssssssssi}", "ID", cli_format_id(cli, r->task->task_id, id),
-			 "Name", r->task->name, "Node", r->node->node, "CPUPerc", cpu, "MemUsage",
-			 memory, "MemPerc", memory_percent, "NetIO", net, "PIDs",
-			 (int)r->task->processes);
+	return json_pack("{sssssssssssssssi}", "ID", cli_format_id(cli, row->task->task_id, id),
+			 "Name", row->task->name, "Node", row->node->node, "CPUPerc", cpu,
+			 "MemUsage", memory, "MemPerc", memory_percent, "NetIO", net, "PIDs",
+			 (int)row->task->processes);
 }
 
 static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_reading,
@@ -149,7 +150,7 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_rea
 		cli_option_value(cli, "sort") != NULL ? cli_option_value(cli, "sort") : "cpu";
 	sw_autofree struct row *rows = NULL;
 	sw_autojson json_t *json_rows = json_array();
-	size_t n = 0, cap = 0;
+	size_t n_rows = 0, cap = 0;
 	int rc;
 
 	for (size_t i = 0; i < current_reading->n_nodes; i++) {
@@ -161,15 +162,15 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_rea
 		for (size_t k = 0; k < node->n_tasks; k++) {
 			if (!is_selected(cli, node, node->tasks[k]))
 				continue;
-			sw_grow(rows, cap, n + 1);
-			rows[n++] = (struct row){
+			sw_grow(rows, cap, n_rows + 1);
+			rows[n_rows++] = (struct row){
 				node, node->tasks[k],
 				compute_cpu_percent(previous_reading, node, node->tasks[k])};
 		}
 	}
-	if (n > 0)
-		qsort_r(rows, n, sizeof *rows, compare_rows, (void *)sort_by);
-	for (size_t i = 0; i < n; i++)
+	if (n_rows > 0)
+		qsort_r(rows, n_rows, sizeof *rows, compare_rows, (void *)sort_by);
+	for (size_t i = 0; i < n_rows; i++)
 		json_array_append_new(json_rows, row_to_json(cli, &rows[i]));
 	rc = cli_print_rows(cli, json_rows,
 			    "table {{.Name}}\t{{.Node}}\t{{.CPUPerc}}\t{{.MemUsage}}\t{{.MemPerc}}"

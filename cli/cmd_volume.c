@@ -224,7 +224,7 @@ int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
  * Tells the managers to stop waiting for the unreachable nodes that hold a volume's data. The tasks
  * that use the volume can then start elsewhere with an empty volume.
  */
-static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
+static int forget_volume(struct cli *cli, size_t arg_index, void *ctx, struct sw_error *err)
 {
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *r = NULL;
@@ -232,11 +232,11 @@ static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	int rc = cli_get_client(cli, &c, err);
 
 	(void)ctx;
-	request.ref = cli->args[i];
+	request.ref = cli->args[arg_index];
 	if (rc == 0)
 		rc = client_call(c, METHOD_VolumeForget, &request.base, &r, err);
 	if (rc == 0)
-		printf("%s\n", cli->args[i]);
+		printf("%s\n", cli->args[arg_index]);
 	return rc;
 }
 
@@ -279,9 +279,9 @@ static int first_removal_error(const Pb__UsageReply *r, struct sw_error *err)
 	return 0;
 }
 
-static int remove_volume(struct cli *cli, size_t i, void *listing, struct sw_error *err)
+static int remove_volume(struct cli *cli, size_t arg_index, void *listing, struct sw_error *err)
 {
-	char *name = cli->args[i], *names[] = {name, NULL};
+	char *name = cli->args[arg_index], *names[] = {name, NULL};
 	sw_automsg Pb__UsageReply *removal_reply = NULL;
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;

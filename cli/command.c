@@ -121,10 +121,10 @@ static int check_stdout(struct sw_error *err)
  */
 static int run_command(const struct command *c, struct cli *cli, struct sw_error *err)
 {
-	int flags = fcntl(STDIN_FILENO, F_GETFL), rc = c->run(cli, err);
+	int stdin_flags = fcntl(STDIN_FILENO, F_GETFL), rc = c->run(cli, err);
 
-	if (flags >= 0)
-		(void)fcntl(STDIN_FILENO, F_SETFL, flags);
+	if (stdin_flags >= 0)
+		(void)fcntl(STDIN_FILENO, F_SETFL, stdin_flags);
 	return rc;
 }
 

@@ -21,7 +21,7 @@ enum { MAX_DEPTH = 12 };
 static char *json_field_name(const char *field)
 {
 	struct sw_buf b = {.max = 128};
-	bool word_start = true;
+	bool at_word_start = true;
 
 	for (const char *p = field; *p != 0; p++) {
 		if (sw_streq(p, "_ms") &&
@@ -31,16 +31,16 @@ static char *json_field_name(const char *field)
 			sw_buf_add_str(&b, "At");
 			break;
 		}
-		if (word_start && sw_streq(p, "id")) {
+		if (at_word_start && sw_streq(p, "id")) {
 			sw_buf_add_str(&b, "ID");
 			break;
 		}
 		if (*p == '_') {
-			word_start = true;
+			at_word_start = true;
 			continue;
 		}
-		sw_buf_add_char(&b, word_start ? (char)toupper((unsigned char)*p) : *p);
-		word_start = false;
+		sw_buf_add_char(&b, at_word_start ? (char)toupper((unsigned char)*p) : *p);
+		at_word_start = false;
 	}
 	return sw_buf_take(&b);
 }

@@ -48,7 +48,7 @@ static const Pb__Service *find_referenced_service(const struct object_list *serv
 static bool matches_slot_or_node(const Pb__Task *t, const char *suffix,
 				 const struct object_list *nodes)
 {
-	const Pb__Node *n = cli_find_by_id(nodes, t->node_id);
+	const Pb__Node *node = cli_find_by_id(nodes, t->node_id);
 	uint64_t slot;
 
 	if (*suffix == 0)
@@ -56,12 +56,13 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix,
 	if (t->slot != 0)
 		return sw_parse_u64(suffix, UINT32_MAX, &slot) && slot == t->slot;
 	return sw_skip_prefix(sw_id_format(t->node_id).text, suffix) != NULL ||
-	       (n != NULL && n->description != NULL && sw_streq(n->description->hostname, suffix));
+	       (node != NULL && node->description != NULL &&
+		sw_streq(node->description->hostname, suffix));
 }
 
 /*
- * Whether `a` is a better choice than `b`. A task that is running, and is meant to keep running,
- * wins. Ties go to the lower slot, and then to the newer task.
+ * Whether `a` is a better choice than `b`. The first choice is a task that is running and is meant
+ * to keep running. Ties go to the lower slot, and then to the newer task.
  */
 static bool is_preferred(const Pb__Task *a, const Pb__Task *b)
 {

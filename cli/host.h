@@ -22,7 +22,7 @@ int host_get_image(struct cli *cli, const char *ref, json_t **ret,
 int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Finds the task of a container, given the container's ID or name. Returns false if `ref` is not
- * recognized as an ID or a name. A short ID is recognized only if its container is on this host.
+ * Finds the task that a container belongs to. `ref` may be the full ID or the name of any task's
+ * container, or the short ID of a container on this host. Returns false for any other `ref`.
  */
 bool host_find_task_of_container(struct cli *cli, const char *ref, uint64_t *ret_task_id);

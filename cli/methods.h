@@ -45,8 +45,8 @@
 	X(ImagePrune, image_prune_request, image_prune_reply, RPC_UNARY)
 
 /**
- * A method whose value is below MANAGER_METHOD_COUNT is served by a manager. The others are served
- * by this host's agent.
+ * The methods numbered below MANAGER_METHOD_COUNT are served by a manager. The others are served by
+ * this host's agent.
  */
 enum cli_method {
 #define X(name, ...) METHOD_##name,

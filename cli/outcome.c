@@ -1,8 +1,8 @@
 /*
  * Decides whether a new or changed service has converged or failed. A task that is not known to be
  * healthy counts as ready only after it has stayed up for the "monitor period". Task states are
- * ordered: a desired state later than TASK_RUNNING means that the task should stop, unless it
- * belongs to a job.
+ * ordered. Except in a job, a desired state later than TASK_RUNNING means that the task should
+ * stop.
  */
 #include "cli/outcome.h"
 
@@ -14,19 +14,19 @@ enum {
 };
 
 /*
- * Counts the tasks of the job's last run. For a job, tally.running is the number of completed
+ * Counts the tasks of the job's last run. For a job, tally.n_running is the number of completed
  * tasks, including those that have since been deleted (run->deleted_tasks).
  */
 static struct outcome_tally count_job_tasks(const struct observed_state *observed,
 					    const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
-	struct outcome_tally tally = {.desired = s->spec->replicas};
+	struct outcome_tally tally = {.n_desired = s->spec->replicas};
 	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
 
 	if (run == NULL)
 		return tally;
-	tally.running =
+	tally.n_running =
 		run->state == PB__JOB_STATE__JOB_ACTIVE ? run->deleted_tasks : run->completed;
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (t->service_id != s->id || t->job_run != run->number)
@@ -34,10 +34,10 @@ static struct outcome_tally count_job_tasks(const struct observed_state *observe
 		if (t->message[0] != 0 &&
 		    (tally.problem_task == NULL || t->state_ms > tally.problem_task->state_ms))
 			tally.problem_task = t;
-		tally.desired +=
+		tally.n_desired +=
 			service_is_global(s) && t->desired <= PB__TASK_STATE__TASK_COMPLETE;
-		tally.running += run->state == PB__JOB_STATE__JOB_ACTIVE &&
-				 t->state == PB__TASK_STATE__TASK_COMPLETE;
+		tally.n_running += run->state == PB__JOB_STATE__JOB_ACTIVE &&
+				   t->state == PB__TASK_STATE__TASK_COMPLETE;
 	}
 	return tally;
 }
@@ -89,7 +89,7 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 
 	if (service_is_job(s))
 		return count_job_tasks(observed, s);
-	tally.desired = s->spec->replicas;
+	tally.n_desired = s->spec->replicas;
 	monitor_ms = has_proved_stable(observed, s) ? 0 : monitor_period_ms(observed, s);
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
@@ -104,11 +104,11 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING ||
 		    (is_updating && t->revision_id != s->revision_id))
 			continue;
-		tally.desired += service_is_global(s);
-		tally.running += is_up(t);
-		tally.ready += is_up(t) && t->reachable &&
-			       (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
-				observed->now_ms - task_up_since_ms(t) >= monitor_ms);
+		tally.n_desired += service_is_global(s);
+		tally.n_running += is_up(t);
+		tally.n_ready += is_up(t) && t->reachable &&
+				 (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
+				  observed->now_ms - task_up_since_ms(t) >= monitor_ms);
 	}
 	return tally;
 }
@@ -121,8 +121,8 @@ bool outcome_has_converged(const struct observed_state *observed, const Pb__Serv
 		return true;
 	if (service_is_job(s))
 		return service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED);
-	return tally.ready >= tally.desired &&
-	       (service_is_global(s) ? tally.desired > 0 : tally.running <= tally.desired) &&
+	return tally.n_ready >= tally.n_desired &&
+	       (service_is_global(s) ? tally.n_desired > 0 : tally.n_running <= tally.n_desired) &&
 	       !service_is_updating(s);
 }
 
@@ -152,7 +152,7 @@ static bool is_stuck(const struct observed_state *observed, const Pb__Service *s
 		n_starting += task_counts_as_replica(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
 	}
 	return n_failed > 0 && n_starting == 0 &&
-	       outcome_count_tasks(observed, s).running + n_failed >= s->spec->replicas &&
+	       outcome_count_tasks(observed, s).n_running + n_failed >= s->spec->replicas &&
 	       !outcome_has_converged(observed, s) && !service_is_updating(s);
 }
 
@@ -184,8 +184,8 @@ const char *outcome_state_text(const struct observed_state *observed, const Pb__
 {
 	struct outcome_tally tally = outcome_count_tasks(observed, s);
 	const struct service_progress progress = {
-		.running = tally.running,
-		.desired = tally.desired,
+		.running = tally.n_running,
+		.desired = tally.n_desired,
 		.converged = outcome_has_converged(observed, s),
 		.failed = outcome_has_failed(observed, s),
 		.rolled_back = outcome_was_rolled_back(observed, s),

@@ -22,13 +22,13 @@ struct observed_state {
 
 /** The result of counting a service's tasks. */
 struct outcome_tally {
-	uint64_t running; /* running tasks; for a job, completed tasks are counted instead */
-	uint64_t desired;
+	uint64_t n_running; /* the number of running tasks or, for a job, of completed tasks */
+	uint64_t n_desired;
 	/*
 	 * The number of tasks that are reachable over the network and are either healthy or past
 	 * the monitor period.
 	 */
-	uint64_t ready;
+	uint64_t n_ready;
 	const Pb__Task *problem_task; /* the task that most recently failed or had to wait */
 };
 

@@ -45,20 +45,20 @@ static int fail_unknown_filter(const json_t *row, const char *filter, struct sw_
 static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 {
 	const char *filters[MAX_FILTERS];
-	size_t n = 0;
+	size_t n_filters = 0;
 
-	for (const char *f; (f = cli_option_nth_value(cli, "filter", n)) != NULL;) {
-		if (n == MAX_FILTERS)
+	for (const char *f; (f = cli_option_nth_value(cli, "filter", n_filters)) != NULL;) {
+		if (n_filters == MAX_FILTERS)
 			return sw_fail(err, SW_EINVAL, "too many filters (the limit is %d)",
 				       MAX_FILTERS);
 		if (strchr(f, '=') == NULL)
 			return sw_fail(err, SW_EINVAL, "filter \"%s\": expected KEY=VALUE", f);
 		if (json_array_size(rows) > 0 && !filter_key_is_known(json_array_get(rows, 0), f))
 			return fail_unknown_filter(json_array_get(rows, 0), f, err);
-		filters[n++] = f;
+		filters[n_filters++] = f;
 	}
 	for (size_t i = json_array_size(rows); i-- > 0;)
-		if (!filter_row_matches(json_array_get(rows, i), filters, n))
+		if (!filter_row_matches(json_array_get(rows, i), filters, n_filters))
 			json_array_remove(rows, i);
 	return 0;
 }
@@ -202,7 +202,7 @@ char *cli_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 					    ? protocols[ports[i]->protocol]
 					    : "?";
 
-		/* A task shows only host-mode ports; a service shows only the others. */
+		/* List only host-mode ports for a task, and only the other ports for a service. */
 		if (is_host_mode != (t != NULL))
 			continue;
 		sw_buf_addf(&b, "%s%s:%u->%u/%s", b.len > 0 ? ", " : "",

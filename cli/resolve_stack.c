@@ -34,15 +34,17 @@ int resolve_images_for_stack(struct cli *cli, const struct compose_result *loade
 			     enum resolve_policy policy, struct sw_error *err)
 {
 	sw_auto(object_list) struct object_list deployed_services = {0};
-	sw_automsg Pb__Stack *stack = NULL;
+	sw_automsg Pb__Stack *deployed_stack = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_get(c, PB__KIND__KIND_STACK, loaded_stack->spec->name, &stack, err);
+		rc = client_get(c, PB__KIND__KIND_STACK, loaded_stack->spec->name, &deployed_stack,
+				err);
 	if (rc == 0)
-		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0 /* any service */,
-					0 /* any node */, &deployed_services, err);
+		rc = cli_fetch_filtered(cli, PB__KIND__KIND_SERVICE, deployed_stack->id,
+					0 /* any service */, 0 /* any node */, &deployed_services,
+					err);
 	else if (rc == SW_ENOTFOUND)
 		rc = 0;
 	if (rc == 0)

@@ -49,12 +49,12 @@ static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 		sw_autofree char *target = target_path(option->name, option->value);
 
 		for (size_t k = 0; target != NULL && k < i; k++) {
-			sw_autofree char *other =
+			sw_autofree char *earlier_target =
 				sw_streq(cli->options[k].name, option->name)
 					? target_path(option->name, cli->options[k].value)
 					: NULL;
 
-			if (other != NULL && sw_streq(other, target))
+			if (earlier_target != NULL && sw_streq(earlier_target, target))
 				return sw_fail(
 					err, SW_EINVAL,
 					"--%s: \"%s\": an earlier option already has the target %s",

@@ -44,7 +44,7 @@ static const struct option_handler handlers[] = {
 #define X(name, letter, placeholder, setter, help) {name, flag_set_##setter, NULL},
 		SERVICE_SHORT_OPTIONS(X)
 #undef X
-#define X(name, letter, setter, help) {name, NULL, flag_switch_##setter},
+#define X(name, letter, setter, help) {name, NULL, flag_set_bool_##setter},
 			SERVICE_SWITCHES(X)
 #undef X
 #define X(name, placeholder, setter, help) {name, flag_add_##setter, NULL},

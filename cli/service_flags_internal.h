@@ -25,8 +25,8 @@ int invalid_flag_value_error(const char *expected, const char *value, struct sw_
 void clear_string_list(char **strings, size_t *n);
 
 /*
- * The flag_set_* functions apply options that take one value, and the flag_switch_* functions apply
- * on/off options. Both kinds are defined in service_values.c.
+ * The flag_set_bool_* functions apply boolean options. The other flag_set_* functions apply options
+ * that take one value. Both kinds are defined in service_values.c.
  */
 #define X(name, placeholder, setter, help) \
 	int flag_set_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
@@ -36,7 +36,7 @@ SERVICE_VALUE_OPTIONS(X)
 	int flag_set_##setter(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_SHORT_OPTIONS(X)
 #undef X
-#define X(name, letter, setter, help) void flag_switch_##setter(Pb__ServiceSpec *s, bool on);
+#define X(name, letter, setter, help) void flag_set_bool_##setter(Pb__ServiceSpec *s, bool on);
 SERVICE_SWITCHES(X)
 #undef X
 

@@ -469,7 +469,7 @@ RM(network)
 	return remove_if(s->task->networks, &s->task->n_networks, network_matches, value, err);
 }
 
-/* A port is not added if the service already has an identical one. */
+/* Skips any port that is identical to one of the service's existing ports. */
 ADD(port)
 {
 	Pb__PortConfig **ports = NULL;

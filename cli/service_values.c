@@ -112,7 +112,10 @@ static int parse_enum(const char *const *enum_names, const char *value, int *ret
 		return parse(value, &s->field, err); \
 	}
 
-/* Defines a setter for a field of a submessage, which is created when first needed. */
+/*
+ * Defines a setter for a field of a submessage. The setter creates the submessage if necessary.
+ * `snake_name` is the name of `Type` in snake case, without the Pb__ prefix.
+ */
 #define NESTED_SETTER(name, parent, Type, snake_name, field, parse) \
 	SETTER(name)                                                \
 	{                                                           \
@@ -377,13 +380,13 @@ SETTER(schedule_suspend)
 /* ---- switches (boolean options) ---- */
 
 /* Applies the --init option. */
-void flag_switch_init(Pb__ServiceSpec *s, bool on)
+void flag_set_bool_init(Pb__ServiceSpec *s, bool on)
 {
 	s->task->container->_init_case = PB__CONTAINER_SPEC___INIT_INIT;
 	s->task->container->init = on;
 }
 
-void flag_switch_no_healthcheck(Pb__ServiceSpec *s, bool on)
+void flag_set_bool_no_healthcheck(Pb__ServiceSpec *s, bool on)
 {
 	Pb__ContainerSpec *c = s->task->container;
 
@@ -395,12 +398,12 @@ void flag_switch_no_healthcheck(Pb__ServiceSpec *s, bool on)
 	msg_add_str(&c->healthcheck->test, &c->healthcheck->n_test, "NONE");
 }
 
-void flag_switch_read_only(Pb__ServiceSpec *s, bool on)
+void flag_set_bool_read_only(Pb__ServiceSpec *s, bool on)
 {
 	s->task->container->read_only = on;
 }
 
-void flag_switch_tty(Pb__ServiceSpec *s, bool on)
+void flag_set_bool_tty(Pb__ServiceSpec *s, bool on)
 {
 	s->task->container->tty = on;
 }

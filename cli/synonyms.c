@@ -9,7 +9,7 @@
 
 /*
  * Docker's command names and our equivalents. The first matching row applies. If its `our_name` is
- * empty, the matched words are dropped. A row that maps a name to itself keeps a later, more
+ * empty, the matched words are dropped. A row that maps a name to itself prevents a later, more
  * general row from changing that name.
  */
 static const struct {

@@ -114,8 +114,8 @@ static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 	bool converged = outcome_has_converged(&w->observed, s);
 
 	return (struct board_row){.name = s->spec->name,
-				  .running = tally.running,
-				  .desired = tally.desired,
+				  .running = tally.n_running,
+				  .desired = tally.n_desired,
 				  .state = outcome_state_text(&w->observed, s),
 				  .reason = tally.problem_task != NULL && !converged
 						    ? tally.problem_task->message

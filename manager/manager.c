@@ -321,11 +321,11 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 
 	if (is_leader != m->is_leader)
 		sw_info(is_leader ? "leading" : "following", SW_ID("leader", leader_id));
-	/* On a newly elected leader, `leader_id` is set in an earlier call than `is_leader`. */
+	/* On a new leader, this runs with `leader_id` set before `is_leader` becomes true. */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->had_long_leaderless_period =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
-	/* A cluster's level is the version of its data format. */
+	/* The leader must support the cluster's level (the version of its data format). */
 	if (is_leader && level_check_cluster_not_too_old(lowest_supported_level,
 							 store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
@@ -373,7 +373,7 @@ static void manager_on_members_update(struct sw_deferred *deferred)
 		return;
 	links_update(m); /* the links are the connections to the other managers */
 	if (m->dispatcher != NULL)
-		dispatcher_managers_changed(m->dispatcher);
+		dispatcher_on_managers_changed(m->dispatcher);
 	membership_reconcile(m);
 }
 

@@ -100,8 +100,8 @@ static void join_on_added(void *arg, int rc, uint64_t index)
 }
 
 /*
- * A new member is added to the group only after it has been recorded in its node object; otherwise
- * membership_reconcile would remove it as an orphan.
+ * A new member is added to the group only after its Raft ID has been recorded in its node object.
+ * Otherwise membership_reconcile would remove the member as an orphan.
  */
 static void join_on_new_member_recorded(void *arg, int rc, const struct sw_error *err)
 {

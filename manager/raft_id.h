@@ -12,8 +12,8 @@
 #include <stdint.h>
 
 /*
- * Reads the ID, or generates one. If the previous ID was retired, its log is first moved to
- * "raft.removed".
+ * Reads the ID, or generates one. If the previous ID was retired, the old Raft log is first moved
+ * to the folder "raft.removed".
  */
 int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err);
 /* Marks the ID as retired, because the group has removed this manager. */

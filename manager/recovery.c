@@ -3,8 +3,8 @@
  * this manager. The state comes from this manager's log (after a permanent loss of quorum) or from
  * a backup.
  *
- * After a loss of quorum, the operator requests a recovery. The manager lists the unreachable
- * managers in a marker file in its state folder, and then exits. On its next start, the manager
+ * After a loss of quorum, the operator requests a recovery. This manager writes the IDs of the
+ * unreachable managers to a marker file in its state folder, and then exits. On its next start, it
  * creates the group and then removes the marker. If it crashes between these two steps, the
  * recovery is repeated, which is safe because no other manager has joined yet.
  */
@@ -144,10 +144,10 @@ int recovery_schedule_for_next_start(void *arg, struct sw_error *err)
 	sw_autofree char *path = marker_path(arg);
 	struct sw_buf lost_ids = SW_BUF_INIT(MARKER_BYTES_MAX);
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
-	size_t n = membership_list_managers(arg, managers, CLUSTER_MANAGERS_MAX);
+	size_t n_managers = membership_list_managers(arg, managers, CLUSTER_MANAGERS_MAX);
 	int rc;
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_managers; i++)
 		if (!managers[i].reachable)
 			sw_buf_addf(&lost_ids, "%s\n", sw_id_format(managers[i].node_id).text);
 	rc = sw_write_file(path, lost_ids.data, lost_ids.len, 0600, err);
@@ -188,10 +188,11 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	const struct consensus_fsm fsm = recovery_fsm(&r);
 	sw_autofree char *path = marker_path(m);
 	sw_autofree char *marker = NULL;
-	size_t n = 0;
+	size_t marker_len = 0;
 	int rc;
 
-	if (sw_read_file(path, MARKER_BYTES_MAX, &marker, &n, NULL) != 0 || n == 0)
+	if (sw_read_file(path, MARKER_BYTES_MAX, &marker, &marker_len, NULL) != 0 ||
+	    marker_len == 0)
 		return 0;
 	r.lost_ids = marker;
 	r.store = store_new();
@@ -203,7 +204,8 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	if (rc == 0)
 		sw_info("cluster recovered: this node is now the only manager");
 	/*
-	 * Pretend that the leader was lost long ago, so that agents get extra time to reconnect.
+	 * Agents get extra time to reconnect after a long period without a leader, so pretend that
+	 * the leader was lost long ago.
 	 */
 	m->leaderless_since_ms = 1;
 	return rc;
@@ -222,18 +224,18 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 	const struct consensus_fsm fsm = recovery_fsm(&r);
 	sw_autofree char *path = backup_path(m);
 	char *state = NULL;
-	size_t n = 0;
-	int rc = sw_read_file(path, CLUSTER_BACKUP_STATE_BYTES_MAX, &state, &n, err);
+	size_t state_len = 0;
+	int rc = sw_read_file(path, CLUSTER_BACKUP_STATE_BYTES_MAX, &state, &state_len, err);
 
 	if (rc == 0)
-		rc = store_restore(r.store, state, n, err);
+		rc = store_restore(r.store, state, state_len, err);
 	if (rc == 0)
 		rc = consensus_bootstrap_from_state(
 			raft_dir, m->raft_id, m->options.advertise_address,
 			store_applied_index(r.store), m->bootstrap->term, &fsm,
 			recovery_on_new_raft_group, err);
 	if (state != NULL)
-		explicit_bzero(state, n);
+		explicit_bzero(state, state_len);
 	free(state);
 	store_free(r.store);
 	m->leaderless_since_ms = 1; /* long ago, so agents get extra time to reconnect */

@@ -16,12 +16,12 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 	Pb__TurnReply reply = PB__TURN_REPLY__INIT;
 	struct turn_request req = {.node_id = rpc_stream_peer(s)->node_id};
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
-	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	const char *reason_to_wait;
 
 	(void)msg;
 	req.is_leader = req.node_id == m->node_id;
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_members; i++) {
 		bool is_other_manager = membership_node_id(m, members[i].raft_id) != req.node_id;
 
 		req.n_other_managers += is_other_manager;

@@ -4,8 +4,8 @@
  *
  * Containers, the host and the gate (a node's routing namespace) reach each other at internal
  * addresses. Only IPv4 addresses are allocated, and each of them has an IPv6 counterpart. The
- * counterpart consists of a unique local prefix (RFC 4193), with the IPv4 address in the last 32
- * bits. All clusters can share the prefix, because these addresses never leave a host except inside
+ * counterpart consists of a Unique Local Address prefix (RFC 4193) followed by the IPv4 address.
+ * All clusters can use the same prefix, because these addresses never leave a host except inside
  * VXLAN packets. The prefix length of an IPv6 subnet is that of its IPv4 counterpart plus 96.
  */
 #pragma once

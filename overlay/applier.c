@@ -3,12 +3,13 @@
  * changes in batches (struct sync_batch). The appliers share one file descriptor table, which is
  * separate from the table that the rest of the process uses.
  *
- * They need a separate table because libnftables calls select(), which aborts the process if a
+ * The table is separate because libnftables calls select(), which aborts the process if a
  * descriptor is above 1023. An agent has thousands of descriptors, whereas the appliers' table
- * holds only a few dozen. Pointers to batches pass through a socket in both directions. Descriptors
- * that an applier opens for the loop are sent through the same socket (SCM_RIGHTS). As a further
- * benefit of the separate table, the agent's child processes can't inherit descriptors that a
- * library opened in an applier.
+ * holds only a few dozen. As a further benefit, the agent's child processes can't inherit
+ * descriptors that a library opened in an applier.
+ *
+ * Each applier is connected to the loop by a socket, which carries pointers to batches in both
+ * directions. It also carries the descriptors that the applier opens for the loop (SCM_RIGHTS).
  */
 #include "base/assert.h"
 #include "base/mem.h"

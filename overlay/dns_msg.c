@@ -37,13 +37,13 @@ static bool is_name_byte(uint8_t c)
 }
 
 /**
- * Reads the name in a question. It is the first name in the message, so a compression pointer would
- * have nothing to refer to and is an error. Labels with characters that can't appear in a host name
- * are rejected too. Returns the offset after the name, or 0 if the name is invalid.
+ * Reads the name in a question. A compression pointer is rejected, because there is no earlier name
+ * in the message for it to point to. Labels with characters that can't appear in a host name are
+ * rejected too. Returns the offset after the name, or 0 if the name is invalid.
  */
 static size_t read_name(const uint8_t *p, size_t n, size_t offset, char out[DNS_NAME_SIZE])
 {
-	size_t len = 0, start = offset;
+	size_t out_len = 0, start = offset;
 
 	for (;;) {
 		uint8_t label_len;
@@ -56,20 +56,20 @@ static size_t read_name(const uint8_t *p, size_t n, size_t offset, char out[DNS_
 		if (label_len > LABEL_MAX || label_len > n - offset ||
 		    offset + label_len - start > WIRE_NAME_MAX - 1)
 			return 0;
-		if (len > 0)
-			out[len++] = '.';
+		if (out_len > 0)
+			out[out_len++] = '.';
 		for (uint8_t i = 0; i < label_len; i++) {
 			if (!is_name_byte(p[offset + i]))
 				return 0;
-			out[len++] = (char)tolower(p[offset + i]);
+			out[out_len++] = (char)tolower(p[offset + i]);
 		}
 		offset += label_len;
 	}
-	out[len] = 0;
+	out[out_len] = 0;
 	return offset;
 }
 
-/** Skips a name that may end in a compression pointer. Returns the offset after it, or 0. */
+/** Skips a name, which may be compressed. Returns the offset after it, or 0 if it is invalid. */
 static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 {
 	while (offset < n) {
@@ -89,16 +89,16 @@ static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 /**
  * Checks the authority and additional records, and reads the EDNS payload size from the OPT record.
  */
-static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsigned count,
+static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsigned n_records,
 			       struct dns_query *q)
 {
-	for (unsigned i = 0; i < count; i++) {
-		uint16_t len;
+	for (unsigned i = 0; i < n_records; i++) {
+		uint16_t data_len;
 
 		offset = skip_name(p, n, offset);
 		if (offset == 0 || n - offset < RECORD_FIELDS_SIZE)
 			return false;
-		len = get16(p + offset + 8);
+		data_len = get16(p + offset + 8);
 		if (get16(p + offset) == DNS_OPT) {
 			if (q->has_edns)
 				return false;
@@ -107,9 +107,9 @@ static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsign
 				q->udp_size = get16(p + offset + 2);
 		}
 		offset += RECORD_FIELDS_SIZE;
-		if (len > n - offset)
+		if (data_len > n - offset)
 			return false;
-		offset += len;
+		offset += data_len;
 	}
 	return true;
 }
@@ -139,14 +139,14 @@ bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret)
 }
 
 bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_end,
-		      const uint8_t *answer, size_t n)
+		      const uint8_t *answer, size_t answer_len)
 {
-	if (question_end > query_len || n < DNS_HEADER_SIZE || (answer[2] & QR) == 0 ||
+	if (question_end > query_len || answer_len < DNS_HEADER_SIZE || (answer[2] & QR) == 0 ||
 	    memcmp(query, answer, 2) != 0)
 		return false;
 	if (get16(answer + 4) == 0) /* some servers omit the question in error responses */
 		return (answer[3] & 15) != DNS_OK;
-	if (get16(answer + 4) != 1 || n < question_end)
+	if (get16(answer + 4) != 1 || answer_len < question_end)
 		return false;
 	for (size_t i = DNS_HEADER_SIZE; i < question_end; i++)
 		if (tolower(query[i]) != tolower(answer[i]))

@@ -51,7 +51,7 @@ bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
  * question (ignoring case). `question_end` is the offset in `query` at which the question ends.
  */
 bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_end,
-		      const uint8_t *answer, size_t n);
+		      const uint8_t *answer, size_t answer_len);
 
 struct dns_answer {
 	uint8_t rcode;

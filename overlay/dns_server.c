@@ -19,7 +19,7 @@
 enum {
 	UPSTREAMS_MAX = 3,
 	UPSTREAM_TIMEOUT_MS = 4000,
-	DEFER_MAX_MS = 3000,  /* less than the five seconds after which resolvers retry */
+	DEFER_MAX_MS = 3000,  /* must be under five seconds, after which clients retry */
 	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries, summed over all sandboxes */
 	BUSY_THRESHOLD = 8,   /* a sandbox with at least this many queries in flight is busy */
 	NETWORKS_MAX = 64,
@@ -39,7 +39,7 @@ struct dns_server {
 	struct sw_list deferred_queries; /* struct deferred_query */
 	char recv_buffer[DNS_MESSAGE_MAX + 1];
 	bool uses_resolv_conf; /* `upstreams` was read from /etc/resolv.conf */
-	/* The file's modification time and inode number, which are used to detect changes. */
+	/* The modification time and inode number of /etc/resolv.conf, to detect changes. */
 	struct timespec resolv_mtime;
 	ino_t resolv_ino;
 };
@@ -345,7 +345,7 @@ static void deferred_query_free(struct deferred_query *deferred)
 	free(deferred);
 }
 
-/** Answers, forwards or defers the query. It is not deferred beyond `deadline_ms`. */
+/** Answers, forwards or defers the query. A query is never deferred beyond `deadline_ms`. */
 static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			 const struct sockaddr *from, uint64_t deadline_ms)
 {

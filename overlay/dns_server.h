@@ -4,8 +4,8 @@
  * sandbox's networks. It forwards all other queries to upstream servers, through sockets in the
  * host's network namespace. It runs entirely on the event loop's thread.
  *
- * A query for a name inside the cluster is answered once one of the name's addresses is reachable.
- * Until then, the query is deferred, for a few seconds at most.
+ * A query for a name inside the cluster is deferred until at least one of the name's addresses is
+ * reachable, but for a few seconds at most.
  */
 #pragma once
 
@@ -20,8 +20,8 @@ typedef size_t dns_get_views_fn(void *arg, uint64_t task_id, const struct view *
 
 /**
  * `upstreams` is a NULL-terminated list. If it is NULL, the servers in /etc/resolv.conf are used.
- * Until the server is freed, it holds a reference on `refcount`. This lets the caller wait for the
- * server to finish closing.
+ * The new dns_server holds a reference on `refcount` until it is freed, so the caller can wait for
+ * it to finish closing.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,
 				  char *const *upstreams, dns_get_views_fn *get_views, void *arg);

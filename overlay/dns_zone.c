@@ -80,12 +80,13 @@ static const char *strip_network_suffix(const struct view *v, const char *name, 
 					size_t size)
 {
 	const char *network = network_name(v);
-	size_t n = strlen(name), suffix_len = strlen(network);
+	size_t name_len = strlen(name), suffix_len = strlen(network);
 
-	if (suffix_len == 0 || n < suffix_len + 2 || n - suffix_len > size ||
-	    name[n - suffix_len - 1] != '.' || strcasecmp(name + n - suffix_len, network) != 0)
+	if (suffix_len == 0 || name_len < suffix_len + 2 || name_len - suffix_len > size ||
+	    name[name_len - suffix_len - 1] != '.' ||
+	    strcasecmp(name + name_len - suffix_len, network) != 0)
 		return name;
-	snprintf(buffer, size, "%.*s", (int)(n - suffix_len - 1), name);
+	snprintf(buffer, size, "%.*s", (int)(name_len - suffix_len - 1), name);
 	return buffer;
 }
 

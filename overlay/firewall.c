@@ -178,8 +178,8 @@ static bool accepts_or_jumps(const struct firewall *f, const struct chain *c, co
  * Whether another program's rules accept traffic from the gate. For example, firewalld accepts that
  * traffic if the gate's interface is in one of its zones.
  */
-static bool is_already_permitted(const struct firewall *f, const struct chain *c,
-				 const struct firewall_config *config)
+static bool other_rules_accept_gate_traffic(const struct firewall *f, const struct chain *c,
+					    const struct firewall_config *config)
 {
 	for (size_t i = 0; i < f->n_chains; i++) {
 		const struct chain *other = &f->chains[i];
@@ -296,7 +296,7 @@ static bool table_needs_our_chain(const struct firewall *f, const struct chain *
 	for (size_t i = 0; !config->remove_all && i < f->n_chains; i++)
 		if (f->chains[i].has_forward_hook && sw_streq(f->chains[i].table, c->table) &&
 		    sw_streq(f->chains[i].family, c->family) &&
-		    !is_already_permitted(f, c, config) &&
+		    !other_rules_accept_gate_traffic(f, c, config) &&
 		    find_jump_position(f, &f->chains[i], config, &position))
 			return true;
 	return false;
@@ -318,7 +318,7 @@ static struct change diff_chain(const struct firewall *f, const struct chain *c,
 	struct change change = {.chain = c, .config = config};
 	size_t n_jumps = count_our_jumps(c, config);
 
-	if (config->remove_all || is_already_permitted(f, c, config) ||
+	if (config->remove_all || other_rules_accept_gate_traffic(f, c, config) ||
 	    !find_jump_position(f, c, config, &change.position)) {
 		/* Our chain can only be deleted after all jumps to it have been deleted. */
 		change.remove_our_chain = our_chain != NULL &&
@@ -395,7 +395,7 @@ static void append_iptables_change(const struct change *change, struct sw_buf *o
 {
 	const struct chain *c = change->chain;
 	const char *our_chain = change->config->chain_name;
-	size_t n_preceding = 0;
+	size_t n_rules_before_jump = 0;
 	struct rule r;
 
 	if (!change->write_our_chain && !change->add_jump && !change->remove_jumps &&
@@ -414,10 +414,10 @@ static void append_iptables_change(const struct change *change, struct sw_buf *o
 		if (jumps_to_our_chain(&c->rules[i - 1], change->config))
 			sw_buf_addf(out, "-D %s %zu\n", c->name, i);
 	for (size_t i = 0; i < change->position; i++)
-		n_preceding += !jumps_to_our_chain(&c->rules[i], change->config);
+		n_rules_before_jump += !jumps_to_our_chain(&c->rules[i], change->config);
 	if (change->add_jump)
 		sw_buf_addf(out, "-I %s %zu -m comment --comment \"%s\" -j %s\n", c->name,
-			    n_preceding + 1, jump_comment, our_chain);
+			    n_rules_before_jump + 1, jump_comment, our_chain);
 	if (change->remove_our_chain)
 		sw_buf_addf(out, "-X %s\n", our_chain);
 	sw_buf_add_str(out, "COMMIT\n");

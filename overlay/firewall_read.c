@@ -36,7 +36,7 @@ static const char *get_string(const json_t *object, const char *key)
 	return s != NULL ? s : "";
 }
 
-/* Records a match on an interface name. For any other match, just sets has_other_matches. */
+/* Records a match on an interface name. Any other kind of match only sets has_other_matches. */
 static void read_match(struct rule *r, const json_t *match)
 {
 	const json_t *meta = json_object_get(json_object_get(match, "left"), "meta");

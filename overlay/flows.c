@@ -23,7 +23,7 @@ struct flow_search {
 	const struct flow_filter *filters;
 	size_t n_filters;
 	/* used if `matches` is matches_udp_predicate */
-	bool (*should_end)(const void *arg, const struct udp_flow *f);
+	bool (*should_terminate)(const void *arg, const struct udp_flow *f);
 	const void *arg;
 	/* copies of the matching entries */
 	struct nf_conntrack **found;
@@ -64,8 +64,8 @@ static bool filter_matches(const struct flow_filter *f, const struct nf_conntrac
 static bool matches_any_filter(const struct flow_search *s, const struct nf_conntrack *ct)
 {
 	/*
-	 * Most entries belong to closed connections. They need not be deleted, because the next SYN
-	 * from the same port replaces them.
+	 * Most entries belong to closed connections. Such an entry need not be deleted, because the
+	 * next SYN from the same port replaces it.
 	 */
 	if (nfct_get_attr_u8(ct, ATTR_TCP_STATE) == TCP_CONNTRACK_TIME_WAIT)
 		return false;
@@ -84,7 +84,7 @@ static bool matches_udp_predicate(const struct flow_search *s, const struct nf_c
 	f.destination = original_destination(ct);
 	f.receiver = reply_source(ct);
 	f.port = ntohs(nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST));
-	return s->should_end(s->arg, &f);
+	return s->should_terminate(s->arg, &f);
 }
 
 static int flows_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *ct, void *data)
@@ -100,8 +100,8 @@ static int flows_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *
 }
 
 /*
- * A conntrack dump walks the entries of all namespaces, which takes tens of milliseconds. This
- * namespace's entry count can be read without a dump, so the dump is skipped if the count is 0.
+ * A conntrack dump walks the entries of all network namespaces, which takes tens of milliseconds.
+ * The current namespace's entry count is cheap to read, so the dump is skipped if that count is 0.
  */
 static bool may_have_entries(void)
 {
@@ -207,11 +207,11 @@ int flows_terminate(const struct flow_filter *filters, size_t n, struct sw_error
 	return n == 0 ? 0 : find_and_end_flows(&s, err);
 }
 
-int flows_terminate_udp(bool (*should_end)(const void *arg, const struct udp_flow *f),
+int flows_terminate_udp(bool (*should_terminate)(const void *arg, const struct udp_flow *f),
 			const void *arg, struct sw_error *err)
 {
 	struct flow_search s = {
-		.matches = matches_udp_predicate, .should_end = should_end, .arg = arg};
+		.matches = matches_udp_predicate, .should_terminate = should_terminate, .arg = arg};
 
 	return find_and_end_flows(&s, err);
 }

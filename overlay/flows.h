@@ -22,6 +22,6 @@ struct udp_flow {
 	struct in6_addr receiver;    /* the destination address after NAT */
 	uint16_t port;               /* the port that the client sends to */
 };
-/** Terminates the UDP flows for which `should_end` returns true. */
-int flows_terminate_udp(bool (*should_end)(const void *arg, const struct udp_flow *f),
+/** Terminates the UDP flows for which `should_terminate` returns true. */
+int flows_terminate_udp(bool (*should_terminate)(const void *arg, const struct udp_flow *f),
 			const void *arg, struct sw_error *err) SW_MUST_CHECK;

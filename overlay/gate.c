@@ -107,7 +107,7 @@ static void record_stale_flow(struct gate *g, struct flow_filter filter)
 	g->stale_flows[g->n_stale_flows++] = (struct gate_stale_flow){g->generation + 1, filter};
 }
 
-static void record_removal(struct gate *g, struct gate_removal removal)
+static void record_node_or_port_removal(struct gate *g, struct gate_removal removal)
 {
 	removal.generation = g->generation + 1;
 	for (size_t i = 0; i < g->n_removals; i++) {
@@ -143,13 +143,14 @@ static int compare_peers(const void *a, const void *b)
  * Called for a node that is down or removed. Marks the connections to and from that node as stale,
  * so that clients get a prompt reset.
  */
-static void record_stale_node_flows(struct gate *g, uint32_t number)
+static void record_stale_node_flows(struct gate *g, uint32_t node_number)
 {
-	if (ordered_map_set(&g->down_nodes, ordered_map_id_key(number), g) != NULL)
+	if (ordered_map_set(&g->down_nodes, ordered_map_id_key(node_number), g) != NULL)
 		return;
-	record_stale_flow(
-		g, (struct flow_filter){.mark = number, .mask = UINT32_MAX, .all_protocols = true});
-	record_stale_flow(g, (struct flow_filter){.mark = GATE_MARK_FROM_REMOTE | number,
+	record_stale_flow(g, (struct flow_filter){.mark = node_number,
+						  .mask = UINT32_MAX,
+						  .all_protocols = true});
+	record_stale_flow(g, (struct flow_filter){.mark = GATE_MARK_FROM_REMOTE | node_number,
 						  .mask = UINT32_MAX,
 						  .all_protocols = true});
 }
@@ -167,7 +168,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		sw_new_n(struct remote_endpoint, ordered_map_count(&v->peers) + 1);
 	size_t n = 0;
 	bool unchanged;
-	uint32_t number = self != NULL ? self->number : 0;
+	uint32_t self_number = self != NULL ? self->number : 0;
 
 	for (const Pb__NodePeer *p; (p = ordered_map_next(&it)) != NULL;) {
 		if (p == self || (self != NULL && p->address == self->address) || p->number == 0 ||
@@ -180,7 +181,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		peers[n++] = (struct remote_endpoint){node_ingress_address(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
-	unchanged = g->node_number == number && n == g->n_peers &&
+	unchanged = g->node_number == self_number && n == g->n_peers &&
 		    (n == 0 || memcmp(peers, g->peers, n * sizeof *peers) == 0);
 	for (size_t i = 0, k = 0; i < g->n_peers && !unchanged; i++) {
 		while (k < n && peers[k].address < g->peers[i].address)
@@ -188,15 +189,16 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		if (k < n && peers[k].address == g->peers[i].address)
 			continue;
 		record_stale_node_flows(g, gate_peer_node_number(&g->peers[i]));
-		record_removal(g, (struct gate_removal){
-					  .node_number = gate_peer_node_number(&g->peers[i])});
+		record_node_or_port_removal(
+			g,
+			(struct gate_removal){.node_number = gate_peer_node_number(&g->peers[i])});
 	}
-	if (g->node_number != number)
+	if (g->node_number != self_number)
 		g->rebuild_generation = g->generation + 1;
 	free(g->peers);
 	g->peers = peers;
 	g->n_peers = n;
-	g->node_number = number;
+	g->node_number = self_number;
 	return !unchanged;
 }
 
@@ -239,7 +241,8 @@ static bool same_ports(const struct gate_service *a, const struct gate_service *
 	return a->n_ports == b->n_ports;
 }
 
-static struct gate_port_mapping *ingress_ports(const Pb__ServiceView *service_view, size_t *ret_n)
+static struct gate_port_mapping *build_port_mappings(const Pb__ServiceView *service_view,
+						     size_t *ret_n)
 {
 	struct gate_port_mapping *ports =
 		sw_new_n(struct gate_port_mapping, service_view->n_ports + 1);
@@ -275,9 +278,9 @@ static bool publishes_udp(const struct gate_service *s)
 
 /**
  * Records the connections that a change to a service makes stale. When a task or node stops getting
- * new connections, existing UDP flows would keep sending to it, so they must be ended. This step is
- * skipped for services without UDP ports, because finding the flows requires a scan of all of the
- * host's connections.
+ * new connections, its existing UDP flows must be ended, or they would keep sending to it. This
+ * step is skipped for services without UDP ports, because finding the flows requires a scan of all
+ * of the host's connections.
  */
 static void record_stale_service_flows(struct gate *g, const struct gate_service *old,
 				       const struct gate_service *new)
@@ -356,7 +359,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	enum readiness best;
 
 	s->id = service_view->service_id;
-	s->ports = ingress_ports(service_view, &s->n_ports);
+	s->ports = build_port_mappings(service_view, &s->n_ports);
 	best = best_local_readiness(g, v, service_view->service_id, self_id);
 	for (const Pb__Endpoint *e;
 	     (e = ordered_map_next_with_prefix(&it, service_view->service_id)) != NULL;) {
@@ -404,9 +407,9 @@ static void record_removed_ports(struct gate *g, const struct gate_service *old,
 	for (size_t i = 0; i < old->n_ports; i++)
 		if (!gate_service_publishes_port(new, old->ports[i].protocol,
 						 old->ports[i].published))
-			record_removal(g,
-				       (struct gate_removal){.protocol = old->ports[i].protocol,
-							     .published = old->ports[i].published});
+			record_node_or_port_removal(
+				g, (struct gate_removal){.protocol = old->ports[i].protocol,
+							 .published = old->ports[i].published});
 }
 
 /*
@@ -422,14 +425,14 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 	struct gate_service *old = ordered_map_get(&g->services, ordered_map_id_key(service_id)),
 			    *new;
 	const Pb__ServiceView *service_view = view_get_service(v, service_id);
-	static const struct gate_service empty;
+	static const struct gate_service empty_service;
 	enum change_level change;
 
 	if (service_view == NULL) {
 		if (old == NULL)
 			return UNCHANGED;
-		record_stale_service_flows(g, old, &empty);
-		record_removed_ports(g, old, &empty);
+		record_stale_service_flows(g, old, &empty_service);
+		record_removed_ports(g, old, &empty_service);
 		ordered_map_remove(&g->services, ordered_map_id_key(service_id));
 		gate_service_free(old);
 		return LAYOUT_CHANGED;
@@ -519,16 +522,16 @@ void gate_collect_stale_flows(const struct gate *g, uint64_t since_generation,
 
 void gate_trim_history(struct gate *g, uint64_t generation)
 {
-	size_t n_flows = 0, n_removals = 0;
+	size_t n_kept_flows = 0, n_kept_removals = 0;
 
 	for (size_t i = 0; i < g->n_stale_flows; i++)
 		if (g->stale_flows[i].generation > generation)
-			g->stale_flows[n_flows++] = g->stale_flows[i];
+			g->stale_flows[n_kept_flows++] = g->stale_flows[i];
 	for (size_t i = 0; i < g->n_removals; i++)
 		if (g->removals[i].generation > generation)
-			g->removals[n_removals++] = g->removals[i];
-	g->n_stale_flows = n_flows;
-	g->n_removals = n_removals;
+			g->removals[n_kept_removals++] = g->removals[i];
+	g->n_stale_flows = n_kept_flows;
+	g->n_removals = n_kept_removals;
 }
 
 /* ---- ports that the host forwards to the gate ---- */

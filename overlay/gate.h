@@ -74,9 +74,9 @@ void gate_append_commands(const struct gate *g, uint64_t since, struct sw_buf *o
  */
 void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out);
 /**
- * Appends conntrack filters that match the connections that became stale after `since_generation`.
- * The caller must terminate those connections after applying the nftables commands. *filters is a
- * dynamic array with length *n and capacity *cap.
+ * Appends conntrack filters that match the connections that became stale after `since_generation`,
+ * for example because their task or node is gone. The caller must terminate those connections after
+ * applying the nftables commands. *filters is a dynamic array with length *n and capacity *cap.
  */
 void gate_collect_stale_flows(const struct gate *g, uint64_t since_generation,
 			      struct flow_filter **filters, size_t *n, size_t *cap);

@@ -1,8 +1,10 @@
 /**
- * The definition of struct gate, private to gate.c (the model) and gate_text.c (the rules). The
- * gate is a network namespace. When a client connects to a published port, the gate routes the
- * connection to a task. A "generation" is one version of the gate's rules; its number increases
- * with each change.
+ * The gate is a network namespace. When a client connects to a published port, the gate routes the
+ * connection to a task. A "generation" is one version of the gate's nftables rules; its number
+ * increases with each change.
+ *
+ * This header is private to gate.c, which keeps struct gate up to date, and gate_text.c, which
+ * generates the rules from that struct.
  */
 #pragma once
 

@@ -104,8 +104,8 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 }
 
 /*
- * Adds an entry, or updates an identical one. Duplicates could make the list grow without limit,
- * because it can't be trimmed while a sandbox keeps failing to apply its rules.
+ * Adds an entry to lb->stale_flows, or updates an identical one. The list can't be trimmed while a
+ * sandbox keeps failing to apply its rules, so duplicates could make it grow without limit.
  */
 static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {
@@ -124,26 +124,26 @@ static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, boo
 }
 
 /**
- * Compares the service's backends with `new`, and records the connections that become stale.
- * All connections to a removed backend are stale. For a draining backend, only UDP flows are.
- * Returns true if the lists differ.
+ * Compares the service's backends with `new`, and records the connections that become stale: all
+ * connections to a removed backend, and the UDP flows to a draining backend. Returns true if the
+ * lists differ.
  */
 static bool diff_backends(struct lb *lb, const struct service *s, const struct backend *new,
-			  size_t n)
+			  size_t n_new)
 {
-	bool differs = s->n_backends != n;
+	bool differs = s->n_backends != n_new;
 	size_t k = 0;
 
 	for (size_t i = 0; i < s->n_backends; i++) {
 		const struct backend *old = &s->backends[i];
 
-		while (k < n && new[k].address < old->address)
+		while (k < n_new && new[k].address < old->address)
 			k++;
-		if (k == n || new[k].address != old->address)
+		if (k == n_new || new[k].address != old->address)
 			record_stale_flow(lb, s->vip, old->address, /* all_protocols */ true);
 		else if (old->accepting && !new[k].accepting)
 			record_stale_flow(lb, s->vip, old->address, /* all_protocols */ false);
-		differs = differs || k == n || new[k].address != old->address ||
+		differs = differs || k == n_new || new[k].address != old->address ||
 			  new[k].accepting != old->accepting;
 	}
 	return differs;
@@ -155,7 +155,7 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	struct service *s = ordered_map_get(&lb->services, ordered_map_id_key(id));
 	const Pb__ServiceView *service_view = view_get_service(v, id);
 	struct backend *backends = NULL;
-	size_t n;
+	size_t n_backends;
 	bool is_new;
 
 	if (service_view == NULL || service_view->vip == 0) {
@@ -167,7 +167,7 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 		s->last_change_generation = lb->generation + 1;
 		return;
 	}
-	n = collect_backends(v, id, &backends);
+	n_backends = collect_backends(v, id, &backends);
 	is_new = s == NULL || s->removed;
 	if (s == NULL) {
 		s = sw_new(struct service);
@@ -175,15 +175,15 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 		ordered_map_set(&lb->services, ordered_map_id_key(id), s);
 	}
 	s->vip = service_view->vip; /* constant for the life of the service */
-	if (!diff_backends(lb, s, backends, n) && !is_new) {
+	if (!diff_backends(lb, s, backends, n_backends) && !is_new) {
 		free(backends);
 		return;
 	}
 	free(s->backends);
 	s->backends = backends;
-	s->n_backends = n;
+	s->n_backends = n_backends;
 	s->removed = false;
-	s->round_robin_offset = (size_t)(round_robin_offset % (n > 0 ? n : 1));
+	s->round_robin_offset = (size_t)(round_robin_offset % (n_backends > 0 ? n_backends : 1));
 	s->last_change_generation = lb->generation + 1;
 }
 
@@ -295,9 +295,9 @@ static const char drop_resolver_icmp_rule[] =
 	"ip saddr 127.0.0.11 icmp type destination-unreachable drop";
 
 /**
- * Appends the commands for one service. They work regardless of the sandbox's existing rules. For a
- * removed service, the chain and the map element are added before they are deleted, since deleting
- * a missing object would fail.
+ * Appends the commands for one service. These commands work whatever rules the sandbox already has.
+ * For a removed service, the chain and the map element are added before they are deleted, since
+ * deleting a missing object would fail.
  */
 static void append_service(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {

@@ -14,7 +14,7 @@
 
 static const struct {
 	const char *name;
-	int type, protocol;
+	int socket_type, protocol;
 } protocols[] = {
 	[PB__PROTOCOL__TCP] = {"tcp", SOCK_STREAM, IPPROTO_TCP},
 	[PB__PROTOCOL__UDP] = {"udp", SOCK_DGRAM, IPPROTO_UDP},
@@ -147,23 +147,23 @@ static void append_ingress_rules(const char *name_prefix, const struct host_net_
  * that changes while clients are connecting.
  */
 static void append_ports_for_family(const char *name_prefix, const struct host_net_config *host,
-				    enum addr_family f, const struct nat_host_port *ports,
-				    size_t n_ports, const struct ingress_port *ingress_ports,
+				    enum addr_family f, const struct nat_host_port *host_ports,
+				    size_t n_host_ports, const struct ingress_port *ingress_ports,
 				    size_t n_ingress_ports, struct sw_buf *out)
 {
 	sw_autofree char *rule_start =
 		sw_asprintf("add rule %s %s_net published ", families[f].name, name_prefix);
 
 	append_set_elements(name_prefix, ingress_ports, n_ingress_ports, f, out);
-	for (size_t i = 0; i < n_ports; i++)
-		append_host_port_rule(&ports[i], f, rule_start, out);
+	for (size_t i = 0; i < n_host_ports; i++)
+		append_host_port_rule(&host_ports[i], f, rule_start, out);
 	if (host->node_number != 0)
 		append_ingress_rules(name_prefix, host, f, out);
 }
 
 /*
- * The priorities make these chains run just before the NAT chains of dockerd and other programs.
- * With equal priorities, whichever chain was created last would run first.
+ * These chains have priorities that put them just ahead of the NAT chains of dockerd and other
+ * programs. With equal priorities, whichever chain was created last would run first.
  */
 static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
 {
@@ -177,12 +177,12 @@ static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
 }
 
 /*
- * Clients must not connect directly to the node's ingress address, because they would bypass an
- * ingress port's binding to an address or interface.
+ * Clients must not connect directly to the node's ingress address, because they could then reach
+ * an ingress port that is bound to a different address or interface.
  *
  * Containers must not reach the address of any node's gate (node_mesh_address). They must not send
  * VXLAN packets to a node, because they could then impersonate other containers. Nor may they
- * connect to agents, whose only clients are managers and other agents. Containers may connect to
+ * connect to agents, which serve only managers and other agents. Containers may connect to
  * managers, however, because an operator's program may run in a container.
  */
 static void append_drop_rules(const struct host_net_config *host, enum addr_family f,
@@ -281,7 +281,7 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
 }
 
 void nat_append_port_rules(const char *name_prefix, const struct host_net_config *host,
-			   const struct nat_host_port *ports, size_t n_ports,
+			   const struct nat_host_port *host_ports, size_t n_host_ports,
 			   const struct ingress_port *ingress_ports, size_t n_ingress_ports,
 			   struct sw_buf *out)
 {
@@ -291,8 +291,8 @@ void nat_append_port_rules(const char *name_prefix, const struct host_net_config
 				    binding_kinds[i].set_name);
 		sw_buf_addf(out, "flush chain %s %s_net published\n", families[f].name,
 			    name_prefix);
-		append_ports_for_family(name_prefix, host, f, ports, n_ports, ingress_ports,
-					n_ingress_ports, out);
+		append_ports_for_family(name_prefix, host, f, host_ports, n_host_ports,
+					ingress_ports, n_ingress_ports, out);
 	}
 }
 
@@ -320,7 +320,7 @@ void nat_append_foreign_subnets(const char *name_prefix, const struct netns_stat
 
 static int open_probe_socket(const struct nat_host_port *p, int domain, struct sw_error *err)
 {
-	int fd = socket(domain, protocols[p->protocol].type | SOCK_CLOEXEC,
+	int fd = socket(domain, protocols[p->protocol].socket_type | SOCK_CLOEXEC,
 			protocols[p->protocol].protocol);
 	int on = 1;
 

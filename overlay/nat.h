@@ -27,12 +27,12 @@ struct nat_host_port {
 void nat_append_base_tables(const char *name_prefix, const struct host_net_config *host,
 			    struct sw_buf *out);
 /**
- * Replaces all published ports in one atomic change. `ports` are published on this host only.
+ * Replaces all published ports in one atomic change. `host_ports` are published on this host only.
  * `ingress_ports` are published on every node, and are forwarded to the gate (our routing
  * namespace).
  */
 void nat_append_port_rules(const char *name_prefix, const struct host_net_config *host,
-			   const struct nat_host_port *ports, size_t n_ports,
+			   const struct nat_host_port *host_ports, size_t n_host_ports,
 			   const struct ingress_port *ingress_ports, size_t n_ingress_ports,
 			   struct sw_buf *out);
 /** Replaces the set of subnets that other programs' containers use on this host. */

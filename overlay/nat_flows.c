@@ -69,7 +69,7 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 	       !task_publishes_port(m, f->port, receiver);
 }
 
-static bool should_end(const void *arg, const struct udp_flow *f)
+static bool should_terminate(const void *arg, const struct udp_flow *f)
 {
 	return nat_flow_is_stale(arg, f);
 }
@@ -108,7 +108,7 @@ int nat_end_stale_flows(const struct nat_mappings *m, struct sw_error *err)
 	mappings.n_local_addresses = copy_addresses(interfaces, local_addresses);
 	mappings.local_addresses = local_addresses;
 	freeifaddrs(interfaces);
-	rc = flows_terminate_udp(should_end, &mappings, err);
+	rc = flows_terminate_udp(should_terminate, &mappings, err);
 	free(local_addresses);
 	return rc;
 }

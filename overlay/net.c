@@ -1,9 +1,9 @@
 /*
  * This part of the networking code runs on the event loop. It stores the desired state, and sends
- * changes to an applier, a thread that configures the kernel. The changes go out in batches, one
- * batch at a time, and the results are reported to the caller. Each change sets a dirty flag and
- * schedules a deferred callback, which puts everything that is dirty into a batch. Every 30 s,
- * everything is marked dirty, so that drift is repaired.
+ * changes to an "applier" thread, which configures the kernel. The changes go out in batches, one
+ * batch at a time, and the results are reported through callbacks. Each change sets a dirty flag
+ * and schedules a deferred callback, which puts everything that is dirty into a batch. Every 30 s,
+ * everything is marked dirty, so that any drift from the desired state is repaired.
  *
  * A sandbox is a container's network namespace, and a view is the managers' description of a
  * network. The gate is the namespace that routes outbound traffic (egress) and published ports.
@@ -106,8 +106,8 @@ bool net_is_removing(const struct host_networking *n, uint64_t id, enum removal_
 }
 
 /*
- * VNI 0 stands for a network left by an earlier run. Its real VNI is not known, so its removal
- * conflicts with every overlay network.
+ * VNI 0 stands for a network left by an earlier run of the agent. That network's real VNI is not
+ * known, so its removal conflicts with every overlay network.
  */
 bool network_is_blocked_by_removal(const struct host_networking *n, const struct network *network)
 {
@@ -133,7 +133,7 @@ void net_queue_namespace_removal(struct host_networking *n, char *owned_path, ui
 }
 
 /** Returns the cleanup batch that is waiting to be submitted, creating it if necessary. */
-static struct sync_batch *get_cleanup_batch(struct host_networking *n)
+static struct sync_batch *ensure_cleanup_batch(struct host_networking *n)
 {
 	if (n->cleanup_batch == NULL) {
 		n->cleanup_batch = sync_batch_new(n->run_dir, n->name_prefix);
@@ -143,9 +143,9 @@ static struct sync_batch *get_cleanup_batch(struct host_networking *n)
 }
 
 static void batch_add_removals(struct sync_batch *batch, struct sync_removal *owned_removals,
-			       size_t count)
+			       size_t n_removals)
 {
-	for (size_t i = 0; i < count; i++) {
+	for (size_t i = 0; i < n_removals; i++) {
 		sw_grow(batch->removals, batch->cap_removals, batch->n_removals + 1);
 		batch->removals[batch->n_removals++] = owned_removals[i];
 	}
@@ -158,13 +158,14 @@ static void batch_add_removals(struct sync_batch *batch, struct sync_removal *ow
  */
 static void queue_cleanup(struct host_networking *n, const struct sync_batch *batch)
 {
-	size_t count = n->n_removals_after_batch;
+	size_t n_removals = n->n_removals_after_batch;
 
 	n->n_removals_after_batch = 0;
-	if (count > 0)
-		batch_add_removals(get_cleanup_batch(n), take_ptr(&n->removals_after_batch), count);
+	if (n_removals > 0)
+		batch_add_removals(ensure_cleanup_batch(n), take_ptr(&n->removals_after_batch),
+				   n_removals);
 	for (size_t i = 0; i < batch->sockets_to_close.n_fds; i++) {
-		struct sync_close_list *list = &get_cleanup_batch(n)->sockets_to_close;
+		struct sync_close_list *list = &ensure_cleanup_batch(n)->sockets_to_close;
 
 		sw_grow(list->fds, list->cap, list->n_fds + 1);
 		list->fds[list->n_fds++] = batch->sockets_to_close.fds[i];
@@ -185,12 +186,12 @@ static void start_cleanup(struct host_networking *n)
  */
 static void report_creation_failures(struct sw_list *failures)
 {
-	struct sw_list *l, ready;
+	struct sw_list *l, to_report;
 
-	sw_list_init(&ready);
+	sw_list_init(&to_report);
 	while ((l = sw_list_pop(failures)) != NULL)
-		sw_list_append(&ready, l);
-	while ((l = sw_list_pop(&ready)) != NULL) {
+		sw_list_append(&to_report, l);
+	while ((l = sw_list_pop(&to_report)) != NULL) {
 		struct creation_failure *failure = sw_list_entry(l, struct creation_failure, link);
 
 		if (failure->on_created != NULL)
@@ -250,8 +251,8 @@ static void notify_applied(const struct host_networking *n, struct network *netw
 	network->partly_applied_version = 0;
 	network->apply_failed = err != NULL;
 	/*
-	 * DNS answers contain only the addresses that are marked as applied. The view is marked
-	 * even after an error, so that an unrelated failure does not break name resolution.
+	 * DNS answers contain only the addresses that are marked as applied. We mark the view as
+	 * applied even after an error, so that an unrelated failure does not break name resolution.
 	 */
 	view_mark_applied(network->view, version);
 	if (!n->closing)
@@ -286,12 +287,12 @@ static void record_network_results(struct host_networking *n, const struct sync_
 unsigned net_count_unapplied_networks(const struct host_networking *n)
 {
 	struct ordered_map_iter it = ordered_map_begin(&n->networks);
-	unsigned count = 0;
+	unsigned n_unapplied = 0;
 
 	for (const struct network *network; (network = ordered_map_next(&it)) != NULL;)
-		count += network->dirty || network->partly_applied_version != 0 ||
-			 network->apply_failed;
-	return count;
+		n_unapplied += network->dirty || network->partly_applied_version != 0 ||
+			       network->apply_failed;
+	return n_unapplied;
 }
 
 const char *net_firewall_error(const struct host_networking *n)
@@ -412,10 +413,10 @@ static void net_on_tick(struct sw_timer *t)
 	struct host_networking *n = container_of(t, struct host_networking, tick_timer);
 	bool full_check_due = ++n->n_ticks % TICKS_PER_FULL_CHECK == 0;
 	/* These values change whenever the host's nftables or iptables rules change. */
-	uint32_t generation = rules_read_nft_generation(n->nft_generation_fd),
-		 fingerprint = n->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
-	bool rules_changed =
-		generation != n->host_nft_generation || fingerprint != n->iptables_fingerprint;
+	uint32_t nft_generation = rules_read_nft_generation(n->nft_generation_fd),
+		 iptables_fingerprint = n->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
+	bool rules_changed = nft_generation != n->host_nft_generation ||
+			     iptables_fingerprint != n->iptables_fingerprint;
 
 	fail_overdue_sandboxes(n);
 	net_check_underlay(n, full_check_due);
@@ -424,8 +425,8 @@ static void net_on_tick(struct sw_timer *t)
 		net_mark_all_dirty(n);
 	if (full_check_due)
 		net_lb_trim_history(n);
-	n->host_nft_generation = generation;
-	n->iptables_fingerprint = fingerprint;
+	n->host_nft_generation = nft_generation;
+	n->iptables_fingerprint = iptables_fingerprint;
 	n->needs_host_check = n->needs_host_check || rules_changed;
 	if (full_check_due || n->rules_need_retry || rules_changed)
 		net_schedule_batch(n);

@@ -6,8 +6,8 @@
  * The caller declares the desired state as sandboxes and views. A view is the managers' description
  * of a network. This module applies that state to the kernel at startup, after each change and
  * periodically. After a crash, everything can be recovered from the interface names and the mounts
- * below run_dir. Call all functions from the same libuv thread. Helper threads do the work in other
- * namespaces.
+ * below run_dir. Call all functions from the same libuv thread. Any work that requires entering
+ * another namespace runs on helper threads.
  */
 #pragma once
 
@@ -22,7 +22,7 @@ struct host_networking;
 
 struct net_options {
 	const char *run_dir; /* on tmpfs; holds the namespace mounts and saved state */
-	/* don't propagate the namespace mounts to other mount namespaces (ns_isolate_folder) */
+	/* if set, the mounts in run_dir don't reach other mount namespaces (ns_isolate_folder) */
 	bool isolate_mounts;
 	/**
 	 * Distinguishes the interface names of several agents on one host; up to 5 characters from
@@ -123,9 +123,9 @@ void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this when a task starts or stops accepting connections. The network's view reports the
- * change too, but may arrive too late: other nodes may already be forwarding connections to a new
- * task by then.
+ * Call this when a task starts or stops accepting connections. The next view will report the same
+ * change, but this node can't wait for it: other nodes may get that view first, and start
+ * forwarding connections to the new task.
  *
  * Returns true if the rules for published ports have yet to be updated. In that case `on_updated`
  * (which may be NULL) is called after the update, provided that the sandbox still exists. A later

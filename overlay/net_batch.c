@@ -91,8 +91,8 @@ void batch_add_networks(struct host_networking *n, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The ingress network is different once this node has a node number, and therefore
-		 * an ingress address. It then needs rules for published ports, so net_gate.c
+		 * The exception is the ingress network. Once this node has a node number (and thus
+		 * an ingress address), that network needs rules for published ports, so net_gate.c
 		 * reports the result after those rules have been applied.
 		 */
 		view_mark_applied(network->view, network->view->version);
@@ -125,8 +125,8 @@ static void add_sandboxes_in_state(struct host_networking *n, enum sandbox_state
 
 /*
  * When a task starts, the load-balancing rules must be updated in every sandbox on the task's
- * networks. With hundreds of sandboxes, that takes longer than creating a new sandbox. These
- * updates are therefore limited to a third of the applier's time while new sandboxes are waiting.
+ * networks. Updating hundreds of sandboxes takes longer than creating a new one. These updates are
+ * therefore limited to a third of the applier's time while new sandboxes are waiting.
  */
 void batch_add_sandboxes(struct host_networking *n, struct sync_batch *batch)
 {

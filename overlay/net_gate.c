@@ -3,7 +3,7 @@
  * description of the ingress network, called a view, and this file keeps the gate in sync with it.
  * Changes are collected in a batch, which another thread applies to the kernel.
  *
- * The lists of ports and nodes are saved on tmpfs. Without them, an agent that restarted while no
+ * The lists of ports and nodes are saved on tmpfs. Otherwise, an agent that restarted while no
  * manager was reachable would delete the rules for all published ports.
  */
 #include "base/fs.h"

@@ -2,10 +2,10 @@
  * Maintains the load-balancing rules for the virtual addresses of services. Each sandbox (a
  * container's network namespace) holds a copy of the rules for each network that it is attached to.
  *
- * A network's rules have a version number, called the generation. Each sandbox records which
- * generations it has. After a failed update, these are reset to 0, so that the next attempt starts
- * from scratch. `nft_generation` is a separate number: the kernel's count of the nftables changes
- * in a sandbox. It reveals changes made by other programs.
+ * A network's rules have a version number, called the generation. A sandbox records the generation
+ * of each copy that it holds. After a failed update, the sandbox's generations are reset to 0, so
+ * that the next attempt starts from scratch. `nft_generation` is a separate number: the kernel's
+ * count of the nftables changes in a sandbox. It reveals changes made by other programs.
  *
  * Updates are collected in a batch, which another thread applies to the kernel. A change to a
  * network counts as applied only when all of the network's sandboxes on this host are up to date.

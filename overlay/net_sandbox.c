@@ -357,8 +357,8 @@ void batch_add_ports(const struct host_networking *n, const struct sandbox *sand
 	for (size_t i = 0; sandbox->has_egress && i < sandbox->n_ports; i++) {
 		const struct net_port *p = &sandbox->ports[i];
 
-		sw_grow(batch->ports, batch->cap_ports, batch->n_ports + 1);
-		batch->ports[batch->n_ports++] = (struct nat_host_port){
+		sw_grow(batch->host_ports, batch->cap_host_ports, batch->n_host_ports + 1);
+		batch->host_ports[batch->n_host_ports++] = (struct nat_host_port){
 			.task_id = sandbox->task_id,
 			.protocol = p->protocol,
 			.published = p->published,

@@ -94,7 +94,11 @@ const struct kernel_link *netns_state_find_link(const struct netns_state *s, con
 	return NULL;
 }
 
-/* A foreign bridge is one that another program, such as Docker, has created for its containers. */
+/*
+ * A foreign bridge is one that another program, such as Docker, has created for its containers. A
+ * bridge is not foreign if one of its ports may lead to other hosts, or if its subnet contains the
+ * default gateway.
+ */
 bool link_is_foreign_bridge(const struct netns_state *s, int index)
 {
 	bool is_bridge = false;
@@ -295,14 +299,14 @@ static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers,
 	}
 }
 
-void plan_fdb_changes(const struct remote_endpoint *peers, size_t n, const char *device,
+void plan_fdb_changes(const struct remote_endpoint *peers, size_t n_peers, const char *device,
 		      const struct netns_state *actual, bool device_kept, struct plan *p)
 {
 	struct kernel_fdb_entry *fdb = sw_memdup(actual->fdb, actual->n_fdb * sizeof *fdb);
 
 	if (actual->n_fdb > 0)
 		qsort(fdb, actual->n_fdb, sizeof *fdb, compare_fdb_macs);
-	diff_sorted_fdb(peers, n, device, fdb, device_kept ? actual->n_fdb : 0, p);
+	diff_sorted_fdb(peers, n_peers, device, fdb, device_kept ? actual->n_fdb : 0, p);
 	free(fdb);
 }
 
@@ -355,27 +359,28 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 	const struct kernel_link *outer_link = netns_state_find_link(outer_state,
 								     desired->outer_veth_name),
 				 *inner_link;
-	int index = PLAN_ETH0_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
-	bool isolated = desired->network_id == 0; /* network ID 0 means the egress interface */
+	int inner_index = PLAN_ETH0_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
+	bool should_isolate =
+		desired->network_id == 0; /* network ID 0 means the egress interface */
 	static const struct netns_state empty_state;
-	char name[PLAN_NAME_SIZE];
+	char inner_name[PLAN_NAME_SIZE];
 	uint8_t mac[6];
 	struct plan_step *s;
 
-	snprintf(name, sizeof name, "eth%zu", i);
+	snprintf(inner_name, sizeof inner_name, "eth%zu", i);
 	mac_from_ipv4(desired->address, mac);
-	inner_link = netns_state_find_link(inner_state, name);
-	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
+	inner_link = netns_state_find_link(inner_state, inner_name);
+	if (inner_link == NULL || outer_link == NULL || inner_link->index != inner_index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {
 		if (inner_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER_NETNS, name);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER_NETNS, inner_name);
 		else if (outer_link != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER_NETNS, desired->outer_veth_name)
 				->network_id = desired->network_id;
 		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, desired->outer_veth_name);
 		s->network_id = desired->network_id;
-		snprintf(s->inner_name, sizeof s->inner_name, "%s", name);
-		s->inner_index = index;
+		snprintf(s->inner_name, sizeof s->inner_name, "%s", inner_name);
+		s->inner_index = inner_index;
 		s->mtu = desired->mtu;
 		memcpy(s->mac, mac, 6);
 		outer_link = inner_link = NULL;
@@ -388,19 +393,19 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 		s->master = master;
 	}
 	/*
-	 * Isolation needs its own step: it is a setting of the bridge port, which exists only after
-	 * the interface has joined the bridge.
+	 * Isolation is a setting of the bridge port. It needs its own step, because the port exists
+	 * only after the interface has joined the bridge.
 	 */
-	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
+	if (outer_link == NULL ? should_isolate : outer_link->isolated != should_isolate) {
 		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, desired->outer_veth_name);
 		s->network_id = desired->network_id;
-		s->isolated = isolated;
+		s->isolated = should_isolate;
 	}
 	if (inner_link == NULL || inner_link->mtu != desired->mtu || !inner_link->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, name)->mtu = desired->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER_NETNS, inner_name)->mtu = desired->mtu;
 	/* Only the egress interface gets an IPv6 address. */
 	plan_ensure_addr(p, PLAN_INNER_NETNS, inner_link != NULL ? inner_state : &empty_state,
-			 index, desired->address, desired->prefix_len,
+			 inner_index, desired->address, desired->prefix_len,
 			 sandbox->has_ipv6 && desired->network_id == 0);
 }
 

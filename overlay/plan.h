@@ -29,7 +29,7 @@ enum {
 	/*
 	 * VXLAN devices are created from within the host's namespace. Linux before 6.13 rejects an
 	 * index that is in use on the host, even though the new device ends up in another
-	 * namespace, so we use indexes that are too high for any host device to have.
+	 * namespace. We therefore choose indexes that are too high for any host device to have.
 	 */
 	PLAN_NET_VXLAN_INDEX = 1000001,  /* a network's vxlan0 */
 	PLAN_GATE_VXLAN_INDEX = 1000000, /* the gate's vx */
@@ -139,7 +139,7 @@ struct desired_sandbox_state {
 	bool has_ipv6;    /* egress supports IPv6 as well */
 };
 
-/** The gate, and the host's end of the link into it. */
+/** The gate, and the host's end of the link between the host and the gate. */
 struct host_net_config {
 	uint32_t gateway;   /* address of gw0, the sandboxes' gateway; the same on every node */
 	uint8_t prefix_len; /* in bits */
@@ -262,7 +262,7 @@ void plan_ensure_addr(struct plan *p, enum plan_side side, const struct netns_st
  * Plans the forwarding entries of a VXLAN device. `device_kept` is false if the device is being
  * recreated.
  */
-void plan_fdb_changes(const struct remote_endpoint *peers, size_t n, const char *device,
+void plan_fdb_changes(const struct remote_endpoint *peers, size_t n_peers, const char *device,
 		      const struct netns_state *actual, bool device_kept, struct plan *p);
 
 /**

@@ -19,7 +19,7 @@ static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_e
 {
 	sw_autoclose int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS;
-	char reason[STDERR_BYTES_MAX + 1] = "";
+	char stderr_text[STDERR_BYTES_MAX + 1] = "";
 	int status;
 
 	while (!sw_child_try_wait(pid, &status)) {
@@ -33,8 +33,8 @@ static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_e
 	if (status == 0)
 		return 0;
 	return sw_fail(err, SW_EIO, "%s failed: %s", name,
-		       pread(stderr_fd, reason, STDERR_BYTES_MAX, 0) > 0 ? reason
-									 : "no reason given");
+		       pread(stderr_fd, stderr_text, STDERR_BYTES_MAX, 0) > 0 ? stderr_text
+									      : "no reason given");
 }
 
 /** Reads the whole file from the beginning. */

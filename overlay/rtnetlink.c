@@ -453,21 +453,21 @@ static ssize_t receive_messages(struct rtnetlink *rtnl, struct sw_error *err)
 
 int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 {
-	unsigned n = rtnl->n_queued, n_answered = 0;
+	unsigned n_requests = rtnl->n_queued, n_answered = 0;
 	uint32_t first_seq = rtnl->seq;
 	int rc = 0;
 	ssize_t size;
 
-	if (n == 0)
+	if (n_requests == 0)
 		return 0;
 	size = send(nl_socket_get_fd(rtnl->socket), rtnl->send_buffer.data, rtnl->send_buffer.len,
 		    0);
 	sw_buf_reset(&rtnl->send_buffer);
 	rtnl->n_queued = 0;
-	rtnl->seq += n;
+	rtnl->seq += n_requests;
 	if (size < 0)
-		return sw_fail_sys(err, errno, "send a netlink batch of %u messages", n);
-	while (n_answered < n) {
+		return sw_fail_sys(err, errno, "send a netlink batch of %u messages", n_requests);
+	while (n_answered < n_requests) {
 		size = receive_messages(rtnl, err);
 		if (size < 0)
 			return (int)size;
@@ -478,7 +478,7 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 			uint32_t i = h->nlmsg_seq - first_seq;
 			struct nlmsgerr *e = nlmsg_data(h);
 
-			if (h->nlmsg_type != NLMSG_ERROR || i >= n)
+			if (h->nlmsg_type != NLMSG_ERROR || i >= n_requests)
 				continue;
 			n_answered++;
 			if (rc == 0 &&

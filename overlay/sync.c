@@ -1,5 +1,5 @@
 /*
- * Executes batches of network changes on an applier, a thread that configures the kernel.
+ * Executes batches of network changes on an applier thread, which configures the kernel.
  * A sandbox is a container's network namespace. The gate is the namespace that routes published
  * ports and outbound traffic (egress). An nftables generation is the kernel's count of the rule
  * changes in one namespace.
@@ -28,15 +28,15 @@
 #include <unistd.h>
 
 /*
- * Closing an nftables socket is slow, so it is normally deferred. Descriptors above this number are
- * closed at once, because libnftables needs a free descriptor below 1,024.
+ * Closing an nftables socket is slow, so the close is normally deferred. A descriptor above
+ * DEFERRED_FD_MAX is closed at once, because libnftables needs a free descriptor below 1,024.
  */
 enum { DEFERRED_FD_MAX = 511 };
 /*
- * Removals are split into batches, because the kernel can't create interfaces while it is removing
- * others.
+ * Interfaces are removed in groups of limited size, because the kernel can't create interfaces
+ * while it is removing others.
  */
-enum { REMOVAL_BATCH_SIZE = 100 };
+enum { REMOVAL_GROUP_SIZE = 100 };
 enum { RESOLVER_ADDRESS = INADDR_LOOPBACK + 10 }; /* 127.0.0.11 */
 
 struct sync_batch *sync_batch_new(const char *run_dir, const char *name_prefix)
@@ -81,7 +81,7 @@ void sync_batch_free(struct sync_batch *batch)
 	free(batch->networks);
 	free(batch->sandboxes);
 	free(batch->removals);
-	free(batch->ports);
+	free(batch->host_ports);
 	free(batch);
 }
 
@@ -136,7 +136,7 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 {
 	struct rtnetlink_namespaces namespaces = {outer != NULL ? outer->fd : -1,
 						  inner != NULL ? inner->fd : -1};
-	struct rtnetlink *previous = NULL;
+	struct rtnetlink *previous_rtnl = NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < p->n_steps && rc == 0; i++) {
@@ -146,14 +146,14 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 					 : is_inner              ? inner->rtnl
 								 : outer->rtnl;
 
-		if (previous != NULL && rtnl != previous)
-			rc = rtnetlink_flush(previous, err);
+		if (previous_rtnl != NULL && rtnl != previous_rtnl)
+			rc = rtnetlink_flush(previous_rtnl, err);
 		if (rc == 0)
 			rc = rtnetlink_queue_step(rtnl, s, &namespaces, err);
-		previous = rtnl;
+		previous_rtnl = rtnl;
 	}
-	if (previous != NULL) {
-		int flush_rc = rtnetlink_flush(previous, rc == 0 ? err : NULL);
+	if (previous_rtnl != NULL) {
+		int flush_rc = rtnetlink_flush(previous_rtnl, rc == 0 ? err : NULL);
 
 		rc = rc == 0 ? flush_rc : rc;
 	}
@@ -272,14 +272,14 @@ static int read_outer_links(const struct netns *bridge_ns,
  * Adds a branch: an overflow bridge that is linked to the gate's main bridge. Each branch serves up
  * to PLAN_SANDBOXES_PER_BRIDGE sandboxes.
  */
-static int create_branch(struct sync_context *ctx, const struct host_net_config *h,
+static int create_branch(struct sync_context *ctx, const struct host_net_config *host,
 			 const char *name, struct sw_error *err)
 {
 	static const struct netns_state empty_state;
 	struct plan p = {0};
 	int rc;
 
-	plan_branch_changes(h, name, &empty_state, &p);
+	plan_branch_changes(host, name, &empty_state, &p);
 	rc = execute_plan(ctx, &ctx->gate, &ctx->gate, &p, err);
 	plan_fini(&p);
 	return rc;
@@ -356,8 +356,8 @@ uint32_t current_nft_generation(struct sync_close_list *sockets_to_close)
 	return generation;
 }
 
-bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *sockets_to_close, int ns_fd,
-		     uint32_t generation)
+bool nft_rules_unchanged(struct sync_context *ctx, struct sync_close_list *sockets_to_close,
+			 int ns_fd, uint32_t generation)
 {
 	uint32_t current;
 
@@ -374,9 +374,9 @@ static int apply_sandbox(struct sync_context *ctx, const struct sync_batch *batc
 	struct netns netns = {.fd = -1};
 	int rc = 0;
 
-	for (size_t i = 0; sandbox->is_new && i < batch->n_ports && rc == 0; i++)
-		if (batch->ports[i].task_id == sandbox->desired.task_id)
-			rc = nat_probe_port(&batch->ports[i], batch->host.has_ipv6, err);
+	for (size_t i = 0; sandbox->is_new && i < batch->n_host_ports && rc == 0; i++)
+		if (batch->host_ports[i].task_id == sandbox->desired.task_id)
+			rc = nat_probe_port(&batch->host_ports[i], batch->host.has_ipv6, err);
 	if (rc == 0)
 		rc = netns_open(ctx, &netns, sandbox->path,
 				sandbox->desired.has_ipv6 ? NETNS_CREATE_WITH_IPV6 : NETNS_CREATE,
@@ -387,7 +387,7 @@ static int apply_sandbox(struct sync_context *ctx, const struct sync_batch *batc
 		rc = apply_interfaces(ctx, batch, &sandbox->desired, &netns, err);
 	if (rc == 0)
 		sandbox->rules_changed_externally =
-			!rules_unchanged(ctx, NULL, netns.fd, sandbox->nft_generation);
+			!nft_rules_unchanged(ctx, NULL, netns.fd, sandbox->nft_generation);
 	if (rc == 0 && sandbox->needs_resolver)
 		rc = open_resolver_socket(ctx, netns.fd, &sandbox->resolver_fd, err);
 	netns_fini(&netns);
@@ -504,7 +504,7 @@ static void remove_egress_links(struct sync_context *ctx, const struct sync_batc
 		plan_egress_veth_name(
 			plan_add_step(&plan, PLAN_SELECT_LINK_TO_DEL, PLAN_OUTER_NETNS, NULL)->name,
 			batch->name_prefix, batch->removals[i].egress_offset_or_vni);
-		if (plan.n_steps % REMOVAL_BATCH_SIZE == 0)
+		if (plan.n_steps % REMOVAL_GROUP_SIZE == 0)
 			plan_add_step(&plan, PLAN_DEL_SELECTED_LINKS, PLAN_OUTER_NETNS, NULL);
 	}
 	if (plan.n_steps > 0)

@@ -9,8 +9,9 @@
  * ports and outbound traffic (egress). An `nft_generation` is the kernel's count of the nftables
  * changes in one namespace.
  *
- * There are two appliers: one creates things and the other removes them. The kernel needs tens of
- * milliseconds to remove an interface, and that wait must not delay the creation of new ones.
+ * There are two appliers. The main applier creates and updates namespaces, and the cleanup applier
+ * removes them. The kernel needs tens of milliseconds to remove an interface, and that wait must
+ * not delay the creation of new interfaces.
  */
 #pragma once
 
@@ -33,7 +34,7 @@ struct sync_network {
 /** A sandbox to create or repair. */
 struct sync_sandbox {
 	struct desired_sandbox_state desired;
-	char *path;              /* path of its mount; owned */
+	char *path;              /* the sandbox's mount point; owned */
 	bool is_new;             /* the sandbox is new, so check that its host ports are free */
 	bool needs_resolver;     /* open a socket for its DNS resolver */
 	int resolver_fd;         /* result: the resolver's socket, or -1 */
@@ -110,13 +111,13 @@ struct sync_batch {
 	struct sync_network *networks;
 	struct sync_sandbox *sandboxes;
 	struct sync_removal *removals; /* what a cleanup or teardown batch removes */
-	/* filled by normal batches, closed by cleanup batches */
+	/* a normal batch collects these sockets, and a cleanup batch closes them */
 	struct sync_close_list sockets_to_close;
 	struct sync_lb_update *lb_updates;
 	/* the host-mode published ports of all sandboxes, including sandboxes outside this batch */
-	struct nat_host_port *ports;
+	struct nat_host_port *host_ports;
 	size_t n_networks, cap_networks, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
-		n_removals, cap_removals, n_ports, cap_ports;
+		n_removals, cap_removals, n_host_ports, cap_host_ports;
 	bool update_all_sandboxes; /* update the rules of every sandbox, not only the new ones */
 	bool needs_host_check;     /* check the gate and the host's rules */
 	bool is_cleanup;           /* the batch only removes namespaces and closes sockets */
@@ -124,7 +125,7 @@ struct sync_batch {
 	struct sw_error err;       /* result of the changes on the host */
 	/*
 	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and any
-	 * error that occurred while allowing our traffic through its firewall.
+	 * error that occurred while opening the host's firewall to our traffic.
 	 */
 	bool has_legacy_iptables;
 	struct sw_error firewall_err;

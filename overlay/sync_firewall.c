@@ -31,7 +31,7 @@ static int read_nft_listing(struct nft_ctx *nft, const char *command, struct fir
 	return rc == 0 ? firewall_read_nft(f, json, err) : rc;
 }
 
-/* "list chains" omits the rules, so each table that it mentions is then listed in full. */
+/* The output of "list chains" has no rules, so we use it to find the tables, and list each one. */
 char **list_default_deny_chains(struct nft_ctx *nft)
 {
 	struct firewall *chains_only = firewall_new(), *with_rules = firewall_new();
@@ -78,10 +78,11 @@ static int fail_with_advice(const struct firewall_table *table,
 static int allow_traffic_in_table(struct sync_context *ctx, const struct firewall_table *table,
 				  const struct firewall_config *config, struct sw_error *err)
 {
-	sw_autofree char *command = sw_asprintf("list table %s %s\n", table->family, table->name);
+	sw_autofree char *list_command =
+		sw_asprintf("list table %s %s\n", table->family, table->name);
 	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	struct firewall *f = firewall_new();
-	int rc = read_nft_listing(ctx->nft, command, f, err);
+	int rc = read_nft_listing(ctx->nft, list_command, f, err);
 
 	if (rc == 0)
 		firewall_append_nft_commands(f, config, &commands);

@@ -1,7 +1,7 @@
 /*
  * Sets up the gate's devices, settings and rules. The gate is the namespace that routes containers'
  * outbound traffic and the traffic to published ports. Its interfaces are gw0 (a bridge for the
- * containers), up0 (to the host) and vx (to other nodes' gates). This code runs on the applier, the
+ * containers), up0 (to the host) and vx (to other nodes' gates). This code runs on an applier, a
  * thread that configures the kernel.
  */
 #include "base/cidr.h"
@@ -19,9 +19,9 @@
 #include <unistd.h>
 
 /**
- * Writes the gate's sysctls. A new namespace may start with reverse-path filtering enabled, and
- * with bridged packets passed to iptables. We turn both features off, because they would drop
- * packets from other gates and packets between two containers.
+ * Writes the gate's sysctls. By default, a new namespace may use reverse-path filtering and may
+ * pass bridged packets to iptables. We turn both features off, because they would drop packets from
+ * other gates and packets between two containers.
  */
 static void write_gate_settings(void)
 {
@@ -57,7 +57,7 @@ static void write_gate_settings(void)
 		ns_set_sysctl(settings[i][0], settings[i][1]);
 }
 
-static int apply_gate_settings(struct sync_context *ctx, struct sw_error *err)
+static int enter_gate_and_write_settings(struct sync_context *ctx, struct sw_error *err)
 {
 	int rc = ns_enter(ctx->gate.fd, err);
 
@@ -109,25 +109,25 @@ static void enable_ipv6_forwarding(void)
  * Call this before bringing up the host's end of the link to the gate, so that the link's addresses
  * are usable at once.
  */
-static void write_host_settings(const struct host_net_config *h)
+static void write_host_settings(const struct host_net_config *host_config)
 {
-	set_interface_sysctl("ipv4", h->interface_to_gate, "route_localnet", "1");
+	set_interface_sysctl("ipv4", host_config->interface_to_gate, "route_localnet", "1");
 	ns_set_sysctl("/proc/sys/net/ipv4/ip_forward", "1");
-	if (!h->has_ipv6)
+	if (!host_config->has_ipv6)
 		return;
-	set_interface_sysctl("ipv6", h->interface_to_gate, "disable_ipv6", "0");
-	set_interface_sysctl("ipv6", h->interface_to_gate, "accept_ra", "0");
-	set_interface_sysctl("ipv6", h->interface_to_gate, "accept_dad", "0");
+	set_interface_sysctl("ipv6", host_config->interface_to_gate, "disable_ipv6", "0");
+	set_interface_sysctl("ipv6", host_config->interface_to_gate, "accept_ra", "0");
+	set_interface_sysctl("ipv6", host_config->interface_to_gate, "accept_dad", "0");
 	enable_ipv6_forwarding();
 }
 
-static int set_up_gate_devices(struct sync_context *ctx, const struct host_net_config *h,
+static int set_up_gate_devices(struct sync_context *ctx, const struct host_net_config *host_config,
 			       struct sw_error *err)
 {
 	struct plan p = {0};
 	int rc;
 
-	plan_gate_changes(h, &ctx->gate.state, &p);
+	plan_gate_changes(host_config, &ctx->gate.state, &p);
 	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
 	if (rc == 0 && plan_invalidates_netns_state(&p))
 		rc = netns_read_state(&ctx->gate, err);
@@ -135,38 +135,41 @@ static int set_up_gate_devices(struct sync_context *ctx, const struct host_net_c
 	return rc;
 }
 
-static int check_subnet_conflict(const struct host_net_config *h,
+static int check_subnet_conflict(const struct host_net_config *host_config,
 				 const struct netns_state *host_state, struct sw_error *err)
 {
-	const char *conflicting_interface = plan_find_conflicting_interface(h, host_state);
+	const char *conflicting_interface =
+		plan_find_conflicting_interface(host_config, host_state);
 
 	if (conflicting_interface == NULL)
 		return 0;
-	return sw_fail(err, SW_EPRECOND,
-		       "interface %s has an address in the containers' subnet %s/%u; set "
-		       "egress-subnet in agent.conf to a different subnet",
-		       conflicting_interface,
-		       addr_format(ADDR_IPV4, h->gateway & cidr_mask(h->prefix_len)).text,
-		       h->prefix_len);
+	return sw_fail(
+		err, SW_EPRECOND,
+		"interface %s has an address in the containers' subnet %s/%u; set "
+		"egress-subnet in agent.conf to a different subnet",
+		conflicting_interface,
+		addr_format(ADDR_IPV4, host_config->gateway & cidr_mask(host_config->prefix_len))
+			.text,
+		host_config->prefix_len);
 }
 
 /**
  * Sets up the link between the host and the gate. A new link is set up in two rounds, because the
  * host's end has no interface index until it has been created.
  */
-static int set_up_uplink(struct sync_context *ctx, const struct host_net_config *h,
+static int set_up_uplink(struct sync_context *ctx, const struct host_net_config *host_config,
 			 struct sw_error *err)
 {
 	int rc = 0;
 
 	for (int round = 0; round < 2 && rc == 0; round++) {
-		bool link_existed =
-			netns_state_find_link(&ctx->gate.state, "up0") != NULL &&
-			netns_state_find_link(&ctx->host.state, h->interface_to_gate) != NULL;
+		bool link_existed = netns_state_find_link(&ctx->gate.state, "up0") != NULL &&
+				    netns_state_find_link(&ctx->host.state,
+							  host_config->interface_to_gate) != NULL;
 		struct plan p = {0};
 
-		write_host_settings(h);
-		plan_uplink_changes(h, &ctx->host.state, &ctx->gate.state, &p);
+		write_host_settings(host_config);
+		plan_uplink_changes(host_config, &ctx->host.state, &ctx->gate.state, &p);
 		rc = execute_plan(ctx, &ctx->host, &ctx->gate, &p, err);
 		if (rc == 0 && plan_invalidates_netns_state(&p)) {
 			rc = netns_read_state(&ctx->gate, err);
@@ -177,7 +180,7 @@ static int set_up_uplink(struct sync_context *ctx, const struct host_net_config 
 		if (link_existed)
 			break;
 	}
-	return rc == 0 ? check_subnet_conflict(h, &ctx->host.state, err) : rc;
+	return rc == 0 ? check_subnet_conflict(host_config, &ctx->host.state, err) : rc;
 }
 
 int set_up_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
@@ -200,10 +203,10 @@ int set_up_gate(struct sync_context *ctx, struct sync_batch *batch, struct sw_er
 		netns_fini(&ctx->gate); /* the next batch reopens or recreates it */
 		return rc;
 	}
-	/* nftables sockets are slow to close, so `sockets_to_close` collects them for later. */
-	batch->gate.rules_changed_externally = !rules_unchanged(
+	/* nftables sockets are slow to close, so they are collected and closed later. */
+	batch->gate.rules_changed_externally = !nft_rules_unchanged(
 		ctx, &batch->sockets_to_close, ctx->gate.fd, batch->gate.nft_generation);
-	return apply_gate_settings(ctx, err);
+	return enter_gate_and_write_settings(ctx, err);
 }
 
 int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, struct sw_error *err)
@@ -220,7 +223,7 @@ int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, s
 	if (update->takeover_commands == NULL ||
 	    run_nft(&batch->sockets_to_close, update->takeover_commands, NULL) < 0)
 		rc = run_nft(&batch->sockets_to_close, update->commands, err);
-	/* Record the kernel's count of rule changes, to detect changes by other programs later. */
+	/* Record the kernel's count of rule changes, so that we notice other programs' changes. */
 	update->nft_generation = current_nft_generation(&batch->sockets_to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)

@@ -11,7 +11,7 @@
 struct netns {               /* an open network namespace */
 	uint64_t network_id; /* 0 for the host, the gate and sandboxes */
 	int fd;
-	bool is_new; /* it has just been created, so it is empty */
+	bool is_new; /* the namespace has just been created, so it is empty */
 	struct rtnetlink *rtnl;
 	struct netns_state state;
 };
@@ -41,16 +41,16 @@ struct nft_ctx;
 /** Lists the nftables chains in this thread's namespace that drop forwarded packets by default. */
 char **list_default_deny_chains(struct nft_ctx *nft);
 /** Creates the WireGuard interface if necessary, and configures it. */
-int apply_wireguard(struct sync_context *ctx, const struct host_net_config *h,
+int apply_wireguard(struct sync_context *ctx, const struct host_net_config *host_config,
 		    const struct sync_wireguard *wireguard, struct sw_error *err) SW_MUST_CHECK;
-void tear_down_wireguard(struct sync_context *ctx, const struct host_net_config *h);
+void tear_down_wireguard(struct sync_context *ctx, const struct host_net_config *host_config);
 int tear_down_gate(struct sync_context *ctx, const struct sync_batch *batch,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /* sync.c */
 /**
- * Whether the batch failed to create the sandbox. A failed repair does not count, because that
- * sandbox is still in use.
+ * Whether the batch failed to create the task's sandbox. A failure to repair an existing sandbox
+ * does not count, because the task is still using it.
  */
 bool sandbox_creation_failed(const struct sync_batch *batch, uint64_t task_id);
 void netns_fini(struct netns *netns);
@@ -73,10 +73,10 @@ int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *in
 
 /**
  * Whether the namespace's nftables generation (the kernel's count of rule changes) is still
- * `generation`. Also returns true if either value is unknown (0).
+ * `generation`. Also returns true if either generation is unknown (0).
  */
-bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *sockets_to_close, int ns_fd,
-		     uint32_t generation);
+bool nft_rules_unchanged(struct sync_context *ctx, struct sync_close_list *sockets_to_close,
+			 int ns_fd, uint32_t generation);
 /**
  * Returns the nftables generation of the thread's namespace. The socket used for the query is added
  * to `sockets_to_close`. If that list is NULL, the socket is closed at once, which is slow if rules
@@ -97,7 +97,7 @@ struct sync_context {
 	int original_ns_fd; /* the namespace that the thread returns to, which is the host's */
 	struct netns host;
 	struct netns gate; /* opened when first needed */
-	/* the namespaces of networks; closed after each batch */
+	/* one namespace per network; closed after each batch */
 	struct netns namespaces[CACHED_NAMESPACES_MAX];
 	size_t n_namespaces;
 	struct nft_ctx *nft;

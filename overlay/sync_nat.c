@@ -1,6 +1,6 @@
 /*
  * Loads the host's NAT rules, and ends the UDP flows that the new rules would send elsewhere. This
- * code runs on an applier, a thread that executes batches of network changes.
+ * code runs on an applier thread, which executes batches of network changes.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -41,11 +41,11 @@ static bool tables_unchanged(struct sync_context *ctx, const struct sync_batch *
 }
 
 static int remove_table(struct sync_context *ctx, const struct sync_batch *batch,
-			enum addr_family f, struct sw_error *err)
+			enum addr_family family, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 
-	nat_append_table_removal(batch->name_prefix, f, &commands);
+	nat_append_table_removal(batch->name_prefix, family, &commands);
 	return nftables_run(ctx->nft, sw_buf_str(&commands), NULL, err);
 }
 
@@ -53,8 +53,8 @@ static bool publishes_udp(const struct sync_batch *batch)
 {
 	bool has_udp = false;
 
-	for (size_t i = 0; i < batch->n_ports; i++)
-		has_udp = has_udp || batch->ports[i].protocol == PB__PROTOCOL__UDP;
+	for (size_t i = 0; i < batch->n_host_ports; i++)
+		has_udp = has_udp || batch->host_ports[i].protocol == PB__PROTOCOL__UDP;
 	for (size_t i = 0; i < batch->n_ingress_ports; i++)
 		has_udp = has_udp || batch->ingress_ports[i].protocol == PB__PROTOCOL__UDP;
 	return has_udp;
@@ -68,9 +68,9 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch
 			       struct sw_error *err)
 {
 	struct nat_mappings mappings = {.host = &batch->host,
-					.ports = batch->ports,
+					.ports = batch->host_ports,
 					.ingress_ports = batch->ingress_ports,
-					.n_ports = batch->n_ports,
+					.n_ports = batch->n_host_ports,
 					.n_ingress_ports = batch->n_ingress_ports};
 	bool has_udp = publishes_udp(batch);
 	int rc = has_udp || !ctx->can_skip_udp_cleanup ? nat_end_stale_flows(&mappings, err) : 0;
@@ -80,8 +80,8 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch
 }
 
 /**
- * `base_commands` recreate the tables, and `port_commands` fill them. The tables are recreated only
- * if `base_commands` have changed or another program has modified the tables.
+ * The base commands recreate the tables, and the port commands fill them. The tables are recreated
+ * only if the base commands have changed or another program has modified the tables.
  */
 static int load_nat(struct sync_context *ctx, const struct sync_batch *batch,
 		    const struct sw_buf *base_commands, const struct sw_buf *port_commands,
@@ -122,13 +122,14 @@ int apply_nat(struct sync_context *ctx, struct sync_batch *batch, struct sw_erro
 	size_t n_kept = 0;
 
 	/* Don't publish the ports of a container whose namespace (sandbox) could not be created. */
-	for (size_t i = 0; i < batch->n_ports; i++)
-		if (!sandbox_creation_failed(batch, batch->ports[i].task_id))
-			batch->ports[n_kept++] = batch->ports[i];
-	batch->n_ports = n_kept;
+	for (size_t i = 0; i < batch->n_host_ports; i++)
+		if (!sandbox_creation_failed(batch, batch->host_ports[i].task_id))
+			batch->host_ports[n_kept++] = batch->host_ports[i];
+	batch->n_host_ports = n_kept;
 	nat_append_base_tables(batch->name_prefix, &batch->host, &base_commands);
-	nat_append_port_rules(batch->name_prefix, &batch->host, batch->ports, batch->n_ports,
-			      batch->ingress_ports, batch->n_ingress_ports, &port_commands);
+	nat_append_port_rules(batch->name_prefix, &batch->host, batch->host_ports,
+			      batch->n_host_ports, batch->ingress_ports, batch->n_ingress_ports,
+			      &port_commands);
 	/* Foreign subnets are those that other programs use for their containers on this host. */
 	nat_append_foreign_subnets(batch->name_prefix, &ctx->host.state, &port_commands);
 	if (rc == 0)

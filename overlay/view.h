@@ -45,7 +45,7 @@ bool view_remove_endpoint(struct view *v, uint64_t task_id);
 bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
-/** Returns false only while the address is waiting to be applied to the kernel. */
+/** An address counts as reachable unless it is still waiting to be applied to the kernel. */
 bool view_address_is_reachable(const struct view *v, uint32_t address);
 
 /**

@@ -23,12 +23,12 @@ uint32_t wireguard_address(uint32_t node_number)
 
 bool wireguard_is_valid_key(const char *s)
 {
-	size_t n = strlen(s);
+	size_t len = strlen(s);
 
-	for (size_t i = 0; i + 1 < n; i++)
+	for (size_t i = 0; i + 1 < len; i++)
 		if (!isalnum((unsigned char)s[i]) && s[i] != '+' && s[i] != '/')
 			return false;
-	return n == WIREGUARD_KEY_LEN && s[n - 1] == '=';
+	return len == WIREGUARD_KEY_LEN && s[len - 1] == '=';
 }
 
 /* ---- the key ---- */
@@ -62,15 +62,15 @@ static EVP_PKEY *read_private_key(const char *path)
 	sw_autofree char *text = NULL;
 	uint8_t raw[RAW_KEY_SIZE + 2]; /* EVP_DecodeBlock also writes the padding */
 	EVP_PKEY *key = NULL;
-	size_t n = 0;
+	size_t text_len = 0;
 
-	if (sw_read_file(path, WIREGUARD_KEY_LEN, &text, &n, NULL) < 0)
+	if (sw_read_file(path, WIREGUARD_KEY_LEN, &text, &text_len, NULL) < 0)
 		return NULL;
-	if (n == WIREGUARD_KEY_LEN &&
+	if (text_len == WIREGUARD_KEY_LEN &&
 	    EVP_DecodeBlock(raw, (const unsigned char *)text, WIREGUARD_KEY_LEN) >= RAW_KEY_SIZE)
 		key = EVP_PKEY_new_raw_private_key(EVP_PKEY_X25519, NULL, raw, RAW_KEY_SIZE);
 	explicit_bzero(raw, sizeof raw);
-	explicit_bzero(text, n);
+	explicit_bzero(text, text_len);
 	return key;
 }
 

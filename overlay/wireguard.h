@@ -2,7 +2,7 @@
  * Encryption between nodes: one WireGuard interface on the host, which carries the VXLAN traffic of
  * encrypted networks. Uses the kernel's WireGuard if available, and otherwise a wireguard-go
  * process, which outlives the agent. The private key is generated on this host and never leaves it.
- * It is kept only in memory: in the interface's configuration and in a file on tmpfs.
+ * The key is kept only in memory: in the interface's configuration and in a file on tmpfs.
  */
 #pragma once
 
@@ -50,7 +50,7 @@ void wireguard_append_config(const struct wireguard_key *key, const struct wireg
 
 /**
  * For kernels without WireGuard: starts wireguard-go, which creates the interface.
- * Call it on a helper thread, in the host's network namespace.
+ * Call this function on a helper thread, in the host's network namespace.
  */
 int wireguard_start_process(const char *interface, struct sw_error *err) SW_MUST_CHECK;
 /** Sets the interface's key and peers, and removes all other peers. */

@@ -102,16 +102,16 @@ static int expand_pair_values(const struct expansion *e, Pb__KeyValue **kv, size
 
 static int expand_mount(const struct expansion *e, Pb__Mount *m)
 {
-	sw_autofree char *target = sw_strdup(m->target);
-	int rc = expand_in_place(e, &m->source, "source of mount ", target);
+	sw_autofree char *original_target = sw_strdup(m->target);
+	int rc = expand_in_place(e, &m->source, "source of mount ", original_target);
 
 	if (rc == 0)
-		rc = expand_in_place(e, &m->target, "target of mount ", target);
+		rc = expand_in_place(e, &m->target, "target of mount ", original_target);
 	if (rc == 0 && !e->options->check_only && m->target[0] != '/')
 		rc = sw_fail(
 			e->err, SW_EINVAL,
 			"target of mount %.80s expands to \"%.80s\", which is not an absolute path",
-			target, m->target);
+			original_target, m->target);
 	if (rc == 0)
 		rc = expand_pair_values(e, m->labels, m->n_labels, "volume label ");
 	if (rc == 0)

@@ -54,30 +54,30 @@ uint32_t level_of_node(const Pb__Node *n)
 	return lower_level != UINT32_MAX ? lower_level : 0;
 }
 
-int level_check_program_not_too_old(uint32_t program_level, const Pb__Cluster *cluster,
+int level_check_program_not_too_old(uint32_t program_highest_level, const Pb__Cluster *cluster,
 				    struct sw_error *err)
 {
 	uint32_t needed_level = level_of_cluster(cluster);
 
-	if (cluster == NULL || level_or_default(program_level) >= needed_level)
+	if (cluster == NULL || level_or_default(program_highest_level) >= needed_level)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "this cluster needs release %s or later on all nodes: upgrade this node",
 		       level_text(needed_level).text);
 }
 
-int level_check_cluster_not_too_old(uint32_t lowest_level, const Pb__Cluster *cluster,
+int level_check_cluster_not_too_old(uint32_t program_lowest_level, const Pb__Cluster *cluster,
 				    struct sw_error *err)
 {
 	uint32_t level = level_of_cluster(cluster);
 
-	if (cluster == NULL || level >= lowest_level)
+	if (cluster == NULL || level >= program_lowest_level)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "this release can't lead a cluster at level %s: "
 		       "install release %s on all nodes first, "
 		       "then run \"swarmctl update --level now\"",
-		       level_text(level).text, level_text(lowest_level).text);
+		       level_text(level).text, level_text(program_lowest_level).text);
 }
 
 /* ---- searching a message for fields that need a higher level ---- */

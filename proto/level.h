@@ -15,7 +15,7 @@
 
 #define LEVEL(major, minor) ((uint32_t)(major) << 16 | (uint32_t)(minor))
 
-enum { LEVEL_FIRST = LEVEL(0, 1) }; /* assumed for clusters and nodes that report no level */
+enum { LEVEL_FIRST = LEVEL(0, 1) }; /* assumed when a message's level field is unset */
 
 /** This program's release number, and the range of cluster levels that it supports. */
 extern const char program_version[];
@@ -43,8 +43,8 @@ struct level_text level_text(uint32_t level);
 uint32_t level_of_cluster(const Pb__Cluster *cluster);
 /**
  * Returns the highest level that the node supports. If the node runs both an agent and a manager,
- * the result is the lower of their two levels. Returns 0 if the node has not reported its level
- * yet.
+ * the result is the lower of their two levels. Returns 0 for a worker that has not sent its
+ * description yet.
  */
 uint32_t level_of_node(const Pb__Node *n);
 
@@ -55,14 +55,14 @@ uint32_t level_of_node(const Pb__Node *n);
 const struct level_requirement *level_find_unsupported(const struct level_requirement *table,
 						       uint32_t level, const ProtobufCMessage *m);
 /**
- * Returns SW_EPRECOND if a program is too old for the cluster. `program_level` is the highest level
- * that the program supports.
+ * Returns SW_EPRECOND if a program is too old for the cluster. `program_highest_level` is the
+ * highest level that the program supports.
  */
-int level_check_program_not_too_old(uint32_t program_level, const Pb__Cluster *cluster,
+int level_check_program_not_too_old(uint32_t program_highest_level, const Pb__Cluster *cluster,
 				    struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns SW_EPRECOND if the cluster is too old for a program. `lowest_level` is the lowest level
- * that the program supports.
+ * Returns SW_EPRECOND if the cluster is too old for a program. `program_lowest_level` is the lowest
+ * level that the program supports.
  */
-int level_check_cluster_not_too_old(uint32_t lowest_level, const Pb__Cluster *cluster,
+int level_check_cluster_not_too_old(uint32_t program_lowest_level, const Pb__Cluster *cluster,
 				    struct sw_error *err) SW_MUST_CHECK;

@@ -3,7 +3,7 @@
  * row has the form X(MethodName, method_name, request_type, reply_type, kind, routing). `kind` says
  * whether the call is unary or streaming. `routing` says whether the call goes to the leader, and
  * whether it may be retried. RPC_NOT_ROUTED means that the call is not passed on to the leader.
- * Both enums are defined in rpc.h.
+ * The values of `kind` and `routing` are defined in rpc.h.
  */
 #pragma once
 

@@ -25,8 +25,8 @@ void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
 /** Returns a deep copy, leaving out any unknown fields. */
 void *msg_clone(const ProtobufCMessage *m);
 /**
- * Like msg_clone, but keeps unknown fields from a newer release. Use it for objects that will be
- * stored again.
+ * Like msg_clone, but keeps the unknown fields that a newer release has added. Use it for objects
+ * that will be stored again.
  */
 void *msg_clone_with_unknown_fields(const ProtobufCMessage *m);
 bool msg_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);

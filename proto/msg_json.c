@@ -177,7 +177,7 @@ static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *
 			   const json_t *json, struct sw_error *err)
 {
 	void *p = (char *)m + f->offset, *quantifier = (char *)m + f->quantifier_offset;
-	size_t size = msg_field_type_size(f->type);
+	size_t element_size = msg_field_type_size(f->type);
 
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
 		if (*(uint32_t *)quantifier != 0)
@@ -189,9 +189,11 @@ static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *
 		return value_from_json(f, json, p, err);
 	if (!json_is_array(json))
 		return sw_fail(err, SW_EINVAL, "expected an array");
-	*(void **)p = json_array_size(json) > 0 ? sw_alloc(json_array_size(json) * size) : NULL;
+	*(void **)p =
+		json_array_size(json) > 0 ? sw_alloc(json_array_size(json) * element_size) : NULL;
 	for (size_t *n = quantifier; *n < json_array_size(json); ++*n)
-		if (value_from_json(f, json_array_get(json, *n), *(char **)p + *n * size, err) != 0)
+		if (value_from_json(f, json_array_get(json, *n), *(char **)p + *n * element_size,
+				    err) != 0)
 			return SW_EINVAL;
 	return 0;
 }

@@ -16,8 +16,8 @@ bool service_is_updating(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */
 bool service_update_is_paused(const Pb__Service *s);
 /**
- * Returns a job's last run. Returns NULL if the job has never run, or if it has no cron schedule
- * and has been modified since that run.
+ * Returns a job's last run, or NULL if there is none. For a job without a cron schedule, a run
+ * counts only if the job has not been modified since.
  */
 const Pb__JobRun *service_last_run(const Pb__Service *s);
 /** Whether the service is a job whose last run is in the given state. */
@@ -26,7 +26,7 @@ bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
 /** A summary of the service's tasks, computed by the caller. */
 struct service_progress {
 	uint64_t running, desired; /* numbers of tasks */
-	/* `converged`: the service is in its desired state. For a job, this means it completed. */
+	/* `converged` means that a service is in its desired state, or a job has completed. */
 	bool converged, failed, rolled_back;
 };
 

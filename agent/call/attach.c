@@ -68,7 +68,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	if (rc == 0)
 		rc = rt_attach_output(container, pipes.child[STDIO_OUT], pipes.child[STDIO_ERR],
 				      stdin_once, err);
-	stdio_adopt_pipes(&a->io, &pipes, rc == 0);
+	stdio_adopt_pipes(&a->io, &pipes, /* program_started */ rc == 0);
 	a->connected = true;
 	if (a->input_ended)
 		stdio_end_input(&a->io);

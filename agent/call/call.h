@@ -23,7 +23,7 @@ struct call_env {
 	const uint64_t *node_id; /* 0 while this node is not in a cluster */
 };
 
-/* Called by managers. Programs on this host may also call the first three. */
+/* Called by managers. Programs on this host may also call all of these except probe_on_call. */
 void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -74,7 +74,7 @@ void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends the stream with an error, because the caller closed its side without sending a request. */
 void call_reject_missing_request(struct call *c);
 /**
- * Frees the owner once its handles have closed and its jobs have finished. From now on, the owner
- * must not open handles or start jobs.
+ * Frees the owner once its handles have closed and its jobs have finished. The owner must not open
+ * handles or start jobs after call_close.
  */
 void call_close(struct call *c);

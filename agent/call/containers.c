@@ -61,10 +61,10 @@ static void add_page(const struct tasks *tasks, uint64_t after_id, Pb__Container
 {
 	Pb__Container c;
 
-	for (size_t bytes = 0; (reply->more = tasks_describe_next(tasks, after_id, &c)) &&
-			       bytes < REPLY_PAGE_BYTES;) {
+	for (size_t page_bytes = 0; (reply->more = tasks_describe_next(tasks, after_id, &c)) &&
+				    page_bytes < REPLY_PAGE_BYTES;) {
 		msg_add(&reply->containers, &reply->n_containers, msg_clone(&c.base));
-		bytes += protobuf_c_message_get_packed_size(&c.base);
+		page_bytes += protobuf_c_message_get_packed_size(&c.base);
 		after_id = c.assignment->task->id;
 	}
 }

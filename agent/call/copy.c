@@ -160,7 +160,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 
 	if (rc == 0)
 		rc = sw_spawn(argv, fds, SW_COUNT(fds), &c->pid, err);
-	stdio_adopt_pipes(&c->io, &pipes, rc == 0);
+	stdio_adopt_pipes(&c->io, &pipes, /* program_started */ rc == 0);
 	if (rc == 0)
 		watch_child(c);
 	return rc;

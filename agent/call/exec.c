@@ -94,10 +94,10 @@ static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void 
  */
 static bool has_unsent_output(const struct relay *r)
 {
-	int unread = 0;
+	int n_unread_bytes = 0;
 
-	return r->paused ||
-	       (relay_is_open(r) && ioctl(r->fd, FIONREAD, &unread) == 0 && unread > 0);
+	return r->paused || (relay_is_open(r) && ioctl(r->fd, FIONREAD, &n_unread_bytes) == 0 &&
+			     n_unread_bytes > 0);
 }
 
 static void exec_on_drain_timeout(struct sw_timer *t)
@@ -144,7 +144,7 @@ static void command_on_terminal_ready(int fd, void *ctx)
 
 	stdio_open(&e->io, STDIO_OUT, fd);
 	set_terminal_size(e);
-	if (e->call.stream != NULL) /* handle_start paused it to wait for the terminal */
+	if (e->call.stream != NULL) /* handle_start paused the stream to wait for the terminal */
 		rpc_stream_pause(e->call.stream, false);
 }
 
@@ -212,7 +212,7 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 	spec.stderr_fd = pipes.child[STDIO_ERR];
 	if (rc == 0)
 		rc = rt_process_start(c, &spec, &ops, e, &e->process, err);
-	stdio_adopt_pipes(&e->io, &pipes, rc == 0);
+	stdio_adopt_pipes(&e->io, &pipes, /* program_started */ rc == 0);
 	return rc;
 }
 

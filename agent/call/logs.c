@@ -186,7 +186,7 @@ static bool subscription_is_finished(const struct subscription *sub)
 static void send_lines(struct subscription *sub)
 {
 	unsigned n_lines = 0;
-	size_t n_idle = 0; /* consecutive logs that had no new line */
+	size_t n_idle_logs = 0; /* consecutive logs that had no new line */
 
 	if (sub->n_scans == 0 || sub->request->follow) {
 		sub->n_scans++;
@@ -201,7 +201,7 @@ static void send_lines(struct subscription *sub)
 			sub->current_task_id = 0;
 			continue;
 		}
-		if (log == NULL || n_idle > ordered_map_count(&sub->task_logs))
+		if (log == NULL || n_idle_logs > ordered_map_count(&sub->task_logs))
 			break;
 		if (n_lines++ >= LINES_PER_BATCH) { /* yield to the event loop */
 			sw_timer_set(&sub->poll_timer, 0);
@@ -210,16 +210,16 @@ static void send_lines(struct subscription *sub)
 		sub->current_task_id = log->task_id;
 		switch (read_next_line(sub, log)) {
 		case LOG_RECORD:
-			n_idle = 0;
+			n_idle_logs = 0;
 			break;
 		case LOG_AGAIN:
-			n_idle = 0;
+			n_idle_logs = 0;
 			/* log_reader_next has reached its read limit, so yield now. */
 			n_lines = LINES_PER_BATCH;
 			break;
 		default:
 			sub->current_task_id++; /* ordered_map_seek then finds the next log */
-			n_idle++;
+			n_idle_logs++;
 		}
 	}
 	if (sub->unsent_line != NULL)

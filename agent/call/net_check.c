@@ -60,13 +60,13 @@ static void net_check_on_stream_end(struct rpc_stream *s, const struct sw_error 
 		(void)eventfd_write(check->cancel_fd, 1);
 }
 
-static Pb__ProbeReply *new_reply(size_t n)
+static Pb__ProbeReply *new_reply(size_t n_results)
 {
 	Pb__ProbeReply *r = sw_new(Pb__ProbeReply);
 
 	pb__probe_reply__init(r);
-	r->results = sw_new_n(Pb__ProbeResult *, n);
-	for (; r->n_results < n; r->n_results++) {
+	r->results = sw_new_n(Pb__ProbeResult *, n_results);
+	for (; r->n_results < n_results; r->n_results++) {
 		r->results[r->n_results] = sw_new(Pb__ProbeResult);
 		pb__probe_result__init(r->results[r->n_results]);
 	}
@@ -106,7 +106,7 @@ void probe_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	check->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	check->request = msg_clone_of(Pb__ProbeRequest, request);
 	check->reply = new_reply(request->n_targets);
-	/* If this host's firewall has reported an error, pass it on to the caller as a warning. */
+	/* Warn the caller if this host's firewall may block container traffic. */
 	if (*env->net != NULL)
 		msg_set_str(&check->reply->firewall_warning, net_firewall_error(*env->net));
 	sw_job_start_on_own_thread(&check->job, env->loop, &check->call.refcount,

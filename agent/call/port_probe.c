@@ -80,16 +80,17 @@ static bool is_loopback(const union address *a)
 
 static bool is_same_address(const struct sockaddr *interface_addr, const union address *a)
 {
-	union address other = {0};
+	union address interface_copy = {0};
 
 	if (interface_addr == NULL || interface_addr->sa_family != a->any.sa_family)
 		return false;
 	if (interface_addr->sa_family == AF_INET) {
-		memcpy(&other.ipv4, interface_addr, sizeof other.ipv4);
-		return other.ipv4.sin_addr.s_addr == a->ipv4.sin_addr.s_addr;
+		memcpy(&interface_copy.ipv4, interface_addr, sizeof interface_copy.ipv4);
+		return interface_copy.ipv4.sin_addr.s_addr == a->ipv4.sin_addr.s_addr;
 	}
-	memcpy(&other.ipv6, interface_addr, sizeof other.ipv6);
-	return memcmp(&other.ipv6.sin6_addr, &a->ipv6.sin6_addr, sizeof other.ipv6.sin6_addr) == 0;
+	memcpy(&interface_copy.ipv6, interface_addr, sizeof interface_copy.ipv6);
+	return memcmp(&interface_copy.ipv6.sin6_addr, &a->ipv6.sin6_addr,
+		      sizeof interface_copy.ipv6.sin6_addr) == 0;
 }
 
 /*
@@ -129,14 +130,14 @@ static void set_result_from_errno(Pb__ProbeResult *r, int errnum)
 		set_failure(r, text != NULL ? text : "unknown error");
 }
 
-static void record_result(struct port_probe *probe, struct attempt *a, uint64_t now_us)
+static void record_result(struct port_probe *probe, struct attempt *attempt, uint64_t now_us)
 {
-	Pb__ProbeResult *result = probe->results[a->target_index];
-	socklen_t size = sizeof(int);
+	Pb__ProbeResult *result = probe->results[attempt->target_index];
+	socklen_t errnum_size = sizeof(int);
 	int errnum = 0;
 
-	result->latency_us = (uint32_t)(now_us - a->started_us);
-	if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &errnum, &size) != 0)
+	result->latency_us = (uint32_t)(now_us - attempt->started_us);
+	if (getsockopt(attempt->fd, SOL_SOCKET, SO_ERROR, &errnum, &errnum_size) != 0)
 		errnum = errno;
 	if (errnum != 0)
 		set_result_from_errno(result, errnum);
@@ -147,9 +148,9 @@ static void record_result(struct port_probe *probe, struct attempt *a, uint64_t 
 /* ---- attempts ---- */
 
 /* Returns an errno on failure. Otherwise returns 0, and poll reports the result later. */
-static int send_probe(int fd, const Pb__ProbeTarget *t, const union address *a, socklen_t size)
+static int send_probe(int fd, const Pb__ProbeTarget *t, const union address *a, socklen_t addr_len)
 {
-	if (connect(fd, &a->any, size) != 0 && errno != EINPROGRESS)
+	if (connect(fd, &a->any, addr_len) != 0 && errno != EINPROGRESS)
 		return errno;
 	if (t->protocol == PB__PROTOCOL__UDP && send(fd, "", 0, MSG_NOSIGNAL) != 0)
 		return errno;
@@ -161,13 +162,14 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 	const Pb__ProbeTarget *t = probe->targets[target_index];
 	Pb__ProbeResult *result = probe->results[target_index];
 	union address addr;
-	socklen_t size = parse_target(t, &addr);
+	socklen_t addr_len = parse_target(t, &addr);
 	uint64_t now_us = sw_mono_us();
 	sw_autoclose int fd = -1;
 	int errnum;
 
-	if (size == 0 || (size_t)t->protocol >= SW_COUNT(transports)) {
-		set_failure(result, size == 0 ? "invalid address or port" : "unsupported protocol");
+	if (addr_len == 0 || (size_t)t->protocol >= SW_COUNT(transports)) {
+		set_failure(result,
+			    addr_len == 0 ? "invalid address or port" : "unsupported protocol");
 		return;
 	}
 	/*
@@ -179,7 +181,7 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 	}
 	fd = socket(addr.any.sa_family,
 		    transports[t->protocol].socket_type | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	errnum = fd < 0 ? errno : send_probe(fd, t, &addr, size);
+	errnum = fd < 0 ? errno : send_probe(fd, t, &addr, addr_len);
 	if (errnum != 0) {
 		set_result_from_errno(result, errnum);
 		return;

@@ -49,8 +49,8 @@ void stdio_open(struct stdio *io, enum stdio_channel channel, int owned_fd)
 	struct sw_error err;
 
 	(void)fcntl(owned_fd, F_SETFL, O_NONBLOCK);
-	if (relay_open(&f->relay, io->call->env->loop, owned_fd, channel != STDIO_IN, &ops, &err) !=
-	    0) {
+	if (relay_open(&f->relay, io->call->env->loop, owned_fd,
+		       /* reads_input */ channel != STDIO_IN, &ops, &err) != 0) {
 		close(owned_fd);
 		return;
 	}

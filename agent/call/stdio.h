@@ -16,8 +16,8 @@ struct stdio;
 
 struct stdio_ops {
 	/**
-	 * Receives the program's output. If this callback returns false, it receives the same bytes
-	 * again after stdio_resume.
+	 * Receives the program's output. If this callback returns false, the same bytes are
+	 * offered again after stdio_resume.
 	 */
 	bool (*on_data)(struct stdio *io, enum stdio_channel channel, const void *p, size_t n);
 	/**
@@ -48,7 +48,7 @@ struct stdio_pipes {
 
 /**
  * Creates a pipe for each channel whose entry in `needs_pipe` is true. Always call
- * stdio_adopt_pipes afterwards, even if this fails.
+ * stdio_adopt_pipes afterwards, even if this function fails.
  */
 int stdio_make_pipes(struct stdio_pipes *p, const bool needs_pipe[STDIO_N_CHANNELS],
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -76,11 +76,11 @@ static bool find_default_route_address(char ret[64])
 {
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(9)}, from;
 	sw_autoclose int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-	socklen_t n = sizeof from;
+	socklen_t from_len = sizeof from;
 
 	inet_pton(AF_INET, "192.0.2.1", &to.sin_addr); /* an example address from RFC 5737 */
 	return fd >= 0 && connect(fd, (struct sockaddr *)&to, sizeof to) == 0 &&
-	       getsockname(fd, (struct sockaddr *)&from, &n) == 0 &&
+	       getsockname(fd, (struct sockaddr *)&from, &from_len) == 0 &&
 	       inet_ntop(AF_INET, &from.sin_addr, ret, 64) != NULL;
 }
 

@@ -45,16 +45,16 @@ static int give_file_to_manager_group(const struct autolock *a, const char *path
 static int write_decrypted_disk_key(const struct autolock *a, const char *disk_key,
 				    struct sw_error *err)
 {
-	sw_autofree char *temporary = sw_asprintf("%s.new", a->decrypted_disk_key_path);
-	int rc = sw_write_file_nosync(temporary, disk_key, strlen(disk_key), KEY_MODE, err);
+	sw_autofree char *temporary_path = sw_asprintf("%s.new", a->decrypted_disk_key_path);
+	int rc = sw_write_file_nosync(temporary_path, disk_key, strlen(disk_key), KEY_MODE, err);
 	struct statfs fs;
 
 	if (statfs(a->env.run_dir, &fs) == 0 && fs.f_type != TMPFS_MAGIC)
 		sw_err("autolock does not protect this node: its run-dir must be on a tmpfs",
 		       SW_STR("run-dir", a->env.run_dir));
 	if (rc == 0)
-		rc = give_file_to_manager_group(a, temporary, err);
-	return rc != 0 ? rc : sw_rename(temporary, a->decrypted_disk_key_path, err);
+		rc = give_file_to_manager_group(a, temporary_path, err);
+	return rc != 0 ? rc : sw_rename(temporary_path, a->decrypted_disk_key_path, err);
 }
 
 int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error *err)
@@ -139,13 +139,13 @@ static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw
 	    (rc = keyfile_encrypt(a->private_key_path, KEY_MODE, err)) != 0 ||
 	    (rc = give_file_to_manager_group(a, a->private_key_path, err)) != 0)
 		return rc;
-	a->env.on_disk_key_available(a->env.arg);
+	a->env.on_enabled(a->env.arg);
 	return 0;
 }
 
 /*
  * A demoted manager discards its disk key, so that nobody can decrypt what is left of its deleted
- * Raft log. This is postponed until the manager's state has been deleted.
+ * Raft log. The key is kept until the manager's state has been deleted.
  */
 static int discard_disk_key(struct autolock *a, struct sw_error *err)
 {

@@ -22,10 +22,10 @@ struct autolock_env {
 	const char *identity_dir, *manager_dir, *run_dir;
 	gid_t manager_gid; /* group that may read the private keys */
 	/**
-	 * Called when the disk key is available. The manager must then use the disk key to encrypt
-	 * the key that protects its Raft log.
+	 * Called when autolock has been enabled and the disk key is available. The manager must
+	 * then use the disk key to encrypt the key that protects its Raft log.
 	 */
-	void (*on_disk_key_available)(void *arg);
+	void (*on_enabled)(void *arg);
 	void *arg;
 };
 

@@ -59,7 +59,7 @@ static void add_routes(Pb__NodeDescription *d)
 
 	for (size_t i = 0; i < n && d->n_routes < MAX_ROUTES; i++) {
 		struct in_addr destination = {htonl(routes[i].address)};
-		char text[EGRESS_CIDR_SIZE], address[INET_ADDRSTRLEN];
+		char cidr[EGRESS_CIDR_SIZE], address[INET_ADDRSTRLEN];
 		bool is_duplicate = false;
 
 		/*
@@ -69,11 +69,11 @@ static void add_routes(Pb__NodeDescription *d)
 		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix_len == 32)
 			continue;
 		inet_ntop(AF_INET, &destination, address, sizeof address);
-		snprintf(text, sizeof text, "%s/%u", address, routes[i].prefix_len);
+		snprintf(cidr, sizeof cidr, "%s/%u", address, routes[i].prefix_len);
 		for (size_t k = 0; k < d->n_routes && !is_duplicate; k++)
-			is_duplicate = sw_streq(d->routes[k], text);
+			is_duplicate = sw_streq(d->routes[k], cidr);
 		if (!is_duplicate)
-			msg_add_str(&d->routes, &d->n_routes, text);
+			msg_add_str(&d->routes, &d->n_routes, cidr);
 	}
 }
 

@@ -75,17 +75,18 @@ find_overlapping_route(const struct egress_route *routes, size_t n, uint32_t add
 }
 
 void egress_choose_subnet(const char *previous, const char *gateway_interface,
-			  const struct egress_route *routes, size_t n, char ret[EGRESS_CIDR_SIZE])
+			  const struct egress_route *routes, size_t n_routes,
+			  char ret[EGRESS_CIDR_SIZE])
 {
 	uint32_t address;
 	unsigned prefix_len;
 
 	/* Keep the previous subnet if containers already use it, or if it is still free. */
 	if (previous != NULL && cidr_parse(previous, &address, &prefix_len, NULL) == 0 &&
-	    (find_overlapping_route(routes, n, address, prefix_len, gateway_interface, true) !=
-		     NULL ||
-	     find_overlapping_route(routes, n, address, prefix_len, gateway_interface, false) ==
-		     NULL)) {
+	    (find_overlapping_route(routes, n_routes, address, prefix_len, gateway_interface,
+				    true) != NULL ||
+	     find_overlapping_route(routes, n_routes, address, prefix_len, gateway_interface,
+				    false) == NULL)) {
 		snprintf(ret, EGRESS_CIDR_SIZE, "%s", previous);
 		return;
 	}
@@ -96,7 +97,7 @@ void egress_choose_subnet(const char *previous, const char *gateway_interface,
 				 candidate_ranges[i].first_octet, second_octet, SUBNET_PREFIX_LEN);
 			address = (uint32_t)candidate_ranges[i].first_octet << 24 | second_octet
 											    << 16;
-			if (find_overlapping_route(routes, n, address, SUBNET_PREFIX_LEN,
+			if (find_overlapping_route(routes, n_routes, address, SUBNET_PREFIX_LEN,
 						   gateway_interface, false) == NULL)
 				return;
 		}

@@ -27,7 +27,8 @@ struct egress_route *egress_read_routes(size_t *ret_n);
  * counts as used by our containers if it is routed through `gateway_interface`. Does no I/O.
  */
 void egress_choose_subnet(const char *previous, const char *gateway_interface,
-			  const struct egress_route *routes, size_t n, char ret[EGRESS_CIDR_SIZE]);
+			  const struct egress_route *routes, size_t n_routes,
+			  char ret[EGRESS_CIDR_SIZE]);
 
 /**
  * Calls egress_choose_subnet with this host's routes and the previous subnet, which is read from a

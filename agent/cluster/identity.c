@@ -135,7 +135,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 				identity.managers = sw_strv_add(identity.managers, lines[i]);
 		sw_strv_free(lines);
 	}
-	/* `advertise` is the address or interface that the user gave; it resolves to `address`. */
+	/* `advertise` is the address or interface the user gave; `address` is the resolved form. */
 	identity.advertise = read_first_line(dir, "advertise");
 	identity.address = read_first_line(dir, "address");
 	if (identity.address == NULL)
@@ -224,18 +224,19 @@ char **manager_list_add(char **managers, const char *address)
 	return sw_strv_has(managers, with_port) ? managers : sw_strv_add(managers, with_port);
 }
 
-bool identity_set_managers(struct identity *identity, char *const *managers, size_t n)
+bool identity_set_managers(struct identity *identity, char *const *managers, size_t n_managers)
 {
 	size_t n_equal = 0;
 
-	while (n_equal < n && identity->managers != NULL && identity->managers[n_equal] != NULL &&
+	while (n_equal < n_managers && identity->managers != NULL &&
+	       identity->managers[n_equal] != NULL &&
 	       sw_streq(identity->managers[n_equal], managers[n_equal]))
 		n_equal++;
-	if (n_equal == n && sw_strv_len(identity->managers) == n)
+	if (n_equal == n_managers && sw_strv_len(identity->managers) == n_managers)
 		return false;
 	sw_strv_free(identity->managers);
 	identity->managers = NULL;
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_managers; i++)
 		identity->managers = sw_strv_add(identity->managers, managers[i]);
 	return true;
 }

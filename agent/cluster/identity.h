@@ -68,7 +68,7 @@ int identity_write_addresses(const struct identity *identity, const char *dir,
  */
 char **manager_list_add(char **managers, const char *address);
 /** Replaces the list of managers, in memory only. Returns false if nothing changed. */
-bool identity_set_managers(struct identity *identity, char *const *managers, size_t n);
+bool identity_set_managers(struct identity *identity, char *const *managers, size_t n_managers);
 /** Clears `identity`, and deletes `dir` with everything in it. */
 int identity_remove(struct identity *identity, const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**

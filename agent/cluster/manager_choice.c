@@ -9,10 +9,10 @@ static const char *choose_manager(const struct manager_choice *c, char *const *c
 				  struct sw_rand *r)
 {
 	const char *chosen = NULL;
-	size_t n = 0;
+	size_t n_eligible = 0;
 
 	for (; candidates != NULL && *candidates != NULL; candidates++)
-		if (!sw_strv_has(c->failed, *candidates) && sw_rand_below(r, ++n) == 0)
+		if (!sw_strv_has(c->failed, *candidates) && sw_rand_below(r, ++n_eligible) == 0)
 			chosen = *candidates;
 	return chosen;
 }

@@ -1,7 +1,7 @@
 /**
  * Chooses which manager this node connects to. The choice is random, but skips managers that have
- * failed since the last successful connection. A hung manager can still accept connections, so
- * retrying it would cost a full timeout each time. The fallback addresses (from agent.conf) are
+ * failed since the last successful connection. Retrying a failed manager could cost a full timeout,
+ * because a hung manager may still accept connections. The fallback addresses (from agent.conf) are
  * tried when all known managers have failed, for example because their addresses have changed. This
  * module does no I/O.
  */

@@ -243,16 +243,17 @@ static bool is_managerd(pid_t pid)
 static bool has_current_arguments(const struct managerd *m, pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cmdline", (int)pid);
-	sw_autofree char *text = NULL;
+	sw_autofree char *cmdline = NULL;
 	char **expected = build_base_arguments(m);
-	size_t n = 0, offset = 0, i = 1;
+	size_t cmdline_len = 0, offset = 0, i = 1;
 
-	if (sw_read_file(path, 1 << 20, &text, &n, NULL) != 0)
-		n = 0;
+	if (sw_read_file(path, 1 << 20, &cmdline, &cmdline_len, NULL) != 0)
+		cmdline_len = 0;
 	else
-		offset = strlen(text) + 1;
-	while (expected[i] != NULL && offset < n && sw_streq(expected[i], text + offset)) {
-		offset += strlen(text + offset) + 1;
+		offset = strlen(cmdline) + 1;
+	while (expected[i] != NULL && offset < cmdline_len &&
+	       sw_streq(expected[i], cmdline + offset)) {
+		offset += strlen(cmdline + offset) + 1;
 		i++;
 	}
 	bool same = expected[i] == NULL;
@@ -439,7 +440,7 @@ void managerd_reload(struct managerd *m)
 		kill(m->pid, SIGHUP);
 }
 
-bool managerd_is_started(const struct managerd *m)
+bool managerd_should_run(const struct managerd *m)
 {
 	return m->should_run;
 }

@@ -64,11 +64,11 @@ static void managerd_on_stopped(void *arg)
 static void apply_role(const struct renewer_env *env)
 {
 	if (env->identity->role == PB__NODE_ROLE__MANAGER) {
-		if (managerd_is_started(env->managerd))
+		if (managerd_should_run(env->managerd))
 			managerd_reload(env->managerd);
 		else
 			managerd_start(env->managerd);
-	} else if (managerd_is_started(env->managerd)) {
+	} else if (managerd_should_run(env->managerd)) {
 		managerd_stop(env->managerd, true /* wipe */, managerd_on_stopped, NULL);
 	}
 }
@@ -239,14 +239,14 @@ static bool cert_is_unusable(const struct renewer *r)
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)
 {
-	const struct identity *id = renewal->owner->env.identity;
+	const struct identity *identity = renewal->owner->env.identity;
 	int rc;
 
 	if (cert_is_unusable(renewal->owner))
 		request->old_certificate =
-			(ProtobufCBinaryData){strlen(id->cert), (uint8_t *)id->cert};
+			(ProtobufCBinaryData){strlen(identity->cert), (uint8_t *)identity->cert};
 	if (cert_is_unusable(renewal->owner) || cert_is_signed_by_old_root(renewal->owner)) {
-		renewal->key = sw_strdup(id->key);
+		renewal->key = sw_strdup(identity->key);
 		rc = pki_csr_for_key(renewal->key, ret_csr, err);
 	} else {
 		rc = pki_new_key_and_csr(&renewal->key, ret_csr, err);
@@ -355,8 +355,8 @@ static void renewer_on_timer(struct sw_timer *t)
 }
 
 /*
- * The random delay spreads the load: all nodes learn of a root rotation at the same time, and each
- * new certificate adds an entry to the managers' Raft log.
+ * Acts on new roots after a random delay, to spread the load: all nodes learn of a root rotation at
+ * the same time, and each new certificate adds an entry to the managers' Raft log.
  */
 void renewer_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
 {

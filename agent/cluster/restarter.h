@@ -13,11 +13,12 @@
 
 struct restarter;
 
-/** `managerd` controls the manager process. Both it and `session` must outlive the restarter. */
+/** `session` and `managerd` (which controls the manager process) must outlive the restarter. */
 struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
 				struct managerd *managerd);
 /**
- * If the manager is marked as outdated, starts asking the leader for permission to restart it. An
- * outdated manager may still be running the previous release. Call this after starting the manager.
+ * Starts asking the leader for permission to restart the manager, if the manager is marked as
+ * outdated. That mark means that the manager might still be running the previous release. Call this
+ * after starting the manager.
  */
 void restarter_schedule_if_outdated(struct restarter *r);

@@ -18,9 +18,9 @@
 #include "proto/msg.h"
 
 /*
- * An Assignments message lists the tasks that the managers give to this node. A large message
- * arrives in parts; this limit applies to their total size. The limit is high because the message
- * includes the secrets and configs of all the tasks.
+ * The maximum size of an Assignments message, which lists the tasks that the managers give to this
+ * node. The limit is high because the message includes the secrets and configs of all the tasks. A
+ * large message arrives in parts, and the limit applies to their total size.
  */
 #define ASSIGNMENTS_MAX_BYTES ((size_t)1 << 30)
 
@@ -35,7 +35,7 @@ static const struct rpc_method session_method = {.path = "/swarm.v1.Dispatch/Ses
 						 .reply_type = &pb__manager_message__descriptor,
 						 .kind = RPC_BIDI};
 
-/* The result of applying a network's configuration, waiting to be sent. */
+/* A queued report of whether a network's configuration was applied. */
 struct network_ack {
 	uint64_t version;
 	char *error; /* NULL if the version was applied */
@@ -45,7 +45,7 @@ struct session {
 	struct session_env env;
 	struct rpc_channel *channel;
 	struct rpc_stream *stream;
-	char *manager; /* the address that `channel` connects to */
+	char *manager_address; /* the address that `channel` connects to */
 	struct manager_choice manager_choice;
 	bool running;            /* between session_start and session_stop */
 	bool attached;           /* the manager has answered */
@@ -66,7 +66,7 @@ struct session {
 	struct sw_backoff backoff;
 	bool description_changed;    /* the host's description must be resent in a hello message */
 	struct sw_job save_job;      /* saves the managers' addresses to disk */
-	bool needs_save;             /* the addresses have changed since the last write began */
+	bool managers_need_saving;   /* the addresses have changed since the last write began */
 	char **managers_being_saved; /* a copy of the addresses, for save_job */
 	struct sw_error save_err;
 };
@@ -152,7 +152,7 @@ void session_send_description(struct session *s)
 	sw_deferred_schedule(&s->deferred_flush);
 }
 
-static void session_on_heartbeat(struct sw_timer *t)
+static void session_on_heartbeat_timer(struct sw_timer *t)
 {
 	struct session *s = container_of(t, struct session, heartbeat_timer);
 
@@ -204,10 +204,10 @@ static void session_on_managers_saved(struct sw_job *j);
 /* Starts saving the latest list of managers, unless a write is already in progress. */
 static void save_managers(struct session *s)
 {
-	if (s->managers_being_saved != NULL || !s->needs_save ||
+	if (s->managers_being_saved != NULL || !s->managers_need_saving ||
 	    !identity_in_cluster(s->env.identity))
 		return;
-	s->needs_save = false;
+	s->managers_need_saving = false;
 	s->save_err = (struct sw_error){0};
 	for (char **m = s->env.identity->managers; m != NULL && *m != NULL; m++)
 		s->managers_being_saved = sw_strv_add(s->managers_being_saved, *m);
@@ -230,7 +230,7 @@ static void update_managers(struct session *s, const Pb__ManagerMessage *m)
 	if (m->n_managers == 0 ||
 	    !identity_set_managers(s->env.identity, m->managers, m->n_managers))
 		return;
-	s->needs_save = true;
+	s->managers_need_saving = true;
 	save_managers(s);
 }
 
@@ -282,7 +282,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		s->attached = true;
 		manager_choice_reset(&s->manager_choice);
 		sw_backoff_reset(&s->backoff);
-		sw_info("attached", SW_STR("manager", s->manager));
+		sw_info("attached", SW_STR("manager", s->manager_address));
 		s->env.on_attached(s->env.arg);
 		sw_deferred_schedule(&s->deferred_flush); /* send any changes since the hello */
 	}
@@ -335,9 +335,9 @@ static void session_on_stream_end(struct rpc_stream *stream, const struct sw_err
 
 	(void)stream;
 	s->stream = NULL;
-	manager_choice_mark_failed(&s->manager_choice, s->manager);
+	manager_choice_mark_failed(&s->manager_choice, s->manager_address);
 	if (s->running)
-		sw_warn("detached", SW_STR("manager", s->manager), SW_ERR(status));
+		sw_warn("detached", SW_STR("manager", s->manager_address), SW_ERR(status));
 	drop_channel(s);
 	if (status->code == SW_EREVOKED && s->running) {
 		s->env.on_removed(s->env.arg);
@@ -383,16 +383,16 @@ static void connect_to_manager(struct session *s)
 		retry_later(s);
 		return;
 	}
-	free(s->manager);
-	s->manager = sw_strdup(manager);
+	free(s->manager_address);
+	s->manager_address = sw_strdup(manager);
 	const struct rpc_channel_options o = {
-		.address = s->manager,
+		.address = s->manager_address,
 		.tls = *s->env.tls,
 		.max_message_bytes = 16 << 20,
 		.connect_timeout_ms = 2000,
 		/*
-		 * If a manager's host dies, this node must attach to another manager quickly, or it
-		 * will be marked as down.
+		 * If a manager's host dies, this node must attach to another manager quickly, to
+		 * avoid being marked as down.
 		 */
 		.keepalive_ms = 1000,
 		.fail_fast = true, /* try another manager instead of retrying this one */
@@ -431,7 +431,7 @@ void session_stop(struct session *s)
 
 const char *session_manager_address(const struct session *s)
 {
-	return s->attached ? s->manager : NULL;
+	return s->attached ? s->manager_address : NULL;
 }
 
 struct rpc_channel *session_channel(const struct session *s)
@@ -448,7 +448,7 @@ struct session *session_new(const struct session_env *env)
 	reset_assignment_parts(s);
 	s->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
 	sw_timer_init(&s->retry_timer, env->loop, NULL, session_on_retry);
-	sw_timer_init(&s->heartbeat_timer, env->loop, NULL, session_on_heartbeat);
+	sw_timer_init(&s->heartbeat_timer, env->loop, NULL, session_on_heartbeat_timer);
 	sw_deferred_init(&s->deferred_flush, env->loop, NULL, session_on_flush);
 	return s;
 }

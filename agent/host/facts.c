@@ -71,7 +71,7 @@ static bool process_has_open_file(const char *pid, const char *link_target)
 
 /**
  * Whether this process owns the socket. The agent keeps its port open after leaving a cluster, and
- * that must not be reported as a conflict.
+ * must not report a conflict with itself.
  */
 static bool is_own_socket(uint64_t inode)
 {
@@ -177,8 +177,8 @@ static void read_address(const struct host_query *query, struct host_facts *fact
 	unsigned port;
 
 	/*
-	 * An address from DHCP may change. That matters only if the user gave the IP address itself
-	 * rather than an interface name.
+	 * An address from DHCP may change. Check for this only if the user gave a literal IP
+	 * address, because an interface name stays valid after such a change.
 	 */
 	if (host_address_parse(advertise, MANAGER_PORT, host, &port, &err) != 0)
 		facts->address_error = sw_strdup(err.msg);

@@ -216,7 +216,7 @@ static void check_manager_access(const struct host_facts *facts, const struct ch
  * non-default route to the address: the cluster never allocates a subnet that overlaps one of the
  * host's routes, so such an address is safe.
  */
-static const char *pool_containing(const struct host_facts *facts, uint32_t address)
+static const char *find_conflicting_pool(const struct host_facts *facts, uint32_t address)
 {
 	uint32_t pool;
 	unsigned prefix_len;
@@ -241,7 +241,7 @@ static void check_pools(const struct host_facts *facts, const struct checklist_i
 		struct in_addr ip;
 
 		if (inet_pton(AF_INET, *resolver, &ip) == 1 &&
-		    (pool = pool_containing(facts, ntohl(ip.s_addr))) != NULL)
+		    (pool = find_conflicting_pool(facts, ntohl(ip.s_addr))) != NULL)
 			WARN("the name server %s is within the address pool %s, so a new network "
 			     "could make it unreachable; choose another pool, such as "
 			     "--default-addr-pool %s",

@@ -1,7 +1,7 @@
 /**
- * Answers RPC calls that need disk I/O. The `build_reply` function does the work on a separate
- * thread, and the event loop then sends the reply, unless the caller has disconnected. The state
- * of each call is kept in a `struct answer_job`, which is freed automatically when the call ends.
+ * Answers RPC calls that need disk I/O. A callback, `build_reply`, does the work on a separate
+ * thread. The event loop then sends the reply, unless the client has disconnected. The state of
+ * each call is kept in a `struct answer_job`, which is freed automatically when the call ends.
  */
 #pragma once
 
@@ -10,12 +10,12 @@
 
 struct answer_job {
 	void *arg;                 /* as passed to one of the functions below */
-	ProtobufCMessage *request; /* a copy of the caller's request */
+	ProtobufCMessage *request; /* a copy of the client's request */
 	ProtobufCMessage *reply;   /* set by `build_reply` on success; freed with msg_free */
 	struct sw_error err;       /* set by `build_reply` on failure */
 	/**
 	 * Optional: the module that tells the managers which images this node has. If it is set,
-	 * the images are reported before the reply is sent, because the caller's next request may
+	 * the images are reported before the reply is sent, because the client's next request may
 	 * depend on that report.
 	 */
 	struct peers *report_images_via;

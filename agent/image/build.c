@@ -3,7 +3,7 @@
  * (runtime/builder) on threads, and reports progress.
  *
  * The build's threads never touch the event loop. They add events and requests to mutex-protected
- * queues and wake the loop with an async handle. A thread that requests an image or a network then
+ * queues and wake the loop with an async handle. After requesting an image or a network, a thread
  * waits on a condition variable for the answer.
  */
 #include "agent/image/images.h"
@@ -83,7 +83,7 @@ struct build_call {
 
 	/* The sandbox is the network namespace in which the build's steps run. */
 	uint64_t sandbox_id;                  /* 0 until a step needs the sandbox */
-	char *netns;                          /* the sandbox's path; NULL until it exists */
+	char *netns_path;                     /* the sandbox's path; NULL until it exists */
 	struct loop_request *sandbox_waiters; /* steps that are waiting for the sandbox */
 };
 
@@ -172,7 +172,7 @@ static int provide_network(void *ctx, const char **ret_netns, const char **ret_r
 	int rc = submit_and_wait(call, &r, err);
 
 	if (rc == 0) {
-		*ret_netns = call->netns;
+		*ret_netns = call->netns_path;
 		/* 127.0.0.11 is the embedded DNS server, as in Docker. */
 		*ret_resolv_conf = "nameserver 127.0.0.11\noptions ndots:0\n";
 	}
@@ -333,7 +333,7 @@ static void free_build_call(struct build_call *call)
 	free(call->dockerfile_text);
 	free(call->image_id);
 	msg_free(call->image != NULL ? &call->image->base : NULL);
-	free(call->netns);
+	free(call->netns_path);
 	n_builds--;
 	free(call);
 }
@@ -380,7 +380,7 @@ static void build_on_sandbox_created(void *arg, const char *netns, const struct 
 {
 	struct build_call *call = arg;
 
-	call->netns = err == NULL ? sw_strdup(netns) : NULL;
+	call->netns_path = err == NULL ? sw_strdup(netns) : NULL;
 	call->sandbox_id = err == NULL ? call->sandbox_id : 0;
 	while (call->sandbox_waiters != NULL) {
 		struct loop_request *r = call->sandbox_waiters;
@@ -397,7 +397,7 @@ static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 {
 	struct net_sandbox_spec sandbox = {.has_egress = true};
 
-	if (call->netns != NULL) {
+	if (call->netns_path != NULL) {
 		complete_request(r);
 		return;
 	}

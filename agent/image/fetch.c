@@ -29,7 +29,7 @@ struct fetch { /* the state of one pull or load call */
 	int archive_fd;   /* an unnamed temporary file for the archive being loaded */
 	bool receiving;   /* the archive is still arriving */
 	char **image_ids; /* IDs of the new images */
-	Pb__ImageSummary **images; /* for the reply */
+	Pb__ImageSummary **images; /* their summaries, for the reply */
 	size_t n_images;
 	struct sw_error err;
 };

@@ -5,17 +5,20 @@
  * Leftovers of interrupted pulls and builds are removed after a day.
  *
  * The collector also trims the build cache, which consists of cached build steps, cache folders
- * (RUN --mount=type=cache) and stored build contexts. It removes entries that have been unused for
- * BUILD_CACHE_KEEP_MS, and then the least recently used ones until each of the three kinds fits
- * within its size limit. Trimming examines every file, so it is done at most once per INTERVAL_MS.
+ * (RUN --mount=type=cache) and stored build contexts. Trimming first removes entries that have been
+ * unused for BUILD_CACHE_KEEP_MS. It then removes the least recently used entries until each of the
+ * three kinds fits within its size limit. Trimming examines every file, so it is done at most once
+ * per INTERVAL_MS.
  *
  * The watermark is a configured limit on disk usage. If usage of the file system that holds the
  * images exceeds the watermark, the collector frees space until usage is HEADROOM_PERCENT below the
- * watermark. It first removes all leftovers and empties the build cache, except for cache folders
- * in use. Then it removes images, oldest first. An image is kept if a container uses it, or if the
- * current or previous revision of a service refers to it. A tagged image that was built or loaded
- * in the cluster is removed only if another node keeps a copy. Only the managers know about
- * revisions and copies, so no image is removed unless a manager can be reached.
+ * watermark. The collector first removes all leftovers and empties the build cache, except for
+ * cache folders in use. Then it removes images, oldest first.
+ *
+ * An image is kept if a container uses it, or if the current or previous revision of a service
+ * refers to it. A tagged image that was built or loaded in the cluster is removed only if another
+ * node keeps a copy. Only the managers know about revisions and copies, so no image is removed
+ * unless a manager can be reached.
  */
 #include "agent/image/image_gc.h"
 
@@ -44,8 +47,8 @@ enum {
  * build steps, build contexts and cache folders).
  */
 struct cache_limits {
-	int64_t age_ms; /* how long unused caches are kept */
-	uint64_t step_bytes, context_bytes, folder_bytes;
+	int64_t max_age_ms; /* how long unused caches are kept */
+	uint64_t max_step_bytes, max_context_bytes, max_folder_bytes;
 };
 
 static const struct cache_limits normal_limits = {BUILD_CACHE_KEEP_MS, 10ull << 30, 4ull << 30,
@@ -65,7 +68,7 @@ struct image_gc {
 	bool has_keep_list;              /* a manager has supplied the two sets above */
 	/* the results of a collection, written by its thread */
 	size_t n_images_removed, n_steps_removed, n_folders_removed;
-	unsigned percent_before, percent_after; /* disk usage */
+	unsigned used_percent_before, used_percent_after; /* disk usage */
 	struct sw_error err;
 };
 
@@ -82,13 +85,13 @@ static const struct rpc_method keep_list_method = {"/swarm.v1.Images/Keep",
 static unsigned disk_used_percent(const struct image_gc_env *env)
 {
 	struct statvfs fs;
-	uint64_t used, total;
+	uint64_t used_blocks, usable_blocks;
 
 	if (statvfs(img_store_dir(env->store), &fs) != 0 || fs.f_blocks == 0)
 		return 0;
-	used = fs.f_blocks - fs.f_bfree;
-	total = used + fs.f_bavail;
-	return total > 0 ? (unsigned)(used * 100 / total) : 0;
+	used_blocks = fs.f_blocks - fs.f_bfree;
+	usable_blocks = used_blocks + fs.f_bavail;
+	return usable_blocks > 0 ? (unsigned)(used_blocks * 100 / usable_blocks) : 0;
 }
 
 static unsigned target_usage_percent(const struct image_gc_env *env)
@@ -122,12 +125,12 @@ static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 static void remove_unused_images(struct image_gc *gc)
 {
 	struct img_image **images = NULL;
-	size_t n = 0;
+	size_t n_images = 0;
 
-	if (img_store_list(gc->env.store, &images, &n, &gc->err) != 0)
+	if (img_store_list(gc->env.store, &images, &n_images, &gc->err) != 0)
 		return;
-	for (size_t i = n; i-- > 0;) {   /* backwards, to remove the oldest image first */
-		struct sw_error ignored; /* removal fails if the image is in use */
+	for (size_t i = n_images; i-- > 0;) { /* backwards, to remove the oldest image first */
+		struct sw_error ignored;      /* removal fails if the image is in use */
 
 		if (!must_keep(gc, images[i]) &&
 		    disk_used_percent(&gc->env) > target_usage_percent(&gc->env) &&
@@ -142,13 +145,13 @@ static void trim_build_cache(struct image_gc *gc, const struct cache_limits *lim
 {
 	sw_autofree char *contexts_dir = sw_asprintf("%s/images/pool", gc->env.state_dir);
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", gc->env.state_dir);
-	int64_t cutoff_ms = limits->age_ms != 0 ? sw_wall_ms() - limits->age_ms : INT64_MAX;
+	int64_t cutoff_ms = limits->max_age_ms != 0 ? sw_wall_ms() - limits->max_age_ms : INT64_MAX;
 	uint64_t freed_bytes = 0;
 
-	if (img_store_prune_cached_steps(gc->env.store, cutoff_ms, limits->step_bytes,
+	if (img_store_prune_cached_steps(gc->env.store, cutoff_ms, limits->max_step_bytes,
 					 &gc->n_steps_removed, &gc->err) == 0 &&
-	    bld_context_prune_pool(contexts_dir, limits->context_bytes, &gc->err) == 0)
-		(void)!bld_caches_prune(caches_dir, cutoff_ms, limits->folder_bytes,
+	    bld_context_prune_pool(contexts_dir, limits->max_context_bytes, &gc->err) == 0)
+		(void)!bld_caches_prune(caches_dir, cutoff_ms, limits->max_folder_bytes,
 					&gc->n_folders_removed, &freed_bytes, &gc->err);
 }
 
@@ -169,7 +172,7 @@ static void collect_in_thread(struct sw_job *j)
 		return;
 	if (gc->has_keep_list && disk_used_percent(&gc->env) > target_usage_percent(&gc->env))
 		remove_unused_images(gc);
-	gc->percent_after = disk_used_percent(&gc->env);
+	gc->used_percent_after = disk_used_percent(&gc->env);
 }
 
 static void image_gc_on_collected(struct sw_job *j)
@@ -178,12 +181,14 @@ static void image_gc_on_collected(struct sw_job *j)
 
 	gc->busy = false;
 	if (gc->over_watermark)
-		sw_warn("disk usage was above the watermark", SW_INT("percent", gc->percent_before),
+		sw_warn("disk usage was above the watermark",
+			SW_INT("percent", gc->used_percent_before),
 			SW_INT("watermark", gc->env.watermark_percent),
 			SW_INT("images removed", gc->n_images_removed),
 			SW_INT("build steps removed", gc->n_steps_removed),
 			SW_INT("cache folders removed", gc->n_folders_removed),
-			SW_INT("percent now", gc->percent_after), SW_STR("error", gc->err.msg));
+			SW_INT("percent now", gc->used_percent_after),
+			SW_STR("error", gc->err.msg));
 	else if (gc->err.code != 0)
 		sw_warn("unused images could not be removed", SW_ERR(&gc->err));
 	sw_timer_set(&gc->timer, INTERVAL_MS);
@@ -229,9 +234,9 @@ void image_gc_run_now(struct image_gc *gc)
 
 	if (gc->busy)
 		return;
-	gc->percent_before = disk_used_percent(&gc->env);
-	gc->over_watermark =
-		gc->env.watermark_percent != 0 && gc->percent_before > gc->env.watermark_percent;
+	gc->used_percent_before = disk_used_percent(&gc->env);
+	gc->over_watermark = gc->env.watermark_percent != 0 &&
+			     gc->used_percent_before > gc->env.watermark_percent;
 	gc->busy = true;
 	gc->trim_due = uv_now(gc->env.loop) >= gc->next_trim_at_ms;
 	if (gc->trim_due)

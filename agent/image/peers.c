@@ -1,7 +1,4 @@
-/*
- * Sets up image sharing between nodes. Each node sends reports that tell the managers which images
- * it has.
- */
+/* Sets up image sharing between nodes. Each node reports its images to the managers. */
 #include "agent/image/peers_internal.h"
 
 struct peers *peers_new(const struct peers_env *env)

@@ -31,7 +31,8 @@ struct peer_request {
 	struct peers *peers;
 	const char *peer; /* the other node's address */
 	const char *name; /* image reference, image ID or layer digest, depending on `kind` */
-	const atomic_bool *cancel; /* set to NULL when the thread abandons the transfer */
+	/* The pull's cancellation flag. The thread sets this pointer to NULL to abandon a layer. */
+	const atomic_bool *cancel;
 	/* the answer */
 	bool done;
 	struct sw_error err;
@@ -120,13 +121,13 @@ static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
 	*ret = (struct img_location){0};
 	if (rc == 0 && *r->image_id != 0 && r->n_peers > 0) {
 		/* Start the list at a random node, to spread the load. */
-		size_t first = (size_t)sw_rand_new_seed() % r->n_peers;
+		size_t first_peer = (size_t)sw_rand_new_seed() % r->n_peers;
 
 		ret->id = sw_strdup(r->image_id);
 		ret->built_or_loaded = r->local;
 		for (size_t i = 0; i < r->n_peers; i++)
 			ret->peers = sw_strv_add(ret->peers,
-						 r->peers[(first + i) % r->n_peers]->address);
+						 r->peers[(first_peer + i) % r->n_peers]->address);
 	}
 	msg_free(req.reply);
 	return rc;
@@ -172,15 +173,15 @@ static void drop_pieces(struct peer_request *req)
 }
 
 /*
- * Dequeues the next piece. Returns NULL if none is queued or the transfer was cancelled. The caller
+ * Dequeues the next piece. Returns NULL if none is queued or the transfer was abandoned. The caller
  * must hold the lock.
  */
-static struct piece *next_piece(struct peer_request *req, bool cancelled)
+static struct piece *next_piece(struct peer_request *req, bool abandoned)
 {
 	struct piece *piece;
 	struct sw_list *l;
 
-	if (cancelled)
+	if (abandoned)
 		return NULL;
 	l = sw_list_pop(&req->pieces);
 	if (l == NULL)

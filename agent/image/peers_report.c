@@ -196,7 +196,7 @@ static void image_listing_on_done(struct sw_job *j)
 	pb__image_report__init(r);
 	r->full = !p->full_report_sent;
 	fill_report(p, r);
-	/* If some changes may have been left out, start over with a full report. */
+	/* A report that has reached the limit may be incomplete, so send a full one instead. */
 	if (!r->full && r->n_images == CHANGES_PER_REPORT_MAX) {
 		p->full_report_sent = false;
 		msg_free(&r->base);

@@ -17,7 +17,7 @@ enum {
 /* The files of one build context that the client must send. */
 struct missing_files {
 	uint32_t *indexes; /* their positions among the context's entries */
-	size_t n, n_requested;
+	size_t n_files, n_requested;
 };
 
 struct chunk { /* a part of a file */
@@ -168,9 +168,9 @@ static void request_missing_files(struct receiver *r)
 	for (size_t i = 0; i < r->n_contexts; i++) {
 		struct missing_files *missing = &r->missing[i];
 
-		while (missing->n_requested < missing->n) {
-			size_t n = missing->n - missing->n_requested < FILES_PER_REQUEST
-					   ? missing->n - missing->n_requested
+		while (missing->n_requested < missing->n_files) {
+			size_t n = missing->n_files - missing->n_requested < FILES_PER_REQUEST
+					   ? missing->n_files - missing->n_requested
 					   : FILES_PER_REQUEST;
 
 			if (!send_file_request(r, (uint32_t)i,
@@ -225,14 +225,15 @@ static void find_missing_files_in_thread(struct sw_job *j)
 		/* Finalizing a context sorts its entries and rejects duplicate paths. */
 		if (bld_context_finalize(r->contexts[i], &r->err) < 0)
 			return;
-		missing->n = bld_context_find_missing(r->contexts[i], &missing->indexes, &bytes);
-		r->n_missing_files += missing->n;
+		missing->n_files =
+			bld_context_find_missing(r->contexts[i], &missing->indexes, &bytes);
+		r->n_missing_files += missing->n_files;
 		total_bytes = bytes <= UINT64_MAX - total_bytes ? total_bytes + bytes : UINT64_MAX;
 	}
 	(void)!check_disk_space(r, total_bytes, &r->err);
 }
 
-static void receiver_on_search_done(struct sw_job *j)
+static void receiver_on_missing_files_found(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 
@@ -259,7 +260,7 @@ int receiver_add_entries(struct receiver *r, const Pb__BuildEntries *batch, stru
 	}
 	if (rc == 0 && batch->last) {
 		r->phase = FINDING_MISSING_FILES;
-		start_job(r, find_missing_files_in_thread, receiver_on_search_done);
+		start_job(r, find_missing_files_in_thread, receiver_on_missing_files_found);
 	}
 	return rc;
 }

@@ -45,8 +45,8 @@ static void describe_container(struct task *t, Pb__Container *c)
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
 	c->failing_streak = t->health.failing_streak;
 	/*
-	 * While the container is being created, a worker thread modifies its details, so they must
-	 * not be read.
+	 * Don't read the container's details while it is being created, because a worker thread is
+	 * modifying them.
 	 */
 	if (t->container == NULL || rt_state_of(t->container) == RT_CREATING)
 		return;
@@ -96,8 +96,8 @@ struct rt_container *tasks_get_created_or_running_container(const struct tasks *
 
 /*
  * Records on disk whether a standalone container should be running. Call this before starting or
- * stopping the container: if the agent is killed partway through, the record lets it complete the
- * operation after a restart.
+ * stopping the container. If the agent is killed partway through, it can then complete the
+ * operation when it comes back.
  */
 static void set_desired_running(struct task *t, bool running)
 {

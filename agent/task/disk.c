@@ -1,8 +1,7 @@
 /*
- * Watches the free space in the node's state folder. When space runs out, a thread sums the file
- * sizes of each container and volume, to find out which one uses the most space. This search is
- * limited to one second. That is enough in practice, because a disk that fills up quickly is
- * usually filled by a few large files.
+ * Watches the free space in the node's state folder. When space runs out, a thread searches for the
+ * container or volume that uses the most space. The search is limited to one second. That is enough
+ * in practice, because a disk that fills up quickly is usually filled by a few large files.
  */
 #include "agent/task/disk.h"
 
@@ -26,7 +25,8 @@ enum {
 /*
  * The disk counts as full once its free space drops below FULL_THRESHOLD_BYTES. It stays full until
  * the free space reaches RECOVERY_THRESHOLD_BYTES. On a small disk, both thresholds are lower: the
- * first is the disk's size divided by SMALL_DISK_DIVISOR, and the second is twice that.
+ * "full" threshold is the disk's size divided by SMALL_DISK_DIVISOR, and the recovery threshold is
+ * twice that.
  */
 #define FULL_THRESHOLD_BYTES     ((uint64_t)32 << 20)
 #define RECOVERY_THRESHOLD_BYTES ((uint64_t)64 << 20)
@@ -69,7 +69,7 @@ static bool is_full(const struct disk_monitor *d)
 static uint64_t tree_size(const struct disk_monitor *d, int fd, int depth)
 {
 	DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-	uint64_t sum = 0;
+	uint64_t total_bytes = 0;
 
 	for (struct dirent *e;
 	     dir != NULL && sw_mono_ms() < d->deadline_ms && (e = readdir(dir)) != NULL;) {
@@ -78,16 +78,17 @@ static uint64_t tree_size(const struct disk_monitor *d, int fd, int depth)
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, "..") ||
 		    fstatat(fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0)
 			continue;
-		sum += (uint64_t)st.st_blocks * 512;
+		total_bytes += (uint64_t)st.st_blocks * 512;
 		if (S_ISDIR(st.st_mode) && depth < DEPTH_MAX)
-			sum += tree_size(d,
-					 openat(fd, e->d_name,
-						O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC),
-					 depth + 1);
+			total_bytes +=
+				tree_size(d,
+					  openat(fd, e->d_name,
+						 O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC),
+					  depth + 1);
 	}
 	if (dir != NULL)
 		closedir(dir);
-	return sum;
+	return total_bytes;
 }
 
 /*
@@ -163,7 +164,7 @@ static void disk_on_search_done(struct sw_job *j)
 					   (double)d->largest_consumer_bytes / 1e9)
 			     : sw_asprintf("the disk of node %s is full", d->env.hostname);
 	sw_err("disk full", SW_STR("reason", d->problem));
-	d->env.on_change(d->env.arg, true);
+	d->env.on_change(d->env.arg, /* full */ true);
 }
 
 static void record_task_name(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
@@ -200,7 +201,7 @@ static void disk_on_poll(struct sw_timer *t)
 	}
 	free(take_ptr(&d->problem));
 	sw_info("disk no longer full");
-	d->env.on_change(d->env.arg, false);
+	d->env.on_change(d->env.arg, /* full */ false);
 }
 
 struct disk_monitor *disk_monitor_new(const struct disk_monitor_env *env)

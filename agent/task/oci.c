@@ -16,7 +16,7 @@ struct oci_finder {
 	void *arg;
 	struct sw_timer timer;
 	struct sw_job version_job;
-	char job_result[64]; /* written by the job, then copied to `version` on the loop */
+	char queried_version[64]; /* written by the job, then copied to `version` on the loop */
 	char version[64];
 	struct sw_error problem; /* its code is 0 if there is no problem */
 };
@@ -26,20 +26,20 @@ static void query_version_in_thread(struct sw_job *j)
 	struct oci_finder *oci = container_of(j, struct oci_finder, version_job);
 	struct sw_error ignored;
 
-	if (rt_runtime_version(oci->program, oci->job_result, sizeof oci->job_result, &ignored) !=
-	    0)
-		oci->job_result[0] = 0;
+	if (rt_runtime_version(oci->program, oci->queried_version, sizeof oci->queried_version,
+			       &ignored) != 0)
+		oci->queried_version[0] = 0;
 }
 
 static void oci_on_version(struct sw_job *j)
 {
 	struct oci_finder *oci = container_of(j, struct oci_finder, version_job);
 
-	if (oci->job_result[0] == 0) {
+	if (oci->queried_version[0] == 0) {
 		sw_timer_set(&oci->timer, RETRY_INTERVAL_MS);
 		return;
 	}
-	snprintf(oci->version, sizeof oci->version, "%s", oci->job_result);
+	snprintf(oci->version, sizeof oci->version, "%s", oci->queried_version);
 	oci->problem = (struct sw_error){0};
 	oci->on_found(oci->arg);
 }

@@ -1,6 +1,6 @@
 /**
- * Finds this host's OCI runtime. If there is none, the search is repeated every few seconds, in
- * case one is installed later.
+ * Finds this host's OCI runtime. If the runtime is missing, the search is repeated every few
+ * seconds, in case it is installed later.
  *
  * A single instance lasts for the life of the program.
  */

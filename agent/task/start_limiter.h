@@ -1,10 +1,10 @@
 /**
  * Limits how many containers are created at once.
  *
- * A node may be assigned a thousand tasks at once. If all of them joined their networks before the
- * first container was created, nothing would run for a long time, and they would all need open
- * files and memory at the same time. So each task needs a permit to proceed. There are only a few
- * permits per CPU, and tasks without a permit wait in a queue.
+ * A node may be assigned a thousand tasks together. If they all joined their networks before any
+ * container was created, the first container would start very late. The tasks would also all need
+ * open files and memory at the same time. So each task needs a permit to proceed. There are only a
+ * few permits per CPU, and tasks without a permit wait in a queue.
  */
 #pragma once
 

@@ -38,7 +38,7 @@ struct task {
 	Pb__Revision *revision; /* the version of the task spec and ports that this task uses */
 	Pb__TaskStatus status;  /* status.message is freed with the task */
 	enum task_step step;
-	enum task_step last_checked_step; /* `step` when task_check_for_stall last ran */
+	enum task_step last_checked_step; /* the step that task_check_for_stall last saw */
 	unsigned n_checks_in_step;        /* consecutive checks that found it in that step */
 	struct rt_container *container;
 	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
@@ -50,7 +50,7 @@ struct task {
 	bool stopped_manually; /* tasks_stop_container was called since the task started */
 	bool desired_running;  /* for `docker run` containers: the user wants it to be running */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
-	bool awaits_slot;      /* it must wait until its predecessor has stopped */
+	bool awaits_slot;      /* it is waiting for another task of the same replica to stop */
 	/*
 	 * Monotonic times. `up_since_ms` is when the task last started; for a task with a health
 	 * check, it is when the task became healthy. `restart_at_ms` is when its next restart is
@@ -67,7 +67,7 @@ struct task {
 	uint64_t probe_at_ms;    /* when `probe` started, or when the next probe is due */
 	bool probe_failing;      /* the last probe failed */
 	int64_t started_wall_ms; /* wall clock: when the container was last started */
-	uint64_t record_digest;  /* digest of the last saved record, or 0 if none was saved */
+	uint64_t record_digest;  /* digest of its record on disk, or 0 if none was saved */
 	char *health_error;      /* why it is being stopped as unhealthy, or NULL */
 };
 

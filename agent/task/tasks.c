@@ -45,8 +45,8 @@ struct tasks {
 };
 
 /*
- * Returns the time at which the task next needs attention, either to restart in place or to check
- * whether its connections have drained. Returns UINT64_MAX if neither is pending.
+ * Returns the next time at which we must either restart the task in place or check whether its
+ * connections have drained. Returns UINT64_MAX if neither is pending.
  */
 static uint64_t next_due_ms(const struct task *t)
 {
@@ -200,16 +200,16 @@ void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 {
 	/*
 	 * Tasks that are still waiting to begin are not saved: a restarted agent would have nothing
-	 * to take over. Also, if a thousand arrive at once, saving them all would delay the first
-	 * container.
+	 * to take over. Also, if a thousand tasks arrive at once, saving them all would delay the
+	 * start of the first container.
 	 */
 	bool queued = t->step == STEP_IDLE || start_permit_is_queued(&t->permit);
 	/* Once a task is being removed, how it ended no longer matters. */
 	bool being_removed = t->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE;
 
 	/*
-	 * A restarted agent needs the record to recognize the container, and to know the task's
-	 * spec and how it ended.
+	 * The record lets a restarted agent recognize the container. It also holds the task's spec,
+	 * and says how the task ended.
 	 */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
 	    (!task_state_info(t->status.state)->live && !being_removed))
@@ -589,7 +589,7 @@ bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id)
 	return n != NULL && n->spec->internal;
 }
 
-static void *first_after(const struct ordered_map *map, uint64_t id)
+static void *first_value_after_id(const struct ordered_map *map, uint64_t id)
 {
 	/* ordered_map_id_key(id) is the pair (id, 0), so this seeks just past it. */
 	struct ordered_map_iter it = ordered_map_seek(map, ordered_map_pair_key(id, 1));
@@ -599,12 +599,12 @@ static void *first_after(const struct ordered_map *map, uint64_t id)
 
 const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_id)
 {
-	return first_after(&tasks->network_specs, after_id);
+	return first_value_after_id(&tasks->network_specs, after_id);
 }
 
 struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id)
 {
-	return first_after(&tasks->tasks, after_id);
+	return first_value_after_id(&tasks->tasks, after_id);
 }
 
 size_t tasks_count(const struct tasks *tasks)

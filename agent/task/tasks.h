@@ -23,9 +23,9 @@ struct tasks;
 /** What can happen to a task's container. */
 enum task_event {
 	TASK_EVENT_CREATE,
-	TASK_EVENT_BEFORE_START, /* its program is about to run */
+	TASK_EVENT_BEFORE_START, /* the container's program is about to run */
 	TASK_EVENT_START,
-	TASK_EVENT_FAIL, /* it could not be created or started */
+	TASK_EVENT_FAIL, /* the container could not be created or started */
 	TASK_EVENT_HEALTHY,
 	TASK_EVENT_UNHEALTHY,
 	TASK_EVENT_KILL,

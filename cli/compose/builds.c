@@ -1,7 +1,8 @@
 /*
- * Reads each service's `build:` section for `stack deploy --build`: what to build, and what to name
- * the image. A `struct compose_loader` holds the state that is needed while the stack files are
- * loaded. Each file has a scope: its variables, and the base folder for its relative paths.
+ * Reads each service's `build:` section, which tells `stack deploy --build` what to build.
+ *
+ * Variables and relative paths are resolved in the scope of the stack file in which they appear. A
+ * scope holds that file's variables and its base folder.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -12,7 +12,7 @@
 struct schema_checker {
 	struct yaml_pool *pool;
 	struct diag *diag;
-	unsigned minor_version;       /* the x in the file's version, 3.x */
+	unsigned minor_version;       /* 8 if the file has `version: 3.8` */
 	bool uses_stack_deploy_rules; /* the rules of `docker stack deploy` apply, not Compose's */
 };
 

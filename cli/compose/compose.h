@@ -2,7 +2,7 @@
  * Turns one or more stack files into a StackSpec for the managers. Accepts the Compose v3 format,
  * and also the current Compose specification where the two don't conflict.
  *
- * Loading has several steps. First, the text is parsed into a tree of nodes (yaml.c). Aliases,
+ * Loading has several steps. First, the text is parsed into a YAML syntax tree (yaml.c). Aliases,
  * merge keys (`<<`) and variables are expanded (expand.c). Keys are checked against the schema, and
  * short forms are replaced by long ones (check.c). Included files (include.c) and extended services
  * (extends.c) are resolved, and the files are merged (merge.c). Services of inactive profiles are

@@ -92,17 +92,17 @@ static struct yaml_node *render_bytes(struct compose_loader *l, const char *sect
 /* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
 static struct yaml_node *render_build_context(struct compose_loader *l, struct yaml_node *n)
 {
-	sw_autofree char *absolute =
+	sw_autofree char *absolute_path =
 		l->uses_stack_deploy_rules ? NULL : loader_resolve_build_context(l, n);
 
-	return absolute ? yaml_new_string(l->pool, absolute, n) : n;
+	return absolute_path ? yaml_new_string(l->pool, absolute_path, n) : n;
 }
 
 static struct yaml_node *render_path(struct compose_loader *l, const struct yaml_node *n)
 {
-	sw_autofree char *absolute = scope_resolve_path(scope_of_yaml_node(l, n), n->text);
+	sw_autofree char *absolute_path = scope_resolve_path(scope_of_yaml_node(l, n), n->text);
 
-	return yaml_new_string(l->pool, absolute, n);
+	return yaml_new_string(l->pool, absolute_path, n);
 }
 
 /* The schema does not describe x- keys, so YAML's rules decide the types of their values. */
@@ -110,12 +110,12 @@ static struct yaml_node *render_untyped(struct compose_loader *l, const struct y
 {
 	struct yaml_node *out = yaml_new(l->pool, n->kind, n);
 	char text[64];
-	bool boolean;
+	bool is_true;
 
 	if (n->kind == YAML_SCALAR && !n->quoted && unit_normalize_number(n->text, text))
 		return unquoted_node(l, text, n);
-	if (n->kind == YAML_SCALAR && !n->quoted && unit_parse_bool(n->text, &boolean))
-		return unquoted_node(l, boolean ? "true" : "false", n);
+	if (n->kind == YAML_SCALAR && !n->quoted && unit_parse_bool(n->text, &is_true))
+		return unquoted_node(l, is_true ? "true" : "false", n);
 	if (n->kind == YAML_SCALAR)
 		*out = *n;
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)

@@ -53,8 +53,7 @@ uint64_t convert_uint(struct converter *c, const struct yaml_node *map, const ch
 int convert_enum(struct converter *c, const struct yaml_node *map, const char *key,
 		 const char *const *names, const struct compose_path *path);
 /**
- * Reports an error at `node`. The message is prefixed with `path`, followed by `key` unless `key`
- * is NULL.
+ * Reports an error at `node`. The message begins with `path` and then `key`, which may be NULL.
  */
 void converter_report_error(struct converter *c, const struct yaml_node *node,
 			    const struct compose_path *path, const char *key, const char *fmt, ...)

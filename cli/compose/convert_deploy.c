@@ -100,7 +100,7 @@ static Pb__Schedule *convert_schedule(struct converter *c, const struct yaml_nod
 		   *zone = yaml_get_text(schedule, "timezone");
 	struct compose_path key_path = {path, key, 0};
 	struct sw_error err = {0};
-	struct sw_cron parsed;
+	struct sw_cron parsed_cron;
 	Pb__Schedule *out;
 
 	if (schedule == NULL)
@@ -113,7 +113,7 @@ static Pb__Schedule *convert_schedule(struct converter *c, const struct yaml_nod
 	out->suspend = convert_bool(schedule, "suspend");
 	out->start_deadline_ms = convert_duration_ms(schedule, "start_deadline");
 	convert_history(c, out, schedule, &key_path);
-	if (cron && sw_cron_parse(cron, &parsed, &err) != 0)
+	if (cron && sw_cron_parse(cron, &parsed_cron, &err) != 0)
 		converter_report_error(c, yaml_get(schedule, "cron"), &key_path, "cron", "%s",
 				       err.msg);
 	return out;

@@ -73,9 +73,9 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 }
 
 /*
- * Records where the stack file declares a bind mount with a relative source path. A cluster node
- * that lacks the source folder creates an empty one. This is a problem only if the cluster has
- * several nodes, so the caller of compose_load decides whether to warn the user.
+ * Records where the stack file declares a bind mount with a relative source path. The folder may
+ * exist only on this machine, and a node that lacks it creates an empty one. The caller of
+ * compose_load decides whether to warn the user, because that depends on the number of nodes.
  */
 static void record_relative_bind(struct compose_loader *l, const struct yaml_node *source,
 				 const struct compose_path *path)
@@ -110,10 +110,10 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 		if (m->create_host_path && *source != '/' && *source != '~')
 			record_relative_bind(c->loader, yaml_get(entry, "source"), path);
 		/* A stack file's scope holds the folder that its relative paths start from. */
-		sw_autofree char *absolute = scope_resolve_path(
+		sw_autofree char *absolute_path = scope_resolve_path(
 			scope_of_yaml_node(c->loader, yaml_get(entry, "source")), source);
 
-		msg_set_str(&m->source, absolute);
+		msg_set_str(&m->source, absolute_path);
 	}
 }
 

@@ -12,11 +12,11 @@ enum {
 };
 
 static void convert_labels(struct converter *c, const struct yaml_node *object,
-			   Pb__KeyValue ***labels, size_t *n)
+			   Pb__KeyValue ***labels, size_t *n_labels)
 {
-	convert_key_values(object, "labels", labels, n);
-	msg_kv_set(labels, n, STACK_LABEL, c->stack_name);
-	sort_pairs_by_key(*labels, *n);
+	convert_key_values(object, "labels", labels, n_labels);
+	msg_kv_set(labels, n_labels, STACK_LABEL, c->stack_name);
+	sort_pairs_by_key(*labels, *n_labels);
 }
 
 static void convert_ipam(struct converter *c, Pb__NetworkSpec *out, const struct yaml_node *object,
@@ -91,8 +91,9 @@ static void convert_volume(struct converter *c, const char *key, const struct ya
 }
 
 /* Reads the data of a secret or config from its `file`, `content` or `environment`. */
-static bool read_data(struct converter *c, const struct yaml_node *object,
-		      const struct compose_path *path, size_t limit_bytes, ProtobufCBinaryData *ret)
+static bool read_secret_or_config_data(struct converter *c, const struct yaml_node *object,
+				       const struct compose_path *path, size_t limit_bytes,
+				       ProtobufCBinaryData *ret)
 {
 	const char *file = yaml_get_text(object, "file"),
 		   *content = yaml_get_text(object, "content");
@@ -165,7 +166,7 @@ static void convert_secret(struct converter *c, const char *key, const struct ya
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
-	read_data(c, object, path, SECRET_BYTES_LIMIT, &out->data);
+	read_secret_or_config_data(c, object, path, SECRET_BYTES_LIMIT, &out->data);
 	msg_add(&c->spec->secrets, &c->spec->n_secrets, out);
 }
 
@@ -185,7 +186,7 @@ static void convert_config(struct converter *c, const char *key, const struct ya
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
-	read_data(c, object, path, CONFIG_BYTES_LIMIT, &out->data);
+	read_secret_or_config_data(c, object, path, CONFIG_BYTES_LIMIT, &out->data);
 	msg_add(&c->spec->configs, &c->spec->n_configs, out);
 }
 

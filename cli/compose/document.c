@@ -69,10 +69,10 @@ static bool read_version(struct compose_loader *l, const struct yaml_node *root,
  * the mapping with a scalar "true", but left the mapping's pairs attached to that scalar.
  */
 static void convert_external_name(struct compose_loader *l, struct yaml_node *object,
-				  const char *kind, const char *key)
+				  const char *kind, const char *object_key)
 {
 	static const char *const conflicting_keys[] = {"driver", "driver_opts", "labels"};
-	struct compose_path kind_path = {NULL, kind, 0}, path = {&kind_path, key, 0};
+	struct compose_path kind_path = {NULL, kind, 0}, path = {&kind_path, object_key, 0};
 	struct yaml_node *external = yaml_get(object, "external"), *name = NULL;
 
 	if (external == NULL || external->kind != YAML_SCALAR)
@@ -127,7 +127,7 @@ void resolve_all_service_environments(struct compose_loader *l, struct yaml_node
 	}
 }
 
-/* The variables come from the scope in which the file was read. */
+/* Variables are looked up in the scope that was passed to document_read for this file. */
 struct yaml_node *document_expand(struct compose_loader *l, const struct yaml_node *raw)
 {
 	const struct scope *scope = scope_of_yaml_node(l, raw);

@@ -93,7 +93,7 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	const char *file = yaml_get_text(item, "path"), *required = yaml_get_text(item, "required");
 	const char *format = yaml_get_text(item, "format");
 	const struct interpolate_env env = {.getenv = env_lookup, .arg = r};
-	sw_autofree char *absolute = NULL, *text = NULL;
+	sw_autofree char *absolute_path = NULL, *text = NULL;
 	struct dotenv_position error_pos = {0};
 	struct sw_error err = {0};
 	size_t len = 0;
@@ -102,8 +102,8 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	if (file == NULL)
 		return;
 	r->scope = scope_of_yaml_node(r->loader, item);
-	absolute = scope_resolve_path(r->scope, file);
-	rc = loader_read_file(r->loader, absolute, ENV_FILE_BYTES_MAX, &text, &len, &err);
+	absolute_path = scope_resolve_path(r->scope, file);
+	rc = loader_read_file(r->loader, absolute_path, ENV_FILE_BYTES_MAX, &text, &len, &err);
 	if (rc == SW_ENOTFOUND && required && sw_streq(required, "false"))
 		return;
 	if (rc == 0)

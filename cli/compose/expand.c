@@ -11,7 +11,7 @@ struct expansion {
 	struct yaml_pool *pool;
 	struct diag *diag;
 	const struct interpolate_env *env;
-	size_t *n_values; /* number of YAML values in all files */
+	size_t *n_values; /* running total of YAML values, shared by all files */
 	int depth;        /* nesting depth after aliases are expanded */
 	bool too_large;
 };

@@ -40,17 +40,18 @@ static struct yaml_node *resolve_extends(struct compose_loader *l, struct base_f
 /* ---- services in other files ---- */
 
 /*
- * Loads a base file. `file` is the value of the key `extends.file`. A file is read only once for
- * each set of variables (each scope).
+ * Loads a base file. `file_node` is the value of the key `extends.file`. A file is read only once
+ * for each set of variables (each scope).
  */
 static struct base_file *load_base_file(struct compose_loader *l,
 					const struct base_file *referring_file,
-					const struct yaml_node *file)
+					const struct yaml_node *file_node)
 {
-	const struct scope *variable_scope =
-		referring_file->path ? referring_file->variable_scope : scope_of_yaml_node(l, file);
-	sw_autofree char *path = loader_resolve_file_path(l, file), *dir = NULL;
-	struct yaml_node *raw_docs = yaml_new(l->pool, YAML_SEQ, file);
+	const struct scope *variable_scope = referring_file->path
+						     ? referring_file->variable_scope
+						     : scope_of_yaml_node(l, file_node);
+	sw_autofree char *path = loader_resolve_file_path(l, file_node), *dir = NULL;
+	struct yaml_node *raw_docs = yaml_new(l->pool, YAML_SEQ, file_node);
 	struct base_file *base_file;
 
 	if (path == NULL)
@@ -63,9 +64,9 @@ static struct base_file *load_base_file(struct compose_loader *l,
 	base_file->next = l->base_files;
 	base_file->variable_scope = variable_scope;
 	base_file->path = yaml_pool_strndup(l->pool, path, strlen(path));
-	base_file->docs = yaml_new(l->pool, YAML_SEQ, file);
+	base_file->docs = yaml_new(l->pool, YAML_SEQ, file_node);
 	l->base_files = base_file;
-	document_read(l, scope_new(l, variable_scope, dir), path, file, raw_docs);
+	document_read(l, scope_new(l, variable_scope, dir), path, file_node, raw_docs);
 	for (size_t i = 0; i < raw_docs->n_children; i++) {
 		struct yaml_node *root = document_expand(l, raw_docs->items[i]);
 
@@ -162,8 +163,8 @@ static struct yaml_node *extend_service(struct compose_loader *l, struct base_fi
 		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
 	 * Merging copies the base, and the copied values count towards YAML_VALUES_MAX. The first
-	 * call below adds 0, just to test that limit: if it has already been exceeded, we skip
-	 * counting the values in the base.
+	 * call below adds nothing. It only checks the limit, to avoid walking the base's tree when
+	 * the limit is already exceeded.
 	 */
 	if (base && loader_add_to_value_count(l, 0, extends) &&
 	    loader_add_to_value_count(l, count_values_in_tree(base), extends))

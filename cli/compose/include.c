@@ -16,17 +16,18 @@ static struct scope *create_project_scope(struct compose_loader *l,
 					  const struct yaml_node *include_entry,
 					  const char *first_path)
 {
-	const struct scope *outer = scope_of_yaml_node(l, include_entry);
+	const struct scope *including_scope = scope_of_yaml_node(l, include_entry);
 	const struct yaml_node *env_files = yaml_get(include_entry, "env_file");
 	const char *project_directory = yaml_get_text(include_entry, "project_directory");
 	sw_autofree char *dir =
 		project_directory ? sw_strdup(project_directory) : path_dirname(first_path);
-	struct scope *s = scope_new(l, outer, dir);
+	struct scope *s = scope_new(l, including_scope, dir);
 
 	if (env_files == NULL)
 		scope_read_default_env_file(s, include_entry);
 	for (size_t i = 0; env_files && i < env_files->n_children; i++) {
-		sw_autofree char *path = scope_resolve_path(outer, env_files->items[i]->text);
+		sw_autofree char *path =
+			scope_resolve_path(including_scope, env_files->items[i]->text);
 
 		if (!sw_streq(path, "/dev/null")) /* /dev/null means no variables */
 			scope_read_env_file(s, path, env_files->items[i], true /* required */);
@@ -137,11 +138,12 @@ struct yaml_node *apply_includes(struct compose_loader *l, struct yaml_node *roo
 				 const struct include_chain *include_chain)
 {
 	const struct include_chain current = {include_chain, l->source_files[root->file].path};
-	const struct yaml_node *list = yaml_get(root, "include");
+	const struct yaml_node *include_entries = yaml_get(root, "include");
 
 	yaml_remove(root, "include");
-	for (size_t i = 0; list && i < list->n_children; i++) {
-		struct yaml_node *project = load_included_project(l, list->items[i], &current);
+	for (size_t i = 0; include_entries && i < include_entries->n_children; i++) {
+		struct yaml_node *project =
+			load_included_project(l, include_entries->items[i], &current);
 
 		if (project)
 			root = merge_files(l, included_objects(l, project, root), root);

@@ -41,17 +41,17 @@ static size_t name_length(const char *s)
 
 static const char *lookup_variable(struct interpolation *state, const char *name, size_t name_len)
 {
-	sw_autofree char *copy = sw_strndup(name, name_len);
+	sw_autofree char *name_copy = sw_strndup(name, name_len);
 
-	return state->env->getenv(state->env->arg, copy);
+	return state->env->getenv(state->env->arg, name_copy);
 }
 
 static void record_unset(struct interpolation *state, const char *name, size_t name_len)
 {
-	sw_autofree char *copy = sw_strndup(name, name_len);
+	sw_autofree char *name_copy = sw_strndup(name, name_len);
 
-	if (state->env->unset_names && !sw_strv_has(*state->env->unset_names, copy))
-		*state->env->unset_names = sw_strv_add(*state->env->unset_names, copy);
+	if (state->env->unset_names && !sw_strv_has(*state->env->unset_names, name_copy))
+		*state->env->unset_names = sw_strv_add(*state->env->unset_names, name_copy);
 }
 
 /*

@@ -78,17 +78,18 @@ char *loader_resolve_file_path(struct compose_loader *l, const struct yaml_node 
 uint16_t loader_add_source(struct compose_loader *l, const struct scope *scope, const char *path,
 			   const char *text, size_t len)
 {
-	sw_autofree char *absolute = scope_resolve_path(l->scopes[0], path);
-	const char *relative = sw_skip_prefix(path, l->scopes[0]->dir);
-	uint16_t file_index = diag_add_source(l->diag,
-					      sw_streq(path, "-")            ? "stdin"
-					      : relative && *relative == '/' ? relative + 1
-									     : path,
-					      text, len);
+	sw_autofree char *absolute_path = scope_resolve_path(l->scopes[0], path);
+	const char *relative_path = sw_skip_prefix(path, l->scopes[0]->dir);
+	uint16_t file_index =
+		diag_add_source(l->diag,
+				sw_streq(path, "-")                      ? "stdin"
+				: relative_path && *relative_path == '/' ? relative_path + 1
+									 : path,
+				text, len);
 
 	sw_grow(l->source_files, l->cap_source_files, (size_t)file_index + 1);
-	l->source_files[file_index] =
-		(struct source_file){scope, yaml_pool_strndup(l->pool, absolute, strlen(absolute))};
+	l->source_files[file_index] = (struct source_file){
+		scope, yaml_pool_strndup(l->pool, absolute_path, strlen(absolute_path))};
 	l->n_source_files = (size_t)file_index + 1;
 	return file_index;
 }
@@ -112,17 +113,17 @@ static void check_same_version(struct compose_loader *l, const struct yaml_node 
  * COMPOSE_PROJECT_NAME, or else the last `name:` in the files.
  */
 static void choose_stack_name(struct compose_loader *l, const struct scope *scope,
-			      const struct yaml_node *docs)
+			      const struct yaml_node *documents)
 {
 	const char *chosen = scope_get_var(scope, "COMPOSE_PROJECT_NAME"), *raw_name = NULL;
 	sw_autofree char *expanded_name = NULL;
-	struct sw_error ignored; /* document_expand reports the same error later */
+	struct sw_error ignored_err; /* document_expand reports the same error later */
 
-	for (size_t i = 0; i < docs->n_children; i++)
-		if (yaml_get_text(docs->items[i], "name"))
-			raw_name = yaml_get_text(docs->items[i], "name");
+	for (size_t i = 0; i < documents->n_children; i++)
+		if (yaml_get_text(documents->items[i], "name"))
+			raw_name = yaml_get_text(documents->items[i], "name");
 	if (sw_is_empty(chosen) && raw_name &&
-	    interpolate(raw_name, &scope->env, &expanded_name, &ignored) == 0)
+	    interpolate(raw_name, &scope->env, &expanded_name, &ignored_err) == 0)
 		chosen = expanded_name;
 	/*
 	 * The command `stack config` (which sets skip_stack_spec) needs no stack name. It leaves
@@ -138,16 +139,16 @@ struct yaml_node *load_files(struct compose_loader *l, const struct scope *scope
 			     char *const *paths, const struct yaml_node *path_nodes,
 			     const struct include_chain *include_chain)
 {
-	struct yaml_node *docs = yaml_new(l->pool, YAML_SEQ, NULL), *merged = NULL;
+	struct yaml_node *documents = yaml_new(l->pool, YAML_SEQ, NULL), *merged = NULL;
 	bool failed = false;
 
 	for (size_t i = 0; paths[i]; i++)
 		failed |= !document_read(l, scope, paths[i],
-					 path_nodes ? path_nodes->items[i] : NULL, docs);
+					 path_nodes ? path_nodes->items[i] : NULL, documents);
 	if (l->stack_name == NULL)
-		choose_stack_name(l, scope, docs);
-	for (size_t i = 0; i < docs->n_children; i++) {
-		struct yaml_node *root = document_expand(l, docs->items[i]);
+		choose_stack_name(l, scope, documents);
+	for (size_t i = 0; i < documents->n_children; i++) {
+		struct yaml_node *root = document_expand(l, documents->items[i]);
 
 		if (root == NULL || !document_normalize(l, root)) {
 			failed = true;

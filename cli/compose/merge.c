@@ -336,7 +336,7 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
 /*
  * A null does not replace a list or a mapping, because it is often accidental: for example,
  * `deploy:` is null if all of its contents are commented out. The schema check turns some
- * nulls, such as a network with no settings, into empty mappings. These still count as nulls.
+ * nulls, such as a network with no settings, into empty mappings, which still count as nulls.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {
@@ -396,7 +396,7 @@ static void deduplicate(struct compose_loader *l, const struct compose_path *pat
 {
 	/* identity -> address of the item in list->items */
 	struct sw_strmap item_by_identity = {0};
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	for (size_t i = 0; i < list->n_children; i++) {
 		struct yaml_node *item = list->items[i], **slot;
@@ -404,15 +404,15 @@ static void deduplicate(struct compose_loader *l, const struct compose_path *pat
 
 		slot = sw_strmap_get(&item_by_identity, identity);
 		if (slot == NULL) {
-			sw_strmap_set(&item_by_identity, identity, &list->items[kept]);
-			list->items[kept++] = item;
+			sw_strmap_set(&item_by_identity, identity, &list->items[n_kept]);
+			list->items[n_kept++] = item;
 		} else {
 			*slot = policy->strategy == MERGE_COMBINE_ITEMS
 					? merge_maps(l, path, *slot, item)
 					: item;
 		}
 	}
-	list->n_children = kept;
+	list->n_children = n_kept;
 	sw_strmap_fini(&item_by_identity, NULL);
 }
 
@@ -420,7 +420,7 @@ static void finalize_value(struct compose_loader *l, const struct compose_path *
 			   struct yaml_node *n)
 {
 	const struct merge_policy *policy = n->kind == YAML_SEQ ? find_policy(l, path) : NULL;
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	n->has_override_tag = false;
 	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n_children; i++) {
@@ -439,9 +439,9 @@ static void finalize_value(struct compose_loader *l, const struct compose_path *
 		if (n->pairs[i].value->has_reset_tag)
 			continue;
 		finalize_value(l, &child_path, n->pairs[i].value);
-		n->pairs[kept++] = n->pairs[i];
+		n->pairs[n_kept++] = n->pairs[i];
 	}
-	n->n_children = kept;
+	n->n_children = n_kept;
 }
 
 void merge_finalize(struct compose_loader *l, struct yaml_node *root)

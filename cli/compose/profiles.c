@@ -11,9 +11,9 @@
 /* Splits COMPOSE_PROFILES at commas, and trims the white space around each name. */
 static char **split_profiles(const char *text)
 {
-	char **list = sw_strv_split(text ? text : "", ',');
+	char **names = sw_strv_split(text ? text : "", ',');
 
-	for (char **p = list; *p; p++) {
+	for (char **p = names; *p; p++) {
 		size_t end = strlen(*p), start = 0;
 
 		while (end > 0 && isspace((unsigned char)(*p)[end - 1]))
@@ -23,7 +23,7 @@ static char **split_profiles(const char *text)
 		memmove(*p, *p + start, end - start);
 		(*p)[end - start] = 0;
 	}
-	return list;
+	return names;
 }
 
 static bool is_service_active(const struct yaml_node *service, char *const *active_profiles)

@@ -61,9 +61,9 @@ struct schema_key {
 	bool required;
 	bool nullable;
 	/*
-	 * Limits SCHEMA_IGNORED and its warning to files that declare version 3.x. Such files
-	 * follow the rules of `docker stack deploy`. Other files follow Compose's rules, under
-	 * which the key does have an effect.
+	 * If set, a SCHEMA_IGNORED key is ignored only in files that declare version 3.x, which
+	 * follow the rules of `docker stack deploy`. Other files follow Compose's rules: there, the
+	 * key takes effect and causes no warning.
 	 */
 	bool ignored_only_by_stack_deploy;
 };

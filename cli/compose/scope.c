@@ -85,9 +85,10 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 
 void scope_read_default_env_file(struct scope *s, const struct yaml_node *referrer)
 {
-	const char *disabled = scope_get_var(s, "COMPOSE_DISABLE_ENV_FILE");
+	const char *disable_setting = scope_get_var(s, "COMPOSE_DISABLE_ENV_FILE");
 
-	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
+	if (disable_setting == NULL ||
+	    !(sw_streq(disable_setting, "1") || sw_streq(disable_setting, "true")))
 		scope_read_env_file(s, ".env", referrer, /* required */ false);
 }
 

@@ -31,7 +31,7 @@ struct scope *scope_new(struct compose_loader *l, const struct scope *outer, con
 void scope_free_all(struct compose_loader *l);
 /**
  * Adds the variables from an env file. `path` is relative to the scope's folder. `referrer` is the
- * YAML node that names the file, or NULL. Reports an error if a required file does not exist.
+ * YAML node that names the file, or NULL. A missing file is an error only if `required` is set.
  */
 void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *referrer,
 			 bool required);

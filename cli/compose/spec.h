@@ -9,15 +9,15 @@
 
 /**
  * Parses "[[ip:]published:]target[/protocol]", in which a port may also be a range. Appends one
- * entry per port to the array *ports, whose length is *n.
+ * entry per port to the array *ports, whose length is *n_ports.
  */
-int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
+int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n_ports,
 			   struct sw_error *err) SW_MUST_CHECK;
 /**
  * Parses --publish: either the form that spec_parse_short_ports accepts, or
  * target=80,published=8080,protocol=tcp,mode=host.
  */
-int spec_parse_publish_option(const char *s, Pb__PortConfig ***ports, size_t *n,
+int spec_parse_publish_option(const char *s, Pb__PortConfig ***ports, size_t *n_ports,
 			      struct sw_error *err) SW_MUST_CHECK;
 
 /**

@@ -63,7 +63,7 @@ static bool is_drive_letter_colon(const char *start, const char *colon)
  */
 static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])
 {
-	size_t n = 0;
+	size_t n_parts = 0;
 	char *start = text;
 
 	for (char *p = text;; p++) {
@@ -71,16 +71,16 @@ static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])
 
 		if (!at_end && (*p != ':' || is_drive_letter_colon(start, p)))
 			continue;
-		if (p == start && !(at_end && n > 0))
+		if (p == start && !(at_end && n_parts > 0))
 			return 0;
-		if (n > PARTS_MAX)
-			return n;
+		if (n_parts > PARTS_MAX)
+			return n_parts;
 		*p = 0;
-		if (n < PARTS_MAX + 1)
-			parts[n++] = start;
+		if (n_parts < PARTS_MAX + 1)
+			parts[n_parts++] = start;
 		start = p + 1;
 		if (at_end)
-			return n;
+			return n_parts;
 	}
 }
 
@@ -113,24 +113,24 @@ int spec_parse_short_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
 	Pb__Mount empty = PB__MOUNT__INIT, *m;
 	sw_autofree char *text = sw_strdup(s);
 	char *parts[PARTS_MAX + 1];
-	size_t n;
+	size_t n_parts;
 
 	if (*s == 0)
 		return sw_fail(err, SW_EINVAL, "the volume specification is empty");
-	n = split_parts(text, parts);
-	if (n == 0)
+	n_parts = split_parts(text, parts);
+	if (n_parts == 0)
 		return sw_fail(err, SW_EINVAL, "empty section between colons in volume \"%s\"", s);
-	if (n > PARTS_MAX)
+	if (n_parts > PARTS_MAX)
 		return sw_fail(err, SW_EINVAL, "too many colons in volume \"%s\"", s);
 	m = (Pb__Mount *)msg_clone(&empty.base);
 	m->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	msg_set_str(&m->target, n == 1 ? parts[0] : parts[1]);
-	if (n > 1) {
+	msg_set_str(&m->target, n_parts == 1 ? parts[0] : parts[1]);
+	if (n_parts > 1) {
 		msg_set_str(&m->source, parts[0]);
 		if (is_bind_source(parts[0]))
 			m->type = PB__MOUNT_TYPE__MOUNT_BIND;
 	}
-	if (n > 2)
+	if (n_parts > 2)
 		parse_short_syntax_options(m, parts[2]);
 	*ret = m;
 	return 0;

@@ -65,14 +65,14 @@ static bool strip_brackets_and_check_ip(char *s)
 	return inet_pton(AF_INET, s, binary) == 1 || inet_pton(AF_INET6, s, binary) == 1;
 }
 
-static void add_port(Pb__PortConfig ***ports, size_t *n, const Pb__PortConfig *prototype,
+static void add_port(Pb__PortConfig ***ports, size_t *n_ports, const Pb__PortConfig *prototype,
 		     uint32_t target, uint32_t published)
 {
 	Pb__PortConfig *p = (Pb__PortConfig *)msg_clone(&prototype->base);
 
 	p->target = target;
 	p->published = published;
-	msg_add(ports, n, p);
+	msg_add(ports, n_ports, p);
 }
 
 /*
@@ -82,24 +82,25 @@ static void add_port(Pb__PortConfig ***ports, size_t *n, const Pb__PortConfig *p
  */
 static int add_range(const char *s, const Pb__PortConfig *prototype,
 		     const struct port_range *target, const struct port_range *published,
-		     Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
+		     Pb__PortConfig ***ports, size_t *n_ports, struct sw_error *err)
 {
 	uint32_t n_targets = target->hi - target->lo + 1;
 
 	if (published == NULL) {
 		for (uint32_t i = 0; i < n_targets; i++)
-			add_port(ports, n, prototype, target->lo + i, 0);
+			add_port(ports, n_ports, prototype, target->lo + i, 0);
 		return 0;
 	}
 	if (n_targets != 1 && n_targets != published->hi - published->lo + 1)
 		return sw_fail(err, SW_EINVAL, "the two ranges in port \"%s\" differ in length", s);
 	for (uint32_t i = 0; i <= published->hi - published->lo; i++)
-		add_port(ports, n, prototype, n_targets == 1 ? target->lo : target->lo + i,
+		add_port(ports, n_ports, prototype, n_targets == 1 ? target->lo : target->lo + i,
 			 published->lo + i);
 	return 0;
 }
 
-int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
+int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n_ports,
+			   struct sw_error *err)
 {
 	Pb__PortConfig prototype = PB__PORT_CONFIG__INIT;
 	sw_autofree char *text = sw_strdup(s);
@@ -116,7 +117,7 @@ int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n, st
 	if (colon) {
 		*colon = 0;
 		published_text = text;
-		ip = strrchr(text, ':');
+		ip = strrchr(text, ':'); /* for now, `ip` points to the colon after the address */
 		if (ip) {
 			*ip = 0;
 			published_text = ip + 1;
@@ -137,7 +138,7 @@ int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n, st
 	if (ip)
 		prototype.host_ip = ip;
 	return add_range(s, &prototype, &target, sw_is_empty(published_text) ? NULL : &published,
-			 ports, n, err);
+			 ports, n_ports, err);
 }
 
 /* ---- the --publish option ---- */
@@ -181,19 +182,19 @@ static int parse_publish_field(void *arg, const char *key, const char *value, st
 	return 0;
 }
 
-int spec_parse_publish_option(const char *s, Pb__PortConfig ***ports, size_t *n,
+int spec_parse_publish_option(const char *s, Pb__PortConfig ***ports, size_t *n_ports,
 			      struct sw_error *err)
 {
 	Pb__PortConfig p = PB__PORT_CONFIG__INIT;
 	int rc;
 
 	if (strchr(s, '=') == NULL)
-		return spec_parse_short_ports(s, ports, n, err);
+		return spec_parse_short_ports(s, ports, n_ports, err);
 	rc = for_each_option_field(s, parse_publish_field, &p, err);
 	if (rc == 0 && p.target == 0)
 		rc = sw_fail(err, SW_EINVAL, "missing mandatory field \"target\" in \"%s\"", s);
 	if (rc == 0)
-		add_port(ports, n, &p, p.target, p.published);
+		add_port(ports, n_ports, &p, p.target, p.published);
 	/* Setting these to "" frees the strings that parse_publish_field allocated. */
 	msg_set_str(&p.host_ip, "");
 	msg_set_str(&p.interface, "");

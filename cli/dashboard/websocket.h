@@ -20,7 +20,7 @@ struct websocket_ops {
 	void (*write)(void *arg, const void *p, size_t n);
 };
 
-/** Computes the value of Sec-WebSocket-Accept from Sec-WebSocket-Key. The caller frees it. */
+/** Computes Sec-WebSocket-Accept from Sec-WebSocket-Key. The caller frees the result. */
 char *websocket_compute_accept_header(const char *key);
 
 struct websocket *websocket_new(const struct websocket_ops *ops, void *arg,

@@ -1,7 +1,7 @@
 /*
  * Handles the requests of `docker cp`, which copies files to and from a container as a tar archive.
  *
- * await_rpc starts an RPC and returns NULL the first time a handler calls it. When the answer
+ * A handler's first call to await_rpc starts the RPC and returns NULL. When the answer
  * arrives, the handler runs again from the top, and this time await_rpc returns the answer (see
  * request.h).
  */

@@ -90,7 +90,7 @@ static void count_cached_bytes(struct rpc_answer *a, const ProtobufCMessage *m)
 static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct rpc_answer *a = arg;
-	size_t first_new = a->objects.n_items;
+	size_t first_new_index = a->objects.n_items;
 
 	(void)s;
 	if (a->status.code != 0)
@@ -107,7 +107,7 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 					 (const Pb__ListReply *)m)) {
 		sw_fail(&a->status, SW_ECORRUPT, "the manager's list can't be decoded");
 	}
-	for (size_t i = first_new; i < a->objects.n_items; i++)
+	for (size_t i = first_new_index; i < a->objects.n_items; i++)
 		count_cached_bytes(a, a->objects.items[i]);
 }
 

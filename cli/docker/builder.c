@@ -179,8 +179,8 @@ static void send_image_id(struct request *r, const struct builder *b)
 }
 
 /*
- * EOF arrives only after builder_on_job_done has closed the socket. The thread has finished by
- * then, so its results are safe to read.
+ * EOF arrives only after builder_on_job_done has closed the thread's end of the socket pair. The
+ * thread has finished by then, so its results are safe to read.
  */
 static void relay_on_eof(struct relay *relay, int sys_errno)
 {
@@ -267,16 +267,16 @@ static void read_key_value_param(struct request *r, const char *parameter, char 
  */
 static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 {
-	sw_autojson json_t *configs =
+	sw_autojson json_t *credentials_by_address =
 		query_decode_json_header(http_header(r->http, "X-Registry-Config"));
 	const char *address;
-	json_t *config;
+	json_t *credentials;
 
-	json_object_foreach (configs, address, config) {
+	json_object_foreach (credentials_by_address, address, credentials) {
 		sw_autofree char *auth = NULL;
 		Pb__RegistrySpec *login;
 
-		if (query_parse_credentials(config, &auth, NULL) != 0 || *auth == 0)
+		if (query_parse_credentials(credentials, &auth, NULL) != 0 || *auth == 0)
 			continue;
 		login = msg_new(&pb__registry_spec__descriptor);
 		login->name = image_host_from_registry_url(address);
@@ -287,7 +287,7 @@ static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 
 static void read_options(struct request *r, Pb__BuildStart *start)
 {
-	/* Each row is an unsupported query parameter, and what the user can do instead. */
+	/* Each row pairs an unsupported query parameter with a suggested alternative. */
 	static const char *const unsupported[][2] = {
 		{"remote", "clone the repository, and build from that folder"},
 		{"extrahosts", "use IP addresses instead of names, or --network host"},
@@ -331,7 +331,8 @@ static int open_socket_pair(struct builder *b, struct sw_error *err)
 		return sw_fail_sys(err, errno, "socketpair");
 	b->fd = pair[1];
 	(void)fcntl(pair[0], F_SETFL, O_NONBLOCK);
-	if (relay_open(&b->relay, b->dockerd->loop, pair[0], true /* read */, &ops, err) == 0)
+	if (relay_open(&b->relay, b->dockerd->loop, pair[0], /* reads_input */ true, &ops, err) ==
+	    0)
 		return 0;
 	close(pair[0]);
 	close(pair[1]);

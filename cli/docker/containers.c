@@ -34,21 +34,22 @@ static const Pb__ContainersReply *await_containers(struct request *r, const char
 
 const Pb__Container **list_local_containers(struct request *r)
 {
-	const Pb__Container **all = sw_new(const Pb__Container *);
+	const Pb__Container **containers = sw_new(const Pb__Container *);
 	const Pb__ContainersReply *page;
 	size_t n = 0;
 
-	while ((page = await_containers(r, "", n > 0 ? all[n - 1]->assignment->task->id : 0)) !=
-	       NULL) {
-		all = sw_realloc(all, (n + page->n_containers + 1) * sizeof *all);
+	while ((page = await_containers(
+			r, "", n > 0 ? containers[n - 1]->assignment->task->id : 0)) != NULL) {
+		containers =
+			sw_realloc(containers, (n + page->n_containers + 1) * sizeof *containers);
 		for (size_t i = 0; i < page->n_containers; i++)
-			all[n++] = page->containers[i];
+			containers[n++] = page->containers[i];
 		if (!page->more)
 			break;
 	}
-	all[n] = NULL;
-	qsort(all, n, sizeof *all, container_compare_newest_first);
-	return all;
+	containers[n] = NULL;
+	qsort(containers, n, sizeof *containers, container_compare_newest_first);
+	return containers;
 }
 
 /* Finds a task by its container's ID, or by the container's name, which ends with the task's ID. */
@@ -116,15 +117,15 @@ static void find_remote_container(struct request *r, struct found_container *ret
 
 bool find_container(struct request *r, struct found_container *ret)
 {
-	const Pb__ContainersReply *page = await_containers(r, r->name_from_url, 0);
+	const Pb__ContainersReply *reply = await_containers(r, r->name_from_url, 0);
 
 	*ret = (struct found_container){.location = PB__TASK_LOCATION__INIT,
-					.is_local = page != NULL,
+					.is_local = reply != NULL,
 					.remote = PB__CONTAINER__INIT,
 					.assignment = PB__TASK_ASSIGNMENT__INIT,
 					.status = PB__TASK_STATUS__INIT};
-	if (page != NULL && page->n_containers == 1)
-		ret->info = page->containers[0];
+	if (reply != NULL && reply->n_containers == 1)
+		ret->info = reply->containers[0];
 	else if (request_ignore_error(r, SW_ENOTFOUND))
 		find_remote_container(r, ret);
 	if (ret->info == NULL) {
@@ -224,23 +225,24 @@ void containers_list(struct request *r)
 	int64_t limit = request_int_param(r, "limit", 0);
 	bool include_stopped = request_bool_param(r, "all") || limit > 0 ||
 			       filters_value(r->filters, "status", 0) != NULL;
-	sw_autofree const Pb__Container **all = list_local_containers(r);
+	sw_autofree const Pb__Container **containers = list_local_containers(r);
 	sw_autojson json_t *images = json_object();
 	json_t *list = json_array();
 
 	/* Fetch all the images first, so that the list is built only on the handler's last run. */
-	for (size_t i = 0; request_can_continue(r) && all[i] != NULL; i++)
-		get_container_image(r, all[i], images);
-	for (size_t i = 0; request_can_continue(r) && all[i] != NULL &&
+	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL; i++)
+		get_container_image(r, containers[i], images);
+	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL &&
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {
 		sw_autojson json_t *summary = NULL;
 
-		if (!include_stopped && !container_is_up(all[i]))
+		if (!include_stopped && !container_is_up(containers[i]))
 			continue;
-		summary = docker_container_summary(all[i], get_container_image(r, all[i], images),
+		summary = docker_container_summary(containers[i],
+						   get_container_image(r, containers[i], images),
 						   sw_wall_ms(), &r->json_context);
-		if (passes_filters(r, all[i], summary))
+		if (passes_filters(r, containers[i], summary))
 			json_array_append(list, summary);
 	}
 	reply_json(r, 200, list);

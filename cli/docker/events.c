@@ -22,7 +22,7 @@ struct events_state {
 	/* bit mask of the streams that have not sent all their past events yet */
 	unsigned streams_catching_up;
 	/* events in JSON, held until the response starts; sorted by time, then by arrival */
-	struct ordered_map buffered;
+	struct ordered_map buffered_events;
 	bool replaying; /* the manager is sending past events, which may be duplicates */
 	/*
 	 * The ID and time of the latest cluster event. A reopened stream resumes from there.
@@ -73,24 +73,24 @@ static bool matches_filters(const struct request *r, const json_t *event)
 static void free_buffered_events(struct request *r)
 {
 	struct events_state *state = r->state;
-	struct ordered_map_iter it = ordered_map_begin(&state->buffered);
+	struct ordered_map_iter it = ordered_map_begin(&state->buffered_events);
 
 	for (json_t *event; (event = ordered_map_next(&it)) != NULL;)
 		json_decref(event);
-	ordered_map_fini(&state->buffered);
-	state->buffered = (struct ordered_map){0};
+	ordered_map_fini(&state->buffered_events);
+	state->buffered_events = (struct ordered_map){0};
 }
 
 /*
  * Sends the HTTP headers unless they have already been sent, and then sends the buffered events.
- * Ends the response if the `until` time has passed. The headers are normally held back until the
- * streams have caught up, because a client takes them as a promise that it will not miss any
- * further events.
+ * Ends the response if the `until` time has passed. A client that has received the headers assumes
+ * that it will miss no further events, so we normally send nothing until the streams have caught
+ * up.
  */
 static void flush_events(struct request *r)
 {
 	struct events_state *state = r->state;
-	struct ordered_map_iter it = ordered_map_begin(&state->buffered);
+	struct ordered_map_iter it = ordered_map_begin(&state->buffered_events);
 
 	reply_begin(r, REPLY_JSON);
 	for (json_t *event; (event = ordered_map_next(&it)) != NULL;)
@@ -117,9 +117,9 @@ static void handle_event(struct request *r, const Pb__Event *e)
 	if (r->reply_format != REPLY_NOT_STARTED)
 		reply_line(r, take_ptr(&event));
 	else
-		ordered_map_set(&state->buffered,
+		ordered_map_set(&state->buffered_events,
 				ordered_map_pair_key((uint64_t)e->created_ms,
-						     ordered_map_count(&state->buffered)),
+						     ordered_map_count(&state->buffered_events)),
 				take_ptr(&event));
 }
 
@@ -147,7 +147,7 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 	}
 	if (r->reply_format == REPLY_NOT_STARTED &&
 	    (state->streams_catching_up == 0 ||
-	     ordered_map_count(&state->buffered) > BUFFERED_EVENTS_MAX))
+	     ordered_map_count(&state->buffered_events) > BUFFERED_EVENTS_MAX))
 		flush_events(r);
 }
 
@@ -197,15 +197,14 @@ void events_start_stream(struct request *r)
 	bool only_containers = filters_value(r->filters, "type", 1) == NULL &&
 			       sw_streq(filters_value(r->filters, "type", 0) ?: "", "container");
 
-	/* This handler may have to wait for the node's role. It then runs again from the top. */
+	/* If the node's role is not known yet, this handler returns and is called again later. */
 	state.include_cluster_events = await_is_manager(r) && !only_containers;
 	if (!request_can_continue(r))
 		return;
 	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;
 	/*
-	 * With `until` but no `since`, all past events are needed. In that case
-	 * message.include_past is 1, so the cluster's events are replayed from 1 ms after the
-	 * epoch.
+	 * With `until` but no `since`, all past events are needed. A resume time of 0 would skip
+	 * them, so include_past (0 or 1) doubles as a time here: 1 ms after the epoch.
 	 */
 	state.resume_from_ms = state.since_ms ?: message.include_past;
 	state.streams_catching_up = 1U << AGENT_STREAM | (unsigned)state.include_cluster_events

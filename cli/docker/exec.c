@@ -126,7 +126,7 @@ void exec_create(struct request *r)
 {
 	sw_automsg Pb__ExecStart *start = msg_new(&pb__exec_start__descriptor);
 	struct found_container found;
-	uint8_t id[32];
+	uint8_t id_bytes[32];
 	struct exec *e;
 
 	if (!find_container(r, &found) ||
@@ -145,8 +145,8 @@ void exec_create(struct request *r)
 	e->attach_stdout = is_set_at_path(r->body, "AttachStdout");
 	e->attach_stderr = is_set_at_path(r->body, "AttachStderr");
 	e->exit_code = EXIT_CANNOT_RUN; /* until the real exit code arrives */
-	sw_rand_secure_bytes(id, sizeof id);
-	sw_hex(id, sizeof id, e->id);
+	sw_rand_secure_bytes(id_bytes, sizeof id_bytes);
+	sw_hex(id_bytes, sizeof id_bytes, e->id);
 	sw_list_append(&r->dockerd->execs, &e->link);
 	r->dockerd->exec_bytes += e->memory_bytes;
 	reply_json(r, 201, json_pack("{ss}", "Id", e->id));
@@ -221,7 +221,7 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Forwards EOF only if the command's stdin is attached. If it is not, the client sends EOF
+ * Forwards EOF only if the command's stdin is attached. Without stdin, the client sends EOF
  * immediately, but our RPC stream must stay open so that the terminal can still be resized.
  */
 static void exec_on_data_end(struct request *r)

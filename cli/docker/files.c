@@ -42,7 +42,7 @@ static json_t *nth_file_to_json(struct request *r, size_t i, const void *arg)
 
 void secret_or_config_list(struct request *r)
 {
-	struct object_list all = await_list(r, requested_kind(r)->object_kind, 0);
+	struct object_list all = await_list(r, requested_kind(r)->object_kind, 0 /* service_id */);
 
 	reply_list(r, all.n_items, nth_file_to_json, &all, sizeof all);
 }
@@ -69,8 +69,8 @@ void secret_or_config_create(struct request *r)
 }
 
 /*
- * In Docker, an update can only change the labels. Here it can change the data too, in which case
- * the services that use the data are updated.
+ * In Docker, an update can only change the labels. Here it can change the data too, and the
+ * services that use the secret or config then get the new data.
  */
 void secret_or_config_update(struct request *r)
 {

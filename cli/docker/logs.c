@@ -17,7 +17,7 @@ struct log_options {
 	uint64_t service_id;        /* if not 0, lines start with node, service and task IDs */
 	int64_t since_ms, until_ms; /* wall-clock times; 0 if unset */
 	int64_t tail;               /* number of lines from the end; -1 for all */
-	bool with_stdout, with_stderr, timestamps;
+	bool with_stdout, with_stderr, with_timestamps;
 };
 
 static void logs_on_line(struct request *r, const ProtobufCMessage *m)
@@ -40,7 +40,7 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 	if (!(line->is_stderr ? options->with_stderr : options->with_stdout) ||
 	    (options->until_ms != 0 && line->time_ms > options->until_ms))
 		return;
-	if (options->timestamps) /* clients expect a fixed-width timestamp with nanoseconds */
+	if (options->with_timestamps) /* clients expect a fixed width, with nanoseconds */
 		sw_buf_addf(&b, "%.23s000000Z ", sw_time_rfc3339(line->time_ms, time_text));
 	if (options->service_id != 0)
 		sw_buf_addf(&b,
@@ -79,7 +79,7 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 		sw_streq(request_param(r, "tail"), "all") ? -1 : request_int_param(r, "tail", -1);
 	options->with_stdout = request_bool_param(r, "stdout");
 	options->with_stderr = request_bool_param(r, "stderr");
-	options->timestamps = request_bool_param(r, "timestamps");
+	options->with_timestamps = request_bool_param(r, "timestamps");
 	if (!options->with_stdout && !options->with_stderr)
 		sw_fail(&r->err, SW_EINVAL, "Bad parameters: you must choose at least one stream");
 	if (!request_can_continue(r))
@@ -93,8 +93,8 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 }
 
 /*
- * Streams the log of the service or task `id`. `seen_version` is the object's version when we
- * looked it up. A lagging manager waits until it has that version before answering. With
+ * Streams the log of the service or task `id`. `seen_version` is the version that the object had
+ * when we looked it up. A lagging manager does not answer until it has that version. With
  * `until_task_ends`, the stream ends when the task does.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,

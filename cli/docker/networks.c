@@ -36,7 +36,7 @@ static json_t *networks_by_name(struct request *r)
 	return all;
 }
 
-/* A network's ID equals its name only if it is predefined, like "host" or "none". */
+/* Only a predefined network, such as "host" or "none", has an ID that equals its name. */
 static bool is_predefined(const json_t *network)
 {
 	return sw_streq(json_text_at_path(network, "Id"), json_text_at_path(network, "Name"));
@@ -123,8 +123,8 @@ void networks_remove(struct request *r)
 }
 
 /*
- * Tries to remove every network that matches the filters. If a network is in use, the managers
- * refuse, and it is skipped.
+ * Tries to remove every network that matches the filters. A network that is in use is skipped,
+ * because the managers refuse to remove it.
  */
 void networks_prune(struct request *r)
 {

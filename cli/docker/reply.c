@@ -111,7 +111,7 @@ void reply_bytes(struct request *r, const void *p, size_t n)
 		r->output_buffer_full = !http_write(r->http, p, n);
 }
 
-/* Each line is sent as one HTTP chunk, because docker-py parses each chunk on its own. */
+/* Each line is sent as one HTTP chunk, because docker-py parses each chunk separately. */
 void reply_line(struct request *r, json_t *owned_json)
 {
 	sw_autofree char *text = encode_json(owned_json, r->read_only, "",

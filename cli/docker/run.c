@@ -168,8 +168,9 @@ void containers_resize(struct request *r)
 /* ---- wait ---- */
 
 /*
- * The agent's first message confirms that it is waiting. We then send the response headers, which
- * tell the client that it can start the container now and still be notified when it exits.
+ * The agent's first message confirms that the agent has begun to wait. We then send the response
+ * headers. Once the client has the headers, it can start the container and be sure to see the
+ * container exit.
  */
 static void wait_call_on_message(struct request *r, const ProtobufCMessage *m)
 {

@@ -1,8 +1,8 @@
 /*
  * `docker stats` and `docker top`, for the containers of this node.
  *
- * The first time a request handler calls await_rpc, it starts the RPC and gets NULL. When the
- * answer arrives, the handler is run again, and this time await_rpc returns it (see request.h).
+ * A request handler's first call to await_rpc starts the RPC and returns NULL. When the reply
+ * arrives, the handler is run again, and this time await_rpc returns the reply (see request.h).
  */
 #include "base/clock.h"
 #include "base/fs.h"

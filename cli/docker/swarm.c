@@ -71,7 +71,7 @@ void swarm_unlock(struct request *r)
 
 /*
  * Applies Docker's `spec` to the settings in `stored`. The handler's most recent await_* call must
- * be the one that returned `stored`.
+ * be the one that returned `stored`, because this function discards that answer after a conflict.
  *
  * The update fails with a conflict if the managers have changed the cluster object in the meantime.
  * This function then frees `stored` and makes the handler run again, to reread the settings.
@@ -105,8 +105,8 @@ void swarm_update(struct request *r)
 		return;
 	/*
 	 * The client sends the version of the cluster object that it read. An outdated version is
-	 * still accepted if the settings have not changed since then. spec_version is the version
-	 * at which they last changed.
+	 * still accepted if the settings have not changed since that version. spec_version is the
+	 * version at which the settings last changed.
 	 */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))

@@ -28,7 +28,7 @@ static const Pb__VolumeUsage *find_volume_usage(const Pb__NodeUsage *node_usage,
 	return NULL;
 }
 
-static void add_volume(json_t *all, const Pb__Volume *cluster_volume,
+static void add_volume(json_t *volumes_by_name, const Pb__Volume *cluster_volume,
 		       const Pb__VolumeUsage *local_usage)
 {
 	json_t *j = docker_volume_json(cluster_volume, local_usage);
@@ -36,7 +36,7 @@ static void add_volume(json_t *all, const Pb__Volume *cluster_volume,
 	set_json_at_path(j, "UsageData",
 			 json_pack("{sisI}", "Size", -1, "RefCount",
 				   (json_int_t)(local_usage != NULL ? local_usage->n_users : 0)));
-	json_object_set_new(all, json_text_at_path(j, "Name"), j);
+	json_object_set_new(volumes_by_name, json_text_at_path(j, "Name"), j);
 }
 
 json_t *list_all_volumes(struct request *r)
@@ -44,29 +44,30 @@ json_t *list_all_volumes(struct request *r)
 	struct object_list cluster_volumes =
 		await_is_manager(r) ? await_list(r, PB__KIND__KIND_VOLUME, 0 /* service_id */)
 				    : (struct object_list){0};
-	const Pb__NodeUsage *node_usage = await_local_volumes(r, NULL);
-	json_t *all;
+	const Pb__NodeUsage *node_usage = await_local_volumes(r, NULL /* name_to_remove */);
+	json_t *volumes_by_name;
 
 	if (node_usage == NULL)
 		return NULL;
-	all = json_object();
+	volumes_by_name = json_object();
 	for (size_t i = 0; i < node_usage->n_volumes; i++)
-		add_volume(all, NULL, node_usage->volumes[i]);
+		add_volume(volumes_by_name, NULL, node_usage->volumes[i]);
 	for (size_t i = 0; i < cluster_volumes.n_items; i++) {
 		const Pb__Volume *volume = (const Pb__Volume *)cluster_volumes.items[i];
 
-		add_volume(all, volume, find_volume_usage(node_usage, volume->spec->name));
+		add_volume(volumes_by_name, volume,
+			   find_volume_usage(node_usage, volume->spec->name));
 	}
-	return all;
+	return volumes_by_name;
 }
 
 static json_t *find_volume(struct request *r, const char *name)
 {
-	sw_autojson json_t *all = list_all_volumes(r);
+	sw_autojson json_t *volumes_by_name = list_all_volumes(r);
 
-	if (all != NULL && json_object_get(all, name) == NULL)
+	if (volumes_by_name != NULL && json_object_get(volumes_by_name, name) == NULL)
 		sw_fail(&r->err, SW_ENOTFOUND, "get %s: no such volume", name);
-	return json_incref(json_object_get(all, name));
+	return json_incref(json_object_get(volumes_by_name, name));
 }
 
 static bool is_in_use(const json_t *volume)
@@ -76,11 +77,11 @@ static bool is_in_use(const json_t *volume)
 
 void volumes_list(struct request *r)
 {
-	sw_autojson json_t *all = list_all_volumes(r);
+	sw_autojson json_t *volumes_by_name = list_all_volumes(r);
 	json_t *list = json_array(), *j;
 	const char *name;
 
-	json_object_foreach (all, name, j) {
+	json_object_foreach (volumes_by_name, name, j) {
 		if (passes_request_filters(r, j) &&
 		    filters_match_bool(r->filters, "dangling", !is_in_use(j)))
 			json_array_append(list, j);
@@ -143,6 +144,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: volume is in use", name);
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		remove_from_cluster(r, name, host->node_id);
+	/* Passing the name to await_local_volumes removes this node's copy. */
 	result = find_volume_usage(await_local_volumes(r, name), name);
 	if (result != NULL && !result->removed)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, result->error);
@@ -166,11 +168,11 @@ void volumes_prune(struct request *r)
 {
 	bool include_named =
 		query_parse_flag(filters_value(r->filters, "all", 0)) && await_is_manager(r);
-	sw_autojson json_t *all = list_all_volumes(r);
+	sw_autojson json_t *volumes_by_name = list_all_volumes(r);
 	json_t *deleted = json_array(), *j;
 	const char *name;
 
-	json_object_foreach (all, name, j) {
+	json_object_foreach (volumes_by_name, name, j) {
 		if (is_in_use(j) || !passes_request_filters(r, j) ||
 		    (!include_named && sw_skip_prefix(name, "anon-") == NULL))
 			continue;

@@ -21,15 +21,15 @@ static const char *const health_names[] = {"none", "starting", "healthy", "unhea
 /* ---- configuration (the spec's settings override the image's) ---- */
 
 /* Whether the spec sets the same environment variable as `entry`, which is NAME=VALUE. */
-static bool has_env_variable(const Pb__ContainerSpec *c, const char *entry)
+static bool has_env_variable(const Pb__ContainerSpec *spec, const char *entry)
 {
-	for (size_t i = 0; i < c->n_env; i++)
-		if (strncmp(c->env[i], entry, strcspn(entry, "=") + 1) == 0)
+	for (size_t i = 0; i < spec->n_env; i++)
+		if (strncmp(spec->env[i], entry, strcspn(entry, "=") + 1) == 0)
 			return true;
 	return false;
 }
 
-static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
+static void inherit_image_config(json_t *config, const Pb__ContainerSpec *spec,
 				 const json_t *image_config)
 {
 	static const char *const inherited_keys[] = {"User", "WorkingDir", "StopSignal",
@@ -41,13 +41,13 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 		    is_set_at_path(image_config, inherited_keys[i]))
 			json_object_set(config, inherited_keys[i],
 					json_at_path(image_config, inherited_keys[i]));
-	if (!c->entrypoint_set)
+	if (!spec->entrypoint_set)
 		json_object_set(config, "Entrypoint",
 				json_at_path(image_config, "Entrypoint") ?: json_null());
-	if (!c->entrypoint_set && !c->command_set)
+	if (!spec->entrypoint_set && !spec->command_set)
 		json_object_set(config, "Cmd", json_at_path(image_config, "Cmd") ?: json_null());
 	for (size_t i = 0; i < json_array_size(env); i++)
-		if (!has_env_variable(c, json_string_value(json_array_get(env, i)) ?: ""))
+		if (!has_env_variable(spec, json_string_value(json_array_get(env, i)) ?: ""))
 			json_array_append(json_at_path(config, "Env"), json_array_get(env, i));
 	json_object_update_missing(json_at_path(config, "Labels"),
 				   json_at_path(image_config, "Labels"));
@@ -58,15 +58,16 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
-	sw_automsg Pb__ContainerSpec *label_holder = msg_new(&pb__container_spec__descriptor);
+	/* This message exists only to own the list of labels. */
+	sw_automsg Pb__ContainerSpec *scratch_spec = msg_new(&pb__container_spec__descriptor);
 	json_t *config = map_to_json(&container_config_map, spec->container,
 				     &(struct docker_json_context){0});
 
 	set_json_at_path(j, "HostConfig", json_incref(json_at_path(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
-	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
+	container_add_labels(c, &scratch_spec->labels, &scratch_spec->n_labels);
 	set_json_at_path(config, "Labels",
-			 cli_labels_to_json(label_holder->labels, label_holder->n_labels));
+			 cli_labels_to_json(scratch_spec->labels, scratch_spec->n_labels));
 	set_json_text_at_path(config, "Image", container_image_name(c));
 	if (*spec->container->hostname == 0)
 		set_json_at_path(config, "Hostname",
@@ -122,13 +123,13 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 				 : json_object());
 }
 
-static json_t *mounts_json(const Pb__ContainerSpec *c)
+static json_t *mounts_json(const Pb__ContainerSpec *spec)
 {
 	static const char *const types[] = {"bind", "volume", "tmpfs", NULL};
 	json_t *list = json_array();
 
-	for (size_t i = 0; i < c->n_mounts; i++) {
-		const Pb__Mount *m = c->mounts[i];
+	for (size_t i = 0; i < spec->n_mounts; i++) {
+		const Pb__Mount *m = spec->mounts[i];
 		bool is_volume = m->type == PB__MOUNT_TYPE__MOUNT_VOLUME;
 
 		json_array_append_new(
@@ -162,10 +163,10 @@ static void write_ports(json_t *j, const Pb__Container *c)
 {
 	json_t *exposed_ports = json_at_path(j, "Config.ExposedPorts"),
 	       *requested_ports = json_object(), *bound_ports = json_object(), *unused_value;
-	const char *name;
+	const char *exposed_key;
 
-	json_object_foreach (exposed_ports, name, unused_value) {
-		json_object_set_new(bound_ports, name, json_null());
+	json_object_foreach (exposed_ports, exposed_key, unused_value) {
+		json_object_set_new(bound_ports, exposed_key, json_null());
 	}
 	for (size_t i = 0; i < c->revision->n_ports; i++) {
 		const Pb__PortConfig *p = c->revision->ports[i];

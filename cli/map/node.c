@@ -94,7 +94,7 @@ static void write_node(json_t *j, const void *message,
 			      n->description != NULL ? n->description->address : "0.0.0.0");
 	/*
 	 * During a CA rotation, a node's certificate may still come from the former CA. `ca_number`
-	 * counts the rotations.
+	 * identifies a CA, and increases with each rotation.
 	 */
 	if (c != NULL && !json_context->include_extensions)
 		set_json_at_path(

@@ -157,15 +157,15 @@ static const char *const ignored_fields[] = {"BlkioDeviceReadBps",
 					     "StorageOpt",
 					     "UTSMode"};
 
-static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
+static int check_fields(const json_t *json, json_t *warnings, struct sw_error *err)
 {
 	static const char *const namespace_fields[] = {"NetworkMode", "PidMode", "IpcMode"};
-	const json_t *host_config = json_at_path(j, "HostConfig");
+	const json_t *host_config = json_at_path(json, "HostConfig");
 
 	for (size_t i = 0; i < SW_COUNT(directly_read_fields); i++) {
-		const json_t *value = json_at_path(j, directly_read_fields[i].json_path);
+		const json_t *value = json_at_path(json, directly_read_fields[i].json_path);
 
-		if (check_type_at_path(j, directly_read_fields[i].json_path,
+		if (check_type_at_path(json, directly_read_fields[i].json_path,
 				       directly_read_fields[i].type, err) != 0)
 			return err->code;
 		if (json_array_size(value) + json_object_size(value) > LIST_ENTRIES_MAX)
@@ -211,12 +211,12 @@ static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 	return 0;
 }
 
-static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
+static int read_container_config(const json_t *json, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = s->task->container;
-	const json_t *timeout = json_at_path(j, "StopTimeout");
+	const json_t *timeout = json_at_path(json, "StopTimeout");
 	json_int_t timeout_s = json_integer_value(timeout);
-	int rc = map_from_json(&container_config_map, j, c, err);
+	int rc = map_from_json(&container_config_map, json, c, err);
 
 	c->command_set = c->n_command > 0;
 	c->entrypoint_set = c->n_entrypoint > 0;
@@ -231,12 +231,12 @@ static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_
 	return rc;
 }
 
-static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
+static int read_limits_and_logging(const json_t *json, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_int_t cpu_quota_us = json_integer_value(json_at_path(j, "HostConfig.CpuQuota"));
-	json_int_t cpu_period_us = json_integer_value(json_at_path(j, "HostConfig.CpuPeriod"));
+	json_int_t cpu_quota_us = json_integer_value(json_at_path(json, "HostConfig.CpuQuota"));
+	json_int_t cpu_period_us = json_integer_value(json_at_path(json, "HostConfig.CpuPeriod"));
 	Pb__TaskSpec *t = s->task;
-	int rc = map_from_json(&task_map, j, t, err);
+	int rc = map_from_json(&task_map, json, t, err);
 
 	if (rc != 0 || cpu_quota_us <= 0 || cpu_quota_us > INT32_MAX)
 		return rc;
@@ -247,9 +247,9 @@ static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct s
 	return 0;
 }
 
-static int read_restart_policy(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
+static int read_restart_policy(const json_t *json, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *name = json_text_at_path(j, "HostConfig.RestartPolicy.Name");
+	const char *name = json_text_at_path(json, "HostConfig.RestartPolicy.Name");
 	Pb__RestartPolicy *p = s->task->restart = msg_new(&pb__restart_policy__descriptor);
 
 	if (*name == 0 || sw_streq(name, "no"))
@@ -261,7 +261,7 @@ static int read_restart_policy(const json_t *j, Pb__ServiceSpec *s, struct sw_er
 			       "invalid restart policy: unknown policy '%.40s'; use one of 'no', "
 			       "'always', 'on-failure', or 'unless-stopped'",
 			       name);
-	return map_from_json(&restart_map, j, p, err);
+	return map_from_json(&restart_map, json, p, err);
 }
 
 /* ---- mounts ---- */
@@ -306,11 +306,11 @@ static int read_tmpfs_options(Pb__Mount *m, const char *text, struct sw_error *e
 	return 0;
 }
 
-static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
+static int read_mounts(const json_t *json, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_t *binds = json_at_path(j, "HostConfig.Binds"),
-	       *tmpfs = json_at_path(j, "HostConfig.Tmpfs"),
-	       *anonymous_volumes = json_at_path(j, "Volumes"), *value;
+	json_t *binds = json_at_path(json, "HostConfig.Binds"),
+	       *tmpfs = json_at_path(json, "HostConfig.Tmpfs"),
+	       *anonymous_volumes = json_at_path(json, "Volumes"), *value;
 	Pb__ContainerSpec *c = s->task->container;
 	const char *target;
 	Pb__Mount *m;
@@ -356,12 +356,12 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 		       : 0;
 }
 
-static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
+static int read_networks(const json_t *json, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_t *endpoints = json_at_path(j, "NetworkingConfig.EndpointsConfig"), *settings;
-	const char *name, *mode = json_text_at_path(j, "HostConfig.NetworkMode");
+	json_t *endpoints = json_at_path(json, "NetworkingConfig.EndpointsConfig"), *settings;
+	const char *name, *mode = json_text_at_path(json, "HostConfig.NetworkMode");
 
-	if (is_set_at_path(j, "NetworkDisabled"))
+	if (is_set_at_path(json, "NetworkDisabled"))
 		return add_network(s, "none", NULL, err);
 	json_object_foreach (endpoints, name, settings) {
 		if (add_network(s, name, settings, err) != 0)
@@ -399,18 +399,18 @@ static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 	return 0;
 }
 
-static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
+static int read_ports(const json_t *json, const json_t *image, Pb__ServiceSpec *s,
 		      struct sw_error *err)
 {
 	sw_autojson json_t *ports = json_object();
 	const char *key;
 	json_t *bindings;
 
-	if (is_set_at_path(j, "HostConfig.PublishAllPorts")) {
+	if (is_set_at_path(json, "HostConfig.PublishAllPorts")) {
 		json_object_update(ports, json_at_path(image, "Config.ExposedPorts"));
-		json_object_update(ports, json_at_path(j, "ExposedPorts"));
+		json_object_update(ports, json_at_path(json, "ExposedPorts"));
 	}
-	json_object_update(ports, json_at_path(j, "HostConfig.PortBindings"));
+	json_object_update(ports, json_at_path(json, "HostConfig.PortBindings"));
 	json_object_foreach (ports, key, bindings) {
 		/* The loop runs at least once, so that a port without bindings is published too. */
 		for (size_t i = 0; i == 0 || i < json_array_size(bindings); i++)
@@ -420,7 +420,7 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	return 0;
 }
 
-int docker_parse_container(const json_t *j, const struct docker_create_context *context,
+int docker_parse_container(const json_t *json, const struct docker_create_context *context,
 			   Pb__ServiceSpec **ret, struct sw_error *err)
 {
 	Pb__ServiceSpec *s = *ret = msg_new(&pb__service_spec__descriptor);
@@ -439,11 +439,11 @@ int docker_parse_container(const json_t *j, const struct docker_create_context *
 	 */
 	msg_set_str(&t->container->image, json_text_at_path(context->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
-	if (map_from_json(&standalone_map, j, t->standalone, err) != 0 ||
-	    check_fields(j, context->warnings, err) != 0 || read_name(context->name, s, err) != 0 ||
-	    read_container_config(j, s, err) != 0 || read_limits_and_logging(j, s, err) != 0 ||
-	    read_restart_policy(j, s, err) != 0 || read_mounts(j, s, err) != 0 ||
-	    read_networks(j, s, err) != 0)
+	if (map_from_json(&standalone_map, json, t->standalone, err) != 0 ||
+	    check_fields(json, context->warnings, err) != 0 ||
+	    read_name(context->name, s, err) != 0 || read_container_config(json, s, err) != 0 ||
+	    read_limits_and_logging(json, s, err) != 0 || read_restart_policy(json, s, err) != 0 ||
+	    read_mounts(json, s, err) != 0 || read_networks(json, s, err) != 0)
 		return err->code;
-	return read_ports(j, context->image, s, err);
+	return read_ports(json, context->image, s, err);
 }

@@ -1,4 +1,4 @@
-# Builds the images for the test lab's registry from Debian's packages. The images are busybox, nginx and redis.
+# Builds the busybox, nginx and redis images from Debian's packages, for use in the test lab's registry.
 # shellcheck shell=bash
 
 # copy_programs ROOT PROGRAM...: copies each program, and the libraries that it loads, into ROOT.

@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Each cluster needs a scrape job of its own.
-# Metrics that only the leader reports are grouped by job, so that an election does not reset an alert.
+# Some metrics come only from the leader. The rules group them by job, so that an election does not reset an alert.
 groups:
   - name: swarm
     rules:
@@ -8,7 +8,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The managers have no leader. Start any that are down, or run "swarmctl cluster recover".
+          summary: The cluster has no leader. Start any managers that are down, or run "swarmctl cluster recover".
       # Fires when a manager is unreachable and the quorum would not survive the loss of another.
       - alert: SwarmQuorumAtRisk
         expr: >
@@ -58,7 +58,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The cluster has not been backed up for two days. Run "swarmctl cluster backup".
-      # A node renews its certificate while at least 20% of the certificate's lifetime remains.
+      # A node has normally renewed its certificate by the time 80% of the certificate's lifetime has passed.
       # Lower the 14-day threshold if --cert-expiry is under 70 days.
       - alert: SwarmCertificateExpiring
         expr: swarm_certificate_expiry_timestamp_seconds - time() < 14 * 86400

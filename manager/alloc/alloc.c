@@ -1,3 +1,7 @@
+/*
+ * Tracks the network resources in use, and allocates new ones. Several of the allocator's maps are
+ * used as sets; their values only have to be non-NULL, so the allocator's own address is stored.
+ */
 #include "manager/alloc/internal.h"
 
 #include "base/cidr.h"
@@ -210,7 +214,7 @@ static void allocate_network(struct allocator *a, struct store_tx *tx, uint64_t 
 	const Pb__Network *current = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
 	const Pb__IpamConfig *ipam;
 	struct in_addr gateway;
-	Pb__Network *n;
+	Pb__Network *network;
 	uint32_t subnet;
 	unsigned prefix_len;
 
@@ -223,16 +227,16 @@ static void allocate_network(struct allocator *a, struct store_tx *tx, uint64_t 
 	} else if (subnet_choose(a, tx, &subnet, &prefix_len, NULL) != 0) {
 		return; /* the error will appear in each waiting task's message */
 	}
-	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, id);
-	n->subnet = subnet;
-	n->prefix_len = prefix_len;
-	n->gateway = subnet + 1;
+	network = store_tx_edit(tx, PB__KIND__KIND_NETWORK, id);
+	network->subnet = subnet;
+	network->prefix_len = prefix_len;
+	network->gateway = subnet + 1;
 	if (ipam != NULL && inet_pton(AF_INET, ipam->gateway, &gateway) == 1)
-		n->gateway = ntohl(gateway.s_addr);
-	if (sw_is_empty(n->spec->driver) || sw_streq(n->spec->driver, "overlay"))
-		n->vni = allocate_vni(a);
-	address_map_add(a, id, subnet, prefix_len, n->gateway);
-	if (has_explicit_subnet(n->spec))
+		network->gateway = ntohl(gateway.s_addr);
+	if (sw_is_empty(network->spec->driver) || sw_streq(network->spec->driver, "overlay"))
+		network->vni = allocate_vni(a);
+	address_map_add(a, id, subnet, prefix_len, network->gateway);
+	if (has_explicit_subnet(network->spec))
 		allocator_reserve_claims(a, tx, id);
 }
 
@@ -261,18 +265,18 @@ static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint6
  * Allocates the address that the service claims for the task's slot (its replica number), or any
  * free address if there is no claim. On failure, returns 0 and sets `err`.
  */
-static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *n,
+static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *network,
 				      const Pb__NetworkAttachment *attachment, const Pb__Task *t,
 				      struct sw_error *err)
 {
-	struct address_map *map = address_map_get(a, n->id);
+	struct address_map *map = address_map_get(a, network->id);
 	uint32_t address = allocator_claimed_address(attachment, t->slot);
 
 	if (map == NULL) {
 		(void)sw_fail(err, SW_EFULL,
 			      "network %s has no subnet: the cluster's address pools are "
 			      "exhausted",
-			      n->spec->name);
+			      network->spec->name);
 		return 0;
 	}
 	if (address != 0) {
@@ -281,13 +285,14 @@ static uint32_t allocate_task_address(struct allocator *a, const Pb__Network *n,
 		(void)sw_fail(err, SW_EEXIST,
 			      "address %s of network %s, which this slot needs, is still in use by "
 			      "another task",
-			      allocator_format_ip(address).text, n->spec->name);
+			      allocator_format_ip(address).text, network->spec->name);
 		return 0;
 	}
 	address = address_map_allocate_any(map);
 	if (address == 0)
 		(void)sw_fail(err, SW_EFULL, "network %s has no free address (capacity: %u)",
-			      n->spec->name, map->size - 3 /* network, gateway and broadcast */);
+			      network->spec->name,
+			      map->size - 3 /* network, gateway and broadcast */);
 	return address;
 }
 
@@ -311,16 +316,16 @@ static int allocate_addresses(struct allocator *a, const struct store_tx *tx,
 
 	for (size_t i = 0; i < spec->n_networks; i++) {
 		uint64_t network_id = spec->networks[i]->network_id;
-		const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, network_id);
+		const Pb__Network *network = store_tx_get(tx, PB__KIND__KIND_NETWORK, network_id);
 		Pb__TaskNetwork *task_network;
 		uint32_t address;
 
-		if (n == NULL)
+		if (network == NULL)
 			return sw_fail(err, SW_ENOTFOUND, "network %s was removed",
 				       spec->networks[i]->name);
-		if (!network_uses_subnet(n->spec))
+		if (!network_uses_subnet(network->spec))
 			continue;
-		address = allocate_task_address(a, n, spec->networks[i], t, err);
+		address = allocate_task_address(a, network, spec->networks[i], t, err);
 		if (address == 0)
 			return SW_EFULL;
 		task_network = sw_new(Pb__TaskNetwork);
@@ -332,7 +337,7 @@ static int allocate_addresses(struct allocator *a, const struct store_tx *tx,
 			return sw_fail(
 				err, SW_EFULL,
 				"network %s has no free address left for the service's virtual IP",
-				n->spec->name);
+				network->spec->name);
 	}
 	return 0;
 }

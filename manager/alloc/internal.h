@@ -40,7 +40,7 @@ struct allocator {
 	struct ordered_map address_maps; /* (network ID, 0) -> struct address_map */
 	struct ordered_map vnis;         /* (vni, 0): the VNIs in use */
 	struct ordered_map port_owners;  /* (protocol << 16 | port, 0) -> service ID as a pointer */
-	struct ordered_map waiting_tasks;    /* (task ID, 0): NEW tasks that need addresses */
+	struct ordered_map waiting_tasks;    /* (task ID, 0): new tasks that need addresses */
 	struct ordered_map waiting_networks; /* (network ID, 0): networks without a subnet */
 	struct ordered_map
 		waiting_services; /* (service ID, 0): services that need ports or virtual IPs */
@@ -96,11 +96,12 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
 		  unsigned *ret_prefix_len, struct sw_error *err);
 /**
  * Returns a node that has a route overlapping the subnet, or NULL if there is none. The route is
- * stored in *ret_route and *ret_prefix_len.
+ * stored in *ret_route_subnet and *ret_route_prefix_len.
  */
 const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *a, uint32_t subnet,
-							unsigned prefix_len, uint32_t *ret_route,
-							unsigned *ret_prefix_len);
+							unsigned prefix_len,
+							uint32_t *ret_route_subnet,
+							unsigned *ret_route_prefix_len);
 /** Adds the node's routes to a->routes or, if `present` is false, removes them. `n` may be NULL. */
 void allocator_track_node_routes(struct allocator *a, const Pb__Node *n, bool present);
 /** Returns a network that overlaps the subnet, or NULL. */

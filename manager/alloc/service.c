@@ -46,9 +46,9 @@ bool allocator_needs_vip(const Pb__Service *s, uint64_t network_id)
 }
 
 /*
- * Returns the number of ports in the spec, or 0 if the service is being removed. Such a service
- * accepts no new connections, so its ports are released at once. As in Docker, another service may
- * then publish them.
+ * Returns the number of ports in the spec, or 0 if the service is being removed. During removal, a
+ * service accepts no new connections, so its ports are released at once. As in Docker, another
+ * service may then publish them.
  */
 static size_t n_requested_ports(const Pb__Service *s)
 {
@@ -82,12 +82,12 @@ static bool vips_need_update(const struct store *store, const struct store_tx *t
 
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
 		uint64_t network_id = t->networks[i]->network_id;
-		const Pb__Network *n =
+		const Pb__Network *network =
 			tx != NULL ? store_tx_get(tx, PB__KIND__KIND_NETWORK, network_id)
 				   : store_network(store, network_id);
 
 		if (allocator_needs_vip(s, network_id) && find_vip(s, network_id) == NULL &&
-		    n != NULL && network_uses_subnet(n->spec))
+		    network != NULL && network_uses_subnet(network->spec))
 			return true;
 	}
 	for (size_t i = 0; i < s->n_vips; i++)
@@ -248,8 +248,8 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 
 /*
  * Returns the published port that this service already has for the same target, or 0. Reusing it
- * keeps the port stable across updates. A port is not reused if the spec names it explicitly, or if
- * it is already assigned to an earlier entry of the spec (`assigned`).
+ * keeps the port stable across updates. A port is not reused if another entry of the spec requests
+ * it explicitly, or if it is already assigned to an earlier entry (`assigned`).
  */
 static uint32_t find_previous_port(const Pb__Service *s, const Pb__PortConfig *requested,
 				   Pb__PortConfig *const *assigned, size_t n_assigned)
@@ -389,8 +389,8 @@ static bool is_removal_committed(const struct allocator *a, const Pb__Service *s
 }
 
 /*
- * Refuses an ingress port that another service publishes in host mode. Otherwise the other service
- * would answer on the nodes where it runs, and this service on the remaining nodes.
+ * Refuses an ingress port that another service publishes in host mode. If it were allowed, the port
+ * would lead to different services on different nodes.
  */
 static int check_host_mode_ports(const struct allocator *a, const struct store_tx *tx,
 				 uint64_t service_id, const Pb__PortConfig *p, struct sw_error *err)
@@ -559,11 +559,13 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 		       const Pb__ServiceSpec *spec, const Pb__NetworkAttachment *attachment,
 		       struct sw_error *err)
 {
-	const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, attachment->network_id);
-	const Pb__IpamConfig *ipam = n != NULL && n->spec->n_ipam > 0 ? n->spec->ipam[0] : NULL;
+	const Pb__Network *network =
+		store_tx_get(tx, PB__KIND__KIND_NETWORK, attachment->network_id);
+	const Pb__IpamConfig *ipam =
+		network != NULL && network->spec->n_ipam > 0 ? network->spec->ipam[0] : NULL;
 	uint32_t first = allocator_claimed_address(attachment, 1), subnet, gateway;
 	struct in_addr parsed_gateway;
-	uint64_t count = n_claims(spec) > 0 ? n_claims(spec) : 1;
+	uint64_t n_addresses = n_claims(spec) > 0 ? n_claims(spec) : 1;
 	const Pb__Service *other;
 	unsigned prefix_len;
 
@@ -587,21 +589,21 @@ static int check_claim(const struct allocator *a, const struct store_tx *tx, uin
 			       "service %s: ipv4_address requires network %s to have an explicit "
 			       "subnet (set one in the network's ipam section)",
 			       spec->name, attachment->name);
-	if (first <= subnet || first - subnet + count >= 1ULL << (32 - prefix_len))
+	if (first <= subnet || first - subnet + n_addresses >= 1ULL << (32 - prefix_len))
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the address range starting at %s (for %u task%s) is "
 			       "not within subnet %s of network %s",
-			       spec->name, attachment->ipv4_address, (unsigned)count,
-			       count == 1 ? "" : "s", ipam->subnet, attachment->name);
+			       spec->name, attachment->ipv4_address, (unsigned)n_addresses,
+			       n_addresses == 1 ? "" : "s", ipam->subnet, attachment->name);
 	gateway = inet_pton(AF_INET, ipam->gateway, &parsed_gateway) == 1
 			  ? ntohl(parsed_gateway.s_addr)
 			  : subnet + 1;
-	if (gateway >= first && gateway - first < count)
+	if (gateway >= first && gateway - first < n_addresses)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the address range starting at %s includes the gateway "
 			       "of network %s",
 			       spec->name, attachment->ipv4_address, attachment->name);
-	other = find_claimant(a, service_id, attachment->network_id, first, count);
+	other = find_claimant(a, service_id, attachment->network_id, first, n_addresses);
 	if (other != NULL)
 		return sw_fail(err, other->removing ? SW_EUNAVAIL : SW_EPRECOND,
 			       "service %s: the address range starting at %s on network %s "

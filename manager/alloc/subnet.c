@@ -85,18 +85,19 @@ void allocator_track_node_routes(struct allocator *a, const Pb__Node *n, bool pr
 }
 
 const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *a, uint32_t subnet,
-							unsigned prefix_len, uint32_t *ret_route,
-							unsigned *ret_prefix_len)
+							unsigned prefix_len,
+							uint32_t *ret_route_subnet,
+							unsigned *ret_route_prefix_len)
 {
 	struct ordered_map_iter it = ordered_map_begin(&a->routes);
 
 	while (ordered_map_next(&it) != NULL) {
-		uint32_t route = (uint32_t)(it.key.first >> 8);
+		uint32_t route_subnet = (uint32_t)(it.key.first >> 8);
 		unsigned route_prefix_len = (unsigned)(it.key.first & 0xff);
 
-		if (cidr_overlaps(subnet, prefix_len, route, route_prefix_len)) {
-			*ret_route = route;
-			*ret_prefix_len = route_prefix_len;
+		if (cidr_overlaps(subnet, prefix_len, route_subnet, route_prefix_len)) {
+			*ret_route_subnet = route_subnet;
+			*ret_route_prefix_len = route_prefix_len;
 			return store_node(a->store, it.key.second);
 		}
 		/* Many nodes may share this route, so skip ahead to the next distinct route. */
@@ -118,7 +119,7 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
 		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 
 	for (size_t i = 0; c != NULL && i < c->n_address_pools; i++) {
-		uint32_t base, step = 1U << (32 - subnet_prefix_len), route;
+		uint32_t base, step = 1U << (32 - subnet_prefix_len), route_subnet;
 		unsigned pool_prefix_len, route_prefix_len;
 
 		if (cidr_parse(c->address_pools[i], &base, &pool_prefix_len, NULL) != 0)
@@ -128,9 +129,9 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
 		     candidate += step) {
 			if (subnet_find_overlapping_network(a, (uint32_t)candidate,
 							    subnet_prefix_len) != NULL ||
-			    subnet_find_node_with_overlapping_route(a, (uint32_t)candidate,
-								    subnet_prefix_len, &route,
-								    &route_prefix_len) != NULL ||
+			    subnet_find_node_with_overlapping_route(
+				    a, (uint32_t)candidate, subnet_prefix_len, &route_subnet,
+				    &route_prefix_len) != NULL ||
 			    overlaps_subnet_assigned_in_tx(tx, (uint32_t)candidate,
 							   subnet_prefix_len))
 				continue;
@@ -176,7 +177,7 @@ static int check_subnet(const struct allocator *a, const struct store_tx *tx, co
 	const Pb__Network *other;
 	const Pb__Node *node;
 	const char *other_name;
-	uint32_t subnet, route;
+	uint32_t subnet, route_subnet;
 	unsigned prefix_len, route_prefix_len;
 	int rc = cidr_parse(cidr, &subnet, &prefix_len, err);
 
@@ -194,13 +195,13 @@ static int check_subnet(const struct allocator *a, const struct store_tx *tx, co
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps that of network %s", name, cidr,
 			       other_name);
-	node = subnet_find_node_with_overlapping_route(a, subnet, prefix_len, &route,
+	node = subnet_find_node_with_overlapping_route(a, subnet, prefix_len, &route_subnet,
 						       &route_prefix_len);
 	if (node != NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps the route to %s/%u on node %s: "
 			       "choose another subnet",
-			       name, cidr, allocator_format_ip(route).text, route_prefix_len,
+			       name, cidr, allocator_format_ip(route_subnet).text, route_prefix_len,
 			       node->description->hostname);
 	return 0;
 }
@@ -321,7 +322,10 @@ bool address_map_allocate_specific(struct address_map *map, uint32_t address)
 	return true;
 }
 
-/* An address is claimed if a service asks for it explicitly. address_map_allocate_any skips it. */
+/*
+ * An address is claimed if a service asks for it explicitly. address_map_allocate_any skips claimed
+ * addresses.
+ */
 void address_map_set_claimed(struct address_map *map, uint32_t address, bool claimed)
 {
 	uint32_t i = address - map->subnet;

@@ -181,8 +181,8 @@ static bool has_latest_cert_key(const Pb__Node *n, const struct pki_cert_info *c
  * store: checking for a revocation is not enough, because revocations are deleted once the node's
  * last certificate has expired.
  */
-static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
-			      uint64_t *ret_node_id, struct sw_error *err)
+static int check_old_cert(const struct ca *c, const Pb__IssueRequest *req, uint64_t *ret_node_id,
+			  struct sw_error *err)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
@@ -249,7 +249,7 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 		store_tx_create(tx, PB__KIND__KIND_NODE, new_node);
 		return 0;
 	}
-	if (req->old_certificate.len != 0 && (rc = check_expired_cert(c, req, &node_id, err)) != 0)
+	if (req->old_certificate.len != 0 && (rc = check_old_cert(c, req, &node_id, err)) != 0)
 		return rc;
 	n = node_id != 0 ? store_node(c->env.store, node_id) : NULL;
 	if (n == NULL)
@@ -322,7 +322,7 @@ static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_stream_
  * `ca_number` is the number of CA rotations that took place before `cert` was signed.
  *
  * The node's manager_cert_signed_ms field lets admit_manager tell a newly promoted manager from a
- * demoted one, even when this manager's state is stale.
+ * demoted one, even when our own state is stale.
  */
 void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t ca_number)
 {

@@ -9,7 +9,7 @@ enum {
 	ENTRY_HEADER_BYTES = 13, /* term, type and length */
 	FLAG_DISRUPT_LEADER = 1, /* in CONSENSUS_FRAME_VOTE: vote even if there is a leader */
 	FLAG_GRANTED = 1,        /* in CONSENSUS_FRAME_VOTE_RESULT */
-	FLAG_PRE_VOTE = 2,       /* in both */
+	FLAG_PRE_VOTE = 2,       /* in both of those frame types */
 	CONF_FORMAT = 1,         /* the first byte of a configuration that libraft has encoded */
 	CONF_ROLE_MAX = 2,       /* libraft's roles are standby (0), voter (1) and spare (2) */
 };
@@ -159,14 +159,14 @@ bool consensus_conf_is_valid(const uint8_t *p, size_t n)
 {
 	struct reader r = {.p = p, .remaining = n};
 	uint64_t ids[CONSENSUS_MAX_MEMBERS];
-	uint64_t count;
+	uint64_t n_members;
 
 	if (n > CONSENSUS_MAX_CONF_BYTES || get_uint(&r, 1) != CONF_FORMAT)
 		return false;
-	count = get_uint(&r, 8);
-	if (r.malformed || count > CONSENSUS_MAX_MEMBERS)
+	n_members = get_uint(&r, 8);
+	if (r.malformed || n_members > CONSENSUS_MAX_MEMBERS)
 		return false;
-	for (uint64_t i = 0; i < count; i++) {
+	for (uint64_t i = 0; i < n_members; i++) {
 		const uint8_t *nul;
 
 		ids[i] = get_uint(&r, 8);

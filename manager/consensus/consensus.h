@@ -115,8 +115,8 @@ int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 int consensus_open(uv_loop_t *loop, const struct consensus_options *o, struct consensus **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Finishes the queued disk writes, then stops. `cb` is called on a later turn of the event loop,
- * after which `c` is freed.
+ * Finishes the queued disk writes, then stops. `cb` is called on a later turn of the event loop.
+ * `c` is freed when `cb` returns.
  */
 void consensus_close(struct consensus *c, void (*cb)(void *), void *arg);
 
@@ -160,8 +160,8 @@ uint64_t consensus_applied_index(const struct consensus *c);
 /** Whether writes to the log are currently failing. */
 bool consensus_has_disk_error(const struct consensus *c);
 /**
- * Calls `on_entry` for each proposed entry in the log that has not been applied, in order. These
- * entries may or may not be committed.
+ * Calls `on_entry`, in log order, for each proposed entry that is in the log but not yet applied.
+ * These entries may or may not be committed.
  */
 void consensus_for_each_unapplied(const struct consensus *c,
 				  void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,

@@ -25,9 +25,9 @@ void core_fatal(struct consensus_core *c, int code, const char *fmt, ...)
 	struct sw_error err = {.code = code};
 	va_list ap;
 
-	if (c->failed)
+	if (c->had_fatal_error)
 		return;
-	c->failed = true;
+	c->had_fatal_error = true;
 	va_start(ap, fmt);
 	vsnprintf(err.msg, sizeof err.msg, fmt, ap);
 	va_end(ap);
@@ -103,8 +103,8 @@ static void fill_raft_entries_from_log(struct consensus_core *c, struct raft_ent
 /* Whether we are the only voter, according to the newest configuration in the log or snapshot. */
 static bool is_sole_voter_in_log(struct consensus_core *c)
 {
-	const uint8_t *p = c->snapshot.conf;
-	size_t n = c->snapshot.conf_len;
+	const uint8_t *encoded_conf = c->snapshot.conf;
+	size_t encoded_len = c->snapshot.conf_len;
 	struct raft_configuration conf;
 	const struct raft_server *self;
 	bool is_sole_voter;
@@ -113,11 +113,11 @@ static bool is_sole_voter_in_log(struct consensus_core *c)
 		struct consensus_entry *e = memlog_get(&c->log, i);
 
 		if (e->type == CONSENSUS_CONF_CHANGE && i > c->snapshot.conf_index) {
-			p = e->data;
-			n = e->len;
+			encoded_conf = e->data;
+			encoded_len = e->len;
 		}
 	}
-	if (p == NULL || !core_decode_conf(p, n, &conf))
+	if (encoded_conf == NULL || !core_decode_conf(encoded_conf, encoded_len, &conf))
 		return false;
 	self = core_find_server(&conf, c->options.raft_id);
 	is_sole_voter = self != NULL && self->role == RAFT_VOTER && core_count_voters(&conf) == 1;
@@ -150,7 +150,7 @@ static void start_raft(struct consensus_core *c)
 					  (unsigned)c->options.snapshot_transfer_timeout_ms);
 	raft_set_max_inflight_entries(&c->raft, MAX_INFLIGHT_ENTRIES);
 	c->started = true;
-	c->restarting = false;
+	c->restart_pending = false;
 	c->is_elected = false;
 	c->barrier_index = 0;
 	c->delayed_write_index = c->delayed_send_index = 0;
@@ -183,9 +183,9 @@ static void start_raft(struct consensus_core *c)
  */
 void core_schedule_raft_restart(struct consensus_core *c)
 {
-	if (c->restarting)
+	if (c->restart_pending)
 		return;
-	c->restarting = true;
+	c->restart_pending = true;
 	snapshot_transfer_stop_all(c);
 	if (c->delayed_write_index != 0)
 		memlog_truncate_from(&c->log, c->delayed_write_index);
@@ -199,7 +199,7 @@ void core_schedule_raft_restart(struct consensus_core *c)
 
 static void restart_if_disk_idle(struct consensus_core *c)
 {
-	if (!c->restarting || c->n_disk_ops > 0 || c->stalled || c->committing_snapshot)
+	if (!c->restart_pending || c->n_disk_ops > 0 || c->stalled || c->committing_snapshot)
 		return;
 	if (c->started) {
 		raft_close(&c->raft, NULL);
@@ -217,7 +217,7 @@ static void report_applied_confs(struct consensus_core *c)
 	uint64_t commit_index = raft_commit_index(&c->raft);
 	uint64_t last_index = commit_index < c->applied_index ? commit_index : c->applied_index;
 
-	while (c->reported_conf_index < last_index && !c->failed && !c->stalled &&
+	while (c->reported_conf_index < last_index && !c->had_fatal_error && !c->stalled &&
 	       !c->installing_snapshot) {
 		const struct consensus_entry *e = memlog_get(&c->log, ++c->reported_conf_index);
 		struct raft_event ev = {.type = RAFT_CONFIGURATION};
@@ -274,7 +274,8 @@ static void apply_entry(struct consensus_core *c, struct consensus_entry *e)
 
 static void apply_committed(struct consensus_core *c)
 {
-	while (!c->failed && !c->stalled && !c->installing_snapshot && !c->restarting) {
+	while (!c->had_fatal_error && !c->stalled && !c->installing_snapshot &&
+	       !c->restart_pending) {
 		struct consensus_entry *e;
 
 		report_applied_confs(c);
@@ -290,9 +291,9 @@ static void apply_committed(struct consensus_core *c)
 }
 
 /*
- * Taking a snapshot means writing the whole state, so we wait until the log is as large as the last
- * snapshot. That keeps the cost per entry independent of the cluster's size. A snapshot is taken
- * earlier if the log reaches its size limit.
+ * Taking a snapshot means writing the whole state, so we wait until the new entries take up as
+ * many bytes as the last snapshot. That keeps the cost per entry independent of the state's size. A
+ * snapshot is taken earlier if the log reaches its size limit.
  */
 static bool is_snapshot_due(const struct consensus_core *c)
 {
@@ -304,7 +305,7 @@ static bool is_snapshot_due(const struct consensus_core *c)
 static void maybe_snapshot(struct consensus_core *c)
 {
 	if (c->taking_snapshot || c->committing_snapshot || c->installing_snapshot ||
-	    c->restarting || c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
+	    c->restart_pending || c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
 	    memlog_term(&c->log, c->applied_index) == 0)
 		return;
 	consensus_snapshot_meta_copy(&c->new_snapshot, &c->applied_conf);
@@ -330,16 +331,17 @@ static void notify_leader_change(struct consensus_core *c)
 /* Runs after each event. Does nothing if the core has failed or is stalled. */
 void core_after_event(struct consensus_core *c)
 {
-	if (c->failed || c->stalled)
+	if (c->had_fatal_error || c->stalled)
 		return;
 	/*
 	 * S12: a leader that adds a second voter delays writing the change to its own disk
 	 * (step.c). If we lost leadership during that delay, we restart libraft.
 	 */
-	if (c->delayed_write_index != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
+	if (c->delayed_write_index != 0 && !c->restart_pending &&
+	    raft_state(&c->raft) != RAFT_LEADER)
 		core_schedule_raft_restart(c);
 	/* S12: the delayed write proceeds once the new voter has received the change. */
-	if (c->delayed_write_index != 0 && !c->restarting) {
+	if (c->delayed_write_index != 0 && !c->restart_pending) {
 		raft_index match_index = 0;
 
 		if (raft_match_index(&c->raft, c->awaited_voter_id, &match_index) == 0 &&
@@ -356,7 +358,7 @@ void core_after_event(struct consensus_core *c)
 	if (!c->started)
 		return;
 	apply_committed(c);
-	if (c->failed || c->stalled)
+	if (c->had_fatal_error || c->stalled)
 		return;
 	if (raft_state(&c->raft) != RAFT_LEADER)
 		members_abort_change(c);
@@ -370,7 +372,7 @@ static void report_entries_written(struct consensus_core *c, uint64_t last_index
 {
 	struct raft_event ev = {.type = RAFT_PERSISTED_ENTRIES};
 
-	if (c->restarting || c->installing_snapshot)
+	if (c->restart_pending || c->installing_snapshot)
 		return;
 	/* S4: after the log is truncated, a completed write may have nothing new to report. */
 	if (guard_enabled(c, GUARD_S4_TRIM_PENDING_WRITES) && last_index <= c->durable_index)
@@ -394,7 +396,7 @@ static void finish_snapshot_commit(struct consensus_core *c)
 	c->log.snapshot_index = c->snapshot.index;
 	c->log.snapshot_term = c->snapshot.term;
 	c->io.snapshot_delete_older(c->io.arg, c->snapshot.index);
-	if (c->restarting)
+	if (c->restart_pending)
 		return;
 	ev.snapshot.metadata.index = c->snapshot.index;
 	ev.snapshot.metadata.term = c->snapshot.term;
@@ -431,7 +433,7 @@ static void finish_snapshot_install(struct consensus_core *c)
 	c->installing_snapshot = false;
 	c->io.snapshot_delete_older(c->io.arg, c->snapshot.index);
 	c->io.on_members_changed(c->io.arg);
-	if (c->restarting)
+	if (c->restart_pending)
 		return;
 	ev.persisted_snapshot.metadata.index = c->snapshot.index;
 	ev.persisted_snapshot.metadata.term = c->snapshot.term;
@@ -445,7 +447,7 @@ static void finish_snapshot_install(struct consensus_core *c)
 void core_finish_disk_ops(struct consensus_core *c)
 {
 	while (c->n_disk_ops > 0 && c->disk_ops[0].seq <= c->durable_seq && !c->stalled &&
-	       !c->failed) {
+	       !c->had_fatal_error) {
 		struct disk_op op = c->disk_ops[0];
 
 		memmove(c->disk_ops, c->disk_ops + 1, --c->n_disk_ops * sizeof *c->disk_ops);
@@ -471,7 +473,7 @@ void consensus_core_mark_durable(struct consensus_core *c, uint64_t now, uint64_
 	c->now = now;
 	if (seq > c->durable_seq)
 		c->durable_seq = seq;
-	if (c->failed || c->stalled)
+	if (c->had_fatal_error || c->stalled)
 		return;
 	core_finish_disk_ops(c);
 	core_after_event(c);
@@ -481,11 +483,11 @@ void consensus_core_snapshot_taken(struct consensus_core *c, uint64_t now, bool 
 {
 	c->now = now;
 	c->taking_snapshot = false;
-	if (c->failed)
+	if (c->had_fatal_error)
 		return;
 	/*
 	 * The new snapshot is discarded if it could not be written, or if a snapshot from the
-	 * leader has superseded it. maybe_snapshot starts a new one when it is due.
+	 * leader has superseded it. maybe_snapshot starts another when one is due.
 	 */
 	if (!ok || c->installing_snapshot || c->snapshot.index >= c->new_snapshot.index) {
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
@@ -514,17 +516,18 @@ static void receive_append(struct consensus_core *c, uint64_t sender_id, const c
 		return;
 	remaining = f->append.n_entries;
 	do {
-		uint32_t n = guard_max_batch_length(c, frame_entries, remaining);
+		uint32_t batch_len = guard_max_batch_length(c, frame_entries, remaining);
 		struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 		struct raft_event ev = {.type = RAFT_RECEIVE};
-		struct raft_entry *entries = n > 0 ? sw_new_n(struct raft_entry, n) : NULL;
+		struct raft_entry *entries =
+			batch_len > 0 ? sw_new_n(struct raft_entry, batch_len) : NULL;
 		/*
 		 * libraft expects the entries to share one allocation (`batch`), so we give it a
 		 * dummy allocation. Either libraft or core_step frees the dummy.
 		 */
-		void *dummy_batch = n > 0 ? raft_malloc(1) : NULL;
+		void *dummy_batch = batch_len > 0 ? raft_malloc(1) : NULL;
 
-		for (uint32_t i = 0; i < n; i++) {
+		for (uint32_t i = 0; i < batch_len; i++) {
 			entries[i].term = frame_entries[i].term;
 			entries[i].type = frame_entries[i].type;
 			entries[i].buf.base = (void *)(uintptr_t)frame_entries[i].data;
@@ -538,19 +541,19 @@ static void receive_append(struct consensus_core *c, uint64_t sender_id, const c
 		m.append_entries.prev_log_term = f->append.prev_term;
 		m.append_entries.leader_commit = f->append.commit_index;
 		m.append_entries.entries = entries;
-		m.append_entries.n_entries = n;
+		m.append_entries.n_entries = batch_len;
 		ev.receive.message = &m;
 		c->current_append_frame = f;
 		core_step(c, &ev);
 		c->current_append_frame = NULL;
 		free(entries);
-		if (n == 0)
+		if (batch_len == 0)
 			break;
-		f->append.prev_index += n;
-		f->append.prev_term = frame_entries[n - 1].term;
-		frame_entries += n;
-		remaining -= n;
-	} while (remaining > 0 && !c->stalled && !c->failed);
+		f->append.prev_index += batch_len;
+		f->append.prev_term = frame_entries[batch_len - 1].term;
+		frame_entries += batch_len;
+		remaining -= batch_len;
+	} while (remaining > 0 && !c->stalled && !c->had_fatal_error);
 }
 
 /* Passes a control frame (vote request, vote result, append result or TimeoutNow) to libraft. */
@@ -633,8 +636,8 @@ static void record_contact(struct consensus_core *c, uint64_t sender_id)
 
 /*
  * A removed member keeps asking for votes until it learns of its removal. If `f` is such a request,
- * this function replies with CONSENSUS_FRAME_REMOVED and returns true. Only a leader that has
- * applied an entry of its own term can be sure that the sender is not a member.
+ * this function replies with CONSENSUS_FRAME_REMOVED and returns true. Only an established leader
+ * (one that has applied an entry of its own term) can be sure that the sender is not a member.
  */
 static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, const char *address,
 			      const struct consensus_frame *f)
@@ -678,8 +681,8 @@ void consensus_core_receive(struct consensus_core *c, uint64_t now, uint64_t sen
 	struct consensus_frame f;
 
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->started || sender_id == 0 ||
-	    sender_id == c->options.raft_id)
+	if (c->had_fatal_error || c->stalled || c->restart_pending || !c->started ||
+	    sender_id == 0 || sender_id == c->options.raft_id)
 		return;
 	if (consensus_frame_decode(p, n, &f, NULL) != 0)
 		return;
@@ -763,7 +766,7 @@ int consensus_core_propose(struct consensus_core *c, uint64_t now, struct consen
 	int rc;
 
 	c->now = now;
-	if (c->failed || c->restarting || !c->started)
+	if (c->had_fatal_error || c->restart_pending || !c->started)
 		return SW_ENOTLEADER;
 	if (c->stalled)
 		return SW_EUNAVAIL;
@@ -779,7 +782,7 @@ int consensus_core_transfer_leadership(struct consensus_core *c, uint64_t now, u
 	struct raft_event ev = {.type = RAFT_TRANSFER};
 
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->started ||
+	if (c->had_fatal_error || c->stalled || c->restart_pending || !c->started ||
 	    raft_state(&c->raft) != RAFT_LEADER || c->delayed_write_index != 0)
 		return SW_ENOTLEADER;
 	ev.transfer.server_id = voter_id;
@@ -840,10 +843,10 @@ int consensus_core_new(const struct consensus_core_options *o, const struct cons
 		memlog_append(&c->log, consensus_entry_ref(disk->entries[i]));
 	consensus_disk_state_fini(disk);
 	/*
-	 * Setting `restarting` makes the first tick start libraft. By then, the caller is ready for
-	 * the consensus_io callbacks.
+	 * Setting `restart_pending` makes the first tick start libraft. By then, the caller is
+	 * ready for the consensus_io callbacks.
 	 */
-	c->restarting = true;
+	c->restart_pending = true;
 	*ret = c;
 	return 0;
 }

@@ -5,9 +5,9 @@
  * through `struct consensus_io`. consensus.c runs a single core, and tests/sim runs many at once on
  * a simulated clock.
  *
- * The functions in struct consensus_io must not call back into the core; the core's owner reports
- * their results later. After each call into the core, use consensus_core_next_tick to find out when
- * consensus_core_tick is next due.
+ * The functions in struct consensus_io must not call back into the core. The code that runs the
+ * core (its owner) reports their results later. After each call into the core, use
+ * consensus_core_next_tick to find out when consensus_core_tick is next due.
  */
 #pragma once
 
@@ -42,7 +42,8 @@ void consensus_entry_unref(struct consensus_entry *e);
 
 /**
  * A snapshot's metadata: the index and term of its last entry, and the members at that point.
- * `conf` is an encoded configuration (codec.h) and is owned by the struct.
+ * `conf` is an encoded configuration (codec.h) and is owned by the struct. `conf_index` is the
+ * index of the log entry that introduced this configuration.
  */
 struct consensus_snapshot_meta {
 	uint64_t index, term, conf_index;
@@ -132,7 +133,7 @@ struct consensus_io {
 	void (*on_members_changed)(void *arg);
 	/** Reports the result of consensus_core_add_member or consensus_core_remove_member. */
 	void (*on_membership_change_done)(void *arg, int status, uint64_t index);
-	/** After this, only consensus_core_free may be called. */
+	/** Reports a fatal error. Afterwards, only consensus_core_free may be called. */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;
 };
@@ -145,11 +146,11 @@ struct consensus_core_options {
 	/* a snapshot transfer that takes longer than this is restarted; 0 selects 60000 */
 	uint64_t snapshot_transfer_timeout_ms;
 	/*
-	 * A snapshot is taken after this many entries or bytes, whichever comes first (by default
-	 * 8192 entries or 64 MiB). The entry limit applies only once the log is as large as the
-	 * previous snapshot. The snapshot_keep_* fields limit how much of the log is kept
-	 * afterwards (by default 4096 entries or 16 MiB). A value of 0 selects the default. The
-	 * whole log is held in memory.
+	 * A snapshot is taken when the log has grown by snapshot_after_bytes (default 64 MiB). One
+	 * is also taken after snapshot_after_entries new entries (default 8192), provided that they
+	 * add up to at least the size of the previous snapshot. The snapshot_keep_* fields limit
+	 * how much of the log is kept afterwards (default 4096 entries or 16 MiB). A value of 0
+	 * selects the default. The whole log is held in memory.
 	 */
 	uint64_t snapshot_after_entries, snapshot_keep_entries;
 	size_t snapshot_after_bytes, snapshot_keep_bytes;
@@ -179,6 +180,7 @@ void consensus_core_snapshot_taken(struct consensus_core *c, uint64_t now, bool 
 void consensus_core_tick(struct consensus_core *c, uint64_t now);
 /** The time at which consensus_core_tick is next due, or UINT64_MAX. */
 uint64_t consensus_core_next_tick(const struct consensus_core *c);
+/** Reports that the connection to member `id` has been lost. */
 void consensus_core_on_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id);
 /** Reports that the leader no longer considers us a member. The core then calls on_fatal. */
 void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now);

@@ -19,7 +19,7 @@ enum op_kind { OP_WRITE, OP_COMMIT_SNAPSHOT, OP_INSTALL_SNAPSHOT };
 struct disk_op {
 	enum op_kind kind;
 	uint64_t seq;
-	uint64_t last_index; /* OP_WRITE: index of its last entry that is still valid (S4) */
+	uint64_t last_index; /* OP_WRITE: index of the write's last valid entry (S4) */
 	bool superseded;     /* OP_WRITE: a snapshot was installed after it */
 };
 
@@ -100,8 +100,8 @@ struct consensus_core {
 	size_t n_held_entries;
 	char **held_addresses;
 
-	/* `failed`: a fatal error has occurred. `restarting`: libraft is due to be (re)started. */
-	bool failed, restarting;
+	/* `restart_pending`: libraft is due to be started or restarted. */
+	bool had_fatal_error, restart_pending;
 	bool installing_snapshot;           /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool taking_snapshot, committing_snapshot;
@@ -112,8 +112,8 @@ struct consensus_core {
 	struct consensus_snapshot_meta new_snapshot; /* the snapshot being taken or committed */
 
 	/*
-	 * S12: when the group grows from one voter to two, we delay writing the change to our own
-	 * disk. This is the index of the first delayed entry, or 0.
+	 * S12: when the group grows from one voter to two, we delay our own disk write of the new
+	 * configuration. This is the index of the first delayed entry, or 0.
 	 */
 	uint64_t delayed_write_index;
 	/*
@@ -121,7 +121,7 @@ struct consensus_core {
 	 * passes first, we restart libraft.
 	 */
 	uint64_t awaited_voter_id, delayed_write_deadline_ms;
-	/* S12: entries from this index on are not sent until they are on our own disk. */
+	/* S12: entries at or after this index are not sent until they are on our own disk. */
 	uint64_t delayed_send_index;
 
 	bool is_elected; /* libraft's state was RAFT_LEADER after the last step */

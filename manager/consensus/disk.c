@@ -55,7 +55,7 @@ static void job_free_all(struct disk_job *j)
 
 /*
  * Detaches up to MAX_BATCH_BYTES of jobs from the front of the queue, so that jobs added later
- * can't join the batch while it is being written. Call it with the lock held.
+ * can't join the batch while it is being written. The caller must hold d->lock.
  */
 static struct disk_job *dequeue_batch(struct consensus_disk *d)
 {
@@ -86,7 +86,7 @@ static void wait_before_retry(struct consensus_disk *d)
 	pthread_cond_timedwait(&d->wakeup, &d->lock, &until);
 }
 
-/* Marks the batch as durable. Call it with the lock held. */
+/* Marks the batch as durable. The caller must hold d->lock. */
 static void mark_batch_durable(struct consensus_disk *d)
 {
 	while (d->batch != NULL) {

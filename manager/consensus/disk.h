@@ -49,8 +49,8 @@ void consensus_disk_install_snapshot(struct consensus_disk *d, uint64_t seq,
 				     const struct consensus_snapshot_meta *m, const uint8_t *data,
 				     size_t n);
 /**
- * Returns the highest durable `seq`. Call it on the event loop's thread, because it also releases
- * the entries of finished writes.
+ * Returns the highest durable `seq`. This function also releases the entries of finished writes, so
+ * call it on the event loop's thread.
  */
 uint64_t consensus_disk_durable_seq(struct consensus_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */

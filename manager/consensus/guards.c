@@ -31,7 +31,7 @@ bool guard_reject_stale_term(struct consensus_core *c, uint64_t sender_id, const
 }
 
 /*
- * S2: entries up to our commit index match the leader's, and may have been compacted away. An
+ * S2: our committed entries are the same as the leader's, and may have been compacted away. An
  * AppendEntries that starts below the commit index is trimmed to start there. Returns false if the
  * frame must be dropped.
  */
@@ -89,11 +89,11 @@ void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index
 }
 
 /*
- * S17: after asking us to send a snapshot, libraft waits for a result that names that snapshot's
- * index. Meanwhile, libraft's heartbeats refer to the newest snapshot. If a newer snapshot is taken
- * during the transfer, or the result is lost, no rejection ever names the awaited index, and
- * nothing is sent until install_snapshot_timeout. To avoid that wait, we treat an overdue snapshot
- * as lost, and rewrite the next rejection to name the awaited index.
+ * S17: after asking us to send a snapshot, libraft waits for the follower to accept or reject that
+ * snapshot's index. Meanwhile, libraft's heartbeats refer to the newest snapshot. If a newer
+ * snapshot is taken during the transfer, or the follower's answer is lost, no rejection ever names
+ * the awaited index, and nothing is sent until install_snapshot_timeout. To avoid that wait, we
+ * treat an overdue snapshot as lost, and rewrite the next rejection to name the awaited index.
  */
 void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_t sender_id,
 					       struct consensus_frame *f)
@@ -204,12 +204,12 @@ static unsigned count_up_to_date_voters(struct consensus_core *c, uint64_t membe
 
 /*
  * S7: the membership may change only when the barrier (the first entry of our term) has been
- * applied, and all other voters have both the barrier and the latest configuration. There are two
- * exceptions to the second condition. First, an address change is always exempt: it does not affect
- * the majority, and the other voters may be unreachable until their own addresses are updated.
- * Second, an unreachable member may be removed once a majority of the remaining voters are up to
- * date, since they can elect a leader by themselves; otherwise two dead members would block each
- * other's removal.
+ * applied, and all other voters have replicated both the barrier and the latest configuration.
+ * There are two exceptions to the second condition. First, an address change is always exempt: it
+ * does not affect the majority, and the other voters may be unreachable until their own addresses
+ * are updated. Second, an unreachable member may be removed once a majority of the remaining voters
+ * are up to date, since they can elect a leader by themselves; otherwise two dead members would
+ * block each other's removal.
  */
 bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool is_address_change)
 {

@@ -1,7 +1,7 @@
 /*
  * Changes the membership of the Raft group, one member at a time. A new member starts as a standby
  * (which gets the log but has no vote), and becomes a voter once it has caught up. Each step waits
- * until the safety check guard_is_change_allowed permits it.
+ * until guard_is_change_allowed reports that the step is safe.
  *
  * This file also has the functions that query the state of a `struct consensus_core`.
  */
@@ -203,7 +203,7 @@ static int request_change(struct consensus_core *c, uint64_t now, enum change_ki
 			  uint64_t id, const char *address)
 {
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->started ||
+	if (c->had_fatal_error || c->stalled || c->restart_pending || !c->started ||
 	    raft_state(&c->raft) != RAFT_LEADER)
 		return SW_ENOTLEADER;
 	if (c->membership_change.kind != CHANGE_NONE)
@@ -255,7 +255,8 @@ int consensus_core_remove_member(struct consensus_core *c, uint64_t now, uint64_
 
 bool consensus_core_is_elected(const struct consensus_core *c)
 {
-	return c->started && !c->failed && !c->restarting && !c->stalled && c->is_elected;
+	return c->started && !c->had_fatal_error && !c->restart_pending && !c->stalled &&
+	       c->is_elected;
 }
 
 /* A new leader is established once it has applied the barrier, the first entry of its term. */
@@ -271,7 +272,7 @@ uint64_t consensus_core_leader_id(const struct consensus_core *c, const char **r
 	const char *address = NULL;
 	raft_id id = 0;
 
-	if (c->started && !c->failed && !c->restarting)
+	if (c->started && !c->had_fatal_error && !c->restart_pending)
 		raft_leader(r, &id, &address);
 	if (ret_address != NULL)
 		*ret_address = id != 0 && address != NULL ? address : "";
@@ -315,7 +316,7 @@ uint64_t consensus_core_snapshot_index(const struct consensus_core *c)
 
 bool consensus_core_has_failed(const struct consensus_core *c)
 {
-	return c->failed;
+	return c->had_fatal_error;
 }
 
 bool core_can_reach_member(const struct consensus_core *c, uint64_t id)

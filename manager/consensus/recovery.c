@@ -3,7 +3,7 @@
  *
  * The new group begins with a snapshot of everything in that member's log. The snapshot's index and
  * term are higher than any that the old group reached. Agents reject state that is older than what
- * they have already seen, so they need the higher index to accept the new group at once. If a
+ * they have already seen, so the higher index makes them accept the new group at once. If a
  * member of the old group comes back, it finds a higher term and a newer configuration, and steps
  * down.
  */
@@ -81,20 +81,21 @@ struct new_group_params {
 	void (*on_new_group)(void *arg, uint64_t index);
 };
 
-static int create_group(struct disk_db *db, const struct new_group_params *g, struct sw_error *err)
+static int create_group(struct disk_db *db, const struct new_group_params *params,
+			struct sw_error *err)
 {
 	struct sw_buf snapshot = SW_BUF_INIT(CONSENSUS_MAX_SNAPSHOT_BYTES + CHUNK_BYTES);
 	struct consensus_snapshot_meta meta = {0};
 	int rc;
 
-	meta.index = meta.conf_index = g->old_index + INDEX_JUMP;
-	meta.term = g->old_term + TERM_JUMP;
-	meta.conf = consensus_core_initial_conf(g->raft_id, g->address, &meta.conf_len);
+	meta.index = meta.conf_index = params->old_index + INDEX_JUMP;
+	meta.term = params->old_term + TERM_JUMP;
+	meta.conf = consensus_core_initial_conf(params->raft_id, params->address, &meta.conf_len);
 	if (meta.conf == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",
-			       (unsigned long long)g->raft_id, g->address);
-	g->on_new_group(g->fsm->arg, meta.index);
-	rc = serialize_snapshot(g->fsm, &snapshot, err);
+			       (unsigned long long)params->raft_id, params->address);
+	params->on_new_group(params->fsm->arg, meta.index);
+	rc = serialize_snapshot(params->fsm, &snapshot, err);
 	if (rc == 0)
 		rc = write_group(db, meta.term, &meta, &snapshot, err);
 	consensus_snapshot_meta_fini(&meta);
@@ -106,7 +107,7 @@ int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 		      const struct consensus_fsm *fsm,
 		      void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
-	struct new_group_params g = {
+	struct new_group_params params = {
 		.raft_id = raft_id, .address = address, .fsm = fsm, .on_new_group = on_new_group};
 	struct consensus_disk_state old_state = {0};
 	uint8_t *snapshot = NULL;
@@ -122,9 +123,9 @@ int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 	if (rc == 0)
 		rc = replay_log(fsm, &old_state, snapshot, snapshot_len, err);
 	if (rc == 0) {
-		g.old_index = old_state.first_index + old_state.n_entries - 1;
-		g.old_term = old_state.term;
-		rc = create_group(db, &g, err);
+		params.old_index = old_state.first_index + old_state.n_entries - 1;
+		params.old_term = old_state.term;
+		rc = create_group(db, &params, err);
 	}
 	free(snapshot);
 	consensus_disk_state_fini(&old_state);
@@ -137,7 +138,7 @@ int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char
 				   void (*on_new_group)(void *arg, uint64_t index),
 				   struct sw_error *err)
 {
-	struct new_group_params g = {raft_id, address, index, term, fsm, on_new_group};
+	struct new_group_params params = {raft_id, address, index, term, fsm, on_new_group};
 	struct disk_db *db = NULL;
 	int rc;
 
@@ -146,7 +147,7 @@ int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char
 			       "%s is already in use: a new cluster needs an empty folder", dir);
 	rc = disk_db_open(dir, raft_id, &db, err);
 	if (rc == 0)
-		rc = create_group(db, &g, err);
+		rc = create_group(db, &params, err);
 	disk_db_close(db);
 	return rc;
 }

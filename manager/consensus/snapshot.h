@@ -1,7 +1,7 @@
 /**
  * Reads and writes snapshot files. They live in a Raft member's folder, and consist of encrypted
- * chunks of 1 MiB (docs/formats/raft-log.md). Each is named snap-INDEX, after the index of the last
- * log entry that it covers.
+ * chunks of 1 MiB (docs/formats/raft-log.md). Each file is named snap-INDEX, after the index of the
+ * last log entry that it covers.
  *
  * The `seal` argument encrypts and decrypts the chunks. Threads must not share a seal.
  */

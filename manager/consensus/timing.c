@@ -49,7 +49,7 @@ static void tick_election(struct consensus_core *c)
 	c->next_election_ms = c->now + MIN_ELECTION_GAP_MS;
 	/*
 	 * Guard S5 (see guards.c): libraft would let a sole voter lead again in its old term.
-	 * Restarting libraft begins a new term.
+	 * To force a new term, we restart libraft instead.
 	 */
 	if (core_is_sole_voter(c) && guard_enabled(c, GUARD_S5_SOLE_VOTER_NEW_TERM))
 		core_schedule_raft_restart(c);
@@ -64,7 +64,8 @@ static void tick_election(struct consensus_core *c)
  */
 static bool is_excluded(const struct consensus_core *c)
 {
-	return c->started && !c->failed && !c->restarting && c->raft.configuration.n > 0 &&
+	return c->started && !c->had_fatal_error && !c->restart_pending &&
+	       c->raft.configuration.n > 0 &&
 	       core_find_server(&c->raft.configuration, c->options.raft_id) == NULL;
 }
 
@@ -93,7 +94,7 @@ static void tick_removal_check(struct consensus_core *c)
 void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now)
 {
 	c->now = now;
-	if (!c->failed)
+	if (!c->had_fatal_error)
 		core_halt_after_removal(c);
 }
 
@@ -138,14 +139,14 @@ static void extend_step_down_deadline(struct consensus_core *c)
 void consensus_core_tick(struct consensus_core *c, uint64_t now)
 {
 	c->now = now;
-	if (c->failed)
+	if (c->had_fatal_error)
 		return;
 	if (c->stalled) {
 		if (!core_retry_stalled_step(c))
 			return;
 		core_finish_disk_ops(c);
 	}
-	if (c->started && !c->restarting && !c->stalled) {
+	if (c->started && !c->restart_pending && !c->stalled) {
 		if (raft_state(&c->raft) != RAFT_LEADER) {
 			tick_election(c);
 		} else if (c->now >= c->next_heartbeat_ms) {
@@ -154,11 +155,11 @@ void consensus_core_tick(struct consensus_core *c, uint64_t now)
 			deliver_timeout(c);
 		}
 	}
-	if (c->started && !c->restarting && !c->stalled)
+	if (c->started && !c->restart_pending && !c->stalled)
 		tick_failover(c);
 	if (!c->stalled)
 		tick_removal_check(c);
-	if (c->started && !c->restarting && !c->stalled) {
+	if (c->started && !c->restart_pending && !c->stalled) {
 		snapshot_transfer_tick(c);
 		members_tick(c);
 	}
@@ -183,9 +184,9 @@ uint64_t consensus_core_next_tick(const struct consensus_core *c)
 {
 	uint64_t next, due;
 
-	if (c->failed)
+	if (c->had_fatal_error)
 		return UINT64_MAX;
-	if (c->stalled || c->restarting || !c->started)
+	if (c->stalled || c->restart_pending || !c->started)
 		return c->now + STALL_RETRY_MS;
 	next = c->is_elected ? c->next_heartbeat_ms : next_election_due(c);
 	if (c->failover_due_ms != 0 && c->failover_due_ms < next)
@@ -206,7 +207,7 @@ void consensus_core_on_peer_lost(struct consensus_core *c, uint64_t now, uint64_
 	uint64_t n_earlier_voters = 0;
 
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->started ||
+	if (c->had_fatal_error || c->stalled || c->restart_pending || !c->started ||
 	    raft_state(&c->raft) != RAFT_FOLLOWER || c->raft.follower_state.current_leader.id != id)
 		return;
 	c->raft.follower_state.current_leader.id = 0;

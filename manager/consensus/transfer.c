@@ -94,7 +94,10 @@ uint64_t snapshot_transfer_take_lost_snapshot_index(struct consensus_core *c, ui
 	return index;
 }
 
-/* The peer has all entries up to `index`. If they cover the snapshot, the request is complete. */
+/*
+ * Called when the peer is known to have all entries up to `index`. The snapshot request is complete
+ * once `index` reaches the snapshot's index.
+ */
 void snapshot_transfer_on_match_index(struct consensus_core *c, uint64_t peer_id, uint64_t index)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer_id);
@@ -110,13 +113,13 @@ static void snapshot_transfer_send_chunk(struct consensus_core *c, struct transf
 				   : c->options.chunk_bytes;
 	struct consensus_frame f = {.type = CONSENSUS_FRAME_SNAPSHOT,
 				    .term = raft_current_term(&c->raft)};
-	sw_autofree uint8_t *p = sw_alloc(chunk_len + 1);
+	sw_autofree uint8_t *chunk = sw_alloc(chunk_len + 1);
 
 	t->sent_ms = c->now;
 	if (c->snapshot.index != t->index)
-		return; /* there is a newer snapshot, so snapshot_transfer_tick will end this transfer */
+		return; /* a newer snapshot exists; snapshot_transfer_tick will end this transfer */
 	if (chunk_len > 0 &&
-	    c->io.snapshot_read(c->io.arg, t->snapshot, t->offset, p, chunk_len) != chunk_len)
+	    c->io.snapshot_read(c->io.arg, t->snapshot, t->offset, chunk, chunk_len) != chunk_len)
 		return;
 	f.snapshot.index = t->index;
 	f.snapshot.last_term = c->snapshot.term;
@@ -125,7 +128,7 @@ static void snapshot_transfer_send_chunk(struct consensus_core *c, struct transf
 	f.snapshot.conf_len = (uint32_t)c->snapshot.conf_len;
 	f.snapshot.total_bytes = t->size;
 	f.snapshot.offset = t->offset;
-	f.snapshot.data = p;
+	f.snapshot.data = chunk;
 	f.snapshot.len = (uint32_t)chunk_len;
 	core_send(c, t->peer_id, t->address, &f);
 }
@@ -178,7 +181,7 @@ void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
 	}
 	/*
 	 * A late acknowledgement of an earlier chunk is ignored. But if the peer still reports an
-	 * earlier offset after CHUNK_RETRY_MS, it must have restarted and lost its chunks.
+	 * earlier offset after CHUNK_RETRY_MS, the peer must have restarted and lost its chunks.
 	 */
 	if (f->ack.received_bytes < t->offset && c->now < t->sent_ms + CHUNK_RETRY_MS)
 		return;
@@ -210,12 +213,12 @@ void snapshot_transfer_tick(struct consensus_core *c)
 
 uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c)
 {
-	uint64_t next = UINT64_MAX;
+	uint64_t next_tick_ms = UINT64_MAX;
 
 	for (const struct transfer *t = c->transfers; t != NULL; t = t->next)
-		if (t->sent_ms + CHUNK_RETRY_MS < next)
-			next = t->sent_ms + CHUNK_RETRY_MS;
-	return next;
+		if (t->sent_ms + CHUNK_RETRY_MS < next_tick_ms)
+			next_tick_ms = t->sent_ms + CHUNK_RETRY_MS;
+	return next_tick_ms;
 }
 
 void incoming_snapshot_free(struct incoming_snapshot *incoming)

@@ -121,8 +121,8 @@ void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	(void)m;
 	/*
-	 * The state includes the key of the certificate authority: anyone who has it controls the
-	 * cluster.
+	 * Only local callers may make a backup, because the state includes the certificate
+	 * authority's key. Anyone who has that key controls the cluster.
 	 */
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL || store_cluster(c->env.store) == NULL) {
 		sw_fail(&err, SW_EDENIED,

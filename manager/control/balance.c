@@ -30,7 +30,7 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 	}
 }
 
-/* Builds the transaction that rebalances the requested service, or all services by default. */
+/* Builds the transaction that rebalances the named service, or every service if none is named. */
 int ctl_tx_for_rebalance(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			 ProtobufCMessage *reply, struct sw_error *err)
 {

@@ -82,34 +82,35 @@ static int check_rotation_complete(const struct store *s, const Pb__Cluster *c,
 int ctl_tx_for_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			 ProtobufCMessage *reply, struct sw_error *err)
 {
-	const Pb__Cluster *old = store_cluster(c->env.store);
+	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	sw_autofree char *former_cert = NULL;
 	sw_autofree char *cross_cert = NULL;
-	char *former_key, *cert = NULL, *key = NULL;
+	char *former_key, *new_cert = NULL, *new_key = NULL;
 	Pb__Cluster *edited;
 	int rc;
 
 	(void)m;
-	if (old == NULL)
+	if (cluster == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
-	if ((rc = check_rotation_complete(c->env.store, old, err)) != 0 ||
-	    (rc = pki_new_root(sw_id_format(old->id).text, &cert, &key, err)) != 0)
+	if ((rc = check_rotation_complete(c->env.store, cluster, err)) != 0 ||
+	    (rc = pki_new_root(sw_id_format(cluster->id).text, &new_cert, &new_key, err)) != 0)
 		return rc;
-	former_cert = copy_as_string(&old->ca_cert);
-	former_key = copy_as_string(&old->ca_key);
-	rc = pki_cross_sign(cert, former_cert, former_key, &cross_cert, err);
+	former_cert = copy_as_string(&cluster->ca_cert);
+	former_key = copy_as_string(&cluster->ca_key);
+	rc = pki_cross_sign(new_cert, former_cert, former_key, &cross_cert, err);
 	pki_free_secret(former_key);
 	if (rc != 0) {
-		free(cert);
-		pki_free_secret(key);
+		free(new_cert);
+		pki_free_secret(new_key);
 		return rc;
 	}
-	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
-	wipe_and_replace(&edited->ca_cert, cert);
-	wipe_and_replace(&edited->ca_key, key);
+	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster->id);
+	wipe_and_replace(&edited->ca_cert, new_cert);
+	wipe_and_replace(&edited->ca_key, new_key);
 	wipe_and_replace(&edited->former_ca, take_ptr(&former_cert));
-	wipe_and_replace(&edited->cross_certs, prepend_cross_cert(cross_cert, &old->cross_certs));
+	wipe_and_replace(&edited->cross_certs,
+			 prepend_cross_cert(cross_cert, &cluster->cross_certs));
 	edited->ca_number++;
-	((Pb__IdReply *)reply)->id = old->id;
+	((Pb__IdReply *)reply)->id = cluster->id;
 	return 0;
 }

@@ -57,7 +57,8 @@ struct rpc_channel *control_get_agent_channel(struct control *c, uint64_t node_i
 					      struct sw_error *err);
 
 /**
- * The RPC methods of the control API. In all three tables, a handler's `arg` is a struct control.
+ * The RPC methods of the control API. In this table and the next two, a handler's `arg` is a
+ * struct control.
  */
 extern const struct rpc_method control_methods[];
 /** The methods that are forwarded to a task's agent. */

@@ -12,7 +12,7 @@
 #include <strings.h>
 
 /* If both lists of messages have the same elements, reorders `list` to match `old_list`. */
-static void keep_order(const void *old_list, size_t n_old, void *list, size_t n)
+static void keep_old_order(const void *old_list, size_t n_old, void *list, size_t n)
 {
 	ProtobufCMessage *const *old_messages = old_list, **messages = list;
 
@@ -44,7 +44,7 @@ static bool has_all_capabilities(char *const *list, char *const *required, size_
 	return true;
 }
 
-static void keep_capability_spelling(char *const *old_list, size_t n_old, char **list, size_t n)
+static void keep_old_capability_list(char *const *old_list, size_t n_old, char **list, size_t n)
 {
 	enum { CAPABILITIES_MAX = 64 };
 
@@ -62,13 +62,13 @@ void ctl_undo_cosmetic_changes(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec 
 	const Pb__ContainerSpec *old_container = old_spec->task->container,
 				*new_container = new_spec->task->container;
 
-	keep_order(old_spec->ports, old_spec->n_ports, new_spec->ports, new_spec->n_ports);
-	keep_order(old_container->secrets, old_container->n_secrets, new_container->secrets,
-		   new_container->n_secrets);
-	keep_order(old_container->configs, old_container->n_configs, new_container->configs,
-		   new_container->n_configs);
-	keep_capability_spelling(old_container->cap_add, old_container->n_cap_add,
+	keep_old_order(old_spec->ports, old_spec->n_ports, new_spec->ports, new_spec->n_ports);
+	keep_old_order(old_container->secrets, old_container->n_secrets, new_container->secrets,
+		       new_container->n_secrets);
+	keep_old_order(old_container->configs, old_container->n_configs, new_container->configs,
+		       new_container->n_configs);
+	keep_old_capability_list(old_container->cap_add, old_container->n_cap_add,
 				 new_container->cap_add, new_container->n_cap_add);
-	keep_capability_spelling(old_container->cap_drop, old_container->n_cap_drop,
+	keep_old_capability_list(old_container->cap_drop, old_container->n_cap_drop,
 				 new_container->cap_drop, new_container->n_cap_drop);
 }

@@ -27,14 +27,14 @@ static const char *disk_full_reason(const struct store *s)
 
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)object;
+		const Pb__Node *node = (const Pb__Node *)object;
 
-		if (n->raft_id == 0)
+		if (node->raft_id == 0)
 			continue; /* not a manager */
 		n_managers++;
-		if (n->description != NULL && n->description->disk_full) {
+		if (node->description != NULL && node->description->disk_full) {
 			n_full++;
-			reason = n->description->problem;
+			reason = node->description->problem;
 		}
 	}
 	return 2 * n_full >= n_managers ? reason : NULL;

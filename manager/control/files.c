@@ -81,7 +81,7 @@ static bool same_content(const Pb__SecretSpec *a, const Pb__SecretSpec *b)
 	       sw_streq(a->template_driver, b->template_driver);
 }
 
-/* Labels do not affect tasks, so an object whose content is unchanged can be updated in place. */
+/* Labels do not affect tasks, so a file whose content is unchanged can be updated in place. */
 static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 			  const ProtobufCMessage *spec)
 {
@@ -91,7 +91,7 @@ static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 	s->spec = msg_clone(spec);
 }
 
-/* Creates the object named in the spec. If it already exists, updates or replaces it instead. */
+/* Creates the file named in the spec. If it already exists, updates or replaces it instead. */
 enum ctl_put_result ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
 					     const ProtobufCMessage *spec, uint64_t stack_id,
 					     uint64_t *ret_id)

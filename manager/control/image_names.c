@@ -17,7 +17,7 @@ struct assignment {
 /* A batch of assignments, which are applied together. */
 struct image_name_batch {
 	struct ordered_map assignments; /* (hash, serial) -> struct assignment */
-	uint64_t serial;                /* distinguishes names with the same hash */
+	uint64_t last_serial;           /* distinguishes names with the same hash */
 };
 
 struct image_name_batch *image_name_batch_new(void)
@@ -56,7 +56,7 @@ void image_name_batch_add(struct image_name_batch *batch, const char *name, uint
 		assignment = sw_new(struct assignment);
 		assignment->name = name;
 		ordered_map_set(&batch->assignments,
-				ordered_map_pair_key(sw_hash_str(name), ++batch->serial),
+				ordered_map_pair_key(sw_hash_str(name), ++batch->last_serial),
 				assignment);
 	}
 	assignment->image_id = image_id;

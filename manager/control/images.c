@@ -37,13 +37,13 @@ static uint64_t image_row_id(const char *image_id)
 {
 	const char *hex = sw_skip_prefix(image_id, "sha256:");
 	uint8_t raw[8];
-	uint64_t n = 0;
+	uint64_t row_id = 0;
 
 	if (hex == NULL || strlen(hex) != 64 || !sw_unhex(hex, sizeof raw, raw))
 		return 0;
 	for (size_t i = 0; i < sizeof raw; i++)
-		n = n << 8 | raw[i];
-	return n;
+		row_id = row_id << 8 | raw[i];
+	return row_id;
 }
 
 static bool is_on_node(const Pb__Image *image, uint64_t node_id)
@@ -58,7 +58,7 @@ static bool is_on_node(const Pb__Image *image, uint64_t node_id)
 static void remove_node_from_image(struct store_tx *tx, const Pb__Image *old, uint64_t node_id)
 {
 	Pb__Image *image;
-	size_t n = 0;
+	size_t n_kept = 0;
 
 	if (!is_on_node(old, node_id))
 		return;
@@ -69,8 +69,8 @@ static void remove_node_from_image(struct store_tx *tx, const Pb__Image *old, ui
 	image = store_tx_edit(tx, PB__KIND__KIND_IMAGE, old->id);
 	for (size_t i = 0; i < image->n_nodes; i++)
 		if (image->nodes[i] != node_id)
-			image->nodes[n++] = image->nodes[i];
-	image->n_nodes = n;
+			image->nodes[n_kept++] = image->nodes[i];
+	image->n_nodes = n_kept;
 }
 
 static void add_node_to_image(Pb__Image *image, uint64_t node_id)
@@ -92,7 +92,7 @@ static bool has_name(char *const *names, size_t n, const char *name)
 /*
  * Whether `digest` should replace the recorded digest (an image can have several, one per
  * manifest). `trusted` means that `digest` came from an operator or a manager. Services are pinned
- * to the recorded digest, so a worker must not change it, or even fill it in if it is empty.
+ * to the recorded digest, so a worker must not change that digest or supply a missing one.
  */
 static bool should_replace_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
@@ -169,7 +169,7 @@ int ctl_tx_for_image_name(struct control *c, struct store_tx *tx, const Protobuf
 	const Pb__ImageNameRequest *r = (const Pb__ImageNameRequest *)m;
 	uint64_t id = image_row_id(r->image_id);
 	const Pb__Image *image = id != 0 ? store_tx_get(tx, PB__KIND__KIND_IMAGE, id) : NULL;
-	struct image_name_batch *names;
+	struct image_name_batch *batch;
 
 	(void)c;
 	if (r->n_names > NAMES_PER_IMAGE_MAX)
@@ -185,11 +185,11 @@ int ctl_tx_for_image_name(struct control *c, struct store_tx *tx, const Protobuf
 		set_digest(store_tx_edit(tx, PB__KIND__KIND_IMAGE, id), r->digest,
 			   /* trusted */ true);
 	((Pb__IdReply *)reply)->id = id;
-	names = image_name_batch_new();
+	batch = image_name_batch_new();
 	for (size_t i = 0; i < r->n_names; i++)
-		image_name_batch_add(names, r->names[i], id);
-	image_name_batch_apply(names, tx, /* keep_existing */ false);
-	image_name_batch_free(names);
+		image_name_batch_add(batch, r->names[i], id);
+	image_name_batch_apply(batch, tx, /* keep_existing */ false);
+	image_name_batch_free(batch);
 	return 0;
 }
 
@@ -251,7 +251,7 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
  */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 {
-	struct image_name_batch *names = image_name_batch_new();
+	struct image_name_batch *batch = image_name_batch_new();
 
 	for (size_t i = 0; i < r->n_images; i++) {
 		const Pb__ImageChange *change = r->images[i];
@@ -261,10 +261,10 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 		for (size_t j = 0; image != NULL && sw_streq(image->image_id, change->image_id) &&
 				   !change->removed && j < change->n_names;
 		     j++)
-			image_name_batch_add(names, change->names[j], id);
+			image_name_batch_add(batch, change->names[j], id);
 	}
-	image_name_batch_apply(names, tx, /* keep_existing */ r->full);
-	image_name_batch_free(names);
+	image_name_batch_apply(batch, tx, /* keep_existing */ r->full);
+	image_name_batch_free(batch);
 }
 
 int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

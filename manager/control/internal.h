@@ -35,10 +35,10 @@ struct control {
 struct ctl_write_method {
 	const struct rpc_method *method;
 	/**
-	 * If this returns 0, `tx` is proposed (or, if `tx` is empty, the reply is sent at once). If
-	 * it returns SW_EUNAVAIL, it is called again when the state changes, until the call's
-	 * deadline. Any other error is sent to the caller. `reply` is a zeroed message of the
-	 * method's reply type.
+	 * If `build` returns 0, `tx` is proposed to Raft. An empty `tx` is skipped, and the reply
+	 * is sent at once. After SW_EUNAVAIL, `build` is called again whenever the state changes,
+	 * until the RPC's deadline. Any other error is sent to the client. `reply` is a zeroed
+	 * message of the method's reply type.
 	 */
 	int (*build)(struct control *c, struct store_tx *tx, const ProtobufCMessage *request,
 		     ProtobufCMessage *reply, struct sw_error *err);
@@ -68,7 +68,7 @@ void ctl_logs_close(struct control *c);
 bool ctl_write_is_exclusive(const struct store_tx *tx);
 
 /* disk_space.c */
-/** If at least half of the managers have a full disk, refuses writes that enlarge the state. */
+/** Refuses a write that enlarges the state if at least half of the managers have a full disk. */
 int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 			 struct sw_error *err) SW_MUST_CHECK;
 
@@ -137,6 +137,7 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *o
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* net_plan.c: decides which node probes which port. Does no I/O. */
+
 /* Limits the total number of probes across all nodes, so that the results fit in one message. */
 enum { CTL_TOTAL_PROBES_MAX = 80000 };
 /**
@@ -189,7 +190,7 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 /* watch.c */
 void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Sends a committed change to the Watch streams that are interested in it. */
-void ctl_watch_on_change(struct control *c, const struct store_change *ch, uint64_t index);
+void ctl_watch_on_change(struct control *c, const struct store_change *change, uint64_t log_index);
 /** Ends all Watch streams, with `reason` as the error message. */
 void ctl_end_watch_streams(struct control *c, const char *reason);
 
@@ -222,7 +223,7 @@ enum ctl_put_result {
 	CTL_PUT_UNCHANGED,
 	CTL_PUT_CREATED,
 	CTL_PUT_RELABELED, /* only the labels changed, so no service is affected */
-	CTL_PUT_REPLACED,  /* a new object under the old name */
+	CTL_PUT_REPLACED,  /* a new object has taken over the old one's name */
 };
 int ctl_check_secret_or_config(Pb__Kind kind, const ProtobufCMessage *spec,
 			       struct sw_error *err) SW_MUST_CHECK;
@@ -300,7 +301,7 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ow
 		     uint64_t stack_id, int *ret_change);
 /** Adds a warning if the service's new constraints exclude the node that stores its data. */
 void ctl_warn_if_volume_left_behind(const struct control *c, const struct store_tx *tx,
-				    uint64_t service_id, char ***warnings, size_t *n);
+				    uint64_t service_id, char ***warnings, size_t *n_warnings);
 int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *new_spec,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Updates the services that use a secret or config, so that they use its new version, `id`. */

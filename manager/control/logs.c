@@ -21,7 +21,7 @@
 enum {
 	RETRY_MS = 1000,
 	/* how long to wait for our store to reach the Raft index given in the request */
-	STATE_WAIT_TIMEOUT_MS = 5000,
+	STORE_WAIT_TIMEOUT_MS = 5000,
 	MAX_CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };
 
@@ -415,14 +415,14 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
 }
 
 /*
- * Whether we must still wait for our state to reach the latest Raft index that the reader has seen.
- * Until then, the requested task may be missing from our state, or may appear not to have started
+ * Whether we must still wait for our store to reach the latest Raft index that the reader has seen.
+ * Until then, the requested task may be missing from our store, or may appear not to have started
  * yet.
  */
-static bool must_wait_for_state(const struct log_reader *r)
+static bool must_wait_for_store(const struct log_reader *r)
 {
 	return store_applied_index(r->control->env.store) < r->request->min_index &&
-	       sw_wall_ms() - r->started_ms < STATE_WAIT_TIMEOUT_MS;
+	       sw_wall_ms() - r->started_ms < STORE_WAIT_TIMEOUT_MS;
 }
 
 /*
@@ -434,7 +434,7 @@ static bool refresh_sources(struct log_reader *r)
 	struct ordered_map_iter it;
 	struct sw_error err;
 
-	if (!r->initialized && must_wait_for_state(r)) {
+	if (!r->initialized && must_wait_for_store(r)) {
 		if (!sw_timer_is_set(&r->control->logs_retry_timer))
 			sw_timer_set(&r->control->logs_retry_timer, RETRY_MS);
 		return false;

@@ -19,7 +19,7 @@
 CONTROL_WRITES(X)
 #undef X
 
-/* Writes come first in control_methods, so these values are indexes into it. */
+/* Writes come first in control_methods, so these values are indexes into that array. */
 enum {
 #define X(name, snake_name, in_, out_, kind_, routing_) WRITE_##snake_name,
 	CONTROL_WRITES(X)

@@ -15,7 +15,7 @@
  * the reply: an agent stops probing a second before the deadline, and sends the results it has so
  * far. The rest of the margin allows for slow machines.
  */
-enum { MARGIN_MS = 3000 };
+enum { TIMEOUT_MARGIN_MS = 3000 };
 
 static const struct rpc_method probe_method = {
 	.path = "/swarm.v1.Peer/Probe",
@@ -60,7 +60,7 @@ static uint64_t agent_timeout_ms(const Pb__NetCheckReply *reply)
 								    : max_probes;
 	return (max_probes + PROBE_OPEN_SOCKETS_MAX - 1) / PROBE_OPEN_SOCKETS_MAX *
 		       PROBE_TCP_TIMEOUT_MS +
-	       MARGIN_MS;
+	       TIMEOUT_MARGIN_MS;
 }
 
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -89,9 +89,9 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 }
 
 /*
- * Deletes the VolumeCopy records of a node that is being removed, so that tasks stop waiting for
- * its data. Each record says that the node has data for one volume. Fails if a service still uses
- * any of those volumes, unless `force` is set.
+ * A VolumeCopy record says that a node has data for a volume. This function deletes the records of
+ * a node that is being removed, so that tasks stop waiting for the node's data. It fails if a
+ * service still uses any of the volumes, unless `force` is set.
  */
 static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *node,
 				bool force, struct sw_error *err)
@@ -166,13 +166,13 @@ static const Pb__JoinToken *find_join_token(const struct store *s, Pb__NodeRole 
 	return NULL;
 }
 
-static void add_manager_addresses(struct control *c, char ***addresses, size_t *n)
+static void add_manager_addresses(struct control *c, char ***addresses, size_t *n_addresses)
 {
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
 	size_t n_managers = c->env.list_managers(c->env.arg, managers, SW_COUNT(managers));
 
 	for (size_t i = 0; i < n_managers; i++)
-		msg_add_str(addresses, n, managers[i].address);
+		msg_add_str(addresses, n_addresses, managers[i].address);
 }
 
 int ctl_tx_for_join_token_get(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

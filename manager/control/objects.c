@@ -55,8 +55,8 @@ static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t
 }
 
 /*
- * Removes an object that no service uses. If tasks that are shutting down still use it, the object
- * is only retired; orch/stacks.c removes it once they have stopped.
+ * Removes an object that no service uses. If the object is still used by tasks that are shutting
+ * down, it is only retired. orch/stacks.c then removes it once those tasks have stopped.
  */
 int ctl_remove_object_if_unused(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				const char *ref, ProtobufCMessage *reply, struct sw_error *err)
@@ -206,8 +206,8 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 }
 
 /*
- * Selects the copies that `volume forget` removes: those on unavailable nodes. Such a copy keeps
- * tasks waiting until its node returns.
+ * Selects the copies that `volume forget` removes: those on unavailable nodes. While such a copy
+ * exists, tasks that need the volume wait for the node to return.
  */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {

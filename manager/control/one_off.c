@@ -30,8 +30,8 @@ static void convert_to_one_off(Pb__ServiceSpec *s)
 
 /*
  * Derives a one-off task's spec from a service's spec. The task runs alongside the service, with
- * the service's secrets, configs and networks, but without its ports. Its name ends with the last
- * six characters of `id`, to make it unique.
+ * the service's secrets, configs and networks, but without the service's ports. The new spec's name
+ * ends with the last six characters of `id`, so that it is unique.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)

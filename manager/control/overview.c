@@ -1,8 +1,8 @@
 /*
- * Implements the Overview method. Once a second, it sends each reader (a dashboard) a summary of
- * the cluster's state (manager/overview/overview.h). Any manager can serve this call. Nothing is
- * computed or stored while there are no readers. If a reader is slow, some summaries are skipped,
- * so that the reader's queue does not grow.
+ * Implements the Overview method, which streams one summary of the cluster's state per second (see
+ * manager/overview/overview.h). The callers are dashboards, called "readers" here. Any manager can
+ * serve this call. Nothing is computed or stored while there are no readers. If a reader is slow,
+ * some summaries are skipped, so that the reader's queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -29,7 +29,7 @@ struct reader {
 	 * so only the leader knows which followers are reachable.
 	 */
 	Pb__QuorumReply *leader_reply;
-	uint64_t next_query_ms; /* earliest time (uv_now) to ask the leader again */
+	uint64_t next_leader_query_ms; /* earliest time (uv_now) to ask again */
 	struct sw_timer timer;
 	struct sw_refcount refcount; /* delays freeing this struct */
 	bool send_once;              /* the stream ends after the first summary */
@@ -68,7 +68,7 @@ static void reader_on_leader_reply(const ProtobufCMessage *reply, const struct s
 	msg_free((ProtobufCMessage *)r->leader_reply);
 	r->leader_reply = reply != NULL ? msg_clone(reply) : NULL;
 	if (!r->refcount.closing) {
-		r->next_query_ms = uv_now(r->control->env.loop) + LEADER_QUERY_INTERVAL_MS;
+		r->next_leader_query_ms = uv_now(r->control->env.loop) + LEADER_QUERY_INTERVAL_MS;
 		sw_timer_set(&r->timer, 0);
 	}
 	sw_refcount_release(&r->refcount);
@@ -87,7 +87,7 @@ static bool reader_query_leader(struct reader *r)
 	struct sw_error ignored = {0};
 	struct rpc_channel *channel;
 
-	if (env->leader_channel == NULL || uv_now(env->loop) < r->next_query_ms ||
+	if (env->leader_channel == NULL || uv_now(env->loop) < r->next_leader_query_ms ||
 	    (channel = env->leader_channel(env->arg, &ignored)) == NULL)
 		return false;
 	sw_refcount_acquire(&r->refcount);

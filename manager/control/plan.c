@@ -113,14 +113,14 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 	while (store_tx_next_changed_object(tx, kind, &it, &id, &object)) {
 		const struct store_object *old = store_get(store_tx_get_store(tx), kind, id);
 		const char *name = object != NULL ? store_object_name(kind, object) : "";
-		const struct store_object *existing =
+		const struct store_object *predecessor =
 			store_find_by_name(store_tx_get_store(tx), kind, name);
 		uint64_t successor_id;
 
 		if (object == NULL)
 			continue;
 		if (old == NULL)
-			add_item(reply, kind, name, existing != NULL ? "replace" : "create");
+			add_item(reply, kind, name, predecessor != NULL ? "replace" : "create");
 		else if (strchr(name, '~') == NULL)
 			add_item(reply, kind, name, "update");
 		else if (ctl_find_by_name(tx, kind, store_object_name(kind, old), &successor_id) !=
@@ -129,7 +129,10 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 	}
 }
 
-/* A retired network will be removed once nothing uses it, so the plan lists it as removed. */
+/*
+ * A network that is no longer wanted is retired: it stays until nothing uses it. The plan lists
+ * such a network as removed.
+ */
 static void plan_networks_or_volumes(const struct store_tx *tx, Pb__Kind kind,
 				     Pb__StackApplyReply *reply)
 {

@@ -212,9 +212,9 @@ static const struct store_object *next_object(struct list_call *l, struct store_
 static void fill_page(struct list_call *l, Pb__ListReply *page)
 {
 	struct store_iter it = {0};
-	size_t bytes = 0;
+	size_t page_size = 0;
 
-	for (const struct store_object *object; bytes < PAGE_BYTES;) {
+	for (const struct store_object *object; page_size < PAGE_BYTES;) {
 		object = next_object(l, &it);
 		if (object == NULL) {
 			l->done = true;
@@ -232,7 +232,7 @@ static void fill_page(struct list_call *l, Pb__ListReply *page)
 		page->objects =
 			sw_realloc(page->objects, (page->n_objects + 1) * sizeof *page->objects);
 		page->objects[page->n_objects++] = packed;
-		bytes += packed.len;
+		page_size += packed.len;
 		l->last_id = object->id;
 	}
 }

@@ -82,7 +82,7 @@ static const char *credentials_for(struct control *c, const Pb__ImageToResolve *
 }
 
 /*
- * Lists all digests of the image. If a service is pinned to any of them, it already runs this image
+ * Lists all digests of the image. A service that is pinned to any of them already runs this image
  * and needs no new tasks.
  */
 static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)
@@ -167,7 +167,7 @@ static void resolve_image(struct resolve_call *r, size_t index)
 	const Pb__Image *known_image = ctl_find_image(r->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;
-	struct sw_error err = {0}, reason; /* reason.msg is a phrase such as "is down" */
+	struct sw_error err = {0}, node_problem; /* node_problem.msg reads like "is down" */
 	struct lookup *l;
 
 	if (image_is_pinned(image->name)) {
@@ -181,8 +181,8 @@ static void resolve_image(struct resolve_call *r, size_t index)
 	if (sw_strmap_get(&r->unresponsive_hosts, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
 	else if ((channel = control_get_agent_channel(r->control, r->control->env.self_node_id,
-						      &reason)) == NULL)
-		sw_fail(&err, reason.code, "the manager's own node %s", reason.msg);
+						      &node_problem)) == NULL)
+		sw_fail(&err, node_problem.code, "the manager's own node %s", node_problem.msg);
 	if (channel == NULL) {
 		set_result(r, index, NULL, &err);
 		return;

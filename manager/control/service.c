@@ -205,7 +205,8 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
 
 /*
  * Saves the current spec as the rollback target. If an update is already running, the existing
- * target is kept instead. Either way, s->spec is consumed, so the caller must replace it.
+ * target is kept instead, and only its replica count is copied from `new_spec`. Either way, s->spec
+ * is consumed, so the caller must replace it.
  */
 static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *new_spec)
 {
@@ -266,7 +267,7 @@ static bool same_schedule(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
 
 /*
  * If an update is unfinished and `spec` matches the previous revision, returns that revision;
- * otherwise returns NULL. If the revision is reused, the tasks that still use it can keep running.
+ * otherwise returns NULL. Reusing the revision lets the tasks created from it keep running.
  */
 static const Pb__Revision *find_revision_to_reuse(const struct store_tx *tx, const Pb__Service *s,
 						  const Pb__ServiceSpec *spec)
@@ -424,8 +425,8 @@ int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret
  * A service can't join a retired network (one that is awaiting removal), but it can stay on one.
  * `service_id` is 0 for a new service.
  */
-static int refuse_retired_networks(const struct store_tx *tx, uint64_t service_id,
-				   const Pb__ServiceSpec *spec, struct sw_error *err)
+static int check_retired_networks(const struct store_tx *tx, uint64_t service_id,
+				  const Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	const Pb__Service *old = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
 
@@ -463,7 +464,7 @@ int ctl_check_and_copy_spec(struct control *c, struct store_tx *tx, uint64_t ser
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	rc = ctl_resolve_names(tx, copy, err);
 	if (rc == 0)
-		rc = refuse_retired_networks(tx, service_id, copy, err);
+		rc = check_retired_networks(tx, service_id, copy, err);
 	if (rc == 0)
 		rc = allocator_check_fixed_addresses(leader_get_allocator(c->env.leader), tx,
 						     service_id, copy, err);
@@ -475,13 +476,13 @@ int ctl_check_and_copy_spec(struct control *c, struct store_tx *tx, uint64_t ser
 }
 
 void ctl_warn_if_volume_left_behind(const struct control *c, const struct store_tx *tx,
-				    uint64_t service_id, char ***warnings, size_t *n)
+				    uint64_t service_id, char ***warnings, size_t *n_warnings)
 {
 	sw_autofree char *text =
 		sched_stranded_data_warning(leader_get_scheduler(c->env.leader), tx, service_id);
 
 	if (text != NULL)
-		msg_add_str(warnings, n, text);
+		msg_add_str(warnings, n_warnings, text);
 }
 
 int ctl_tx_for_service_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

@@ -1,7 +1,7 @@
 /*
  * Deploys, rolls back and removes stacks. One call creates and updates everything in a stack file
- * as a single transaction. As in Docker, existing networks are left unchanged. If the content of a
- * secret or config has changed, a new object replaces it, and only the services that use it are
+ * as a single transaction. As in Docker, existing networks are left unchanged. A secret or config
+ * whose content has changed is replaced by a new object, and only the services that use it are
  * updated. Each deployment that changes something is saved as a new generation of the stack.
  */
 #include "manager/control/internal.h"
@@ -51,7 +51,7 @@ static int check_owner(const struct deployment *d, Pb__Kind kind, const char *na
 static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, struct sw_error *err)
 {
 	const Pb__Network *old;
-	Pb__Network *n;
+	Pb__Network *network;
 	uint64_t id;
 	int rc;
 
@@ -75,12 +75,12 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 	    (rc = allocator_check_network(leader_get_allocator(d->control->env.leader), d->tx, spec,
 					  err)) != 0)
 		return rc;
-	n = sw_new(Pb__Network);
-	pb__network__init(n);
-	n->id = ctl_new_id(d->control);
-	n->spec = msg_clone_of(Pb__NetworkSpec, spec);
-	n->stack_id = d->stack_id;
-	store_tx_create(d->tx, PB__KIND__KIND_NETWORK, n);
+	network = sw_new(Pb__Network);
+	pb__network__init(network);
+	network->id = ctl_new_id(d->control);
+	network->spec = msg_clone_of(Pb__NetworkSpec, spec);
+	network->stack_id = d->stack_id;
+	store_tx_create(d->tx, PB__KIND__KIND_NETWORK, network);
 	report_created(d, PB__KIND__KIND_NETWORK, spec->name);
 	return 0;
 }
@@ -91,7 +91,7 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 	const char *name = ((const Pb__SecretSpec *)spec)->name;
 	const struct store_object *old;
 	enum ctl_put_result change;
-	struct replacement r = {.kind = kind};
+	struct replacement replacement = {.kind = kind};
 	uint64_t id;
 	int rc = ctl_check_secret_or_config(kind, spec, err);
 
@@ -101,10 +101,11 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 	}
 	if (rc != 0)
 		return rc;
-	change = ctl_put_secret_or_config(d->control, d->tx, kind, spec, d->stack_id, &r.id);
+	change = ctl_put_secret_or_config(d->control, d->tx, kind, spec, d->stack_id,
+					  &replacement.id);
 	if (change == CTL_PUT_REPLACED) {
 		sw_grow(d->replacements, d->cap_replacements, d->n_replacements + 1);
-		d->replacements[d->n_replacements++] = r;
+		d->replacements[d->n_replacements++] = replacement;
 	}
 	if (change == CTL_PUT_CREATED)
 		report_created(d, kind, name);
@@ -227,7 +228,7 @@ static const Pb__ServiceSpec *find_service_spec(const Pb__StackSpec *spec, const
 /*
  * Returns a service that is part of a dependency cycle, or NULL. The algorithm repeatedly removes
  * the services that have no remaining dependencies. Any service that is left at the end is in a
- * cycle, or depends on a service that is. blocker[i] is a remaining dependency of service i.
+ * cycle, or its dependencies lead into one. blocker[i] is a remaining dependency of service i.
  */
 static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 {
@@ -240,15 +241,17 @@ static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 		made_progress = false;
 		for (size_t i = 0; i < spec->n_services; i++) {
 			const Pb__ServiceSpec *s = spec->services[i];
-			bool skip = removed[i];
+			bool removed_or_blocked = removed[i];
 
-			for (size_t k = 0; !skip && k < s->n_depends_on; k++)
-				for (size_t j = 0; !skip && j < spec->n_services; j++) {
-					skip = !removed[j] && sw_streq(spec->services[j]->name,
-								       s->depends_on[k]->service);
+			for (size_t k = 0; !removed_or_blocked && k < s->n_depends_on; k++)
+				for (size_t j = 0; !removed_or_blocked && j < spec->n_services;
+				     j++) {
+					removed_or_blocked =
+						!removed[j] && sw_streq(spec->services[j]->name,
+									s->depends_on[k]->service);
 					blocker[i] = j;
 				}
-			if (skip)
+			if (removed_or_blocked)
 				continue;
 			removed[i] = made_progress = true;
 			n_remaining--;
@@ -422,7 +425,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 
 /*
  * Returns a digest of the stack's generation and its services' specs. The digest is never 0. A dry
- * run returns it along with its plan, so that we can tell later whether the plan is out of date.
+ * run returns both a plan and this digest, so that we can tell later whether the plan is stale.
  */
 static uint64_t stack_digest(const struct store *store, const char *name)
 {

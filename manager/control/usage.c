@@ -1,8 +1,8 @@
 /*
  * Implements the Usage method, which reports the nodes' resource usage, and the Volumes method,
- * which lists or removes their volumes. Both query the agents and collect the answers that arrive
- * within QUERY_TIMEOUT_MS (REMOVE_TIMEOUT_MS if volumes are to be removed). For nodes that did not
- * answer, the reply gives the reason.
+ * which lists or removes their volumes. Each method queries the agents and collects the answers
+ * that arrive within QUERY_TIMEOUT_MS (REMOVE_TIMEOUT_MS if volumes are to be removed). For nodes
+ * that did not answer, the reply gives the reason.
  */
 #include "manager/control/internal.h"
 

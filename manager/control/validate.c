@@ -17,11 +17,11 @@ enum { MIN_NANO_CPUS = 1000000, MIN_MEMORY_BYTES = 4 * 1024 * 1024, MAX_REPLICAS
 
 static int check_service_name(const char *name, struct sw_error *err)
 {
-	size_t n = strlen(name);
-	bool ok = n > 0 && n <= 63 && isalnum((unsigned char)name[0]) &&
-		  isalnum((unsigned char)name[n - 1]);
+	size_t len = strlen(name);
+	bool ok = len > 0 && len <= 63 && isalnum((unsigned char)name[0]) &&
+		  isalnum((unsigned char)name[len - 1]);
 
-	for (size_t i = 0; ok && i < n; i++)
+	for (size_t i = 0; ok && i < len; i++)
 		ok = isalnum((unsigned char)name[i]) || strchr("-_", name[i]) != NULL;
 	return ok ? 0
 		  : sw_fail(err, SW_EINVAL,
@@ -32,11 +32,11 @@ static int check_service_name(const char *name, struct sw_error *err)
 
 int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err)
 {
-	size_t n = strlen(name);
-	bool ok = n > 0 && n <= 64 && isalnum((unsigned char)name[0]) &&
-		  isalnum((unsigned char)name[n - 1]);
+	size_t len = strlen(name);
+	bool ok = len > 0 && len <= 64 && isalnum((unsigned char)name[0]) &&
+		  isalnum((unsigned char)name[len - 1]);
 
-	for (size_t i = 0; ok && i < n; i++)
+	for (size_t i = 0; ok && i < len; i++)
 		ok = isalnum((unsigned char)name[i]) || strchr("-_.", name[i]) != NULL;
 	return ok ? 0
 		  : sw_fail(err, SW_EINVAL,
@@ -45,32 +45,32 @@ int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err
 			    kind_name, name);
 }
 
-static int check_resources(const char *service_name, const char *field, const Pb__Resources *r,
-			   struct sw_error *err)
+static int check_resources(const char *service_name, const char *limit_or_reservation,
+			   const Pb__Resources *r, struct sw_error *err)
 {
 	if (r == NULL)
 		return 0;
 	if (r->nano_cpus != 0 && r->nano_cpus < MIN_NANO_CPUS)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the CPU %s is %g: expected at least 0.001",
-			       service_name, field, (double)r->nano_cpus / 1e9);
+			       service_name, limit_or_reservation, (double)r->nano_cpus / 1e9);
 	if (r->memory != 0 && r->memory < MIN_MEMORY_BYTES)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the memory %s is %" PRIu64
 			       " bytes: expected at least 4 MiB",
-			       service_name, field, r->memory);
+			       service_name, limit_or_reservation, r->memory);
 	return 0;
 }
 
 static int check_placement(const char *service_name, const Pb__Placement *p, struct sw_error *err)
 {
 	for (size_t i = 0; p != NULL && i < p->n_constraints; i++) {
-		struct constraint c = {0};
-		int rc = constraint_parse(p->constraints[i], &c, err);
+		struct constraint constraint = {0};
+		int rc = constraint_parse(p->constraints[i], &constraint, err);
 
 		if (rc == 0)
-			rc = constraint_check_key(&c, err);
-		constraint_fini(&c);
+			rc = constraint_check_key(&constraint, err);
+		constraint_fini(&constraint);
 		if (rc != 0) {
 			sw_wrap(err, "service %s", service_name);
 			return rc;

@@ -95,14 +95,14 @@ static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_
 }
 
 static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action action,
-		       const struct store_object *object, uint64_t index)
+		       const struct store_object *object, uint64_t log_index)
 {
 	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
-	bool ok;
+	bool sent;
 
 	e.kind = kind;
 	e.action = action;
-	e.index = index;
+	e.index = log_index;
 	if (action == PB__WATCH_EVENT__ACTION__SYNC)
 		e.time_ms = w->control->env.proposer.wall_ms(w->control->env.proposer.arg);
 	if (object != NULL) {
@@ -112,12 +112,12 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 		e.object.len = msg_pack(&copy->base, &e.object.data);
 		msg_free(&copy->base);
 	}
-	ok = rpc_stream_send(w->stream, &e.base);
+	sent = rpc_stream_send(w->stream, &e.base);
 	free(e.object.data);
-	return ok;
+	return sent;
 }
 
-void ctl_watch_on_change(struct control *c, const struct store_change *change, uint64_t index)
+void ctl_watch_on_change(struct control *c, const struct store_change *change, uint64_t log_index)
 {
 	const struct store_object *object = change->new != NULL ? change->new : change->old;
 
@@ -132,7 +132,7 @@ void ctl_watch_on_change(struct control *c, const struct store_change *change, u
 		    (change->kind == w->cursor_kind && change->id > w->cursor_id))
 			continue;
 		if (is_watched(w, change->kind, object) &&
-		    !send_event(w, change->kind, action, object, index))
+		    !send_event(w, change->kind, action, object, log_index))
 			watch_abort(w, SW_EFULL, "the watch fell behind: start a new one");
 	}
 }

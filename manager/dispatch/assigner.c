@@ -164,7 +164,7 @@ static Pb__TaskState desired_state_for_agent(const Pb__Task *t)
 
 /*
  * The agent needs an update when a task is assigned or removed, or when its desired state changes.
- * It already knows about all other changes, because it reported them.
+ * All other changes were reported by the agent itself.
  */
 static bool agent_needs_update(const Pb__Task *old, const Pb__Task *updated)
 {
@@ -531,6 +531,7 @@ void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t ne
 		net->acked_version = version;
 }
 
+/* A view's version is the Raft index at which the view was built. */
 uint64_t assigner_acked_index(const struct assigner *a, uint64_t node_id)
 {
 	struct agent_session *s = session_of(a, node_id);

@@ -10,8 +10,8 @@
  * an endpoint is sent to the nodes that use its network.
  *
  * If a running task must stop, its agent is notified only after the leader has released the task
- * (allowed it to stop). The leader does that once no node sends new connections to the task
- * (manager/leader/propagation.h).
+ * (allowed it to stop). The leader releases a task when all nodes have stopped sending it new
+ * connections (manager/leader/propagation.h).
  */
 #pragma once
 
@@ -65,8 +65,8 @@ uint64_t assigner_next_node(const struct assigner *a, uint64_t after);
 /**
  * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
  * msg_free. A message's size is limited, so keep calling this function until it returns NULL. Also
- * call it periodically while assigner_is_waiting_to_catch_up is true, as `on_wake` does not run
- * when the store catches up.
+ * call it periodically while assigner_is_waiting_to_catch_up is true, because `on_wake` does not
+ * run when the store catches up.
  */
 Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);
 

@@ -12,7 +12,7 @@
 
 /* The state that a session keeps for each network it uses, including what remains to be sent. */
 struct session_network {
-	uint64_t n_tasks;                   /* number of tasks on this node that use the network */
+	uint64_t n_tasks;                   /* how many of the agent's tasks use the network */
 	uint64_t sent_version;              /* version of the last view that was sent */
 	uint64_t acked_version;             /* version of the last view that the node has applied */
 	bool needs_full_view;               /* the whole view is to be sent */
@@ -27,7 +27,7 @@ struct agent_session {
 	uint64_t node_id;
 	/*
 	 * The newest Raft index that the agent has seen. The session's first message is not sent
-	 * until the store has reached this index.
+	 * until this manager's store has reached this index.
 	 */
 	uint64_t agent_raft_index;
 	bool needs_full_state; /* the first message, with all assignments, is yet to be sent */

@@ -1,7 +1,7 @@
 /*
  * Runs a session (a two-way stream) for each agent that is attached to this manager. A session
- * sends the agent its assignments, such as the tasks to run. It collects the agent's heartbeats and
- * task statuses, which are forwarded to the leader in reports.
+ * sends the agent its assignments, such as the tasks to run. The session also collects the agent's
+ * heartbeats and task statuses, which are forwarded to the leader in reports.
  */
 #include "manager/dispatch/dispatcher.h"
 
@@ -30,8 +30,8 @@ enum {
  */
 enum { EMPTY_REPORT_INTERVAL_MS = 5000 };
 /*
- * Assignments that exceed this size are split into parts, so that other messages can be sent
- * between them.
+ * A message of assignments that exceeds this size is split into parts, so that other messages can
+ * be sent between the parts.
  */
 enum { PART_BYTES = 1 << 20 };
 /*
@@ -60,7 +60,7 @@ struct session_stream {
 	bool must_send_roster;     /* see send_roster */
 	bool heartbeat_pending;    /* the node's heartbeat has yet to be sent to the leader */
 	bool heard_from_agent;     /* a message has arrived since the last report */
-	bool must_resend_statuses; /* resend them when the agent's next message arrives */
+	bool must_resend_statuses; /* resend the statuses after the agent's next message */
 	bool in_report;            /* the node is included in the report that is in flight */
 	bool has_unsent_data;      /* a task status or the description has not been sent */
 	Pb__NodeDescription *description;
@@ -119,26 +119,26 @@ static bool send_node_settings(struct session_stream *s)
  */
 static bool send_roster(const struct session_stream *s)
 {
-	const struct store *st = s->dispatcher->env.store;
+	const struct store *store = s->dispatcher->env.store;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 	Pb__Roster roster = PB__ROSTER__INIT;
 	Pb__Autolock autolock = PB__AUTOLOCK__INIT;
-	const Pb__Node *node = store_node(st, s->node_id);
+	const Pb__Node *node = store_node(store, s->node_id);
 	sw_autofree uint64_t *managers =
-		sw_new_n(uint64_t, store_count(st, PB__KIND__KIND_NODE) + 1);
+		sw_new_n(uint64_t, store_count(store, PB__KIND__KIND_NODE) + 1);
 	sw_autofree char **revoked =
-		sw_new_n(char *, store_count(st, PB__KIND__KIND_REVOCATION) + 1);
-	const Pb__Cluster *cluster = store_cluster(st);
-	struct store_iter nodes = {0}, revocations = {0};
+		sw_new_n(char *, store_count(store, PB__KIND__KIND_REVOCATION) + 1);
+	const Pb__Cluster *cluster = store_cluster(store);
+	struct store_iter node_it = {0}, revocation_it = {0};
 	int64_t now_ms = sw_wall_ms();
 	sw_autofree char *roots = NULL;
 
 	for (const struct store_object *object;
-	     (object = store_next(st, PB__KIND__KIND_NODE, &nodes)) != NULL;)
+	     (object = store_next(store, PB__KIND__KIND_NODE, &node_it)) != NULL;)
 		if (access_effective_role((const Pb__Node *)object) == PB__NODE_ROLE__MANAGER)
 			managers[roster.n_managers++] = object->id;
 	for (const struct store_object *object;
-	     (object = store_next(st, PB__KIND__KIND_REVOCATION, &revocations)) != NULL;)
+	     (object = store_next(store, PB__KIND__KIND_REVOCATION, &revocation_it)) != NULL;)
 		if (((const Pb__Revocation *)object)->expires_ms > now_ms)
 			revoked[roster.n_revoked++] = ((const Pb__Revocation *)object)->subject;
 	if (cluster != NULL) {
@@ -153,7 +153,7 @@ static bool send_roster(const struct session_stream *s)
 			autolock.key = cluster->unlock_key;
 		m.autolock = &autolock;
 	}
-	roster.index = store_applied_index(st);
+	roster.index = store_applied_index(store);
 	roster.time_ms = now_ms;
 	roster.managers = managers;
 	roster.revoked = revoked;
@@ -175,22 +175,23 @@ static void wipe_packed_assignments(struct session_stream *s)
 static void send_part(struct session_stream *s)
 {
 	size_t remaining = s->packed_len - s->packed_offset;
-	size_t n = remaining < PART_BYTES ? remaining : PART_BYTES;
+	size_t part_len = remaining < PART_BYTES ? remaining : PART_BYTES;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
-	m.assignments_part = (ProtobufCBinaryData){n, s->packed_assignments + s->packed_offset};
-	m.last_part = n == remaining;
+	m.assignments_part =
+		(ProtobufCBinaryData){part_len, s->packed_assignments + s->packed_offset};
+	m.last_part = part_len == remaining;
 	if (!rpc_stream_send(s->stream, &m.base))
 		return;
-	s->packed_offset += n;
+	s->packed_offset += part_len;
 	if (m.last_part)
 		wipe_packed_assignments(s);
 }
 
 /*
  * Sends one message at a time: changes that happen while a message is queued are merged into the
- * next one. This function runs again whenever the queue empties. It can't rely on
- * dispatcher_on_wake, which is not called again until assigner_next_message has returned NULL.
+ * next one. We ask to be called again when the queue empties, because the assigner does not call
+ * dispatcher_on_wake again until assigner_next_message has returned NULL.
  */
 static void send_assignments(struct session_stream *s)
 {
@@ -252,12 +253,12 @@ struct budget { /* the space left in a report */
 
 static bool spend_budget(struct budget *b, const ProtobufCMessage *m)
 {
-	size_t n = protobuf_c_message_get_packed_size(m);
+	size_t size = protobuf_c_message_get_packed_size(m);
 
-	if (b->items == 0 || b->bytes < n)
+	if (b->items == 0 || b->bytes < size)
 		return false;
 	b->items--;
-	b->bytes -= n;
+	b->bytes -= size;
 	return true;
 }
 
@@ -307,21 +308,21 @@ static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget
 	return r;
 }
 
-static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *b)
+static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *batch)
 {
-	for (size_t i = 0; i < b->n_nodes; i++) {
+	for (size_t i = 0; i < batch->n_nodes; i++) {
 		struct session_stream *s =
-			ordered_map_get(&d->sessions, ordered_map_id_key(b->nodes[i]->node_id));
+			ordered_map_get(&d->sessions, ordered_map_id_key(batch->nodes[i]->node_id));
 
 		if (s == NULL)
 			continue;
 		s->heartbeat_pending = s->has_unsent_data = true;
-		if (b->nodes[i]->description != NULL)
+		if (batch->nodes[i]->description != NULL)
 			s->description_sent = false;
-		for (size_t k = 0; k < b->nodes[i]->n_statuses; k++) {
+		for (size_t k = 0; k < batch->nodes[i]->n_statuses; k++) {
 			struct status_entry *entry = ordered_map_get(
 				&s->statuses,
-				ordered_map_id_key(b->nodes[i]->statuses[k]->task_id));
+				ordered_map_id_key(batch->nodes[i]->statuses[k]->task_id));
 
 			if (entry != NULL)
 				entry->sent = false;
@@ -332,7 +333,7 @@ static void requeue_failed_report(struct dispatcher *d, const Pb__StatusBatch *b
 static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index)
 {
 	struct dispatcher *d = arg;
-	Pb__StatusBatch *b = take_ptr(&d->report_in_flight);
+	Pb__StatusBatch *batch = take_ptr(&d->report_in_flight);
 	bool any_unsent_data = false;
 	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
@@ -342,8 +343,8 @@ static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index
 	else if (d->failing_since_ms == 0)
 		d->failing_since_ms = sw_mono_ms();
 	if (rc != 0)
-		requeue_failed_report(d, b);
-	msg_free(&b->base);
+		requeue_failed_report(d, batch);
+	msg_free(&batch->base);
 	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;) {
 		any_unsent_data |= s->has_unsent_data;
 		if (s->in_report && rc == 0)
@@ -357,13 +358,13 @@ static void dispatcher_on_reported(void *arg, int rc, uint64_t leader_raft_index
 }
 
 /* Nodes take turns, so that a node with a constant backlog does not hold up the others. */
-static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *b, bool with_heartbeats)
+static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *batch, bool with_heartbeats)
 {
 	struct ordered_map_iter it =
 		ordered_map_seek(&d->sessions, ordered_map_id_key(d->first_node_id));
 	struct budget budget = {REPORT_MAX_ITEMS, REPORT_MAX_BYTES};
 
-	for (size_t n = ordered_map_count(&d->sessions); n > 0; n--) {
+	for (size_t n_left = ordered_map_count(&d->sessions); n_left > 0; n_left--) {
 		struct session_stream *s = ordered_map_next(&it);
 		bool had_budget = budget.items > 0;
 
@@ -374,7 +375,7 @@ static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *b, bool with
 		if (!s->has_hello ||
 		    (!s->has_unsent_data && !(with_heartbeats && s->heartbeat_pending)))
 			continue;
-		msg_add(&b->nodes, &b->n_nodes, build_node_report(s, &budget));
+		msg_add(&batch->nodes, &batch->n_nodes, build_node_report(s, &budget));
 		if (had_budget && s->has_unsent_data) {
 			d->first_node_id = s->node_id + 1;
 			budget.items = 0;
@@ -384,23 +385,23 @@ static void add_node_reports(struct dispatcher *d, Pb__StatusBatch *b, bool with
 
 static void send_report(struct dispatcher *d, bool with_heartbeats)
 {
-	Pb__StatusBatch *b;
+	Pb__StatusBatch *batch;
 
 	if (d->is_reporting || d->refcount.closing)
 		return;
-	b = sw_new(Pb__StatusBatch);
-	pb__status_batch__init(b);
-	add_node_reports(d, b, with_heartbeats);
-	if (b->n_nodes == 0 &&
+	batch = sw_new(Pb__StatusBatch);
+	pb__status_batch__init(batch);
+	add_node_reports(d, batch, with_heartbeats);
+	if (batch->n_nodes == 0 &&
 	    (!with_heartbeats || sw_mono_ms() - d->reported_at_ms < EMPTY_REPORT_INTERVAL_MS)) {
-		msg_free(&b->base);
+		msg_free(&batch->base);
 		return;
 	}
 	d->is_reporting = true;
 	d->reported_at_ms = sw_mono_ms();
-	d->report_in_flight = b;
+	d->report_in_flight = batch;
 	sw_refcount_acquire(&d->refcount);
-	d->env.send_reports(d->env.arg, b, dispatcher_on_reported, d);
+	d->env.send_reports(d->env.arg, batch, dispatcher_on_reported, d);
 }
 
 static void dispatcher_on_flush(struct sw_deferred *flush)
@@ -504,11 +505,11 @@ static void record_status(struct session_stream *s, const Pb__TaskStatus *status
 	s->has_unsent_data = true;
 }
 
-static void handle_hello(struct session_stream *s, const Pb__AgentHello *h)
+static void handle_hello(struct session_stream *s, const Pb__AgentHello *hello)
 {
-	if (h->description != NULL) {
+	if (hello->description != NULL) {
 		msg_free(s->description != NULL ? &s->description->base : NULL);
-		s->description = msg_clone_of(Pb__NodeDescription, h->description);
+		s->description = msg_clone_of(Pb__NodeDescription, hello->description);
 		s->description_sent = false;
 	}
 	s->heartbeat_pending = s->has_unsent_data = true;
@@ -516,7 +517,7 @@ static void handle_hello(struct session_stream *s, const Pb__AgentHello *h)
 		return;
 	s->has_hello = s->must_send_settings = s->must_send_roster = true;
 	assigner_attach(s->dispatcher->assigner, s->node_id,
-			h->last_version != 0 ? h->last_version : ASSIGNER_INDEX_UNKNOWN);
+			hello->last_version != 0 ? hello->last_version : ASSIGNER_INDEX_UNKNOWN);
 	sw_info("agent attached", SW_ID("node", s->node_id));
 }
 
@@ -730,10 +731,10 @@ void dispatcher_resend_reports(struct dispatcher *d)
 	struct ordered_map_iter it = ordered_map_begin(&d->sessions);
 
 	for (struct session_stream *s; (s = ordered_map_next(&it)) != NULL;) {
-		struct ordered_map_iter entries = ordered_map_begin(&s->statuses);
+		struct ordered_map_iter status_it = ordered_map_begin(&s->statuses);
 
 		s->has_unsent_data = s->heartbeat_pending = s->must_resend_statuses = true;
-		for (struct status_entry *entry; (entry = ordered_map_next(&entries)) != NULL;)
+		for (struct status_entry *entry; (entry = ordered_map_next(&status_it)) != NULL;)
 			if (advances_task_state(d, entry->status))
 				entry->sent = false;
 	}
@@ -741,7 +742,7 @@ void dispatcher_resend_reports(struct dispatcher *d)
 		sw_deferred_schedule(&d->flush);
 }
 
-void dispatcher_managers_changed(struct dispatcher *d)
+void dispatcher_on_managers_changed(struct dispatcher *d)
 {
 	broadcast_node_settings(d);
 }

@@ -39,7 +39,7 @@ void dispatcher_close(struct dispatcher *d, void (*cb)(void *), void *arg);
 /** Sends all reports again. Call this when there is a new leader. */
 void dispatcher_resend_reports(struct dispatcher *d);
 /** Tells the agents that the set of managers has changed. */
-void dispatcher_managers_changed(struct dispatcher *d);
+void dispatcher_on_managers_changed(struct dispatcher *d);
 
 /** Each handler expects a struct dispatcher as its context argument. */
 extern const struct rpc_method dispatcher_methods[];

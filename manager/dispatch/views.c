@@ -109,24 +109,24 @@ static void for_each_network(struct assigner *a, const Pb__Task *t,
 static void add_to_member_index(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
 	struct ordered_map_key key = ordered_map_pair_key(network_id, t->node_id);
-	uintptr_t n = (uintptr_t)ordered_map_get(&a->member_counts, key);
+	uintptr_t n_on_node = (uintptr_t)ordered_map_get(&a->member_counts, key);
 
 	if (ordered_map_set(&a->members, ordered_map_pair_key(network_id, t->id), a) != NULL)
 		return;
-	ordered_map_set(&a->member_counts, key, (void *)(n + 1));
-	if (n == 0 && network_id != INGRESS)
+	ordered_map_set(&a->member_counts, key, (void *)(n_on_node + 1));
+	if (n_on_node == 0 && network_id != INGRESS)
 		mark_dirty(a, network_id, PEER, t->node_id);
 }
 
 static void remove_from_member_index(struct assigner *a, uint64_t network_id, const Pb__Task *t)
 {
 	struct ordered_map_key key = ordered_map_pair_key(network_id, t->node_id);
-	uintptr_t n = (uintptr_t)ordered_map_get(&a->member_counts, key);
+	uintptr_t n_on_node = (uintptr_t)ordered_map_get(&a->member_counts, key);
 
 	if (ordered_map_remove(&a->members, ordered_map_pair_key(network_id, t->id)) == NULL)
 		return;
-	if (n > 1) {
-		ordered_map_set(&a->member_counts, key, (void *)(n - 1));
+	if (n_on_node > 1) {
+		ordered_map_set(&a->member_counts, key, (void *)(n_on_node - 1));
 		return;
 	}
 	ordered_map_remove(&a->member_counts, key);
@@ -168,12 +168,12 @@ void views_on_task_changed(struct assigner *a, const Pb__Task *old, const Pb__Ta
 
 static bool same_network_attachments(const Pb__Service *a, const Pb__Service *b)
 {
-	const Pb__TaskSpec *task_a = a->spec->task, *task_b = b->spec->task;
+	const Pb__TaskSpec *spec_a = a->spec->task, *spec_b = b->spec->task;
 
-	if (task_a == NULL || task_b == NULL || task_a->n_networks != task_b->n_networks)
-		return task_a == task_b;
-	for (size_t i = 0; i < task_a->n_networks; i++)
-		if (!msg_equal(&task_a->networks[i]->base, &task_b->networks[i]->base))
+	if (spec_a == NULL || spec_b == NULL || spec_a->n_networks != spec_b->n_networks)
+		return spec_a == spec_b;
+	for (size_t i = 0; i < spec_a->n_networks; i++)
+		if (!msg_equal(&spec_a->networks[i]->base, &spec_b->networks[i]->base))
 			return false;
 	return true;
 }
@@ -348,8 +348,8 @@ void views_rebuild_from_store(struct assigner *a)
 /* ---- messages ---- */
 
 /*
- * Returns 0 unless the address is written in canonical form. The leader compares addresses as
- * strings to find duplicates, so it would miss one that is written in another notation.
+ * Returns 0 unless the address is written in canonical form. Other notations are refused because
+ * the leader compares addresses as strings, and so would not recognize them as duplicates.
  */
 static uint32_t parse_ipv4(const char *s)
 {
@@ -369,8 +369,7 @@ static const Pb__NetworkAttachment *find_network_attachment(const Pb__TaskSpec *
 
 /*
  * Adds the task's custom host name, if it has one. The name must resolve in DNS, because programs
- * may advertise it to their peers. Agents derive the default host names themselves
- * (overlay/view.c).
+ * may advertise it to each other. Agents derive the default host names themselves (overlay/view.c).
  */
 static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Service *svc,
 			 const Pb__Revision *r, const Pb__Task *t)

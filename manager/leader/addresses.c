@@ -44,7 +44,7 @@ static bool has_older_claim(const Pb__Node *a, const Pb__Node *b)
 /* Recomputes `conflicts` for all nodes. */
 static void find_conflicts(struct addresses *a)
 {
-	struct ordered_map ready_nodes = {0}; /* (hash of address, node) -> Pb__Node */
+	struct ordered_map ready_nodes = {0}; /* (hash of address, node ID) -> Pb__Node */
 	struct store_iter it = {0};
 	const struct store_object *object;
 

@@ -86,8 +86,8 @@ void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass might find something to do if it ran now. */
 bool leader_has_work(const struct leader *l);
 /**
- * Whether reports are being held back for batching. leader_ms_until_next_pass takes their deadline
- * into account.
+ * Whether any reports from agents are being held back for batching. leader_ms_until_next_pass takes
+ * into account when the batch is due.
  */
 bool leader_has_delayed_reports(const struct leader *l);
 /**

@@ -28,7 +28,10 @@ struct liveness {
 	/* until this listening time, nodes count as alive even if they have not been heard from */
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms; /* the listening time as of `mono_ms` */
-	/* the listening time of the most recent reconnection by any node */
+	/*
+	 * when a node last reconnected, in listening time; a node counts as reconnected when this
+	 * leader receives its first heartbeat
+	 */
 	uint64_t last_reconnect_ms;
 };
 
@@ -166,16 +169,16 @@ static uint64_t grace_ms(const struct liveness *l)
 
 /*
  * A host that refuses connections is still up, so its agent is given time to restart. Returns the
- * deadline for that, in listening time, or 0 if the host has not refused a connection.
+ * restart's deadline, in listening time, or 0 if the host has not refused a connection.
  */
-static uint64_t refusal_deadline(const struct liveness *l, const struct contact *c)
+static uint64_t agent_restart_deadline(const struct liveness *l, const struct contact *c)
 {
-	uint64_t restart_deadline = c->last_heard_ms + LIVENESS_AGENT_RESTART_MS;
+	uint64_t latest_deadline = c->last_heard_ms + LIVENESS_AGENT_RESTART_MS;
 	uint64_t grace_end = c->refused_at_ms + grace_ms(l);
 
-	return c->refused_at_ms == 0          ? 0
-	       : grace_end < restart_deadline ? grace_end
-					      : restart_deadline;
+	return c->refused_at_ms == 0         ? 0
+	       : grace_end < latest_deadline ? grace_end
+					     : latest_deadline;
 }
 
 /*
@@ -188,8 +191,8 @@ static uint64_t heartbeat_deadline(const struct liveness *l, const struct contac
 	uint64_t grace = grace_ms(l), deadline = c->last_heard_ms + grace;
 	uint64_t straggler_deadline = l->last_reconnect_ms + grace / 2;
 
-	if (refusal_deadline(l, c) > deadline)
-		return refusal_deadline(l, c);
+	if (agent_restart_deadline(l, c) > deadline)
+		return agent_restart_deadline(l, c);
 	if (!c->was_heard && l->reconnect_deadline_ms > deadline)
 		deadline = l->reconnect_deadline_ms;
 	if (c->was_heard || straggler_deadline <= deadline)

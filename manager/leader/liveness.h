@@ -3,8 +3,8 @@
  *
  * The grace period is measured in "listening time", a clock that stops while the leader's process
  * or host is paused and can't receive heartbeats. After a change of leader, nodes can reconnect
- * only as fast as the managers accept them, so the missing nodes get more time as long as other
- * nodes are still reconnecting.
+ * only as fast as the managers accept them. The new leader therefore gives the missing nodes more
+ * time while other nodes are still reconnecting.
  *
  * If a host refuses connections to its agent's port, the host is up and its containers are still
  * running; only the agent is gone, because it is being upgraded or was killed. The agent gets

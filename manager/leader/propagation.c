@@ -299,9 +299,9 @@ uint64_t propagation_ms_until_due(const struct propagation *prop, uint64_t mono_
 	uint64_t soonest_ms = UINT64_MAX;
 
 	for (const struct task_wait *w; (w = ordered_map_next(&it)) != NULL;) {
-		uint64_t deadline = w->since_ms + PROPAGATION_TIMEOUT_MS;
+		uint64_t deadline_ms = w->since_ms + PROPAGATION_TIMEOUT_MS;
 		uint64_t remaining_ms =
-			w->since_ms == 0 || deadline <= mono_ms ? 0 : deadline - mono_ms;
+			w->since_ms == 0 || deadline_ms <= mono_ms ? 0 : deadline_ms - mono_ms;
 
 		soonest_ms = remaining_ms < soonest_ms ? remaining_ms : soonest_ms;
 	}

@@ -57,8 +57,8 @@ void reports_free(struct reports *r)
 }
 
 /*
- * Replaces any waiting report with the same key. Task states only advance, so the new report is
- * dropped if it has an earlier state.
+ * Queues `report`, replacing any waiting report with the same key. If the waiting report has a
+ * later task state, `report` is dropped instead, because a task's state never goes backwards.
  */
 static void add_report(struct reports *r, struct ordered_map_key key, struct report *report)
 {
@@ -165,7 +165,7 @@ void reports_finish_pass(struct reports *r, bool committed)
 	}
 	for (struct report *report; (report = ordered_map_next(&it)) != NULL;) {
 		if (ordered_map_has(&r->waiting, it.key))
-			report_free(report); /* a report that arrived meanwhile is newer */
+			report_free(report); /* a newer report arrived during the pass */
 		else
 			ordered_map_set(&r->waiting, it.key, report);
 	}

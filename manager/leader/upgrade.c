@@ -44,7 +44,7 @@ void upgrade_raise_format_level_when_due(struct store_tx *tx)
 			  store_tx_now(tx) < upgrade_due_at_ms(store_tx_get_store(tx))))
 		return;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	if (next_level == c->next_level) { /* the wait is over */
+	if (next_level == c->next_level) { /* the scheduled upgrade is due */
 		edited->level = next_level;
 		next_level = 0;
 	}

@@ -13,8 +13,8 @@
 struct webhooks;
 
 /**
- * The caller owns `refcount`. The new object holds references on it until webhooks_close has been
- * called and the last request has finished.
+ * The caller owns `refcount`. The new object keeps that count above zero until webhooks_close has
+ * been called and the last request has finished.
  */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_refcount *refcount, struct store *store,
 			      const struct proposer *proposer);

@@ -115,7 +115,7 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       const Pb__Service *svc, int64_t now_ms, int64_t min_uptime_ms,
-		       uint64_t *ret_task_ids, size_t max, int64_t *ret_due_ms)
+		       uint64_t *ret_task_ids, size_t max_moves, int64_t *ret_due_ms)
 {
 	const Pb__Revision *r = store_revision(s, svc->revision_id);
 	struct load_table table = {0};
@@ -128,7 +128,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	    p->uses_binpack(s, r->task))
 		return 0;
 	measure_loads(&table, s, p, svc, r, now_ms);
-	while (n < max) {
+	while (n < max_moves) {
 		const Pb__Task *t;
 
 		find_extremes(&table, &fullest, &emptiest);

@@ -38,7 +38,7 @@ static void count_satisfied_slots(const struct service_view *v, const Pb__Servic
 				  Pb__Condition c, uint64_t *ret_n_satisfied, uint64_t *ret_n_live)
 {
 	struct store_iter it = {0};
-	sw_auto(ordered_map) struct ordered_map slots = {0};
+	sw_auto(ordered_map) struct ordered_map slots = {0}; /* a set: the values are dummies */
 
 	*ret_n_live = 0;
 	for (const Pb__Task *t;

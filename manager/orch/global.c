@@ -1,6 +1,7 @@
 /*
- * Reconciles a global service, which has a slot (a task and its predecessors) on each node that it
- * may run on. A slot's key is its node's ID. A struct service_view holds the service and its slots.
+ * Reconciles a global service. Such a service has one slot on each node where it is allowed to run.
+ * A slot holds a task and the task's predecessors, and its key is the node's ID. A struct
+ * service_view holds the service and its slots.
  */
 #include "manager/orch/internal.h"
 

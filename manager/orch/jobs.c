@@ -133,17 +133,17 @@ static int64_t skip_to_last_due_tick(struct service_view *v, const struct sw_cro
 				     const struct sw_zone *zone, int64_t tick_ms,
 				     int64_t *ret_next_ms)
 {
-	uint64_t missed = 0;
+	uint64_t n_missed = 0;
 	int64_t next_ms = next_tick_ms(cron, zone, tick_ms);
 
-	while (next_ms <= v->now_ms && missed < MAX_MISSED_TICKS) {
-		missed++;
+	while (next_ms <= v->now_ms && n_missed < MAX_MISSED_TICKS) {
+		n_missed++;
 		tick_ms = next_ms;
 		next_ms = next_tick_ms(cron, zone, tick_ms);
 	}
-	if (missed > 0)
+	if (n_missed > 0)
 		record_missed_ticks(
-			v, missed,
+			v, n_missed,
 			"some runs were due while the cluster had no leader, and later runs "
 			"superseded them");
 	*ret_next_ms = next_ms > v->now_ms ? next_ms : next_tick_ms(cron, zone, v->now_ms);
@@ -267,15 +267,15 @@ static void trim_history(struct service_view *v)
 static void expire_one_off(struct service_view *v)
 {
 	const Pb__JobStatus *job = v->service->job;
-	const Pb__JobRun *r =
+	const Pb__JobRun *last_run =
 		job != NULL && job->n_history > 0 ? job->history[job->n_history - 1] : NULL;
 
-	if (!v->service->one_off || r == NULL || r->ended_ms == 0)
+	if (!v->service->one_off || last_run == NULL || last_run->ended_ms == 0)
 		return;
-	if (v->now_ms >= r->ended_ms + one_off_retention_ms)
+	if (v->now_ms >= last_run->ended_ms + one_off_retention_ms)
 		service_view_edit_service(v)->removing = true;
 	else
-		service_view_wake_at(v, r->ended_ms + one_off_retention_ms);
+		service_view_wake_at(v, last_run->ended_ms + one_off_retention_ms);
 }
 
 static bool is_in_history(const Pb__JobStatus *job, uint64_t run_number)

@@ -133,7 +133,7 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 	case PB__KIND__KIND_SECRET:
 		/*
 		 * The object may have been superseded, or dropped from its stack file. If it is
-		 * already unused, no later event will trigger its removal.
+		 * already unused, no later event will trigger its removal, so check its stack now.
 		 */
 		if (c->new != NULL)
 			mark_stack_dirty(o, store_stack_id_of(c->kind, c->new));

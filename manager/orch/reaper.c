@@ -9,7 +9,7 @@
 #include "proto/task_state.h"
 
 /* The number of ended tasks to keep in each slot (replica); negative if there is no limit. */
-static int64_t count_ended_tasks_to_keep(const struct service_view *v)
+static int64_t history_limit_per_slot(const struct service_view *v)
 {
 	const Pb__Cluster *c = store_cluster(v->orch->store);
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
@@ -31,7 +31,7 @@ static int64_t count_ended_tasks_to_keep(const struct service_view *v)
 
 /*
  * Whether the task has ended, was never assigned, or is on a node that is down or no longer exists.
- * If a node that is down reconnects later, it finds the task missing from its assignments.
+ * If the node comes back, it sees that the task is no longer assigned to it, and cleans up.
  */
 static bool can_remove(const struct service_view *v, const Pb__Task *t)
 {
@@ -103,7 +103,7 @@ static bool is_revision_used(const struct service_view *v, uint64_t revision_id)
 
 void reaper_reconcile(struct service_view *v)
 {
-	int64_t n_to_keep = count_ended_tasks_to_keep(v);
+	int64_t n_to_keep = history_limit_per_slot(v);
 	struct store_iter it = {0};
 
 	/*

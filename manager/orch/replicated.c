@@ -43,7 +43,7 @@ static int compare_for_removal(const void *pa, const void *pb)
 
 static void rank_by_node(struct candidate *candidates, size_t n)
 {
-	sw_auto(ordered_map) struct ordered_map counts = {0};
+	sw_auto(ordered_map) struct ordered_map task_counts = {0};
 
 	/*
 	 * A node's k-th task has rank k. The highest ranks are removed first, so the fullest nodes
@@ -52,11 +52,12 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		uint64_t node_id =
 			candidates[i].live_task != NULL ? candidates[i].live_task->node_id : 0;
-		uintptr_t k = (uintptr_t)ordered_map_get(&counts, ordered_map_id_key(node_id)) + 1;
+		uintptr_t k =
+			(uintptr_t)ordered_map_get(&task_counts, ordered_map_id_key(node_id)) + 1;
 
 		if (node_id == 0)
 			continue;
-		ordered_map_set(&counts, ordered_map_id_key(node_id), (void *)k);
+		ordered_map_set(&task_counts, ordered_map_id_key(node_id), (void *)k);
 		candidates[i].rank_on_node = k;
 	}
 }
@@ -64,7 +65,7 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 static void remove_slots(struct service_view *v, size_t n_excess)
 {
 	struct candidate *candidates = sw_new_n(struct candidate, v->n_slots);
-	size_t n = 0;
+	size_t n_candidates = 0;
 
 	for (size_t i = 0; i < v->n_slots; i++) {
 		const struct slot *s = &v->slots[i];
@@ -72,14 +73,14 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 
 		if (is_being_removed(s))
 			continue;
-		candidates[n++] = (struct candidate){
+		candidates[n_candidates++] = (struct candidate){
 			.slot = s,
 			.live_task = live != NULL ? live : slot_live_task(v, s, WANT_OUTDATED_TASK),
 		};
 	}
-	rank_by_node(candidates, n);
-	qsort(candidates, n, sizeof *candidates, compare_for_removal);
-	for (size_t i = 0; i < n_excess && i < n && !service_view_tx_is_full(v); i++)
+	rank_by_node(candidates, n_candidates);
+	qsort(candidates, n_candidates, sizeof *candidates, compare_for_removal);
+	for (size_t i = 0; i < n_excess && i < n_candidates && !service_view_tx_is_full(v); i++)
 		for (size_t k = 0; k < candidates[i].slot->n_tasks; k++)
 			service_view_stop_task(v, candidates[i].slot->tasks[k],
 					       PB__TASK_STATE__TASK_REMOVE);

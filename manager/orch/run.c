@@ -3,7 +3,7 @@
  * complete. A slot holds that task and its retries, and counts as completed when one of them
  * completes. A failed task is replaced as long as the restart policy allows; after that, the slot
  * is abandoned. At most max_concurrent slots have a live task at any time. Only the newest few
- * completed tasks are kept; the others are only counted, in the run's `deleted_tasks` field.
+ * completed tasks are kept. Older ones are deleted, and counted in the run's `deleted_tasks` field.
  */
 #include "manager/orch/internal.h"
 
@@ -68,8 +68,8 @@ static const Pb__Task *find_live(const struct service_view *v, const struct slot
 }
 
 /*
- * Stops all tasks in the slot except `completed`. A task on an unreachable node gets replaced, but
- * it may still complete. Its replacement is then no longer needed.
+ * Stops all tasks in the slot except `completed`. The slot can still have a live task if
+ * `completed` was replaced while its node was unreachable, and then completed anyway.
  */
 static void stop_other_tasks(struct service_view *v, const struct slot *s,
 			     const Pb__Task *completed)
@@ -106,8 +106,8 @@ static void reconcile_run_slot(struct service_view *v, struct slot_counts *tally
 	} else if (restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
 		tally->live++;
 		/*
-		 * If the last task was rejected, a new one would fail at once too. It is therefore
-		 * not created until the restart delay is over.
+		 * If the last task was rejected, a new one would fail at once too. The new task is
+		 * therefore not created until the restart delay is over.
 		 */
 		if (s->tasks[s->n_tasks - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before_ms > v->now_ms)
@@ -145,16 +145,16 @@ static void add_slots(struct service_view *v, const struct run_view *rv, const P
 {
 	uint64_t max_concurrent = v->service->spec->max_concurrent;
 	uint64_t n_started = run->deleted_tasks + tally->examined;
-	uint64_t number = n_started;
+	uint64_t highest_slot = n_started;
 
 	/* Scaling down may have left gaps in the slot numbers. */
-	if (rv->n_slots > 0 && rv->slots[rv->n_slots - 1].key > number)
-		number = rv->slots[rv->n_slots - 1].key;
+	if (rv->n_slots > 0 && rv->slots[rv->n_slots - 1].key > highest_slot)
+		highest_slot = rv->slots[rv->n_slots - 1].key;
 	if (max_concurrent == 0 || max_concurrent > run->total)
 		max_concurrent = run->total;
 	while (n_started < run->total && tally->live < max_concurrent &&
 	       may_create_task(v, tally)) {
-		service_view_create_task(v, ++number, /* not_before_ms */ 0, /* attempt */ 0,
+		service_view_create_task(v, ++highest_slot, /* not_before_ms */ 0, /* attempt */ 0,
 					 /* wait_for_predecessor */ false);
 		n_started++;
 		tally->live++;
@@ -220,20 +220,20 @@ static int compare_by_end_time(const void *pa, const void *pb)
 static void trim_completed(struct service_view *v, const struct run_view *rv, uint64_t run_number)
 {
 	sw_autofree const Pb__Task **completed = sw_new_n(const Pb__Task *, rv->n_slots + 1);
-	size_t n = 0;
+	size_t n_completed = 0;
 
 	for (size_t i = 0; i < rv->n_slots; i++)
 		if (find_completed(&rv->slots[i]) != NULL)
-			completed[n++] = find_completed(&rv->slots[i]);
-	if (n <= MAX_COMPLETED_KEPT)
+			completed[n_completed++] = find_completed(&rv->slots[i]);
+	if (n_completed <= MAX_COMPLETED_KEPT)
 		return;
-	qsort(completed, n, sizeof *completed, compare_by_end_time);
-	for (size_t i = 0; i < n - MAX_COMPLETED_KEPT; i++)
+	qsort(completed, n_completed, sizeof *completed, compare_by_end_time);
+	for (size_t i = 0; i < n_completed - MAX_COMPLETED_KEPT; i++)
 		for (size_t k = 0; k < rv->n_tasks; k++)
 			if (rv->tasks[k]->slot == completed[i]->slot)
 				service_view_stop_task(v, rv->tasks[k],
 						       PB__TASK_STATE__TASK_REMOVE);
-	job_edit_run(v, run_number)->deleted_tasks += n - MAX_COMPLETED_KEPT;
+	job_edit_run(v, run_number)->deleted_tasks += n_completed - MAX_COMPLETED_KEPT;
 }
 
 static bool is_node_lost(const struct service_view *v, uint64_t node_id)
@@ -250,12 +250,12 @@ static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 
 	for (size_t i = 0; i < rv->n_slots; i++) {
 		const struct slot *s = &rv->slots[i];
-		bool completed = find_completed(s) != NULL;
+		bool is_completed = find_completed(s) != NULL;
 
-		if (!completed && is_node_lost(v, s->key))
+		if (!is_completed && is_node_lost(v, s->key))
 			continue;
-		/* No successor is created if the node is drained or excluded by constraints. */
-		if (!completed && find_live(v, s) == NULL &&
+		/* No replacement is created if the node is drained or excluded by constraints. */
+		if (!is_completed && find_live(v, s) == NULL &&
 		    service_view_is_node_drained_or_excluded(v, s->tasks[0]))
 			slot_retire_dead_tasks(v, s);
 		else

@@ -138,6 +138,7 @@ static const Pb__Node *node_of_task(const struct service_view *v, const Pb__Task
 	return t->node_id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) : NULL;
 }
 
+/* A node counts as lost if it was removed, is down, or has passed its drain deadline. */
 static bool is_node_lost(const struct service_view *v, const Pb__Node *n)
 {
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN ||
@@ -150,9 +151,9 @@ bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t)
 }
 
 /*
- * Whether the node is being drained, or is excluded by the task's placement constraints. Tasks are
- * not replaced when only the placement changes, so all tasks of the current family are checked
- * against the current revision's constraints.
+ * Whether the node is being drained, or is excluded by the task's placement constraints. A task
+ * keeps its old revision if an update changes only the placement. So if a task's revision is in the
+ * same family as the service's current revision, the current revision's constraints apply.
  */
 static bool is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t,
 					const Pb__Node *n)
@@ -178,8 +179,8 @@ bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t
 }
 
 /*
- * A task that must move counts as live only if it is running, because one that has not started yet
- * can be replaced at no cost.
+ * A task that must move counts as live only if it is running. If it has not started yet, it can be
+ * replaced at no cost.
  */
 bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t)
 {
@@ -209,6 +210,7 @@ bool service_view_task_is_current(const struct service_view *v, const Pb__Task *
 	return service_view_task_in_current_family(v, t) && !service_view_task_must_move(v, t);
 }
 
+/* `key` is the slot number or, for a global service, the node ID. */
 Pb__Task *service_view_create_task(struct service_view *v, uint64_t key, int64_t not_before_ms,
 				   uint32_t attempt, bool wait_for_predecessor)
 {

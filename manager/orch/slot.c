@@ -4,10 +4,10 @@
  *
  *	dead …  [stopping]  [old revision]  [current revision]
  *
- * A revision is a version of the service's task spec. A task is "current" if it has the current
- * revision and may stay on its node. Otherwise it is "outdated", and update.c decides when to
- * replace it. A slot should have one live, current task. Revisions that differ only in placement or
- * pull policy form a family, and are treated as one revision here.
+ * A revision is a version of the service's task spec. A task is "current" if it uses the service's
+ * current revision and is allowed to stay on its node. Any other task is "outdated", and update.c
+ * decides when to replace it. A slot should have one live, current task. Revisions that differ only
+ * in placement or pull policy form a family, and are treated as one revision here.
  */
 #include "manager/orch/internal.h"
 
@@ -57,7 +57,7 @@ static int64_t stop_grace_ms(const struct service_view *v, const Pb__Task *t)
 }
 
 /*
- * Whether the task was told to stop, has not ended yet, and is on a node that can still report.
+ * Whether the task was told to stop, has not ended yet, and is on a node that has not been lost.
  * Returns false once the task has overrun its grace period by STOP_MARGIN_MS, so that it can't
  * block its successor forever.
  */
@@ -116,7 +116,7 @@ bool slot_uses_start_first(const struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
 
-	/* A task that is `moving` to another node keeps running until its successor runs. */
+	/* A task that is moving to another node keeps running until its successor is running. */
 	return update_uses_start_first(v) ||
 	       (outdated != NULL && outdated->moving &&
 		service_view_task_in_current_family(v, outdated) &&
@@ -201,8 +201,8 @@ void slot_reconcile(struct service_view *v, const struct slot *s)
 		return; /* update.c decides when the outdated task is stopped */
 	/*
 	 * A successor is normally created now, so that its node can prepare it during the restart
-	 * delay. The successor of a rejected task would be rejected at once too, so it is not
-	 * created until the delay is over.
+	 * delay. But if the last task was rejected, its successor would be rejected immediately. In
+	 * that case the successor is not created until the delay is over.
 	 */
 	if (last_dead != NULL && last_dead->state == PB__TASK_STATE__TASK_REJECTED &&
 	    not_before_ms > v->now_ms) {

@@ -14,10 +14,10 @@
  *	new     a current task is running
  *	failed  its current task failed within the monitor period, or did not start in time
  *
- * Parallelism limits how many slots are updated at once. With start-first, the old task is
- * stopped once the new one is running. With stop-first, it is stopped once the new one is prepared
- * (so the service stays up while the image is pulled), or if the new one can't be placed (the old
- * one may be in the way). The new task then waits for the old one to end.
+ * Parallelism limits how many slots are updated at once. With start-first, the old task is stopped
+ * once the new task is running. With stop-first, the old task is stopped once the new task is
+ * prepared, so that the service stays up while the image is pulled. The new task then waits for the
+ * old task to end. See should_stop_old for what happens if the new task can't be placed.
  */
 #include "manager/orch/internal.h"
 
@@ -32,9 +32,9 @@
 enum { DEFAULT_MONITOR_MS = 5000, DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct slot_tally {
-	size_t old, busy, total, failed; /* numbers of slots; "new" ones count only in `total` */
-	int64_t last_start_ms;           /* start time of the newest running task */
-	const Pb__Task *failed_task;     /* NULL unless a task actually failed or restarted */
+	size_t n_old, n_busy, n_slots, n_failed; /* a "new" slot counts only in `n_slots` */
+	int64_t last_start_ms;                   /* start time of the newest running task */
+	const Pb__Task *failed_task; /* NULL unless a task actually failed or restarted */
 };
 
 static bool is_rolling_back(const Pb__Service *s)
@@ -60,9 +60,9 @@ bool update_uses_start_first(const struct service_view *v)
 	return effective_update_config(v->service)->order == PB__UPDATE_ORDER__START_FIRST;
 }
 
-static size_t parallelism_of(const Pb__UpdateConfig *c, size_t total)
+static size_t parallelism_of(const Pb__UpdateConfig *c, size_t n_slots)
 {
-	return c->parallelism == 0 ? total : (size_t)c->parallelism;
+	return c->parallelism == 0 ? n_slots : (size_t)c->parallelism;
 }
 
 static int64_t monitor_period_ms(const Pb__UpdateConfig *c)
@@ -159,7 +159,7 @@ static void tally_running(struct service_view *v, struct slot_tally *tally, cons
 		tally->last_start_ms = running_since_ms(current);
 	if (delay_end_ms > v->now_ms &&
 	    (v->service->update == NULL || current->created_ms >= v->service->update->started_ms)) {
-		tally->busy++;
+		tally->n_busy++;
 		service_view_wake_at(v, delay_end_ms);
 	}
 }
@@ -170,24 +170,24 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 		       *old = slot_live_task(v, s, WANT_OUTDATED_TASK);
 	bool is_running = current != NULL && is_task_running(current);
 	bool updating = service_is_updating(v->service);
-	const Pb__Task *failed = updating ? find_failed_task(v, s) : NULL;
+	const Pb__Task *failed_task = updating ? find_failed_task(v, s) : NULL;
 
 	/* If home_node_id is set, the task is waiting for that node, which holds its data. */
 	if (is_node_ineligible(v, s) ||
-	    (failed == NULL && current == NULL && old == NULL &&
+	    (failed_task == NULL && current == NULL && old == NULL &&
 	     slot_has_stopped_permanently(v, s)) ||
 	    (current != NULL && current->home_node_id != 0))
 		return;
-	tally->total++;
-	if (failed != NULL || (updating && !is_running && is_stuck(v, s))) {
-		tally->failed++;
-		tally->failed_task = failed != NULL ? failed : tally->failed_task;
+	tally->n_slots++;
+	if (failed_task != NULL || (updating && !is_running && is_stuck(v, s))) {
+		tally->n_failed++;
+		tally->failed_task = failed_task != NULL ? failed_task : tally->failed_task;
 	} else if (current == NULL && old != NULL && !slot_is_restarting(v, s)) {
-		tally->old += updating || service_view_task_must_move(v, old);
+		tally->n_old += updating || service_view_task_must_move(v, old);
 	} else if (is_running) {
 		tally_running(v, tally, current);
 	} else {
-		tally->busy++;
+		tally->n_busy++;
 	}
 }
 
@@ -217,7 +217,7 @@ static bool is_on_draining_node(const struct service_view *v, const Pb__Task *t)
  * If the new task can't be placed:
  * - an old task on a draining node keeps running;
  * - with stop-first, any other old task stops, because it may be in the way;
- * - with start-first, it stops only if the constraints exclude its node.
+ * - with start-first, any other old task stops only if the constraints exclude its node.
  */
 static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
@@ -348,20 +348,21 @@ static const char *describe_failure(const Pb__Task *t)
 
 static void fail_update(struct service_view *v, const struct slot_tally *tally)
 {
-	bool rollback = is_rolling_back(v->service);
-	sw_autofree char *reason = sw_asprintf("%zu of %zu new tasks failed: %.300s", tally->failed,
-					       tally->total, describe_failure(tally->failed_task));
+	bool is_rollback = is_rolling_back(v->service);
+	sw_autofree char *reason =
+		sw_asprintf("%zu of %zu new tasks failed: %.300s", tally->n_failed, tally->n_slots,
+			    describe_failure(tally->failed_task));
 
 	if (effective_update_config(v->service)->failure_action ==
 		    PB__FAILURE_ACTION__FAILURE_ROLLBACK &&
-	    !rollback && v->service->prev_spec != NULL && v->service->prev_revision_id != 0) {
+	    !is_rollback && v->service->prev_spec != NULL && v->service->prev_revision_id != 0) {
 		roll_back(v, reason);
 		return;
 	}
 	sw_autofree char *text =
-		sw_asprintf("%s paused: %s", rollback ? "rollback" : "update", reason);
+		sw_asprintf("%s paused: %s", is_rollback ? "rollback" : "update", reason);
 	edit_update_status(v)->state =
-		rollback ? PB__UPDATE_STATE__ROLLBACK_PAUSED : PB__UPDATE_STATE__UPDATE_PAUSED;
+		is_rollback ? PB__UPDATE_STATE__ROLLBACK_PAUSED : PB__UPDATE_STATE__UPDATE_PAUSED;
 	msg_set_str(&edit_update_status(v)->message, text);
 }
 
@@ -378,18 +379,19 @@ static void mark_leftovers_moving(struct service_view *v)
 
 static void complete_update(struct service_view *v, const struct slot_tally *tally)
 {
-	bool rollback = is_rolling_back(v->service);
+	bool is_rollback = is_rolling_back(v->service);
 	Pb__UpdateStatus *u = edit_update_status(v);
-	const char *operation = rollback ? "rollback" : "update";
-	const char *reason = rollback ? sw_skip_prefix(u->message, "rolling back: ") : NULL;
-	sw_autofree char *text =
-		reason != NULL && tally->failed == 0 ? sw_asprintf("rollback completed: %s", reason)
-		: tally->failed > 0 ? sw_asprintf("%s completed, %zu of %zu new tasks failed",
-						  operation, tally->failed, tally->total)
-				    : sw_asprintf("%s completed", operation);
+	const char *operation = is_rollback ? "rollback" : "update";
+	const char *reason = is_rollback ? sw_skip_prefix(u->message, "rolling back: ") : NULL;
+	sw_autofree char *text = reason != NULL && tally->n_failed == 0
+					 ? sw_asprintf("rollback completed: %s", reason)
+				 : tally->n_failed > 0
+					 ? sw_asprintf("%s completed, %zu of %zu new tasks failed",
+						       operation, tally->n_failed, tally->n_slots)
+					 : sw_asprintf("%s completed", operation);
 
-	u->state = rollback ? PB__UPDATE_STATE__ROLLBACK_COMPLETED
-			    : PB__UPDATE_STATE__UPDATE_COMPLETED;
+	u->state = is_rollback ? PB__UPDATE_STATE__ROLLBACK_COMPLETED
+			       : PB__UPDATE_STATE__UPDATE_COMPLETED;
 	u->completed_ms = v->now_ms;
 	msg_set_str(&u->message, text);
 }
@@ -403,15 +405,15 @@ void rolling_update_reconcile(struct service_view *v)
 	stop_replaced_tasks(v);
 	wake_at_drain_deadlines(v);
 	tally_slots(v, &tally);
-	if (tally.failed > 0 && c->failure_action != PB__FAILURE_ACTION__FAILURE_CONTINUE &&
-	    (double)tally.failed > c->max_failure_ratio * (double)tally.total) {
+	if (tally.n_failed > 0 && c->failure_action != PB__FAILURE_ACTION__FAILURE_CONTINUE &&
+	    (double)tally.n_failed > c->max_failure_ratio * (double)tally.n_slots) {
 		fail_update(v, &tally);
 		return;
 	}
-	parallelism = parallelism_of(c, tally.total);
-	if (tally.old > 0 && parallelism > tally.busy)
-		start_replacements(v, parallelism - tally.busy);
-	if (!service_is_updating(v->service) || tally.old > 0 || tally.busy > 0)
+	parallelism = parallelism_of(c, tally.n_slots);
+	if (tally.n_old > 0 && parallelism > tally.n_busy)
+		start_replacements(v, parallelism - tally.n_busy);
+	if (!service_is_updating(v->service) || tally.n_old > 0 || tally.n_busy > 0)
 		return;
 	if (v->now_ms < tally.last_start_ms + monitor_period_ms(c)) {
 		service_view_wake_at(v, tally.last_start_ms + monitor_period_ms(c));

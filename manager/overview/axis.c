@@ -63,7 +63,7 @@ static void add_line_for_item(struct axis *a, size_t i)
 {
 	a->items[i].line = (int)a->n_lines;
 	a->lines[a->n_lines++] =
-		(struct axis_line){.key = a->items[i].id, .first = i, .last = i, .count = 1};
+		(struct axis_line){.key = a->items[i].id, .first = i, .last = i, .n_items = 1};
 }
 
 /*
@@ -80,12 +80,12 @@ static void add_fold(struct axis *a, struct span span, size_t fold_number, const
 
 	for (size_t i = span.from; i < span.to; i++) {
 		a->items[i].line = (int)a->n_lines;
-		fold.count += !has_own_line[i];
+		fold.n_items += !has_own_line[i];
 	}
-	if (fold.count > 1)
+	if (fold.n_items > 1)
 		a->lines[a->n_lines++] = fold;
 	for (size_t i = span.from; i < span.to; i++)
-		if (has_own_line[i] || fold.count == 1)
+		if (has_own_line[i] || fold.n_items == 1)
 			add_line_for_item(a, i);
 }
 
@@ -151,7 +151,7 @@ Pb__OverviewHeading *axis_heading(const struct axis *a, size_t line)
 	Pb__OverviewHeading *h = msg_new(&pb__overview_heading__descriptor);
 
 	h->key = l->key;
-	h->count = l->count;
+	h->count = l->n_items;
 	if (sw_streq(first->group, last->group))
 		msg_set_str(&h->group, first->group);
 	if (!l->is_fold) {

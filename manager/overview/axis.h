@@ -32,7 +32,7 @@ struct axis_line {
 	/* the item's ID or, for a fold, a number that counts down from UINT64_MAX - 1 */
 	uint64_t key;
 	size_t first, last; /* indexes of its first and last items */
-	uint32_t count;     /* items in first..last, minus those split off into other lines */
+	uint32_t n_items;   /* does not count items in first..last that have their own lines */
 	bool is_fold;
 };
 

@@ -87,13 +87,13 @@ void overview_free(struct overview *o)
 /* Returns "fra-b" for "fra-b-07.example.org", and "" for a name without a number. */
 static char *hostname_stem(const char *name)
 {
-	size_t host_length = strcspn(name, "."), n = host_length;
+	size_t host_length = strcspn(name, "."), stem_length = host_length;
 
-	while (n > 0 && strchr("0123456789", name[n - 1]) != NULL)
-		n--;
-	if (n > 0 && strchr("-_", name[n - 1]) != NULL)
-		n--;
-	return sw_strndup(name, n < host_length ? n : 0);
+	while (stem_length > 0 && strchr("0123456789", name[stem_length - 1]) != NULL)
+		stem_length--;
+	if (stem_length > 0 && strchr("-_", name[stem_length - 1]) != NULL)
+		stem_length--;
+	return sw_strndup(name, stem_length < host_length ? stem_length : 0);
 }
 
 /* Groups the nodes by zone if most of them have one, and by hostname stem otherwise. */
@@ -189,14 +189,14 @@ static void arrange_nodes(struct overview *o, const struct ordered_map *nodes_wi
 
 /*
  * Tells the tally which column each node is in. If a node moves to another column, its tasks are
- * recounted. Stops early and returns false once more than `max_tasks` tasks have been recounted.
+ * recounted. Stops early and returns false after recounting more than `max_recounts` tasks.
  */
-static bool assign_columns(struct overview *o, size_t max_tasks)
+static bool assign_columns(struct overview *o, size_t max_recounts)
 {
 	/* The unplaced tasks (node 0) are counted in column 0. */
 	size_t n_recounted = tally_assign_column(&o->tally, 0, 0), i = 0;
 
-	for (; i < o->nodes.n_items && n_recounted <= max_tasks; i++) {
+	for (; i < o->nodes.n_items && n_recounted <= max_recounts; i++) {
 		const struct axis_item *item = &o->nodes.items[i];
 
 		n_recounted += tally_assign_column(
@@ -207,7 +207,7 @@ static bool assign_columns(struct overview *o, size_t max_tasks)
 }
 
 Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
-					size_t max_tasks)
+					size_t max_recounts)
 {
 	struct reply_builder b = {.overview = o, .context = context};
 	sw_auto(ordered_map) struct ordered_map nodes_with_failing_tasks = {0};
@@ -222,11 +222,11 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 	 * The verdicts can be computed only after the tasks of all nodes have been counted. The
 	 * verdicts in turn determine which nodes get columns of their own.
 	 */
-	if (!assign_columns(o, max_tasks))
+	if (!assign_columns(o, max_recounts))
 		return NULL;
 	arrange_services(&b, &nodes_with_failing_tasks);
 	arrange_nodes(o, &nodes_with_failing_tasks);
-	if (assign_columns(o, max_tasks)) {
+	if (assign_columns(o, max_recounts)) {
 		b.reply = msg_new(&pb__overview_reply__descriptor);
 		b.reply->time_ms = context->now_ms;
 		if (store_cluster(o->store) != NULL)
@@ -245,17 +245,17 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
  * and columns rarely move, so each is compared only with the one at the same position in
  * `previous`.
  */
-static size_t drop_unchanged_lines(ProtobufCMessage **current, size_t n,
+static size_t drop_unchanged_lines(ProtobufCMessage **current, size_t n_current,
 				   ProtobufCMessage *const *previous, size_t n_previous)
 {
-	size_t kept = 0;
+	size_t n_kept = 0;
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_current; i++)
 		if (i < n_previous && msg_equal(current[i], previous[i]))
 			msg_free(current[i]);
 		else
-			current[kept++] = current[i];
-	return kept;
+			current[n_kept++] = current[i];
+	return n_kept;
 }
 
 void overview_drop_unchanged(Pb__OverviewReply *reply, const Pb__OverviewReply *previous)

@@ -3,9 +3,9 @@
  * replies. Each reply is an OverviewReply (proto/overview.proto) with a grid of services and nodes
  * and a list of problems. This module does no I/O.
  *
- * Counting the tasks for the first time may take several calls; after that, the counts are updated
- * incrementally. The cost of building a reply depends on the number of nodes, services and failed
- * tasks, but not on the number of healthy tasks.
+ * Counting the tasks for the first time may take several calls to overview_build_reply; after that,
+ * the counts are updated incrementally. The cost of building a reply depends on the number of
+ * nodes, services and failed tasks, but not on the number of healthy tasks.
  */
 #pragma once
 
@@ -30,11 +30,12 @@ struct overview *overview_new(struct store *s, const Pb__OverviewRequest *reques
 void overview_free(struct overview *o);
 
 /**
- * Builds a complete reply, which the caller frees. A call that needs to count more than `max_tasks`
- * tasks may stop early and return NULL. In that case, call the function again to continue.
+ * Builds a complete reply, which the caller frees. A call that needs to count more than
+ * `max_recounts` tasks may stop early and return NULL. In that case, call the function again to
+ * continue.
  */
 Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
-					size_t max_tasks);
+					size_t max_recounts);
 /**
  * Removes the rows and columns that are the same as in `previous`, which must be a complete reply.
  */

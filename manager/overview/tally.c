@@ -33,7 +33,7 @@ static uint64_t slot_hash(const Pb__Task *task)
 }
 
 /* Adds the pair (key, task_id) to the set if `sign` is 1, and removes it if `sign` is -1. */
-static void add_or_remove_task(struct ordered_map *set, uint64_t key, uint64_t task_id, int sign)
+static void update_task_set(struct ordered_map *set, uint64_t key, uint64_t task_id, int sign)
 {
 	if (sign > 0)
 		ordered_map_set(set, ordered_map_pair_key(key, task_id), set);
@@ -42,7 +42,7 @@ static void add_or_remove_task(struct ordered_map *set, uint64_t key, uint64_t t
 }
 
 /* Adds the task to the counts (`sign` is 1) or subtracts it (-1). `task` may be NULL. */
-static void tally_count_task(struct tally *t, const Pb__Task *task, int sign)
+static void add_or_subtract_task(struct tally *t, const Pb__Task *task, int sign)
 {
 	static const struct tally_cell empty;
 	const uint64_t *column =
@@ -61,46 +61,46 @@ static void tally_count_task(struct tally *t, const Pb__Task *task, int sign)
 	cell->n_with_reservation += sign * task_holds_resources(task);
 	if (memcmp(cell, &empty, sizeof empty) == 0)
 		free(ordered_map_remove(&t->cells, key));
-	add_or_remove_task(&t->tasks_by_slot, slot_hash(task), task->id, sign);
+	update_task_set(&t->tasks_by_slot, slot_hash(task), task->id, sign);
 	if (class == TALLY_WAITING)
-		add_or_remove_task(&t->waiting_tasks, task->revision_id, task->id, sign);
+		update_task_set(&t->waiting_tasks, task->revision_id, task->id, sign);
 	if (class == TALLY_DEGRADED || task_state_info(task->state)->failed ||
 	    (class == TALLY_RUNNING && task_is_crash_looping(task)))
-		add_or_remove_task(&t->troubled_tasks, task->revision_id, task->id, sign);
+		update_task_set(&t->troubled_tasks, task->revision_id, task->id, sign);
 }
 
 void tally_on_change(struct tally *t, const struct store_change *c)
 {
 	if (c->kind != PB__KIND__KIND_TASK)
 		return;
-	tally_count_task(t, (const Pb__Task *)c->old, -1);
-	tally_count_task(t, (const Pb__Task *)c->new, 1);
+	add_or_subtract_task(t, (const Pb__Task *)c->old, -1);
+	add_or_subtract_task(t, (const Pb__Task *)c->new, 1);
 }
 
-static size_t tally_count_node_tasks(struct tally *t, uint64_t node_id, int sign)
+static size_t add_or_subtract_node_tasks(struct tally *t, uint64_t node_id, int sign)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
 
 	for (const Pb__Task *task; (task = store_next_node_task(t->store, node_id, &it)) != NULL;
 	     n++)
-		tally_count_task(t, task, sign);
+		add_or_subtract_task(t, task, sign);
 	return n;
 }
 
 size_t tally_assign_column(struct tally *t, uint64_t node_id, uint64_t column)
 {
-	uint64_t *assigned = ordered_map_get(&t->columns, ordered_map_id_key(node_id));
+	uint64_t *assigned_column = ordered_map_get(&t->columns, ordered_map_id_key(node_id));
 
-	if (assigned != NULL && *assigned == column)
+	if (assigned_column != NULL && *assigned_column == column)
 		return 0;
-	if (assigned != NULL)
-		tally_count_node_tasks(t, node_id, -1);
+	if (assigned_column != NULL)
+		add_or_subtract_node_tasks(t, node_id, -1);
 	else
 		ordered_map_set(&t->columns, ordered_map_id_key(node_id),
-				assigned = sw_new(uint64_t));
-	*assigned = column;
-	return tally_count_node_tasks(t, node_id, 1);
+				assigned_column = sw_new(uint64_t));
+	*assigned_column = column;
+	return add_or_subtract_node_tasks(t, node_id, 1);
 }
 
 void tally_drop_removed_nodes(struct tally *t)
@@ -110,7 +110,7 @@ void tally_drop_removed_nodes(struct tally *t)
 	     ordered_map_next(&it) != NULL;) {
 		if (store_node(t->store, it.key.first) != NULL)
 			continue;
-		tally_count_node_tasks(t, it.key.first, -1);
+		add_or_subtract_node_tasks(t, it.key.first, -1);
 		free(ordered_map_remove(&t->columns, it.key));
 		it = ordered_map_seek(&t->columns, it.key);
 	}
@@ -123,11 +123,11 @@ uint64_t tally_column_of(const struct tally *t, uint64_t node_id)
 
 bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task)
 {
-	uint64_t slot = slot_hash(task);
+	uint64_t slot_key = slot_hash(task);
 
 	for (struct ordered_map_iter it =
-		     ordered_map_seek(&t->tasks_by_slot, ordered_map_id_key(slot));
-	     ordered_map_next_with_prefix(&it, slot) != NULL;) {
+		     ordered_map_seek(&t->tasks_by_slot, ordered_map_id_key(slot_key));
+	     ordered_map_next_with_prefix(&it, slot_key) != NULL;) {
 		const Pb__Task *other = store_task(t->store, it.key.second);
 
 		if (other->created_ms > task->created_ms &&

@@ -29,19 +29,20 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 {
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;
-	const Pb__NodeDescription *d = n->node->description;
+	const Pb__NodeDescription *description = n->node->description;
 	struct store_iter it = {0};
 	struct held_resources held = {0};
 
-	if (requested == NULL || requested->n_generic == 0 || d == NULL)
+	if (requested == NULL || requested->n_generic == 0 || description == NULL)
 		return;
-	for (const Pb__Task *other; (other = store_next_node_task(s->store, n->id, &it)) != NULL;)
-		if (task_holds_resources(other))
-			add_task_resources(&held, other);
+	for (const Pb__Task *other_task;
+	     (other_task = store_next_node_task(s->store, n->id, &it)) != NULL;)
+		if (task_holds_resources(other_task))
+			add_task_resources(&held, other_task);
 	for (size_t i = 0; i < n_placed; i++)
 		if (placed[i]->node_id == n->id)
 			add_task_resources(&held, placed[i]);
-	generic_resources_pick(d->resources, requested, held.items, held.n, &t->generic_resources,
-			       &t->n_generic_resources);
+	generic_resources_pick(description->resources, requested, held.items, held.n,
+			       &t->generic_resources, &t->n_generic_resources);
 	free(held.items);
 }

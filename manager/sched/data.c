@@ -99,13 +99,13 @@ static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 	for (const Pb__Task *stored;
 	     (stored = store_next_service_task(store_tx_get_store(tx), t->service_id, &it)) !=
 	     NULL;) {
-		const Pb__Task *other =
+		const Pb__Task *newer_task =
 			stored->slot == t->slot && stored->created_ms > t->created_ms
 				? store_tx_get(tx, PB__KIND__KIND_TASK, stored->id)
 				: NULL;
 
-		if (other != NULL &&
-		    (other->running_ms != 0 || task_state_info(other->state)->started))
+		if (newer_task != NULL &&
+		    (newer_task->running_ms != 0 || task_state_info(newer_task->state)->started))
 			return true;
 	}
 	return false;
@@ -222,10 +222,10 @@ static const Pb__Revision *revision_of(const struct home_search *search, uint64_
 }
 
 /*
- * Whether another service in the stack also uses the volume. A shared volume should exist on only
- * one node, whereas an unshared volume has a separate copy on every node where the service runs.
- * Returns false if the service has a limit on replicas per node, since its tasks may then need
- * several nodes.
+ * A shared volume should exist on only one node, whereas an unshared volume has a separate copy on
+ * every node where the task's service runs. A volume counts as shared if another service in the
+ * stack also uses it. However, if the task's service limits its replicas per node, it may need
+ * several nodes, so none of its volumes count as shared.
  */
 static bool volume_is_shared(const struct home_search *search, const char *volume)
 {
@@ -269,20 +269,21 @@ static void consider_task(struct home_search *search, const Pb__Task *other, con
 
 static void consider_stack(struct home_search *search, const char *volume)
 {
-	struct store_iter services = {0};
+	struct store_iter service_it = {0};
 	bool shared = volume_is_shared(search, volume);
 
 	for (size_t i = 0; i < search->n_placed; i++)
 		consider_task(search, search->placed[i], volume, shared);
 	for (const Pb__Service *s;
 	     (s = store_next_stack_service(search->sched->store, search->service->stack_id,
-					   &services)) != NULL;) {
-		struct store_iter tasks = {0};
+					   &service_it)) != NULL;) {
+		struct store_iter task_it = {0};
 
 		if (!spec_uses_local_volumes(s->spec->task))
 			continue;
-		for (const Pb__Task *other; (other = store_next_service_task(
-						     search->sched->store, s->id, &tasks)) != NULL;)
+		for (const Pb__Task *other;
+		     (other = store_next_service_task(search->sched->store, s->id, &task_it)) !=
+		     NULL;)
 			consider_task(search, other, volume, shared);
 	}
 }

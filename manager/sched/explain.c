@@ -123,7 +123,7 @@ void explain_max_replicas(const struct task_group *g, const struct node_info *n,
 
 /*
  * A filter's reason may end in " %s", a placeholder for the number of nodes. This function returns
- * the reason without it.
+ * a copy of the reason with the placeholder removed.
  */
 static char *reason_without_placeholder(const struct sched_filter *f)
 {

@@ -38,7 +38,8 @@ struct sched {
 	/* (family of revisions, node) -> number of tasks that should keep running */
 	struct ordered_map family_task_counts;
 	struct ordered_map failures; /* (revision, node) -> struct recent_failures */
-	struct ordered_map waiting; /* (service, task) -> committed Pb__Task waiting to be placed */
+	/* (service, task) -> committed Pb__Task waiting to be placed */
+	struct ordered_map waiting_tasks;
 	/* the next pass must retry the waiting tasks, for example because resources were freed */
 	bool must_retry_waiting_tasks;
 };

@@ -46,7 +46,7 @@ static void sched_clear(struct sched *s)
 	ordered_map_fini(&s->failures);
 	ordered_map_fini(&s->service_task_counts);
 	ordered_map_fini(&s->family_task_counts);
-	ordered_map_fini(&s->waiting);
+	ordered_map_fini(&s->waiting_tasks);
 }
 
 void sched_free(struct sched *s)
@@ -221,11 +221,11 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 		record_failure(s, after);
 
 	if (before != NULL && is_waiting(before))
-		ordered_map_remove(&s->waiting,
+		ordered_map_remove(&s->waiting_tasks,
 				   ordered_map_pair_key(before->service_id, before->id));
 	if (after != NULL && is_waiting(after)) {
-		ordered_map_set(&s->waiting, ordered_map_pair_key(after->service_id, after->id),
-				(void *)after);
+		ordered_map_set(&s->waiting_tasks,
+				ordered_map_pair_key(after->service_id, after->id), (void *)after);
 		s->must_retry_waiting_tasks |= before == NULL || !is_waiting(before);
 	}
 }

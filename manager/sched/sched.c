@@ -5,8 +5,9 @@
  * preference. Each leaf is a heap of cluster nodes, ordered by rank. Each task goes to the best
  * node in the emptiest branch.
  *
- * During a pass (one call to sched_run), each task's resources are reserved tentatively. They are
- * released at the end of the pass, and reserved for real when the committed transaction is applied.
+ * During a pass (one call to sched_run), each task's resources are reserved tentatively. These
+ * reservations are undone at the end of the pass. The real ones are made when the committed
+ * transaction is applied.
  */
 #include "manager/sched/internal.h"
 
@@ -21,13 +22,13 @@
 
 /* ---- the tree ---- */
 
-/* A node's sort keys, most significant first. Lower is better. */
+/* A cluster node's sort keys, most significant first. Lower is better. */
 struct rank {
 	uint64_t is_faulty;  /* 1 if the revision's tasks keep failing on the node */
 	uint64_t free_share; /* when bin packing, lower for a fuller node; otherwise 0 */
 	/*
-	 * The number of tasks in the revision's family. A family consists of revisions that differ
-	 * only in placement or pull policy.
+	 * The number of the node's tasks that belong to the revision's family. A family consists of
+	 * revisions that differ only in placement or pull policy.
 	 */
 	uint64_t n_family_tasks;
 	uint64_t n_service_tasks, n_all_tasks;
@@ -36,12 +37,12 @@ struct rank {
 };
 
 struct branch {
-	char *value;             /* the value of the spread label that the branch's nodes share */
+	char *label_value;       /* the value of the spread label that the branch's nodes share */
 	uint64_t n_family_tasks; /* the sum over the branch's nodes */
 	struct branch **children;
 	size_t n_children;
 	struct rank *heap; /* only leaves have a heap */
-	size_t n_heap;
+	size_t heap_len;
 	size_t n_available; /* nodes in the branch that can still take a task */
 };
 
@@ -51,7 +52,7 @@ static void branch_free(struct branch *b)
 		branch_free(b->children[i]);
 	free(b->children);
 	free(b->heap);
-	free(b->value);
+	free(b->label_value);
 	free(b);
 }
 
@@ -103,12 +104,12 @@ static struct branch *get_or_add_child(struct branch *b, const char *value)
 	size_t i = 0;
 	struct branch *child;
 
-	while (i < b->n_children && strcmp(b->children[i]->value, value) < 0)
+	while (i < b->n_children && strcmp(b->children[i]->label_value, value) < 0)
 		i++;
-	if (i < b->n_children && sw_streq(b->children[i]->value, value))
+	if (i < b->n_children && sw_streq(b->children[i]->label_value, value))
 		return b->children[i];
 	child = sw_new(struct branch);
-	child->value = sw_strdup(value);
+	child->label_value = sw_strdup(value);
 	b->children = sw_realloc(b->children, (b->n_children + 1) * sizeof *b->children);
 	memmove(&b->children[i + 1], &b->children[i], (b->n_children - i) * sizeof *b->children);
 	b->children[i] = child;
@@ -139,16 +140,17 @@ static void tree_add(struct branch *root, const struct task_group *g, const stru
 		b->n_family_tasks += r->n_family_tasks;
 		b->n_available++;
 	}
-	/* A heap grows by doubling, so it is full whenever its size is a power of two. */
-	if ((b->n_heap & (b->n_heap - 1)) == 0)
-		b->heap = sw_realloc(b->heap, (b->n_heap ? b->n_heap * 2 : 1) * sizeof *b->heap);
-	b->heap[b->n_heap++] = *r;
+	/* The heap's capacity doubles, so the heap is full when heap_len is 0 or a power of two. */
+	if ((b->heap_len & (b->heap_len - 1)) == 0)
+		b->heap =
+			sw_realloc(b->heap, (b->heap_len ? b->heap_len * 2 : 1) * sizeof *b->heap);
+	b->heap[b->heap_len++] = *r;
 }
 
 static void tree_heapify(struct branch *b)
 {
-	for (size_t i = b->n_heap / 2; i-- > 0;)
-		sift_down(b->heap, b->n_heap, i);
+	for (size_t i = b->heap_len / 2; i-- > 0;)
+		sift_down(b->heap, b->heap_len, i);
 	for (size_t i = 0; i < b->n_children; i++)
 		tree_heapify(b->children[i]);
 }
@@ -195,10 +197,10 @@ static struct node_info *tree_place_task(struct pass *p, const struct task_group
 	b->heap[0].n_all_tasks++;
 	rank_update_shares(&b->heap[0], g->binpack);
 	if (first_failing_filter(p->sched, g, n) >= 0) {
-		b->heap[0] = b->heap[--b->n_heap];
+		b->heap[0] = b->heap[--b->heap_len];
 		b->n_available--;
 	}
-	sift_down(b->heap, b->n_heap, 0);
+	sift_down(b->heap, b->heap_len, 0);
 	return n;
 }
 
@@ -270,9 +272,9 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 }
 
 /*
- * Leaves the task waiting because a filter has refused its home node (the one with its data).
- * `unavailable_node_id` is that node's ID if the node is unavailable, or 0 if it was refused for
- * another reason. The value is stored in the task's `home_node_id`.
+ * Leaves the task waiting, because a filter has refused the node that holds the task's data (its
+ * home node). `unavailable_node_id` is stored in the task's `home_node_id`. Pass the home node's ID
+ * if the availability filter refused the node, and 0 otherwise.
  */
 static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
 			       const char *reason)
@@ -302,8 +304,8 @@ static void place_preassigned(struct pass *p, const struct task_group *g, const 
 
 /*
  * Places the task on its home node (the one with its data), or makes it wait for that node. Returns
- * false if the task may be placed anywhere. If a constraint excludes the home node, the constraint
- * wins, because an operator set it deliberately.
+ * false if the task may be placed anywhere. If a constraint excludes the home node, the task is
+ * placed elsewhere, because an operator chose that constraint deliberately.
  */
 static bool place_on_home_node(struct pass *p, const struct task_group *g, const Pb__Task *t)
 {
@@ -387,9 +389,9 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		 * No node is left. Count the refusals again, to include the nodes that filled up
 		 * during this pass.
 		 */
-		unsigned final_counts[SCHED_FILTERS_MAX] = {0};
-		struct branch *empty_tree = tree_build(p, &g, final_counts);
-		sw_autofree char *reason = describe_filter_refusals(final_counts);
+		unsigned final_refusal_counts[SCHED_FILTERS_MAX] = {0};
+		struct branch *empty_tree = tree_build(p, &g, final_refusal_counts);
+		sw_autofree char *reason = describe_filter_refusals(final_refusal_counts);
 
 		branch_free(empty_tree);
 		for (; i < n; i++)
@@ -434,7 +436,7 @@ static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_
 	size_t n = 0, cap = 0;
 	struct store_iter it = {0};
 	const struct store_object *object;
-	struct ordered_map_iter committed_it = ordered_map_begin(&s->waiting);
+	struct ordered_map_iter committed_it = ordered_map_begin(&s->waiting_tasks);
 	uint64_t id;
 
 	while (store_tx_next_changed_object(tx, PB__KIND__KIND_TASK, &it, &id, &object)) {

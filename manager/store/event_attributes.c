@@ -64,7 +64,7 @@ static void add_service_attributes(Pb__Event *e, const Pb__Service *before,
 void event_add_attributes(Pb__Event *e, const struct store_object *old,
 			  const struct store_object *new)
 {
-	/* If the object was created or removed, compare it with itself, so no fields differ. */
+	/* A created or removed object is compared with itself, so that no change is reported. */
 	const struct store_object *before = old != NULL ? old : new,
 				  *after = new != NULL ? new : old;
 

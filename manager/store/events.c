@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 enum {
-	TRIM_SLACK = 200, /* trimming begins above EVENTS_TO_KEEP + TRIM_SLACK events */
+	TRIM_SLACK = 200, /* trimming begins once the count exceeds EVENTS_TO_KEEP by this much */
 	MESSAGE_MAX_BYTES = 300,
 	/* An event's ID is the time in ms, followed by this many random bits. */
 	ID_RANDOM_BITS = 20,
@@ -21,7 +21,7 @@ enum {
 struct draft {
 	const struct store_object *old, *new;
 	const char *action;    /* NULL if there is nothing to report */
-	const char *message;   /* may point into the objects */
+	const char *message;   /* may point into `old` or `new` */
 	char message_buf[160]; /* used as the message if `message` is NULL */
 };
 
@@ -137,8 +137,8 @@ static const struct {
 
 /*
  * If the transaction deletes the service or stack `id`, returns the operator who requested its
- * removal; otherwise returns NULL. The operator's name is kept in the object, because the deletion
- * and its event come some time after the request.
+ * removal; otherwise returns NULL. The operator's name is kept in the service or stack, because the
+ * deletion and its event come some time after the request.
  */
 static const char *who_requested_removal(const struct store_tx *tx, uint64_t id)
 {

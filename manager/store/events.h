@@ -1,7 +1,7 @@
 /**
- * The durable log of events: each event is an object in the store, and is written in the same
- * transaction as the change that it describes, so that neither is ever stored without the other.
- * The oldest events are removed to limit the log's size. This module does no I/O.
+ * The durable log of events. Each event is an object in the store. An event and the change that it
+ * describes are written in the same transaction, so neither is ever stored without the other. The
+ * oldest events are removed to limit the log's size. This module does no I/O.
  */
 #pragma once
 

@@ -37,8 +37,8 @@ void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
 void store_record_digest(struct store *s);
 /**
- * Returns SW_EUNSUPP if `level` (a data format version) is too new for this release. The error
- * message refers to the data as `subject`.
+ * Returns SW_EUNSUPP if `level` (a data format version) is too new for this release. `subject`
+ * names the data in the error message.
  */
 int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err) SW_MUST_CHECK;

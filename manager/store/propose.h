@@ -10,9 +10,9 @@
 struct proposer {
 	/**
 	 * Proposes the changes in `tx`, which the caller still owns. `cb` is called exactly once,
-	 * on a later iteration of the event loop. Its `rc` is 0 if this manager has applied the
-	 * changes. The errors are SW_ECONFLICT and SW_EEXIST (see store_apply), SW_ENOTLEADER,
-	 * SW_EUNKNOWN (the outcome is unknown) and SW_ETOOBIG (the changes don't fit into a Raft
+	 * on a later iteration of the event loop. `rc` is 0 if this manager has applied the
+	 * changes. Otherwise it is SW_ECONFLICT or SW_EEXIST (see store_apply), SW_ENOTLEADER,
+	 * SW_EUNKNOWN (the outcome is unknown) or SW_ETOOBIG (the changes don't fit into a Raft
 	 * entry).
 	 */
 	void (*propose)(void *arg, const struct store_tx *tx,

@@ -172,12 +172,12 @@ struct store_item *store_get_item(const struct store *s, Pb__Kind kind, uint64_t
 struct decoded_command {
 	struct store_item **new; /* NULL if the object is removed */
 	struct store_item **old; /* NULL for a new object; this struct holds a reference to each */
-	size_t n;
+	size_t n_rows;
 };
 
 static void decoded_command_fini(struct decoded_command *d)
 {
-	for (size_t i = 0; i < d->n; i++) {
+	for (size_t i = 0; i < d->n_rows; i++) {
 		store_item_unref(d->new[i]);
 		store_item_unref(d->old[i]);
 	}
@@ -252,10 +252,10 @@ static int check_name_is_free(const struct store *s, const Pb__Command *c,
 			      struct sw_error *err)
 {
 	const char *name = store_kinds[item->kind].name_of(item->object);
-	const struct store_object *other = store_find_by_name(s, item->kind, name);
+	const struct store_object *name_holder = store_find_by_name(s, item->kind, name);
 
-	if (other == NULL || other->id == item->object->id ||
-	    command_releases_name(c, d, item->kind, other->id, name))
+	if (name_holder == NULL || name_holder->id == item->object->id ||
+	    command_releases_name(c, d, item->kind, name_holder->id, name))
 		return 0;
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[item->kind].name, name);
 }
@@ -265,15 +265,15 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct d
 {
 	const Pb__Row *r = c->rows[i];
 	const struct store_item *old = d->old[i], *new = d->new[i];
-	const char *kind = store_kinds[r->kind].name;
+	const char *kind_name = store_kinds[r->kind].name;
 
 	if (old == NULL && r->expected_version != 0)
-		return sw_fail(err, SW_ECONFLICT, "%s %s was removed", kind,
+		return sw_fail(err, SW_ECONFLICT, "%s %s was removed", kind_name,
 			       sw_id_format(r->id).text);
 	if (old != NULL && old->object->version != r->expected_version)
 		return sw_fail(err, SW_ECONFLICT,
 			       "%s %s has changed: expected version %" PRIu64 ", found %" PRIu64,
-			       kind, sw_id_format(r->id).text, r->expected_version,
+			       kind_name, sw_id_format(r->id).text, r->expected_version,
 			       old->object->version);
 	if (new != NULL && store_kinds[r->kind].name_of != NULL)
 		return check_name_is_free(s, c, d, new, err);
@@ -285,7 +285,7 @@ static int decode_and_check_command(const struct store *s, uint64_t index, const
 {
 	d->new = sw_new_n(struct store_item *, c->n_rows);
 	d->old = sw_new_n(struct store_item *, c->n_rows);
-	d->n = c->n_rows;
+	d->n_rows = c->n_rows;
 	for (size_t i = 0; i < c->n_rows; i++) {
 		const Pb__Row *r = c->rows[i];
 		int rc = decode_row(s, r, index, &d->new[i], err);
@@ -308,7 +308,7 @@ static int decode_and_check_command(const struct store *s, uint64_t index, const
 static void notify_watchers(struct store *s, const struct decoded_command *d, const Pb__Command *c,
 			    uint64_t index)
 {
-	for (size_t i = 0; i < d->n; i++) {
+	for (size_t i = 0; i < d->n_rows; i++) {
 		struct store_change change = {
 			.kind = c->rows[i]->kind,
 			.id = c->rows[i]->id,
@@ -336,7 +336,7 @@ int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct
 	if (rc == 0)
 		rc = decode_and_check_command(s, index, c, &decoded, err);
 	if (rc == 0) {
-		for (size_t i = 0; i < decoded.n; i++) {
+		for (size_t i = 0; i < decoded.n_rows; i++) {
 			if (decoded.new[i] == NULL) {
 				remove_item(s, c->rows[i]->kind, c->rows[i]->id);
 				continue;
@@ -441,7 +441,7 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
 {
 	const char *kind_name = store_kinds[kind].name;
 	const struct store_object *found = NULL;
-	const struct store_item *first, *second;
+	const struct store_item *first_match, *second_match;
 	struct ordered_map_iter it;
 	uint64_t min_id, max_id;
 	int rc;
@@ -460,15 +460,15 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
 	if (!sw_id_parse_prefix(ref, &min_id, &max_id))
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
 	it = ordered_map_seek(&s->tables[kind].by_id, ordered_map_id_key(min_id));
-	first = ordered_map_next(&it);
-	second = ordered_map_next(&it);
-	if (first == NULL || first->object->id > max_id)
+	first_match = ordered_map_next(&it);
+	second_match = ordered_map_next(&it);
+	if (first_match == NULL || first_match->object->id > max_id)
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
-	if (second != NULL && second->object->id <= max_id)
+	if (second_match != NULL && second_match->object->id <= max_id)
 		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s have this prefix",
-			       kind_name, ref, sw_id_format(first->object->id).text,
-			       sw_id_format(second->object->id).text);
-	found = first->object;
+			       kind_name, ref, sw_id_format(first_match->object->id).text,
+			       sw_id_format(second_match->object->id).text);
+	found = first_match->object;
 out:
 	*ret = found;
 	return 0;

@@ -90,7 +90,7 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	old = store_get_item(tx->store, kind, id);
 	SW_ASSERT(old != NULL);
 	e = edit_new(old);
-	/* Keep unknown fields, because the newer release that wrote them may still need them. */
+	/* Keep unknown fields: they were written by a newer release, which may still need them. */
 	e->object = msg_clone_with_unknown_fields(&old->object->base);
 	e->object->updated_ms = tx->now_ms;
 	ordered_map_set(&tx->edits, edit_key(kind, id), e);

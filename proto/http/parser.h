@@ -28,7 +28,7 @@ struct http_parser *http_parser_new(size_t max_head_bytes);
 void http_parser_free(struct http_parser *p);
 /**
  * Consumes bytes from `in`, up to the end of the head or of the request, and appends any body bytes
- * to `body`. Don't call it again after HTTP_PARSE_REQUEST_COMPLETE or HTTP_PARSE_ERROR.
+ * to `body`. Don't feed the parser after HTTP_PARSE_REQUEST_COMPLETE or HTTP_PARSE_ERROR.
  */
 enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in,
 					struct sw_buf *body, struct sw_error *err);

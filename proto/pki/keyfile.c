@@ -1,6 +1,6 @@
 /*
- * Reads and writes private key files. They are encrypted if the node has a "disk key", a secret
- * that is kept in a separate file (at `disk_key_path`).
+ * Reads and writes private key files. The files are encrypted if the node has a "disk key": a
+ * secret that is kept in a separate file (at `disk_key_path`).
  */
 #include "proto/pki/keyfile.h"
 
@@ -29,8 +29,8 @@ enum { SECRET_SIZE = 32, MAX_FILE_SIZE = 64 * 1024 };
 
 static char disk_key_path[PATH_MAX];
 /*
- * Encrypting or decrypting a file reads it and then rewrites it. This lock keeps other threads from
- * saving a new private key between those two steps, because that key would be overwritten.
+ * To encrypt or decrypt a file, we read it and then rewrite it. Without this lock, another thread
+ * could save a new private key between those two steps, and the rewrite would destroy that key.
  */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 

@@ -246,10 +246,10 @@ int pki_cross_sign(const char *new_ca_cert, const char *old_ca_cert, const char 
 {
 	auto_x509 *new_root = read_cert(new_ca_cert, err);
 	auto_x509 *old_root = new_root != NULL ? read_cert(old_ca_cert, err) : NULL;
-	auto_pkey *key = old_root != NULL ? read_key(old_ca_key, err) : NULL;
+	auto_pkey *signing_key = old_root != NULL ? read_key(old_ca_key, err) : NULL;
 	auto_x509 *x509 = X509_new();
 
-	if (key == NULL)
+	if (signing_key == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
 	    !set_random_serial(x509) ||
@@ -259,7 +259,7 @@ int pki_cross_sign(const char *new_ca_cert, const char *old_ca_cert, const char 
 	    X509_set_issuer_name(x509, X509_get_subject_name(old_root)) != 1 ||
 	    X509_set_pubkey(x509, X509_get0_pubkey(new_root)) != 1 ||
 	    !add_extensions(x509, old_root, cross_signed_extensions) ||
-	    X509_sign(x509, key, EVP_sha256()) == 0)
+	    X509_sign(x509, signing_key, EVP_sha256()) == 0)
 		return pki_openssl_error(err, SW_EINTERNAL, "cannot sign the new root certificate");
 	*ret_cert = cert_to_pem(x509);
 	return *ret_cert != NULL
@@ -343,16 +343,16 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	     struct sw_error *err)
 {
 	auto_x509 *ca = read_cert(ca_cert, err);
-	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
+	auto_pkey *signing_key = ca != NULL ? read_key(ca_key, err) : NULL;
 	auto_req *req = NULL;
-	EVP_PKEY *subject_key = key != NULL ? verified_csr_key(csr, &req, err) : NULL;
+	EVP_PKEY *subject_key = signing_key != NULL ? verified_csr_key(csr, &req, err) : NULL;
 	auto_x509 *x509 = X509_new();
 	int64_t now_s = sw_wall_ms() / 1000, not_after_s = now_s + lifetime_ms / 1000;
 	char *pem;
 
 	if (subject_key == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (X509_check_private_key(ca, key) != 1)
+	if (X509_check_private_key(ca, signing_key) != 1)
 		return pki_openssl_error(err, SW_EINVAL,
 					 "the CA's key does not belong to its certificate");
 	if (not_after_s > unix_seconds(X509_get0_notAfter(ca)))
@@ -362,7 +362,7 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	    !set_validity(x509, now_s - HOUR_S, not_after_s) ||
 	    X509_set_issuer_name(x509, X509_get_subject_name(ca)) != 1 ||
 	    X509_set_pubkey(x509, subject_key) != 1 || !add_extensions(x509, ca, leaf_extensions) ||
-	    X509_sign(x509, key, EVP_sha256()) == 0)
+	    X509_sign(x509, signing_key, EVP_sha256()) == 0)
 		return pki_openssl_error(err, SW_EINTERNAL, "cannot sign a certificate for %s", cn);
 	pem = cert_to_pem(x509);
 	if (pem == NULL)
@@ -411,7 +411,7 @@ int pki_cert_info_from_x509(const X509 *x509, struct pki_cert_info *ret, struct 
 		return sw_fail(err, SW_EINVAL, "the certificate's serial number is too long");
 	sw_hex(ASN1_STRING_get0_data(serial), (size_t)ASN1_STRING_length(serial), info.serial);
 	info.not_before_ms = unix_seconds(X509_get0_notBefore(x509)) * 1000;
-	info.issued_ms = info.not_before_ms + HOUR_S * 1000;
+	info.issued_ms = info.not_before_ms + HOUR_S * 1000; /* undoes the backdating */
 	info.not_after_ms = unix_seconds(X509_get0_notAfter(x509)) * 1000;
 	if (X509_pubkey_digest(x509, EVP_sha256(), info.key_digest, NULL) != 1)
 		return pki_openssl_error(err, SW_EINVAL, "the certificate's key can't be read");
@@ -432,14 +432,14 @@ int pki_extend_validity(const char *ca_cert, const char *ca_key, const char *cer
 			int64_t lifetime_ms, char **ret_cert, struct sw_error *err)
 {
 	auto_x509 *ca = read_cert(ca_cert, err);
-	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
-	auto_x509 *x509 = key != NULL ? read_cert(cert, err) : NULL;
+	auto_pkey *signing_key = ca != NULL ? read_key(ca_key, err) : NULL;
+	auto_x509 *x509 = signing_key != NULL ? read_cert(cert, err) : NULL;
 	int64_t now_s = sw_wall_ms() / 1000, not_before_s = now_s - HOUR_S,
 		not_after_s = now_s + lifetime_ms / 1000;
 
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (X509_check_private_key(ca, key) != 1)
+	if (X509_check_private_key(ca, signing_key) != 1)
 		return pki_openssl_error(err, SW_EINVAL,
 					 "the CA's key does not belong to its certificate");
 	/* Never shorten the validity period at either end, because our clock may be wrong. */
@@ -448,7 +448,7 @@ int pki_extend_validity(const char *ca_cert, const char *ca_key, const char *cer
 	if (unix_seconds(X509_get0_notAfter(x509)) > not_after_s)
 		not_after_s = unix_seconds(X509_get0_notAfter(x509));
 	if (!set_random_serial(x509) || !set_validity(x509, not_before_s, not_after_s) ||
-	    X509_sign(x509, key, EVP_sha256()) == 0)
+	    X509_sign(x509, signing_key, EVP_sha256()) == 0)
 		return pki_openssl_error(err, SW_EINTERNAL,
 					 "cannot extend the certificate's validity");
 	*ret_cert = cert_to_pem(x509);

@@ -43,7 +43,7 @@ static bool is_same_host(const struct conn *a, const struct conn *b)
 /* The older connection is evicted first, unless it has sent data and the newer one has not. */
 static bool should_evict_older_first(const struct conn *older, const struct conn *newer)
 {
-	return !older->received_data || newer->received_data;
+	return !older->has_received_data || newer->has_received_data;
 }
 
 /* Makes room for the new connection `c`, if there are too many anonymous connections. */

@@ -207,7 +207,7 @@ static bool gather_output(struct conn *c, bool *ret_has_more)
 {
 	uint8_t record[TLS_RECORD_SIZE];
 	const uint8_t *p;
-	size_t used = 0;
+	size_t record_len = 0;
 	ssize_t n = 0;
 
 	while (c->unwritten_bytes + BIO_ctrl_pending(c->out) < RPC_QUEUE_BYTES) {
@@ -215,15 +215,15 @@ static bool gather_output(struct conn *c, bool *ret_has_more)
 		if (n <= 0)
 			break;
 		for (size_t offset = 0; offset < (size_t)n;) {
-			size_t space = TLS_RECORD_SIZE - used, left = (size_t)n - offset;
-			size_t count = left < space ? left : space;
+			size_t space = TLS_RECORD_SIZE - record_len, n_left = (size_t)n - offset;
+			size_t n_to_copy = n_left < space ? n_left : space;
 
-			memcpy(record + used, p + offset, count);
-			used += count;
-			offset += count;
-			if (used == TLS_RECORD_SIZE && !write_record(c, record, used))
+			memcpy(record + record_len, p + offset, n_to_copy);
+			record_len += n_to_copy;
+			offset += n_to_copy;
+			if (record_len == TLS_RECORD_SIZE && !write_record(c, record, record_len))
 				return false;
-			used %= TLS_RECORD_SIZE;
+			record_len %= TLS_RECORD_SIZE;
 		}
 	}
 	if (n < 0) {
@@ -231,7 +231,7 @@ static bool gather_output(struct conn *c, bool *ret_has_more)
 		return false;
 	}
 	*ret_has_more = n > 0;
-	return write_record(c, record, used);
+	return write_record(c, record, record_len);
 }
 
 /*
@@ -419,7 +419,7 @@ void conn_receive(struct conn *c, const void *p, size_t n)
 		return;
 	c->last_received_ms = uv_now(c->reactor->loop);
 	c->ping_pending = false;
-	c->received_data = true;
+	c->has_received_data = true;
 	if (c->ssl == NULL) {
 		receive_plaintext(c, p, n);
 		return;
@@ -491,7 +491,7 @@ static void check_keepalive(struct conn *c)
 	c->ping_pending = true;
 	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, NULL);
 	conn_schedule_flush(c);
-	/* If the keepalive interval is short, the peer also gets less time to answer. */
+	/* The peer gets 1.5 keepalive intervals to answer, but at most RPC_PING_TIMEOUT_MS. */
 	sw_timer_set(&c->timer, c->keepalive_ms * 3 / 2 < RPC_PING_TIMEOUT_MS
 					? c->keepalive_ms * 3 / 2
 					: RPC_PING_TIMEOUT_MS);

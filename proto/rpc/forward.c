@@ -88,7 +88,7 @@ struct forwarded_call {
 	/* The remaining members are for calls to the leader; `server` is NULL for other calls. */
 	struct sw_list link; /* in server->forwarded_calls */
 	struct rpc_server *server;
-	char *caller_key; /* the caller's key in server->calls_per_caller */
+	char *caller_key; /* identifies the caller in server->calls_per_caller */
 	struct rpc_channel *upstream_channel;
 	uint8_t *request; /* the call's only request message; NULL until it has arrived */
 	size_t request_size;
@@ -105,7 +105,7 @@ static char *make_caller_key(const struct rpc_peer *p)
 	return sw_strndup(p->address, address_host_length(p->address));
 }
 
-static size_t max_calls(const struct rpc_peer *p)
+static size_t max_calls_for_caller(const struct rpc_peer *p)
 {
 	if (p->role == RPC_ROLE_NONE)
 		return MAX_CALLS_PER_ANONYMOUS_HOST;
@@ -408,16 +408,17 @@ static void recheck_leader(struct forwarded_call *f)
 	}
 }
 
-static int check_limits(struct forwarded_call *f, struct sw_error *err)
+static int count_call_and_check_limits(struct forwarded_call *f, struct sw_error *err)
 {
-	size_t n = adjust_call_count(f, 1), max = max_calls(rpc_stream_peer(f->caller_stream));
+	size_t n_calls = adjust_call_count(f, 1),
+	       max_calls = max_calls_for_caller(rpc_stream_peer(f->caller_stream));
 
 	if (f->server->n_forwarded_calls > MAX_FORWARDED_CALLS)
 		return sw_fail(err, SW_EFULL, "already forwarding %d calls to the leader",
 			       MAX_FORWARDED_CALLS);
-	if (n > max)
+	if (n_calls > max_calls)
 		return sw_fail(err, SW_EFULL,
-			       "%zu calls from %s to the leader are already in progress", max,
+			       "%zu calls from %s to the leader are already in progress", max_calls,
 			       f->caller_key);
 	return 0;
 }
@@ -432,7 +433,7 @@ void forward_to_leader(struct rpc_stream *s)
 	f->caller_key = make_caller_key(rpc_stream_peer(s));
 	f->server->n_forwarded_calls++;
 	sw_list_append(&s->server->forwarded_calls, &f->link);
-	if (check_limits(f, &err) != 0) {
+	if (count_call_and_check_limits(f, &err) != 0) {
 		finish_forwarded_call(f, &err);
 		return;
 	}

@@ -14,16 +14,16 @@
  * The name "" means the whole server. Any other name must identify a service that has at least one
  * registered method.
  */
-static bool is_known_service(const struct rpc_server *s, const char *service)
+static bool is_known_service(const struct rpc_server *server, const char *service)
 {
-	size_t n = strlen(service);
+	size_t name_len = strlen(service);
 
-	if (n == 0)
+	if (name_len == 0)
 		return true;
-	for (size_t i = 0; i < s->methods.n_entries; i++) {
-		const char *path = s->methods.entries[i].key;
+	for (size_t i = 0; i < server->methods.n_entries; i++) {
+		const char *path = server->methods.entries[i].key;
 
-		if (strncmp(path + 1, service, n) == 0 && path[n + 1] == '/')
+		if (strncmp(path + 1, service, name_len) == 0 && path[name_len + 1] == '/')
 			return true;
 	}
 	return false;
@@ -81,23 +81,23 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		rpc_stream_cancel(s);
 }
 
-void health_notify_watchers(struct rpc_server *s)
+void health_notify_watchers(struct rpc_server *server)
 {
-	sw_list_each_safe (l, &s->health_watchers) {
+	sw_list_each_safe (l, &server->health_watchers) {
 		struct rpc_stream *watcher = sw_list_entry(l, struct rpc_stream, health_watch_link);
 
 		/* Drop a client that has let its queue fill up with unread updates. */
-		if (!send_status(watcher, s->serving ? SERVING : NOT_SERVING))
+		if (!send_status(watcher, server->serving ? SERVING : NOT_SERVING))
 			rpc_stream_cancel(watcher);
 	}
 }
 
-void rpc_server_set_serving(struct rpc_server *s, bool serving)
+void rpc_server_set_serving(struct rpc_server *server, bool serving)
 {
-	if (s->serving == serving)
+	if (server->serving == serving)
 		return;
-	s->serving = serving;
-	health_notify_watchers(s);
+	server->serving = serving;
+	health_notify_watchers(server);
 }
 
 #define ALL_ROLES                                                                 \

@@ -135,7 +135,7 @@ struct conn {
 	bool drain_acked;           /* the peer has answered that PING */
 	bool ping_pending;          /* a keepalive PING is unanswered */
 	bool refused;               /* conn_refuse was called, so reading has stopped */
-	bool received_data;         /* the peer has sent something */
+	bool has_received_data;     /* the peer has sent something */
 	bool peer_distrusts_our_ca; /* client: the server does not trust our root CA */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool peer_root_is_untrusted;
@@ -386,7 +386,7 @@ void server_invoke_handler(struct rpc_stream *s, const ProtobufCMessage *m);
 struct conn *server_new_conn(struct rpc_server *s);
 
 extern const struct rpc_method health_methods[];
-void health_notify_watchers(struct rpc_server *s);
+void health_notify_watchers(struct rpc_server *server);
 
 /* ---- forward.c ---- */
 

@@ -216,7 +216,7 @@ int rpc_server_port(const struct rpc_server *s);
  * those that the old leader did not answer.
  */
 void rpc_server_leader_changed(struct rpc_server *s);
-void rpc_server_set_serving(struct rpc_server *s, bool serving); /* for health checks */
+void rpc_server_set_serving(struct rpc_server *server, bool serving); /* for health checks */
 /**
  * Call this when a node or an operator has been removed, a role has changed, or a root certificate
  * is no longer trusted. `admit_peer` is called again for every connection. If it refuses a peer,

@@ -60,31 +60,31 @@ static int load_trusted_roots(SSL_CTX *ctx, const char *ca_pem, struct sw_error 
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(ctx);
 	BIO *bio = BIO_new_mem_buf(ca_pem, -1);
-	unsigned n = 0;
+	unsigned n_roots = 0;
 	bool ok = true;
 	X509 *x509;
 
 	while (ok && (x509 = PEM_read_bio_X509(bio, NULL, NULL, (void *)"")) != NULL) {
 		ok = X509_STORE_add_cert(store, x509) == 1 && SSL_CTX_add_client_CA(ctx, x509) == 1;
 		X509_free(x509);
-		n++;
+		n_roots++;
 	}
 	BIO_free(bio);
-	if (!ok || n == 0)
+	if (!ok || n_roots == 0)
 		return pki_openssl_error(err, SW_EINVAL, "cannot use the CA certificate");
 	ERR_clear_error();
 	return 0;
 }
 
 /* Selects h2 from the client's length-prefixed protocol names. Without h2, the handshake fails. */
-static int tls_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *n_out,
-		       const unsigned char *in, unsigned n_in, void *arg)
+static int tls_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len,
+		       const unsigned char *in, unsigned in_len, void *arg)
 {
 	(void)ssl, (void)arg;
-	for (unsigned i = 0; i < n_in; i += 1U + in[i]) {
-		if (in[i] == 2 && i + 2 < n_in && in[i + 1] == 'h' && in[i + 2] == '2') {
+	for (unsigned i = 0; i < in_len; i += 1U + in[i]) {
+		if (in[i] == 2 && i + 2 < in_len && in[i + 1] == 'h' && in[i + 2] == '2') {
 			*out = in + i + 1;
-			*n_out = 2;
+			*out_len = 2;
 			return SSL_TLSEXT_ERR_OK;
 		}
 	}

@@ -35,7 +35,7 @@ struct entry {
 	uint64_t size;
 	int64_t mtime; /* seconds; not part of any digest */
 	uint8_t digest[SW_SHA256_SIZE];
-	uint32_t index; /* the entry's position in the client's list */
+	uint32_t client_index; /* the entry's position in the client's list */
 };
 
 struct bld_context {
@@ -103,20 +103,21 @@ void bld_context_free(struct bld_context *c)
 
 static bool is_valid_path(const char *path)
 {
-	sw_autofree char *clean = bld_path_clean(path);
+	sw_autofree char *clean_path = bld_path_clean(path);
 
 	return *path != 0 && *path != '/' && strlen(path) <= BLD_CONTEXT_PATH_MAX &&
-	       sw_streq(clean, path) && !sw_streq(path, ".") && !sw_streq(path, "..") &&
+	       sw_streq(clean_path, path) && !sw_streq(path, ".") && !sw_streq(path, "..") &&
 	       sw_skip_prefix(path, "../") == NULL;
 }
 
 /* Counts an entry against the quota. Fails if the quota would be exceeded. */
 static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *err)
 {
-	size_t n = atomic_fetch_add(&total_entries, 1) + 1;
-	size_t total_bytes = atomic_fetch_add(&total_path_bytes, bytes) + bytes;
+	size_t new_total_entries = atomic_fetch_add(&total_entries, 1) + 1;
+	size_t new_total_bytes = atomic_fetch_add(&total_path_bytes, bytes) + bytes;
 
-	if (n <= BLD_CONTEXT_ENTRIES_MAX && total_bytes <= BLD_CONTEXT_PATH_BYTES_QUOTA) {
+	if (new_total_entries <= BLD_CONTEXT_ENTRIES_MAX &&
+	    new_total_bytes <= BLD_CONTEXT_PATH_BYTES_QUOTA) {
 		c->path_bytes += bytes;
 		return 0;
 	}
@@ -133,7 +134,7 @@ int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64
 		    int64_t mtime, const char *digest_hex, const char *target, struct sw_error *err)
 {
 	struct entry e = {
-		.mode = mode, .size = size, .mtime = mtime, .index = (uint32_t)c->n_entries};
+		.mode = mode, .size = size, .mtime = mtime, .client_index = (uint32_t)c->n_entries};
 	int rc;
 
 	if (!is_valid_path(path))
@@ -168,7 +169,7 @@ int bld_context_finalize(struct bld_context *c, struct sw_error *err)
 		qsort(c->entries, c->n_entries, sizeof *c->entries, compare_paths);
 	c->sorted_index = sw_new_n(uint32_t, c->n_entries + 1);
 	for (size_t i = 0; i < c->n_entries; i++) {
-		c->sorted_index[c->entries[i].index] = (uint32_t)i;
+		c->sorted_index[c->entries[i].client_index] = (uint32_t)i;
 		if (i > 0 && sw_streq(c->entries[i - 1].path, c->entries[i].path))
 			return sw_fail(err, SW_EINVAL, "context: %.200s is listed twice",
 				       c->entries[i].path);
@@ -239,7 +240,7 @@ size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t 
 		if ((i > 0 && compare_digest_and_mode(&files[i - 1], &files[i]) == 0) ||
 		    touch_if_in_pool(c, files[i]))
 			continue;
-		(*ret)[n_missing++] = files[i]->index;
+		(*ret)[n_missing++] = files[i]->client_index;
 		*ret_bytes = files[i]->size <= UINT64_MAX - *ret_bytes ? *ret_bytes + files[i]->size
 								       : UINT64_MAX;
 	}
@@ -321,8 +322,8 @@ int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p
 
 int64_t bld_context_mtime(const struct bld_context *c, const char *path)
 {
-	sw_autofree char *clean = bld_path_clean(path);
-	const struct entry *e = find_entry(c, clean);
+	sw_autofree char *clean_path = bld_path_clean(path);
+	const struct entry *e = find_entry(c, clean_path);
 
 	return e != NULL && e->mtime > 0 ? e->mtime : -1;
 }
@@ -330,11 +331,11 @@ int64_t bld_context_mtime(const struct bld_context *c, const char *path)
 int bld_context_read_file(const struct bld_context *c, const char *path, size_t max_bytes,
 			  char **ret, size_t *ret_n, struct sw_error *err)
 {
-	sw_autofree char *clean = bld_path_clean(path);
-	const struct entry *e = find_entry(c, clean);
+	sw_autofree char *clean_path = bld_path_clean(path);
+	const struct entry *e = find_entry(c, clean_path);
 
 	if (e == NULL || !S_ISREG(e->mode))
-		return sw_fail(err, SW_ENOTFOUND, "the context has no file %s", clean);
+		return sw_fail(err, SW_ENOTFOUND, "the context has no file %s", clean_path);
 	sw_autofree char *pool_file = pool_path(c, e);
 	return sw_read_file(pool_file, max_bytes, ret, ret_n, err);
 }
@@ -422,8 +423,9 @@ static bool passes_through_symlink(const struct bld_context *c, const char *path
 int bld_context_digest(const struct bld_context *c, const char *pattern,
 		       const struct bld_ignore *exclude, char *hex, struct sw_error *err)
 {
-	sw_autofree char *rooted = sw_asprintf("/%s", pattern), *clean = bld_path_clean(rooted);
-	const char *path = clean + 1;
+	sw_autofree char *absolute_pattern = sw_asprintf("/%s", pattern),
+			 *clean_path = bld_path_clean(absolute_pattern);
+	const char *path = clean_path + 1;
 	struct sw_sha256 *hash = sw_sha256_new();
 	uint8_t digest[SW_SHA256_SIZE];
 	struct bld_glob *glob = NULL;
@@ -485,23 +487,23 @@ static int make_parents(int root_fd, const char *path, struct sw_error *err)
  */
 static int replace_with_copy(const char *path, struct sw_error *err)
 {
-	sw_autofree char *tmp = sw_asprintf("%s.XXXXXX", path);
+	sw_autofree char *tmp_path = sw_asprintf("%s.XXXXXX", path);
 	sw_autoclose int in = open(path, O_RDONLY | O_CLOEXEC), out = -1;
 	struct stat st;
 	ssize_t n = -1;
 
 	if (in < 0 || fstat(in, &st) < 0)
 		return sw_fail_sys(err, errno, "open %s", path);
-	out = mkostemp(tmp, O_CLOEXEC);
+	out = mkostemp(tmp_path, O_CLOEXEC);
 	if (out < 0)
-		return sw_fail_sys(err, errno, "create %s", tmp);
+		return sw_fail_sys(err, errno, "create %s", tmp_path);
 	do
 		n = sendfile(out, in, NULL, SENDFILE_MAX_BYTES);
 	while (n > 0 || (n < 0 && errno == EINTR));
-	if (n == 0 && fchmod(out, st.st_mode & 07777) == 0 && rename(tmp, path) == 0)
+	if (n == 0 && fchmod(out, st.st_mode & 07777) == 0 && rename(tmp_path, path) == 0)
 		return 0;
 	sw_fail_sys(err, errno, "copy %s", path);
-	unlink(tmp);
+	unlink(tmp_path);
 	return err->code;
 }
 
@@ -558,18 +560,18 @@ static int make_tree(const struct bld_context *c, const char *dir, struct sw_err
 int bld_context_get_or_create_dir(struct bld_context *c, struct img_store *store, const char **ret,
 				  struct sw_error *err)
 {
-	sw_autofree char *tmp = NULL;
+	sw_autofree char *tmp_dir = NULL;
 	int rc = 0;
 
 	pthread_mutex_lock(&c->lock);
 	if (c->tree_dir == NULL) {
-		rc = img_store_create_tmp_dir(store, &tmp, err);
+		rc = img_store_create_tmp_dir(store, &tmp_dir, err);
 		if (rc == 0)
-			rc = make_tree(c, tmp, err);
+			rc = make_tree(c, tmp_dir, err);
 		if (rc == 0)
-			c->tree_dir = take_ptr(&tmp);
-		else if (tmp != NULL)
-			img_store_remove_tmp_dir(tmp);
+			c->tree_dir = take_ptr(&tmp_dir);
+		else if (tmp_dir != NULL)
+			img_store_remove_tmp_dir(tmp_dir);
 	}
 	*ret = c->tree_dir;
 	pthread_mutex_unlock(&c->lock);

@@ -78,21 +78,22 @@ void bld_image_fini(struct bld_image *image)
 	*image = (struct bld_image){0};
 }
 
-json_t *bld_image_run_config(const struct bld_image *image)
+json_t *bld_image_get_run_config(const struct bld_image *image)
 {
 	return json_object_get(image->oci_config, "config");
 }
 
-const char *bld_image_run_config_string(const struct bld_image *image, const char *key)
+const char *bld_image_get_run_config_string(const struct bld_image *image, const char *key)
 {
-	const char *value = json_string_value(json_object_get(bld_image_run_config(image), key));
+	const char *value =
+		json_string_value(json_object_get(bld_image_get_run_config(image), key));
 
 	return value != NULL ? value : "";
 }
 
 const char *bld_image_workdir(const struct bld_image *image)
 {
-	const char *workdir = bld_image_run_config_string(image, "WorkingDir");
+	const char *workdir = bld_image_get_run_config_string(image, "WorkingDir");
 
 	return *workdir != 0 ? workdir : "/";
 }
@@ -101,21 +102,21 @@ const char *bld_image_workdir(const struct bld_image *image)
 
 const char *bld_env_get(char *const *list, const char *name)
 {
-	size_t n = strlen(name);
+	size_t name_len = strlen(name);
 
 	for (; list != NULL && *list != NULL; list++)
-		if (strncmp(*list, name, n) == 0 && (*list)[n] == '=')
-			return *list + n + 1;
+		if (strncmp(*list, name, name_len) == 0 && (*list)[name_len] == '=')
+			return *list + name_len + 1;
 	return NULL;
 }
 
 void bld_env_set(char ***list, const char *name, const char *value)
 {
-	size_t n = strlen(name);
+	size_t name_len = strlen(name);
 	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
 
 	for (char **entry = *list; entry != NULL && *entry != NULL; entry++) {
-		if (strncmp(*entry, name, n) == 0 && (*entry)[n] == '=') {
+		if (strncmp(*entry, name, name_len) == 0 && (*entry)[name_len] == '=') {
 			free(*entry);
 			*entry = take_ptr(&text);
 			return;
@@ -127,13 +128,13 @@ void bld_env_set(char ***list, const char *name, const char *value)
 static const char *image_env_get(const struct bld_image *image, const char *name)
 {
 	json_t *entry;
-	size_t k, n = strlen(name);
+	size_t k, name_len = strlen(name);
 
-	json_array_foreach (json_object_get(bld_image_run_config(image), "Env"), k, entry) {
+	json_array_foreach (json_object_get(bld_image_get_run_config(image), "Env"), k, entry) {
 		const char *text = json_string_value(entry);
 
-		if (text != NULL && strncmp(text, name, n) == 0 && text[n] == '=')
-			return text + n + 1;
+		if (text != NULL && strncmp(text, name, name_len) == 0 && text[name_len] == '=')
+			return text + name_len + 1;
 	}
 	return NULL;
 }
@@ -156,7 +157,7 @@ char **bld_image_env(const struct bld_image *image)
 	json_t *entry;
 	size_t k;
 
-	json_array_foreach (json_object_get(bld_image_run_config(image), "Env"), k, entry)
+	json_array_foreach (json_object_get(bld_image_get_run_config(image), "Env"), k, entry)
 		if (json_is_string(entry))
 			env = sw_strv_add(env, json_string_value(entry));
 	for (char **arg = image->arg_vars; arg != NULL && *arg != NULL; arg++) {
@@ -172,7 +173,7 @@ char **bld_image_env(const struct bld_image *image)
 
 char **bld_image_shell(const struct bld_image *image)
 {
-	json_t *array = json_object_get(bld_image_run_config(image), "Shell"), *word;
+	json_t *array = json_object_get(bld_image_get_run_config(image), "Shell"), *word;
 	char **shell = NULL;
 	size_t k;
 
@@ -234,7 +235,7 @@ static int expand_word(struct apply_ctx *a, const char *text, char **ret)
 
 static json_t *ensure_config_object(struct apply_ctx *a, const char *key)
 {
-	json_t *config = bld_image_run_config(a->image), *object = json_object_get(config, key);
+	json_t *config = bld_image_get_run_config(a->image), *object = json_object_get(config, key);
 
 	if (!json_is_object(object)) {
 		object = json_object();
@@ -245,10 +246,10 @@ static json_t *ensure_config_object(struct apply_ctx *a, const char *key)
 
 static int set_env(struct apply_ctx *a, const char *name, const char *value)
 {
-	json_t *config = bld_image_run_config(a->image), *env = json_object_get(config, "Env"),
+	json_t *config = bld_image_get_run_config(a->image), *env = json_object_get(config, "Env"),
 	       *entry;
 	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
-	size_t k, n = strlen(name);
+	size_t k, name_len = strlen(name);
 
 	if (sw_utf8_check_variable(text, a->err) < 0)
 		return sw_wrap(a->err, "ENV");
@@ -259,7 +260,8 @@ static int set_env(struct apply_ctx *a, const char *name, const char *value)
 	json_array_foreach (env, k, entry) {
 		const char *existing = json_string_value(entry);
 
-		if (existing != NULL && strncmp(existing, name, n) == 0 && existing[n] == '=') {
+		if (existing != NULL && strncmp(existing, name, name_len) == 0 &&
+		    existing[name_len] == '=') {
 			json_array_set_new(env, k, json_string(text));
 			return 0;
 		}
@@ -331,7 +333,7 @@ static json_t *command_json(const struct apply_ctx *a, size_t first)
  */
 static int apply_cmd_or_entrypoint(struct apply_ctx *a)
 {
-	json_t *config = bld_image_run_config(a->image);
+	json_t *config = bld_image_get_run_config(a->image);
 
 	if (check_args_utf8(a) < 0)
 		return a->err->code;
@@ -361,7 +363,7 @@ static int apply_healthcheck(struct apply_ctx *a)
 	if (check_args_utf8(a) < 0)
 		return a->err->code;
 	if (strcasecmp(a->instr->node->args[0], "NONE") == 0) {
-		json_object_set_new(bld_image_run_config(a->image), "Healthcheck",
+		json_object_set_new(bld_image_get_run_config(a->image), "Healthcheck",
 				    json_pack("{s:[s]}", "Test", "NONE"));
 		return 0;
 	}
@@ -375,16 +377,16 @@ static int apply_healthcheck(struct apply_ctx *a)
 					    json_integer((json_int_t)durations[k].ns));
 	if (h->retries != 0)
 		json_object_set_new(healthcheck, "Retries", json_integer(h->retries));
-	json_object_set_new(bld_image_run_config(a->image), "Healthcheck", healthcheck);
+	json_object_set_new(bld_image_get_run_config(a->image), "Healthcheck", healthcheck);
 	return 0;
 }
 
 /* Exposes a port or a range, such as "80", "80/tcp" or "8000-8010/udp". */
 static int expose_port_range(struct apply_ctx *a, const char *text)
 {
-	size_t n = strcspn(text, "/");
-	const char *proto = text[n] == '/' ? text + n + 1 : "tcp";
-	sw_autofree char *range = sw_strndup(text, n);
+	size_t range_len = strcspn(text, "/");
+	const char *proto = text[range_len] == '/' ? text + range_len + 1 : "tcp";
+	sw_autofree char *range = sw_strndup(text, range_len);
 	char *dash = strchr(range, '-'), lower_proto[8] = "";
 	uint64_t first, last;
 
@@ -442,7 +444,7 @@ static int apply_volumes(struct apply_ctx *a)
 /* Handles MAINTAINER, USER and STOPSIGNAL. */
 static int apply_single_value(struct apply_ctx *a)
 {
-	json_t *config = bld_image_run_config(a->image);
+	json_t *config = bld_image_get_run_config(a->image);
 	sw_autofree char *value = NULL;
 	int rc = 0;
 
@@ -472,13 +474,14 @@ static int apply_shell(struct apply_ctx *a)
 	shell = json_array();
 	for (char **arg = a->instr->node->args; *arg != NULL; arg++)
 		json_array_append_new(shell, json_string(*arg));
-	json_object_set_new(bld_image_run_config(a->image), "Shell", shell);
+	json_object_set_new(bld_image_get_run_config(a->image), "Shell", shell);
 	return 0;
 }
 
 static int apply_onbuild(struct apply_ctx *a)
 {
-	json_t *config = bld_image_run_config(a->image), *list = json_object_get(config, "OnBuild");
+	json_t *config = bld_image_get_run_config(a->image),
+	       *list = json_object_get(config, "OnBuild");
 	sw_autofree char *text = bld_instr_onbuild_trigger(a->instr);
 
 	if (check_utf8(a, text, "the text") < 0)
@@ -525,7 +528,7 @@ bool bld_image_try_apply_instr(struct bld_image *image, const struct bld_instr *
 
 char **bld_image_take_onbuild_triggers(struct bld_image *image)
 {
-	json_t *config = bld_image_run_config(image), *trigger;
+	json_t *config = bld_image_get_run_config(image), *trigger;
 	char **triggers = NULL;
 	size_t k;
 

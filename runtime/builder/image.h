@@ -25,9 +25,9 @@ void bld_image_clone(struct bld_image *to, const struct bld_image *from);
 void bld_image_fini(struct bld_image *image);
 
 /** Returns the document's "config" object, which holds the settings for running the image. */
-json_t *bld_image_run_config(const struct bld_image *image);
-/** Returns a string field of "config", or "" if it is missing. */
-const char *bld_image_run_config_string(const struct bld_image *image, const char *key);
+json_t *bld_image_get_run_config(const struct bld_image *image);
+/** Returns a string field of the "config" object, or "" if the field is missing. */
+const char *bld_image_get_run_config_string(const struct bld_image *image, const char *key);
 /**
  * Looks up a variable in the image's environment, then in the ARGs. If the variable is unset, adds
  * its name to `unset_vars` and returns NULL. This function is the callback for variable expansion;

@@ -35,7 +35,8 @@ static int write_script(struct run *r, const struct bld_root *root)
 		return 0;
 	rc = write_bundle_file(r, "script", r->script, 0755);
 	if (rc == 0)
-		run_mounts_add_bind(r, root, take_ptr(&path), "/dev/pipes/script", true);
+		run_mounts_add_bind(r, root, take_ptr(&path), "/dev/pipes/script",
+				    /* read_only */ true);
 	return rc;
 }
 
@@ -107,8 +108,8 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 					.host_caps = rt_host_caps(),
 					.host_open_files_limit = rt_host_open_files_limit(),
 					.apparmor_profile = rt_apparmor_profile()};
-	int rc = rt_user_resolve(bld_image_run_config_string(s->image, "User"), NULL, passwd, group,
-				 &user, s->err);
+	int rc = rt_user_resolve(bld_image_get_run_config_string(s->image, "User"), NULL, passwd,
+				 group, &user, s->err);
 
 	fill_task_spec(r, &task, &container, &limits, mounts, mount_ptrs);
 	if (rc == 0)

@@ -526,7 +526,7 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	if (rc == 0 && chown(path, m->uid, m->gid) < 0)
 		rc = sw_fail_sys(s->err, errno, "chown a secret");
 	if (rc == 0)
-		run_mounts_add_bind(r, root, take_ptr(&path), m->target, true);
+		run_mounts_add_bind(r, root, take_ptr(&path), m->target, /* read_only */ true);
 	return rc;
 }
 
@@ -550,7 +550,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 			rc = bind_secret(r, root, m);
 			break;
 		case MOUNT_TMPFS:
-			record_temp_mount_points(r, root, m->target, true);
+			record_temp_mount_points(r, root, m->target, /* read_only */ true);
 			break;
 		}
 	}

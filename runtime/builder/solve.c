@@ -68,7 +68,7 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 	int rc;
 
 	for (char *const *label = b->options->labels; label != NULL && *label != NULL; label++) {
-		json_t *labels = json_object_get(bld_image_run_config(image), "Labels");
+		json_t *labels = json_object_get(bld_image_get_run_config(image), "Labels");
 		sw_autofree char *key = sw_strndup(*label, strcspn(*label, "="));
 		const char *eq = strchr(*label, '=');
 
@@ -77,7 +77,7 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 			return rc;
 		if (!json_is_object(labels)) {
 			labels = json_object();
-			json_object_set_new(bld_image_run_config(image), "Labels", labels);
+			json_object_set_new(bld_image_get_run_config(image), "Labels", labels);
 		}
 		json_object_set_new(labels, key, json_string(eq != NULL ? eq + 1 : ""));
 	}

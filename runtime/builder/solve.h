@@ -84,7 +84,7 @@ struct bld_options {
 	const char *network;       /* "default" (or ""), "none" or "host" */
 	const char *platform;      /* "" means this machine's platform */
 	int64_t source_date_epoch; /* in seconds, or IMG_KEEP_TIMESTAMPS if unset */
-	/* Memory (bytes) and CPU (billionths of a CPU) limits for each RUN; 0 means no limit. */
+	/* Limits for each RUN step, in bytes and in billionths of a CPU; 0 means no limit. */
 	uint64_t memory, nano_cpus;
 };
 

@@ -11,7 +11,7 @@ struct step;
 
 struct source {
 	struct bld_context *context; /* NULL if the source consists of layers */
-	char **layers;               /* diff IDs, lowest first; source_fini frees them */
+	char **layers;               /* diff IDs, bottom layer first; source_fini frees them */
 };
 
 /**

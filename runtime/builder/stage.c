@@ -27,7 +27,7 @@ static const char *scope_get_var(void *ctx, const char *name)
 static char **predefined_args(const struct build *b)
 {
 	static const char *const prefixes[] = {"BUILD", "TARGET"};
-	struct img_platform host = img_platform_host();
+	struct img_platform host_platform = img_platform_host();
 	char **args = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(prefixes); i++) {
@@ -36,12 +36,16 @@ static char **predefined_args(const struct build *b)
 			char *value;
 		} platform_vars[] = {
 			{"PLATFORM",
-			 sw_asprintf("%s/%s%s%s", host.os, host.arch,
-				     *host.variant != 0 && !sw_streq(host.arch, "arm64") ? "/" : "",
-				     !sw_streq(host.arch, "arm64") ? host.variant : "")},
-			{"OS", sw_strdup(host.os)},
-			{"ARCH", sw_strdup(host.arch)},
-			{"VARIANT", sw_strdup(host.variant)},
+			 sw_asprintf("%s/%s%s%s", host_platform.os, host_platform.arch,
+				     *host_platform.variant != 0 &&
+						     !sw_streq(host_platform.arch, "arm64")
+					     ? "/"
+					     : "",
+				     !sw_streq(host_platform.arch, "arm64") ? host_platform.variant
+									    : "")},
+			{"OS", sw_strdup(host_platform.os)},
+			{"ARCH", sw_strdup(host_platform.arch)},
+			{"VARIANT", sw_strdup(host_platform.variant)},
 		};
 
 		for (size_t k = 0; k < SW_COUNT(platform_vars); k++) {
@@ -169,10 +173,11 @@ int stage_load_image(struct step *s, const char *name, struct bld_image *ret)
 
 static bool is_host_platform(const char *platform)
 {
-	struct img_platform host = img_platform_host();
+	struct img_platform host_platform = img_platform_host();
 	char **parts = sw_strv_split(platform, '/');
-	bool matches = *platform == 0 || (sw_strv_len(parts) >= 2 && sw_streq(parts[0], host.os) &&
-					  sw_streq(parts[1], host.arch));
+	bool matches = *platform == 0 ||
+		       (sw_strv_len(parts) >= 2 && sw_streq(parts[0], host_platform.os) &&
+			sw_streq(parts[1], host_platform.arch));
 
 	sw_strv_free(parts);
 	return matches;
@@ -335,23 +340,24 @@ static int run_onbuild_triggers(struct stage *stage, struct bld_image *image, st
 	int rc = 0;
 
 	for (char **trigger = triggers; rc == 0 && trigger != NULL && *trigger != NULL; trigger++) {
-		struct bld_dockerfile file;
+		struct bld_dockerfile parsed_trigger;
 		struct bld_instr instr;
 
-		rc = bld_dockerfile_parse(*trigger, strlen(*trigger), &file, NULL, err);
+		rc = bld_dockerfile_parse(*trigger, strlen(*trigger), &parsed_trigger, NULL, err);
 		if (rc < 0)
 			break;
-		for (size_t k = 0; rc == 0 && k < file.n_nodes; k++) {
-			file.nodes[k].pos = stage->build->program.stages[stage->index].node->pos;
-			rc = bld_instr_from_node(&file.nodes[k], &instr, err);
+		for (size_t k = 0; rc == 0 && k < parsed_trigger.n_nodes; k++) {
+			parsed_trigger.nodes[k].pos =
+				stage->build->program.stages[stage->index].node->pos;
+			rc = bld_instr_from_node(&parsed_trigger.nodes[k], &instr, err);
 			if (rc == 0 && instr.kind == BLD_FROM)
 				rc = sw_fail(err, SW_EINVAL,
 					     "FROM isn't allowed as an ONBUILD trigger");
 			if (rc == 0)
-				rc = execute_as_step(stage, image, &instr, file.escape, k + 1,
-						     file.n_nodes, err);
+				rc = execute_as_step(stage, image, &instr, parsed_trigger.escape,
+						     k + 1, parsed_trigger.n_nodes, err);
 		}
-		bld_dockerfile_fini(&file);
+		bld_dockerfile_fini(&parsed_trigger);
 		if (rc < 0)
 			sw_wrap(err, "in the base image's ONBUILD trigger");
 	}
@@ -403,20 +409,21 @@ static void *stage_thread(void *ctx)
 static void start_needed_stages(struct build *b, size_t index, bool *seen)
 {
 	const struct bld_stage *parsed = &b->program.stages[index];
-	int dependency = bld_stage_find(&b->program, parsed->base, index);
+	int dependency_index = bld_stage_find(&b->program, parsed->base, index);
 
 	if (seen[index])
 		return;
 	seen[index] = true;
-	if (dependency >= 0 && b->program.stages[dependency].name != NULL)
-		start_needed_stages(b, (size_t)dependency, seen);
+	if (dependency_index >= 0 && b->program.stages[dependency_index].name != NULL)
+		start_needed_stages(b, (size_t)dependency_index, seen);
 	for (size_t k = 0; k < parsed->n_instrs; k++) {
 		const char *from_flag = parsed->instrs[k].flag_values[BLD_FLAG_FROM];
 		const char *mount;
 
-		dependency = from_flag != NULL ? bld_stage_find(&b->program, from_flag, index) : -1;
-		if (dependency >= 0 && build_find_named_context(b, from_flag) == NULL)
-			start_needed_stages(b, (size_t)dependency, seen);
+		dependency_index =
+			from_flag != NULL ? bld_stage_find(&b->program, from_flag, index) : -1;
+		if (dependency_index >= 0 && build_find_named_context(b, from_flag) == NULL)
+			start_needed_stages(b, (size_t)dependency_index, seen);
 		for (size_t m = 0; (mount = bld_instr_nth_flag_value(&parsed->instrs[k],
 								     BLD_FLAG_MOUNT, m)) != NULL;
 		     m++) {
@@ -425,9 +432,10 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 			sw_autofree char *name =
 				value != NULL ? sw_strndup(value, strcspn(value, ",")) : NULL;
 
-			dependency = name != NULL ? bld_stage_find(&b->program, name, index) : -1;
-			if (dependency >= 0)
-				start_needed_stages(b, (size_t)dependency, seen);
+			dependency_index =
+				name != NULL ? bld_stage_find(&b->program, name, index) : -1;
+			if (dependency_index >= 0)
+				start_needed_stages(b, (size_t)dependency_index, seen);
 		}
 	}
 	start_thread(b, index);

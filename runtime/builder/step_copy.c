@@ -140,10 +140,10 @@ static int parse_dest(struct step *s, struct copy_instr *c, const char *arg)
 
 static int parse_mode(struct step *s, struct copy_instr *c)
 {
-	const char *flag = s->instr->flag_values[BLD_FLAG_CHMOD];
-	int rc = flag != NULL ? step_expand_word(s, flag, &c->mode_text) : 0;
+	const char *chmod_value = s->instr->flag_values[BLD_FLAG_CHMOD];
+	int rc = chmod_value != NULL ? step_expand_word(s, chmod_value, &c->mode_text) : 0;
 
-	return rc == 0 && flag != NULL ? bld_mode_parse(c->mode_text, &c->mode, s->err) : rc;
+	return rc == 0 && chmod_value != NULL ? bld_mode_parse(c->mode_text, &c->mode, s->err) : rc;
 }
 
 static int parse_excludes(struct step *s, struct copy_instr *c)
@@ -173,14 +173,14 @@ static int parse_instruction(struct step *s, struct copy_instr *c)
 	const char *from = s->instr->flag_values[BLD_FLAG_FROM],
 		   *chown = s->instr->flag_values[BLD_FLAG_CHOWN];
 	char **args = s->instr->node->args;
-	size_t n = sw_strv_len(args);
+	size_t n_args = sw_strv_len(args);
 	sw_autofree char *from_name = NULL;
 	int rc = 0;
 
-	for (size_t k = 0; rc == 0 && k + 1 < n; k++)
+	for (size_t k = 0; rc == 0 && k + 1 < n_args; k++)
 		rc = parse_source_arg(s, c, k);
 	if (rc == 0)
-		rc = parse_dest(s, c, args[n - 1]);
+		rc = parse_dest(s, c, args[n_args - 1]);
 	if (rc == 0)
 		rc = parse_mode(s, c);
 	if (rc == 0)
@@ -299,18 +299,18 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 {
 	sw_autoclose int fd = sw_open_regular_file(options->from->fd, source, SW_FOLLOW_ALL),
 			 dest_fd = -1;
-	unsigned char magic[ARCHIVE_HEADER_BYTES];
+	unsigned char header[ARCHIVE_HEADER_BYTES];
 	struct img_unpack_result result;
 	struct stat st;
-	char fd_path[48], path[4096];
+	char fd_path[48], host_dest[4096];
 	bool dest_existed;
 	ssize_t n;
 	int rc;
 
 	if (fd < 0)
 		return 0;
-	n = pread(fd, magic, sizeof magic, 0);
-	if (n <= 0 || !is_archive(magic, (size_t)n))
+	n = pread(fd, header, sizeof header, 0);
+	if (n <= 0 || !is_archive(header, (size_t)n))
 		return 0;
 	dest_existed = bld_root_stat(options->to, dest, &st);
 	rc = bld_root_mkdir(options->to, dest, 0, 0, &dest_fd, s->err);
@@ -318,15 +318,15 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 		return rc;
 	/* Pass the destination as a path: img_unpack_fd's child process can't use dest_fd. */
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", dest_fd);
-	n = readlink(fd_path, path, sizeof path - 1);
+	n = readlink(fd_path, host_dest, sizeof host_dest - 1);
 	if (n < 0)
 		return sw_fail_sys(s->err, errno, "resolve the path of %s", dest);
-	path[n] = 0;
-	rc = img_unpack_fd(fd, path, TAR_MODE_NO_WHITEOUTS, NULL, &result, s->err);
+	host_dest[n] = 0;
+	rc = img_unpack_fd(fd, host_dest, TAR_MODE_NO_WHITEOUTS, NULL, &result, s->err);
 	/* A compressed file that does not contain a tar archive is copied unchanged. */
 	if (rc == SW_ECORRUPT && strstr(s->err->msg, "not a readable tar") != NULL) {
 		if (!dest_existed)
-			rmdir(path);
+			rmdir(host_dest);
 		return 0;
 	}
 	return rc < 0 ? sw_wrap(s->err, "%s", source) : 1;
@@ -418,8 +418,10 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 		rc = source_open(s, &c->from_tree, /* writable */ false, &from);
 	if (rc == 0)
 		rc = copy_all_matches(s, c, &options);
-	for (char **h = c->heredocs; rc == 0 && h != NULL && *h != NULL; h += 2)
-		rc = write_to_dest(s, c, &options, h[0], h[1], strlen(h[1]), 0644);
+	for (char **heredoc = c->heredocs; rc == 0 && heredoc != NULL && *heredoc != NULL;
+	     heredoc += 2)
+		rc = write_to_dest(s, c, &options, heredoc[0], heredoc[1], strlen(heredoc[1]),
+				   0644);
 	for (size_t k = 0; rc == 0 && k < c->n_downloads; k++)
 		rc = write_to_dest(s, c, &options,
 				   c->downloads[k].name != NULL ? c->downloads[k].name : "",
@@ -481,7 +483,7 @@ int step_execute_copy(struct step *s)
 /* Creates the folder whose path is `arg`. */
 static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 {
-	const char *user = bld_image_run_config_string(s->image, "User");
+	const char *user = bld_image_get_run_config_string(s->image, "User");
 	uid_t uid = 0;
 	gid_t gid = 0;
 	int fd = -1, rc = 0;
@@ -513,9 +515,9 @@ int step_execute_workdir(struct step *s)
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
 	step_cache_key_add(s, "kind", "WORKDIR");
 	step_cache_key_add(s, "path", path);
-	step_cache_key_add(s, "user", bld_image_run_config_string(s->image, "User"));
+	step_cache_key_add(s, "user", bld_image_get_run_config_string(s->image, "User"));
 	step_cache_key_add(s, "epoch", epoch);
-	json_object_set_new(bld_image_run_config(s->image), "WorkingDir", json_string(path));
+	json_object_set_new(bld_image_get_run_config(s->image), "WorkingDir", json_string(path));
 	return step_add_layer(s, /* from_scratch */ false, s->instr->node->original, create_workdir,
 			      path);
 }

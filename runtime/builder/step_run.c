@@ -74,9 +74,9 @@ static char **proxy_env(const struct step *s)
 
 	for (char *const *arg = s->build->options->build_args; arg != NULL && *arg != NULL; arg++) {
 		for (size_t k = 0; k < SW_COUNT(names); k++) {
-			size_t n = strlen(names[k]);
+			size_t name_len = strlen(names[k]);
 
-			if (strncasecmp(*arg, names[k], n) == 0 && (*arg)[n] == '=')
+			if (strncasecmp(*arg, names[k], name_len) == 0 && (*arg)[name_len] == '=')
 				env = sw_strv_add(env, *arg);
 		}
 	}
@@ -125,7 +125,7 @@ static int compute_cache_key(struct run *r)
 	step_cache_key_add_list(s, "environment", r->env);
 	step_cache_key_add(s, "script", r->script != NULL ? r->script : "");
 	step_cache_key_add(s, "folder", bld_image_workdir(s->image));
-	step_cache_key_add(s, "user", bld_image_run_config_string(s->image, "User"));
+	step_cache_key_add(s, "user", bld_image_get_run_config_string(s->image, "User"));
 	step_cache_key_add(s, "network", r->network);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
 	step_cache_key_add(s, "epoch", epoch);
@@ -181,7 +181,7 @@ static int spawn_runtime(struct run *r, int output_fd, pid_t *ret)
 	return sw_spawn(argv, fds, 3, ret, r->step->err);
 }
 
-/* Normally the runtime deletes the container itself, but it can't if it has been killed. */
+/* The runtime normally deletes the container, but a killed runtime leaves it behind. */
 static void delete_container(const char *runtime, const char *run_dir, const char *id)
 {
 	sw_autofree char *state_dir = sw_asprintf("%s/oci", run_dir);
@@ -323,12 +323,12 @@ static void run_fini(struct run *r)
 int step_execute_run(struct step *s)
 {
 	struct run r = {.step = s};
-	char **proxies = proxy_env(s), *created_by;
+	char **proxy_vars = proxy_env(s), *created_by;
 	char epoch[24];
 	int rc = 0;
 
 	if (sw_strv_len(s->instr->node->args) == 0 || s->instr->node->args[0][0] == 0) {
-		sw_strv_free(proxies);
+		sw_strv_free(proxy_vars);
 		return sw_fail(s->err, SW_EINVAL, "RUN needs a command");
 	}
 	prepare_command(&r);
@@ -339,7 +339,7 @@ int step_execute_run(struct step *s)
 		rc = run_mounts_parse(&r);
 	if (rc == 0)
 		rc = compute_cache_key(&r);
-	for (char **proxy = proxies; rc == 0 && proxy != NULL && *proxy != NULL; proxy++) {
+	for (char **proxy = proxy_vars; rc == 0 && proxy != NULL && *proxy != NULL; proxy++) {
 		sw_autofree char *name = sw_strndup(*proxy, strcspn(*proxy, "="));
 
 		bld_env_set(&r.env, name, *proxy + strlen(name) + 1);
@@ -352,7 +352,7 @@ int step_execute_run(struct step *s)
 	if (rc == 0)
 		rc = step_add_layer(s, false, created_by, run_in_rootfs, &r);
 	free(created_by);
-	sw_strv_free(proxies);
+	sw_strv_free(proxy_vars);
 	run_fini(&r);
 	return rc;
 }

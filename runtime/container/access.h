@@ -17,8 +17,8 @@ int rt_container_open_netns(const struct rt_container *c, int *ret_fd,
 			    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Reads a small regular file below `root_fd`, a descriptor from rt_container_open_root. Returns ""
- * if that fails. The caller frees the result. Files on a network file system are not read, because
- * the event loop would block for as long as the file server is down.
+ * if the file can't be read. The caller frees the result. Files on a network file system are not
+ * read, because the event loop would block for as long as the file server is down.
  */
 char *rt_container_read_file(const struct rt_container *c, int root_fd, const char *path);
 
@@ -28,7 +28,7 @@ enum rt_locality {
 	RT_PATH_REMOTE,
 };
 /**
- * Determines whether `path` is on a network file system. `mountinfo` is the text of
- * /proc/PID/mountinfo, which this function modifies in place. Does no I/O.
+ * Determines whether `path` is on a network file system. `mountinfo` is a copy of the text of
+ * /proc/PID/mountinfo. This function modifies that copy in place, and does no I/O.
  */
 enum rt_locality rt_path_locality(const char *path, char *mountinfo);

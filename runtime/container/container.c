@@ -390,10 +390,11 @@ void rt_set_ctx(struct rt_container *c, void *ctx)
 int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error *err)
 {
 	char *argv[] = {(char *)runtime, (char *)"--version", NULL};
-	int code, rc = rt_run_program(argv, /* timeout_ms */ 10000, buf, n, &code, err);
+	int exit_code, rc = rt_run_program(argv, /* timeout_ms */ 10000, buf, n, &exit_code, err);
 
-	if (rc == 0 && code != 0)
-		rc = sw_fail(err, SW_EPRECOND, "%s --version exited with status %d", runtime, code);
+	if (rc == 0 && exit_code != 0)
+		rc = sw_fail(err, SW_EPRECOND, "%s --version exited with status %d", runtime,
+			     exit_code);
 	if (rc == 0)
 		buf[strcspn(buf, "\n")] = 0;
 	return rc;

@@ -57,10 +57,7 @@ struct rt_file {          /* a secret or config; kept on tmpfs and mounted read-
 	uint32_t uid, gid, mode;
 };
 
-/**
- * Describes a container to create. The spec need not outlive the call to rt_create, which copies
- * it.
- */
+/** Describes a container to create. rt_create copies the spec, so the caller need not keep it. */
 struct rt_spec {
 	const char *id;                  /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
 	const char *image;               /* a reference or ID in the image store */

@@ -78,7 +78,7 @@ enum {
 /**
  * Kills the container's leftover processes. Returns false if there are none. On a worker thread,
  * `pid_fd` must be a duplicate of c->pid_fd: the event loop may close the original at any time, and
- * its number may then be reused for another container.
+ * that descriptor number may then be reused for another container.
  */
 bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd);
 
@@ -110,7 +110,8 @@ struct rt_op {
 	pid_t pid;
 	/* private to ops.c */
 	/*
-	 * Duplicates of the container's two pidfds; the loop may close the originals at any time.
+	 * Duplicates of the pidfds for the main process and the shim. The event loop may close the
+	 * originals at any time.
 	 */
 	int pid_fd, shim_pid_fd;
 	struct sw_list link;

@@ -84,7 +84,7 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 {
 	char reply[2200];
 	const char *text;
-	uint64_t pid;
+	uint64_t container_pid;
 	int fds[2], rc;
 	pid_t shim_pid;
 
@@ -111,8 +111,8 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 		return rc;
 	reply[strcspn(reply, "\n")] = 0;
 	text = sw_skip_prefix(reply, "ok ");
-	if (text != NULL && sw_parse_u64(text, INT32_MAX, &pid)) {
-		*ret_pid = (pid_t)pid;
+	if (text != NULL && sw_parse_u64(text, INT32_MAX, &container_pid)) {
+		*ret_pid = (pid_t)container_pid;
 		return 0;
 	}
 	(void)sw_child_wait(shim_pid);
@@ -211,9 +211,9 @@ char *rt_cgroup_path(pid_t pid, const char *controller)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cgroup", (int)pid);
 	sw_autofree char *text = NULL;
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 
-	if (sw_read_file(path, 65536, &text, NULL, &ignored) < 0)
+	if (sw_read_file(path, 65536, &text, NULL, &ignored_err) < 0)
 		return NULL;
 	return rt_cgroup_parse_path(text, rt_has_cgroup_v2(), controller);
 }
@@ -226,7 +226,7 @@ static bool kill_cgroup_procs(const char *cgroup_dir)
 	int pid;
 
 	while (f != NULL && fscanf(f, "%d", &pid) == 1) {
-		/* Skip processes in other PID namespaces, which are listed with PID 0. */
+		/* A process in another PID namespace is listed with PID 0, so skip it. */
 		any_killed = any_killed || pid > 0;
 		if (pid > 0)
 			(void)kill(pid, SIGKILL);
@@ -265,10 +265,10 @@ uint64_t rt_cgroup_oom_kill_count(const char *cgroup_dir)
 	for (size_t i = 0; i < SW_COUNT(files); i++) {
 		sw_autofree char *path = sw_asprintf("%s/%s", cgroup_dir, files[i]);
 		sw_autofree char *text = NULL;
-		struct sw_error ignored;
+		struct sw_error ignored_err;
 		char *field;
 
-		if (sw_read_file(path, 65536, &text, NULL, &ignored) < 0)
+		if (sw_read_file(path, 65536, &text, NULL, &ignored_err) < 0)
 			continue;
 		field = strstr(text, "oom_kill ");
 		if (field != NULL)

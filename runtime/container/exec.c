@@ -22,7 +22,7 @@ struct rt_exec {
 	unsigned n_open_handles; /* libuv handles; the struct is freed when this reaches 0 */
 	size_t output_len;
 	struct rt_exec_result result;
-	rt_exec_done_fn done;
+	rt_exec_done_fn on_done;
 	void *ctx;
 };
 
@@ -52,10 +52,10 @@ static bool read_output(struct rt_exec *e)
 
 	while ((n_read = read(e->output_read_fd, buf, sizeof buf)) > 0) {
 		size_t space = sizeof e->result.output - 1 - e->output_len;
-		size_t n_copy = (size_t)n_read < space ? (size_t)n_read : space;
+		size_t n_to_copy = (size_t)n_read < space ? (size_t)n_read : space;
 
-		memcpy(e->result.output + e->output_len, buf, n_copy);
-		e->output_len += n_copy;
+		memcpy(e->result.output + e->output_len, buf, n_to_copy);
+		e->output_len += n_to_copy;
 		e->result.output[e->output_len] = 0;
 	}
 	return n_read < 0 && (errno == EAGAIN || errno == EINTR);
@@ -88,8 +88,8 @@ static void exec_on_end(const struct rt_process_result *process_result, void *ct
 		snprintf(e->result.output, sizeof e->result.output, "%s", process_result->reason);
 	uv_close((uv_handle_t *)&e->output_poll, poll_on_close);
 	uv_close((uv_handle_t *)&e->deadline_timer.uv, timer_on_close);
-	if (e->done != NULL)
-		e->done(&e->result, e->ctx);
+	if (e->on_done != NULL)
+		e->on_done(&e->result, e->ctx);
 }
 
 static int start_exec(struct rt_exec *e, struct rt_container *c, char *const *argv,
@@ -122,7 +122,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 		return rc;
 	}
 	e->output_read_fd = fds[0];
-	e->done = done;
+	e->on_done = done;
 	e->ctx = ctx;
 	fcntl(e->output_read_fd, F_SETFL, O_NONBLOCK);
 	SW_ASSERT(uv_poll_init(c->rt->loop, &e->output_poll, e->output_read_fd) == 0);
@@ -136,6 +136,6 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 
 void rt_exec_cancel(struct rt_exec *e)
 {
-	e->done = NULL;
+	e->on_done = NULL;
 	rt_process_stop(e->process, /* grace_ms */ 0);
 }

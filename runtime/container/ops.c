@@ -53,11 +53,11 @@ static int run_runtime(const struct rt_container *c, const char *subcommand, con
 	const struct rt *rt = c->rt;
 	char out[2000];
 	char *argv[8] = {rt->runtime, (char *)"--root", rt->runtime_root, (char *)subcommand};
-	int exit_code, n = 4, rc;
+	int exit_code, argc = 4, rc;
 
 	if (option != NULL)
-		argv[n++] = (char *)option;
-	argv[n++] = c->record.id;
+		argv[argc++] = (char *)option;
+	argv[argc++] = c->record.id;
 	rc = rt_run_program(argv, RUNTIME_TIMEOUT_MS, out, sizeof out, &exit_code, err);
 	if (rc == 0 && exit_code != 0)
 		rc = sw_fail(err, exit_code < 0 ? SW_ETIMEOUT : SW_EPRECOND, "%s: %s", subcommand,
@@ -128,7 +128,7 @@ static int create_container(struct rt_op *op)
 					     .seccomp_cache = rt->seccomp_cache};
 	int rc = img_store_get_and_pin(rt->images, op->spec.image, &op->image, &op->err);
 
-	/* We run an in-memory copy of the OCI runtime. Update it if the runtime was upgraded. */
+	/* We run an in-memory copy of the OCI runtime, so refresh the copy after an upgrade. */
 	if (rt->runtime_copy != NULL)
 		rt_sealed_copy_refresh(rt->runtime_copy);
 	if (rc == 0) {
@@ -210,12 +210,12 @@ static int clean_up_last_run(struct rt_op *op)
  */
 static int reset_container(struct rt_op *op)
 {
-	static const char *const leftovers[] = {"exit", "shim.pid"};
+	static const char *const stale_files[] = {"exit", "shim.pid"};
 	int rc = sw_remove_tree(op->container->secrets_dir, &op->err);
 
 	vol_release(op->container->rt->volumes, op->container->record.id);
-	for (size_t i = 0; rc == 0 && i < SW_COUNT(leftovers); i++) {
-		sw_autofree char *path = rt_container_path(op->container, leftovers[i]);
+	for (size_t i = 0; rc == 0 && i < SW_COUNT(stale_files); i++) {
+		sw_autofree char *path = rt_container_path(op->container, stale_files[i]);
 
 		if (unlink(path) != 0 && errno != ENOENT)
 			rc = sw_fail_sys(&op->err, errno, "remove %s", path);

@@ -205,9 +205,9 @@ static void poll_on_close(uv_handle_t *h)
 static void remove_dir(const struct rt_process *p)
 {
 	SW_ALLOW_BLOCKING(); /* only a few small files on a tmpfs */
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 
-	(void)!sw_remove_tree(p->dir, &ignored);
+	(void)!sw_remove_tree(p->dir, &ignored_err);
 }
 
 /* Removes the process's folder and list entry; `p` is freed when its handles are closed. */
@@ -229,14 +229,14 @@ static void read_exit_result(const struct rt_process *p, int status,
 {
 	sw_autofree char *log_path = path_in_process_dir(p, "log"),
 			 *pid_path = path_in_process_dir(p, "pid"), *text = NULL;
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 	bool not_found;
 
 	result->started = sw_path_exists(pid_path);
 	result->code = status;
 	if (result->started)
 		return;
-	if (sw_read_file(log_path, 65536, &text, NULL, &ignored) < 0 || *text == 0) {
+	if (sw_read_file(log_path, 65536, &text, NULL, &ignored_err) < 0 || *text == 0) {
 		free(text);
 		text = sw_asprintf("the OCI runtime's exec command exited with status %d",
 				   result->code);
@@ -341,19 +341,19 @@ static int listen_on_console_socket(struct rt_process *p, struct sw_error *err)
 static bool signal_process(const struct rt_process *p, int sig)
 {
 	sw_autofree char *path = NULL, *stat = NULL;
-	const char *text;
+	const char *name_end;
 	pid_t pid = rt_read_pid_file(p->dir, "pid");
 	sw_autoclose int fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 	long ppid, pgid;
 
 	if (fd < 0)
 		return false;
 	path = sw_asprintf("/proc/%d/stat", (int)pid);
-	if (sw_read_file(path, 4096, &stat, NULL, &ignored) < 0)
+	if (sw_read_file(path, 4096, &stat, NULL, &ignored_err) < 0)
 		return false;
-	text = strrchr(stat, ')');
-	if (text == NULL || sscanf(text, ") %*c %ld %ld", &ppid, &pgid) != 2 ||
+	name_end = strrchr(stat, ')');
+	if (name_end == NULL || sscanf(name_end, ") %*c %ld %ld", &ppid, &pgid) != 2 ||
 	    ppid != p->exec_command.pid)
 		return false;
 	/*
@@ -406,9 +406,9 @@ void rt_kill_exec_processes(struct rt *rt)
 static bool is_in_container(const struct rt *rt, pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cgroup", (int)pid), *text = NULL;
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 
-	return sw_read_file(path, 65536, &text, NULL, &ignored) == 0 &&
+	return sw_read_file(path, 65536, &text, NULL, &ignored_err) == 0 &&
 	       strstr(text, rt->cgroup_parent) != NULL;
 }
 
@@ -448,15 +448,15 @@ static int spawn_exec(const struct rt_process *p, const struct rt_container *c,
 			  process_path,
 			  (char *)"--pid-file",
 			  pid_path};
-	int n = 10; /* the number of arguments above */
+	int argc = 10; /* the number of arguments above */
 
 	if (spec->detach)
-		argv[n++] = (char *)"--detach";
+		argv[argc++] = (char *)"--detach";
 	if (spec->tty) {
-		argv[n++] = (char *)"--console-socket";
-		argv[n++] = console_path;
+		argv[argc++] = (char *)"--console-socket";
+		argv[argc++] = console_path;
 	}
-	argv[n++] = c->record.id;
+	argv[argc++] = c->record.id;
 	const int fds[3] = {spec->tty ? -1 : spec->stdin_fd, spec->tty ? -1 : spec->stdout_fd,
 			    spec->tty ? -1 : spec->stderr_fd};
 

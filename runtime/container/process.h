@@ -24,8 +24,8 @@ struct rt_process_spec {
 	const char *user, *cwd;
 	bool tty; /* use a terminal instead of the three descriptors below */
 	/*
-	 * If set, on_end is called as soon as the process has started, and the process continues on
-	 * its own. This can't be combined with `tty`.
+	 * With `detach`, on_end is called as soon as the process has started, and the process
+	 * continues on its own. This can't be combined with `tty`.
 	 */
 	bool detach;
 	unsigned rows, columns;             /* size of the terminal, or 0 if unknown */

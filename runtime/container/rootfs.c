@@ -72,8 +72,8 @@ int rt_ensure_tmpfs(const char *dir, struct sw_error *err)
 
 /*
  * Reads a file from the topmost layer that has it, without mounting the image. Returns NULL if no
- * layer has it. Paths are resolved with the layer as their root, so no symbolic link can lead
- * outside.
+ * layer has it. Paths are resolved with the layer as their root, so no symbolic link can lead out
+ * of the layer.
  */
 static char *read_image_file(const struct img_image *image, const char *path)
 {
@@ -268,8 +268,8 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
 			rc = acquire_volume(volumes, m, m->source, s->id, &path, err);
 		/*
-		 * Access the path now, so that any wait for an unresponsive file server happens
-		 * here, and not in a later stage of creating the container.
+		 * This call only serves to access the path. If a file server is unresponsive, we
+		 * then wait here, and not at a later stage of creating the container.
 		 */
 		if (rc == 0)
 			(void)is_read_only_mount(path != NULL ? path : m->source);

@@ -22,7 +22,7 @@ struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *folde
 /** The path of the symbolic link. Execute this path to run the copy. */
 const char *rt_sealed_copy_path(const struct rt_sealed_copy *s);
 
-/** Copies the program again if an upgrade has replaced it. Thread-safe. */
+/** Makes a new copy if an upgrade has replaced the installed program. Thread-safe. */
 void rt_sealed_copy_refresh(struct rt_sealed_copy *s);
 
 void rt_sealed_copy_free(struct rt_sealed_copy *s);

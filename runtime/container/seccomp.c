@@ -451,8 +451,8 @@ static void add_conditional_rules(const json_t *caps, json_t *rules)
 					       arg_condition(personalities[i], 0, "SCMP_CMP_EQ")));
 	/*
 	 * All address families are allowed except AF_ALG (the kernel's crypto API) and AF_VSOCK
-	 * (which reaches the hypervisor). The three rules allow the numbers that are less than
-	 * AF_ALG, between the two, and greater than AF_VSOCK.
+	 * (which reaches the hypervisor). This takes three rules: one for the families below
+	 * AF_ALG, one for the family between the two, and one for those above AF_VSOCK.
 	 */
 	json_array_append_new(rules, new_rule(single_name_array("socket"), "SCMP_ACT_ALLOW",
 					      arg_condition(FAMILY_ALG, 0, "SCMP_CMP_LT")));

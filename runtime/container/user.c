@@ -19,13 +19,13 @@ static void for_each_line(const char *text, int min_fields, bool (*visit)(char *
 	char line[LINE_MAX_LEN];
 
 	while (*text != 0) {
-		size_t n = strcspn(text, "\n");
+		size_t line_len = strcspn(text, "\n");
 		char *fields[FIELDS_MAX] = {0};
 		int n_fields = 0;
 
-		if (n < sizeof line && *text != '#') {
-			memcpy(line, text, n);
-			line[n] = 0;
+		if (line_len < sizeof line && *text != '#') {
+			memcpy(line, text, line_len);
+			line[line_len] = 0;
 			for (char *s = line; s != NULL && n_fields < FIELDS_MAX; n_fields++) {
 				fields[n_fields] = s;
 				s = strchr(s, ':');
@@ -35,7 +35,7 @@ static void for_each_line(const char *text, int min_fields, bool (*visit)(char *
 			if (n_fields >= min_fields && visit(fields, ctx))
 				return;
 		}
-		text += n;
+		text += line_len;
 		text += *text == '\n';
 	}
 }

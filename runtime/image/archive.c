@@ -221,14 +221,14 @@ static int load_index_entry(struct loader *loader, const struct img_descriptor *
 	sw_autofree char *doc = NULL;
 	struct img_index nested_index = {0};
 	const struct img_descriptor *chosen;
-	size_t n;
+	size_t doc_len;
 	int rc;
 
 	if (!img_is_index(d->media_type, "", 0)) /* check only the media type */
 		return load_manifest(loader, d->digest, name, err);
-	rc = read_blob(loader, d->digest, &doc, &n, err);
+	rc = read_blob(loader, d->digest, &doc, &doc_len, err);
 	if (rc == 0)
-		rc = img_index_parse(doc, n, &nested_index, err);
+		rc = img_index_parse(doc, doc_len, &nested_index, err);
 	if (rc < 0)
 		return rc;
 	chosen = img_index_choose_manifest(&nested_index, &host);
@@ -245,15 +245,15 @@ static int load_oci_archive(struct loader *loader, struct sw_error *err)
 {
 	sw_autofree char *layout = NULL, *doc = NULL;
 	struct img_index index = {0};
-	size_t n;
-	int rc = read_member(loader, "oci-layout", &layout, &n, err);
+	size_t len;
+	int rc = read_member(loader, "oci-layout", &layout, &len, err);
 
 	if (rc == 0)
-		rc = img_check_oci_layout(layout, n, err);
+		rc = img_check_oci_layout(layout, len, err);
 	if (rc == 0)
-		rc = read_member(loader, "index.json", &doc, &n, err);
+		rc = read_member(loader, "index.json", &doc, &len, err);
 	if (rc == 0)
-		rc = img_index_parse(doc, n, &index, err);
+		rc = img_index_parse(doc, len, &index, err);
 	if (rc == 0 && index.n_manifests == 0)
 		rc = sw_fail(err, SW_EINVAL, "the archive's index is empty");
 	for (size_t i = 0; rc == 0 && i < index.n_manifests; i++)
@@ -313,12 +313,12 @@ static int load_docker_archive(struct loader *loader, struct sw_error *err)
 {
 	sw_autofree char *doc = NULL;
 	json_t *images;
-	size_t n;
-	int rc = read_member(loader, "manifest.json", &doc, &n, err);
+	size_t doc_len;
+	int rc = read_member(loader, "manifest.json", &doc, &doc_len, err);
 
 	if (rc < 0)
 		return rc;
-	images = json_loadb(doc, n, 0, NULL);
+	images = json_loadb(doc, doc_len, 0, NULL);
 	if (!json_is_array(images) || json_array_size(images) == 0 ||
 	    json_array_size(images) > IMG_MANIFESTS_MAX)
 		rc = sw_fail(err, SW_EINVAL,

@@ -39,7 +39,7 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret,
 /**
  * Offers the client certificates in TLS handshakes. Call this with a new `ctx` for each connection.
  * As in Docker, the connection presents the first client certificate (in order of file name) whose
- * CA the registry accepts. If there is none, the handshake continues without a certificate. `c`
- * must outlive `ctx`.
+ * CA the registry accepts. If there is no such certificate, the handshake continues without
+ * one. `c` must outlive `ctx`.
  */
 void img_certs_offer_client_certs(const struct img_certs *c, SSL_CTX *ctx);

@@ -64,7 +64,7 @@ int img_deflate_add(struct img_deflate *z, const void *p, size_t n, struct sw_er
 
 	while (n > 0) {
 		size_t chunk_len = n < 1u << 30 ? n : 1u << 30; /* ISA-L uses 32-bit lengths */
-		int rc = run_deflate(z, cursor, chunk_len, false, err);
+		int rc = run_deflate(z, cursor, chunk_len, /* finish */ false, err);
 
 		if (rc < 0)
 			return rc;
@@ -76,5 +76,5 @@ int img_deflate_add(struct img_deflate *z, const void *p, size_t n, struct sw_er
 
 int img_deflate_end(struct img_deflate *z, struct sw_error *err)
 {
-	return run_deflate(z, NULL, 0, true, err);
+	return run_deflate(z, NULL, 0, /* finish */ true, err);
 }

@@ -76,7 +76,8 @@ static int get_int(const struct parse_ctx *c, const json_t *object, const char *
 	return 0;
 }
 
-static int get_list(const struct parse_ctx *c, const json_t *object, const char *key, char ***ret)
+static int get_str_list(const struct parse_ctx *c, const json_t *object, const char *key,
+			char ***ret)
 {
 	const json_t *value = json_object_get(object, key);
 
@@ -220,7 +221,7 @@ static int parse_platform(const struct parse_ctx *c, const json_t *object, struc
 static int check_urls(const struct parse_ctx *c, const json_t *object)
 {
 	char **urls = NULL;
-	int rc = get_list(c, object, "urls", &urls);
+	int rc = get_str_list(c, object, "urls", &urls);
 
 	sw_strv_free(urls);
 	return rc;
@@ -431,13 +432,13 @@ static int parse_diff_ids(const struct parse_ctx *c, const json_t *object,
 		rc = fail_field(c, "rootfs.type", "must be \"layers\"");
 	free(type);
 	if (rc == 0)
-		rc = get_list(c, rootfs, "diff_ids", &config->diff_ids);
+		rc = get_str_list(c, rootfs, "diff_ids", &config->diff_ids);
 	if (rc < 0)
 		return rc;
 	if (sw_strv_len(config->diff_ids) > IMG_LAYERS_MAX)
 		return fail_field(c, "rootfs.diff_ids", "has too many layers");
-	for (char **d = config->diff_ids; d != NULL && *d != NULL; d++)
-		if (!img_digest_is_sha256(*d))
+	for (char **id = config->diff_ids; id != NULL && *id != NULL; id++)
+		if (!img_digest_is_sha256(*id))
 			return fail_field(c, "rootfs.diff_ids", "must contain sha256 digests");
 	return 0;
 }
@@ -459,7 +460,7 @@ static int parse_health(const struct parse_ctx *c, const json_t *object, struct 
 		return 0;
 	if (!json_is_object(object))
 		return fail_field(c, "config.Healthcheck", "must be an object");
-	if (get_list(c, object, "Test", &config->health_test) < 0 ||
+	if (get_str_list(c, object, "Test", &config->health_test) < 0 ||
 	    get_int(c, object, "Retries", &retries) < 0)
 		return SW_EINVAL;
 	config->health_retries = (uint32_t)(retries > 1000000 ? 1000000 : retries);
@@ -481,10 +482,10 @@ static int parse_run_config(const struct parse_ctx *c, const json_t *object,
 		return 0;
 	if (!json_is_object(object))
 		return fail_field(c, "config", "must be an object");
-	if (get_list(c, object, "Env", &config->env) < 0 ||
-	    get_list(c, object, "Entrypoint", &config->entrypoint) < 0 ||
-	    get_list(c, object, "Cmd", &config->cmd) < 0 ||
-	    get_list(c, object, "Shell", &config->shell) < 0 ||
+	if (get_str_list(c, object, "Env", &config->env) < 0 ||
+	    get_str_list(c, object, "Entrypoint", &config->entrypoint) < 0 ||
+	    get_str_list(c, object, "Cmd", &config->cmd) < 0 ||
+	    get_str_list(c, object, "Shell", &config->shell) < 0 ||
 	    get_map_as_list(c, object, "Volumes", false, &config->volumes) < 0 ||
 	    get_map_as_list(c, object, "ExposedPorts", false, &config->ports) < 0 ||
 	    get_map_as_list(c, object, "Labels", true, &config->labels) < 0 ||

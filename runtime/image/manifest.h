@@ -54,7 +54,7 @@ struct img_manifest {
 struct img_config {
 	struct img_platform platform;
 	char *created;   /* an RFC 3339 timestamp, or NULL */
-	char **diff_ids; /* "sha256:…", lowest layer first */
+	char **diff_ids; /* "sha256:…", bottom layer first */
 	char **env;
 	char **entrypoint;
 	char **cmd;

@@ -91,34 +91,34 @@ static int compare_xattrs(const void *a, const void *b)
  * file, except for the opaque marker. `proc_path` is a path under /proc/self/fd, because llistxattr
  * and related calls have no *at() variants.
  */
-static int read_xattrs(struct packer *packer, const char *proc_path, struct xattrs *x)
+static int read_and_clean_xattrs(struct packer *packer, const char *proc_path, struct xattrs *x)
 {
 	char *names = packer->xattr_names, *value = packer->xattr_value;
-	ssize_t n = llistxattr(proc_path, names, XATTR_MAX_BYTES);
+	ssize_t names_len = llistxattr(proc_path, names, XATTR_MAX_BYTES);
 
-	if (n < 0)
+	if (names_len < 0)
 		return errno == ENOTSUP || errno == EPERM
 			       ? 0
 			       : sw_fail_sys(packer->err, errno,
 					     "list the extended attributes of %s",
 					     sw_buf_str(&packer->path));
-	for (char *s = names; s < names + n; s += strlen(s) + 1) {
-		ssize_t len = lgetxattr(proc_path, s, value, XATTR_MAX_BYTES);
+	for (char *name = names; name < names + names_len; name += strlen(name) + 1) {
+		ssize_t len = lgetxattr(proc_path, name, value, XATTR_MAX_BYTES);
 
-		if (sw_skip_prefix(s, "trusted.overlay.") != NULL) {
-			if (sw_streq(s, "trusted.overlay.opaque"))
+		if (sw_skip_prefix(name, "trusted.overlay.") != NULL) {
+			if (sw_streq(name, "trusted.overlay.opaque"))
 				x->opaque = len == 1 && *value == 'y';
 			else
-				lremovexattr(proc_path, s);
+				lremovexattr(proc_path, name);
 			continue;
 		}
-		if (len < 0 || sw_skip_prefix(s, "trusted.") != NULL ||
-		    sw_skip_prefix(s, "system.posix_acl") != NULL ||
-		    sw_skip_prefix(s, "user.overlay.") != NULL)
+		if (len < 0 || sw_skip_prefix(name, "trusted.") != NULL ||
+		    sw_skip_prefix(name, "system.posix_acl") != NULL ||
+		    sw_skip_prefix(name, "user.overlay.") != NULL)
 			continue;
 		sw_grow(x->items, x->cap, x->n + 1);
 		x->items[x->n++] = (struct img_tar_xattr){
-			sw_strdup(s), sw_memdup(value, (size_t)len), (size_t)len};
+			sw_strdup(name), sw_memdup(value, (size_t)len), (size_t)len};
 	}
 	if (x->n > 1)
 		qsort(x->items, x->n, sizeof *x->items, compare_xattrs);
@@ -128,20 +128,20 @@ static int read_xattrs(struct packer *packer, const char *proc_path, struct xatt
 /* ---- entries ---- */
 
 /*
- * Returns the name under which a hard-linked file was already packed. If the file has not been seen
- * before, records its current name and returns NULL.
+ * Returns the path under which a hard-linked file was already packed. If the file has not been seen
+ * before, records its current path and returns NULL.
  */
 static const char *find_or_record_hard_link(struct packer *packer, const struct stat *st)
 {
 	if (st->st_nlink < 2 || S_ISDIR(st->st_mode))
 		return NULL;
 	const struct ordered_map_key inode_key = {st->st_dev, st->st_ino};
-	const char *first = ordered_map_get(&packer->hard_links, inode_key);
+	const char *first_path = ordered_map_get(&packer->hard_links, inode_key);
 
-	if (first == NULL)
+	if (first_path == NULL)
 		ordered_map_set(&packer->hard_links, inode_key,
 				sw_strdup(sw_buf_str(&packer->path)));
-	return first;
+	return first_path;
 }
 
 static int64_t clamped_mtime(const struct packer *packer, const struct stat *st)
@@ -241,7 +241,7 @@ static int pack_entry(struct packer *packer, int dir_fd, const char *name, const
 				  .major = major(st->st_rdev),
 				  .minor = minor(st->st_rdev)};
 	const char *hard_link_target = find_or_record_hard_link(packer, st);
-	int rc = read_xattrs(packer, proc_path, &xattrs);
+	int rc = read_and_clean_xattrs(packer, proc_path, &xattrs);
 
 	if (e.type == TYPE_FILE)
 		e.size = (uint64_t)st->st_size;
@@ -361,7 +361,7 @@ int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sin
 		sw_autofree char *proc_path = sw_asprintf("%s/.", root_proc_path);
 
 		/* The root gets no entry; this call only removes overlayfs's attributes. */
-		rc = read_xattrs(&packer, proc_path, &xattrs);
+		rc = read_and_clean_xattrs(&packer, proc_path, &xattrs);
 		xattrs_free(&xattrs);
 	}
 	if (rc == 0)

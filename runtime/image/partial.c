@@ -106,7 +106,7 @@ static void discard_part(struct img_partial *p)
 {
 	p->discarded = true;
 	unlink(p->path);
-	/* Free the space now: the disk may be full, and the download is still being unpacked. */
+	/* Free the space now: the disk may be full, and unpacking the download needs room too. */
 	(void)!ftruncate(p->fd, 0);
 }
 

@@ -59,7 +59,7 @@ static void *layer_thread(void *ctx)
 	struct img_pull *pull = ctx;
 	struct img_registry *registry = pull->peers_only ? NULL : open_registry(pull);
 
-	/* If the registry asks us to wait a long time, other nodes can be tried instead. */
+	/* Don't accept a long wait for the registry if we can try other nodes instead. */
 	if (registry != NULL && pull->puller->options.peer_ops != NULL)
 		img_registry_refuse_long_waits(registry);
 	atomic_store(&pull->layers_total, (unsigned)n_layers(pull));
@@ -88,33 +88,33 @@ static int fetch_manifest(struct img_registry *registry, const struct img_ref *r
 			  size_t *ret_len, struct sw_error *err)
 {
 	struct img_platform host = img_platform_host();
-	sw_autofree char *doc = NULL, *type = NULL;
+	sw_autofree char *doc = NULL, *media_type = NULL;
 	struct img_index index = {0};
 	const struct img_descriptor *desc;
-	size_t n;
+	size_t doc_len;
 	int rc = img_registry_get_manifest(registry, ref->digest != NULL ? ref->digest : ref->tag,
-					   &doc, &n, &type, err);
+					   &doc, &doc_len, &media_type, err);
 
-	if (rc == 0 && img_is_index(type, doc, n)) {
-		rc = img_index_parse(doc, n, &index, err);
+	if (rc == 0 && img_is_index(media_type, doc, doc_len)) {
+		rc = img_index_parse(doc, doc_len, &index, err);
 		desc = rc == 0 ? img_index_choose_manifest(&index, &host) : NULL;
 		if (rc == 0 && desc == NULL)
 			rc = sw_fail(err, SW_ENOTFOUND, "the image is not available for %s/%s",
 				     host.os, host.arch);
 		free(take_ptr(&doc));
-		free(take_ptr(&type));
+		free(take_ptr(&media_type));
 		if (rc == 0 && !img_digest_is_sha256(desc->digest))
 			rc = sw_fail(err, SW_EUNSUPP,
 				     "manifest digest %.100s: only sha256 is supported",
 				     desc->digest);
 		if (rc == 0)
-			rc = img_registry_get_manifest(registry, desc->digest, &doc, &n, &type,
-						       err);
+			rc = img_registry_get_manifest(registry, desc->digest, &doc, &doc_len,
+						       &media_type, err);
 		img_index_fini(&index);
 	}
 	if (rc == 0) {
 		*ret = take_ptr(&doc);
-		*ret_len = n;
+		*ret_len = doc_len;
 	}
 	return rc;
 }
@@ -158,14 +158,14 @@ static int fetch_config(struct img_pull *pull, struct img_registry *registry, st
 static int fetch_layers(struct img_pull *pull, struct sw_error *err)
 {
 	pthread_t threads[PARALLEL_LAYERS_MAX];
-	size_t n = 0;
+	size_t n_threads = 0;
 
-	while (n < PARALLEL_LAYERS_MAX && n < n_layers(pull) &&
-	       pthread_create(&threads[n], NULL, layer_thread, pull) == 0)
-		n++;
-	if (n == 0 && n_layers(pull) > 0)
+	while (n_threads < PARALLEL_LAYERS_MAX && n_threads < n_layers(pull) &&
+	       pthread_create(&threads[n_threads], NULL, layer_thread, pull) == 0)
+		n_threads++;
+	if (n_threads == 0 && n_layers(pull) > 0)
 		return sw_fail(err, SW_EFULL, "failed to start a thread for a layer");
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_threads; i++)
 		pthread_join(threads[i], NULL);
 	if (pull->rc < 0)
 		*err = pull->err;
@@ -211,8 +211,9 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *regist
 }
 
 /*
- * Checks that the manifest belongs to the image. Without this check, a peer could send the
- * requested manifest together with the config of any other image, and we would pull that image.
+ * Checks that the manifest refers to the config that the peer sent. Without this check, a peer
+ * could send the requested manifest together with the config of any other image, and we would pull
+ * that image.
  */
 static int check_manifest_matches_image(const struct img_pull *pull, const char *manifest,
 					size_t manifest_len, struct sw_error *err)

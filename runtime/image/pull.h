@@ -74,9 +74,9 @@ typedef void (*img_pull_done_fn)(struct img_pull *pull, const char *image_id,
  * at a time.
  *
  * The puller normally tries the registry first. It tries other nodes first if the image originated
- * on a node or if `name` contains a digest. If one source fails to supply a layer, the puller tries
- * the other. An interrupted download can be resumed, even from a different node. Requests for the
- * same reference share a download.
+ * on a node or if `name` contains a digest. If the registry fails to supply a layer, the puller
+ * tries the nodes, and vice versa. An interrupted download can be resumed, even from a different
+ * node. Requests for the same reference share a download.
  *
  * `auth` is "user:password" in base64, or NULL. `done` is called once, in a later iteration of the
  * event loop.

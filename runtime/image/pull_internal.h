@@ -25,7 +25,7 @@ struct img_pull {
 	char *name; /* the full reference */
 	char *auth; /* registry credentials, or NULL */
 	struct img_ref ref;
-	char *tagged_name; /* "repository:tag" if the name had both a tag and a digest, or NULL */
+	char *tagged_name; /* "repository:tag"; NULL unless the reference has a tag and a digest */
 	pthread_t thread;
 	bool started; /* `thread` has been created */
 	atomic_bool finished;
@@ -51,8 +51,8 @@ struct img_pull {
 bool img_pull_find_peers(struct img_pull *pull);
 
 /**
- * Fetches the layer at index `layer` into the store, from any source. If `registry` is NULL, only
+ * Fetches the layer at `layer_index` into the store, from any source. If `registry` is NULL, only
  * other nodes are tried. May be called on any of the pull's threads.
  */
-int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t layer,
+int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t layer_index,
 		   struct sw_error *err) SW_MUST_CHECK;

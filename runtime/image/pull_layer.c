@@ -62,13 +62,13 @@ bool img_pull_find_peers(struct img_pull *pull)
 }
 
 /*
- * Makes one attempt to add the layer to the store. The callback `stream` feeds the layer's bytes to
- * the unpacker. The bytes must match `digest`, unless that is NULL. After decompression, they must
- * match `diff_id`.
+ * Makes one attempt to add the layer to the store. The callback `stream_layer` feeds the layer's
+ * bytes to the unpacker. The bytes must match `digest`, unless that is NULL. After decompression,
+ * they must match `diff_id`.
  */
 static int unpack_and_store(struct img_pull *pull, const char *diff_id, const char *digest,
-			    int (*stream)(struct attempt *attempt, struct img_unpack *u,
-					  struct sw_error *err),
+			    int (*stream_layer)(struct attempt *attempt, struct img_unpack *u,
+						struct sw_error *err),
 			    struct attempt *attempt, struct sw_error *err)
 {
 	struct img_unpack_result unpacked;
@@ -80,7 +80,7 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 		return rc;
 	rc = img_unpack_start(tmp_dir, TAR_MODE_LAYER, NULL, &u, err);
 	if (rc == 0) {
-		rc = stream(attempt, u, err);
+		rc = stream_layer(attempt, u, err);
 		if (rc == 0)
 			rc = img_unpack_end(u, &unpacked, err);
 		else
@@ -182,7 +182,7 @@ struct peer_fetch { /* the state of fetching one layer from peers */
 	/*
 	 * The next two fields are set when a resumed download turns out to be corrupt. Either the
 	 * saved bytes or the new ones may be at fault. `suspect` is the peer that sent the saved
-	 * bytes. It is blamed if a fresh download of the whole layer then succeeds.
+	 * bytes. That peer is blamed if a fresh download of the whole layer then succeeds.
 	 */
 	struct sw_error suspect_error;
 	const char *suspect;
@@ -257,14 +257,14 @@ static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_u
  * other source), unavailable peers are retried. The retry limits are reset whenever the download
  * makes progress.
  */
-static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
+static int fetch_from_peers(struct img_pull *pull, size_t layer_index, bool may_retry,
 			    struct sw_error *err)
 {
 	char *const *peers = peers_of(pull);
 	size_t n = sw_strv_len(peers);
 	sw_autofree bool *excluded = sw_new_n(bool, n + 1);
 	struct peer_fetch fetch = {.pull = pull,
-				   .diff_id = pull->config.diff_ids[layer],
+				   .diff_id = pull->config.diff_ids[layer_index],
 				   .peers = peers,
 				   .n_peers = n,
 				   .excluded = excluded};
@@ -275,7 +275,7 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
 	sw_rand_init(&rand, sw_rand_new_seed());
 	img_retry_begin(&retry, sw_mono_ms());
 	for (;;) {
-		int rc = try_each_peer(&fetch, layer, &any_unavailable, err);
+		int rc = try_each_peer(&fetch, layer_index, &any_unavailable, err);
 		int64_t delay_ms;
 
 		if (rc == 0 || is_local_error(rc) || !any_unavailable || !may_retry)
@@ -290,14 +290,16 @@ static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
 	}
 }
 
-static int fetch_from_registry(struct img_pull *pull, struct img_registry *registry, size_t layer,
-			       struct sw_error *err)
+static int fetch_from_registry(struct img_pull *pull, struct img_registry *registry,
+			       size_t layer_index, struct sw_error *err)
 {
 	for (;;) {
-		struct attempt attempt = {
-			.pull = pull, .registry = registry, .desc = &pull->manifest.layers[layer]};
-		int rc = unpack_and_store(pull, pull->config.diff_ids[layer], attempt.desc->digest,
-					  stream_from_registry, &attempt, err);
+		struct attempt attempt = {.pull = pull,
+					  .registry = registry,
+					  .desc = &pull->manifest.layers[layer_index]};
+		int rc =
+			unpack_and_store(pull, pull->config.diff_ids[layer_index],
+					 attempt.desc->digest, stream_from_registry, &attempt, err);
 
 		img_partial_close(attempt.part, is_resumable(rc));
 		/*
@@ -310,35 +312,35 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 }
 
 /*
- * Waits for `ms` milliseconds, and meanwhile polls for peers that now have the image. Returns true
- * if one of them supplied the layer. Skips the polling if *peer_err holds an earlier error.
+ * Waits for `wait_ms`, and meanwhile polls for peers that now have the image. Returns true if one
+ * of them supplied the layer. Skips the polling if *peer_err holds an earlier error.
  */
-static bool wait_and_poll_peers(struct img_pull *pull, size_t layer, int64_t ms,
+static bool wait_and_poll_peers(struct img_pull *pull, size_t layer_index, int64_t wait_ms,
 				struct sw_error *peer_err)
 {
-	while (ms > 0 && !atomic_load(&pull->should_stop)) {
-		int64_t step_ms = ms < PEER_POLL_MS ? ms : PEER_POLL_MS;
+	while (wait_ms > 0 && !atomic_load(&pull->should_stop)) {
+		int64_t step_ms = wait_ms < PEER_POLL_MS ? wait_ms : PEER_POLL_MS;
 
 		img_sleep((uint64_t)step_ms, &pull->should_stop);
-		ms -= step_ms;
-		if (ms > 0 && peer_err->code == 0 && img_pull_find_peers(pull) &&
-		    fetch_from_peers(pull, layer, false, peer_err) == 0)
+		wait_ms -= step_ms;
+		if (wait_ms > 0 && peer_err->code == 0 && img_pull_find_peers(pull) &&
+		    fetch_from_peers(pull, layer_index, false, peer_err) == 0)
 			return true;
 	}
 	return false;
 }
 
-int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t layer,
+int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t layer_index,
 		   struct sw_error *err)
 {
 	struct sw_error peer_err = {0};
 	struct img_retry retry;
 	int rc;
 
-	if (img_store_has_layer(pull->puller->store, pull->config.diff_ids[layer]))
+	if (img_store_has_layer(pull->puller->store, pull->config.diff_ids[layer_index]))
 		return 0;
 	if (peers_of(pull) != NULL) {
-		rc = fetch_from_peers(pull, layer, registry == NULL, &peer_err);
+		rc = fetch_from_peers(pull, layer_index, registry == NULL, &peer_err);
 		if (rc == 0 || is_local_error(rc) || registry == NULL) {
 			*err = peer_err;
 			return rc;
@@ -348,7 +350,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 	for (;;) {
 		int64_t retry_after_s, delay_ms;
 
-		rc = fetch_from_registry(pull, registry, layer, err);
+		rc = fetch_from_registry(pull, registry, layer_index, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
 		retry_after_s = img_registry_seconds_until_retry(registry);
@@ -357,14 +359,14 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		 * so try them, unless an earlier attempt to fetch from them failed.
 		 */
 		if (peer_err.code == 0 && img_pull_find_peers(pull) &&
-		    fetch_from_peers(pull, layer, retry_after_s == 0, &peer_err) == 0)
+		    fetch_from_peers(pull, layer_index, retry_after_s == 0, &peer_err) == 0)
 			return 0;
 		delay_ms = retry_after_s > 0 ? img_retry_next_delay_ms(&retry, sw_mono_ms(),
 								       retry_after_s, NULL)
 					     : -1;
 		if (delay_ms < 0)
 			return rc;
-		if (wait_and_poll_peers(pull, layer, delay_ms, &peer_err))
+		if (wait_and_poll_peers(pull, layer_index, delay_ms, &peer_err))
 			return 0;
 	}
 }

@@ -131,12 +131,12 @@ static int push_layer(struct push *p, size_t i)
 	/* If the layer was pulled, the registry may still have it under its original digest. */
 	if (i < p->pulled_manifest.n_layers &&
 	    !sw_streq(p->pulled_manifest.layers[i].digest, diff_id)) {
-		const struct img_descriptor *d = &p->pulled_manifest.layers[i];
+		const struct img_descriptor *pulled_layer = &p->pulled_manifest.layers[i];
 
-		if (reuse_blob(p, d->digest)) {
-			snprintf(l->digest, sizeof l->digest, "%s", d->digest);
-			l->size = (uint64_t)d->size;
-			l->media_type = d->media_type;
+		if (reuse_blob(p, pulled_layer->digest)) {
+			snprintf(l->digest, sizeof l->digest, "%s", pulled_layer->digest);
+			l->size = (uint64_t)pulled_layer->size;
+			l->media_type = pulled_layer->media_type;
 			return 0;
 		}
 	}
@@ -173,7 +173,7 @@ static int push_config(struct push *p)
 
 static char *new_manifest(struct push *p)
 {
-	json_t *layers = json_array(), *m;
+	json_t *layers = json_array(), *manifest;
 	char *text;
 
 	for (size_t k = 0; k < sw_strv_len(p->image->config.diff_ids); k++)
@@ -181,35 +181,37 @@ static char *new_manifest(struct push *p)
 							p->layers[k].media_type, "digest",
 							p->layers[k].digest, "size",
 							(json_int_t)p->layers[k].size));
-	m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
-		      IMG_MEDIA_TYPE_OCI_MANIFEST, "config", "mediaType", IMG_MEDIA_TYPE_OCI_CONFIG,
-		      "digest", p->image->id, "size", (json_int_t)p->config_len, "layers", layers);
-	text = json_dumps(m, JSON_COMPACT | JSON_SORT_KEYS);
-	json_decref(m);
+	manifest = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
+			     IMG_MEDIA_TYPE_OCI_MANIFEST, "config", "mediaType",
+			     IMG_MEDIA_TYPE_OCI_CONFIG, "digest", p->image->id, "size",
+			     (json_int_t)p->config_len, "layers", layers);
+	text = json_dumps(manifest, JSON_COMPACT | JSON_SORT_KEYS);
+	json_decref(manifest);
 	return text;
 }
 
 static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_digest)
 {
 	sw_autofree char *generated = NULL;
-	const char *text = p->manifest, *type = p->pulled_manifest.media_type;
-	size_t n = p->manifest_len;
+	const char *text = p->manifest, *media_type = p->pulled_manifest.media_type;
+	size_t text_len = p->manifest_len;
 	char hex[SW_SHA256_HEX_SIZE];
 	int rc;
 
 	if (p->layers_changed || text == NULL) {
 		generated = new_manifest(p);
 		text = generated;
-		n = strlen(generated);
-		type = IMG_MEDIA_TYPE_OCI_MANIFEST;
+		text_len = strlen(generated);
+		media_type = IMG_MEDIA_TYPE_OCI_MANIFEST;
 	}
 	rc = img_registry_upload_manifest(p->registry, ref->tag,
-					  type != NULL ? type : IMG_MEDIA_TYPE_OCI_MANIFEST, text,
-					  n, p->err);
+					  media_type != NULL ? media_type
+							     : IMG_MEDIA_TYPE_OCI_MANIFEST,
+					  text, text_len, p->err);
 	if (rc < 0)
 		return sw_wrap(p->err, "manifest");
-	*ret_digest = sw_asprintf("sha256:%s", sw_sha256_hex(text, n, hex));
-	report_progress(p, "%s: digest: %s size: %zu", ref->tag, *ret_digest, n);
+	*ret_digest = sw_asprintf("sha256:%s", sw_sha256_hex(text, text_len, hex));
+	report_progress(p, "%s: digest: %s size: %zu", ref->tag, *ret_digest, text_len);
 	return 0;
 }
 
@@ -219,31 +221,32 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
  */
 static char *find_other_repository(const struct img_image *image, const struct img_ref *ref)
 {
-	char *found = NULL;
+	char *other_path = NULL;
 
-	for (char **name = image->names; found == NULL && name != NULL && *name != NULL; name++) {
-		struct img_ref other = {0};
+	for (char **name = image->names; other_path == NULL && name != NULL && *name != NULL;
+	     name++) {
+		struct img_ref other_ref = {0};
 		struct sw_error ignored;
 
-		if (img_ref_parse(*name, &other, &ignored) == 0 &&
-		    sw_streq(other.domain, ref->domain) && !sw_streq(other.path, ref->path))
-			found = sw_strdup(other.path);
-		img_ref_fini(&other);
+		if (img_ref_parse(*name, &other_ref, &ignored) == 0 &&
+		    sw_streq(other_ref.domain, ref->domain) && !sw_streq(other_ref.path, ref->path))
+			other_path = sw_strdup(other_ref.path);
+		img_ref_fini(&other_ref);
 	}
-	return found;
+	return other_path;
 }
 
 static int push_blobs_and_manifest(struct push *p, const struct img_ref *ref, char **ret_digest)
 {
-	size_t n = sw_strv_len(p->image->config.diff_ids);
+	size_t n_layers = sw_strv_len(p->image->config.diff_ids);
 	int rc = img_store_get_config_and_manifest(p->store, p->image->id, &p->config,
 						   &p->config_len, &p->manifest, &p->manifest_len,
 						   p->err);
 
 	if (rc == 0 && p->manifest != NULL)
 		rc = img_manifest_parse(p->manifest, p->manifest_len, &p->pulled_manifest, p->err);
-	p->layers = sw_new_n(struct layer, n + 1);
-	for (size_t k = 0; rc == 0 && k < n; k++) {
+	p->layers = sw_new_n(struct layer, n_layers + 1);
+	for (size_t k = 0; rc == 0 && k < n_layers; k++) {
 		if (p->options->cancel != NULL && atomic_load(p->options->cancel))
 			return sw_fail(p->err, SW_ECANCELED, "cancelled");
 		rc = push_layer(p, k);

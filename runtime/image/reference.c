@@ -6,7 +6,7 @@
 
 #include <ctype.h>
 
-enum { NAME_MAX_LEN = 255, TAG_MAX_LEN = 128, REF_MAX_LEN = 1024 };
+enum { REPOSITORY_MAX_LEN = 255, TAG_MAX_LEN = 128, REF_MAX_LEN = 1024 };
 
 static bool is_alnum(char c)
 {
@@ -137,7 +137,7 @@ bool img_digest_is_sha256(const char *s)
 bool img_digest_is_valid(const char *s)
 {
 	const char *colon = strchr(s, ':');
-	size_t n;
+	size_t hex_len;
 
 	if (colon == NULL || colon == s)
 		return false;
@@ -151,10 +151,10 @@ bool img_digest_is_valid(const char *s)
 	}
 	if (sw_skip_prefix(s, "sha256:") != NULL)
 		return img_digest_is_sha256(s);
-	n = strlen(colon + 1);
+	hex_len = strlen(colon + 1);
 	if (sw_skip_prefix(s, "sha512:") != NULL)
-		return n == 128 && is_lower_hex(colon + 1, n);
-	if (n < 32)
+		return hex_len == 128 && is_lower_hex(colon + 1, hex_len);
+	if (hex_len < 32)
 		return false;
 	for (const char *p = colon + 1; *p != 0; p++)
 		if (!isxdigit((unsigned char)*p))
@@ -203,7 +203,7 @@ static int check_path(const char *reference, const struct img_ref *r, struct sw_
 						"repository name must be lowercase");
 	if (!is_valid_path(r->path))
 		return fail_invalid_ref(err, reference, "invalid reference format");
-	if (strlen(r->path) > NAME_MAX_LEN)
+	if (strlen(r->path) > REPOSITORY_MAX_LEN)
 		return fail_invalid_ref(err, reference,
 					"repository name must not be more than 255 characters");
 	return 0;
@@ -333,9 +333,13 @@ char *img_ref_format_full(const struct img_ref *r)
 
 char *img_ref_format_short(const struct img_ref *r)
 {
-	const char *name = sw_skip_prefix(r->path, "library/");
+	const char *official_name = sw_skip_prefix(r->path, "library/");
 
 	if (!sw_streq(r->domain, "docker.io"))
 		return format_reference(r->domain, r->path, r);
-	return format_reference("", name != NULL && strchr(name, '/') == NULL ? name : r->path, r);
+	return format_reference("",
+				official_name != NULL && strchr(official_name, '/') == NULL
+					? official_name
+					: r->path,
+				r);
 }

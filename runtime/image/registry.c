@@ -232,8 +232,8 @@ static int configure_certs(struct img_registry *r, const char *url, struct sw_er
 }
 
 /*
- * Fills in `err` for a transport error. A certificate error gets a code that prevents retries, and
- * a message that tells the user where to install certificates.
+ * Fills in `err` for a transport error. For a certificate error, the code prevents retries and the
+ * message tells the user where to install certificates.
  */
 static int fail_with_transport_error(const struct registry_call *c, const char *message,
 				     struct sw_error *err)
@@ -496,7 +496,7 @@ static int fetch_with_retry(struct registry_call *c, const char *kind, const cha
 {
 	struct img_registry *r = c->registry;
 	struct sw_backoff backoff = {.first_ms = 250, .max_ms = 8000};
-	bool streaming = c->sink != NULL;
+	bool is_blob_request = c->sink != NULL;
 	int rc = SW_EUNAVAIL;
 
 	r->retry_at_ms = 0;
@@ -515,7 +515,7 @@ static int fetch_with_retry(struct registry_call *c, const char *kind, const cha
 			*err = url_err;
 			if (rc == SW_ECANCELED || c->sink_rc < 0)
 				return rc;
-			retry |= sw_code_is_retryable(rc) && (streaming || c->status != 0);
+			retry |= sw_code_is_retryable(rc) && (is_blob_request || c->status != 0);
 			/* Fall back to HTTP only if there was no response over HTTPS. */
 			if (i >= r->first_origin_index && c->status != 0)
 				break;
@@ -593,13 +593,14 @@ int img_registry_resolve_tag(struct img_registry *r, const char *tag, char **ret
 		.registry = r, .method = "HEAD", .response_body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
 	sw_autofree char *doc = NULL, *type = NULL;
 	char hex[SW_SHA256_HEX_SIZE];
-	size_t n;
+	size_t doc_len;
 	int rc = fetch_with_retry(&c, "manifests", tag, ACCEPT_MANIFESTS, err);
 
 	if (rc == 0 && c.digest != NULL && img_digest_is_sha256(c.digest))
 		*ret = take_ptr(&c.digest);
-	else if (rc == 0 && (rc = img_registry_get_manifest(r, tag, &doc, &n, &type, err)) == 0)
-		*ret = sw_asprintf("sha256:%s", sw_sha256_hex(doc, n, hex));
+	else if (rc == 0 &&
+		 (rc = img_registry_get_manifest(r, tag, &doc, &doc_len, &type, err)) == 0)
+		*ret = sw_asprintf("sha256:%s", sw_sha256_hex(doc, doc_len, hex));
 	img_registry_call_fini(&c);
 	return rc;
 }

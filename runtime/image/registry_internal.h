@@ -13,7 +13,7 @@ struct img_registry {
 	size_t n_urls;
 	size_t url_index; /* index of the URL used most recently */
 	/*
-	 * The URLs from this index on belong to the "origin", which is the registry itself. The
+	 * The URLs at or after this index belong to the "origin", which is the registry itself. The
 	 * earlier ones are mirrors, which get no credentials.
 	 */
 	size_t first_origin_index;

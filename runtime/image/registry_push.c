@@ -137,17 +137,18 @@ static int64_t next_offset(const struct registry_call *c)
 
 static int read_chunk(int fd, char *buf, size_t n, uint64_t offset, struct sw_error *err)
 {
-	size_t total = 0;
+	size_t total_read = 0;
 
-	while (total < n) {
-		ssize_t n_read = pread(fd, buf + total, n - total, (off_t)(offset + total));
+	while (total_read < n) {
+		ssize_t n_read =
+			pread(fd, buf + total_read, n - total_read, (off_t)(offset + total_read));
 
 		if (n_read < 0 && errno == EINTR)
 			continue;
 		if (n_read <= 0)
 			return sw_fail_sys(err, n_read < 0 ? errno : EIO,
 					   "read the blob to upload");
-		total += (size_t)n_read;
+		total_read += (size_t)n_read;
 	}
 	return 0;
 }
@@ -180,27 +181,26 @@ static int query_upload_offset(struct upload *u, struct sw_error *err)
 	return rc;
 }
 
-/*
- * Sends one chunk. After a temporary failure, it waits and then asks the registry where to resume.
- */
+/* Sends one chunk. After a temporary failure, waits and then asks the registry where to resume. */
 static int send_chunk(struct upload *u, struct sw_error *err)
 {
-	size_t n = u->size - u->offset < CHUNK_BYTES ? (size_t)(u->size - u->offset) : CHUNK_BYTES;
+	size_t chunk_len =
+		u->size - u->offset < CHUNK_BYTES ? (size_t)(u->size - u->offset) : CHUNK_BYTES;
 	char range[64];
 	struct registry_call c = {.registry = u->registry,
 				  .method = "PATCH",
 				  .request_body = u->chunk,
-				  .request_body_len = n,
+				  .request_body_len = chunk_len,
 				  .content_range = range,
 				  .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
-	int rc = read_chunk(u->fd, u->chunk, n, u->offset, err);
+	int rc = read_chunk(u->fd, u->chunk, chunk_len, u->offset, err);
 
 	snprintf(range, sizeof range, "%llu-%llu", (unsigned long long)u->offset,
-		 (unsigned long long)(u->offset + n - 1));
+		 (unsigned long long)(u->offset + chunk_len - 1));
 	if (rc == 0)
 		rc = call_once(&c, u->location, err);
 	if (rc == 0) {
-		u->offset += n;
+		u->offset += chunk_len;
 		img_retry_begin(&u->retry, sw_mono_ms());
 		if (c.location != NULL) {
 			free(u->location);

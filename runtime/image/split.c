@@ -28,7 +28,7 @@ enum {
 
 struct hash_set { /* open addressing; 0 marks an empty slot */
 	uint64_t *hashes;
-	size_t n, cap;
+	size_t count, cap;
 };
 
 /* Returns false if the hash is already in the set. There must be an empty slot. */
@@ -41,14 +41,14 @@ static bool hash_set_insert(struct hash_set *s, uint64_t h)
 		if (s->hashes[i] == h)
 			return false;
 	s->hashes[i] = h;
-	s->n++;
+	s->count++;
 	return true;
 }
 
 /* Returns false if the path is already in the set. */
 static bool hash_set_add_path(struct hash_set *s, const char *path)
 {
-	if (s->n * 2 >= s->cap) {
+	if (s->count * 2 >= s->cap) {
 		struct hash_set larger = {.cap = s->cap > 0 ? s->cap * 2 : 1024};
 
 		larger.hashes = sw_new_n(uint64_t, larger.cap);
@@ -309,8 +309,8 @@ static void handle_header(struct img_split *s)
 	} else {
 		/*
 		 * In images, only regular files have a payload. The size of a device, folder or
-		 * FIFO (types 3 to 6) is ignored. Any other entry with a nonzero size is
-		 * unsupported.
+		 * FIFO (types 3 to 6) is ignored. A hard link (1), a symbolic link (2) or an entry
+		 * of an unknown type is unsupported if its size is not 0.
 		 */
 		if (size != 0 && strchr("23456", type) == NULL)
 			s->cannot_rebuild = true;
@@ -512,12 +512,12 @@ static int copy_raw_record(struct rebuilder *r, uint64_t n)
 
 static int read_path(struct rebuilder *r, char path[PATH_MAX_LEN])
 {
-	uint64_t n;
-	int rc = read_varint(r, &n);
+	uint64_t path_len;
+	int rc = read_varint(r, &path_len);
 
-	if (rc == 0 && (n == 0 || n >= PATH_MAX_LEN))
+	if (rc == 0 && (path_len == 0 || path_len >= PATH_MAX_LEN))
 		rc = fail_malformed(r);
-	for (uint64_t i = 0; rc == 0 && i < n; i++) {
+	for (uint64_t i = 0; rc == 0 && i < path_len; i++) {
 		rc = refill(r);
 		if (rc == 0)
 			rc = fail_malformed(r);
@@ -527,7 +527,7 @@ static int read_path(struct rebuilder *r, char path[PATH_MAX_LEN])
 		}
 	}
 	if (rc == 0)
-		path[n] = 0;
+		path[path_len] = 0;
 	return rc;
 }
 
@@ -568,13 +568,13 @@ static int copy_records(struct rebuilder *r)
 
 	while ((rc = refill(r)) > 0) {
 		char type = (char)r->decompressed[r->read_offset++];
-		uint64_t n;
+		uint64_t size;
 
-		rc = read_varint(r, &n);
+		rc = read_varint(r, &size);
 		if (rc == 0 && type == 'R')
-			rc = copy_raw_record(r, n);
+			rc = copy_raw_record(r, size);
 		else if (rc == 0 && type == 'F')
-			rc = copy_file_record(r, n);
+			rc = copy_file_record(r, size);
 		else if (rc == 0 && type == 'X')
 			rc = sw_fail(r->err, SW_EUNSUPP,
 				     "the layer's archive can't be rebuilt, because it contains "

@@ -99,13 +99,13 @@ uint64_t img_store_change_count(const struct img_store *s);
 /* ---- for pulls and builds ---- */
 
 /**
- * Creates an empty folder on the store's file system. When done, pass it to img_store_add_layer or
- * img_store_remove_tmp_dir.
+ * Creates an empty folder on the store's file system. When done, pass the folder to
+ * img_store_add_layer or img_store_remove_tmp_dir.
  */
 int img_store_create_tmp_dir(struct img_store *s, char **ret_dir,
 			     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes a temporary folder and its split file. A split file records the layout of a layer's
+ * Removes a temporary folder, along with the "split file" that records the layout of the layer's
  * archive (see split.h).
  */
 void img_store_remove_tmp_dir(const char *dir);

@@ -213,16 +213,16 @@ void img_db_close(struct img_db *db)
  * A layer's folder is named after the layer's row number, in base 36. The names must be short so
  * that many of them fit in overlayfs's lowerdir option.
  */
-static char *layer_dir_name(int64_t n)
+static char *layer_dir_name(int64_t row_number)
 {
 	char s[16];
 	int i = sizeof s - 1;
 
 	s[i] = 0;
 	do {
-		s[--i] = "0123456789abcdefghijklmnopqrstuvwxyz"[n % 36];
-		n /= 36;
-	} while (n > 0);
+		s[--i] = "0123456789abcdefghijklmnopqrstuvwxyz"[row_number % 36];
+		row_number /= 36;
+	} while (row_number > 0);
 	return sw_strdup(s + i);
 }
 
@@ -237,9 +237,9 @@ static int64_t query_number(sqlite3_stmt *stmt)
 }
 
 /*
- * If the host has rebooted, deletes the build steps whose layers were not synced to disk, and then
- * all unused layers. The files of those layers may be incomplete. The table `life` holds the last
- * boot ID, and the number of the last layer that was synced.
+ * A layer that was not synced to disk may be incomplete after a reboot. If the host has rebooted,
+ * this function deletes the build steps that use such layers, and then deletes all unused layers.
+ * The table `life` holds the last boot ID, and the number of the last layer that was synced.
  */
 static int drop_unsynced_layers_after_reboot(struct img_db *db, const char *boot_id,
 					     struct sw_error *err)
@@ -631,12 +631,13 @@ int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, str
 	return rc;
 }
 
-int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
-		       struct sw_error *err)
+int img_db_prune_steps(struct img_db *db, int64_t last_used_before_ms, uint64_t keep_bytes,
+		       size_t *ret_n_pruned, struct sw_error *err)
 {
 	int changes_before = sqlite3_total_changes(db->conn);
 	int rc = run_statement(
-		db, db_prepare(db, "DELETE FROM steps WHERE used_ms < ?", "i", before_ms), err);
+		db, db_prepare(db, "DELETE FROM steps WHERE used_ms < ?", "i", last_used_before_ms),
+		err);
 
 	if (rc == 0)
 		rc = run_statement(
@@ -648,7 +649,7 @@ int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes
 				" FROM steps LEFT JOIN layers ON n = layer) WHERE total > ?)",
 				"i", (int64_t)keep_bytes),
 			err);
-	*ret_n = (size_t)(sqlite3_total_changes(db->conn) - changes_before);
+	*ret_n_pruned = (size_t)(sqlite3_total_changes(db->conn) - changes_before);
 	return rc;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The image store's database. These functions do no locking: only the store calls them, and it
- * serializes the calls. Each layer has a sequentially numbered row in the database. The name of the
- * layer's folder is that number in base 36.
+ * The image store's database. These functions do no locking, because the store is their only caller
+ * and makes one call at a time. Each layer has a sequentially numbered row in the database. The
+ * name of the layer's folder is that number in base 36.
  */
 #pragma once
 
@@ -65,8 +65,8 @@ int img_db_get_config_and_manifest(struct img_db *db, const char *id, char **ret
 /* The next three functions manage the build cache, which maps a Dockerfile step to its layer. */
 int img_db_find_step(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err);
 int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);
-int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
-		       struct sw_error *err);
+int img_db_prune_steps(struct img_db *db, int64_t last_used_before_ms, uint64_t keep_bytes,
+		       size_t *ret_n_pruned, struct sw_error *err);
 /** Records that the image was built or loaded on a node, rather than pulled from a registry. */
 int img_db_mark_built_or_loaded(struct img_db *db, const char *id, struct sw_error *err);
 int img_db_find_by_digest(struct img_db *db, const char *digest, char **ret_id,

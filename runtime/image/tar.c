@@ -46,15 +46,15 @@ static bool is_ascii(const char *s)
 }
 
 /* Appends the record "LEN key=value\n", where LEN includes its own digits. */
-static void add_pax_record(struct sw_buf *pax, const char *key, const void *value, size_t n)
+static void add_pax_record(struct sw_buf *pax, const char *key, const void *value, size_t value_len)
 {
-	size_t text_len = strlen(key) + n + 3, len = text_len + 1;
-	char digits[24];
+	size_t len_without_digits = strlen(key) + value_len + 3, len = len_without_digits + 1;
+	char len_text[24];
 
-	while (text_len + (size_t)snprintf(digits, sizeof digits, "%zu", len) != len)
+	while (len_without_digits + (size_t)snprintf(len_text, sizeof len_text, "%zu", len) != len)
 		len++;
 	sw_buf_addf(pax, "%zu %s=", len, key);
-	sw_buf_add(pax, value, n);
+	sw_buf_add(pax, value, value_len);
 	sw_buf_add_char(pax, '\n');
 }
 

@@ -23,7 +23,7 @@
 enum { STALL_TIMEOUT_MS = 120000, SOCKET_BUFFER_BYTES = 1 << 20 };
 
 struct img_unpack {
-	pid_t child;
+	pid_t child_pid;
 	int sock;
 	struct tar_limits limits;
 	struct img_inflate *decompressor;
@@ -38,7 +38,7 @@ static int report_child_death(const struct img_unpack *u, struct sw_error *err)
 {
 	siginfo_t info = {0};
 
-	while (waitid(P_PID, (id_t)u->child, &info, WEXITED | WNOWAIT) < 0 && errno == EINTR)
+	while (waitid(P_PID, (id_t)u->child_pid, &info, WEXITED | WNOWAIT) < 0 && errno == EINTR)
 		;
 	if (info.si_code == CLD_EXITED)
 		return sw_fail(err, SW_EIO, "%s exited with status %d without reporting a result",
@@ -163,7 +163,7 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 	snprintf(max_entries_text, sizeof max_entries_text, "%llu",
 		 (unsigned long long)u->limits.max_entries);
 	/* The child gets the socket as its standard input, and the folder as descriptor 3. */
-	rc = sw_spawn(argv, (const int[]){fds[1], -1, -1, dir_fd}, 4, &u->child, err);
+	rc = sw_spawn(argv, (const int[]){fds[1], -1, -1, dir_fd}, 4, &u->child_pid, err);
 	close(fds[1]);
 	if (rc < 0)
 		close(fds[0]);
@@ -228,9 +228,9 @@ static void finish_and_free(struct img_unpack *u, bool kill_child, struct img_un
 	img_inflate_free(u->decompressor);
 	img_split_abort(u->split_writer);
 	if (kill_child)
-		kill(u->child, SIGKILL);
+		kill(u->child_pid, SIGKILL);
 	close(u->sock);
-	(void)sw_child_wait(u->child);
+	(void)sw_child_wait(u->child_pid);
 	free(u);
 }
 

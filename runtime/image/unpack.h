@@ -5,6 +5,8 @@
  * The caller passes in compressed bytes as they arrive. The caller's thread hashes and decompresses
  * them, while swarm-tar, a child process, writes the files. The thread and the child are connected
  * by a socket, with no other buffering.
+ *
+ * The functions below all block, so call them on a worker thread.
  */
 #pragma once
 
@@ -26,7 +28,7 @@ struct img_unpack;
 /**
  * Starts unpacking into `dir`, which must exist and be empty. `limits` may be NULL. If `mode` is
  * TAR_MODE_LAYER, the information needed to rebuild the archive is saved in the file "<dir>.split"
- * (see runtime/image/split.h). These functions are all blocking, so call them on a worker thread.
+ * (see runtime/image/split.h).
  */
 int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		     struct img_unpack **ret, struct sw_error *err) SW_MUST_CHECK;

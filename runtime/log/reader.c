@@ -33,7 +33,7 @@ struct log_reader {
 	size_t budget_bytes; /* how much more the current call to log_reader_next may read */
 	/* searching for the start */
 	bool searching;
-	bool skip_older_files; /* all of their records are too old */
+	bool skip_older_files; /* all records in the older files are too old */
 	off_t min_offset;      /* in this file, the records before this offset are too old */
 	int64_t n_lines;       /* lines counted so far, for `tail` */
 	/* where reading ends, unless `follow` is set */
@@ -86,11 +86,11 @@ static int find_file_index(const char *path, ino_t inode)
 	int oldest = -1;
 
 	for (int i = 0; i < FILES_MAX; i++) {
-		sw_autofree char *name = log_file_path(path, i);
+		sw_autofree char *file_path = log_file_path(path, i);
 		struct stat st;
 
 		/* During a rotation, the current file (index 0) may be missing. */
-		if (stat(name, &st) < 0) {
+		if (stat(file_path, &st) < 0) {
 			if (i > 0)
 				break;
 			continue;
@@ -104,11 +104,11 @@ static int find_file_index(const char *path, ino_t inode)
 
 static bool open_file(struct log_reader *r, int i)
 {
-	sw_autofree char *name = log_file_path(r->path, i);
+	sw_autofree char *file_path = log_file_path(r->path, i);
 	struct stat st;
 
 	sw_close_fd(&r->fd);
-	r->fd = i < 0 ? -1 : open(name, O_RDONLY | O_CLOEXEC);
+	r->fd = i < 0 ? -1 : open(file_path, O_RDONLY | O_CLOEXEC);
 	if (r->fd < 0 || fstat(r->fd, &st) < 0)
 		return false;
 	r->inode = st.st_ino;
@@ -283,7 +283,7 @@ static size_t read_limit(const struct log_reader *r)
 }
 
 /* Stores the next line in *ret and returns LOG_RECORD. May also return LOG_END or LOG_AGAIN. */
-static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, struct sw_error *err)
+static int next_line(struct log_reader *r, const char **ret, size_t *ret_len, struct sw_error *err)
 {
 	for (;;) {
 		char *end = r->unread_len > 0
@@ -296,7 +296,7 @@ static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, stru
 						 : r->unread_len;
 
 			*ret = r->buf + r->unread_offset;
-			*ret_n = len;
+			*ret_len = len;
 			r->unread_offset += len + (end != NULL);
 			r->unread_len -= len + (end != NULL);
 			return LOG_RECORD;

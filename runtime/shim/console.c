@@ -35,13 +35,13 @@ int console_receive(int listener)
 			     .msg_control = &control,
 			     .msg_controllen = sizeof control};
 	struct cmsghdr *header;
-	int conn = accept4(listener, NULL, NULL, SOCK_CLOEXEC), fd = -1;
+	int conn = accept4(listener, NULL, NULL, SOCK_CLOEXEC), terminal_fd = -1;
 
 	if (conn < 0)
 		return -1;
 	if (recvmsg(conn, &msg, MSG_CMSG_CLOEXEC) > 0 && (header = CMSG_FIRSTHDR(&msg)) != NULL &&
-	    header->cmsg_type == SCM_RIGHTS && header->cmsg_len == CMSG_LEN(sizeof fd))
-		memcpy(&fd, CMSG_DATA(header), sizeof fd);
+	    header->cmsg_type == SCM_RIGHTS && header->cmsg_len == CMSG_LEN(sizeof terminal_fd))
+		memcpy(&terminal_fd, CMSG_DATA(header), sizeof terminal_fd);
 	close(conn);
-	return fd;
+	return terminal_fd;
 }

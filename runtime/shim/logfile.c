@@ -77,18 +77,18 @@ void log_append_output(struct logfile *l, struct output_stream *s, const char *p
 {
 	while (n > 0) {
 		size_t space = LINE_MAX_BYTES - s->line_len;
-		const char *end = memchr(p, '\n', n);
-		size_t len = end != NULL ? (size_t)(end - p) : n;
+		const char *newline = memchr(p, '\n', n);
+		size_t len = newline != NULL ? (size_t)(newline - p) : n;
 
 		if (len > space) {
 			len = space;
-			end = NULL;
+			newline = NULL;
 		}
 		memcpy(s->line + s->line_len, p, len);
 		s->line_len += len;
 		p += len;
 		n -= len;
-		if (end != NULL) {
+		if (newline != NULL) {
 			p++;
 			n--;
 			write_line(l, s, 'F');

@@ -153,22 +153,22 @@ static void drop_unsafe_xattrs(struct archive_entry *entry)
 
 static int copy_data(struct unpacker *u)
 {
-	const void *p;
-	size_t n;
+	const void *block;
+	size_t block_len;
 	la_int64_t offset;
 
 	for (;;) {
-		int rc = archive_read_data_block(u->in, &p, &n, &offset);
+		int rc = archive_read_data_block(u->in, &block, &block_len, &offset);
 
 		if (rc == ARCHIVE_EOF)
 			return 0;
 		if (rc != ARCHIVE_OK)
 			return fail(u, "%s: %s", u->path, archive_error_string(u->in));
-		u->n_bytes += n;
+		u->n_bytes += block_len;
 		if (u->n_bytes > u->max_bytes)
 			return fail(u, "%s: the unpacked files exceed the limit of %llu bytes",
 				    u->path, (unsigned long long)u->max_bytes);
-		if (archive_write_data_block(u->out, p, n, offset) < 0)
+		if (archive_write_data_block(u->out, block, block_len, offset) < 0)
 			return fail_write(u, u->path);
 	}
 }
@@ -300,7 +300,7 @@ int tar_unpack(enum tar_mode mode, const struct tar_limits *limits)
 	u.out = archive_write_disk_new();
 	archive_read_support_format_tar(u.in);
 	if (mode == TAR_MODE_NO_WHITEOUTS) {
-		/* A Dockerfile's ADD uses this mode, and must also accept these formats. */
+		/* A Dockerfile's ADD uses this mode, and must also accept bzip2 and xz archives. */
 		archive_read_support_filter_bzip2(u.in);
 		archive_read_support_filter_xz(u.in);
 	} else {

@@ -1,5 +1,5 @@
 # Builds debian:12, the base image of the test applications, using this host's apt mirror and options.
-# The image is cached in build/apps. The script that sources this file sets $repo_dir to the root of the repository.
+# The image is cached in build/apps. Before sourcing this file, set $repo_dir to the root of the repository.
 # shellcheck shell=bash
 
 base_image=$repo_dir/build/apps/debian.tar

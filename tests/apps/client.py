@@ -1,4 +1,4 @@
-"""Simulates an application's users, and records their writes.
+"""Simulates the users of an application, and records what they write.
 
 client.py read-write PORT JOURNAL FLAG_FILE RATE ADDRESS...
     Sends RATE requests per second until FLAG_FILE is removed. Each request uses a new connection, and goes to the next
@@ -42,7 +42,7 @@ def request(address, port, method, path, body=None):
 
 
 def send_traffic(port, journal, flag_file, rate, addresses):
-    lock, total, retry_counter, failures = threading.Lock(), 0, itertools.count(), collections.defaultdict(list)
+    lock, n_requests, retry_counter, failures = threading.Lock(), 0, itertools.count(), collections.defaultdict(list)
     request_numbers, run_id = itertools.count(), f"{os.getpid()}-{time.time_ns()}"
     start = time.monotonic()
 
@@ -70,7 +70,7 @@ def send_traffic(port, journal, flag_file, rate, addresses):
             return request(address, port, "GET", "/edition")
 
     def send_until_stopped():
-        nonlocal total
+        nonlocal n_requests
         while os.path.exists(flag_file):
             n = next(request_numbers)
             time.sleep(max(0, start + n / rate - time.monotonic()))
@@ -80,7 +80,7 @@ def send_traffic(port, journal, flag_file, rate, addresses):
             except (OSError, ValueError, http.client.HTTPException) as e:
                 line, error_text = "", f"{type(e).__name__}: {e}"
             with lock:
-                total += 1
+                n_requests += 1
                 journal_file.write(line)
                 if error_text:
                     failures[error_text].append(time_and_address)
@@ -91,11 +91,11 @@ def send_traffic(port, journal, flag_file, rate, addresses):
             t.start()
         for t in threads:
             t.join()
-    print(f"{total} requests, {sum(map(len, failures.values()))} failed", end="")
+    print(f"{n_requests} requests, {sum(map(len, failures.values()))} failed", end="")
     print("" if journal else f", {next(retry_counter)} retried")
     for error_text, occurrences in failures.items():
         print(f"  {len(occurrences)} x {error_text}; first at {min(occurrences)}, last at {max(occurrences)}")
-    return 1 if failures or not total else 0
+    return 1 if failures or not n_requests else 0
 
 
 def compare(port, journal, address):

@@ -13,7 +13,7 @@ set -uo pipefail
 LAB=${LAB:-benchapi}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
 . "$integration_dir/api/lib.sh"
-services=${SERVICES:-1000} tasks=${TASKS:-10000}
+n_services=${SERVICES:-1000} n_tasks=${TASKS:-10000}
 
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 median_ms() { # COMMAND...
@@ -29,7 +29,7 @@ swarm_dockerd_memory() { # FIELD: prints a memory figure from /proc, such as VmR
 		"/proc/$(swarm_dockerd_pid n1)/"{status,smaps_rollup}
 }
 measure_service_ls() { # DAEMON-NAME: creates the services, and measures how long it takes to list them
-	api "/services/create?n=[1-$services]" -H 'Content-Type: application/json' \
+	api "/services/create?n=[1-$n_services]" -H 'Content-Type: application/json' \
 		-d '{"Mode":{"Replicated":{"Replicas":0}},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}' >/dev/null
 	print_row "docker service ls, $(count_lines docker_cli service ls -q) services: $1" \
 		"$(median_ms docker_cli service ls)"
@@ -43,10 +43,10 @@ print_row "swarm-dockerd when idle: including shared pages (RSS)" "$(swarm_docke
 
 # No node matches the constraint, so no containers are started.
 docker_cli network create -d overlay --subnet 10.64.0.0/16 net >/dev/null
-docker_cli service create -d --name many --replicas "$tasks" --network net -e A=1 --constraint node.hostname==none \
+docker_cli service create -d --name many --replicas "$n_tasks" --network net -e A=1 --constraint node.hostname==none \
 	busybox sleep 1 >/dev/null
 count_pending() { count_lines ctl n1 service ps -q -f current-state=pending many; }
-within 120 output_is "$tasks" count_pending
+within 120 output_is "$n_tasks" count_pending
 print_row "GET /tasks, $(api /tasks | jq length) tasks" "$(median_ms api /tasks)" "<= 1000 ms"
 print_row "swarm-dockerd's peak memory" "$(swarm_dockerd_memory VmHWM)" "<= 60 MiB"
 ctl n1 service rm many >/dev/null

@@ -23,7 +23,7 @@ enum { CALL_TIMEOUT_MS = 500, SOCKETS_MAX = 16 };
 struct bench {
 	uv_loop_t loop;
 	struct rpc_channel *channels[SOCKETS_MAX];
-	size_t n_channels, in_flight;
+	size_t n_channels, n_in_flight;
 	uint64_t start_us, deadline_us, last_accepted_us, longest_gap_us;
 	uint64_t n_accepted, n_failed, next_id;
 };
@@ -64,7 +64,7 @@ static void send_next(struct call *c)
 
 	if (sw_mono_us() >= b->deadline_us) {
 		free(c);
-		if (--b->in_flight == 0)
+		if (--b->n_in_flight == 0)
 			for (size_t i = 0; i < b->n_channels; i++)
 				rpc_channel_close(b->channels[i], NULL, NULL);
 		return;
@@ -82,9 +82,9 @@ static void send_next(struct call *c)
 int main(int argc, char **argv)
 {
 	static struct bench b;
-	uint64_t in_flight, seconds;
+	uint64_t n_in_flight, seconds;
 
-	if (argc < 4 || argc > 3 + SOCKETS_MAX || !sw_parse_u64(argv[1], 100000, &in_flight) ||
+	if (argc < 4 || argc > 3 + SOCKETS_MAX || !sw_parse_u64(argv[1], 100000, &n_in_flight) ||
 	    !sw_parse_u64(argv[2], 3600, &seconds)) {
 		fprintf(stderr, "Usage: bench_writes IN-FLIGHT SECONDS SOCKET...\n");
 		return 2;
@@ -98,11 +98,11 @@ int main(int argc, char **argv)
 
 		b.channels[b.n_channels++] = rpc_channel_new(&b.loop, &options);
 	}
-	for (uint64_t i = 0; i < in_flight; i++) {
+	for (uint64_t i = 0; i < n_in_flight; i++) {
 		struct call *c = sw_new(struct call);
 
 		*c = (struct call){&b, b.channels[i % b.n_channels]};
-		b.in_flight++;
+		b.n_in_flight++;
 		send_next(c);
 	}
 	uv_run(&b.loop, UV_RUN_DEFAULT);

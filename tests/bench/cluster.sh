@@ -33,9 +33,9 @@ combined_memory() { # PID...
 		$2 == "Private_Dirty:" && file != "" { total += $3; clean[file, $1] += rss - $3; files[file]; pids[$1] }
 		END {
 			for (path in files) {
-				most = 0
-				for (p in pids) if (clean[path, p] > most) most = clean[path, p]
-				total += most
+				max_clean = 0
+				for (p in pids) if (clean[path, p] > max_clean) max_clean = clean[path, p]
+				total += max_clean
 			}
 			printf "%.1f MiB", total / 1024
 		}'

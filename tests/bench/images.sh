@@ -64,8 +64,9 @@ start_lab 6 1
 echo
 
 build n1 -t "$registry/bench/three:1" "$work_dir/three-layers" >/dev/null
-size=$(cat "$work_dir"/three-layers/*.tar | wc -c)
-print_row "push of three layers, $((size / 1000000)) MB" "$(elapsed_ms ctl n1 image push "$registry/bench/three:1") ms"
+layer_bytes=$(cat "$work_dir"/three-layers/*.tar | wc -c)
+print_row "push of three layers, $((layer_bytes / 1000000)) MB" \
+	"$(elapsed_ms ctl n1 image push "$registry/bench/three:1") ms"
 # Copy the image to a name that no node has, so that a pull of that name must use the registry.
 in_registry_ns skopeo copy -q --src-tls-verify=false --dest-tls-verify=false \
 	"docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"

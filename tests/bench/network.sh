@@ -22,19 +22,19 @@ iperf_is_listening() { "$@" ss -ltn | grep -q :5201; }
 # measure LABEL GOAL ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
 # Measures throughput and round-trip time to ADDRESS. The prefixes, such as "on_node n2", say where each side runs.
 measure() {
-	local label=$1 goal=$2 address=$3 server_prefix=() client_prefix rate rtt
+	local label=$1 goal=$2 address=$3 server_prefix=() client_prefix bits_per_s rtt_ms
 	shift 3
 	while [ "$1" != -- ]; do server_prefix+=("$1"); shift; done
 	shift
 	client_prefix=("$@")
 	"${server_prefix[@]}" iperf3 -s -1 >/dev/null 2>&1 &
 	within 5 iperf_is_listening "${server_prefix[@]}"
-	rate=$("${client_prefix[@]}" iperf3 -c "$address" -t "$duration_s" -J 2>/dev/null |
+	bits_per_s=$("${client_prefix[@]}" iperf3 -c "$address" -t "$duration_s" -J 2>/dev/null |
 		jq '.end.sum_received.bits_per_second // 0')
 	wait $!
-	rtt=$("${client_prefix[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null |
+	rtt_ms=$("${client_prefix[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null |
 		sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
-	print_row "$label" "$(format_gbit_per_s "$rate")" "round trip ${rtt:-?} ms   $goal"
+	print_row "$label" "$(format_gbit_per_s "$bits_per_s")" "round trip ${rtt_ms:-?} ms   $goal"
 }
 connection_rate() { # COMMAND-PREFIX... URL: prints the rate of sequential connections
 	local url=${!#}

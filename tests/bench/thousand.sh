@@ -20,8 +20,8 @@ sum_running_replicas() { # PATTERN
 	ctl n1 service ls --format '{{.Name}} {{.Replicas}}' 2>/dev/null |
 		awk -v n="$1" '$1 ~ n { split($2, r, "/"); s += r[1] } END { print s + 0 }'
 }
-# wait_until_running PATTERN COUNT: waits until the matching services have COUNT running tasks, then prints the time.
-# Each poll costs as much CPU time as starting a container, so polls are infrequent.
+# wait_until_running PATTERN COUNT: waits until the matching services have COUNT running tasks, then prints the current
+# time. Each poll costs as much CPU time as starting a container, so polls are infrequent.
 wait_until_running() {
 	until [ "$(sum_running_replicas "$1")" -ge "$2" ]; do sleep "$([ "$2" = 1 ] && echo 0.02 || echo 0.5)"; done
 	now_ms

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Counts how many requests to a published port fail while a service is updated or scaled, or a node is drained. Also
+# Counts the failed requests to a published port during service updates, scaling and the draining of a node. Also
 # measures how long updates take. The requests are spread over all nodes, and each uses a new connection. The service
 # has a health check, since without one a task would get connections before its server is listening.
 # UPDATES (default 100) is the number of updates, and RATE (default 1000) is the number of requests per second.
@@ -15,7 +15,7 @@
 set -uo pipefail
 LAB=${LAB:-rollouts}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
-updates=${UPDATES:-100} rate=${RATE:-1000}
+n_updates=${UPDATES:-100} requests_per_s=${RATE:-1000}
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 print_row() { printf '%-64s %14s   %s\n' "$1" "$2" "${3:-}"; }
@@ -64,7 +64,7 @@ start_clients() {
 	local n
 	client_pids=()
 	for n in 1 2 3; do
-		nsenter --net="/run/netns/swl-$LAB" hey -z 3600s -c 10 -q $((rate / 30)) -disable-keepalive -t 10 \
+		nsenter --net="/run/netns/swl-$LAB" hey -z 3600s -c 10 -q $((requests_per_s / 30)) -disable-keepalive -t 10 \
 			"http://192.168.77.$n:8080/" >"$work_dir/hey$n" 2>&1 &
 		client_pids+=($!)
 	done
@@ -101,11 +101,11 @@ for scenario in "3 stop-first" "1 start-first"; do
 	within 10 has_running_tasks n1 s_web "${scenario% *}"
 	start_clients
 	start_ms=$(now_ms)
-	for ((i = 1; i <= updates; i++)); do
+	for ((i = 1; i <= n_updates; i++)); do
 		ctl n1 service update -q --env-add "N=$i" s_web >/dev/null 2>"$work_dir/err" ||
 			{ echo "     update $i: $(tail -n 1 "$work_dir/err")"; }
 	done
-	stop_clients "$updates updates, replicas=${scenario% *}, ${scenario#* } ($(($(now_ms) - start_ms)) ms)"
+	stop_clients "$n_updates updates, replicas=${scenario% *}, ${scenario#* } ($(($(now_ms) - start_ms)) ms)"
 done
 
 print_stack_file 3 start-first >"$work_dir/s.yml"

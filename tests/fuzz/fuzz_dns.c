@@ -18,14 +18,14 @@ static struct view *sample_view(void)
 	static struct view *v;
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 	Pb__Network net = PB__NETWORK__INIT;
-	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
+	Pb__ServiceView web = PB__SERVICE_VIEW__INIT, *services = &web;
 	Pb__Endpoint endpoint_storage[40], *endpoints[40];
 
 	if (v != NULL)
 		return v;
-	s.service_id = 5;
-	s.name = "web";
-	s.vip = 0x0a000005;
+	web.service_id = 5;
+	web.name = "web";
+	web.vip = 0x0a000005;
 	for (size_t i = 0; i < SW_COUNT(endpoint_storage); i++) {
 		pb__endpoint__init(&endpoint_storage[i]);
 		endpoint_storage[i].task_id = i + 1;
@@ -55,7 +55,7 @@ static void check_answer(const uint8_t *p, size_t n, const struct dns_query *que
 	uint8_t out[4096];
 	struct zone_result result;
 	struct sw_rand rng;
-	size_t max = query->udp_size < sizeof out ? query->udp_size : sizeof out, len;
+	size_t max_len = query->udp_size < sizeof out ? query->udp_size : sizeof out, len;
 
 	sw_rand_init(&rng, 1);
 	SW_ASSERT(query->question_end <= n && strlen(query->name) < DNS_NAME_SIZE);
@@ -64,8 +64,8 @@ static void check_answer(const uint8_t *p, size_t n, const struct dns_query *que
 	answer.addresses = result.addresses;
 	answer.n_addresses = result.n_addresses;
 	answer.ptr_name = result.ptr_name[0] != 0 ? result.ptr_name : NULL;
-	len = dns_write_answer(p, query, &answer, out, max);
-	SW_ASSERT(len <= max && len >= query->question_end);
+	len = dns_write_answer(p, query, &answer, out, max_len);
+	SW_ASSERT(len <= max_len && len >= query->question_end);
 	SW_ASSERT(memcmp(out, p, 2) == 0); /* the query's ID */
 }
 

@@ -13,18 +13,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
 static void handle_unary(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
+	Pb__IssueReply reply = PB__ISSUE_REPLY__INIT;
 
 	(void)m, (void)arg;
-	rpc_stream_reply(s, &r.base);
+	rpc_stream_reply(s, &reply.base);
 }
 
 static void bidi_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
+	Pb__IssueReply reply = PB__ISSUE_REPLY__INIT;
 
 	(void)m, (void)arg;
-	if (!rpc_stream_send(s, &r.base))
+	if (!rpc_stream_send(s, &reply.base))
 		rpc_stream_cancel(s);
 }
 

@@ -6,7 +6,8 @@
  *
  * A "split file" is written for every archive. It records how to rebuild the archive from its
  * unpacked files. One archive in sixteen is also unpacked and rebuilt, and the result must equal
- * the original. Unpacking needs root. It also starts a process, so it is too slow to do every time.
+ * the original. Unpacking starts a process, and is too slow to do every time. The fuzzer must run
+ * as root in order to unpack.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -39,14 +40,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
 struct input {
 	const uint8_t *p;
-	size_t n;
+	size_t remaining;
 };
 
 static uint8_t next_byte(struct input *in)
 {
-	if (in->n == 0)
+	if (in->remaining == 0)
 		return 0;
-	in->n--;
+	in->remaining--;
 	return *in->p++;
 }
 
@@ -96,7 +97,7 @@ static size_t add_entry(struct input *in, uint8_t *header)
 			header[(offset * 2 + k) % BLOCK_BYTES] = next_byte(in);
 	set_checksum(header);
 	for (size_t i = 0; i < size; i++)
-		header[BLOCK_BYTES + i] = in->n > 0 ? next_byte(in) : (uint8_t)i;
+		header[BLOCK_BYTES + i] = in->remaining > 0 ? next_byte(in) : (uint8_t)i;
 	return BLOCK_BYTES + (size + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
 }
 
@@ -105,7 +106,7 @@ static size_t make_tar(const uint8_t *p, size_t n, uint8_t *tar)
 	struct input in = {p, n};
 	size_t offset = 0;
 
-	while (in.n > 0 && offset < TAR_MAX_BYTES / 2)
+	while (in.remaining > 0 && offset < TAR_MAX_BYTES / 2)
 		offset += add_entry(&in, tar + offset);
 	return offset + 2 * BLOCK_BYTES;
 }
@@ -121,14 +122,14 @@ static int hash_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 static void check_rebuild(const char *dir, const char *split_path, const char *original_digest)
 {
 	struct sw_sha256 *h = sw_sha256_new();
-	uint8_t sum[SW_SHA256_SIZE];
+	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
 	int rc = img_split_rebuild(split_path, dir, hash_sink, h, &err);
 
-	sw_sha256_end(h, sum);
-	for (size_t i = 0; i < sizeof sum; i++)
-		snprintf(hex + 2 * i, 3, "%02x", sum[i]);
+	sw_sha256_end(h, digest);
+	for (size_t i = 0; i < sizeof digest; i++)
+		snprintf(hex + 2 * i, 3, "%02x", digest[i]);
 	if (rc == 0 && !sw_streq(hex, original_digest + strlen("sha256:")))
 		abort();
 	if (rc != 0 && rc != SW_EUNSUPP)

@@ -101,9 +101,9 @@ for docker in $(printf '%s\n' /usr/bin/docker "$selected_docker" | uniq); do
 	check "events shows the creation of the service" within 60 output_matches 'service create .*name=shop_web' \
 		docker_cli events --since 1h --until 0s --filter type=service
 done
-for v in "" /v1.24 /v1.41 /v1.51; do
-	check "GET $v/services lists both services" \
-		output_is "shop_data shop_web" sorted jq -r '.[].Spec.Name' <(api $v/services)
+for version_prefix in "" /v1.24 /v1.41 /v1.51; do
+	check "GET $version_prefix/services lists both services" \
+		output_is "shop_data shop_web" sorted jq -r '.[].Spec.Name' <(api $version_prefix/services)
 done
 check "Swarm Visualizer's calls work" output_is "4 3" via_read_only_socket python_client visualizer
 check "Portainer's calls work" python_client portainer
@@ -156,32 +156,32 @@ check "it hides config data" output_is null jq '.[0].Spec.Data' <(via_read_only_
 check "it hides join tokens" output_is '"" ""' xargs -d '\n' < <(via_read_only_socket api /swarm | jq '.JoinTokens[]')
 
 echo "== one stack, two tools"
-tasks=$(task_ids shop) spec=$(service_field shop_web .Spec)$(service_field shop_data .Spec)
+old_tasks=$(task_ids shop) old_spec=$(service_field shop_web .Spec)$(service_field shop_data .Spec)
 check "docker redeploys the stack that swarmctl deployed" docker_cli stack deploy -c "$work_dir/stack.yml" shop
 check "no spec has changed, not even depends_on or shm_size" \
-	output_is "$spec" echo "$(service_field shop_web .Spec)$(service_field shop_data .Spec)"
-check "no task has restarted" output_is "$tasks" task_ids shop
+	output_is "$old_spec" echo "$(service_field shop_web .Spec)$(service_field shop_data .Spec)"
+check "no task has restarted" output_is "$old_tasks" task_ids shop
 check "swarmctl sets a progress deadline" ctl n1 service update -d --update-progress-deadline 7m shop_web
-spec=$(service_field shop_web '.Spec | del(.Mode)')
+old_spec=$(service_field shop_web '.Spec | del(.Mode)')
 check "service scale succeeds" docker_cli service scale shop_web=3
-check "scaling changes only the number of replicas" output_is "$spec" service_field shop_web '.Spec | del(.Mode)'
+check "scaling changes only the number of replicas" output_is "$old_spec" service_field shop_web '.Spec | del(.Mode)'
 check "docker removes the stack" docker_cli stack rm shop
 check "swarmctl no longer lists the stack" within 120 output_is "" ctl n1 stack ls -q
 sed -i /shm_size/d "$work_dir/stack.yml"
 check "docker deploys a new stack" docker_cli stack deploy -c "$work_dir/stack.yml" s2
 check "its services run" within 120 output_is "1/1 2/2" sorted docker_cli stack services s2 --format '{{.Replicas}}'
 check "swarmctl lists it" output_is s2 ctl n1 stack ls --format '{{.Name}}'
-tasks=$(task_ids s2) revisions=$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)
+old_tasks=$(task_ids s2) old_revisions=$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)
 check "docker deploys it again" \
 	docker_cli stack deploy $(cli_has_detach && echo --detach=false) -c "$work_dir/stack.yml" s2
 check "swarmctl deploys the same stack" ctl n1 stack deploy -c "$work_dir/stack.yml" s2
 check "docker deploys it a third time" docker_cli stack deploy -c "$work_dir/stack.yml" s2
-check "no task has restarted" output_is "$tasks" task_ids s2
+check "no task has restarted" output_is "$old_tasks" task_ids s2
 check "no revision has changed" \
-	output_is "$revisions" echo "$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)"
+	output_is "$old_revisions" echo "$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)"
 check "depends_on is still there" output_is '"s2_data"' service_field s2_web '.Spec.DependsOn[0].Service'
 web_task_ids() { sorted docker_cli service ps -q s2_web; }
-tasks=$(web_task_ids)
+old_tasks=$(web_task_ids)
 sed 's/command: sleep 100000/command: sleep 200000\n    shm_size: 32m/' "$work_dir/stack.yml" >"$work_dir/changed.yml"
 data_settings() { service_field s2_data '.Spec.TaskTemplate.ContainerSpec | [.Args[1], .ShmSize]'; }
 check "swarmctl changes one service" ctl n1 stack deploy -c "$work_dir/changed.yml" s2
@@ -190,7 +190,7 @@ check "docker reverts the change" docker_cli stack deploy -c "$work_dir/stack.ym
 check "the service keeps shm_size, which Docker's API can't express" output_is '["100000",33554432]' data_settings
 check "the update completes" \
 	within 120 output_is completed docker_cli service inspect -f '{{.UpdateStatus.State}}' s2_data
-check "the other service has kept its tasks" output_is "$tasks" web_task_ids
+check "the other service has kept its tasks" output_is "$old_tasks" web_task_ids
 echo second >"$work_dir/page"
 check "a deploy can change a config's content, although Docker's own daemon would refuse" \
 	docker_cli stack deploy -c "$work_dir/stack.yml" s2
@@ -202,7 +202,7 @@ slow_container=$(docker_cli ps -q -f name=s2_data)
 check "stack rm does not wait for that task" docker_cli stack rm s2
 check "none of the stack's objects is listed" \
 	output_is "" echo "$(docker_cli service ls -q)$(docker_cli secret ls -q)$(docker_cli network ls -q -f type=custom)"
-docker_cli stack deploy -c "$work_dir/stack.yml" s2 >"$work_dir/again" 2>&1 &
+docker_cli stack deploy -c "$work_dir/stack.yml" s2 >"$work_dir/redeploy.log" 2>&1 &
 check "the slow task is still running, and docker kill stops it" docker_cli kill "$slow_container"
 check "the background deploy, which had to wait for that task, succeeds" wait $!
 check "swarmctl removes the stack that docker deployed" ctl n1 stack rm s2
@@ -212,10 +212,10 @@ check "docker builds the image of the demo application (deploy/shop)" \
 check "the demo's stack file is deployed, using the image built in the cluster" \
 	not output_matches "could not be accessed|error" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
 check "the demo serves requests" within 120 outside_cluster curl -sf -m 5 192.168.77.2:8080
-revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)
+old_revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)
 check "a second deploy succeeds" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
 check "the second deploy replaces no task" \
-	output_is "$revisions" echo "$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)"
+	output_is "$old_revisions" echo "$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)"
 check "stack rm waits if asked to" docker_cli stack rm $(cli_has_detach && echo --detach=false) s3
 check "the stack is gone" within 120 output_is "" ctl n1 stack ls -q
 
@@ -240,10 +240,10 @@ check "a rollback begins" docker_cli service rollback -d web
 check "the rollback completes" \
 	within 120 output_is rollback_completed docker_cli service inspect -f '{{.UpdateStatus.State}}' web
 check "the previous image is back" output_matches ^busybox image_of web
-tasks=$(sorted docker_cli service ps -q -f desired-state=running web)
+old_tasks=$(sorted docker_cli service ps -q -f desired-state=running web)
 check "a label is added to the service" docker_cli service update -d --label-add short=lived web
 check "the label change is rolled back" docker_cli service rollback -d web
-check "no task is replaced" output_is "$tasks" sorted docker_cli service ps -q -f desired-state=running web
+check "no task is replaced" output_is "$old_tasks" sorted docker_cli service ps -q -f desired-state=running web
 update_50_times() { for i in $(seq 50); do docker_cli service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" docker_cli service update -d --force --update-delay 1s web
 check "50 more updates succeed while that update is in progress" update_50_times
@@ -298,22 +298,23 @@ check "the other service is unchanged" output_is "$web_revision" service_field w
 
 echo "== the swarm's settings"
 swarm_object_version() { api /swarm | jq .Version.Index; }
-version=$(swarm_object_version)
+old_version=$(swarm_object_version)
 set_history_limit() { # LIMIT [QUERY]
-	http_status "/swarm/update?version=$version${2-}" -d "{\"Orchestration\":{\"TaskHistoryRetentionLimit\":$1}}"
+	http_status "/swarm/update?version=$old_version${2-}" -d "{\"Orchestration\":{\"TaskHistoryRetentionLimit\":$1}}"
 }
 echo "correct horse battery" >"$work_dir/passphrase"
 check "a backup is made" ctl n1 cluster backup --passphrase-file "$work_dir/passphrase" "$work_dir/backup"
-check "the backup changes the version that GET /swarm reports" within 60 not output_is "$version" swarm_object_version
+check "the backup changes the version that GET /swarm reports" \
+	within 60 not output_is "$old_version" swarm_object_version
 check "an update that rotates the unlock key is refused, because autolock is off" \
 	output_is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
 check "an update based on the version from before the backup is still accepted" output_is 200 set_history_limit 7
 check "that version is refused once a setting has changed" output_is 500 set_history_limit 8
 
 echo "== nodes"
-token=$(docker_cli swarm join-token -q worker)
+old_token=$(docker_cli swarm join-token -q worker)
 check "join-token --rotate succeeds" docker_cli swarm join-token --rotate worker
-check "the token has changed" not output_is "$token" ctl n1 join-token -q worker
+check "the token has changed" not output_is "$old_token" ctl n1 join-token -q worker
 check "enabling autolock prints the key" output_matches SWMKEY docker_cli swarm update --autolock
 check "a fifth node joins" join_swarm n5 worker
 check "the node is ready" within 120 node_is n5 ready

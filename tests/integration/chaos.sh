@@ -69,17 +69,17 @@ heal() {
 	fault=
 }
 random_action() {
-	local s=${service_names[RANDOM % ${#service_names[@]}]} n=n$((1 + RANDOM % node_count)) deploy_node
+	local s=${service_names[RANDOM % ${#service_names[@]}]} node=n$((1 + RANDOM % node_count)) deploy_node
 	deploy_node=n$((1 + RANDOM % node_count))
 	case $((RANDOM % 10)) in
 	0 | 1) replicas[$s]=$((1 + RANDOM % 5)) && deploy "$deploy_node" 15 -d ;;
 	2 | 3) version[$s]=$((${version[$s]} + 1)) && deploy "$deploy_node" 15 -d ;;
 	4) is_removed[$s]=1 && deploy "$deploy_node" 15 -d ;;
 	5) for s in "${service_names[@]}"; do is_removed[$s]=; done && deploy "$deploy_node" 15 -d ;;
-	6) "$lab_script" kill "$n" agent && "$lab_script" start "$n" ;;
-	7) "$lab_script" kill "$n" manager ;;
-	8) inject_fault kill "$n" ;;
-	9) inject_fault cut "$n" ;;
+	6) "$lab_script" kill "$node" agent && "$lab_script" start "$node" ;;
+	7) "$lab_script" kill "$node" manager ;;
+	8) inject_fault kill "$node" ;;
+	9) inject_fault cut "$node" ;;
 	esac
 }
 
@@ -87,8 +87,8 @@ start_lab $node_count 3
 check "the stack is deployed" deploy n1 "$(scaled_time_limit 60)" ""
 echo "== $duration_s seconds of chaos, seed $seed"
 start_clients "$work_dir/chaos"
-end=$((SECONDS + duration_s)) n_actions=0
-while [ $SECONDS -lt $end ]; do
+chaos_ends_at=$((SECONDS + duration_s)) n_actions=0
+while [ $SECONDS -lt $chaos_ends_at ]; do
 	random_action >>"$work_dir/actions" 2>&1
 	n_actions=$((n_actions + 1))
 	[ -z "$fault" ] || [ $SECONDS -lt $heal_at ] || heal >>"$work_dir/actions" 2>&1

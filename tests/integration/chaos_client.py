@@ -40,9 +40,9 @@ def container_pids():
     pids = []
     for path in glob.glob(run_dir + "/n*/run/cgroup"):
         with open(path) as f:
-            prefix = f.read().strip()
-        for procs_file in glob.glob(f"/sys/fs/cgroup/pids/{prefix}/*/cgroup.procs") + glob.glob(
-                f"/sys/fs/cgroup/{prefix}/*/cgroup.procs"):
+            cgroup_parent = f.read().strip()
+        for procs_file in glob.glob(f"/sys/fs/cgroup/pids/{cgroup_parent}/*/cgroup.procs") + glob.glob(
+                f"/sys/fs/cgroup/{cgroup_parent}/*/cgroup.procs"):
             try:
                 with open(procs_file) as f:
                     pids += filter(is_container_init, f.read().split())

@@ -63,16 +63,16 @@ check "the service is scaled down" ctl n1 service scale shop_web=20
 for n in n4 n5; do ctl n1 node update --availability active $n >/dev/null; done
 
 echo "== for ${CHAOS_SECONDS:-20} s, leaders are killed during writes"
-# The writer keeps creating secrets. For each acknowledged write, it appends "NAME MILLISECONDS" to $work_dir/acked.
+# The writer keeps creating secrets. For each acknowledged write, it appends "NAME DURATION_MS" to $work_dir/acked.
 cat >"$work_dir/writer" <<WRITER
 #!/bin/bash
 i=0
 while [ -e $work_dir/keep-writing ]; do
 	i=\$((i + 1))
-	t=\$(date +%s%N)
+	start_ns=\$(date +%s%N)
 	for n in n1 n2 n3 n1 n2 n3; do
 		if timeout 5 $lab_script ctl \$n secret create chaos\$i $work_dir/stack.yml >/dev/null 2>&1; then
-			echo "chaos\$i \$(((\$(date +%s%N) - t) / 1000000))" >>$work_dir/acked
+			echo "chaos\$i \$(((\$(date +%s%N) - start_ns) / 1000000))" >>$work_dir/acked
 			break
 		fi
 	done
@@ -82,14 +82,14 @@ chmod +x "$work_dir/writer"
 touch "$work_dir/keep-writing" "$work_dir/acked"
 "$work_dir/writer" &
 writer_pid=$!
-end=$((SECONDS + ${CHAOS_SECONDS:-20}))
+chaos_ends_at=$((SECONDS + ${CHAOS_SECONDS:-20}))
 n_kills=0
 enough_kills_and_writes() {
 	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work_dir/acked")" -ge $n_kills ]
 }
 # A busy machine may need extra time to complete enough kills and writes.
-needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled_time_limit 10))) ]; }
-while [ $SECONDS -lt $end ] || needs_more_time; do
+needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((chaos_ends_at + $(scaled_time_limit 10))) ]; }
+while [ $SECONDS -lt $chaos_ends_at ] || needs_more_time; do
 	victim=
 	for n in n1 n2 n3; do
 		victim=$(timeout 3 "$lab_script" ctl $n node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null |

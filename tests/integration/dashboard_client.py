@@ -31,7 +31,7 @@ class HttpConnection:
 
     def send(self, *values):
         for text in (json.dumps(value).encode() for value in values):
-            # 128 is the mask bit. 254 is that bit plus 126, which means that a 16-bit length follows.
+            # 128 is the mask bit. 254 is 128 + 126; the length code 126 means that a 16-bit length follows.
             length = struct.pack("!B", 128 + len(text)) if len(text) < 126 else struct.pack("!BH", 254, len(text))
             self.socket.sendall(b"\x81" + length + bytes(4) + text)  # a text frame with an all-zero mask
         return self

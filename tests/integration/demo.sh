@@ -25,7 +25,7 @@ cd "$repo_dir" || exit 1
 check "the README's build command works with a relative path" ctl n1 image build -t hello:1 deploy/shop/web
 check "the README's deploy command works with a relative path" ctl n1 stack deploy -c deploy/shop/stack.yml shop
 
-echo "== the processes of the lab (the demo's cluster) are killed, but its files remain"
+echo "== the lab (the demo's cluster) is killed, but its files remain"
 # The file n1/holder contains the pid of the process that keeps n1's namespaces alive. Overwrite it with the pid of
 # an unrelated process, as if that pid had been reused. The lab must not kill that process.
 sleep 1000 &

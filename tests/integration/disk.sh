@@ -14,7 +14,7 @@ mount -t tmpfs -o size=96m,mode=711 images "$image_dir"
 build() { ctl "$1" image build --progress plain "${@:2}"; }
 build_inline() { printf '%b' "$2" | build "$1" "${@:3}" -; } # NODE DOCKERFILE ARGS...: builds without a context
 fails_for_lack_of_space() { output_matches 'no space left|disk.*full|not enough disk' not "$@"; }
-# Unlike the version in lib.sh, this one prints a message if the command succeeds.
+# Overrides `not` from lib.sh, in order to print a message if the command succeeds.
 not() { if "$@"; then echo "unexpected success"; return 1; fi; }
 has_no_partial_files() { [ -z "$(ls "$image_dir/tmp" "$run_dir/n2/run/build/bundles" "$run_dir/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
 has_image() { ctl n2 image ls --format '{{.Repository}}:{{.Tag}}' | sed 's|^docker.io/library/||' | grep -x "$1"; }

@@ -14,10 +14,10 @@ registry=192.168.77.250:5000
 image_dir() { echo "/var/lib/swarm-lab/$LAB/$1/images"; }
 image_id_on() { # NODE IMAGE
 	ctl "$1" image ls --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}}' |
-		awk -v n="$2" '$1 ~ n { print $2; exit }'
+		awk -v name="$2" '$1 ~ name { print $2; exit }'
 }
 remove_image() { ctl "$1" image rm "$2" >/dev/null 2>&1; ctl "$1" image prune -a --build-cache >/dev/null 2>&1; } # NODE IMAGE
-lacks_image() { ! ctl "$1" image ls --format '{{.Repository}}' | grep -q "$2"; }
+lacks_image() { ! ctl "$1" image ls --format '{{.Repository}}' | grep -q "$2"; } # NODE IMAGE
 
 mkdir -p "$work_dir/ctx" "$work_dir/root"
 make_base_rootfs "$work_dir/root"

@@ -57,17 +57,17 @@ create_docker_service() { # NAME NETWORK PORT: starts a task on each node, and r
 		within 60 docker_has_running_tasks "$1" 2 &&
 		for n in n1 n2; do start_echo_server $n "$(docker_netns $n "$1")" "$1" 9000; done
 }
-# docker_service_works SERVICE NETWORK PORT: checks three things on each node. The published port answers, the task can
-# reach a server outside the cluster, and the task can reach its counterpart on the other node.
+# docker_service_works SERVICE NETWORK PORT: checks, on each node, that the published port is reachable, that the task
+# can reach a server outside the cluster, and that the task can reach its counterpart on the other node.
 docker_service_works() {
-	local n other
+	local n other_node
 	for n in n1 n2; do
-		other=$([ $n = n1 ] && echo n2 || echo n1)
+		other_node=$([ $n = n1 ] && echo n2 || echo n1)
 		output_matches "^$1 " ask_from_outside "192.168.77.${n#n}" "$3" &&
 			output_matches '^outside ' on_node $n nsenter --net="$(docker_netns $n "$1")" \
 				python3 "$integration_dir/echo.py" ask tcp $outside_ip 7000 &&
 			output_matches "^$1 " on_node $n nsenter --net="$(docker_netns $n "$1")" \
-				python3 "$integration_dir/echo.py" ask tcp "$(docker_address $other "$1" "$2")" 9000 || return 1
+				python3 "$integration_dir/echo.py" ask tcp "$(docker_address $other_node "$1" "$2")" 9000 || return 1
 	done
 }
 # Checks the same three things as docker_service_works, for our stack.

@@ -9,7 +9,7 @@ LAB=${LAB:-builder}
 # build_produces TITLE EXPECTATION... -- ARGS...: builds the Dockerfile from stdin, and checks the resulting files.
 # An expectation is either "path=content" (the file has this content) or "path!" (the file does not exist).
 build_produces() {
-	local title=$1 expectations=() e actual
+	local title=$1 expectations=() expectation actual
 	shift
 	while [ $# -gt 0 ] && [ "$1" != -- ]; do expectations+=("$1") && shift; done
 	shift
@@ -18,12 +18,14 @@ build_produces() {
 		record_failure "$title: $(tail -n 2 "$work_dir/out" | tr '\n' ' ')"
 		return
 	fi
-	for e in "${expectations[@]}"; do
-		actual=$(cat "$work_dir/exported/${e%%=*}" 2>&1)
-		case $e in
-		*!) [ -e "$work_dir/exported/${e%!}" ] && { record_failure "$title: ${e%!} should not exist"; return; } ;;
-		*) [ "$actual" = "${e#*=}" ] ||
-			{ record_failure "$title: ${e%%=*} contains '$actual', expected '${e#*=}'"; return; } ;;
+	for expectation in "${expectations[@]}"; do
+		actual=$(cat "$work_dir/exported/${expectation%%=*}" 2>&1)
+		case $expectation in
+		*!) [ -e "$work_dir/exported/${expectation%!}" ] &&
+			{ record_failure "$title: ${expectation%!} should not exist"; return; } ;;
+		*) [ "$actual" = "${expectation#*=}" ] ||
+			{ record_failure "$title: ${expectation%%=*} contains '$actual', expected '${expectation#*=}'"
+			return; } ;;
 		esac
 	done
 	record_pass "$title"
@@ -119,7 +121,7 @@ build_produces "cache: one ID can be mounted at two paths" out=x -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,id=twice,sharing=locked,target=/c --mount=type=cache,id=twice,target=/d touch /c/x && ls /d > /out
 D
-# Prints the path of the marker file, named "in", that hold_cache creates in a cache. Fails if there is no such file.
+# Prints the path of the marker file, or fails if there is none. hold_cache (below) creates that file, named "in".
 find_marker_file() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
 # hold_cache SHARING: starts a build that mounts a cache in the given sharing mode. The build holds the cache until a
 # file named "go" appears in it, and fails if that takes more than 300 s. Sets $holder_pid to the build command's pid.
@@ -129,7 +131,7 @@ FROM base
 RUN --mount=type=cache,id=test-$1,sharing=$1,target=/c touch /c/in; i=0; until [ -e /c/go ] || [ \$i = 3000 ]; do sleep 0.1; i=\$((i + 1)); done; rm /c/in /c/go
 D
 	holder_pid=$!
-	check "a step holds a $1 cache" within 20 find_marker_file
+	check "a build holds a $1 cache" within 20 find_marker_file
 }
 hold_cache shared
 build_produces "cache: two builds use a shared cache at once" out=in -- "$ctx" <<'D'

@@ -12,7 +12,7 @@ task_address() { # NODE SERVICE: prints the address of the task's eth0
 }
 # fetch_from_task SERVICE ADDRESS [PATH]: runs curl in the network namespace of the service's task on n1
 fetch_from_task() { on_node n1 nsenter --net="$(task_netns n1 "$1")" curl -s -m 5 "http://$2/${3:-}"; }
-# send_datagram BYTES: sends a datagram from the client to the server. Fails if it would have to be fragmented.
+# send_datagram BYTES: sends a datagram from the client to the server. Fails if the datagram needs fragmenting.
 send_datagram() {
 	on_node n1 nsenter --net="$(task_netns n1 e_secretclient)" python3 -c "
 import socket

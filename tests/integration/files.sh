@@ -105,16 +105,16 @@ check "an absolute target is used as given" output_is "0 0 400 tmpfs" file_attri
 check "the secret is read-only" not write_task_file s_web /run/secrets/pw
 check "the secret's content is correct" output_is hunter2unique read_task_file s_web /run/secrets/pw
 check "the secret is not on the worker's disk" output_is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
-web_tasks=$(task_ids s_web) other_tasks=$(task_ids s_other)
+web_task_ids=$(task_ids s_web) other_task_ids=$(task_ids s_other)
 printf 'hunter3' >"$work_dir/pw"
 check "the stack is deployed with a changed secret" ctl n1 stack deploy -c "$work_dir/stack.yml" s
-check "the tasks that use the secret are replaced" not output_matches "$(head -n 1 <<<"$web_tasks")" task_ids s_web
-check "other tasks are kept" output_is "$other_tasks" task_ids s_other
+check "the tasks that use the secret are replaced" not output_matches "$(head -n 1 <<<"$web_task_ids")" task_ids s_web
+check "other tasks are kept" output_is "$other_task_ids" task_ids s_other
 check "the new tasks see the new content" output_is hunter3 read_task_file s_web /run/secrets/pw
 check "templates that include the secret are updated" output_matches "u:hunter3@" read_task_file s_web /run/url
 
 echo "== invalid templates and unset variables"
-web_tasks=$(task_ids s_web)
+web_task_ids=$(task_ids s_web)
 sed -i 's/{{.Task.Name}}/{{.Task.Nome}}/' "$work_dir/stack.yml"
 check "an unknown field is refused" \
 	output_matches 'service s_web: environment variable WHO: template:1:12: can.t evaluate field Nome' \
@@ -123,7 +123,7 @@ sed -i 's/{{.Task.Nome}}/{{.Task.Name}}/' "$work_dir/stack.yml"
 printf 'a\nb {{if}}' >"$work_dir/conf"
 check "a config with a syntax error is refused" \
 	output_matches 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work_dir/stack.yml" s
-check "nothing was changed" output_is "$web_tasks" task_ids s_web
+check "nothing was changed" output_is "$web_task_ids" task_ids s_web
 check "a service is created with -e HOSTNAME, which is unset on the client" \
 	env -u HOSTNAME "$lab_script" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000
 check "the task has no HOSTNAME, not even from the node or the image" output_is "" task_env_value bare HOSTNAME

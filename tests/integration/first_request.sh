@@ -16,7 +16,7 @@ services:
 networks:
   shop: { name: shop, attachable: true }
 YML
-# With this health check, the task only counts as running once its server is listening.
+# With this health check, the task does not count as running until its server is listening.
 cat >"$work_dir/stack.yml" <<'YML'
 services:
   web:
@@ -79,9 +79,9 @@ for ((deploy_number = 1; deploy_number <= n_deploys; deploy_number++)); do
 		{ record_failure "deploy $deploy_number"; cat "$work_dir/out"; break; }
 done
 exec 11>&- 12>&- 13>&- 14>&- # the clients exit
-sort -n "$work_dir/latencies" | awk '{ v[NR] = $1; slow += $1 > 100 } END {
+sort -n "$work_dir/latencies" | awk '{ ms[NR] = $1; n_slow += $1 > 100 } END {
 	if (NR) printf "%d answered: median %d ms, longest %d ms, %d slower than 100 ms\n",
-		NR, v[int((NR + 1) / 2)], v[NR], slow
+		NR, ms[int((NR + 1) / 2)], ms[NR], n_slow
 }'
 check "$n_deploys deploys: each first request is answered within $AT_MOST_MS ms" output_is "" cat "$work_dir/failures"
 finish_test

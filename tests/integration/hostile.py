@@ -1,7 +1,7 @@
 """Sends hostile traffic, with or without a stolen key. HTTP/2 frames and protobuf messages are encoded by hand,
 because our own client would refuse to send such traffic. hostile.sh checks the effects.
 
-    hostile.py idle ADDRESS COUNT              opens silent connections, and reopens those that are closed
+    hostile.py idle ADDRESS COUNT              opens silent connections, and reopens any that the server closes
     hostile.py unfinished ADDRESS COUNT        starts COUNT certificate requests, and never completes them
     hostile.py forward DIR ADDRESS PATH HEX    poses as a manager that forwards an operator's call; the call is
                                                sent early, in the last packet of the TLS handshake

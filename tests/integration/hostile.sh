@@ -99,12 +99,12 @@ run_stranger_attacks
 check_undisturbed "a stranger" run_stranger_attacks
 
 echo "== the key of a demoted or removed manager"
-config_request() { # NAME: prints a ConfigCreate request, in hex
+encode_config_request() { # NAME: prints a ConfigCreate request, in hex
 	printf '0a%02x0a%02x%s1a0178' $((${#1} + 5)) ${#1} "$(printf '%s' "$1" | od -An -tx1 | tr -d ' \n')"
 }
 create_config_as() { # NODE MANAGER-NUMBER NAME: calls that manager with the node's key, on behalf of an operator
 	"${run_outside_cluster[@]}" "${hostile_py[@]}" forward "$work_dir/$1" "$(node_ip "$2"):2377" \
-		/swarm.v1.Control/ConfigCreate "$(config_request "$3")"
+		/swarm.v1.Control/ConfigCreate "$(encode_config_request "$3")"
 }
 config_exists() { output_matches "^$1\$" ctl n1 config ls --format '{{.Name}}'; }
 for i in 1 2 3; do create_config_as n1 $i good; done

@@ -62,7 +62,7 @@ list_build_leftovers() {
 		grep -v ':$' | grep .
 	# One tmpfs for secrets stays mounted between builds, so it is not a leftover.
 	on_node n2 awk -v d="$n2_run_dir/build/" \
-		'index($2, d) == 1 && ($2 != d "secrets" || n++) { print "mounted: " $2 }' /proc/mounts
+		'index($2, d) == 1 && ($2 != d "secrets" || n_secret_mounts++) { print "mounted: " $2 }' /proc/mounts
 	list_containers n2
 	ls "$image_store/tmp"
 	true
@@ -79,11 +79,11 @@ def base36(n):
     while n:
         s, n = "0123456789abcdefghijklmnopqrstuvwxyz"[n % 36] + s, n // 36
     return s or "0"
-rows = {base36(n) for (n,) in db.execute("SELECT n FROM layers")}
-for kind in "l", "s":  # "l" holds each layer's unpacked files; "s" holds the data needed to rebuild its tar archive
-    on_disk = set(os.listdir(f"{store}/{kind}"))
-    for name in sorted(on_disk ^ rows):
-        print(f"{kind}/{name}: " + ("not in the database" if name in on_disk else "not on disk"))
+in_database = {base36(n) for (n,) in db.execute("SELECT n FROM layers")}
+for subdir in "l", "s":  # "l" holds each layer's unpacked files; "s" holds the data needed to rebuild its tar archive
+    on_disk = set(os.listdir(f"{store}/{subdir}"))
+    for name in sorted(on_disk ^ in_database):
+        print(f"{subdir}/{name}: " + ("not in the database" if name in on_disk else "not on disk"))
 for (n,) in db.execute("SELECT n FROM layers WHERE n NOT IN (SELECT layer FROM image_layers)"
                        " AND n NOT IN (SELECT layer FROM steps WHERE layer IS NOT NULL)"):
     print(f"layer {base36(n)}: not referenced")

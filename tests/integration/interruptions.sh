@@ -139,7 +139,9 @@ check "the service answers" port_answers_on n2
 ctl n1 stack rm m >/dev/null
 
 echo "== reusing names and ports during removal"
-probe_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 1 -o /dev/null "http://192.168.77.${1#n}:$2/"; }
+http_get_succeeds() { # NODE PORT
+	nsenter --net="/run/netns/swl-$LAB" curl -sf -m 1 -o /dev/null "http://192.168.77.${1#n}:$2/"
+}
 create_lingering_service() { # NAME SECONDS OPTION...: the task exits only when it is killed
 	ctl n1 service create -d --name "$1" --stop-grace-period "$2s" "${@:3}" busybox sh -c 'trap "" TERM; sleep 100000'
 }
@@ -161,7 +163,7 @@ background_pids+=($!)
 within 5 output_matches "being removed" ctl n1 explain slow >/dev/null
 check "a new service can take the port of a removed service immediately" \
 	ctl n1 service create -d --name successor --publish 8085:80 nginx
-check "the new service answers on that port" within 4 probe_port n2 8085
+check "the new service answers on that port" within 4 http_get_succeeds n2 8085
 check "the old service is still being removed" output_matches "being removed" ctl n1 explain slow
 kill -9 "$slow_pid"
 check "the old service's name can be reused once its task is gone" create_lingering_service slow 1 --network backend

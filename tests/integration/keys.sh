@@ -1,7 +1,7 @@
 #!/bin/bash
 # Docker silently ignores some YAML keys in stack files. In this project, each such key must either take effect or cause
-# an error that gives its file, line and column. This test also covers one-off tasks, and services that request the
-# same port at the same time.
+# an error that gives the key's file, line and column. This test also covers one-off tasks, and services that request
+# the same port at the same time.
 set -uo pipefail
 LAB=${LAB:-keys}
 export SWARM_AGENT_OPTIONS="--allow unconfined"

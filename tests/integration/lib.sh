@@ -17,7 +17,7 @@ export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long a service update watches eac
 lab_script=$repo_dir/deploy/lab
 run_dir=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per node
 [ "$(id -u)" = 0 ] || { echo "skipped: not root"; exit 77; }
-[ ! -e "$run_dir" ] || "$lab_script" down # an earlier run of this test was killed
+[ ! -e "$run_dir" ] || "$lab_script" down # in case an earlier run of this test was killed
 work_dir=$(mktemp -d)
 has_failed=0 # becomes 1 when a check fails
 n_checks=0
@@ -108,7 +108,7 @@ throughout() {
 }
 not() { ! "$@"; }
 # output_matches PATTERN COMMAND...: succeeds if the command's stdout or stderr matches the pattern, ignoring case.
-# The exit status is ignored, unless the command is written as `not COMMAND...`; in that case it must fail.
+# The exit status is ignored, except that `output_matches PATTERN not COMMAND...` also requires COMMAND to fail.
 output_matches() {
 	local pattern=$1 out
 	shift

@@ -3,7 +3,7 @@
 Usage: load.py RATE SECONDS HOST PORT [FILE]
 
 Stops early if FILE is deleted. Prints "N requests, F failed, D distinct responses", and then the most common
-failures. Exits with status 1 if any request failed. A truncated response counts as a failure.
+failures. Exits with status 1 if any request failed. A response with truncated headers counts as a failure.
 """
 import collections
 import os
@@ -16,7 +16,7 @@ rate_per_s, duration_s, host, port = float(sys.argv[1]), float(sys.argv[2]), sys
 keep_running_file = sys.argv[5] if len(sys.argv) > 5 else None
 family = socket.AF_INET6 if ":" in host else socket.AF_INET
 N_THREADS = 16
-failures, request_count, bodies = collections.Counter(), 0, collections.Counter()
+failure_counts, request_count, body_counts = collections.Counter(), 0, collections.Counter()
 lock = threading.Lock()
 phase = threading.local()  # the phase that this thread's request is in, for error messages
 
@@ -53,9 +53,9 @@ def send_requests(thread_index):
         with lock:
             request_count += 1
             if error_text:
-                failures[f"{error_text} at {time.strftime('%T')}"] += 1
+                failure_counts[f"{error_text} at {time.strftime('%T')}"] += 1
             else:
-                bodies[body] += 1
+                body_counts[body] += 1
         i += 1
 
 
@@ -64,7 +64,7 @@ for t in threads:
     t.start()
 for t in threads:
     t.join()
-print(f"{request_count} requests, {sum(failures.values())} failed, {len(bodies)} distinct responses")
-for error_text, n in failures.most_common(9):
+print(f"{request_count} requests, {sum(failure_counts.values())} failed, {len(body_counts)} distinct responses")
+for error_text, n in failure_counts.most_common(9):
     print(f"  {n} x {error_text}")
-sys.exit(1 if failures or not request_count else 0)
+sys.exit(1 if failure_counts or not request_count else 0)

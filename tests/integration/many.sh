@@ -6,8 +6,8 @@ set -uo pipefail
 LAB=${LAB:-many}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 replicas=${1:-250}
-# The agent holds three descriptors per container: one for the container itself, one for its shim (its parent process)
-# and one for its DNS resolver.
+# The agent holds three descriptors per container: one for the container itself, one for its DNS resolver, and one for
+# its shim, which is the container's parent process.
 FDS_PER_CONTAINER=3
 SPARE_FDS=60 # descriptors for images, databases and connections
 

@@ -9,12 +9,12 @@ LAB=${LAB:-members}
 state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
 raft_id() { cat "$state_root/$1/manager/raft-id"; }
 count_live_managers() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
-all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are arguments
+all_are_serving() { # NODE...: succeeds if, given N nodes, each of them reports N live managers
 	local n
 	for n; do output_is $# count_live_managers "$n" || return; done
 }
 count_joins() { grep -c '"joined the Raft group"' "$run_dir/$1/agent.log"; }
-has_joined_since() { [ "$(count_joins "$1")" -gt "$2" ]; } # NODE COUNT
+has_joined_since() { [ "$(count_joins "$1")" -gt "$2" ]; } # NODE EARLIER-JOIN-COUNT
 # rejoins_after NODE COMMAND...: succeeds if the command makes the node rejoin the Raft group as a voter.
 rejoins_after() {
 	local joins_before

@@ -5,7 +5,7 @@ LAB=${LAB:-monitor}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 "$repo_dir/deploy/install-deps" alerts || exit 1
 
-rules=$repo_dir/deploy/prometheus/swarm.rules.yml
+rules_file=$repo_dir/deploy/prometheus/swarm.rules.yml
 receiver_url=http://192.168.77.254:8000
 live_nodes="n1 n2 n3"
 http_get() { on_node "$1" curl -s -m 30 "${@:3}" "http://127.0.0.1:9323$2"; } # NODE PATH [OPTION...]
@@ -14,8 +14,8 @@ metrics_have_line() { scrape | grep -xF -- "$1"; }
 wait_for_metric() { within 120 metrics_have_line "$1"; } # LINE: waits until a live node exports this line
 # events_posted_to PATH: prints the events that webhook.py has received at /PATH
 events_posted_to() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work_dir/$1" | sort -u; }
-# make_secret NODE NAME: creates the secret unless it exists. This must be safe to retry, because on a busy host an
-# election can leave the outcome of a write unknown.
+# make_secret NODE NAME: creates the secret unless it exists. The function must be safe to retry: on a busy host, a
+# leader election may interrupt a write, whose outcome is then unknown.
 make_secret() { ctl "$1" secret inspect "$2" || ctl "$1" secret create "$2" "$0"; }
 # Checks the leader's metrics with promtool. Some of our gauges have names that end in _total, because we took the names
 # from Docker. promtool would reject them, so the suffix is stripped first.
@@ -25,7 +25,10 @@ lint_metrics() {
 		sed -E 's/(swarm_manager_[a-z]+)_total/\1/' "$work_dir/metrics" | promtool check metrics
 }
 # unknown_metrics FILE...: prints each metric that these files mention but that the leader does not export.
-unknown_metrics() { grep -ohE 'swarm_[a-z_]+' "$@" | while read -r m; do grep -q "^# TYPE $m " "$work_dir/metrics" || echo "$m"; done; }
+unknown_metrics() {
+	grep -ohE 'swarm_[a-z_]+' "$@" |
+		while read -r metric; do grep -q "^# TYPE $metric " "$work_dir/metrics" || echo "$metric"; done
+}
 
 check "each alert fires when its condition is met, and no earlier" promtool test rules "$integration_dir/alerts.yml"
 
@@ -44,14 +47,14 @@ check "a backup is made" within 120 ctl n2 cluster backup --passphrase-file "$wo
 check "the backup is reported" within 120 output_matches '^swarm_backup_timestamp_seconds [1-9]' scrape
 check "Prometheus accepts the metrics" within 120 lint_metrics
 check "all metrics named in the alert rules and the docs exist" \
-	output_is "" unknown_metrics "$rules" "$repo_dir/docs/operate/monitoring.md"
+	output_is "" unknown_metrics "$rules_file" "$repo_dir/docs/operate/monitoring.md"
 check "/healthz reports a healthy node" within 120 output_is ok http_get n2 /healthz -f
 check "other hosts can't read the metrics" not on_node n1 curl -s -m 30 http://192.168.77.2:9323/metrics
 
 echo "== webhooks"
 nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/webhook.py" 8000 "$work_dir" 2>/dev/null &
 background_pids+=($!)
-# The receiver, webhook.py, accepts posts to /NAME only if the file $work_dir/NAME exists. It appends them to that file.
+# The receiver, webhook.py, records POSTs to /NAME in the file $work_dir/NAME. They fail if that file is missing.
 touch "$work_dir/all"
 check "a webhook URL that is not HTTP is refused" \
 	within 60 output_matches "expected an http" ctl n1 update --webhook-add file:///etc/passwd
@@ -70,7 +73,7 @@ echo "== the leader is lost"
 find_leader() { old_leader=$(current_leader) && [ -n "$old_leader" ]; }
 check "there is a leader" within 120 find_leader
 "$lab_script" kill "$old_leader" all
-touch "$work_dir/failing" # webhook.py now accepts posts to /failing
+touch "$work_dir/failing" # webhook.py now accepts POSTs to /failing
 live_nodes=${live_nodes/$old_leader/}
 read -r survivor next_to_kill <<<"$live_nodes"
 check "the new leader posts the node.down event" within 180 output_matches "node.down $old_leader" events_posted_to all

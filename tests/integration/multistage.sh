@@ -14,7 +14,7 @@ build() { # NODE ARGS...
 	ctl "$node" image build --progress plain "$@"
 }
 image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; }
-uncached_steps() { # prints the steps, other than FROM, that the saved build log does not show as cached
+list_uncached_steps() { # prints the steps, other than FROM, that the saved build log does not show as cached
 	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work_dir/build.log"
 }
 service_node_count_is() { # N: succeeds if the service's tasks run on exactly N nodes
@@ -51,7 +51,7 @@ check "the application's three stages are built" build n1 -t atsea:1 "$app"
 [ $has_failed = 0 ] || exit 1
 check "the build is repeated" build n1 -t atsea:1 "$app"
 cp "$work_dir/out" "$work_dir/build.log"
-check "all steps are cached" output_is "" uncached_steps
+check "all steps are cached" output_is "" list_uncached_steps
 echo 'console.log("more");' >"$app/react-app/src/main.js"
 check "the build succeeds after a change to the front end" build n1 -t atsea:2 "$app"
 if grep -A3 'RUN make$' "$work_dir/out" | grep -q CACHED; then
@@ -62,7 +62,7 @@ fi
 echo 'console.log("shop");' >"$app/react-app/src/main.js"
 check "the build succeeds after the change is reverted" build n1 -t atsea:1 "$app"
 cp "$work_dir/out" "$work_dir/build.log"
-check "every step comes from the cache" output_is "" uncached_steps
+check "every step comes from the cache" output_is "" list_uncached_steps
 
 echo "== five replicas"
 check "the tasks run" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack.yml" shop

@@ -19,16 +19,16 @@ def resolve(name):
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.settimeout(TIMEOUT_S)
         s.sendto(query, ("127.0.0.11", 53))
-        answer = s.recv(4096)
-    if answer[6:8] == b"\0\0":  # the number of answer records
-        raise ValueError("the name has no address (DNS response code %d)" % (answer[3] & 15))
-    return socket.inet_ntoa(answer[len(query) + 12:len(query) + 16])
+        response = s.recv(4096)
+    if response[6:8] == b"\0\0":  # the number of answer records
+        raise ValueError("the name has no address (DNS response code %d)" % (response[3] & 15))
+    return socket.inet_ntoa(response[len(query) + 12:len(query) + 16])
 
 
 def check_handshake(s):
     """Raises an error if a SYN or an ARP request was lost. Such a loss delays the handshake by a second.
 
-    This uses the kernel's round-trip time, because our own timing would include time spent waiting for a CPU.
+    The check uses the kernel's round-trip time, because our own timing would include time spent waiting for a CPU.
     """
     rtt_us, retransmits = struct.unpack("68xI28xI", s.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 104))
     if retransmits or rtt_us > 900_000:
@@ -40,9 +40,9 @@ def request(name, port):
     with socket.create_connection((address, int(port)), TIMEOUT_S) as s:
         check_handshake(s)
         s.sendall(b"GET / HTTP/1.0\r\n\r\n")
-        status = s.recv(4096).split(b"\r\n")[0]
-    if b" 200 " not in status:
-        raise ValueError("unexpected response: %r" % status)
+        status_line = s.recv(4096).split(b"\r\n")[0]
+    if b" 200 " not in status_line:
+        raise ValueError("unexpected response: %r" % status_line)
 
 
 for line in sys.stdin:

@@ -11,8 +11,8 @@ cleanup() {
 	[ -z "$registry_pid" ] || kill "$registry_pid" 2>/dev/null || true
 	umount "$work/state/run/files" 2>/dev/null || true
 	umount --lazy "$work/small-disk" 2>/dev/null || true
-	for c in /sys/fs/cgroup/*/"$RT_CGROUP" /sys/fs/cgroup/"$RT_CGROUP"; do
-		[ ! -d "$c" ] || find "$c" -depth -type d -exec rmdir {} + 2>/dev/null || true
+	for cgroup in /sys/fs/cgroup/*/"$RT_CGROUP" /sys/fs/cgroup/"$RT_CGROUP"; do
+		[ ! -d "$cgroup" ] || find "$cgroup" -depth -type d -exec rmdir {} + 2>/dev/null || true
 	done
 	[ -z "$mounted_hugetlb" ] || umount /sys/fs/cgroup/hugetlb || true
 	rm -rf --one-file-system "$work"
@@ -73,7 +73,7 @@ driver_on_small_disk load "$work/image.tar" >/dev/null
 expect full_disk "exit f1 9 " \
 	"$(driver_on_small_disk run f1 bb:1 0 sh -c 'dd if=/dev/zero of=/fill bs=4k; exit 9')"
 
-# A container outlives the driver, and the next driver adopts it. The container runs until the file /end appears.
+# A container outlives the driver, and a restarted driver adopts it. The container runs until the file /end appears.
 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun run k1 bb:1 0 \
 	sh -c 'until [ -e /end ]; do sleep 0.1; done; exit 5' > "$work/out" &
 driver_pid=$!
@@ -87,7 +87,7 @@ touch "/proc/$(pgrep -P "$(cat "$work/state/containers/k1/shim.pid")")/root/end"
 wait $driver_pid
 expect adopt_container "exit k1 5 " "$(cat "$work/out")"
 
-# The shim is killed while a fake OCI runtime hangs in "create". pgrep finds that process by its unusual sleep time.
+# The shim is killed while a fake OCI runtime hangs in "create". pgrep finds the runtime by its unusual sleep time.
 printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/hanging-runtime"
 chmod +x "$work/hanging-runtime"
 timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/hanging-runtime" run k2 bb:1 0 sh > "$work/out" &

@@ -211,8 +211,8 @@ except OSError: pass # closed by the other end
 print(r.decode().strip())' "$1" "$2"
 }
 check "the reply arrives after a half-close" output_is 2000000 send_bytes 18081 2000000
-# These connections go to httpd, whose listen backlog is 9, rather than to nc, whose backlog is only 2. The kernel may
-# reset connections that overflow the backlog.
+# The next check opens eight connections at once. They go to httpd, whose listen backlog is 9, rather than to nc, whose
+# backlog is only 2. The kernel may reset connections that overflow the backlog.
 ctl n1 exec s_server sh -c 'for i in $(seq 8); do seq ${i}000 >/tmp/$i; done'
 fetch_eight() {
 	local i
@@ -289,17 +289,19 @@ state_root=/var/lib/swarm-lab/$LAB
 for n in n3 n4; do mkdir "$work_dir/$n" && cp "$state_root/$n"/identity/*.pem "$work_dir/$n/"; done
 printf '\0\0\0\0\0' >"$work_dir/empty_request" # a message without fields
 printf '\0\0\0\0\06\012\04none' >"$work_dir/image_request" # a request for the image "none"
-# call_method NODE METHOD MESSAGE [HEADER...]: calls n1's agent from n2 with NODE's certificate, and prints the gRPC
-# status. 7 (PERMISSION_DENIED) means that the caller was rejected; 3 (INVALID_ARGUMENT) and 5 (NOT_FOUND) mean that it
-# was accepted. curl exits with 92 if the answer arrives before the request is complete, so that case is retried.
+# call_method CERT_OWNER METHOD REQUEST_FILE [HEADER...]: calls n1's agent from n2 with CERT_OWNER's certificate, and
+# prints the gRPC status. 7 (PERMISSION_DENIED) means that the caller was rejected; 3 (INVALID_ARGUMENT) and 5
+# (NOT_FOUND) mean that it was accepted. curl exits with 92 if the answer arrives before the request is complete, so
+# that case is retried.
 call_method() {
-	local node=$1 method=$2 message=$3 headers=() try rc
+	local cert_owner=$1 method=$2 request_file=$3 headers=() try rc
 	shift 3
 	for header; do headers+=(-H "$header"); done
 	for try in 1 2 3 4 5 6 7 8; do
-		on_node n2 curl -sk -m 5 --http2 --cert "$work_dir/$node/cert.pem" --key "$work_dir/$node/key.pem" -X POST \
+		on_node n2 curl -sk -m 5 --http2 --cert "$work_dir/$cert_owner/cert.pem" \
+			--key "$work_dir/$cert_owner/key.pem" -X POST \
 			-H 'content-type: application/grpc' -H 'te: trailers' "${headers[@]}" \
-			--data-binary "@$work_dir/$message" \
+			--data-binary "@$work_dir/$request_file" \
 			-o /dev/null -D "$work_dir/headers" "https://192.168.77.1:2378/swarm.v1.$method"
 		rc=$?
 		[ $rc = 92 ] || break

@@ -4,8 +4,8 @@
 set -uo pipefail
 LAB=${LAB:-stacks}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-cases=$repo_dir/../shared/cases/compose/wild
-[ -d "$cases" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
+cases_dir=$repo_dir/../shared/cases/compose/wild
+[ -d "$cases_dir" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 
 # Each row has a file name and the expected result: either "up" or a pattern for the error message. The list omits most
 # of the stacks that need other files or that bind-mount folders from their author's host.
@@ -35,7 +35,7 @@ export DOMAIN=example.org USERNAME=u HASHED_PASSWORD=h EMAIL=e@example.org CONSU
 # Prints the image names that the files above use, except names that contain variables.
 image_names() {
 	local file
-	while read -r file _; do grep -hE '^ +image:' "$cases/$file.yml"; done <<<"$expectations" |
+	while read -r file _; do grep -hE '^ +image:' "$cases_dir/$file.yml"; done <<<"$expectations" |
 		awk '{ print $2 }' | tr -d "\"'" | grep -v '\$' | sort -u
 }
 build_stand_in() {
@@ -60,7 +60,9 @@ SH
 
 start_lab 2 1
 check "the stand-in image is built and tagged with all the image names" build_stand_in
-for n in proxy traefik-public swarmstack_net; do check "network $n is created" ctl n1 network create -d overlay --attachable $n; done
+for network in proxy traefik-public swarmstack_net; do
+	check "network $network is created" ctl n1 network create -d overlay --attachable $network
+done
 # Some of the stacks have placement constraints that need these labels.
 check "the manager is labeled" ctl n1 node update --label-add traefik-public.traefik-public-certificates=true n1
 check "the worker is labeled" ctl n1 node update --label-add ssd=true n2
@@ -69,12 +71,13 @@ i=0
 while read -r file expected; do
 	i=$((i + 1))
 	if [ "$expected" = up ]; then
-		check "$file comes up" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$cases/$file.yml" w$i </dev/null
+		check "$file comes up" \
+			ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" -c "$cases_dir/$file.yml" w$i </dev/null
 		check "the stack is removed" ctl n1 stack rm w$i </dev/null
 	else
 		check "$file is refused" \
 			output_matches "$expected" ctl n1 stack deploy --timeout "$(scaled_time_limit 60)s" \
-			-c "$cases/$file.yml" w$i </dev/null
+			-c "$cases_dir/$file.yml" w$i </dev/null
 		check "nothing is created" output_matches 'nothing found' ctl n1 stack services -q w$i </dev/null
 	fi
 done <<<"$expectations"

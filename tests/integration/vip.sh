@@ -93,10 +93,10 @@ check "requests are spread evenly (got $(requests_per_task))" test "$(requests_p
 check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do in_task_netns \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
 # These two functions print conntrack timeouts, in seconds. The timeout for idle connections must stay at the kernel's
 # default of five days.
-idle_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
-closed_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
-check "conntrack forgets a closed connection after a second" output_is 1 closed_timeout
-check "conntrack keeps an idle connection for days (got $(idle_timeout) s)" test "$(idle_timeout)" -ge 432000
+idle_conn_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
+closed_conn_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
+check "conntrack forgets a closed connection after a second" output_is 1 closed_conn_timeout
+check "conntrack keeps an idle connection for days (got $(idle_conn_timeout) s)" test "$(idle_conn_timeout)" -ge 432000
 taskless_vip=$(resolve taskless)
 check "TCP to a service without tasks is refused at once" \
 	bash -c "in_task_netns n1 v_client python3 $integration_dir/echo.py ask tcp $taskless_vip 80 | grep -q Refused"

@@ -52,8 +52,8 @@ watch_console() {
 	kill -9 "$(cat "$work_dir/qemu.pid")"
 }
 # The machine has one processor, because it sometimes froze with two. It still needs maxcpus=2: otherwise, QEMU omits
-# the memory barriers that virtiofsd relies on. SWARM_BIN is not a kernel parameter, so the kernel passes it to init as
-# an environment variable.
+# the memory barriers that virtiofsd relies on. The kernel does not recognize SWARM_BIN on its command line, so it
+# passes the setting to init as an environment variable.
 run_machine() {
 	local socket=$work_dir/files.${#background_pids[@]}
 	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work_dir/virtiofsd.log" 2>&1 &

@@ -94,7 +94,7 @@ echo "== volume lifetime"
 check "a task writes data" write_file s_web /etc/saved kept
 "$lab_script" kill n2 agent
 check "the agent restarts" "$lab_script" start n2
-check "a tmpfs is not mounted twice" output_is 1 sh -c \
+check "the restarted agent does not mount the tmpfs again" output_is 1 sh -c \
 	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run_dir/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
 check "volume ls shows the nodes and tasks that use a volume" within 10 output_is 's_hostdir n2 s_web.1' \
 	ctl n1 volume ls --filter name=s_hostdir --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
@@ -187,16 +187,16 @@ check "the volume's data is kept" output_is kept cat "$(data_dir n2 s_plain)/sav
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anonymous_volume=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
 check "volume prune keeps the anonymous volume while it is in use" output_is "" ctl n1 volume prune
-check "its service is removed" ctl n1 service rm nameless
+check "the service that uses the anonymous volume is removed" ctl n1 service rm nameless
 check "the anonymous volume is removed with its service" \
 	within 20 not output_matches "$anonymous_volume" ctl n1 volume ls
 check "volume prune removes nothing else" output_is "" ctl n1 volume prune
 check "a named volume is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "the stack is removed" ctl n1 stack rm s
 check "a bind volume can be removed right afterwards" output_is s_hostdir ctl n1 volume rm s_hostdir
-check "its source folder is kept" output_is deep cat "$work_dir/srv/sub/file"
+check "the volume's source folder is kept" output_is deep cat "$work_dir/srv/sub/file"
 check "a volume with data is removed" output_is s_plain ctl n1 volume rm s_plain
-check "its data is gone" not test -e "$(data_dir n2 s_plain)"
+check "the volume's data is gone" not test -e "$(data_dir n2 s_plain)"
 check "the cluster no longer lists the volume" output_is "" ctl n1 volume ls --filter name=s_plain -q
 check "removing an unknown volume fails" output_matches 's_plain' not ctl n1 volume rm s_plain
 "$lab_script" kill n2 all

@@ -65,8 +65,8 @@ bool canned_take_refusal(struct canned_state *c, const char *method, struct sw_e
 /* Sends the method's canned refusal if it has one, and its canned answers otherwise. */
 static void send_answers(struct rpc_stream *s, const struct canned_method *canned_method)
 {
-	const struct rpc_method *m = canned_method->method;
-	const char *cursor = canned_method->state->response_lines, *name = method_name(m);
+	const struct rpc_method *method = canned_method->method;
+	const char *cursor = canned_method->state->response_lines, *name = method_name(method);
 	char *text = NULL;
 	struct sw_error err;
 	bool sent_any = false;
@@ -78,14 +78,15 @@ static void send_answers(struct rpc_stream *s, const struct canned_method *canne
 	for (cursor = canned_method->state->response_lines; !sent_any || text != NULL;
 	     sent_any = true) {
 		text = canned_next_line(&cursor, "answer", name);
-		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
+		if (text == NULL && (sent_any || method->kind != RPC_UNARY))
 			break;
-		ProtobufCMessage *reply = msg_text_read(m->reply_type, text != NULL ? text : "");
+		ProtobufCMessage *reply =
+			msg_text_read(method->reply_type, text != NULL ? text : "");
 
 		(void)!rpc_stream_send(s, reply);
 		msg_free(reply);
 		free(text);
-		if (m->kind == RPC_UNARY)
+		if (method->kind == RPC_UNARY)
 			break;
 	}
 	rpc_stream_finish(s, NULL);

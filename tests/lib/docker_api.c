@@ -1,6 +1,6 @@
 /*
- * Converts a stack's spec to the JSON of Docker's API. Before a test compares this JSON with
- * Docker's own, it calls docker_api_trim to drop every member that is null, false, zero or empty.
+ * Converts a stack's spec to the JSON of Docker's API. Before comparing this JSON with Docker's
+ * own, tests call docker_api_trim to drop every member that is null, false, zero or empty.
  */
 #include "docker_api.h"
 

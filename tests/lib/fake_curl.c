@@ -55,12 +55,13 @@ bool fake_curl_is_tracing(void)
 /* Returns the reply as "STATUS|ITEM|…" (see fake_curl_set_reply). The caller frees it. */
 static char *choose_reply(const struct request *r)
 {
-	sw_autofree char *line = sw_asprintf("%s %s", r->method, r->url), *blob_name = NULL;
+	sw_autofree char *request_line = sw_asprintf("%s %s", r->method, r->url), *blob_name = NULL;
 	const char *last_segment = strrchr(r->url, '/') + 1,
 		   *hex = sw_skip_prefix(last_segment, "sha256:");
 
 	for (size_t i = 0; i < n_overrides; i++)
-		if (overrides[i].uses_left > 0 && strstr(line, overrides[i].substring) != NULL) {
+		if (overrides[i].uses_left > 0 &&
+		    strstr(request_line, overrides[i].substring) != NULL) {
 			overrides[i].uses_left--;
 			return sw_strdup(overrides[i].reply);
 		}
@@ -109,7 +110,7 @@ static CURLcode deliver_reply_body(const struct request *r, char *p, size_t n)
 /* Delivers one ITEM of a reply: a transport error (!), text (=), a blob (@) or a header. */
 static CURLcode deliver_reply_item(const struct request *r, char *item)
 {
-	sw_autofree char *path = sw_asprintf("blobs/%s", item + 1), *text = NULL;
+	sw_autofree char *blob_path = sw_asprintf("blobs/%s", item + 1), *text = NULL;
 	size_t n;
 
 	switch (*item) {
@@ -119,7 +120,7 @@ static CURLcode deliver_reply_item(const struct request *r, char *item)
 	case '=':
 		return deliver_reply_body(r, item + 1, strlen(item + 1));
 	case '@':
-		return sw_read_file(path, MAX_BLOB_SIZE, &text, &n, NULL) == 0
+		return sw_read_file(blob_path, MAX_BLOB_SIZE, &text, &n, NULL) == 0
 			       ? deliver_reply_body(r, text, n)
 			       : CURLE_OK;
 	default:

@@ -170,7 +170,7 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 struct watcher {
 	struct rpc_stream *stream; /* NULL after the stream has ended */
-	struct sw_error status;    /* the refusal that the timer sends */
+	struct sw_error refusal;   /* sent when the timer fires */
 	uv_timer_t timer;
 };
 
@@ -179,7 +179,7 @@ static void watcher_on_timer(uv_timer_t *t)
 	struct watcher *w = t->data;
 
 	if (w->stream != NULL)
-		rpc_stream_finish(w->stream, &w->status);
+		rpc_stream_finish(w->stream, &w->refusal);
 }
 
 static void watcher_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -237,13 +237,13 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	canned_record(&fake->canned, "Watch", m);
 	w->stream = s;
 	rpc_stream_set_ops(s, &ops, w);
-	if (canned_take_refusal(&fake->canned, "Watch:now", &w->status)) {
-		rpc_stream_finish(s, &w->status);
+	if (canned_take_refusal(&fake->canned, "Watch:now", &w->refusal)) {
+		rpc_stream_finish(s, &w->refusal);
 		return;
 	}
 	uv_timer_init(&loop, &w->timer);
 	w->timer.data = w;
-	if (canned_take_refusal(&fake->canned, "Watch", &w->status))
+	if (canned_take_refusal(&fake->canned, "Watch", &w->refusal))
 		uv_timer_start(&w->timer, watcher_on_timer, REFUSAL_DELAY_MS, 0);
 	event.time_ms = sw_wall_ms();
 	for (size_t i = 0; i < request->n_kinds; i++) {
@@ -301,7 +301,7 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 /*
  * Decides whether to answer a client stream before it is half-closed. An exec without input is
  * answered at once. An interactive exec is answered when its terminal is resized. A build is never
- * answered early, but this function asks the client for its files.
+ * answered early, but this function asks the client for the build context's files.
  */
 static bool should_answer_early(struct rpc_stream *s, const ProtobufCMessage *m)
 {

@@ -12,7 +12,7 @@
  *     once ClusterGet self_id: 1     a one-time reply, which takes priority over "answer"
  *     later TASK id: 7               a change that Watch reports after the existing objects
  *     later -TASK id: 7              like "later", but reports a removal
- *     interrupt Watch                the test gets SIGINT instead of a reply
+ *     interrupt Watch                sends SIGINT to the test instead of replying
  *     refuse Watch:now SW_EFULL      an immediate refusal, before any object is sent
  */
 #pragma once

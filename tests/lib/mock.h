@@ -1,7 +1,7 @@
 /**
  * Scripted replacements for the layers that a manager is built on: the event loop, the clocks, RPC
- * and Raft. They print the calls that the manager makes, and do nothing else until a transcript (a
- * test script; see transcript.h) tells them to. The functions that take `args` are transcript
+ * and Raft. They print the calls that the manager makes. Everything else that they do is driven by
+ * a test script, called a transcript (transcript.h). The functions that take `args` are transcript
  * commands; test_manager_transcripts.c documents their arguments.
  */
 #pragma once

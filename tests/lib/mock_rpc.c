@@ -43,7 +43,7 @@ static struct rpc_server {
 	struct rpc_server_options options;
 	struct rpc_method_table tables[16];
 	/*
-	 * These fields describe the next incoming call. mock_rpc_set_caller and
+	 * The remaining fields describe the next incoming call. mock_rpc_set_caller and
 	 * mock_rpc_set_send_capacity set them.
 	 */
 	struct rpc_peer caller;
@@ -119,7 +119,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return true;
 }
 
-/* The mock has no queue. It returns 1 if the stream is full, and 0 otherwise. */
+/* The mock has no queue, so this function returns 1 if the stream is full and 0 otherwise. */
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 {
 	return s->send_capacity == 0;

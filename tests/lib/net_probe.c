@@ -37,7 +37,7 @@ enum {
 static struct probe {
 	uv_loop_t *loop;
 	struct sw_buf *out;
-	int original_ns;          /* the namespace in which the test runs */
+	int original_ns_fd;       /* the namespace in which the test runs */
 	int sockets[MAX_SOCKETS]; /* a stack; the first two are the fake DNS servers */
 	size_t n_sockets;
 	char **flows; /* the arguments of each probe_add_flow call, in order */
@@ -91,7 +91,7 @@ void probe_run_shell(char *args)
 
 	enter_namespace(transcript_next_word(&args));
 	f = popen(args, "r");
-	ns_switch_back(probe.original_ns);
+	ns_switch_back(probe.original_ns_fd);
 	while (fgets(line, sizeof line, f) != NULL) {
 		const char *start = line + strspn(line, "\t ");
 		size_t n = strcspn(start, "\n");
@@ -139,9 +139,9 @@ void probe_list_links(char *args)
 
 	enter_namespace(transcript_next_word(&args));
 	assert_int_equal(rtnetlink_open(&rtnl, NULL), 0);
-	ns_switch_back(probe.original_ns);
+	ns_switch_back(probe.original_ns_fd);
 	assert_int_equal(rtnetlink_read_state(rtnl, &s, NULL), 0);
-	/* Some kernels put unused tunnel devices into every namespace. */
+	/* Skip the unused tunnel devices that some kernels put into every namespace. */
 	for (size_t i = 0; i < s.n_links; i++)
 		if (s.links[i].kind != LINK_KIND_OTHER || sw_ends_with(s.links[i].name, "wg"))
 			add_line(format_interface(&s, &s.links[i]));
@@ -169,7 +169,7 @@ static struct nfct_handle *open_conntrack(const char *ns)
 
 	enter_namespace(ns);
 	h = nfct_open(CONNTRACK, 0);
-	ns_switch_back(probe.original_ns);
+	ns_switch_back(probe.original_ns_fd);
 	assert_non_null(h);
 	return h;
 }
@@ -251,7 +251,7 @@ static int push_socket(const char *ns, int type, bool should_bind, const char *a
 	a.sin6_addr = parsed.address;
 	enter_namespace(ns);
 	fd = probe.sockets[probe.n_sockets++] = socket(AF_INET6, type | SOCK_CLOEXEC, 0);
-	ns_switch_back(probe.original_ns);
+	ns_switch_back(probe.original_ns_fd);
 	assert_int_equal((should_bind ? bind : connect)(fd, (struct sockaddr *)&a, sizeof a), 0);
 	return fd;
 }
@@ -262,9 +262,11 @@ void probe_listen(char *args)
 		   *address = transcript_next_word(&args);
 
 	if (sw_streq(protocol, "udp"))
-		push_socket(ns, SOCK_DGRAM, true, address, atoi(args));
+		push_socket(ns, SOCK_DGRAM, /* should_bind */ true, address, atoi(args));
 	else
-		assert_int_equal(listen(push_socket(ns, SOCK_STREAM, true, address, atoi(args)), 1),
+		assert_int_equal(listen(push_socket(ns, SOCK_STREAM, /* should_bind */ true,
+						    address, atoi(args)),
+					1),
 				 0);
 }
 
@@ -273,7 +275,7 @@ void probe_connect(char *args)
 	const char *ns = transcript_next_word(&args), *address = transcript_next_word(&args);
 	int listener = probe.sockets[probe.n_sockets - 1];
 
-	push_socket(ns, SOCK_STREAM, false, address, atoi(args));
+	push_socket(ns, SOCK_STREAM, /* should_bind */ false, address, atoi(args));
 	assert_int_equal(poll(&(struct pollfd){listener, POLLIN}, 1, -1), 1);
 }
 
@@ -291,7 +293,8 @@ void probe_await_close(char *args)
 void probe_send_dns_query(char *args)
 {
 	static const uint8_t edns_record[11] = {0, 0, DNS_OPT, 4}; /* allows 1,024-byte replies */
-	int fd = push_socket(transcript_next_word(&args), SOCK_DGRAM, false, "127.0.0.11", 53);
+	int fd = push_socket(transcript_next_word(&args), SOCK_DGRAM, /* should_bind */ false,
+			     "127.0.0.11", 53);
 	char *name = transcript_next_word(&args);
 	/*
 	 * Bytes 0 and 1 are an arbitrary ID. Byte 2 holds either the STATUS opcode or the
@@ -301,17 +304,20 @@ void probe_send_dns_query(char *args)
 	uint8_t query[DNS_DEFAULT_UDP_SIZE] = {
 		7, 9,
 		sw_streq(args, "status") ? 2 << 3 : 1, [5] = 1, [11] = sw_streq(args, "edns")};
-	size_t n = DNS_HEADER_SIZE;
+	size_t offset = DNS_HEADER_SIZE;
 
-	for (const char *label; (label = strsep(&name, ".")) != NULL; n += query[n] + 1u) {
-		query[n] = (uint8_t)strlen(label);
-		memcpy(query + n + 1, label, query[n]);
+	for (const char *label; (label = strsep(&name, ".")) != NULL;
+	     offset += query[offset] + 1u) {
+		query[offset] = (uint8_t)strlen(label);
+		memcpy(query + offset + 1, label, query[offset]);
 	}
 	/* The name's terminating zero is followed by a 16-bit type and a 16-bit class. */
-	query[n + 2] = sw_streq(args, "ptr") ? DNS_PTR : sw_streq(args, "aaaa") ? DNS_AAAA : DNS_A;
-	query[n + 4] = sw_streq(args, "chaos") ? 3 : DNS_CLASS_IN;
-	memcpy(query + n + 5, edns_record, sizeof edns_record);
-	assert_true(send(fd, query, n + 5 + query[11] * sizeof edns_record, 0) > 0);
+	query[offset + 2] = sw_streq(args, "ptr")    ? DNS_PTR
+			    : sw_streq(args, "aaaa") ? DNS_AAAA
+						     : DNS_A;
+	query[offset + 4] = sw_streq(args, "chaos") ? 3 : DNS_CLASS_IN;
+	memcpy(query + offset + 5, edns_record, sizeof edns_record);
+	assert_true(send(fd, query, offset + 5 + query[11] * sizeof edns_record, 0) > 0);
 }
 
 static void answer_query(int fd, uint32_t address)
@@ -376,15 +382,15 @@ void probe_await_dns_reply(char *args)
 
 void probe_begin(uv_loop_t *loop, struct sw_buf *out)
 {
-	probe = (struct probe){.loop = loop, .out = out, .original_ns = ns_open_current()};
-	push_socket("host", SOCK_DGRAM, true, "127.0.0.2", 53);
-	push_socket("host", SOCK_DGRAM, true, "127.0.0.3", 53);
+	probe = (struct probe){.loop = loop, .out = out, .original_ns_fd = ns_open_current()};
+	push_socket("host", SOCK_DGRAM, /* should_bind */ true, "127.0.0.2", 53);
+	push_socket("host", SOCK_DGRAM, /* should_bind */ true, "127.0.0.3", 53);
 }
 
 void probe_end(void)
 {
 	while (probe.n_sockets > 0)
 		close(probe.sockets[--probe.n_sockets]);
-	close(probe.original_ns);
+	close(probe.original_ns_fd);
 	sw_strv_free(probe.flows);
 }

@@ -16,7 +16,7 @@ enum { MAX_BYTES = 64 << 20, MAX_CONNECTIONS = 64, TLS_HANDSHAKE_FIRST_BYTE = 22
 
 /* A blob, a manifest or an unfinished upload. */
 struct item {
-	char *type; /* the Content-Type */
+	char *content_type;
 	struct sw_buf content;
 };
 
@@ -53,10 +53,10 @@ static char *get_header(const struct request *r, const char *name)
 
 static bool read_more(int fd, struct request *r)
 {
-	char part[65536];
-	ssize_t n = recv(fd, part, sizeof part, 0);
+	char chunk[65536];
+	ssize_t n = recv(fd, chunk, sizeof chunk, 0);
 
-	return n > 0 && sw_buf_add(&r->raw, part, (size_t)n);
+	return n > 0 && sw_buf_add(&r->raw, chunk, (size_t)n);
 }
 
 /*
@@ -66,16 +66,16 @@ static bool read_more(int fd, struct request *r)
 static bool read_request(int fd, struct request *r)
 {
 	sw_autofree char *content_length = NULL;
-	const char *end = NULL, *s;
+	const char *head_end = NULL, *s;
 	size_t head_len;
 
 	*r = (struct request){.raw = SW_BUF_INIT(MAX_BYTES)};
-	while (end == NULL) {
+	while (head_end == NULL) {
 		if (!read_more(fd, r) || r->raw.data[0] == TLS_HANDSHAKE_FIRST_BYTE)
 			return false;
-		end = strstr(r->raw.data, "\r\n\r\n");
+		head_end = strstr(r->raw.data, "\r\n\r\n");
 	}
-	head_len = (size_t)(end + 4 - r->raw.data);
+	head_len = (size_t)(head_end + 4 - r->raw.data);
 	r->body = r->raw.data + head_len;
 	content_length = get_header(r, "Content-Length");
 	r->body_len = content_length != NULL ? strtoul(content_length, NULL, 10) : 0;
@@ -107,7 +107,8 @@ static void append_response_head(struct sw_buf *out, const char *status, const c
 /* ---- the registry ---- */
 
 /* Creates the item if needed. Its content is replaced unless `append` is set. */
-static void store_item(bool append, const char *path, const char *type, const void *p, size_t n)
+static void store_item(bool append, const char *path, const char *content_type, const void *p,
+		       size_t n)
 {
 	struct item *item = sw_strmap_get(&registry.items, path);
 
@@ -116,8 +117,8 @@ static void store_item(bool append, const char *path, const char *type, const vo
 		item->content.max = MAX_BYTES;
 		sw_strmap_set(&registry.items, path, item);
 	}
-	free(item->type);
-	item->type = sw_strdup(type);
+	free(item->content_type);
+	item->content_type = sw_strdup(content_type);
 	if (!append)
 		sw_buf_reset(&item->content);
 	sw_buf_add(&item->content, p, n);
@@ -147,8 +148,9 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 	n = item->content.len - offset;
 	headers = sw_asprintf("Content-Type: %s\r\nDocker-Content-Digest: sha256:%s\r\n"
 			      "Content-Range: bytes %zu-%zu/%zu\r\n",
-			      item->type, sw_sha256_hex(item->content.data, item->content.len, hex),
-			      offset, item->content.len - 1, item->content.len);
+			      item->content_type,
+			      sw_sha256_hex(item->content.data, item->content.len, hex), offset,
+			      item->content.len - 1, item->content.len);
 	append_response_head(out, offset > 0 ? "206 Partial Content" : "200 OK", headers, n);
 	if (sw_streq(r->method, "GET"))
 		sw_buf_add(out, item->content.data + offset, n);
@@ -184,7 +186,7 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 
 		item = sw_strmap_get(&registry.items, from_path);
 		if (item != NULL)
-			store_item(false, to_path, item->type, item->content.data,
+			store_item(false, to_path, item->content_type, item->content.data,
 				   item->content.len);
 		append_response_head(out, item != NULL ? "201 Created" : "202 Accepted", headers,
 				     0);
@@ -213,7 +215,7 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 static void handle_request(const struct request *r, struct sw_buf *out)
 {
 	sw_autofree char *auth = get_header(r, "Authorization"),
-			 *type = get_header(r, "Content-Type"), *digest_path = NULL;
+			 *content_type = get_header(r, "Content-Type"), *digest_path = NULL;
 	char hex[SW_SHA256_HEX_SIZE];
 
 	if (sw_skip_prefix(r->path, "/files/") != NULL) {
@@ -232,8 +234,8 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 	} else if (sw_streq(r->method, "PUT")) {
 		digest_path = sw_asprintf("%.*s/sha256:%s", (int)(strrchr(r->path, '/') - r->path),
 					  r->path, sw_sha256_hex(r->body, r->body_len, hex));
-		store_item(false, r->path, type, r->body, r->body_len);
-		store_item(false, digest_path, type, r->body, r->body_len);
+		store_item(false, r->path, content_type, r->body, r->body_len);
+		store_item(false, digest_path, content_type, r->body, r->body_len);
 		append_response_head(out, "201 Created", "", 0);
 	} else {
 		handle_get(r, out);
@@ -305,16 +307,17 @@ static void *accept_connections(void *arg)
 
 const char *registry_start(void)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	socklen_t n = sizeof a;
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t addr_len = sizeof addr;
 
 	registry.log.max = MAX_BYTES;
 	registry.listen_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (bind(registry.listen_fd, (struct sockaddr *)&a, sizeof a) != 0 ||
+	if (bind(registry.listen_fd, (struct sockaddr *)&addr, sizeof addr) != 0 ||
 	    listen(registry.listen_fd, 16) != 0 ||
-	    getsockname(registry.listen_fd, (struct sockaddr *)&a, &n) != 0)
+	    getsockname(registry.listen_fd, (struct sockaddr *)&addr, &addr_len) != 0)
 		abort();
-	snprintf(registry.host, sizeof registry.host, "127.0.0.1:%d", ntohs(a.sin_port));
+	snprintf(registry.host, sizeof registry.host, "127.0.0.1:%d", ntohs(addr.sin_port));
 	pthread_create(&registry.accept_thread, NULL, accept_connections, NULL);
 	return registry.host;
 }
@@ -344,7 +347,7 @@ static void item_free(void *p)
 	struct item *item = p;
 
 	sw_buf_fini(&item->content);
-	free(item->type);
+	free(item->content_type);
 	free(item);
 }
 

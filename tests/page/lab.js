@@ -143,7 +143,8 @@ async function testAccess(page, server) {
 		}
 	});
 	await step('cross-origin requests are refused, and so is DNS rebinding to 127.0.0.1', async () => {
-		const site = http.createServer((_, response) => response.end('<!doctype html><body>')).listen(8099, '127.0.0.1');
+		const attackerSite = http.createServer((_, response) => response.end('<!doctype html><body>'))
+			.listen(8099, '127.0.0.1');
 		const attackerPage = await newPage('http://127.0.0.1:8099/');
 		const outcomes = await attackerPage.evaluate(target => {
 			const awaitOutcome = (source, successEvent) => new Promise(resolve => {
@@ -167,7 +168,7 @@ async function testAccess(page, server) {
 		assert.match(pageErrors.pop(), /frame-ancestors/);
 		assert.equal((await attackerPage.goto(`http://evil.example:${port}/${hash}`)).status(), 421);
 		await attackerPage.close();
-		site.close();
+		attackerSite.close();
 	});
 	await step('the content security policy blocks markup even if the page itself inserts it', async () => {
 		await assert.rejects(page.evaluate(markup => { document.body.innerHTML = markup; }, MARKUP), /TrustedHTML/);
@@ -183,13 +184,13 @@ async function testHostileText(page) {
 
 	await step('markup, 64 KB lines and bidi overrides in logs, errors and labels are shown as plain text', async () => {
 		const script = `printf '%065536d\\n\\033[31mred\\033[0m \\007 \u202egnp.exe ${MARKUP}\\n' 0; exit 1`;
-		const runOnce = command =>
+		const oneShotService = command =>
 			({ image: 'busybox', command, deploy: { restart_policy: { condition: 'none' } } });
 
 		assert.throws(() => ctl('service', 'create', '-d', '--name', MARKUP, 'busybox'));
 		// "loud" writes hostile text to its log. "odd" can't start, so its hostile command appears in an error.
 		deploy('evil', {
-			services: { loud: runOnce(['sh', '-c', script]), odd: runOnce([`\u202e${MARKUP}`]) },
+			services: { loud: oneShotService(['sh', '-c', script]), odd: oneShotService([`\u202e${MARKUP}`]) },
 		});
 		for (const node of ['n2', 'n3'])
 			ctl('node', 'update', '--label-add', `zone=\u202e${MARKUP}${'x'.repeat(65536)}`, node);

@@ -105,7 +105,7 @@ static void host_on_task_start(void *arg, uint64_t task_id)
 	for (const struct managed_task *other;
 	     t != NULL && (other = ordered_map_next(&it)) != NULL;)
 		if (other != t && other->slot == t->slot && was_told_to_stop(other) &&
-		    host_is_running_task(&w->host, other->id))
+		    host_task_is_running(&w->host, other->id))
 			record_failure(w,
 				       "a task was started while another in its slot was stopping",
 				       task_id);
@@ -305,7 +305,7 @@ static void check_final_state(struct world *w)
 			record_failure(w, "a replaced task has not ended", t->id);
 		if (t->highest_state != PB__TASK_STATE__TASK_RUNNING || t->awaits_restart)
 			record_failure(w, "a task is not reported as running at the end", t->id);
-		if (!host_is_running_task(&w->host, t->id))
+		if (!host_task_is_running(&w->host, t->id))
 			record_failure(w, "a task has no running container at the end", t->id);
 	}
 	check_no_leftovers(w, &w->host.containers, "a container is left over");

@@ -4,8 +4,8 @@
  * Each task status reaches the leader at once, and all statuses are sent again when the session or
  * the leader changes. A leader gets a new, unique epoch number each time it is elected.
  *
- * An agent is "attached" while it has a session. Its `host.tasks` is NULL while the agent is not
- * running, and a manager's `raft.core` is NULL while the manager is down.
+ * An agent is "attached" while it has a session. An agent's `host.tasks` is NULL while the agent is
+ * not running, and a manager's `raft.core` is NULL while the manager is down.
  */
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
@@ -86,7 +86,7 @@ static void detach(struct agent *a)
 		assigner_detach(a->world->managers[a->manager_index].assigner, a->node_id);
 	a->manager_index = -1;
 	a->statuses_sent_epoch = 0;
-	drop_network_changes(a, false);
+	drop_network_changes(a, /* including_applied */ false);
 	a->next_attach_ms = a->world->sim.now_ms + 50 + sw_rand_below(&a->world->sim.rand, 500);
 }
 
@@ -158,7 +158,7 @@ void agent_crash_host(struct agent *a)
 {
 	agent_kill(a, 0);
 	host_reboot(&a->host);
-	drop_network_changes(a, true);
+	drop_network_changes(a, /* including_applied */ true);
 	a->is_down = true;
 }
 
@@ -182,6 +182,6 @@ void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 
 void agent_fini(struct agent *a)
 {
-	drop_network_changes(a, true);
+	drop_network_changes(a, /* including_applied */ true);
 	host_fini(&a->host);
 }

@@ -340,7 +340,7 @@ static void for_each_healthy_task(struct world *w, const struct store *store,
 		while (ordered_map_next(&it) != NULL) {
 			const Pb__Task *t = store_task(store, it.key.first);
 
-			if (t == NULL && host_is_running_task(&w->agents[i].host, it.key.first))
+			if (t == NULL && host_task_is_running(&w->agents[i].host, it.key.first))
 				world_fail(w, "a running container belongs to no task",
 					   it.key.first, w->agents[i].node_id);
 			if (t != NULL && host_task_is_healthy(&w->agents[i].host, t->id))
@@ -443,7 +443,7 @@ void check_final_state(struct world *w)
 	check_secrets_and_configs_at_end(leader);
 	stacks_check_final_state(leader);
 	check_local_volumes_at_end(leader);
-	check_global_dependent_and_device_services(leader);
+	check_special_services(leader);
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);
 		const char *violation =

@@ -213,8 +213,8 @@ const char *random_image(struct world *w)
 
 void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, const char *image)
 {
-	const Pb__Service *svc = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
-	Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, svc->spec);
+	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
+	Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, service->spec);
 	Pb__ContainerSpec *c = spec->task->container;
 	struct sim *sim = &m->world->sim;
 

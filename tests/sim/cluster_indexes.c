@@ -101,7 +101,7 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 	/* A family is a set of revisions of one service that differ only in placement. */
 	if (!same_keys_and_values(&a->family_task_counts, &b->family_task_counts))
 		return "task counts per family of revisions";
-	return same_keys(&a->waiting, &b->waiting) ? NULL : "pending tasks";
+	return same_keys(&a->waiting_tasks, &b->waiting_tasks) ? NULL : "pending tasks";
 }
 
 /* m->leader_logic holds the allocator and the scheduler. It exists on followers too. */

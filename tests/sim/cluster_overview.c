@@ -1,7 +1,7 @@
 /*
- * Checks the overview, which is the summary that the dashboard shows. A manager updates it
- * incrementally. The result must equal an overview built from scratch, and must agree with a scan
- * of the store.
+ * Checks the overview, which is the summary that the dashboard shows. A manager updates the
+ * overview incrementally. The result must equal an overview built from scratch, and must agree with
+ * a scan of the store.
  */
 #include "tests/sim/cluster.h"
 
@@ -12,7 +12,7 @@ const Pb__OverviewRequest sim_overview_request = {
 	PROTOBUF_C_MESSAGE_INIT(&pb__overview_request__descriptor),
 	.group_by = (char *)"",
 	.search = (char *)"",
-	/* The overview has one column per node. Beyond this limit, it merges columns. */
+	/* The overview has one column per node. Beyond this limit, nodes share columns. */
 	.max_columns = N_AGENTS,
 	.max_rows = 8,
 };
@@ -24,20 +24,20 @@ const Pb__OverviewRequest sim_overview_request = {
 static bool running_count_is_correct(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};
-	int64_t difference = 0;
+	int64_t reply_minus_store = 0;
 
 	for (size_t i = 0; i < reply->n_rows; i++)
 		for (size_t k = 0; k < reply->rows[i]->n_cells; k++)
-			difference += reply->rows[i]->cells[k]->running +
-				      reply->rows[i]->cells[k]->updated;
+			reply_minus_store += reply->rows[i]->cells[k]->running +
+					     reply->rows[i]->cells[k]->updated;
 	for (const Pb__Task *t;
 	     (t = (const Pb__Task *)store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;)
-		difference -= task_counts_as_replica(t) &&
-			      t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting &&
-			      store_node(s, t->node_id) != NULL &&
-			      (t->health == PB__TASK_HEALTH__HEALTH_NONE ||
-			       t->health == PB__TASK_HEALTH__HEALTH_HEALTHY);
-	return difference == 0;
+		reply_minus_store -= task_counts_as_replica(t) &&
+				     t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting &&
+				     store_node(s, t->node_id) != NULL &&
+				     (t->health == PB__TASK_HEALTH__HEALTH_NONE ||
+				      t->health == PB__TASK_HEALTH__HEALTH_HEALTHY);
+	return reply_minus_store == 0;
 }
 
 /*

@@ -279,7 +279,7 @@ static void drain_two_nodes(struct world *w)
 			const Pb__Task *t = store_task(leader->store, it.key.first);
 
 			/* Tasks of jobs (`job_run` is not 0) may stay on a drained node. */
-			if (host_is_running_task(&w->agents[i].host, it.key.first) &&
+			if (host_task_is_running(&w->agents[i].host, it.key.first) &&
 			    (t == NULL || t->job_run == 0))
 				world_fail(w, "a drained node still runs a task", it.key.first,
 					   w->agents[i].node_id);

@@ -1,7 +1,7 @@
 /*
  * Agents and managers are upgraded at random moments. Each release supports a "level", which is a
  * version of the stored data's format. In some runs, agents and managers are also downgraded. In
- * the other runs, operators raise the cluster's level as soon as all nodes support the new level.
+ * the other runs, operators raise the cluster's level as soon as all nodes support a higher one.
  * cluster_manager.c checks that no manager encounters an entry or a snapshot that its release does
  * not understand.
  */
@@ -134,7 +134,7 @@ void upgrade_all_hosts(struct world *w)
 	for (int i = 0; i < 20 && w->failure[0] == 0; i++) {
 		struct manager *leader;
 
-		world_run(w, 1000, false);
+		world_run(w, 1000, /* inject_faults */ false);
 		leader = find_leader(w);
 		if (leader != NULL && level_of_cluster(store_cluster(leader->store)) == NEW_LEVEL)
 			return;

@@ -1,5 +1,5 @@
 /*
- * Creates and checks three services, each of which tests a different feature:
+ * Creates and checks three special services, each of which tests a different feature:
  *
  *	"global"     runs on every node, and uses the second of the cluster's two networks
  *	"device"     needs one device per task (each node has one); its image is in a
@@ -128,7 +128,7 @@ void check_pull_credentials(void *arg, const char *image, const char *auth)
 }
 
 /* Every node that runs a task of "device" must have the registry's newest credentials. */
-static void check_credentials(struct manager *m)
+static void check_nodes_have_newest_credentials(struct manager *m)
 {
 	const Pb__Registry *r = store_registry(m->store, REGISTRY_ID);
 	struct store_iter it = {0};
@@ -189,7 +189,7 @@ static uint64_t count_running_on(struct manager *m, uint64_t service_id, uint64_
 	return n;
 }
 
-void check_global_dependent_and_device_services(struct manager *m)
+void check_special_services(struct manager *m)
 {
 	struct store_iter it = {0};
 	struct world *w = m->world;
@@ -212,7 +212,7 @@ void check_global_dependent_and_device_services(struct manager *m)
 	    (n_eligible_nodes < DEVICE_REPLICAS ? n_eligible_nodes : DEVICE_REPLICAS))
 		world_fail(w, "a device is free while a task waits for one",
 			   count_running_on(m, w->device_service_id, 0), n_eligible_nodes);
-	check_credentials(m);
+	check_nodes_have_newest_credentials(m);
 	if (dependent == NULL ||
 	    (n_eligible_nodes >= DEVICE_REPLICAS && !dependent->dependencies_met) ||
 	    (dependent->dependencies_met &&

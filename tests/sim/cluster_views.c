@@ -128,7 +128,7 @@ static bool runs_potential_client(const struct agent *a, const struct store *s, 
 		const Pb__Task *client = store_task(s, it.key.first);
 
 		if (client != NULL && client->n_networks > 0 &&
-		    host_is_running_task(&a->host, client->id) &&
+		    host_task_is_running(&a->host, client->id) &&
 		    client->networks[0]->network_id == t->networks[0]->network_id)
 			return true;
 	}

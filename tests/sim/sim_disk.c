@@ -9,7 +9,7 @@
 struct op { /* a queued write of log entries or of a snapshot */
 	struct sw_list link;
 	uint64_t seq;         /* the sequence number that is passed to `done` */
-	uint64_t first_index; /* the first entry to write, or to keep after a snapshot */
+	uint64_t first_index; /* the first entry to write; for a snapshot, the first to keep */
 	struct consensus_entry **entries;
 	size_t n_entries;
 	struct consensus_snapshot_meta

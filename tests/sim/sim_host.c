@@ -91,8 +91,8 @@ void img_image_free(struct img_image *image)
 }
 
 /*
- * The result of pulling an image or creating a task's network sandbox. It is dropped if the agent
- * dies first.
+ * The result of pulling an image or creating a task's network sandbox. If the agent dies first, the
+ * result is dropped.
  */
 struct pending_result {
 	struct host *host;
@@ -176,7 +176,7 @@ void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec
 
 static void drop_sandbox(struct host *h, uint64_t task_id)
 {
-	if (host_is_running_task(h, task_id))
+	if (host_task_is_running(h, task_id))
 		h->ops->on_violation(h->arg, "the sandbox of a running program was removed",
 				     task_id);
 	ordered_map_remove(&h->sandboxes, ordered_map_id_key(task_id));
@@ -222,7 +222,7 @@ void net_forget_network(struct host_networking *n, uint64_t network_id)
 
 /* ---- programs ---- */
 
-bool host_is_running_task(const struct host *h, uint64_t task_id)
+bool host_task_is_running(const struct host *h, uint64_t task_id)
 {
 	const struct rt_container *c = ordered_map_get(&h->containers, ordered_map_id_key(task_id));
 
@@ -247,7 +247,7 @@ static void end_program(struct rt_container *c, int code)
 
 void host_crash_task(struct host *h, uint64_t task_id)
 {
-	if (host_is_running_task(h, task_id))
+	if (host_task_is_running(h, task_id))
 		end_program(ordered_map_get(&h->containers, ordered_map_id_key(task_id)), 1);
 }
 
@@ -529,11 +529,11 @@ const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"check", NULL};
 	/* The numbers are the interval, timeout, start period, start interval and retries. */
-	static const struct rt_health_config lenient_check = {argv,           3000, 1000,
-							      MAX_WARM_UP_MS, 300,  3},
+	static const struct rt_health_config slow_check = {argv,           3000, 1000,
+							   MAX_WARM_UP_MS, 300,  3},
 					     quick_check = {argv, 500, 200, 500, 200, 2};
 
-	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &lenient_check
+	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &slow_check
 	       : sw_streq(c->image, IMAGE_UNHEALTHY)       ? &quick_check
 							   : NULL;
 }

@@ -73,7 +73,7 @@ void host_reboot(struct host *h);
 void host_wipe(struct host *h);
 
 /** Whether the task's container is running. */
-bool host_is_running_task(const struct host *h, uint64_t task_id);
+bool host_task_is_running(const struct host *h, uint64_t task_id);
 /**
  * Whether the task's program is running, is not being stopped, and passes its health check, if
  * any.

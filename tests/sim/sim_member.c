@@ -247,7 +247,7 @@ void sim_member_tick(struct sim_member *m)
 	if (m->is_writing_snapshot && sim_chance(m->net->sim, 10)) {
 		m->is_writing_snapshot = false;
 		/*
-		 * One snapshot in ten fails. The snapshot's size is reported as 0 to keep snapshots
+		 * Report success for 90% of snapshots. Always report a size of 0, to keep snapshots
 		 * frequent: the larger a snapshot is, the longer the core waits before taking the
 		 * next.
 		 */

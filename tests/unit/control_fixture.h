@@ -232,17 +232,17 @@ static inline void join_network(Pb__ServiceSpec *s, const char *network, const c
 	msg_add(&s->task->networks, &s->task->n_networks, attachment);
 }
 
-static inline int create_secret(struct world *w, const char *name, size_t size,
+static inline int create_secret(struct world *w, const char *name, size_t data_size,
 				const char *template_driver)
 {
 	Pb__SecretCreateRequest request = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	Pb__SecretSpec s = PB__SECRET_SPEC__INIT;
-	sw_autofree uint8_t *data = sw_alloc(size + 1);
+	sw_autofree uint8_t *data = sw_alloc(data_size + 1);
 
-	memset(data, 'x', size + 1);
+	memset(data, 'x', data_size + 1);
 	s.name = (char *)name;
-	s.data = (ProtobufCBinaryData){size, data};
+	s.data = (ProtobufCBinaryData){data_size, data};
 	s.template_driver = (char *)template_driver;
 	request.spec = &s;
 	return handle_request(w, ctl_tx_for_secret_create, &request, &reply);

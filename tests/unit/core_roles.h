@@ -2,7 +2,7 @@
  * Helpers for tests that run a consensus core as a leader or a follower, and exchange Raft messages
  * (frames) with it.
  *
- * The fixture is in core_fixture.h. It records the core's callbacks. For example,
+ * The fixture (see core_fixture.h) records the core's callbacks. For example,
  * fixture.membership_change_status is the result of the last membership change, or -1 if no result
  * has arrived.
  *
@@ -61,7 +61,7 @@ static inline int try_propose(void)
 	return rc;
 }
 
-static inline void expect_not_leader(int expected_proposal_status)
+static inline void assert_not_leader(int expected_proposal_status)
 {
 	assert_false(consensus_core_is_elected(fixture.core) ||
 		     consensus_core_is_established_leader(fixture.core));

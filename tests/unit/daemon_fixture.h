@@ -70,9 +70,9 @@ static void run_daemon(struct transcript *t, const char *line)
 		_exit(daemon_main((int)sw_strv_len(argv), argv));
 	}
 	close(fds[1]);
-	for (ssize_t n = 0, n_read;
-	     (n_read = read(fds[0], text + n, sizeof text - 1 - (size_t)n)) > 0;)
-		n += n_read;
+	for (ssize_t text_len = 0, n_read;
+	     (n_read = read(fds[0], text + text_len, sizeof text - 1 - (size_t)text_len)) > 0;)
+		text_len += n_read;
 	close(fds[0]);
 	transcript_add_result(t, "", text);
 	snprintf(text, sizeof text, "status %d", sw_child_wait(pid));

@@ -68,7 +68,7 @@ static inline void put_task(struct view_fixture *fixture, uint64_t service_id, u
 static inline void put_service(struct view_fixture *fixture, uint64_t service_id, uint32_t vip,
 			       uint32_t published)
 {
-	Pb__ServiceView view = PB__SERVICE_VIEW__INIT, *views = &view;
+	Pb__ServiceView view = PB__SERVICE_VIEW__INIT, *view_ptr = &view;
 	Pb__PortConfig config = PB__PORT_CONFIG__INIT, *port = &config;
 
 	config.published = published;
@@ -79,7 +79,7 @@ static inline void put_service(struct view_fixture *fixture, uint64_t service_id
 	view.vip = vip;
 	view.ports = &port;
 	view.n_ports = published != 0;
-	feed_services(fixture, &views, 1);
+	feed_services(fixture, &view_ptr, 1);
 }
 
 /**
@@ -88,8 +88,8 @@ static inline void put_service(struct view_fixture *fixture, uint64_t service_id
 static inline void give_port_to_service(struct view_fixture *fixture, Pb__Protocol protocol,
 					uint64_t owner_id)
 {
-	Pb__ServiceView view[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
-	Pb__ServiceView *both[] = {&view[0], &view[1]};
+	Pb__ServiceView views[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
+	Pb__ServiceView *view_ptrs[] = {&views[0], &views[1]};
 	Pb__PortConfig config = PB__PORT_CONFIG__INIT, *port = &config;
 
 	config.protocol = protocol;
@@ -97,12 +97,12 @@ static inline void give_port_to_service(struct view_fixture *fixture, Pb__Protoc
 	config.target = TARGET_PORT;
 	config.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	for (size_t i = 0; i < 2; i++) {
-		view[i].service_id = WEB + i;
-		view[i].name = "s";
-		view[i].ports = &port;
-		view[i].n_ports = view[i].service_id == owner_id;
+		views[i].service_id = WEB + i;
+		views[i].name = "s";
+		views[i].ports = &port;
+		views[i].n_ports = views[i].service_id == owner_id;
 	}
-	feed_services(fixture, both, 2);
+	feed_services(fixture, view_ptrs, 2);
 }
 
 static inline void give_tcp_port_to_service(struct view_fixture *fixture, uint64_t owner_id)

@@ -178,7 +178,7 @@ static inline void assert_addresses_unique(struct world *w)
 /* Runs the agents and the leader for `ms`, in ticks of 10 ms. */
 static inline void run_for_ms(struct world *w, uint64_t ms)
 {
-	for (uint64_t end = w->now_ms + ms; w->now_ms < end; w->now_ms += 10) {
+	for (uint64_t end_ms = w->now_ms + ms; w->now_ms < end_ms; w->now_ms += 10) {
 		struct store_tx *tx;
 
 		agents_tick(w);
@@ -323,7 +323,7 @@ static inline void scale_web(struct world *w, uint64_t replicas)
 }
 
 static inline void begin_update(struct world *w, const char *image, uint64_t parallelism,
-				Pb__UpdateOrder order, Pb__FailureAction action)
+				Pb__UpdateOrder order, Pb__FailureAction failure_action)
 {
 	struct store_tx *tx;
 	Pb__Service *s = edit_service(w, &tx);
@@ -345,7 +345,7 @@ static inline void begin_update(struct world *w, const char *image, uint64_t par
 	}
 	s->spec->update->parallelism = parallelism;
 	s->spec->update->order = order;
-	s->spec->update->failure_action = action;
+	s->spec->update->failure_action = failure_action;
 	s->spec->update->_monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	s->spec->update->monitor_ms = 500;
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);

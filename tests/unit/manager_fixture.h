@@ -156,12 +156,12 @@ static inline void commit_changes(struct manager_group *g,
 {
 	do {
 		struct store_tx *tx = store_tx_new(first_manager_store(g), 1);
-		unsigned before = g->n_writes;
+		unsigned n_writes_before = g->n_writes;
 
 		add_changes(g, tx);
 		manager_propose(g->members[0].manager, tx, on_written, g);
 		store_tx_free(tx);
-		run_until(g->world, &g->n_writes, before + 1);
+		run_until(g->world, &g->n_writes, n_writes_before + 1);
 	} while (g->write_rc == SW_ECONFLICT);
 	assert_int_equal(g->write_rc, 0);
 }
@@ -194,13 +194,14 @@ static inline void commit_node(struct manager_group *g, uint64_t id, Pb__NodeRol
 
 static inline size_t count_voters(const struct manager_group *g)
 {
-	struct consensus_member list[CLUSTER_MANAGERS_MAX];
-	size_t n = consensus_members(g->members[0].manager->consensus, list, CLUSTER_MANAGERS_MAX),
-	       voters = 0;
+	struct consensus_member raft_members[CLUSTER_MANAGERS_MAX];
+	size_t n = consensus_members(g->members[0].manager->consensus, raft_members,
+				     CLUSTER_MANAGERS_MAX),
+	       n_voters = 0;
 
 	for (size_t i = 0; i < n; i++)
-		voters += list[i].voter;
-	return voters;
+		n_voters += raft_members[i].voter;
+	return n_voters;
 }
 
 static inline int manager_group_setup(void **state)
@@ -242,12 +243,12 @@ static inline void on_closed(void *arg)
 static inline void stop_all_managers(struct manager_group *g)
 {
 	for (size_t i = N_MANAGERS; i-- > 0;) {
-		unsigned before = g->members[i].n_closed;
+		unsigned n_closed_before = g->members[i].n_closed;
 
 		if (g->members[i].manager == NULL)
 			continue;
 		manager_close(g->members[i].manager, on_closed, &g->members[i]);
-		run_until(g->world, &g->members[i].n_closed, before + 1);
+		run_until(g->world, &g->members[i].n_closed, n_closed_before + 1);
 	}
 }
 

@@ -49,7 +49,7 @@ struct world {
 	struct rpc_stream *unanswered_stream; /* a call that its handler has left open */
 	struct sw_error server_status;
 	unsigned n_ended_server_calls, n_server_messages, n_dispatched_calls;
-	size_t flood_messages_sent, refused_sends;
+	size_t n_flood_messages_sent, n_refused_sends;
 	enum rpc_role caller_role;
 	char caller_name[65];
 	/* Recorded by the client's callbacks. */
@@ -63,9 +63,9 @@ struct world {
 		follower_became_leader, /* second_server, a follower, now leads */
 		refuse_all;             /* admit() refuses every caller */
 	enum rpc_role role_override;    /* the role that admit() assigns, or 0 for no change */
-	/* admit() reports that the cluster's state does not list the caller as a manager yet */
+	/* admit() marks the caller as unconfirmed: the cluster does not list it as a manager yet */
 	bool managers_are_unconfirmed;
-	unsigned leader_lookups;
+	unsigned n_leader_lookups;
 };
 
 static inline void watchdog_on_timeout(struct sw_timer *t)
@@ -304,14 +304,14 @@ static inline void send_flood(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
-	while (w->flood_messages_sent < FLOOD_COUNT) {
+	while (w->n_flood_messages_sent < FLOOD_COUNT) {
 		if (!send_reply(s, FLOOD_BYTES)) {
-			w->refused_sends++;
+			w->n_refused_sends++;
 			assert_true(rpc_stream_queued_bytes(s) <
 				    RPC_QUEUE_BYTES + FLOOD_BYTES + 64);
 			return;
 		}
-		w->flood_messages_sent++;
+		w->n_flood_messages_sent++;
 	}
 	rpc_stream_finish(s, NULL);
 }

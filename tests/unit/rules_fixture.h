@@ -22,7 +22,7 @@
 enum { MAX_RULE_LINES = 1024, MAX_RULES_BYTES = 1 << 20 };
 
 struct rules_fixture {
-	int original_ns; /* a descriptor of the original network namespace */
+	int original_ns_fd; /* the network namespace to return to */
 	struct nft_ctx *nft;
 };
 
@@ -39,28 +39,28 @@ __attribute__((format(printf, 1, 2))) static inline void run_shell(const char *f
 		fail_msg("command failed: %s", command);
 }
 
-static inline void rules_enter_namespace(struct rules_fixture *netns)
+static inline void rules_enter_namespace(struct rules_fixture *fixture)
 {
-	netns->original_ns = ns_open_current();
-	assert_true(netns->original_ns >= 0);
+	fixture->original_ns_fd = ns_open_current();
+	assert_true(fixture->original_ns_fd >= 0);
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
-	netns->nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	fixture->nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	run_shell("ip link set lo up");
 }
 
-static inline void rules_leave_namespace(struct rules_fixture *netns)
+static inline void rules_leave_namespace(struct rules_fixture *fixture)
 {
-	nft_ctx_free(netns->nft);
-	ns_switch_back(netns->original_ns);
-	close(netns->original_ns);
+	nft_ctx_free(fixture->nft);
+	ns_switch_back(fixture->original_ns_fd);
+	close(fixture->original_ns_fd);
 }
 
 /* Runs the nftables commands in `text`, and empties the buffer. */
-static inline void rules_load(struct rules_fixture *netns, struct sw_buf *text)
+static inline void rules_load(struct rules_fixture *fixture, struct sw_buf *text)
 {
 	struct sw_error err;
 
-	if (nftables_run(netns->nft, sw_buf_str(text), NULL, &err) != 0)
+	if (nftables_run(fixture->nft, sw_buf_str(text), NULL, &err) != 0)
 		fail_msg("%s\n%s", err.msg, sw_buf_str(text));
 	sw_buf_reset(text);
 }
@@ -73,7 +73,7 @@ static inline int rules_compare_lines(const void *a, const void *b)
 /**
  * Returns the rules as nftables prints them, one per line and sorted. The caller frees the text.
  */
-static inline char *rules_dump(struct rules_fixture *netns)
+static inline char *rules_dump(struct rules_fixture *fixture)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_RULES_BYTES);
 	sw_autofree char *ruleset = NULL;
@@ -81,7 +81,7 @@ static inline char *rules_dump(struct rules_fixture *netns)
 	struct sw_error err;
 	size_t n = 0;
 
-	assert_int_equal(nftables_run(netns->nft, "list ruleset\n", &ruleset, &err), 0);
+	assert_int_equal(nftables_run(fixture->nft, "list ruleset\n", &ruleset, &err), 0);
 	rest = ruleset;
 	for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
 		assert_true(n < MAX_RULE_LINES);

@@ -4,8 +4,8 @@
  * when the leader changes or a subnet is full. The allocator runs once per iteration of the
  * leader's loop; each iteration is called a pass.
  *
- * In most tests, network IDs start at 1 and service IDs at 100. The last argument of allocator_run
- * is often 100 too, but it is a limit on the size of the transaction.
+ * In most tests, network IDs start at 1 and service IDs at 100. The 100 that is passed to
+ * allocator_run is not a service ID, but a limit on the size of the transaction.
  */
 #include "base/cidr.h"
 #include "tests/unit/leader_fixture.h"
@@ -82,11 +82,11 @@ static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_
 static size_t count_running_tasks(struct world *w, uint64_t service_id)
 {
 	struct store_iter it = {0};
-	size_t n = 0;
+	size_t n_running = 0;
 
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, service_id, &it)) != NULL;)
-		n += t->state == PB__TASK_STATE__TASK_RUNNING;
-	return n;
+		n_running += t->state == PB__TASK_STATE__TASK_RUNNING;
+	return n_running;
 }
 
 static void set_replicas(struct world *w, uint64_t service_id, uint64_t replicas)
@@ -640,14 +640,15 @@ static void a_published_port_is_not_kept_when_the_protocol_changes(void **state)
 	add_network(w, 1, NULL);
 	add_service(w, 100, 1, 1, 0, "", NULL);
 	publish_automatic_port(w, 100, 53);
-	for (int udp = 0; udp <= 1; udp++) {
+	for (int is_udp = 0; is_udp <= 1; is_udp++) {
 		tx = store_tx_new(w->store, wall_ms(w));
 		p = ((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, 100))->spec->ports[0];
-		p->protocol = udp ? PB__PROTOCOL__UDP : PB__PROTOCOL__TCP;
-		p->published = udp ? 0 : 5353;
+		p->protocol = is_udp ? PB__PROTOCOL__UDP : PB__PROTOCOL__TCP;
+		p->published = is_udp ? 0 : 5353;
 		assert_int_equal(commit(w, tx), 0);
 		run_for_ms(w, 20);
-		assert_int_equal(store_service(w->store, 100)->ports[0]->published == 5353, !udp);
+		assert_int_equal(store_service(w->store, 100)->ports[0]->published == 5353,
+				 !is_udp);
 	}
 	world_free(w);
 }

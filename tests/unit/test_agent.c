@@ -245,7 +245,7 @@ void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg)
 	cb(arg);
 }
 
-/* `arg` is the agent that is being created, so this is where the test gets hold of it. */
+/* `arg` is the agent that is being created. The test saves it in `agents`. */
 struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
 				  void *arg)
 {
@@ -336,7 +336,7 @@ static void do_start(char *args)
 {
 	static char *const managers[] = {"m1", "m2:9", NULL},
 			   *const mirrors[] = {"a=http://x", "b=http://y", NULL},
-			   *const insecure[] = {"c", "d", NULL};
+			   *const insecure_registries[] = {"c", "d", NULL};
 	static char *const option_lists[][2] = {{"certs"}, {"label"}, {"allow"}, {"generic"}};
 	struct agent_options options = {.state_dir = "state",
 					.run_dir = "run",
@@ -347,7 +347,7 @@ static void do_start(char *args)
 					.hostname = "n1",
 					.managers = managers,
 					.mirrors = mirrors,
-					.insecure_registries = insecure,
+					.insecure_registries = insecure_registries,
 					.registry_certs = option_lists[0],
 					.labels = option_lists[1],
 					.allowed_privileges = option_lists[2],
@@ -358,7 +358,7 @@ static void do_start(char *args)
 					.reserved_memory = 6,
 					.stall_detector = (void *)&stall_detector,
 					.metrics_addr = "eth1"};
-	struct agent *started;
+	struct agent *agent;
 	struct sw_error err;
 
 	is_locked = sw_streq(args, "locked");
@@ -372,7 +372,7 @@ static void do_start(char *args)
 		options.hostname = NULL;
 		options.managers = NULL;
 	}
-	if (agent_new(&script_loop, &options, &started, &err) != 0)
+	if (agent_new(&script_loop, &options, &agent, &err) != 0)
 		script_print("%s", err.msg);
 }
 
@@ -416,7 +416,7 @@ static void do_print_settings(char *args)
 static void do_check_wiring(char *args)
 {
 	const struct images_env *images = server.images_env;
-	const struct call_env *calls = server.call_env;
+	const struct call_env *call_env = server.call_env;
 	/* In each row, the first `n` references must point to `object`. */
 	const struct {
 		const void *object, *references[5];
@@ -427,14 +427,14 @@ static void do_check_wiring(char *args)
 		  local_env->session},
 		 5},
 		{&image_store, {image_gc.store, peers.store, images->store, tasks.images}, 4},
-		{&volume_store, {disk_monitor.volumes, calls->volumes, local_env->volumes}, 3},
-		{&tasks, {disk_monitor.tasks, calls->tasks, local_env->tasks}, 3},
+		{&volume_store, {disk_monitor.volumes, call_env->volumes, local_env->volumes}, 3},
+		{&tasks, {disk_monitor.tasks, call_env->tasks, local_env->tasks}, 3},
 		{&puller_options, {images->puller, tasks.puller}, 2},
 		{&peers, {images->peers, server.peers}, 2},
 		{&managerd, {renewer.managerd}, 1},
 		{&image_gc, {images->gc}, 1},
 		{&container_runtime, {tasks.rt}, 1},
-		{&event_history, {calls->event_history}, 1},
+		{&event_history, {call_env->event_history}, 1},
 		{&stall_detector, {metrics.stall_detector}, 1},
 	};
 
@@ -520,7 +520,7 @@ static void do_invoke_callbacks(char *args)
 	TRACE_CALL(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
 	TRACE_CALL(session.on_cert_rejected(session.arg));
 	TRACE_CALL(renewer.on_root_certs_changed(renewer.arg));
-	TRACE_CALL(autolock.on_disk_key_available(autolock.arg));
+	TRACE_CALL(autolock.on_enabled(autolock.arg));
 	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
 	TRACE_CALL(tasks.on_pulled(tasks.arg));
 	TRACE_CALL(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));

@@ -26,7 +26,7 @@
 static char dir[] = "/tmp/test-autolock-XXXXXX";
 static uv_loop_t loop;
 static struct autolock *autolock;
-static unsigned n_disk_key_notifications;
+static unsigned n_on_enabled_calls;
 static struct sw_error err;
 
 static gid_t manager_gid(void)
@@ -34,10 +34,10 @@ static gid_t manager_gid(void)
 	return geteuid() == 0 ? 60002 : getgid();
 }
 
-static void autolock_on_disk_key_available(void *arg)
+static void autolock_on_enabled(void *arg)
 {
 	(void)arg;
-	n_disk_key_notifications++;
+	n_on_enabled_calls++;
 }
 
 /* Only managers receive an unlock key; on a worker, `unlock_key` is empty. */
@@ -66,7 +66,7 @@ static bool private_key_is_plaintext(void)
 	return memmem(file, n, PRIVATE_KEY, strlen(PRIVATE_KEY)) != NULL;
 }
 
-/* Simulates the reboot by discarding the autolock setting and the decrypted disk key. */
+/* Simulates a reboot by discarding the autolock setting and the decrypted disk key. */
 static bool unlocks_after_reboot(const char *unlock_key)
 {
 	autolock_discard_secrets(autolock);
@@ -77,7 +77,7 @@ static int reset_node(void **state)
 {
 	(void)state;
 	autolock_discard_secrets(autolock);
-	n_disk_key_notifications = 0;
+	n_on_enabled_calls = 0;
 	unlink("identity/disk-key");
 	return keyfile_write(PRIVATE_KEY_FILE, PRIVATE_KEY, strlen(PRIVATE_KEY), 0640, &err);
 }
@@ -89,7 +89,7 @@ static void only_the_latest_unlock_key_works(void **state)
 	assert_true(private_key_is_plaintext());
 	apply_setting(true, "first");
 	assert_false(private_key_is_plaintext());
-	assert_int_equal(n_disk_key_notifications, 1);
+	assert_int_equal(n_on_enabled_calls, 1);
 	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0); /* the agent restarts */
 	assert_false(unlocks_after_reboot(NULL));
 	assert_false(private_key_is_readable());
@@ -142,7 +142,7 @@ static void an_unchanged_setting_is_not_applied_again(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	apply_setting(true, "first");
-	assert_int_equal(n_disk_key_notifications, 1);
+	assert_int_equal(n_on_enabled_calls, 1);
 }
 
 static void a_node_whose_private_key_is_missing_can_be_unlocked(void **state)
@@ -163,7 +163,7 @@ static void a_new_setting_is_not_applied_while_the_private_key_is_unreadable(voi
 	assert_int_equal(unlink(PRIVATE_KEY_FILE) | mkdir(PRIVATE_KEY_FILE, 0700), 0);
 	apply_setting(true, "second");
 	assert_int_equal(rmdir(PRIVATE_KEY_FILE), 0);
-	assert_int_equal(n_disk_key_notifications, 1);
+	assert_int_equal(n_on_enabled_calls, 1);
 	assert_true(uv_loop_alive(&loop)); /* the retry is pending */
 	autolock_discard_secrets(autolock);
 	assert_false(uv_loop_alive(&loop));
@@ -175,7 +175,7 @@ static void the_unlock_key_cannot_change_while_the_node_is_locked(void **state)
 	apply_setting(true, "first");
 	autolock_discard_secrets(autolock);
 	apply_setting(true, "second");
-	assert_int_equal(n_disk_key_notifications, 1);
+	assert_int_equal(n_on_enabled_calls, 1);
 	assert_true(unlocks_after_reboot("first"));
 }
 
@@ -233,7 +233,7 @@ static int setup(void **state)
 					 .manager_dir = "manager",
 					 .run_dir = "run",
 					 .manager_gid = manager_gid(),
-					 .on_disk_key_available = autolock_on_disk_key_available};
+					 .on_enabled = autolock_on_enabled};
 
 	(void)state;
 	if (mkdtemp(dir) == NULL || chdir(dir) != 0 || mkdir("identity", 0700) != 0 ||
@@ -262,7 +262,7 @@ static void enabling_autolock_is_retried_after_a_failure(void **state)
 	(void)state;
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
-	assert_int_equal(n_disk_key_notifications, 0);
+	assert_int_equal(n_on_enabled_calls, 0);
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
 	uv_walk(&loop, expire_timer, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);

@@ -116,11 +116,11 @@ static void finish_context(struct fixture *f, const char *const *texts)
 {
 	sw_autofree uint32_t *missing_indexes = NULL;
 	uint64_t missing_bytes;
-	size_t n;
+	size_t n_missing;
 
 	assert_int_equal(bld_context_finalize(f->context, &f->err), 0);
-	n = bld_context_find_missing(f->context, &missing_indexes, &missing_bytes);
-	for (size_t i = 0; i < n; i++)
+	n_missing = bld_context_find_missing(f->context, &missing_indexes, &missing_bytes);
+	for (size_t i = 0; i < n_missing; i++)
 		assert_int_equal(bld_context_store_chunk(
 					 f->context, missing_indexes[i], texts[missing_indexes[i]],
 					 strlen(texts[missing_indexes[i]]), true, &f->err),

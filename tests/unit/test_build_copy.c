@@ -279,7 +279,7 @@ static void the_depth_of_folders_is_limited(void **state)
 /* The fake entries reach the limit exactly, and the one real entry in "from" exceeds it. */
 static void a_folder_with_too_many_entries_is_an_error(void **state)
 {
-	char hex[65], **found = NULL;
+	char hex[65], **matched_paths = NULL;
 
 	(void)state;
 	n_fake_entries = FOLDER_ENTRIES_MAX;
@@ -287,7 +287,7 @@ static void a_folder_with_too_many_entries_is_an_error(void **state)
 	n_fake_entries = FOLDER_ENTRIES_MAX;
 	assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
 	n_fake_entries = FOLDER_ENTRIES_MAX;
-	assert_int_equal(bld_copy_find_matches(&src_root, "d*", &found, &err), SW_ETOOBIG);
+	assert_int_equal(bld_copy_find_matches(&src_root, "d*", &matched_paths, &err), SW_ETOOBIG);
 }
 
 static void wildcard_matches_are_sorted_and_relative(void **state)
@@ -303,14 +303,15 @@ static void wildcard_matches_are_sorted_and_relative(void **state)
 	(void)state;
 	write_file("from/d/more", "");
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		char **found = NULL, joined[64] = "";
+		char **matched_paths = NULL, joined[64] = "";
 
-		assert_int_equal(bld_copy_find_matches(&src_root, cases[i][0], &found, &err),
-				 *cases[i][1] != 0 ? 0 : SW_ENOTFOUND);
-		for (size_t k = 0; k < sw_strv_len(found); k++)
-			strcat(strcat(joined, found[k]), " ");
+		assert_int_equal(
+			bld_copy_find_matches(&src_root, cases[i][0], &matched_paths, &err),
+			*cases[i][1] != 0 ? 0 : SW_ENOTFOUND);
+		for (size_t k = 0; k < sw_strv_len(matched_paths); k++)
+			strcat(strcat(joined, matched_paths[k]), " ");
 		assert_string_equal(joined, cases[i][1]);
-		sw_strv_free(found);
+		sw_strv_free(matched_paths);
 	}
 }
 

@@ -24,8 +24,8 @@ static bool has_cap(const char *add, const char *drop, uint64_t host_caps, const
 	bool found = false;
 	size_t i;
 
-	if (rt_resolve_caps(add_list, add != NULL, drop_list, drop != NULL, false, host_caps, &list,
-			    &err) != 0)
+	if (rt_resolve_caps(add_list, add != NULL, drop_list, drop != NULL, /* privileged */ false,
+			    host_caps, &list, &err) != 0)
 		fail_msg("%s", err.msg);
 	json_array_foreach (list, i, name)
 		found |= strcmp(json_string_value(name), cap) == 0;
@@ -60,8 +60,9 @@ static void a_container_gets_no_capability_that_the_host_lacks(void **state)
 	(void)state;
 	assert_false(has_cap(NULL, NULL, host_caps, "CAP_CHOWN"));
 	assert_false(has_cap("ALL", NULL, host_caps, "CAP_SYS_ADMIN"));
-	assert_int_equal(rt_resolve_caps(add, 1, NULL, 0, false, host_caps, &list, &err),
-			 SW_EUNSUPP);
+	assert_int_equal(
+		rt_resolve_caps(add, 1, NULL, 0, /* privileged */ false, host_caps, &list, &err),
+		SW_EUNSUPP);
 }
 
 static void signals_can_be_given_by_name_or_number(void **state)

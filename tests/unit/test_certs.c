@@ -92,7 +92,7 @@ static void a_client_certificate_is_loaded_only_with_its_matching_key(void **sta
 	assert_int_equal(load_certs("swapped", &certs), SW_EPRECOND);
 	assert_non_null(strstr(last_error.msg, "client.key: no unencrypted private key found"));
 	assert_int_equal(ERR_peek_error(), 0);
-	/* No certificates are loaded unless the host is a plain folder name. */
+	/* No certificates are loaded if the host name is empty, is ".." or contains a slash. */
 	assert_true(load_certs("lone/../host:5000", &certs) == 0 && certs.dir == NULL);
 	assert_true(load_certs("", &certs) == 0 && certs.dir == NULL);
 	assert_true(load_certs("..", &certs) == 0 && certs.dir == NULL);
@@ -193,13 +193,13 @@ static const X509 *presented_cert(const struct img_certs *certs, X509 *ca)
 
 static void the_first_certificate_from_an_accepted_ca_is_presented(void **state)
 {
-	sw_autofree char *root = NULL, *key_pem = NULL;
+	sw_autofree char *root_pem = NULL, *key_pem = NULL;
 	struct img_certs certs = {0}, other_certs = {0};
 	EVP_PKEY *key;
 
 	(void)state;
-	assert_int_equal(pki_new_root("a", &root, &key_pem, NULL), 0);
-	write_cert_and_key("other", 0, root, key_pem);
+	assert_int_equal(pki_new_root("a", &root_pem, &key_pem, NULL), 0);
+	write_cert_and_key("other", 0, root_pem, key_pem);
 	assert_int_equal(load_certs("other", &other_certs), 0);
 	key = other_certs.client_certs[0].key;
 	sw_autofree char *first_pem = new_cert("first", key), *second_pem = new_cert("second", key),

@@ -167,23 +167,24 @@ static bool wait_for_call(void)
 static void count_if_socket_option_set(uv_handle_t *h, void *arg)
 {
 	int fd, is_listener, is_set;
-	socklen_t n = sizeof is_set;
+	socklen_t option_len = sizeof is_set;
 
 	if (uv_fileno(h, &fd) != 0 ||
-	    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &is_listener, &n) != 0)
+	    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &is_listener, &option_len) != 0)
 		return;
-	assert_int_equal(is_listener ? getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &is_set, &n)
-				     : getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &is_set, &n),
+	assert_int_equal(is_listener
+				 ? getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &is_set, &option_len)
+				 : getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &is_set, &option_len),
 			 0);
 	*(unsigned *)arg += is_set != 0;
 }
 
 static bool check_socket_options(void)
 {
-	unsigned n = 0;
+	unsigned n_sockets_with_option = 0;
 
-	uv_walk(&fixture.loop, count_if_socket_option_set, &n);
-	assert_int_equal(n, 3); /* two listeners and a connection */
+	uv_walk(&fixture.loop, count_if_socket_option_set, &n_sockets_with_option);
+	assert_int_equal(n_sockets_with_option, 3); /* two listeners and a connection */
 	return true;
 }
 

@@ -50,15 +50,15 @@ static void start_command(const char *line, const char *answers)
 		_exit(cli_main((int)sw_strv_len(words), words));
 }
 
-/* Returns the output up to and including `end`. The result is valid until the next call. */
-static const char *read_until(const char *end)
+/* Returns the output up to and including `end_text`. The result is valid until the next call. */
+static const char *read_until(const char *end_text)
 {
 	static char text[4096];
 
 	memset(text, 0, sizeof text);
-	for (size_t n = 0; !sw_ends_with(text, end); n++)
+	for (size_t n = 0; !sw_ends_with(text, end_text); n++)
 		if (n == sizeof text - 1 || read(terminal_fd, text + n, 1) != 1)
-			fail_msg("expected \"%s\" in: %s", end, text);
+			fail_msg("expected \"%s\" in: %s", end_text, text);
 	return text;
 }
 

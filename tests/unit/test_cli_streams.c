@@ -26,7 +26,7 @@
 
 #pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
 
-static char dir[] = "/tmp/test_cli_streams.XXXXXX";
+static char test_dir[] = "/tmp/test_cli_streams.XXXXXX";
 
 /* The remote end of every call. */
 static struct rpc_stream {
@@ -67,7 +67,7 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
 {
 }
 
-static void peer_on_idle(uv_idle_t *h)
+static void peer_on_idle(uv_idle_t *idle)
 {
 	static uint8_t data[2 << 20];
 	Pb__CopyReply reply = PB__COPY_REPLY__INIT;
@@ -85,7 +85,7 @@ static void peer_on_idle(uv_idle_t *h)
 	for (const ProtobufCMessage *const *r = peer.replies; r != NULL && *r != NULL; r++)
 		if ((*r)->descriptor == peer.method->reply_type)
 			peer.ops->on_message(&peer, *r, peer.arg);
-	uv_close((uv_handle_t *)h, NULL);
+	uv_close((uv_handle_t *)idle, NULL);
 	peer.ops->on_end(&peer, &peer.status, peer.arg);
 }
 
@@ -180,7 +180,7 @@ static void calls_have_deadlines_and_are_retried_only_when_that_is_safe(void **s
 	struct sw_error err;
 	struct client *c;
 
-	assert_int_equal(client_new(&(struct client_options){.run_dir = dir}, &c, &err), 0);
+	assert_int_equal(client_new(&(struct client_options){.run_dir = test_dir}, &c, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		uint64_t start_ms = fake_now_ms;
 		int rc;
@@ -278,7 +278,7 @@ static void the_client_is_created_once_and_has_a_default_run_directory(void **st
 	setenv("SWARM_RUN_DIR", "", 1);
 	rc = cli_get_client(&cli, &first, &err);
 	assert_string_equal(cli.client_options.run_dir, "/run/swarm");
-	setenv("SWARM_RUN_DIR", dir, 1);
+	setenv("SWARM_RUN_DIR", test_dir, 1);
 	assert_int_equal(rc, 0);
 	assert_int_equal(cli_get_client(&cli, &second, &err), 0);
 	assert_ptr_equal(first, second);
@@ -431,16 +431,16 @@ static int setup(void **state)
 {
 	int fd;
 
-	setenv("SWARM_RUN_DIR", mkdtemp(dir), 1);
+	setenv("SWARM_RUN_DIR", mkdtemp(test_dir), 1);
 	setenv("SWARM_CONTEXT", "default", 1);
-	return chdir(dir) || sw_listen_unix("agent.sock", 0600, &fd, NULL) ||
+	return chdir(test_dir) || sw_listen_unix("agent.sock", 0600, &fd, NULL) ||
 	       sw_listen_unix("manager.sock", 0600, &fd, NULL) ||
 	       system("seq 400000 >big && ln -s big link");
 }
 
 static int teardown(void **state)
 {
-	return sw_remove_tree(dir, NULL);
+	return sw_remove_tree(test_dir, NULL);
 }
 
 static bool asked_to_confirm;

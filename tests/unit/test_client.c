@@ -62,12 +62,12 @@ int usleep(useconds_t us)
 	return 0;
 }
 
-struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
+struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *options)
 {
 	static char address[200];
 
-	snprintf(address, sizeof address, "%s", o->address);
-	peer.options = *o;
+	snprintf(address, sizeof address, "%s", options->address);
+	peer.options = *options;
 	peer.options.address = address;
 	return (struct rpc_channel *)loop;
 }
@@ -299,8 +299,8 @@ static void a_slow_call_warns_once_if_the_managers_have_no_majority(void **state
 			sw_asprintf("warning: the managers have no majority: %s, "
 				    "run: swarmctl cluster recover\n",
 				    rows[i].warning ?: "");
-		char text[256] = "";
-		FILE *f = fmemopen(text, sizeof text, "w");
+		char printed[256] = "";
+		FILE *f = fmemopen(printed, sizeof printed, "w");
 
 		reconnect(dir, NULL);
 		peer = (struct rpc_stream){.duration_ms = rows[i].duration_ms,
@@ -312,7 +312,7 @@ static void a_slow_call_warns_once_if_the_managers_have_no_majority(void **state
 					 0);
 		cli_redirect_warnings(NULL);
 		fclose(f);
-		assert_string_equal(text, rows[i].warning != NULL ? expected : "");
+		assert_string_equal(printed, rows[i].warning != NULL ? expected : "");
 		assert_int_equal(peer.n_quorum_calls, rows[i].n_quorum_calls);
 	}
 }

@@ -74,16 +74,16 @@ time_t time(time_t *ret)
 }
 
 /* A fast stand-in for scrypt, which derives a backup's key. test_backup uses the real function. */
-int EVP_PBE_scrypt(const char *pass, size_t n_pass, const unsigned char *salt, size_t n_salt,
+int EVP_PBE_scrypt(const char *pass, size_t pass_len, const unsigned char *salt, size_t salt_len,
 		   uint64_t n, uint64_t r, uint64_t p, uint64_t max_memory, unsigned char *key,
-		   size_t n_key)
+		   size_t key_len)
 {
 	(void)n, (void)r, (void)p, (void)max_memory;
-	return PKCS5_PBKDF2_HMAC(pass, (int)n_pass, salt, (int)n_salt, 1, EVP_sha256(), (int)n_key,
-				 key);
+	return PKCS5_PBKDF2_HMAC(pass, (int)pass_len, salt, (int)salt_len, 1, EVP_sha256(),
+				 (int)key_len, key);
 }
 
-/* Shortens the one-second pause that `top` makes between two readings. */
+/* Shortens the one-second pause between two samples in `swarmctl top`. */
 int usleep(useconds_t us)
 {
 	const struct timespec t = {.tv_nsec = us > 0 ? 1000000 : 0};
@@ -120,9 +120,9 @@ static char *read_all(int fd)
 	return sw_buf_take(&b);
 }
 
-static int test_stderr_fd; /* the real standard error, saved while a command runs */
+static int real_stderr_fd; /* saved while a command's standard error is redirected */
 static char *current_command;
-static int terminal_fd = -1; /* set by a "terminal" line, or -1 */
+static int terminal_fd = -1; /* the descriptor to connect to a terminal, or -1 for none */
 static bool disk_full;
 
 /* Replaces `fd` with a terminal, and returns the master side, for reading the output. */
@@ -143,8 +143,8 @@ static int attach_terminal(int fd)
 static void command_on_timeout(int signum)
 {
 	(void)signum;
-	(void)!write(test_stderr_fd, current_command, strlen(current_command));
-	(void)!write(test_stderr_fd, ": timed out\n", strlen(": timed out\n"));
+	(void)!write(real_stderr_fd, current_command, strlen(current_command));
+	(void)!write(real_stderr_fd, ": timed out\n", strlen(": timed out\n"));
 	_exit(1);
 }
 
@@ -174,7 +174,7 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 
 		dup2(dev_full, STDOUT_FILENO);
 	}
-	test_stderr_fd = saved_fds[2];
+	real_stderr_fd = saved_fds[2];
 	alarm(TIMEOUT_S);
 	r.status = cli_main((int)sw_strv_len(words), words);
 	alarm(0);
@@ -233,9 +233,9 @@ static void record_result(struct transcript *t, const struct result *r)
 		transcript_add_result(t, "= ", status);
 }
 
-/* Returns the option that `word` names, and stores the number of words it occupies in `ret_n`. */
+/* Returns the option that `word` names. *ret_n_words is 2 if its value is a separate word. */
 static const struct cli_option *find_option(const struct command *c, const char *word,
-					    size_t *ret_n)
+					    size_t *ret_n_words)
 {
 	size_t len = strcspn(word, "=");
 
@@ -245,10 +245,10 @@ static const struct cli_option *find_option(const struct command *c, const char 
 
 		if (!is_short_form && (strlen(name) != len || strncmp(word, name, len) != 0))
 			continue;
-		*ret_n = o->placeholder != NULL && word[len] == 0 ? 2 : 1;
+		*ret_n_words = o->placeholder != NULL && word[len] == 0 ? 2 : 1;
 		return o;
 	}
-	*ret_n = 1;
+	*ret_n_words = 1;
 	return NULL;
 }
 
@@ -524,7 +524,7 @@ static const char *const tested_elsewhere[] = {
 	"cp --archive",      /* affects only files; see test_copy */
 };
 
-static bool option_has_effect(const char *name)
+static bool is_option_covered(const char *name)
 {
 	for (size_t i = 0; i < SW_COUNT(tested_elsewhere); i++)
 		if (sw_streq(name, tested_elsewhere[i]))
@@ -544,7 +544,7 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
 		for (const struct cli_option *o = c->options; o != NULL && o->name != NULL; o++) {
 			sw_autofree char *name = sw_asprintf("%s --%s", c->name, o->name);
 
-			if (option_has_effect(name) ||
+			if (is_option_covered(name) ||
 			    sw_skip_prefix(o->help, "Accepted for compatibility") != NULL)
 				continue;
 			printf(sw_strmap_has(&coverage, name) ? "option has no effect: %s\n"

@@ -33,7 +33,7 @@
 #define VALID_IN_COMPOSE       "the Compose specification allows this file"
 #define LENIENT_TYPES          "like Compose, we accept any value of the right type, quoted or not"
 #define DROPPED_BY_DOCKER      "we honour a setting that Docker's CLI drops"
-#define REFUSED_EARLY          "Docker refuses the stack in the engine; we refuse it in the CLI"
+#define REFUSED_EARLY          "Docker's engine refuses the stack; we refuse it earlier, in the CLI"
 #define DOCKER_JSON_OUTPUT_BUG "the file is valid, but Docker's CLI fails to print it as JSON"
 #define LENIENT_VERSIONS       "Compose accepts version 2 files and unquoted versions"
 #define ROLLBACK_TREATED_AS_PAUSE \
@@ -394,9 +394,9 @@ static void normalize_docker_objects(json_t *objects)
 				normalize_file_ref(item);
 		json_array_foreach (json_object_get(endpoint, "Ports"), k, item)
 			normalize_port(item);
-		for (size_t n = 0; n < 2; n++) {
-			json_t *update =
-				json_object_get(service, n ? "RollbackConfig" : "UpdateConfig");
+		for (size_t is_rollback = 0; is_rollback < 2; is_rollback++) {
+			json_t *update = json_object_get(service, is_rollback ? "RollbackConfig"
+									      : "UpdateConfig");
 			const char *order = json_string_value(json_object_get(update, "Order"));
 			const char *action =
 				json_string_value(json_object_get(update, "FailureAction"));
@@ -578,11 +578,11 @@ static void sort_list(json_t *list)
 		}
 }
 
-static void drop_default(json_t *map, const char *key, const char *value)
+static void drop_default(json_t *map, const char *key, const char *default_value)
 {
 	const char *actual = json_string_value(json_object_get(map, key));
 
-	if (actual && sw_streq(actual, value))
+	if (actual && sw_streq(actual, default_value))
 		json_object_del(map, key);
 }
 
@@ -605,8 +605,8 @@ static json_t *new_default_dependency(void)
 static void normalize_service(json_t *s)
 {
 	static const char *const ignored_keys[] = {"env_file", "label_file", "profiles"},
-				 *const lists[] = {"ports", "volumes", "secrets", "configs",
-						   "extra_hosts"};
+				 *const keys_to_sort[] = {"ports", "volumes", "secrets", "configs",
+							  "extra_hosts"};
 	json_t *item, *depends_on = json_object_get(s, "depends_on"), *map;
 	size_t i;
 
@@ -625,8 +625,8 @@ static void normalize_service(json_t *s)
 		if (bind && json_object_size(bind) == 0)
 			json_object_del(item, "bind");
 	}
-	for (i = 0; i < SW_COUNT(lists); i++)
-		sort_list(json_object_get(s, lists[i]));
+	for (i = 0; i < SW_COUNT(keys_to_sort); i++)
+		sort_list(json_object_get(s, keys_to_sort[i]));
 	if (!json_is_array(depends_on))
 		return;
 	map = json_object();

@@ -29,9 +29,9 @@ static int fake_read_file(void *arg, const char *path, size_t max, char **ret, s
 
 /*
  * Loads `text`; `loader` supplies the initial values of the counters. Expects exactly one error,
- * which must contain `message`. If `message` is NULL, expects no error.
+ * which must contain `expected_error`. If `expected_error` is NULL, expects no error.
  */
-static void expect_load(struct compose_loader loader, const char *text, const char *message)
+static void expect_load(struct compose_loader loader, const char *text, const char *expected_error)
 {
 	const struct compose_options options = {.read = fake_read_file, .arg = (void *)text};
 	sw_autofree char *report = NULL;
@@ -46,9 +46,9 @@ static void expect_load(struct compose_loader loader, const char *text, const ch
 	if (root != NULL)
 		resolve_all_service_environments(&loader, root);
 	report = diag_render(loader.diag);
-	if (diag_error_count(loader.diag) != (message != NULL) ||
-	    strstr(report, message ?: "") == NULL)
-		fail_msg("%s\nexpected %s\ngot %s", text, message ?: "no error", report);
+	if (diag_error_count(loader.diag) != (expected_error != NULL) ||
+	    strstr(report, expected_error ?: "") == NULL)
+		fail_msg("%s\nexpected %s\ngot %s", text, expected_error ?: "no error", report);
 	loader_free_extends_cache(&loader);
 	diag_free(loader.diag);
 	yaml_pool_free(loader.pool);
@@ -106,7 +106,10 @@ static void no_more_files_are_read_once_the_total_size_exceeds_the_limit(void **
 
 static void the_number_of_comparisons_during_merging_is_limited(void **state)
 {
-	/* Merging each of the two lists counts as 202 comparisons. */
+	/*
+	 * Each of the two lists has 2 inherited items. Each item counts as 1 comparison with z,
+	 * plus 100 for being copied, so the total is 404.
+	 */
 	static const char text[] = "services: {a: {dns: [x, y], cap_add: [x, y]}, "
 				   "b: {extends: a, dns: [z], cap_add: [z]}}";
 

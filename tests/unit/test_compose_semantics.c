@@ -220,7 +220,7 @@ static void under_compose_rules_the_environment_key_overrides_every_env_file(voi
 		"b.yml",   "services: {a: {env_file: [one.env, two.env]}}",
 		"one.env", "A=1\nB=1\nC=\"$A\"\n",
 		"two.env", "B=2\nD=$C$B\n",
-		"old.yml", "version: '3'\nservices: {a: {image: x, environment: {A: own, E: ''}}}",
+		"v3.yml",  "version: '3'\nservices: {a: {image: x, environment: {A: own, E: ''}}}",
 		NULL};
 	static const char *const shell_variables[] = {"E", "shell", NULL};
 	const Pb__ContainerSpec *c;
@@ -234,7 +234,7 @@ static void under_compose_rules_the_environment_key_overrides_every_env_file(voi
 	assert_list_equal(c->env, c->n_env, "A=own,B=2,C=own,D=own2,E=");
 	compose_result_fini(&r);
 	assert_int_equal(fixture_load(&(struct fixture){.files = files, .env = shell_variables},
-				      "old.yml", "b.yml", &r),
+				      "v3.yml", "b.yml", &r),
 			 0);
 	c = fixture_container(&r, "a");
 	assert_list_equal(c->env, c->n_env, "A=1,B=2,C=\"$A\",D=$C$B,E=shell");

@@ -26,7 +26,7 @@
 	"   0: 0B00007F:A1B2 00000000:0000 " state " " queues \
 	" 00:00000000 00000000     0        0 4242 1 0000000000000000 100 0 0 10 0\n"
 
-static unsigned count_queued(const char *text)
+static unsigned parse_queue_length(const char *text)
 {
 	FILE *f = fmemopen((char *)text, strlen(text), "r");
 	unsigned n = rt_parse_accept_queue_length(f);
@@ -38,30 +38,30 @@ static unsigned count_queued(const char *text)
 static void the_lengths_of_all_accept_queues_are_summed(void **state)
 {
 	(void)state;
-	assert_int_equal(count_queued(HEADER SOCKET_LINE("0A", "00000000:00000000")), 0);
-	assert_int_equal(count_queued(HEADER SOCKET_LINE("0A", "00000000:0000000B")
-					      SOCKET_LINE("0A", "00000000:00000002")),
+	assert_int_equal(parse_queue_length(HEADER SOCKET_LINE("0A", "00000000:00000000")), 0);
+	assert_int_equal(parse_queue_length(HEADER SOCKET_LINE("0A", "00000000:0000000B")
+						    SOCKET_LINE("0A", "00000000:00000002")),
 			 13);
 }
 
 static void bytes_waiting_in_open_connections_do_not_count(void **state)
 {
 	(void)state;
-	assert_int_equal(count_queued(HEADER SOCKET_LINE("0A", "00000000:00000001")
-					      SOCKET_LINE("01", "00000000:00000700")),
+	assert_int_equal(parse_queue_length(HEADER SOCKET_LINE("0A", "00000000:00000001")
+						    SOCKET_LINE("01", "00000000:00000700")),
 			 1);
-	assert_int_equal(count_queued(HEADER SOCKET_LINE("01", "00000000:00000700")), 0);
+	assert_int_equal(parse_queue_length(HEADER SOCKET_LINE("01", "00000000:00000700")), 0);
 }
 
 static void unexpected_text_counts_as_zero(void **state)
 {
 	(void)state;
-	assert_int_equal(count_queued("\n"), 0);
-	assert_int_equal(count_queued(HEADER "garbage\n"), 0);
-	assert_int_equal(count_queued(HEADER "   0: 0B00007F:A1B2 00000000:0000 0A\n"), 0);
+	assert_int_equal(parse_queue_length("\n"), 0);
+	assert_int_equal(parse_queue_length(HEADER "garbage\n"), 0);
+	assert_int_equal(parse_queue_length(HEADER "   0: 0B00007F:A1B2 00000000:0000 0A\n"), 0);
 }
 
-static uint64_t count_total(const char *text)
+static uint64_t parse_connection_count(const char *text)
 {
 	FILE *f = fmemopen((char *)text, strlen(text), "r");
 	uint64_t n = rt_parse_total_connection_count(f);
@@ -70,16 +70,17 @@ static uint64_t count_total(const char *text)
 	return n;
 }
 
-static void the_total_is_read_from_the_tcp_counters(void **state)
+static void the_connection_count_is_read_from_the_tcp_counters(void **state)
 {
 	(void)state;
 	assert_int_equal(
-		count_total("Ip: Forwarding DefaultTTL\nIp: 1 64\n"
-			    "Tcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens\n"
-			    "Tcp: 1 200 120000 -1 7 4711 0 0 1\nUdp: InDatagrams\nUdp: 3\n"),
+		parse_connection_count(
+			"Ip: Forwarding DefaultTTL\nIp: 1 64\n"
+			"Tcp: RtoAlgorithm RtoMin RtoMax MaxConn ActiveOpens PassiveOpens\n"
+			"Tcp: 1 200 120000 -1 7 4711 0 0 1\nUdp: InDatagrams\nUdp: 3\n"),
 		4711);
-	assert_int_equal(count_total("Tcp: 1 200 120000 -1 7\n"), 0);
-	assert_int_equal(count_total("\n"), 0);
+	assert_int_equal(parse_connection_count("Tcp: 1 200 120000 -1 7\n"), 0);
+	assert_int_equal(parse_connection_count("\n"), 0);
 }
 
 static void connections_to_ipv4_and_ipv6_listeners_are_counted(void **state)
@@ -116,7 +117,7 @@ int main(void)
 		cmocka_unit_test(the_lengths_of_all_accept_queues_are_summed),
 		cmocka_unit_test(bytes_waiting_in_open_connections_do_not_count),
 		cmocka_unit_test(unexpected_text_counts_as_zero),
-		cmocka_unit_test(the_total_is_read_from_the_tcp_counters),
+		cmocka_unit_test(the_connection_count_is_read_from_the_tcp_counters),
 		cmocka_unit_test(connections_to_ipv4_and_ipv6_listeners_are_counted),
 	};
 

@@ -30,7 +30,7 @@ enum { MAX_MEMBERS = 4, WAIT_MS = 20000 };
  * it has applied.
  */
 struct fsm_state {
-	uint64_t count, digest;
+	uint64_t n_applied, digest;
 };
 
 struct member {
@@ -58,7 +58,7 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 	struct member *m = arg;
 
 	assert_true(index > 0);
-	m->fsm_state.count++;
+	m->fsm_state.n_applied++;
 	m->fsm_state.digest = update_digest(m->fsm_state.digest, data, n);
 }
 
@@ -433,7 +433,7 @@ static void a_killed_member_recovers_from_its_disk(void **state)
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	close(fds[0]);
 	close(fds[1]);
-	assert_int_equal(saved.count, 1000 + 65 + 3);
+	assert_int_equal(saved.n_applied, 1000 + 65 + 3);
 	start_member(1);
 	assert_true(run_until(has_leader, NULL));
 	assert_memory_equal(&members[1].fsm_state, &saved, sizeof saved);
@@ -493,7 +493,7 @@ static void a_database_with_a_flipped_bit_is_refused(void **state)
 			n_refused++;
 		} else {
 			assert_true(run_until(has_leader, NULL));
-			assert_int_equal(members[1].fsm_state.count, 200);
+			assert_int_equal(members[1].fsm_state.n_applied, 200);
 			stop_member(1);
 		}
 		uv_run(&loop, UV_RUN_DEFAULT);
@@ -546,9 +546,9 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 }
 
 /*
- * For a corrupt log, the error message tells the operator to discard the log and rejoin the
- * cluster. The message must not say that about a log from a later release. If every member had been
- * downgraded, discarding their logs would destroy the cluster's state.
+ * If a log is corrupt, the error message advises the operator to discard it and rejoin the cluster.
+ * A log from a later release needs different advice: if every member has been downgraded,
+ * discarding the logs would destroy the cluster's state.
  */
 static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 {
@@ -707,7 +707,7 @@ static const char *address_of(int id, char buf[128])
 	return buf;
 }
 
-/* As with DHCP, one member may get the former address of another. */
+/* One member may get the former address of another, as can happen with DHCP. */
 static void members_can_change_their_addresses(void **state)
 {
 	char buf[128], other_buf[128];
@@ -852,10 +852,10 @@ static void a_sole_surviving_member_can_recover_the_cluster(void **state)
 		stop_member(i);
 
 	assert_int_equal(recover_member(3, &err), 0);
-	assert_int_equal(members[3].fsm_state.count, saved.count + 1);
+	assert_int_equal(members[3].fsm_state.n_applied, saved.n_applied + 1);
 	start_member(3);
 	assert_true(run_until(has_leader, NULL));
-	assert_int_equal(members[3].fsm_state.count, saved.count + 1);
+	assert_int_equal(members[3].fsm_state.n_applied, saved.n_applied + 1);
 	assert_int_equal(members[3].fsm_state.digest,
 			 update_digest(saved.digest, (const uint8_t *)"new", 3));
 	propose(3, 10, 10);

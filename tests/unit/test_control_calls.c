@@ -160,8 +160,8 @@ static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 
 static void edit_object(const char *text)
 {
-	sw_autofree char *copy = sw_asprintf("KIND_%s", text);
-	char *rest = copy;
+	sw_autofree char *prefixed_text = sw_asprintf("KIND_%s", text);
+	char *rest = prefixed_text;
 	Pb__Kind kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor,
 								     transcript_next_word(&rest))
 				->value;
@@ -402,8 +402,8 @@ static const struct rpc_method *find_method(const char *name)
 	return NULL;
 }
 
-/* Prints the objects that are packed in a reply. */
-static void print_objects(const ProtobufCBinaryData *list, size_t n, Pb__Kind kind)
+/* Unpacks the objects in a reply, and appends them to fixture.replies as text. */
+static void record_objects(const ProtobufCBinaryData *list, size_t n, Pb__Kind kind)
 {
 	for (size_t i = 0; i < n; i++) {
 		ProtobufCMessage *object =
@@ -427,10 +427,10 @@ static void call_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		if (e->action == PB__WATCH_EVENT__ACTION__SYNC)
 			rpc_stream_cancel(s);
 		else
-			print_objects(&e->object, 1, e->kind);
+			record_objects(&e->object, 1, e->kind);
 	} else if (m->descriptor == &pb__list_reply__descriptor) {
-		print_objects(((const Pb__ListReply *)m)->objects,
-			      ((const Pb__ListReply *)m)->n_objects, request->kind);
+		record_objects(((const Pb__ListReply *)m)->objects,
+			       ((const Pb__ListReply *)m)->n_objects, request->kind);
 	} else if (m->descriptor == &pb__backup_part__descriptor) {
 		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->metadata.data,
 				       part->metadata.len);

@@ -79,8 +79,8 @@ static struct consensus_frame snapshot_frame(uint64_t term, uint64_t index,
 }
 
 /*
- * S1: by the time our reply arrives, the sender may have been re-elected in our current term. It
- * must not conclude from the reply that we accepted the snapshot.
+ * S1: by the time our reply arrives, the former leader may have been re-elected in our current
+ * term. It must not conclude from the reply that we accepted the snapshot.
  */
 static void a_snapshot_from_a_former_leader_is_rejected(void **state)
 {
@@ -187,7 +187,7 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 
 /*
  * S5: the follower must not become the leader of the current term, because that term may already
- * have had one.
+ * have had a leader.
  */
 static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **state)
 {
@@ -582,7 +582,7 @@ static void a_delayed_promotion_is_written_when_the_second_voter_takes_over(void
 	assert_int_equal(fixture.last_written_index, last_index + 2);
 }
 
-/* S12: when one of two voters is removed, the leader must write the change to disk first. */
+/* S12: when one of two voters is removed, the leader must save the change before sending it. */
 static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 {
 	uint64_t last_index;

@@ -53,7 +53,7 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	fixture.term_write_fails = true;
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	clear_sent_frames();
-	expect_not_leader(SW_EUNAVAIL);
+	assert_not_leader(SW_EUNAVAIL);
 	assert_int_equal(consensus_core_term(fixture.core), 7);
 	complete_disk_writes();
 	consensus_core_on_peer_lost(fixture.core, fixture.now_ms, 2);
@@ -94,7 +94,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	fixture.term_write_fails = true;
 	advance_clock(2000);
 	consensus_core_tick(fixture.core, fixture.now_ms);
-	expect_not_leader(SW_ENOTLEADER);
+	assert_not_leader(SW_ENOTLEADER);
 	assert_int_equal(consensus_core_leader_id(fixture.core, NULL), 0);
 	assert_int_equal(consensus_core_term(fixture.core), 5);
 	assert_int_equal(ms_until_tick(), 100);
@@ -124,7 +124,7 @@ static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void
 	clear_sent_frames();
 	receive_append(2, 5, 2, 5, 2, ENTRIES({5, NULL}));
 	consensus_core_tick(fixture.core, fixture.now_ms);
-	expect_not_leader(SW_ENOTLEADER);
+	assert_not_leader(SW_ENOTLEADER);
 	assert_int_equal(ms_until_tick(), 100);
 	assert_int_equal(fixture.leader_id, 0);
 	assert_int_equal(fixture.term, 5);
@@ -191,7 +191,7 @@ static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **sta
 	assert_int_equal(consensus_core_last_index(fixture.core), 2);
 	receive_append(3, 7, 2, 6, 2, NULL, 0);
 	assert_int_equal(fixture.membership_change_status, SW_ENOTLEADER);
-	expect_not_leader(SW_ENOTLEADER);
+	assert_not_leader(SW_ENOTLEADER);
 	assert_int_equal(fixture.fatal_error.code, 0);
 }
 

@@ -4,8 +4,8 @@
  * disk or network I/O. The tests simulate the other members by exchanging Raft messages (frames)
  * with the core.
  *
- * A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter, and "s" is a
- * standby (a member without a vote). See core_roles.h for the helpers and their arguments.
+ * The string "VVV" has one letter per member, and means that members 1, 2 and 3 are all voters.
+ * See core_roles.h for the helpers and their arguments.
  */
 #include "tests/unit/core_roles.h"
 
@@ -169,7 +169,7 @@ static void a_member_that_has_stopped_does_nothing(void **state)
 	receive_ack(2, 3);
 	consensus_core_membership_revoked(fixture.core, fixture.now_ms);
 	clear_sent_frames();
-	expect_not_leader(SW_ENOTLEADER);
+	assert_not_leader(SW_ENOTLEADER);
 	complete_disk_writes();
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	consensus_core_tick(fixture.core, fixture.now_ms += 100);

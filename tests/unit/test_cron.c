@@ -341,9 +341,9 @@ enum { FALLBACK_OFFSET_S = 77 }; /* the offset that a zone reports if its footer
  */
 static void expect_footer_offset(const char *footer, int64_t time, int32_t expected)
 {
-	for (uint32_t n = 0; n <= 1; n++) {
+	for (uint32_t n_transitions = 0; n_transitions <= 1; n_transitions++) {
 		struct sw_zone *zone = make_zone(&(struct zone_file){.n_types = 1,
-								     .n_transitions = n,
+								     .n_transitions = n_transitions,
 								     .offset_s = FALLBACK_OFFSET_S,
 								     .footer = footer});
 
@@ -408,16 +408,16 @@ static void damaged_zone_files_and_unsafe_names_are_refused(void **state)
 {
 	struct sw_zone *zone;
 	char *data;
-	size_t n;
+	size_t file_size;
 
 	(void)state;
-	if (sw_read_file("/usr/share/zoneinfo/Europe/Berlin", SW_ZONE_MAX_FILE_BYTES, &data, &n,
-			 NULL) != 0)
+	if (sw_read_file("/usr/share/zoneinfo/Europe/Berlin", SW_ZONE_MAX_FILE_BYTES, &data,
+			 &file_size, NULL) != 0)
 		skip();
-	for (size_t len = 0; len + 40 < n; len += 7)
-		assert_int_equal(sw_zone_parse(data, len, &zone, NULL), SW_ECORRUPT);
+	for (size_t truncated_size = 0; truncated_size + 40 < file_size; truncated_size += 7)
+		assert_int_equal(sw_zone_parse(data, truncated_size, &zone, NULL), SW_ECORRUPT);
 	data[0] = 'X';
-	assert_int_equal(sw_zone_parse(data, n, &zone, NULL), SW_ECORRUPT);
+	assert_int_equal(sw_zone_parse(data, file_size, &zone, NULL), SW_ECORRUPT);
 	free(data);
 	assert_true(sw_zone_name_is_valid("Europe/Berlin") && sw_zone_name_is_valid("Etc/GMT+3"));
 	assert_false(sw_zone_name_is_valid("../etc/passwd") ||

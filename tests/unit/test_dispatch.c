@@ -353,7 +353,7 @@ static void a_change_of_managers_does_not_hold_up_assignments(void **state)
 {
 	struct fixture *f = *state;
 
-	dispatcher_managers_changed(f->dispatcher);
+	dispatcher_on_managers_changed(f->dispatcher);
 	store_credentials(f, 'b', 1);
 	while (f->credentials_letter != 'b')
 		uv_run(&f->loop, UV_RUN_ONCE);

@@ -255,7 +255,7 @@ static void no_snapshot_is_sent_until_the_leader_knows_of_the_new_agent(void **s
 	(void)state;
 	fake_now_ms += 5000; /* an idle manager sends an empty report every five seconds */
 	open_session(agent3);
-	dispatcher_managers_changed(fixture.dispatcher);
+	dispatcher_on_managers_changed(fixture.dispatcher);
 	send_as_agent(agent3, "heartbeat: true");
 	fire_timer_after(250);
 	assert_int_equal(agent3->received.len + fixture.report->n_nodes, 0);
@@ -287,7 +287,7 @@ static void an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up(void
 static void every_agent_learns_of_all_managers_and_revocations(void **state)
 {
 	(void)state;
-	dispatcher_managers_changed(fixture.dispatcher);
+	dispatcher_on_managers_changed(fixture.dispatcher);
 	assert_true(has_received(agent2, "managers: \"m1\" managers: \"m2\""));
 	put_object(PB__KIND__KIND_NODE, 1, "spec { role: MANAGER }");
 	put_object(PB__KIND__KIND_NODE, 3, "raft_id: 7");
@@ -323,7 +323,7 @@ static void expect_sent_when_writable(const char *text)
 static void messages_wait_while_the_stream_is_full(void **state)
 {
 	(void)state;
-	dispatcher_managers_changed(fixture.dispatcher);
+	dispatcher_on_managers_changed(fixture.dispatcher);
 	expect_sent_when_writable("m1");
 	put_object(PB__KIND__KIND_REVOCATION, 1, "");
 	expect_sent_when_writable("roster");

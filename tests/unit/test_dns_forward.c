@@ -350,7 +350,7 @@ static void changes_to_resolv_conf_take_effect(void **state)
 static void a_flood_from_one_container_does_not_starve_another(void **state)
 {
 	char *silent_servers[] = {"127.0.5.1", NULL}, *working_servers[] = {"127.0.5.2", NULL};
-	sw_autoclose int silent_upstream = -1, upstream = -1, flooder = -1, client = -1;
+	sw_autoclose int silent_upstream = -1, working_upstream = -1, flooder = -1, client = -1;
 	struct sw_refcount refcount = {0};
 	struct dns_sandbox *sandboxes[2];
 	struct dns_server *server;
@@ -358,7 +358,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 
 	(void)state;
 	silent_upstream = open_udp(silent_servers[0], true);
-	upstream = open_udp(working_servers[0], true);
+	working_upstream = open_udp(working_servers[0], true);
 	uv_loop_init(&loop);
 	server = dns_server_new(&loop, &refcount, working_servers, stub_get_views, NULL);
 	sandboxes[0] =
@@ -373,7 +373,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	assert_true(send(client, query, sizeof query, 0) > 0);
 	while (recv(client, answer, sizeof answer, 0) < 0) {
 		uv_run(&loop, UV_RUN_NOWAIT);
-		answer_query(upstream, DNS_OK);
+		answer_query(working_upstream, DNS_OK);
 	}
 	assert_int_equal(answer[3] & 15, DNS_OK);
 	dns_sandbox_close(sandboxes[0]);

@@ -558,11 +558,11 @@ static void unsupported_requests_are_recognized(void **state)
 	assert_routes(requests, SW_EUNSUPP, 0, 0);
 }
 
-static json_t *make_string_list(size_t n, size_t string_length)
+static json_t *make_string_list(size_t n_strings, size_t string_length)
 {
 	json_t *list = json_array();
 
-	while (n-- > 0)
+	while (n_strings-- > 0)
 		json_array_append_new(list, json_sprintf("%0*d", (int)string_length, 0));
 	return list;
 }
@@ -582,11 +582,12 @@ static void the_number_and_length_of_filter_values_are_limited(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autojson json_t *unparsed = json_pack("{so}", cases[i].key,
-							 make_string_list(cases[i].n_values,
-									  cases[i].value_length)),
+		sw_autojson json_t *filters_json =
+					   json_pack("{so}", cases[i].key,
+						     make_string_list(cases[i].n_values,
+								      cases[i].value_length)),
 				   *filters = NULL;
-		sw_autofree char *text = json_dumps(unparsed, 0);
+		sw_autofree char *text = json_dumps(filters_json, 0);
 
 		assert_int_equal(filters_parse(text, known_filters, &filters, &err), cases[i].rc);
 	}

@@ -404,18 +404,18 @@ static void set_run_fields(json_t *object, const struct bld_instr *instr)
 	static const struct {
 		enum bld_flag flag;
 		const char *name;
-	} shown_flags[] = {{BLD_FLAG_MOUNT, "mount"},
-			   {BLD_FLAG_NETWORK, "network"},
-			   {BLD_FLAG_SECURITY, "security"}};
+	} compared_flags[] = {{BLD_FLAG_MOUNT, "mount"},
+			      {BLD_FLAG_NETWORK, "network"},
+			      {BLD_FLAG_SECURITY, "security"}};
 	json_t *files = json_array(), *used_flags = json_array();
 
 	for (size_t k = 0; k < instr->node->n_heredocs; k++)
 		json_array_append_new(files,
 				      json_pack("{s:s, s:s}", "name", instr->node->heredocs[k].name,
 						"data", instr->node->heredocs[k].text));
-	for (size_t k = 0; k < SW_COUNT(shown_flags); k++)
-		if (instr->flag_values[shown_flags[k].flag] != NULL)
-			json_array_append_new(used_flags, json_string(shown_flags[k].name));
+	for (size_t k = 0; k < SW_COUNT(compared_flags); k++)
+		if (instr->flag_values[compared_flags[k].flag] != NULL)
+			json_array_append_new(used_flags, json_string(compared_flags[k].name));
 	if (json_array_size(files) > 0)
 		json_object_set(object, "files", files);
 	if (json_array_size(used_flags) > 0)
@@ -622,17 +622,17 @@ static void run_instruction_case(const json_t *test_case)
 	if ((rc == 0) != expect_ok)
 		fail_msg("%s: returned %d (%s)", string_field(test_case, "name"), rc, err.msg);
 	if (!expect_ok && expected != NULL) {
-		const char *line = strstr(expected, "on line ");
-		const char *colon = line != NULL ? strstr(line, ": ") : NULL;
+		const char *line_prefix = strstr(expected, "on line ");
+		const char *colon = line_prefix != NULL ? strstr(line_prefix, ": ") : NULL;
 		/*
 		 * The unknown instruction AS is equally close to ADD and to ARG, so our suggestion
 		 * may differ from BuildKit's. Any suggestion that begins with "A" or "a" is
 		 * therefore removed from the expected message.
 		 */
-		const char *hint = strstr(expected, " (did you mean A");
+		const char *suggestion = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);
 
-		if (hint != NULL)
+		if (suggestion != NULL)
 			message[strcspn(message, "(") - 1] = 0;
 		if (strchr(message, '(') != NULL && strstr(message, "did you mean a") != NULL)
 			message[strcspn(message, "(") - 1] = 0;

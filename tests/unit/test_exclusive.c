@@ -266,8 +266,8 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 }
 
 /*
- * If an object's com.docker.stack.namespace label refers to a stack that does not exist yet, the
- * stack is created implicitly.
+ * A stack is created implicitly when an object is created with a com.docker.stack.namespace label
+ * that names a stack that does not exist yet.
  */
 static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(void **state)
 {

@@ -262,7 +262,7 @@ static void a_node_at_the_replica_limit_is_reported(void **state)
 	expect_explanation(f, "max replicas per node limit reached (1)");
 }
 
-/* Regression test: the manager used to crash on this explanation because it has no details. */
+/* Regression test: an explanation without details, like this one, used to crash the manager. */
 static void a_node_that_cannot_encrypt_network_traffic_is_reported(void **state)
 {
 	struct fixture *f = *state;

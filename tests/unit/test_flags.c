@@ -1,7 +1,7 @@
 // links: cli compose
 /*
- * Tests the effect of each flag of `service create` and `service update` on the service's spec, and
- * how describe_object converts messages to JSON.
+ * Tests how each flag of `service create` and `service update` changes the service's spec. Also
+ * tests how describe_object converts messages to JSON.
  */
 #include "base/error.h"
 #include "base/mem.h"
@@ -393,7 +393,7 @@ static void lists_keep_their_empty_strings(void **state)
 }
 
 /* In JSON keys, "id" becomes "ID" only where it is a separate word, so "uid" becomes "Uid". */
-static void the_id_in_uid_is_not_capitalized(void **state)
+static void id_is_uppercased_only_as_a_separate_word(void **state)
 {
 	Pb__FileRef ref = PB__FILE_REF__INIT;
 
@@ -422,7 +422,7 @@ int main(void)
 		cmocka_unit_test(timestamp_keys_follow_the_docker_naming_convention),
 		cmocka_unit_test(values_are_converted_to_json_according_to_their_type),
 		cmocka_unit_test(lists_keep_their_empty_strings),
-		cmocka_unit_test(the_id_in_uid_is_not_capitalized),
+		cmocka_unit_test(id_is_uppercased_only_as_a_separate_word),
 		cmocka_unit_test(negative_numbers_keep_their_sign),
 	};
 

@@ -24,7 +24,7 @@ static struct rpc_channel *find_leader(void *arg, struct sw_error *ret_err)
 {
 	struct world *w = arg;
 
-	w->leader_lookups++;
+	w->n_leader_lookups++;
 	if (w->no_leader)
 		sw_fail(ret_err, SW_EUNAVAIL, "no leader now");
 	return w->no_leader || w->follower_became_leader ? NULL : w->leader_channel;
@@ -130,7 +130,7 @@ static void a_call_waits_for_a_leader(void **state)
 
 	w->no_leader = true;
 	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
-	run_until(w, &w->leader_lookups, 3);
+	run_until(w, &w->n_leader_lookups, 3);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->n_ended_client_calls, 1);
@@ -140,9 +140,9 @@ static void a_call_waits_for_a_leader(void **state)
 
 	/* The follower itself becomes the leader while the call waits. */
 	w->no_leader = true;
-	w->leader_lookups = 0;
+	w->n_leader_lookups = 0;
 	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
-	run_until(w, &w->leader_lookups, 3);
+	run_until(w, &w->n_leader_lookups, 3);
 	w->no_leader = false;
 	w->follower_became_leader = true;
 	rpc_server_leader_changed(w->second_server);
@@ -156,11 +156,11 @@ static void a_call_waits_for_a_leader(void **state)
 	 */
 	w->second_server->leader_wait_ms = TEST_TIMEOUT_MS / 2;
 	w->no_leader = true;
-	w->leader_lookups = 0;
+	w->n_leader_lookups = 0;
 	s = rpc_call(w->channel, &methods[LEADER_UNARY], 60000, &client_ops, w);
 	assert_true(send_request(s, 10));
 	start_unary_call(w, &methods[LEADER_UNARY], "hello", 60000);
-	run_until(w, &w->leader_lookups, 5);
+	run_until(w, &w->n_leader_lookups, 5);
 	rpc_stream_cancel(s);
 	rpc_server_close(w->second_server, 10 * TEST_TIMEOUT_MS, NULL, NULL);
 	w->second_server = NULL;
@@ -644,7 +644,7 @@ static void a_slow_caller_throttles_the_leader(void **state)
 		  sole_stream_of(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
 		advance_clock(w, 0);
-	assert_true(w->flood_messages_sent < FLOOD_COUNT);
+	assert_true(w->n_flood_messages_sent < FLOOD_COUNT);
 	rpc_stream_pause(s, false);
 	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);

@@ -72,8 +72,8 @@ static void put_remote_task(struct view_fixture *ingress, uint64_t id)
 
 /*
  * After a node is marked as down, its tasks can stay in the view. The gate ends the connections to
- * that node only once, when the view first shows it as down. Any connection that was routed there
- * later would therefore hang.
+ * that node only once, when the view first shows it as down. If the gate routed a connection there
+ * after that, the connection would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -352,7 +352,7 @@ static void an_old_node_with_our_address_is_ignored(void **state)
  */
 static void existing_rules_are_taken_over_only_if_their_structure_matches(void **state)
 {
-	struct gate_fixture g, other;
+	struct gate_fixture g, renumbered;
 	struct sw_buf commands, fresh_rules, takeover = SW_BUF_INIT(TEXT_MAX);
 	sw_autofree char *hash_chain_command = NULL;
 	size_t chain_text_len;
@@ -365,12 +365,12 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 	hash_chain_command = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
 	assert_true(contains(&fresh_rules, hash_chain_command));
 	assert_false(contains(&takeover, "delete"));
-	gate_fixture_setup_with_web(&other, &commands);
-	put_node(&other.ingress, SELF + 50, NODE_ADDRESS);
-	gate_fixture_generate_commands(&other, &commands);
+	gate_fixture_setup_with_web(&renumbered, &commands);
+	put_node(&renumbered.ingress, SELF + 50, NODE_ADDRESS);
+	gate_fixture_generate_commands(&renumbered, &commands);
 	assert_false(contains(&commands, hash_chain_command));
 	sw_buf_fini(&takeover);
-	gate_fixture_teardown(&other, &commands);
+	gate_fixture_teardown(&renumbered, &commands);
 	gate_fixture_teardown(&g, &fresh_rules);
 }
 
@@ -526,8 +526,8 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 }
 
 /*
- * The layout is the set of ports and nodes. The layout generation is the last generation in which
- * that set changed.
+ * The layout consists of the nodes, the published ports, and whether each service has a task that
+ * accepts connections. The layout generation is the last generation in which the layout changed.
  */
 static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 {

@@ -17,8 +17,8 @@
 /* ---- taking over the rules of an earlier run ---- */
 
 /**
- * Loads the rules of an earlier run of the agent. They publish two ports: one for the service WEB,
- * and one for a service that will be gone when the agent restarts.
+ * Loads the rules of an earlier run of the agent. The rules publish two ports: one for the service
+ * WEB, and one for a service that will be gone when the agent restarts.
  */
 static void load_old_rules(struct rules_fixture *netns)
 {
@@ -156,13 +156,13 @@ static void remove_random_service(struct fixture *f)
 static void put_random_task(struct fixture *f)
 {
 	Pb__Endpoint endpoint = PB__ENDPOINT__INIT;
-	uint32_t node = (uint32_t)random_below(f, N_NODES + 1);
+	uint32_t node_offset = (uint32_t)random_below(f, N_NODES + 1);
 
 	endpoint.task_id = 1 + random_below(f, 6);
 	endpoint.service_id = WEB + endpoint.task_id % N_SERVICES;
 	endpoint.service = "s";
-	endpoint.node_id = SELF + node;
-	endpoint.node_address = NODE_ADDRESS + node;
+	endpoint.node_id = SELF + node_offset;
+	endpoint.node_address = NODE_ADDRESS + node_offset;
 	endpoint.slot = (uint32_t)endpoint.task_id;
 	endpoint.ready = random_below(f, 4) != 0;
 	endpoint.draining = random_below(f, 3) == 0;
@@ -177,10 +177,10 @@ static void remove_random_task(struct fixture *f)
 /** Adds or replaces a node, sometimes with a different number. */
 static void put_random_node(struct fixture *f)
 {
-	uint32_t node = 1 + (uint32_t)random_below(f, N_NODES);
+	uint32_t node_offset = 1 + (uint32_t)random_below(f, N_NODES);
 
-	put_node(&f->gate_fixture.ingress, SELF + node + 10 * (uint32_t)random_below(f, 2),
-		 NODE_ADDRESS + node);
+	put_node(&f->gate_fixture.ingress, SELF + node_offset + 10 * (uint32_t)random_below(f, 2),
+		 NODE_ADDRESS + node_offset);
 }
 
 static void remove_random_node(struct fixture *f)
@@ -251,7 +251,7 @@ static void change_and_compare(struct fixture *f, struct rules_fixture *netns)
 {
 	sw_autofree char *updated_rules = NULL, *fresh_rules = NULL;
 
-	for (size_t n = random_below(f, 6); n > 0; n--) {
+	for (size_t changes_left = random_below(f, 6); changes_left > 0; changes_left--) {
 		make_random_change(f);
 		if (random_below(f, 2) == 0) /* refresh the gate without loading its rules */
 			gate_refresh(f->gate_fixture.gate, f->gate_fixture.ingress.view, SELF, 0);

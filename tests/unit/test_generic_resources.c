@@ -22,13 +22,13 @@
 
 #include <cmocka.h>
 
-static json_t *load_cases(const char *name)
+static json_t *load_cases(const char *file_name)
 {
-	sw_autofree char *path = sw_asprintf("%s/sched/%s", SW_CASES_DIR, name);
+	sw_autofree char *path = sw_asprintf("%s/sched/%s", SW_CASES_DIR, file_name);
 	json_t *json = json_load_file(path, 0, NULL);
 
 	if (json == NULL)
-		print_message("skipped: the reference cases were not found (%s)\n", name);
+		print_message("skipped: the reference cases were not found (%s)\n", file_name);
 	return json;
 }
 

@@ -88,10 +88,7 @@ static void run_shell(const char *command)
 	assert_int_equal(system(command), 0);
 }
 
-/*
- * `request` is a HostCheckRequest in text form. `is_in_cluster` says whether the host is in a
- * cluster.
- */
+/* `request` is a HostCheckRequest in text form. */
 static const struct host_facts *read_facts(const char *request, bool is_in_cluster)
 {
 	sw_automsg Pb__HostCheckRequest *parsed_request =

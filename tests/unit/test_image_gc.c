@@ -75,10 +75,10 @@ static bool has_image(struct img_store *s, const char *id)
 }
 
 /*
- * Counts the entries in /proc/self/task: one per thread, plus "." and "..". Garbage collection runs
- * in an extra thread.
+ * /proc/self/task has one entry per thread, so the count is higher while the garbage collector's
+ * thread exists.
  */
-static unsigned count_threads(void)
+static unsigned count_proc_task_entries(void)
 {
 	DIR *d = opendir("/proc/self/task");
 	unsigned n = 0;
@@ -98,7 +98,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	struct img_store *store;
 	struct statvfs disk;
 	struct sw_error err;
-	unsigned threads_before;
+	unsigned n_entries_before;
 
 	if (statvfs("/tmp", &disk) != 0 || (disk.f_blocks - disk.f_bfree) < disk.f_blocks / 50)
 		skip(); /* disk usage must be well above the 1% watermark */
@@ -122,7 +122,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	manager.images[manager.n_images++] = (char *)"web:1";
 	manager.deletable_ids[manager.n_deletable++] = spare_copy_id;
 	img_store_pin(store, pinned_id); /* as if a container were using it */
-	threads_before = count_threads();
+	n_entries_before = count_proc_task_entries();
 	image_gc_run_now(gc);
 	while (has_image(store, unused_id))
 		uv_run(&w->loop, UV_RUN_NOWAIT);
@@ -130,7 +130,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	 * Wait for the collector's thread to end. The thread stays in /proc for a moment after it
 	 * is joined, and no event signals that it has gone, so this loop polls.
 	 */
-	while (count_threads() > threads_before)
+	while (count_proc_task_entries() > n_entries_before)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	assert_false(has_image(store, unused_id));
 	assert_false(has_image(store, spare_copy_id));

@@ -22,8 +22,8 @@ enum { PERCENT_PER_IMAGE = 3 }; /* disk space freed by removing one image */
 static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leave gaps */
 static size_t n_images;
 static size_t n_filler_images; /* extra images with the IDs "0", "1" and so on */
-static uint64_t change_count;
-static unsigned used_percent;
+static uint64_t store_change_count;
+static unsigned disk_used_percent;
 static bool has_session;    /* the node is connected to a manager */
 static struct peers *peers; /* the module that exchanges images with other nodes */
 /* Stands in for the node's TLS certificate. Any non-NULL pointer will do. */
@@ -49,8 +49,9 @@ struct rpc_channel *session_channel(const struct session *s)
 int statvfs(const char *path, struct statvfs *s)
 {
 	(void)path;
-	*s = (struct statvfs){
-		.f_blocks = 120, .f_bfree = 120 - used_percent, .f_bavail = 100 - used_percent};
+	*s = (struct statvfs){.f_blocks = 120,
+			      .f_bfree = 120 - disk_used_percent,
+			      .f_bavail = 100 - disk_used_percent};
 	return script_injected_error("statvfs", &(struct sw_error){0}) != 0 ? -1 : 0;
 }
 
@@ -63,7 +64,7 @@ const char *img_store_dir(const struct img_store *s)
 uint64_t img_store_change_count(const struct img_store *s)
 {
 	(void)s;
-	return change_count;
+	return store_change_count;
 }
 
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
@@ -123,7 +124,7 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 		return err->code;
 	script_print("remove %s", name);
 	do_remove_image((char *)name);
-	used_percent -= PERCENT_PER_IMAGE;
+	disk_used_percent -= PERCENT_PER_IMAGE;
 	return 0;
 }
 
@@ -301,7 +302,7 @@ static void do_report_soon(char *args)
 static void do_increment_change_count(char *args)
 {
 	(void)args;
-	change_count++;
+	store_change_count++;
 }
 
 static void do_set_session(char *args)
@@ -322,10 +323,10 @@ static void do_report(char *args)
 	peers_report_images(peers, report_on_done, args);
 }
 
-/* Sets the disk usage, then runs the collector, or creates it if there is none yet. */
+/* Sets the disk usage. Then runs the collector if one exists, or else creates one. */
 static void do_collect_garbage(char *args)
 {
-	used_percent = (unsigned)atoi(args);
+	disk_used_percent = (unsigned)atoi(args);
 	if (gc == NULL)
 		gc = image_gc_new(&(struct image_gc_env){.loop = &script_loop,
 							 .state_dir = "state",

@@ -63,26 +63,26 @@ static int teardown(void **state)
 
 /*
  * Returns an image ID, which the caller frees. Its first 16 hex digits encode `number`, and the
- * rest are all `letter`. The store uses the first 16 digits as the key, so the image's key will be
- * `number`.
+ * rest are all `fill_digit`. The store uses the first 16 digits as the key, so the image's key will
+ * be `number`.
  */
-static char *make_image_id(uint64_t number, char letter)
+static char *make_image_id(uint64_t number, char fill_digit)
 {
 	char rest[49];
 
-	memset(rest, letter, 48);
+	memset(rest, fill_digit, 48);
 	rest[48] = 0;
 	return sw_asprintf("sha256:%016llx%s", (unsigned long long)number, rest);
 }
 
 /* Returns a report entry that adds this image to a node. `name` may be NULL. */
-static Pb__ImageChange *make_change(uint64_t number, char letter, const char *name,
+static Pb__ImageChange *make_change(uint64_t number, char fill_digit, const char *name,
 				    const char *digest)
 {
 	Pb__ImageChange *change = sw_new(Pb__ImageChange);
 
 	pb__image_change__init(change);
-	change->image_id = make_image_id(number, letter);
+	change->image_id = make_image_id(number, fill_digit);
 	msg_set_str(&change->digest, digest);
 	if (name != NULL)
 		msg_add_str(&change->names, &change->n_names, name);
@@ -124,7 +124,7 @@ static void a_name_refers_to_the_most_recently_tagged_image(void **state)
 	assert_int_equal(send_report(w, OTHER_MANAGER, false, make_change(2, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 	assert_int_equal(store_image(w->store, 1)->n_names, 0);
-	/* A node that reconnects may report outdated names. */
+	/* A node that reconnects might report outdated names. Such names are ignored. */
 	assert_int_equal(send_report(w, MANAGER, true, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 	/* A name that is assigned on a worker is valid only on that worker. */

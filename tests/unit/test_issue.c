@@ -20,10 +20,10 @@ static struct authority {
 	struct store *store;
 	struct ca *ca;
 	struct sw_rand rand;
-	struct sw_deferred deferred_cb; /* calls `cb` in the next loop iteration */
-	uint64_t log_index;             /* the index of the last applied transaction */
-	void (*cb)(void *arg, int rc, const struct sw_error *err); /* from the last proposal */
-	void *cb_arg;
+	struct sw_deferred deferred_call; /* calls `proposal_cb` from the event loop */
+	uint64_t log_index;               /* the index of the last applied transaction */
+	void (*proposal_cb)(void *arg, int rc, const struct sw_error *err);
+	void *proposal_cb_arg;
 	/* The remaining members describe the CA's last reply. */
 	struct sw_error status;
 	unsigned n_replies;
@@ -47,18 +47,18 @@ static void propose(void *arg, const struct store_tx *tx,
 {
 	(void)arg;
 	apply_tx(tx);
-	authority.cb = cb;
-	authority.cb_arg = cb_arg;
-	sw_deferred_schedule(&authority.deferred_cb);
+	authority.proposal_cb = cb;
+	authority.proposal_cb_arg = cb_arg;
+	sw_deferred_schedule(&authority.deferred_call);
 }
 
 static void proposal_on_applied(struct sw_deferred *deferred)
 {
 	(void)deferred;
-	authority.cb(authority.cb_arg, 0, NULL);
+	authority.proposal_cb(authority.proposal_cb_arg, 0, NULL);
 }
 
-static int64_t wall_ms(void *arg)
+static int64_t fake_wall_ms(void *arg)
 {
 	(void)arg;
 	return 1000000;
@@ -84,10 +84,10 @@ static int fixture_setup(void **state)
 	w = *state;
 	memset(&authority, 0, sizeof authority);
 	sw_rand_init(&authority.rand, 1);
-	sw_deferred_init(&authority.deferred_cb, &w->loop, &w->refcount, proposal_on_applied);
+	sw_deferred_init(&authority.deferred_call, &w->loop, &w->refcount, proposal_on_applied);
 	authority.store = store_new();
 	env.store = authority.store;
-	env.proposer = (struct proposer){propose, wall_ms, &authority.rand, NULL};
+	env.proposer = (struct proposer){propose, fake_wall_ms, &authority.rand, NULL};
 	authority.ca = ca_new(&env);
 	bootstrap.ca_cert = w->ca;
 	bootstrap.ca_key = w->ca_key;
@@ -104,7 +104,7 @@ static int fixture_setup(void **state)
 
 static int fixture_teardown(void **state)
 {
-	sw_deferred_close(&authority.deferred_cb);
+	sw_deferred_close(&authority.deferred_call);
 	teardown(state);
 	ca_free(authority.ca);
 	store_free(authority.store);
@@ -152,7 +152,7 @@ static int call_issue(struct world *w, const char *ou, const Pb__IssueRequest *r
 	return authority.status.code;
 }
 
-static int request_with_token(struct world *w, const char *ou, const char *token)
+static int request_cert_with_token(struct world *w, const char *ou, const char *token)
 {
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 	sw_autofree char *csr = NULL;
@@ -189,7 +189,7 @@ static void the_token_decides_the_role(void **state)
 		sw_autofree char *token =
 			pki_token_format(w->ca, find_join_token(rows[i].role)->secret, NULL);
 
-		assert_int_equal(request_with_token(w, NULL, token), 0);
+		assert_int_equal(request_cert_with_token(w, NULL, token), 0);
 		assert_int_equal(authority.role, rows[i].role);
 		assert_string_equal(authority.ou, rows[i].ou);
 		assert_int_not_equal(authority.node_id, NODE_ID);
@@ -211,10 +211,10 @@ static void a_token_is_refused_if_it_is_wrong_empty_or_from_another_cluster(void
 		pki_token_format(other_ca, find_join_token(PB__NODE_ROLE__MANAGER)->secret, NULL);
 	free(other_ca);
 	pki_free_secret(other_key);
-	assert_int_equal(request_with_token(w, NULL, wrong_token), SW_EAUTH);
-	assert_int_equal(request_with_token(w, NULL, foreign_token), SW_EAUTH);
+	assert_int_equal(request_cert_with_token(w, NULL, wrong_token), SW_EAUTH);
+	assert_int_equal(request_cert_with_token(w, NULL, foreign_token), SW_EAUTH);
 	assert_non_null(strstr(authority.status.msg, "another cluster"));
-	assert_int_equal(request_with_token(w, NULL, ""), SW_EAUTH);
+	assert_int_equal(request_cert_with_token(w, NULL, ""), SW_EAUTH);
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
@@ -232,7 +232,7 @@ static void a_node_too_old_for_the_cluster_level_cannot_join(void **state)
 	store_set_supported_level(authority.store, c->level);
 	apply_tx(tx);
 	store_tx_free(tx);
-	assert_int_equal(request_with_token(w, NULL, token), SW_EPRECOND);
+	assert_int_equal(request_cert_with_token(w, NULL, token), SW_EPRECOND);
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
@@ -251,8 +251,8 @@ static void a_renewed_certificate_has_the_stored_role_of_the_node(void **state)
 			roles[i];
 		apply_tx(tx);
 		store_tx_free(tx);
-		assert_int_equal(request_with_token(w, i == 2 ? PKI_OU_WORKER : PKI_OU_MANAGER, ""),
-				 0);
+		assert_int_equal(
+			request_cert_with_token(w, i == 2 ? PKI_OU_WORKER : PKI_OU_MANAGER, ""), 0);
 		assert_int_equal(authority.node_id, NODE_ID);
 		assert_int_equal(authority.role, roles[i]);
 		assert_string_equal(authority.ou, is_manager ? PKI_OU_MANAGER : PKI_OU_WORKER);

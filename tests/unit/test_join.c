@@ -20,7 +20,7 @@ static const char cluster_id_text[] = "0000000000xyz";
 
 /* The node under test, and the settings of the fake managers that it talks to. */
 struct fixture {
-	bool replace_identity_during_join; /* as if `init` had run in the meantime */
+	bool replace_identity_during_join; /* as if `init` ran while the node was joining */
 	struct world *world;
 	struct join_env env;
 	struct identity identity;
@@ -33,7 +33,7 @@ struct fixture {
 	struct sw_error ca_error;   /* if set, the CA answers with this error */
 	Pb__NodeRole granted_role;  /* the role in the CA's reply */
 	Pb__NodeRole reported_role; /* the role in the reply to `join` */
-	uint64_t node_id;           /* the node ID in the reply to `join` */
+	uint64_t reported_node_id;  /* the node ID in the reply to `join` */
 	bool start_fails;           /* start_node returns an error */
 	int64_t refusal_delay_ms;   /* how long the refusal takes if `manager_not_ready` is set */
 	char init_reply[100];       /* a summary of the reply to `init` */
@@ -72,7 +72,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		pki_free_secret(key);
 	}
 	assert_string_equal(request->token, f->token);
-	/* The node sends the newest level (version of the cluster's data format) it supports. */
+	/* A level is a version of the cluster's data format. The node sends its highest one. */
 	assert_int_equal(request->level, highest_supported_level);
 	if (f->ca_error.code != 0) {
 		rpc_stream_finish(s, &f->ca_error);
@@ -140,7 +140,7 @@ static int start_node(void *arg, struct sw_error *err)
 {
 	struct fixture *f = arg;
 	const struct rpc_method_table tables[] = {{new_cluster_manager_methods, f}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_server_options options = {.tables = tables};
 	sw_autofree char *dir = sw_asprintf("%s/manager", f->run_dir),
 			 *path = sw_asprintf("%s/manager.sock", dir);
 
@@ -150,7 +150,7 @@ static int start_node(void *arg, struct sw_error *err)
 	if (f->identity.role != PB__NODE_ROLE__MANAGER)
 		return 0;
 	assert_int_equal(sw_mkdir_p(dir, 0755, err), 0);
-	f->world->second_server = rpc_server_new(&f->world->loop, &o);
+	f->world->second_server = rpc_server_new(&f->world->loop, &options);
 	return rpc_server_listen_unix(f->world->second_server, path, 0600, err);
 }
 
@@ -160,7 +160,7 @@ static int fixture_setup(void **state)
 {
 	struct fixture *f = sw_new(struct fixture);
 	const struct rpc_method_table tables[] = {{server_methods, f}, {0}};
-	const struct rpc_server_options o = {.tables = tables};
+	const struct rpc_server_options options = {.tables = tables};
 	sw_autofree char *secret = pki_token_new_secret();
 	struct sw_error err;
 	struct world *w;
@@ -186,7 +186,7 @@ static int fixture_setup(void **state)
 				   .manager_gid = getegid(),
 				   .start_node = start_node,
 				   .arg = f};
-	w->server = rpc_server_new(&w->loop, &o);
+	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
@@ -213,7 +213,7 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 {
 	struct fixture *f = arg;
 
-	f->node_id = m != NULL ? ((const Pb__JoinReply *)m)->node_id : 0;
+	f->reported_node_id = m != NULL ? ((const Pb__JoinReply *)m)->node_id : 0;
 	if (m != NULL)
 		f->reported_role = ((const Pb__JoinReply *)m)->role;
 	f->world->client_status = *status;
@@ -243,7 +243,7 @@ static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
 	struct sw_error err;
 
 	assert_int_equal(call_join(f, "127.0.0.1:1", ""), 0);
-	assert_int_equal(f->node_id, NODE_ID);
+	assert_int_equal(f->reported_node_id, NODE_ID);
 	assert_int_equal(f->n_node_starts, 1);
 	assert_string_equal(f->identity.address, "127.0.0.7");
 	assert_string_equal(f->identity.listen, "0.0.0.0:2377");
@@ -365,7 +365,7 @@ static void write_file(const char *dir, const char *name, const char *text)
 }
 
 /* Returns the contents of the file `name` in `dir`, or NULL if its mode is not 0600. */
-static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
+static char *read_private_file(const char *dir, const char *name, size_t *ret_size)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
 	struct sw_error err;
@@ -373,7 +373,7 @@ static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
 	char *text = NULL;
 
 	if (stat(path, &st) == 0 && (st.st_mode & 0777) == 0600)
-		assert_int_equal(sw_read_file(path, 1 << 20, &text, ret_n, &err), 0);
+		assert_int_equal(sw_read_file(path, 1 << 20, &text, ret_size, &err), 0);
 	return text;
 }
 
@@ -547,18 +547,18 @@ static void the_bootstrap_file_is_owned_by_the_user_that_runs_the_manager(void *
 static void init_advertises_the_port_that_it_listens_on(void **state)
 {
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
-	sw_autofree char *address = NULL, *expected = NULL;
+	sw_autofree char *listen_address = NULL, *advertised_address = NULL;
 	struct fixture *f = *state;
 	int fd;
 
 	assert_int_equal(sw_listen_tcp("0.0.0.0:0", &fd, NULL), 0);
-	address = sw_asprintf("127.0.0.9:%d", sw_socket_port(fd));
-	expected = sw_asprintf("127.0.0.7:%d", sw_socket_port(fd));
+	listen_address = sw_asprintf("127.0.0.9:%d", sw_socket_port(fd));
+	advertised_address = sw_asprintf("127.0.0.7:%d", sw_socket_port(fd));
 	close(fd);
-	request.listen = address;
+	request.listen = listen_address;
 	assert_int_equal(call_init(f, &request), 0);
-	assert_string_equal(f->identity.listen, address);
-	assert_string_equal(f->identity.managers[0], expected);
+	assert_string_equal(f->identity.listen, listen_address);
+	assert_string_equal(f->identity.managers[0], advertised_address);
 }
 
 static void joining_saves_the_addresses_and_deletes_old_manager_state(void **state)
@@ -617,7 +617,7 @@ static void a_cluster_is_not_created_on_a_port_that_is_in_use(void **state)
 	assert_false(sw_path_exists(f->identity_dir));
 }
 
-static void pools_are_checked_against_the_requested_subnet_size(void **state)
+static void address_pools_are_checked_against_the_requested_subnet_size(void **state)
 {
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 
@@ -642,7 +642,8 @@ static void init_picks_another_port_if_docker_uses_the_default_one(void **state)
 }
 
 /*
- * The user interrupts a slow `join` and runs `init`, and only then does the reply to `join` arrive.
+ * The user interrupts a slow `join` and runs `init`. The certificate that `join` requested arrives
+ * afterwards.
  */
 static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 {
@@ -706,8 +707,9 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_cluster_is_not_created_on_a_port_that_is_in_use,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(pools_are_checked_against_the_requested_subnet_size,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			address_pools_are_checked_against_the_requested_subnet_size, fixture_setup,
+			fixture_teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -43,13 +43,13 @@ static int teardown(void **state)
  */
 static void expect_key(bool encrypted)
 {
-	sw_autofree char *key = NULL, *unencrypted_key = NULL;
+	sw_autofree char *key = NULL, *key_read_without_secret = NULL;
 	struct stat st;
 	size_t n;
 
 	assert_int_equal(keyfile_read("file", &key, &n, NULL), 0);
 	assert_true(n == 3 && sw_streq(key, "key"));
-	assert_int_equal(keyfile_read_with_secret(NULL, "file", &unencrypted_key, &n, NULL),
+	assert_int_equal(keyfile_read_with_secret(NULL, "file", &key_read_without_secret, &n, NULL),
 			 encrypted ? SW_EAUTH : 0);
 	assert_true(stat("file", &st) == 0 && (st.st_mode & 0777) == 0640);
 }

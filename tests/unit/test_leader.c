@@ -204,14 +204,14 @@ static size_t fail_pass(struct world *w, int rc)
 	struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	struct store_iter it = {0};
 	const struct store_object *object;
-	size_t n = 0;
+	size_t n_tasks = 0;
 
 	assert_non_null(tx);
 	for (uint64_t id; store_tx_next_changed_object(tx, PB__KIND__KIND_TASK, &it, &id, &object);)
-		n++;
+		n_tasks++;
 	store_tx_free(tx);
 	leader_finish_pass(w->leader, rc);
-	return n;
+	return n_tasks;
 }
 
 static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
@@ -275,7 +275,10 @@ static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void 
 	world_free(w);
 }
 
-/* Whenever a pass is too large to commit, the limit on the size of a pass is divided by four. */
+/*
+ * The test first reduces the size limit: each pass that is too large to commit divides the limit by
+ * four.
+ */
 static void a_reduced_size_limit_doubles_after_each_successful_pass(void **state)
 {
 	struct world *w = world_new();
@@ -860,7 +863,7 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	struct world *w = world_new(), *source = world_new();
 	struct store_snapshot *snapshot;
 	uint8_t data[16384];
-	size_t n;
+	size_t data_len;
 
 	(void)state;
 	add_small_network(source);
@@ -869,10 +872,10 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	assert_false(first_task(source)->reachable);
 	scale_web(source, 2);
 	snapshot = store_snapshot_begin(source->store);
-	n = store_snapshot_read(snapshot, data, sizeof data);
+	data_len = store_snapshot_read(snapshot, data, sizeof data);
 	store_snapshot_end(snapshot);
 	run_passes_until_idle(w);
-	assert_int_equal(store_restore(w->store, data, n, NULL), 0);
+	assert_int_equal(store_restore(w->store, data, data_len, NULL), 0);
 	w->log_index = source->log_index;
 	assert_true(leader_has_work(w->leader));
 	/*
@@ -911,7 +914,7 @@ static void addresses_of_removed_tasks_are_reused(void **state)
 }
 
 /* Adds a service with no replicas. */
-static void add_idle_service(struct world *w, struct store_tx *tx, unsigned i)
+static void add_idle_service(struct world *w, struct store_tx *tx, unsigned number)
 {
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r;
@@ -920,7 +923,7 @@ static void add_idle_service(struct world *w, struct store_tx *tx, unsigned i)
 	s->id = sw_id_new(&w->rand);
 	s->spec = sw_new(Pb__ServiceSpec);
 	pb__service_spec__init(s->spec);
-	s->spec->name = sw_asprintf("idle%u", i);
+	s->spec->name = sw_asprintf("idle%u", number);
 	s->spec->mode = PB__SERVICE_MODE__REPLICATED;
 	r = new_revision(w, s->id, "v1");
 	s->revision_id = r->id;

@@ -91,13 +91,14 @@ static void agent_reports_are_exempt_from_the_level_check(void **state)
  */
 static void every_new_object_kind_has_a_level(void **state)
 {
-	uint32_t highest = LEVEL_FIRST;
+	uint32_t highest_in_table = LEVEL_FIRST;
 	unsigned major, minor;
 
 	(void)state;
 	for (const struct level_requirement *row = level_requirements; row->min_level != 0; row++)
-		highest = row->min_level > highest ? row->min_level : highest;
-	assert_int_equal(highest, highest_supported_level);
+		highest_in_table =
+			row->min_level > highest_in_table ? row->min_level : highest_in_table;
+	assert_int_equal(highest_in_table, highest_supported_level);
 	assert_int_equal(sscanf(SW_VERSION, "%u.%u", &major, &minor), 2);
 	assert_true(LEVEL(major, minor) >= highest_supported_level);
 	for (int kind = PB__KIND__KIND_VOLUME_COPY + 1; kind < STORE_KIND_COUNT; kind++) {

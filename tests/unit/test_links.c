@@ -290,13 +290,13 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	(void)state;
 	if (unshare(CLONE_NEWNS | CLONE_NEWNET) != 0 || access("/proc/sys/net/ipv6", F_OK) != 0)
 		skip();
-	sw_autoclose int original_ns = ns_open_current();
+	sw_autoclose int original_ns_fd = ns_open_current();
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
 	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
 	/* An unusual hop limit identifies the original namespace. */
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7");
 	for (int with_ipv6 = 0; with_ipv6 <= 1; with_ipv6++) {
-		assert_int_equal(ns_create("/run/ns", original_ns, with_ipv6, &fd, &err), 0);
+		assert_int_equal(ns_create("/run/ns", original_ns_fd, with_ipv6, &fd, &err), 0);
 		/* ns_create has returned to the original namespace. */
 		assert_string_equal(read_ipv6_sysctl("default/hop_limit"), "7");
 		assert_int_equal(ns_enter(fd, &err), 0);
@@ -308,7 +308,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 			assert_string_equal(read_ipv6_sysctl("default/accept_dad"), "0");
 			assert_string_equal(read_ipv6_sysctl("default/addr_gen_mode"), "1");
 		}
-		ns_switch_back(original_ns);
+		ns_switch_back(original_ns_fd);
 		close(fd);
 		assert_int_equal(ns_remove("/run/ns", &err), 0);
 	}
@@ -316,7 +316,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	assert_int_equal(ns_open("/run/ns", &fd, &err), SW_ENOTFOUND);
 	assert_non_null(strstr(err.msg, "open namespace /run/ns"));
 	assert_true(ns_enter(-1, &err) < 0);
-	assert_true(ns_create("/run/missing/ns", original_ns, false, &fd, &err) < 0);
+	assert_true(ns_create("/run/missing/ns", original_ns_fd, false, &fd, &err) < 0);
 	assert_non_null(strstr(err.msg, "create /run/missing/ns"));
 	assert_int_equal(mkdir("/run/folder", 0700), 0);
 	assert_true(ns_remove("/run/folder", &err) < 0);

@@ -14,8 +14,8 @@
 
 static struct identity identity = {.cert = "a certificate", .node_id = 7};
 static const struct host_check_env host_check_env;
-static void (*on_leave_done)(void *arg);
-static void *on_leave_done_arg;
+static void (*on_left_or_stopped)(void *arg);
+static void *on_left_or_stopped_arg;
 static jmp_buf *exit_jump_target; /* where _exit jumps to; NULL outside an RPC handler */
 
 const char *session_manager_address(const struct session *s)
@@ -95,15 +95,15 @@ static int fake_unlock(void *arg, const char *key, struct sw_error *err)
 static void fake_leave_or_stop(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	on_leave_done = cb;
-	on_leave_done_arg = cb_arg;
+	on_left_or_stopped = cb;
+	on_left_or_stopped_arg = cb_arg;
 }
 
 static void do_finish_leaving(char *args)
 {
 	(void)args;
 	script_print("left");
-	on_leave_done(take_ptr(&on_leave_done_arg));
+	on_left_or_stopped(take_ptr(&on_left_or_stopped_arg));
 }
 
 static void do_set_node_state(char *args)

@@ -72,16 +72,17 @@ static char *abbreviate(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
-	for (size_t n; *s != 0; s += n) {
+	for (size_t word_len; *s != 0; s += word_len) {
 		size_t n_zeros = strspn(s, "0");
 
-		n = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz") ?: 1;
-		if (n == SW_ID_LEN && n_zeros > 4 && n_zeros < n)
-			sw_buf_add(&b, s + n_zeros, n - n_zeros);
-		else if (n >= 17 || (n == SW_ID_LEN && *s <= '3')) /* IDs start with 0, 1, 2 or 3 */
+		word_len = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz") ?: 1;
+		if (word_len == SW_ID_LEN && n_zeros > 4 && n_zeros < word_len)
+			sw_buf_add(&b, s + n_zeros, word_len - n_zeros);
+		else if (word_len >= 17 ||
+			 (word_len == SW_ID_LEN && *s <= '3')) /* IDs start with 0, 1, 2 or 3 */
 			sw_buf_add_str(&b, "…");
 		else
-			sw_buf_add(&b, s, n);
+			sw_buf_add(&b, s, word_len);
 	}
 	return sw_buf_take(&b);
 }
@@ -120,15 +121,15 @@ static void print_object(const char *label, const struct store_object *object)
 static void print_certificate(const char *label, ProtobufCBinaryData pem)
 {
 	sw_autofree char *text = sw_strndup((char *)pem.data, pem.len);
-	struct pki_cert_info subject;
+	struct pki_cert_info cert;
 	int chain_len = 0;
 
-	assert_int_equal(pki_cert_info_from_pem(text, &subject, NULL), 0);
+	assert_int_equal(pki_cert_info_from_pem(text, &cert, NULL), 0);
 	for (const char *p = text; (p = strstr(p + 1, "BEGIN CERT")) != NULL;)
 		chain_len++;
-	mock_print("%s issued to %s as %s of %s for %d days, in a chain of %d", label, subject.cn,
-		   subject.ou, subject.o,
-		   (int)((subject.not_after_ms - subject.issued_ms) / DAY_MS), chain_len);
+	mock_print("%s issued to %s as %s of %s for %d days, in a chain of %d", label, cert.cn,
+		   cert.ou, cert.o, (int)((cert.not_after_ms - cert.issued_ms) / DAY_MS),
+		   chain_len);
 }
 
 static void print_backup_part(const char *label, const Pb__BackupPart *part)
@@ -180,12 +181,12 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 	} else if (c->new == NULL) {
 		mock_print("- %s %s", kind, sw_id_format(c->id).text);
 	} else {
-		sw_automsg struct store_object *changed = msg_clone(&c->new->base);
+		sw_automsg struct store_object *new_copy = msg_clone(&c->new->base);
 
-		changed->version = c->old->version;
-		changed->updated_ms = c->old->updated_ms;
+		new_copy->version = c->old->version;
+		new_copy->updated_ms = c->old->updated_ms;
 		sw_buf_addf(&text, "~ %s %s", kind, sw_id_format(c->id).text);
-		msg_text_append_diff(&c->old->base, &changed->base, &text);
+		msg_text_append_diff(&c->old->base, &new_copy->base, &text);
 		mock_print("%s", sw_buf_str(&text));
 	}
 }

@@ -181,11 +181,11 @@ static int teardown(void **state)
 {
 	struct fixture *f = *state;
 	struct sw_error err;
-	unsigned stops_before = f->n_stops;
+	unsigned n_stops_before = f->n_stops;
 
 	loop_time_resume();
 	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
-	while (f->n_stops == stops_before)
+	while (f->n_stops == n_stops_before)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_int_equal(sw_remove_tree(f->top_dir, &err), 0);
 	return 0;
@@ -360,7 +360,7 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	assert_false(managerd_is_started(f->managerd));
+	assert_false(managerd_should_run(f->managerd));
 	assert_int_equal(count_starts(f), 1);
 }
 
@@ -543,12 +543,12 @@ static void without_a_manager_no_signal_is_sent(void **state)
 /* Kills the manager, and waits until the agent has noticed. */
 static void kill_manager(struct fixture *f)
 {
-	sw_autofree char *path = sw_asprintf("%s/manager.pid", f->run_dir), *pid = NULL;
+	sw_autofree char *path = sw_asprintf("%s/manager.pid", f->run_dir), *pid_text = NULL;
 
-	assert_int_equal(sw_read_file(path, 32, &pid, NULL, NULL), 0);
-	kill(atoi(pid), SIGKILL);
+	assert_int_equal(sw_read_file(path, 32, &pid_text, NULL, NULL), 0);
+	kill(atoi(pid_text), SIGKILL);
 	LOOP_UNTIL(&f->loop, !sw_path_exists(path));
-	assert_int_equal(waitpid(atoi(pid), NULL, WNOHANG), -1); /* the agent has reaped it */
+	assert_int_equal(waitpid(atoi(pid_text), NULL, WNOHANG), -1); /* already reaped */
 }
 
 static void the_back_off_is_reset_after_more_than_a_second_of_uptime(void **state)

@@ -191,7 +191,7 @@ static void the_length_of_each_list_in_a_configuration_is_limited(void **state)
 	static const struct {
 		/* Each item consists of `item_start`, a sequence number and `item_end`. */
 		const char *list_start, *item_start, *item_end, *list_end;
-		int max;
+		int max_items;
 	} rows[] = {
 		{"'config':{'Cmd':[", "'", "'", "]}", IMG_LIST_MAX},
 		{"'config':{'Labels':{", "'", "':''", "}}", IMG_LIST_MAX},
@@ -202,14 +202,14 @@ static void the_length_of_each_list_in_a_configuration_is_limited(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_auto(sw_buf) struct sw_buf items = SW_BUF_INIT(1 << 20);
 
-		for (int n = 1; n <= rows[i].max + 1; n++) {
+		for (int n = 1; n <= rows[i].max_items + 1; n++) {
 			sw_buf_addf(&items, ",%s%064d%s", rows[i].item_start, n, rows[i].item_end);
-			if (n >= rows[i].max) {
+			if (n >= rows[i].max_items) {
 				sw_autofree char *list =
 					sw_asprintf("%s%s%s", rows[i].list_start, items.data + 1,
 						    rows[i].list_end);
 
-				assert_int_equal(is_accepted(CONFIG, list), n == rows[i].max);
+				assert_int_equal(is_accepted(CONFIG, list), n == rows[i].max_items);
 			}
 		}
 	}
@@ -342,10 +342,10 @@ static void the_number_of_layers_is_limited(void **state)
  */
 static void a_document_is_one_object_of_limited_size_with_unique_keys(void **state)
 {
-	sw_autofree char *valid = make_document(DESCRIPTOR, "'size':1");
-	sw_autofree char *with_repeated_key = sw_asprintf("{\"size\":2,%s", valid + 1),
-			 *wrapped_in_list = sw_asprintf("[%s]", valid),
-			 *padded = sw_asprintf("%*s", IMG_DOC_MAX_BYTES + 1, valid);
+	sw_autofree char *valid_text = make_document(DESCRIPTOR, "'size':1");
+	sw_autofree char *with_repeated_key = sw_asprintf("{\"size\":2,%s", valid_text + 1),
+			 *wrapped_in_list = sw_asprintf("[%s]", valid_text),
+			 *padded = sw_asprintf("%*s", IMG_DOC_MAX_BYTES + 1, valid_text);
 	struct img_descriptor d = {0};
 
 	(void)state;

@@ -76,10 +76,10 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 
 static void fixture_init(struct fixture *f)
 {
-	struct net_options o = {.name_prefix = "t",
-				.underlay_address = UNDERLAY_ADDRESS,
-				.agent_port = AGENT_PORT,
-				.on_applied = net_on_applied};
+	struct net_options options = {.name_prefix = "t",
+				      .underlay_address = UNDERLAY_ADDRESS,
+				      .agent_port = AGENT_PORT,
+				      .on_applied = net_on_applied};
 	struct sw_error err;
 
 	*f = (struct fixture){.dir = "/tmp/test-net-XXXXXX"};
@@ -88,9 +88,9 @@ static void fixture_init(struct fixture *f)
 	assert_non_null(mkdtemp(f->dir));
 	run_shell("ip link set lo up && ip addr add 10.9.9.9/32 dev lo");
 	assert_int_equal(uv_loop_init(&f->loop), 0);
-	o.run_dir = f->dir;
-	o.arg = f;
-	if (net_open(&f->loop, &o, &f->net, &err) != 0)
+	options.run_dir = f->dir;
+	options.arg = f;
+	if (net_open(&f->loop, &options, &f->net, &err) != 0)
 		fail_msg("%s", err.msg);
 	net_remove_leftovers(f->net);
 }
@@ -150,14 +150,14 @@ static void make_task(struct fixture *f, uint64_t network_id)
 /** Opens a socket inside the most recently created task. */
 static int socket_in_last_task(const struct fixture *f, int type)
 {
-	int original_ns = ns_open_current(), ns, fd;
+	int original_ns_fd = ns_open_current(), ns, fd;
 
 	assert_int_equal(ns_open(f->netns_paths[f->n_tasks - 1], &ns, NULL), 0);
 	assert_int_equal(ns_enter(ns, NULL), 0);
 	fd = socket(AF_INET, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	ns_switch_back(original_ns);
+	ns_switch_back(original_ns_fd);
 	close(ns);
-	close(original_ns);
+	close(original_ns_fd);
 	return fd;
 }
 
@@ -247,15 +247,15 @@ static int try_connection(int fd, uint32_t address, uint16_t port, int timeout_m
 {
 	struct sockaddr_in to = {
 		.sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(address)};
-	struct pollfd p = {.fd = fd, .events = POLLOUT};
+	struct pollfd poll_fd = {.fd = fd, .events = POLLOUT};
 	socklen_t size = sizeof(int);
 	int error = EINPROGRESS;
 
-	if (connect(p.fd, (struct sockaddr *)&to, sizeof to) < 0 && errno != EINPROGRESS)
+	if (connect(poll_fd.fd, (struct sockaddr *)&to, sizeof to) < 0 && errno != EINPROGRESS)
 		error = errno;
-	else if (poll(&p, 1, timeout_ms) == 1)
-		getsockopt(p.fd, SOL_SOCKET, SO_ERROR, &error, &size);
-	close(p.fd);
+	else if (poll(&poll_fd, 1, timeout_ms) == 1)
+		getsockopt(poll_fd.fd, SOL_SOCKET, SO_ERROR, &error, &size);
+	close(poll_fd.fd);
 	return error;
 }
 
@@ -266,8 +266,8 @@ static int connect_from_last_task(const struct fixture *f, uint32_t address, uin
 }
 
 /*
- * A name must not resolve to a virtual IP before the rule for that IP exists. Otherwise a
- * connection would hang, waiting for an ARP reply that never comes.
+ * A name must not resolve to a virtual IP before the load-balancing rule for that IP exists.
+ * Otherwise a connection would hang, waiting for an ARP reply that never comes.
  */
 static void a_name_resolves_only_once_its_address_is_reachable(void **state)
 {
@@ -327,7 +327,8 @@ static void an_encrypted_network_is_not_created_without_wireguard(void **state)
 	Pb__NetworkSpec spec = PB__NETWORK_SPEC__INIT;
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Network network = PB__NETWORK__INIT;
-	sw_autofree char *command = NULL, *new_path = NULL, *old_path = sw_strdup(getenv("PATH"));
+	sw_autofree char *command = NULL, *new_search_path = NULL,
+			 *old_search_path = sw_strdup(getenv("PATH"));
 	char bin_dir[] = "/tmp/test-net-bin-XXXXXX";
 	struct fixture f;
 
@@ -336,8 +337,8 @@ static void an_encrypted_network_is_not_created_without_wireguard(void **state)
 	command = sw_asprintf("cd %s && ln -s /bin/false wg && ln -s /bin/false wireguard-go",
 			      bin_dir);
 	run_shell(command);
-	new_path = sw_asprintf("%s:%s", bin_dir, old_path);
-	setenv("PATH", new_path, 1);
+	new_search_path = sw_asprintf("%s:%s", bin_dir, old_search_path);
+	setenv("PATH", new_search_path, 1);
 	fixture_init(&f);
 	encrypted_option.key = (char *)"encrypted";
 	spec.driver_opts = opts;
@@ -355,7 +356,7 @@ static void an_encrypted_network_is_not_created_without_wireguard(void **state)
 		uv_run(&f.loop, UV_RUN_ONCE);
 	assert_int_equal(f.n_applied, 0);
 	fixture_fini(&f);
-	setenv("PATH", old_path, 1);
+	setenv("PATH", old_search_path, 1);
 	assert_int_equal(sw_remove_tree(bin_dir, NULL), 0);
 }
 

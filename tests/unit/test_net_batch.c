@@ -125,8 +125,8 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 {
 	static const struct {
 		uint8_t prefix_len;
-		/* Offsets into the egress subnet. Those from 2 to `used_up_to` are in use. */
-		uint32_t last_allocated, used_up_to, expected;
+		/* Offsets into the egress subnet. Those from 2 to `highest_used` are in use. */
+		uint32_t last_allocated, highest_used, expected;
 	} rows[] = {
 		{24, 249, 0, 250},
 		{24, 250, 0, 2},
@@ -147,7 +147,7 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 					      .gate = gate_new(gate_get_local_address, NULL),
 					      .closing = true};
 
-		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
+		for (uint32_t offset = 2; offset <= rows[i].highest_used; offset++)
 			ordered_map_set(&net.used_egress_offsets, ordered_map_id_key(offset), &net);
 		net_sandbox_create(&net, &spec, NULL, NULL);
 		assert_int_equal(sandbox_get(&net, 1)->egress_offset, rows[i].expected);
@@ -169,29 +169,29 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 					   {.network_id = NETWORK_ID}};
 	struct sandbox sandbox = {
 		.task_id = 1, .state = SANDBOX_READY, .networks = task_networks, .n_networks = 3};
-	struct network without_view = {.view = view_new(NETWORK_ID + 1), .dirty = true};
+	struct network awaiting_view = {.view = view_new(NETWORK_ID + 1), .dirty = true};
 	const struct view *views[3];
 	struct fixture f;
 
 	(void)state;
 	fixture_init(&f);
-	ordered_map_set(&f.net.networks, ordered_map_id_key(NETWORK_ID + 1), &without_view);
+	ordered_map_set(&f.net.networks, ordered_map_id_key(NETWORK_ID + 1), &awaiting_view);
 	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(1), &sandbox);
 	assert_int_equal(sandbox_get_views(&f.net, 1, views, 3), 1);
 	assert_ptr_equal(views[0], f.view_feed.view);
 	assert_int_equal(sandbox_get_views(&f.net, 2, views, 3), 0);
 	sandbox.n_networks = 1;
 	assert_false(sandbox_can_be_configured(&f.net, &sandbox));
-	assert_false(network_is_blocked_by_removal(&f.net, &without_view));
+	assert_false(network_is_blocked_by_removal(&f.net, &awaiting_view));
 	assert_int_equal(gate_get_local_address(&f.net, 1), 0); /* the task has no egress */
 	batch_add_networks(&f.net, f.batch);
 	assert_int_equal(f.batch->n_networks, 1);
-	assert_true(without_view.dirty);
-	without_view.dirty = false;
+	assert_true(awaiting_view.dirty);
+	awaiting_view.dirty = false;
 	f.network.partly_applied_version = 1;
 	/* The network is still pending, because its sandboxes are not up to date yet. */
 	assert_int_equal(net_count_unapplied_networks(&f.net), 1);
-	view_free(without_view.view);
+	view_free(awaiting_view.view);
 	ordered_map_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
@@ -215,19 +215,19 @@ static void a_batch_includes_the_ports_and_rules_of_existing_sandboxes(void **st
 	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(5), &sandbox);
 	batch_add_sandboxes(&f.net, f.batch);
 	assert_true(f.batch->update_all_sandboxes); /* no new sandbox is waiting */
-	assert_int_equal(f.batch->n_ports, 0);
+	assert_int_equal(f.batch->n_host_ports, 0);
 	sandbox.state = SANDBOX_READY;
 	sandbox.dirty = true;
 	batch_add_sandboxes(&f.net, f.batch);
-	assert_int_equal(f.batch->n_ports, 1);
-	assert_int_equal(f.batch->ports[0].task_id, 5);
+	assert_int_equal(f.batch->n_host_ports, 1);
+	assert_int_equal(f.batch->host_ports[0].task_id, 5);
 	assert_int_equal(f.batch->sandboxes[0].nft_generation, 9);
 	sandbox.state = SANDBOX_WAITING;
 	sandbox.dirty = true;
 	batch_add_sandboxes(&f.net, f.batch);
 	assert_false(f.batch->update_all_sandboxes);
 	assert_true(f.net.dirty); /* a later batch will update all sandboxes */
-	assert_int_equal(f.batch->n_ports, 2);
+	assert_int_equal(f.batch->n_host_ports, 2);
 	ordered_map_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
@@ -520,8 +520,8 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 }
 
 /*
- * Makes the fixture's network the ingress network. It has one service, whose task is ready on
- * another node.
+ * Makes the fixture's network the ingress network. The network has one service, whose task is ready
+ * on another node.
  */
 static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *reported_result)
 {

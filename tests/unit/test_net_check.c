@@ -98,15 +98,15 @@ static const Pb__TaskState RUNNING_STATE = PB__TASK_STATE__TASK_RUNNING;
 static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 {
 	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
-	Pb__NetCheckReply *r = sw_new(Pb__NetCheckReply);
+	Pb__NetCheckReply *plan = sw_new(Pb__NetCheckReply);
 	char *names[] = {(char *)service};
 
-	pb__net_check_reply__init(r);
+	pb__net_check_reply__init(plan);
 	request.services = names;
 	request.n_services = service != NULL;
-	if (ctl_plan_net_check(&w->control, &request, r, &w->err) != 0)
+	if (ctl_plan_net_check(&w->control, &request, plan, &w->err) != 0)
 		fail_msg("%s", w->err.msg);
-	return r;
+	return plan;
 }
 
 /*
@@ -115,16 +115,16 @@ static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
  */
 static void expect_probes(struct world *owned_world, const char *expected)
 {
-	Pb__NetCheckReply *r = make_plan(owned_world, NULL);
+	Pb__NetCheckReply *plan = make_plan(owned_world, NULL);
 	struct sw_buf b = SW_BUF_INIT(1 << 16);
 
-	for (size_t i = 0; i < r->n_nodes; i++)
-		for (size_t k = 0; k < r->nodes[i]->n_probes; k++)
-			sw_buf_addf(&b, "%s%s>%s", b.len > 0 ? " " : "", r->nodes[i]->name,
-				    r->nodes[r->nodes[i]->probes[k]->node_index]->name);
+	for (size_t i = 0; i < plan->n_nodes; i++)
+		for (size_t k = 0; k < plan->nodes[i]->n_probes; k++)
+			sw_buf_addf(&b, "%s%s>%s", b.len > 0 ? " " : "", plan->nodes[i]->name,
+				    plan->nodes[plan->nodes[i]->probes[k]->node_index]->name);
 	assert_string_equal(sw_buf_str(&b), expected);
 	sw_buf_fini(&b);
-	msg_free(&r->base);
+	msg_free(&plan->base);
 	world_free(owned_world);
 }
 
@@ -237,7 +237,7 @@ static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void *
 static void probes_carry_the_address_and_port_of_their_target(void **state)
 {
 	struct world *w = world_with_nodes(2, 0);
-	Pb__NetCheckReply *r;
+	Pb__NetCheckReply *plan;
 	Pb__ProbeRequest *request;
 
 	(void)state;
@@ -245,8 +245,8 @@ static void probes_carry_the_address_and_port_of_their_target(void **state)
 		    RUNNING_STATE);
 	add_service(w, 11, make_port(5432, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"), 1u << 1,
 		    RUNNING_STATE);
-	r = make_plan(w, NULL);
-	request = ctl_new_probe_request(w->store, r, 0);
+	plan = make_plan(w, NULL);
+	request = ctl_new_probe_request(w->store, plan, 0);
 	assert_int_equal(request->n_targets, 3);
 	assert_string_equal(request->targets[0]->address, "10.0.0.1");
 	assert_string_equal(request->targets[1]->address, "10.0.0.2");
@@ -256,7 +256,7 @@ static void probes_carry_the_address_and_port_of_their_target(void **state)
 	assert_int_equal(request->targets[2]->port, 5432);
 	assert_true(request->targets[2]->only_if_local);
 	msg_free(&request->base);
-	msg_free(&r->base);
+	msg_free(&plan->base);
 	world_free(w);
 }
 
@@ -292,7 +292,7 @@ static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 		Pb__PortConfig *p =
 			make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, rows[i].host_ip);
 		Pb__Service *s;
-		Pb__NetCheckReply *r;
+		Pb__NetCheckReply *plan;
 		struct store_tx *tx;
 
 		msg_set_str(&p->interface, rows[i].interface);
@@ -303,14 +303,14 @@ static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 		s->spec->replicas = rows[i].replicas;
 		commit(w, tx);
 		store_tx_free(tx);
-		r = make_plan(w, NULL);
-		assert_int_equal(r->n_ports, 1);
-		if (strstr(r->ports[0]->skip_reason, rows[i].reason) == NULL ||
-		    (r->ports[0]->skip_is_failure != 0) != rows[i].is_failure)
-			fail_msg("row %zu: %s", i, r->ports[0]->skip_reason);
-		assert_int_equal(r->nodes[0]->n_probes, 0);
-		assert_string_equal(r->ports[0]->address, "");
-		msg_free(&r->base);
+		plan = make_plan(w, NULL);
+		assert_int_equal(plan->n_ports, 1);
+		if (strstr(plan->ports[0]->skip_reason, rows[i].reason) == NULL ||
+		    (plan->ports[0]->skip_is_failure != 0) != rows[i].is_failure)
+			fail_msg("row %zu: %s", i, plan->ports[0]->skip_reason);
+		assert_int_equal(plan->nodes[0]->n_probes, 0);
+		assert_string_equal(plan->ports[0]->address, "");
+		msg_free(&plan->base);
 		world_free(w);
 	}
 }
@@ -319,7 +319,7 @@ static void the_check_can_be_limited_to_named_services(void **state)
 {
 	struct world *w = world_with_nodes(1, 0);
 	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
-	Pb__NetCheckReply *r;
+	Pb__NetCheckReply *plan;
 	char *unknown_names[] = {(char *)"nothing"};
 
 	(void)state;
@@ -327,16 +327,16 @@ static void the_check_can_be_limited_to_named_services(void **state)
 		    RUNNING_STATE);
 	add_service(w, 11, make_port(81, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
 		    RUNNING_STATE);
-	r = make_plan(w, "s11");
-	assert_int_equal(r->n_ports, 1);
-	assert_int_equal(r->ports[0]->port, 81);
+	plan = make_plan(w, "s11");
+	assert_int_equal(plan->n_ports, 1);
+	assert_int_equal(plan->ports[0]->port, 81);
 	request.services = unknown_names;
 	request.n_services = 1;
-	msg_free(&r->base);
-	r = sw_new(Pb__NetCheckReply);
-	pb__net_check_reply__init(r);
-	assert_int_equal(ctl_plan_net_check(&w->control, &request, r, &w->err), SW_ENOTFOUND);
-	msg_free(&r->base);
+	msg_free(&plan->base);
+	plan = sw_new(Pb__NetCheckReply);
+	pb__net_check_reply__init(plan);
+	assert_int_equal(ctl_plan_net_check(&w->control, &request, plan, &w->err), SW_ENOTFOUND);
+	msg_free(&plan->base);
 	world_free(w);
 }
 
@@ -345,7 +345,7 @@ static void ports_beyond_the_probe_limit_are_skipped(void **state)
 	enum { N_PORTS = PROBE_TARGETS_PER_NODE_MAX / 2 + 1 };
 	struct world *w = world_with_nodes(2, 0);
 	struct store_tx *tx;
-	Pb__NetCheckReply *r;
+	Pb__NetCheckReply *plan;
 	Pb__Service *s;
 
 	(void)state;
@@ -358,14 +358,15 @@ static void ports_beyond_the_probe_limit_are_skipped(void **state)
 			make_port(i, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""));
 	commit(w, tx);
 	store_tx_free(tx);
-	r = make_plan(w, NULL);
-	assert_int_equal(r->n_ports, N_PORTS);
-	for (size_t i = 0; i < r->n_nodes; i++)
-		assert_int_equal(r->nodes[i]->n_probes, PROBE_TARGETS_PER_NODE_MAX);
-	assert_string_equal(r->ports[N_PORTS - 2]->skip_reason, "");
-	assert_non_null(strstr(r->ports[N_PORTS - 1]->skip_reason, "too many ports for one check"));
-	assert_true(r->ports[N_PORTS - 1]->skip_is_failure);
-	msg_free(&r->base);
+	plan = make_plan(w, NULL);
+	assert_int_equal(plan->n_ports, N_PORTS);
+	for (size_t i = 0; i < plan->n_nodes; i++)
+		assert_int_equal(plan->nodes[i]->n_probes, PROBE_TARGETS_PER_NODE_MAX);
+	assert_string_equal(plan->ports[N_PORTS - 2]->skip_reason, "");
+	assert_non_null(
+		strstr(plan->ports[N_PORTS - 1]->skip_reason, "too many ports for one check"));
+	assert_true(plan->ports[N_PORTS - 1]->skip_is_failure);
+	msg_free(&plan->base);
 	world_free(w);
 }
 
@@ -382,7 +383,7 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 						     msg_new(&pb__net_check_reply__descriptor),
 					     *plan_for_all =
 						     msg_new(&pb__net_check_reply__descriptor);
-		int expected = excess > 0 ? SW_ETOOBIG : 0;
+		int expected_rc = excess > 0 ? SW_ETOOBIG : 0;
 		struct store_tx *tx;
 		Pb__Service *s;
 
@@ -391,7 +392,7 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 		while (request->n_services < MAX_SERVICES + excess)
 			msg_add_str(&request->services, &request->n_services, "s10");
 		assert_int_equal(ctl_plan_net_check(&w->control, request, plan_by_name, &w->err),
-				 expected);
+				 expected_rc);
 		tx = store_tx_new(w->store, ++w->now_ms);
 		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
 		for (uint32_t i = 2; i <= MAX_PORTS + excess; i++)
@@ -403,7 +404,7 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 			ctl_plan_net_check(&w->control,
 					   &(Pb__NetCheckRequest)PB__NET_CHECK_REQUEST__INIT,
 					   plan_for_all, &w->err),
-			expected);
+			expected_rc);
 		assert_in_range(plan_for_all->n_ports, MAX_PORTS, MAX_PORTS + 1);
 		world_free(w);
 	}
@@ -413,29 +414,29 @@ static void the_probe_results_for_a_large_cluster_fit_in_one_message(void **stat
 {
 	enum { MANY_NODES = 1000 };
 	struct world *w = world_with_nodes(MANY_NODES, 0);
-	Pb__NetCheckReply *r;
+	Pb__NetCheckReply *plan;
 	size_t total_probes = 0;
 
 	(void)state;
 	for (uint64_t id = 10; id < 60; id++)
 		add_service(w, id, make_port((uint32_t)id, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
 			    1u << 1, RUNNING_STATE);
-	r = make_plan(w, NULL);
-	for (size_t i = 0; i < r->n_nodes; i++) {
-		for (size_t k = 0; k < r->nodes[i]->n_probes; k++) {
+	plan = make_plan(w, NULL);
+	for (size_t i = 0; i < plan->n_nodes; i++) {
+		for (size_t k = 0; k < plan->nodes[i]->n_probes; k++) {
 			Pb__ProbeResult *result = sw_new(Pb__ProbeResult);
 
 			pb__probe_result__init(result);
 			result->outcome = PB__PROBE_OUTCOME__PROBE_FAILED;
 			result->latency_us = 1000000;
 			msg_set_str(&result->error, "Network is unreachable");
-			r->nodes[i]->probes[k]->result = result;
+			plan->nodes[i]->probes[k]->result = result;
 		}
-		total_probes += r->nodes[i]->n_probes;
+		total_probes += plan->nodes[i]->n_probes;
 	}
 	assert_int_equal(total_probes, CTL_TOTAL_PROBES_MAX);
-	assert_in_range(protobuf_c_message_get_packed_size(&r->base), 1, 4 << 20);
-	msg_free(&r->base);
+	assert_in_range(protobuf_c_message_get_packed_size(&plan->base), 1, 4 << 20);
+	msg_free(&plan->base);
 	world_free(w);
 }
 

@@ -1,7 +1,7 @@
 // links: overlay
 /*
  * Tests that the agent periodically compares the kernel's network state with the desired state. It
- * must do so because other programs may change what it has created.
+ * must do so because other programs may change the interfaces and rules that the agent created.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -75,7 +75,7 @@ static void run_until_idle(uv_loop_t *loop)
 	}
 }
 
-static void apply_network_view(struct host_networking *n)
+static void apply_network_view(struct host_networking *net)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Network network = PB__NETWORK__INIT;
@@ -88,7 +88,7 @@ static void apply_network_view(struct host_networking *n)
 	view.network_id = NETWORK_ID;
 	view.version = 1;
 	view.snapshot = true;
-	net_apply_view(n, &view);
+	net_apply_view(net, &view);
 }
 
 static int setup(void **state)
@@ -99,16 +99,16 @@ static int setup(void **state)
 				.underlay_mtu = 1500,
 				.on_applied = net_on_applied};
 	struct sw_error err;
-	struct host_networking *n;
+	struct host_networking *net;
 
 	o.run_dir = mkdtemp(strcpy(fixture.dir, "/tmp/test_net_drift.XXXXXX"));
 	uv_loop_init(&fixture.loop);
-	if (net_open(&fixture.loop, &o, &n, &err) != 0)
+	if (net_open(&fixture.loop, &o, &net, &err) != 0)
 		fail_msg("%s", err.msg);
-	apply_network_view(n);
+	apply_network_view(net);
 	run_until_idle(&fixture.loop);
 	fixture.n_batches = fixture.n_full_checks = 0;
-	*state = n;
+	*state = net;
 	return 0;
 }
 
@@ -120,9 +120,9 @@ static int teardown(void **state)
 }
 
 /* Fires the agent's periodic timer, which normally fires once a second. */
-static void tick(struct host_networking *n)
+static void tick(struct host_networking *net)
 {
-	n->tick_timer.cb(&n->tick_timer);
+	net->tick_timer.cb(&net->tick_timer);
 	run_until_idle(&fixture.loop);
 }
 
@@ -135,22 +135,22 @@ static void the_whole_kernel_state_is_verified_at_least_once_a_minute(void **sta
 
 static void a_failed_load_balancer_update_is_retried_at_the_next_tick(void **state)
 {
-	struct host_networking *n = *state;
+	struct host_networking *net = *state;
 
 	/*
 	 * Stop watching the test machine's firewall, because a change there would make the agent
 	 * submit an extra batch.
 	 */
-	sw_close_fd(&n->nft_generation_fd);
-	n->has_legacy_iptables = false;
-	tick(n);
+	sw_close_fd(&net->nft_generation_fd);
+	net->has_legacy_iptables = false;
+	tick(net);
 	fixture.n_batches = 0;
-	tick(n);
+	tick(net);
 	assert_int_equal(fixture.n_batches, 0);
-	n->rules_need_retry = true;
-	tick(n);
+	net->rules_need_retry = true;
+	tick(net);
 	assert_int_equal(fixture.n_batches, 1);
-	tick(n);
+	tick(net);
 	assert_int_equal(fixture.n_batches, 1);
 }
 

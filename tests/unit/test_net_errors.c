@@ -41,7 +41,7 @@ static void expect_error(int rc, const struct sw_error *err, const char *prefix)
 
 static void a_lack_of_descriptors_is_reported(void **state)
 {
-	char *argv[] = {"true", NULL}, name[IF_NAMESIZE] = "";
+	char *argv[] = {"true", NULL}, interface_name[IF_NAMESIZE] = "";
 	struct rlimit limit;
 	struct rtnetlink *rtnl;
 	struct nat_host_port port = {.published = 80};
@@ -59,7 +59,7 @@ static void a_lack_of_descriptors_is_reported(void **state)
 	rc[2] = nat_probe_port(&port, false, &err[2]);
 	rc[3] = nat_end_stale_flows(&(struct nat_mappings){0}, &err[3]);
 	rc[4] = flows_terminate(&(struct flow_filter){.vip = 1}, 1, &err[4]);
-	rc[5] = find_underlay_mtu(1, name, &mtu, &err[5]);
+	rc[5] = find_underlay_mtu(1, interface_name, &mtu, &err[5]);
 	ipv6_usable = is_ipv6_usable(1500);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 	expect_error(rc[0], &err[0], "open a route netlink socket");

@@ -43,7 +43,7 @@
 #include <cmocka.h>
 
 enum { NODE_SUBNET = 0x0a000000 }; /* 10.0.0.0 */
-enum { MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_BATCHES_PER_LINE = 100 };
+enum { MAX_LIST_LEN = 4, TEXT_MAX = 1 << 20, MAX_BATCHES_PER_LINE = 100 };
 
 struct applier {
 	struct sync_context sync_ctx;
@@ -132,8 +132,8 @@ static void print_ports(const struct sync_batch *batch)
 	for (size_t i = 0; i < batch->n_ingress_ports; i++)
 		print_port(batch->ingress_ports[i].protocol, batch->ingress_ports[i].published,
 			   &batch->ingress_ports[i].binding, "the gate");
-	for (size_t i = 0; i < batch->n_ports; i++) {
-		const struct nat_host_port *p = &batch->ports[i];
+	for (size_t i = 0; i < batch->n_host_ports; i++) {
+		const struct nat_host_port *p = &batch->host_ports[i];
 		sw_autofree char *destination =
 			sw_asprintf("%s:%u", IP_TEXT(p->address), p->target);
 
@@ -409,11 +409,11 @@ static void do_report(char *args)
 static void do_check_kernel(char *args)
 {
 	sw_autostrv char **default_deny_chains = NULL, **missing_features = NULL;
-	sw_autoclose int original_ns = ns_open_current();
+	sw_autoclose int original_ns_fd = ns_open_current();
 
 	(void)args;
 	net_check_kernel(&default_deny_chains, &missing_features);
-	ns_switch_back(original_ns);
+	ns_switch_back(original_ns_fd);
 	assert_null(missing_features);
 	for (size_t i = 0; i < sw_strv_len(default_deny_chains); i++)
 		PRINT("%s drops\n", default_deny_chains[i]);
@@ -544,11 +544,11 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 static void declare_sandbox(char *args, bool keep)
 {
 	const char *id = transcript_next_word(&args), *path;
-	Pb__TaskNetwork networks[MAX_ITEMS];
-	const Pb__TaskNetwork *network_ptrs[MAX_ITEMS] = {networks, networks + 1, networks + 2,
-							  networks + 3};
-	struct net_port ports[MAX_ITEMS];
-	char *dns[MAX_ITEMS];
+	Pb__TaskNetwork networks[MAX_LIST_LEN];
+	const Pb__TaskNetwork *network_ptrs[MAX_LIST_LEN] = {networks, networks + 1, networks + 2,
+							     networks + 3};
+	struct net_port ports[MAX_LIST_LEN];
+	char *dns[MAX_LIST_LEN];
 	struct net_sandbox_spec s = {.task_id = msg_text_parse_id(id),
 				     .networks = network_ptrs,
 				     .has_egress = true,

@@ -14,7 +14,7 @@
 
 /*
  * The IDs of the two tasks. The second is a standalone container, as created by `docker run`. Its
- * name is "00". IDs are written with leading zeros, so that name is also a prefix of both IDs.
+ * name, "00", is also a prefix of both IDs, because IDs are written with leading zeros.
  */
 enum { SERVICE_TASK = 1, STANDALONE_TASK, N_TASKS = STANDALONE_TASK };
 
@@ -142,13 +142,13 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	}
 }
 
-/* Starts a call, and waits until its first message arrives or it ends. */
-static void call_method(struct world *w, int method, const char *text)
+/* Starts a call, and waits until the first reply arrives or the call ends. */
+static void call_method(struct world *w, int method, const char *request_text)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_end = client_on_end};
 	sw_automsg ProtobufCMessage *request =
-		msg_text_read(server_methods[method].request_type, text);
+		msg_text_read(server_methods[method].request_type, request_text);
 	struct rpc_stream *s = rpc_call(w->channel, &server_methods[method], 0, &ops, w);
 
 	sw_buf_reset(&trace);

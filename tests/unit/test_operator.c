@@ -1,7 +1,7 @@
 // links: cli
 /*
  * Tests an operator's contexts. A context is a file that holds a cluster's addresses and the
- * credentials for that cluster. It is kept in the user's configuration folder.
+ * credentials for that cluster. Contexts are kept in the user's configuration folder.
  */
 #include "base/buf.h"
 #include "base/fs.h"

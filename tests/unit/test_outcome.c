@@ -287,7 +287,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct observed_state o = {
+		struct observed_state observed = {
 			.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1};
 		sw_automsg Pb__Service *s = msg_text_read(
 			&pb__service__descriptor, "id: s revision_id: r spec { replicas: 2 }");
@@ -301,16 +301,17 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 				"service_id: s revision_id: r state: TASK_RUNNING "
 				"desired: TASK_RUNNING running_ms: 1 reachable: true");
 			msg_text_edit(tasks[k], rows[i].task_edits[k] ?: "");
-			ordered_map_set(&o.tasks, ordered_map_id_key(k), tasks[k]);
+			ordered_map_set(&observed.tasks, ordered_map_id_key(k), tasks[k]);
 		}
-		outcome = outcome_has_failed(&o, s) ? FAILED : outcome_has_converged(&o, s);
+		outcome = outcome_has_failed(&observed, s) ? FAILED
+							   : outcome_has_converged(&observed, s);
 		if (outcome != rows[i].outcome ||
-		    outcome_count_tasks(&o, s).running != rows[i].n_running)
+		    outcome_count_tasks(&observed, s).n_running != rows[i].n_running)
 			fail_msg("row %zu: outcome %d with %d running", i, outcome,
-				 (int)outcome_count_tasks(&o, s).running);
+				 (int)outcome_count_tasks(&observed, s).n_running);
 		msg_free(&tasks[0]->base);
 		msg_free(&tasks[1]->base);
-		ordered_map_fini(&o.tasks);
+		ordered_map_fini(&observed.tasks);
 	}
 }
 

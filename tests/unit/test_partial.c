@@ -111,8 +111,8 @@ static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 }
 
 /*
- * After a failed write, a new part is opened for the same blob. Later calls on the discarded part
- * must not affect the new one.
+ * After a failed write, the test opens a new part for the same blob. Later calls on the discarded
+ * part must not affect the new one.
  */
 static void a_part_is_discarded_after_a_failed_write(void **state)
 {

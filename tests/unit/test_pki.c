@@ -94,8 +94,8 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 }
 
 /*
- * If a certificate outlived its root, peers would reject it, yet its node would see no reason to
- * renew it.
+ * Peers reject a certificate once its root has expired. If the certificate itself were still valid,
+ * the node would see no reason to renew it.
  */
 static void no_certificate_outlives_its_root(void **state)
 {
@@ -273,7 +273,7 @@ static void a_token_contains_the_root_digest_and_a_secret(void **state)
 	assert_string_not_equal(parsed_digest, root_digest);
 }
 
-/* An impostor sends the genuine root certificate, followed by its own. */
+/* An impostor sends the genuine root certificate, followed by a root of its own. */
 static void a_root_matches_a_token_only_if_it_is_sent_alone(void **state)
 {
 	struct ca_pair *ca = *state;
@@ -322,8 +322,9 @@ static void the_error_says_what_is_wrong_with_a_mistyped_token(void **state)
 
 /*
  * A peer that trusts only the old root (`ca->cert`) accepts a certificate issued by the new root
- * (`ca->other_cert`) if it comes with the cross-signed copy of the new root. The reverse does not
- * hold: a peer that trusts only the new root rejects a certificate issued by the old one.
+ * (`ca->other_cert`) if that certificate comes with the cross-signed copy of the new root. The
+ * reverse does not hold: a peer that trusts only the new root rejects a certificate issued by the
+ * old one.
  */
 static void cross_signing_links_the_new_root_to_the_old_one(void **state)
 {

@@ -8,8 +8,9 @@
  * is the veth pair that connects the gate to the host. In these tests, the gate's end is named
  * "up0" and the host's end is named "xup".
  *
- * Some plans span two namespaces. The host is then the "outer" one and the gate the "inner" one.
- * Likewise, a network's namespace is outer and a container's is inner.
+ * Some plans span two namespaces, called "outer" and "inner". In a plan for the uplink, the host is
+ * outer and the gate is inner. In a plan for a container's interface, the network's namespace is
+ * outer and the container's is inner.
  */
 #include "overlay/plan.h"
 
@@ -137,8 +138,8 @@ static void the_order_of_entries_does_not_matter(void **state)
 	mac_from_ipv4(ADDR_A, neighs[1].mac);
 	neighs[0].mac[0] = 6; /* a wrong MAC address */
 	plan_net_changes(&desired, &actual, &p);
-	assert_int_equal(p.n_steps,
-			 3); /* add two forwarding entries, and correct the neighbour entry */
+	/* The steps add two forwarding entries, and correct the neighbour entry. */
+	assert_int_equal(p.n_steps, 3);
 	assert_int_equal(p.steps[2].op, PLAN_PUT_NEIGH);
 	assert_int_equal(p.steps[2].address, ADDR_B);
 	plan_fini(&p);
@@ -245,8 +246,9 @@ static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 }
 
 /*
- * The pair's inner end is in a sandbox (a container's network namespace). The pair is broken if its
- * outer end is missing or if its inner end has the wrong index.
+ * A veth pair connects a sandbox (a container's network namespace) to a network. The inner end is
+ * in the sandbox. The pair is broken if its outer end is missing or if its inner end has the wrong
+ * index.
  */
 static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **state)
 {
@@ -284,7 +286,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 
 static void foreign_routes_are_left_alone(void **state)
 {
-	/* The first subnet, 172.18.0.0/16, is already used by docker_gwbridge. */
+	/* The subnet of `with_conflict`, 172.18.0.0/16, is already used by docker_gwbridge. */
 	struct host_net_config with_conflict = {
 		.gateway = 0xac120001, .prefix_len = 16, .interface_to_gate = "xup"};
 	struct host_net_config without_conflict = {

@@ -76,14 +76,14 @@ static struct kernel_link *add_link(struct netns_state *s, const char *name,
 static void remove_link(struct netns_state *s, const char *name)
 {
 	struct kernel_link *l = find_link(s, name);
-	size_t n = 0;
+	size_t n_kept = 0;
 
 	if (l == NULL)
 		return;
 	for (size_t i = 0; i < s->n_addrs; i++)
 		if (s->addrs[i].index != l->index)
-			s->addrs[n++] = s->addrs[i];
-	s->n_addrs = n;
+			s->addrs[n_kept++] = s->addrs[i];
+	s->n_addrs = n_kept;
 	if (l->kind == LINK_KIND_VXLAN)
 		s->n_fdb = s->n_neighs = 0;
 	*l = s->links[--s->n_links];
@@ -149,11 +149,11 @@ static void remove_link_or_pair(struct netns_state *outer, struct netns_state *i
 	const struct kernel_link *l = netns_state_find_link(outer, name) != NULL
 					      ? netns_state_find_link(outer, name)
 					      : netns_state_find_link(inner, name);
-	bool veth = l != NULL && l->kind == LINK_KIND_VETH;
+	bool is_veth = l != NULL && l->kind == LINK_KIND_VETH;
 
 	remove_link(outer, name);
 	remove_link(inner, name);
-	for (size_t i = 0; veth && i < SW_COUNT(fixture.interfaces); i++) {
+	for (size_t i = 0; is_veth && i < SW_COUNT(fixture.interfaces); i++) {
 		char inner_name[PLAN_NAME_SIZE];
 
 		snprintf(inner_name, sizeof inner_name, "eth%zu", i);
@@ -318,7 +318,8 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	/*
 	 * A second round is needed because the first does not assign an address to the host's end
 	 * of the veth pair. Every plan repeats the steps that add routes, rules and neighbours, so
-	 * those are not printed again. plan_invalidates_netns_state is true for all other steps.
+	 * those are not printed again. They are the only steps for which
+	 * plan_invalidates_netns_state returns false.
 	 */
 	for (size_t i = 0; i < remaining.n_steps; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};

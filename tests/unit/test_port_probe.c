@@ -109,7 +109,7 @@ static void each_kind_of_response_has_the_expected_outcome(void **state)
 
 /* A listener with a full queue. It silently drops new connections, as a firewall would. */
 struct black_hole {
-	int fd, queued_fds[4];
+	int fd, client_fds[4];
 	unsigned port;
 };
 
@@ -121,17 +121,17 @@ static void black_hole_open(struct black_hole *hole)
 	hole->fd = bind_loopback(SOCK_STREAM, &hole->port);
 	addr.sin_port = htons((uint16_t)hole->port);
 	assert_int_equal(listen(hole->fd, 0), 0);
-	for (size_t i = 0; i < SW_COUNT(hole->queued_fds); i++) {
-		hole->queued_fds[i] =
+	for (size_t i = 0; i < SW_COUNT(hole->client_fds); i++) {
+		hole->client_fds[i] =
 			socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-		(void)connect(hole->queued_fds[i], (struct sockaddr *)&addr, sizeof addr);
+		(void)connect(hole->client_fds[i], (struct sockaddr *)&addr, sizeof addr);
 	}
 }
 
 static void black_hole_close(const struct black_hole *hole)
 {
-	for (size_t i = 0; i < SW_COUNT(hole->queued_fds); i++)
-		close(hole->queued_fds[i]);
+	for (size_t i = 0; i < SW_COUNT(hole->client_fds); i++)
+		close(hole->client_fds[i]);
 	close(hole->fd);
 }
 

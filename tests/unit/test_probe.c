@@ -25,10 +25,10 @@ static struct fixture {
 	struct sw_rand rand;
 	struct probes *probes;
 	struct task tasks[N_TASKS];
-	unsigned n_checks_started, n_reports; /* calls to rt_exec and to task_report_health */
-	char health_text[512];                /* from the last report */
-	rt_exec_done_fn on_check_done;        /* the callback of the check that started last */
-	void *check_ctx;                      /* that check's task, to be passed to on_check_done */
+	unsigned n_checks_started, n_health_reports; /* calls to rt_exec and task_report_health */
+	char health_text[512];                       /* from the last report */
+	rt_exec_done_fn on_check_done;               /* the callback of the latest check */
+	void *check_ctx; /* that check's task, passed to on_check_done */
 } fixtures[3], *fixture;
 
 /* ---- stubs for the container runtime and the tasks ---- */
@@ -72,7 +72,7 @@ void task_report_health(struct task *t, const char *text)
 {
 	(void)t;
 	snprintf(fixture->health_text, sizeof fixture->health_text, "%s", text);
-	fixture->n_reports++;
+	fixture->n_health_reports++;
 }
 
 /* ---- the tests ---- */
@@ -109,7 +109,7 @@ static void the_number_of_concurrent_checks_is_limited(void **state)
 	(void)state;
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT);
 	fixture->on_check_done(&success, fixture->check_ctx);
-	assert_int_equal(fixture->n_reports, 1);
+	assert_int_equal(fixture->n_health_reports, 1);
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT + 1);
 }
 
@@ -145,7 +145,7 @@ static void cancelling_a_check_makes_room_for_another(void **state)
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT);
 	probes_stop_for_task(fixture->probes, fixture->check_ctx); /* stops checking that task */
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT + 1);
-	assert_int_equal(fixture->n_reports, 0);
+	assert_int_equal(fixture->n_health_reports, 0);
 }
 
 int main(void)

@@ -2,8 +2,8 @@
 // with: lib/registry.c
 /*
  * Tests how an image is pulled from other nodes (peers) that disconnect, send corrupt data, or
- * both. The nodes are fakes. Each test specifies how they fail, and they count the bytes that they
- * send. A "part file" holds a partly downloaded layer on disk.
+ * both. The nodes are fakes that count the bytes they send. Each test specifies how the nodes
+ * fail. A "part file" holds a partly downloaded layer on disk.
  */
 #include "base/buf.h"
 #include "base/digest.h"

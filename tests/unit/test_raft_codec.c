@@ -178,12 +178,12 @@ static void damaged_configurations_are_refused(void **state)
 		assert_false(consensus_conf_is_valid(conf, n));
 	}
 	/* Try addresses of every length. The first member's address begins at offset 17. */
-	for (size_t n = 0; n <= CONSENSUS_MAX_ADDRESS_LEN + 1; n++) {
+	for (size_t address_len = 0; address_len <= CONSENSUS_MAX_ADDRESS_LEN + 1; address_len++) {
 		encode_raft_conf("V", conf);
 		memset(conf + 17, 0, 4);
-		memset(conf + 17, 'a', n);
-		assert_int_equal(consensus_conf_is_valid(conf, 19 + n),
-				 n > 0 && n <= CONSENSUS_MAX_ADDRESS_LEN);
+		memset(conf + 17, 'a', address_len);
+		assert_int_equal(consensus_conf_is_valid(conf, 19 + address_len),
+				 address_len > 0 && address_len <= CONSENSUS_MAX_ADDRESS_LEN);
 	}
 	for (size_t n = 0; n <= 20; n++) /* one_voter is 20 bytes plus padding */
 		assert_int_equal(consensus_conf_is_valid(one_voter, n), n == 20);

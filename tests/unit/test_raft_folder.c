@@ -110,9 +110,8 @@ static int teardown(void **state)
 }
 
 /*
- * Queues a write of one log entry for each letter, all in term 3. Each queued write has a sequence
- * number, which consensus_disk_durable_seq returns once the write is durable. Here that number is
- * `first_index`.
+ * Queues a write of one log entry for each letter, all in term 3. `first_index` also serves as the
+ * write's sequence number, so consensus_disk_durable_seq returns it once the write is durable.
  */
 static void append_entries(uint64_t first_index, const char *letters)
 {
@@ -129,7 +128,7 @@ static void append_entries(uint64_t first_index, const char *letters)
 /*
  * Queues a snapshot that covers the log up to entry 10. If `from_leader` is set, it is installed as
  * if the leader had sent it. Otherwise it is taken locally, and entries 9 and up stay in the log.
- * `meta.conf` is the Raft configuration, which lists the members.
+ * The `conf` field is the Raft configuration, which lists the members.
  */
 static void queue_snapshot(bool from_leader)
 {

@@ -110,7 +110,7 @@ static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct propagation *prop = propagation_new(w->store);
+	struct propagation *propagation = propagation_new(w->store);
 
 	(void)state;
 	add_running_task(tx, 11, 1);
@@ -121,27 +121,27 @@ static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state
 		if (node_is_down)
 			((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state =
 				PB__NODE_STATE__NODE_DOWN;
-		propagation_reset(prop);
-		propagation_set_applied_index(prop, 1, w->log_index);
-		propagation_run(prop, tx, 1, MAX_EDITS);
+		propagation_reset(propagation);
+		propagation_set_applied_index(propagation, 1, w->log_index);
+		propagation_run(propagation, tx, 1, MAX_EDITS);
 		assert_int_equal(
 			((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable,
 			node_is_down);
 		store_tx_free(tx);
 	}
-	propagation_free(prop);
+	propagation_free(propagation);
 	world_free(w);
 }
 
 /* Calls propagation_run at the time `mono_ms`, and returns whether that ended the task's wait. */
-static bool is_wait_over_at(struct world *w, struct propagation *prop, uint64_t task_id,
+static bool is_wait_over_at(struct world *w, struct propagation *propagation, uint64_t task_id,
 			    uint64_t mono_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *t;
 	bool ended;
 
-	propagation_run(prop, tx, mono_ms, MAX_EDITS);
+	propagation_run(propagation, tx, mono_ms, MAX_EDITS);
 	t = store_tx_get(tx, PB__KIND__KIND_TASK, task_id);
 	ended = t->reachable || t->may_stop;
 	store_tx_free(tx);
@@ -164,7 +164,7 @@ static void a_node_must_confirm_only_while_it_has_an_active_task(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world *w = world_new();
 		struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-		struct propagation *prop = propagation_new(w->store);
+		struct propagation *propagation = propagation_new(w->store);
 		struct store_change change = {.kind = PB__KIND__KIND_TASK, .id = 12};
 		Pb__Task changed_task;
 
@@ -172,15 +172,15 @@ static void a_node_must_confirm_only_while_it_has_an_active_task(void **state)
 		add_running_task(tx, 12, 2);
 		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->state = rows[i].before;
 		assert_int_equal(commit(w, tx), 0);
-		propagation_reset(prop);
+		propagation_reset(propagation);
 		changed_task = *store_task(w->store, 12);
 		changed_task.state = rows[i].after;
 		change.old = store_get(w->store, PB__KIND__KIND_TASK, 12);
 		change.new = (const struct store_object *)&changed_task;
-		propagation_on_change(prop, &change, w->log_index + 1);
-		propagation_set_applied_index(prop, 1, w->log_index);
-		assert_int_equal(is_wait_over_at(w, prop, 11, 1), !rows[i].must_wait);
-		propagation_free(prop);
+		propagation_on_change(propagation, &change, w->log_index + 1);
+		propagation_set_applied_index(propagation, 1, w->log_index);
+		assert_int_equal(is_wait_over_at(w, propagation, 11, 1), !rows[i].must_wait);
+		propagation_free(propagation);
 		world_free(w);
 	}
 }
@@ -190,23 +190,23 @@ static void a_wait_times_out_after_ten_seconds(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct propagation *prop = propagation_new(w->store);
+	struct propagation *propagation = propagation_new(w->store);
 
 	(void)state;
 	add_running_task(tx, 11, 1);
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
-	assert_int_equal(propagation_ms_until_due(prop, 0), UINT64_MAX);
-	propagation_reset(prop);
-	assert_int_equal(propagation_ms_until_due(prop, 500), 0);
-	assert_false(is_wait_over_at(w, prop, 11, 500));
-	assert_int_equal(propagation_ms_until_due(prop, 600), 9900);
-	assert_false(is_wait_over_at(w, prop, 11, 10499));
-	assert_true(is_wait_over_at(w, prop, 11, 10500));
-	assert_int_equal(propagation_ms_until_due(prop, 10501), 0);
+	assert_int_equal(propagation_ms_until_due(propagation, 0), UINT64_MAX);
+	propagation_reset(propagation);
+	assert_int_equal(propagation_ms_until_due(propagation, 500), 0);
+	assert_false(is_wait_over_at(w, propagation, 11, 500));
+	assert_int_equal(propagation_ms_until_due(propagation, 600), 9900);
+	assert_false(is_wait_over_at(w, propagation, 11, 10499));
+	assert_true(is_wait_over_at(w, propagation, 11, 10500));
+	assert_int_equal(propagation_ms_until_due(propagation, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	/* Both waits are over, but only one task may be edited. */
-	propagation_run(prop, tx, 10500, 1);
+	propagation_run(propagation, tx, 10500, 1);
 	assert_int_equal(store_tx_change_count(tx), 1);
 	store_tx_free(tx);
 
@@ -215,14 +215,14 @@ static void a_wait_times_out_after_ten_seconds(void **state)
 	add_running_task(tx, 13, 1);
 	assert_int_equal(commit(w, tx), 0);
 	propagation_on_change(
-		prop,
+		propagation,
 		&(struct store_change){.kind = PB__KIND__KIND_TASK,
 				       .id = 13,
 				       .new = store_get(w->store, PB__KIND__KIND_TASK, 13)},
 		w->log_index);
-	assert_false(is_wait_over_at(w, prop, 13, 3000));
-	assert_int_equal(propagation_ms_until_due(prop, 3000), 7500);
-	propagation_free(prop);
+	assert_false(is_wait_over_at(w, propagation, 13, 3000));
+	assert_int_equal(propagation_ms_until_due(propagation, 3000), 7500);
+	propagation_free(propagation);
 	world_free(w);
 }
 
@@ -230,39 +230,40 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct propagation *prop = propagation_new(w->store);
+	struct propagation *propagation = propagation_new(w->store);
 	struct store_change change = {.kind = PB__KIND__KIND_NODE, .id = 2};
 
 	(void)state;
 	add_running_task(tx, 11, 1);
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
-	propagation_reset(prop);
+	propagation_reset(propagation);
 	/*
 	 * propagation_set_applied_index returns true only if the index has changed.
 	 */
-	assert_true(propagation_set_applied_index(prop, 2, 7));
+	assert_true(propagation_set_applied_index(propagation, 2, 7));
 	change.old = change.new = store_get(w->store, PB__KIND__KIND_NODE, 2);
-	propagation_on_change(prop, &change, w->log_index);
-	propagation_on_change(prop, &(struct store_change){.kind = PB__KIND__KIND_EVENT, .id = 2},
+	propagation_on_change(propagation, &change, w->log_index);
+	propagation_on_change(propagation,
+			      &(struct store_change){.kind = PB__KIND__KIND_EVENT, .id = 2},
 			      w->log_index);
-	assert_false(propagation_set_applied_index(prop, 2, 7));
+	assert_false(propagation_set_applied_index(propagation, 2, 7));
 	change.new = NULL;
-	propagation_on_change(prop, &change, w->log_index);
-	assert_true(propagation_set_applied_index(prop, 2, 7));
+	propagation_on_change(propagation, &change, w->log_index);
+	assert_true(propagation_set_applied_index(propagation, 2, 7));
 
 	/* A removed node does not have to confirm, even if its task is still in the store. */
-	propagation_on_elected(prop);
-	propagation_set_applied_index(prop, 1, w->log_index);
+	propagation_on_elected(propagation);
+	propagation_set_applied_index(propagation, 1, w->log_index);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
-	propagation_run(prop, tx, 1, MAX_EDITS);
+	propagation_run(propagation, tx, 1, MAX_EDITS);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 12))->may_stop);
 	store_tx_free(tx);
-	propagation_free(prop);
+	propagation_free(propagation);
 	world_free(w);
 }
 
@@ -270,7 +271,7 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	struct propagation *prop = propagation_new(w->store);
+	struct propagation *propagation = propagation_new(w->store);
 
 	(void)state;
 	add_running_task(tx, 11, 1);
@@ -280,10 +281,10 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 		PB__TASK_STATE__TASK_SHUTDOWN;
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state = PB__NODE_STATE__NODE_DOWN;
 	assert_int_equal(commit(w, tx), 0);
-	propagation_reset(prop);
-	assert_false(is_wait_over_at(w, prop, 12, 1));
-	assert_true(is_wait_over_at(w, prop, 13, 1));
-	propagation_free(prop);
+	propagation_reset(propagation);
+	assert_false(is_wait_over_at(w, propagation, 12, 1));
+	assert_true(is_wait_over_at(w, propagation, 13, 1));
+	propagation_free(propagation);
 	world_free(w);
 }
 

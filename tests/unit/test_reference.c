@@ -1,7 +1,7 @@
 // links: image
 /*
  * Tests the parsers for image names (also called references) and for JSON documents such as
- * manifests. They are checked against upstream test cases, taken from the Go package
+ * manifests. The parsers are checked against upstream test cases, taken from the Go package
  * distribution/reference and from the OCI image specification. This file also tests how the paths
  * in a layer are normalized.
  */
@@ -82,9 +82,9 @@ static void names_are_normalized(void **state)
 }
 
 /*
- * Two sets of cases are not run. refs/match.json covers name patterns, which test_image_name.c
- * tests. oci/chainid.json does not apply because we identify layers by diff ID, and never compute
- * chain IDs.
+ * Two sets of cases are not run here:
+ * - refs/match.json, because name patterns are tested in test_image_name.c;
+ * - oci/chainid.json, because we identify layers by diff ID and never compute chain IDs.
  */
 
 /*

@@ -68,26 +68,26 @@ static void respond(int fd, const char *request)
 {
 	bool is_mirror = strstr(request, "Host: 127.0.0.1") != NULL;
 	bool has_mirror_token = strstr(request, "Bearer mirror-secret") != NULL;
-	sw_autofree char *text = NULL;
+	sw_autofree char *response = NULL;
 
 	if (sw_skip_prefix(request, "GET /token") != NULL) {
-		text = sw_strdup(
+		response = sw_strdup(
 			"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 25\r\n\r\n"
 			"{\"token\":\"mirror-secret\"}");
 	} else if (is_mirror && !has_mirror_token) {
-		text = sw_asprintf(
+		response = sw_asprintf(
 			"HTTP/1.1 401 Unauthorized\r\nConnection: close\r\nContent-Length: 0\r\n"
 			"WWW-Authenticate: Bearer realm=\"http://127.0.0.1:%u/token\"\r\n\r\n",
 			server.port);
 	} else {
-		text = sw_strdup(
+		response = sw_strdup(
 			"HTTP/1.1 404 Not Found\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
 		atomic_fetch_add(
 			is_mirror ? &server.n_mirror_requests : &server.n_registry_requests, 1);
 		if (!is_mirror && has_mirror_token)
 			atomic_store(&server.token_leaked, true);
 	}
-	(void)!send(fd, text, strlen(text), MSG_NOSIGNAL);
+	(void)!send(fd, response, strlen(response), MSG_NOSIGNAL);
 }
 
 static void *server_thread(void *arg)

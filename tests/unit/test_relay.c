@@ -1,7 +1,7 @@
 // links: base
 /*
  * Tests the relay, which reads from a file descriptor and offers the data to a callback. If the
- * callback refuses the data, the relay holds it until relay_resume is called.
+ * callback refuses, the relay holds the data until relay_resume is called.
  *
  * The relay also writes to the descriptor. If relay_write has to queue data, it returns false, and
  * the relay later reports that the queue has drained. No data may be lost when one side is slower
@@ -131,7 +131,7 @@ static void data_is_queued_until_the_socket_is_writable(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *payload = sw_alloc(LARGE_SIZE), *received = sw_alloc(LARGE_SIZE + 1);
-	size_t total = 0;
+	size_t total_read = 0;
 	ssize_t n = 1;
 
 	memset(payload, 'x', LARGE_SIZE);
@@ -140,11 +140,11 @@ static void data_is_queued_until_the_socket_is_writable(void **state)
 	assert_false(relay_is_drained(&f->relay));
 	relay_end_writing(&f->relay);
 	while (n != 0 && !f->timed_out) { /* read until EOF, which must come after all the data */
-		n = read(f->peer_fd, received + total, LARGE_SIZE + 1 - total);
-		total += n > 0 ? (size_t)n : 0;
+		n = read(f->peer_fd, received + total_read, LARGE_SIZE + 1 - total_read);
+		total_read += n > 0 ? (size_t)n : 0;
 		uv_run(&f->loop, UV_RUN_NOWAIT);
 	}
-	assert_int_equal(total, LARGE_SIZE);
+	assert_int_equal(total_read, LARGE_SIZE);
 	assert_memory_equal(payload, received, LARGE_SIZE);
 	assert_true(f->drained);
 }
@@ -175,14 +175,15 @@ static void later_writes_do_not_overtake_queued_ones(void **state)
 	sw_autofree char *zeros = sw_alloc(LARGE_SIZE), *received = sw_alloc(LARGE_SIZE + 1);
 
 	for (int round = 0; round < 2; round++) {
-		ssize_t total, n;
+		ssize_t total_read, n;
 
 		assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
-		total = read(f->peer_fd, received, LARGE_SIZE);
+		total_read = read(f->peer_fd, received, LARGE_SIZE);
 		assert_false(relay_write(&f->relay, "x", 1));
-		for (; total <= LARGE_SIZE; total += n) {
+		for (; total_read <= LARGE_SIZE; total_read += n) {
 			uv_run(&f->loop, UV_RUN_NOWAIT);
-			n = read(f->peer_fd, received + total, (size_t)(LARGE_SIZE + 1 - total));
+			n = read(f->peer_fd, received + total_read,
+				 (size_t)(LARGE_SIZE + 1 - total_read));
 			assert_true(n > 0);
 		}
 		assert_int_equal(received[LARGE_SIZE], 'x');
@@ -248,7 +249,7 @@ static void a_pipe_is_drained_and_closed_without_further_callbacks(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
-	ssize_t total = 0, n;
+	ssize_t total_read = 0, n;
 	int ends[2];
 
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
@@ -257,11 +258,11 @@ static void a_pipe_is_drained_and_closed_without_further_callbacks(void **state)
 	relay_end_writing(&f->relay);
 	assert_true(relay_write(&f->relay, "late", 4));
 	while ((n = read(ends[0], zeros, LARGE_SIZE)) > 0) {
-		total += n;
+		total_read += n;
 		uv_run(&f->loop, UV_RUN_NOWAIT);
 	}
 	close(ends[0]);
-	assert_int_equal(total, LARGE_SIZE);
+	assert_int_equal(total_read, LARGE_SIZE);
 	assert_true(f->closed);
 	assert_false(f->drained || f->got_eof);
 }

@@ -73,11 +73,11 @@ static void a_slow_reader_throttles_the_sender(void **state)
 	run_until(w, &w->n_client_messages, 1);
 	rpc_stream_pause(s, true);
 	do
-		sent_before = w->flood_messages_sent;
+		sent_before = w->n_flood_messages_sent;
 	while (uv_run(&w->loop, UV_RUN_NOWAIT) != 0 &&
-	       (w->refused_sends == 0 || sent_before != w->flood_messages_sent));
-	assert_true(w->refused_sends > 0);
-	assert_true(w->flood_messages_sent < FLOOD_COUNT);
+	       (w->n_refused_sends == 0 || sent_before != w->n_flood_messages_sent));
+	assert_true(w->n_refused_sends > 0);
+	assert_true(w->n_flood_messages_sent < FLOOD_COUNT);
 	assert_int_equal(w->n_ended_client_calls, 0);
 	rpc_stream_pause(s, false);
 	run_until(w, &w->n_ended_client_calls, 1);
@@ -86,7 +86,7 @@ static void a_slow_reader_throttles_the_sender(void **state)
 	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);
 }
 
-/* If a caller sends one message at a time, on_writable tells it when to send the next. */
+/* A caller can send one message at a time by waiting for on_writable after each message. */
 static void a_sender_can_ask_to_be_notified_when_its_queue_is_empty(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
@@ -585,7 +585,7 @@ static void timeouts_are_parsed_and_status_texts_are_percent_encoded(void **stat
 		{"5x", 0},
 		{"99999999H", RPC_MAX_TIMEOUT_MS},
 	};
-	char *p;
+	char *status_text;
 	uint64_t ms;
 
 	(void)state;
@@ -596,34 +596,34 @@ static void timeouts_are_parsed_and_status_texts_are_percent_encoded(void **stat
 			timeouts[i].ms != 0);
 		assert_int_equal(ms, timeouts[i].ms);
 	}
-	p = grpc_message_encode("50% \n\xc3\xa4~");
-	assert_string_equal(p, "50%25 %0A%C3%A4~");
-	free(p);
-	p = grpc_message_decode("50%25 %0A%C3%A4%zz%4", 20);
-	assert_string_equal(p, "50% \n\xc3\xa4%zz%4");
-	free(p);
+	status_text = grpc_message_encode("50% \n\xc3\xa4~");
+	assert_string_equal(status_text, "50%25 %0A%C3%A4~");
+	free(status_text);
+	status_text = grpc_message_decode("50%25 %0A%C3%A4%zz%4", 20);
+	assert_string_equal(status_text, "50% \n\xc3\xa4%zz%4");
+	free(status_text);
 }
 
 static void messages_are_framed(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(1000);
-	const void *p;
+	const void *payload;
 	struct sw_error err;
-	size_t offset = 0, n;
+	size_t offset = 0, len;
 
 	(void)state;
-	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 0);
+	assert_int_equal(frame_next(&b, &offset, 10, &payload, &len, &err), 0);
 	assert_true(frame_append_packed(&b, "hello", 5));
 	assert_true(frame_append_packed(&b, "", 0));
 	assert_true(frame_append_packed(&b, "01234567890", 11));
-	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 1);
-	assert_int_equal(n, 5);
-	assert_memory_equal(p, "hello", 5);
-	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 1);
-	assert_int_equal(n, 0);
-	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), SW_ETOOBIG);
+	assert_int_equal(frame_next(&b, &offset, 10, &payload, &len, &err), 1);
+	assert_int_equal(len, 5);
+	assert_memory_equal(payload, "hello", 5);
+	assert_int_equal(frame_next(&b, &offset, 10, &payload, &len, &err), 1);
+	assert_int_equal(len, 0);
+	assert_int_equal(frame_next(&b, &offset, 10, &payload, &len, &err), SW_ETOOBIG);
 	b.data[offset] = 1; /* the flag for a compressed message */
-	assert_int_equal(frame_next(&b, &offset, 100, &p, &n, &err), SW_EUNSUPP);
+	assert_int_equal(frame_next(&b, &offset, 100, &payload, &len, &err), SW_EUNSUPP);
 	sw_buf_fini(&b);
 }
 

@@ -464,26 +464,26 @@ static struct rpc_stream *watch_health(struct world *w, const char *service, int
 
 static void a_health_watch_is_updated_only_when_a_known_service_changes_state(void **state)
 {
-	static int known_status, unknown_status;
+	static int known_service_status, unknown_service_status;
 	struct world *w = start_server_and_channel(state, PKI_OU_VIEWER);
-	struct rpc_stream *s = watch_health(w, "test.T", &known_status);
+	struct rpc_stream *s = watch_health(w, "test.T", &known_service_status);
 
-	watch_health(w, "test.U", &unknown_status);
+	watch_health(w, "test.U", &unknown_service_status);
 	rpc_server_set_serving(w->server, true);
 	rpc_server_set_serving(w->server, false);
 	/* Two round trips give all pending messages time to arrive. */
 	check_health(w, "");
 	check_health(w, "");
 	assert_int_equal(s->n_received, 2);
-	assert_int_equal(unknown_status,
+	assert_int_equal(unknown_service_status,
 			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 
 	/* A watcher that has fallen too far behind is cancelled. */
 	for (int i = 0; i < RPC_QUEUE_BYTES / RPC_FRAME_PREFIX_BYTES; i++)
 		rpc_server_set_serving(w->server, i % 2);
-	RUN_UNTIL(known_status == SW_ECANCELED);
+	RUN_UNTIL(known_service_status == SW_ECANCELED);
 	rpc_server_set_serving(w->server, true);
-	s = watch_health(w, "", &known_status);
+	s = watch_health(w, "", &known_service_status);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, NULL, NULL);
 	rpc_stream_pause(s, true);
 	RUN_UNTIL(s->got_trailers);

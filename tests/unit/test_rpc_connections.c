@@ -310,14 +310,16 @@ static void a_node_certificate_must_contain_a_node_id(void **state)
 static void rechecking_admission_does_not_extend_the_grace_period(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *ca = NULL, *ca_key = NULL;
+	sw_autofree char *new_ca = NULL, *new_ca_key = NULL;
 	sw_autoclose int idle_client_fd = -1;
 
 	start_server(w);
 	REOPEN_CHANNEL(.keepalive_ms = DAY_MS);
 	start_held_call(w);
-	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	assert_int_equal(rpc_tls_renew(w->unanswered_stream->conn->tls, ca, ca_key, ca, NULL), 0);
+	assert_int_equal(pki_new_root("cluster1", &new_ca, &new_ca_key, NULL), 0);
+	assert_int_equal(
+		rpc_tls_renew(w->unanswered_stream->conn->tls, new_ca, new_ca_key, new_ca, NULL),
+		0);
 	/* This client connects from 127.0.0.1, but never starts a TLS handshake. */
 	idle_client_fd = connect_from_loopback(w, /* last_octet */ 1);
 	RUN_UNTIL(w->server->n_conns == 2);
@@ -353,11 +355,12 @@ static void each_kind_of_refusal_gives_the_expected_error(void **state)
 static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *ca = NULL, *ca_key = NULL, *cross_signed_root = NULL;
+	sw_autofree char *new_ca = NULL, *new_ca_key = NULL, *cross_signed_root = NULL;
 
-	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	assert_int_equal(pki_cross_sign(ca, w->ca, w->ca_key, &cross_signed_root, NULL), 0);
-	struct credentials creds = make_credentials(ca, ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
+	assert_int_equal(pki_new_root("cluster1", &new_ca, &new_ca_key, NULL), 0);
+	assert_int_equal(pki_cross_sign(new_ca, w->ca, w->ca_key, &cross_signed_root, NULL), 0);
+	struct credentials creds =
+		make_credentials(new_ca, new_ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
 	sw_autofree char *cert = creds.cert, *key = creds.key,
 			 *chain = sw_asprintf("%s%s", cert, cross_signed_root);
 
@@ -365,7 +368,7 @@ static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connect
 	REOPEN_CHANNEL(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	call_and_expect(w, UNARY, SW_EAUTH, "does not trust our certificate");
 	REOPEN_CHANNEL(.tls = rpc_tls_new(chain, key, w->ca, NULL));
-	assert_int_equal(rpc_tls_renew(start_held_call(w)->conn->tls, cert, key, ca, NULL), 0);
+	assert_int_equal(rpc_tls_renew(start_held_call(w)->conn->tls, cert, key, new_ca, NULL), 0);
 	advance_clock(w, 20000);
 	expect_calls_ended(w, 2, SW_ECANCELED, "the root CA was rotated");
 	RUN_UNTIL(w->n_ended_server_calls == 1);

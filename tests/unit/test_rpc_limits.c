@@ -26,7 +26,7 @@ static void an_address_over_its_limit_loses_its_oldest_silent_connection(void **
 	fds[0] = connect_from_loopback(w, /* last_octet */ 2);
 	fds[1] = connect_from_loopback(w, /* last_octet */ 3);
 	assert_int_equal(write(fds[1], "\x16", 1), 1); /* the first byte of a TLS handshake */
-	RUN_UNTIL(w->server->n_conns == 2 && newest_conn(w->server)->received_data);
+	RUN_UNTIL(w->server->n_conns == 2 && newest_conn(w->server)->has_received_data);
 	for (size_t i = 2; i < SW_COUNT(fds); i++) {
 		RUN_UNTIL(w->server->n_conns == i);
 		fds[i] = connect_from_loopback(w, /* last_octet */ 3);
@@ -74,9 +74,9 @@ static void the_oldest_connection_is_evicted_only_if_none_is_silent(void **state
 	for (int i = 0; i < 1024; i++) {
 		snprintf(address, sizeof address, "10.0.0.%d:1", i % 200);
 		conns[i] = add_conn(w, address);
-		conns[i]->received_data = i != 500;
+		conns[i]->has_received_data = i != 500;
 	}
-	add_conn(w, "10.0.0.1:2")->received_data = true;
+	add_conn(w, "10.0.0.1:2")->has_received_data = true;
 	assert_true(conns[500]->dead && !conns[0]->dead);
 	add_conn(w, "10.0.0.1:3");
 	assert_true(conns[0]->dead);

@@ -18,11 +18,11 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	struct store_tx *tx = store_tx_new(s, 1);
 	static char text[100000];
 	Pb__TaskStatus reported_status = PB__TASK_STATUS__INIT, *sanitized_status;
-	uint64_t index = 0;
+	uint64_t log_index = 0;
 
 	(void)state;
 	add_service_and_task(tx, ASSIGNED_NODE);
-	commit_to_store(s, &index, tx);
+	commit_to_store(s, &log_index, tx);
 	memset(text, 'x', sizeof text - 1);
 	reported_status.task_id = TASK_ID;
 	reported_status.message = text;

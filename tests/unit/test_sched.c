@@ -72,13 +72,13 @@ static void constraints_are_parsed_and_matched(void **state)
 	json_decref(root);
 }
 
-static void set_labels(const json_t *object, Pb__KeyValue ***kv, size_t *n)
+static void set_labels(const json_t *object, Pb__KeyValue ***kv, size_t *n_labels)
 {
 	const char *key;
 	json_t *v;
 
 	json_object_foreach ((json_t *)object, key, v) {
-		msg_kv_set(kv, n, key, json_string_value(v));
+		msg_kv_set(kv, n_labels, key, json_string_value(v));
 	}
 }
 
@@ -273,12 +273,12 @@ static void watcher_on_change(void *arg, const struct store_change *c, uint64_t 
 static void commit(struct fixture *f, struct store_tx *tx)
 {
 	struct sw_error err = {0};
-	uint8_t *p;
-	size_t n = store_tx_pack(tx, &p);
+	uint8_t *packed;
+	size_t packed_len = store_tx_pack(tx, &packed);
 
-	if (store_apply(f->store, ++f->last_index, p, n, &err) != 0)
+	if (store_apply(f->store, ++f->last_index, packed, packed_len, &err) != 0)
 		fail_msg("%s", err.msg);
-	free(p);
+	free(packed);
 	store_tx_free(tx);
 }
 
@@ -677,7 +677,7 @@ static void a_generic_resource_belongs_to_one_task(void **state)
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, second_id), 0);
 	set_task_state(&f, first_id, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
-		       false);
+		       /* moving */ false);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, second_id), 1);
 	fixture_fini(&f);
@@ -725,7 +725,7 @@ static void a_stopping_task_counts_for_less_than_a_running_one(void **state)
 	fixture_init(&f, test_case);
 	for (int i = 0; i < 2; i++)
 		set_task_state(&f, add_one_task(&f, 1), PB__TASK_STATE__TASK_SHUTDOWN,
-			       PB__TASK_STATE__TASK_RUNNING, false);
+			       PB__TASK_STATE__TASK_RUNNING, /* moving */ false);
 	add_one_task(&f, 2);
 	next_id = add_one_task(&f, 0);
 	run_scheduler(&f);
@@ -748,7 +748,7 @@ static void a_moving_task_does_not_count_towards_max_replicas(void **state)
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 0);
 	set_task_state(&f, first_id, PB__TASK_STATE__TASK_RUNNING, PB__TASK_STATE__TASK_RUNNING,
-		       true);
+		       /* moving */ true);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 1);
 	fixture_fini(&f);
@@ -774,12 +774,12 @@ static void freed_resources_go_to_a_waiting_task(void **state)
 	next_id = add_one_task(&f, 0);
 	run_scheduler(&f);
 	set_task_state(&f, first_id, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_RUNNING,
-		       false);
+		       /* moving */ false);
 	run_scheduler(&f);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 0);
 	set_task_state(&f, first_id, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
-		       false);
+		       /* moving */ false);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 1);
 	fixture_fini(&f);

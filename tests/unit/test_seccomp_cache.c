@@ -125,15 +125,15 @@ static int probe_getppid_arguments(const char *bpf_base64)
 	struct sock_filter *instructions = sw_unbase64(bpf_base64, &n_bytes);
 	struct sock_fprog prog = {.len = (unsigned short)(n_bytes / sizeof *instructions),
 				  .filter = instructions};
-	int refused = 0;
+	int refused_mask = 0;
 
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
 	    prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &prog) != 0)
 		return -1;
 	for (long value = 4; value <= 6; value++)
-		refused = refused << 1 |
-			  (syscall(SYS_getppid, 0L, 0L, value) == -1 && errno == EPERM);
-	return refused;
+		refused_mask = refused_mask << 1 |
+			       (syscall(SYS_getppid, 0L, 0L, value) == -1 && errno == EPERM);
+	return refused_mask;
 }
 
 static void each_comparison_operator_is_applied_to_the_specified_argument(void **state)

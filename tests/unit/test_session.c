@@ -27,8 +27,8 @@ struct manager {
 	unsigned n_hellos, n_sessions_ended, n_statuses, n_heartbeats, n_acks, n_certs_issued;
 	unsigned refusals_left;    /* how many more certificate requests to refuse */
 	char last_ack[40];         /* "NETWORK_ID: VERSION", followed by the error if any */
-	uint64_t version_in_hello; /* the last assignment version that the node received */
-	Pb__TaskState last_state;
+	uint64_t version_in_hello; /* the highest assignment version that the node has seen */
+	Pb__TaskState last_task_state;
 	Pb__NodeRole role; /* the role for which certificates are issued */
 };
 
@@ -69,7 +69,7 @@ static void manager_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		manager->n_acks++;
 	}
 	for (size_t i = 0; i < m->n_statuses; i++) {
-		manager->last_state = m->statuses[i]->state;
+		manager->last_task_state = m->statuses[i]->state;
 		manager->n_statuses++;
 	}
 }
@@ -98,7 +98,7 @@ static void manager_on_new_session(struct rpc_stream *s, const ProtobufCMessage 
 static void manager_on_cert_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;
-	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
+	Pb__IssueReply reply = PB__ISSUE_REPLY__INIT;
 	struct manager *manager = arg;
 	struct sw_error err;
 	sw_autofree char *cert = NULL;
@@ -116,9 +116,9 @@ static void manager_on_cert_request(struct rpc_stream *s, const ProtobufCMessage
 			 manager->role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
 			 cluster_id, DAY_MS, &cert, &err),
 		0);
-	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
+	reply.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	manager->n_certs_issued++;
-	rpc_stream_reply(s, &r.base);
+	rpc_stream_reply(s, &reply.base);
 }
 
 static const struct rpc_method manager_methods[] = {
@@ -286,12 +286,12 @@ static void only_the_latest_queued_status_is_sent_on_connecting(void **state)
 	report_status(node, PB__TASK_STATE__TASK_RUNNING);
 	session_start(node->session);
 	run_until(*state, &node->manager.n_statuses, 1);
-	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_RUNNING);
+	assert_int_equal(node->manager.last_task_state, PB__TASK_STATE__TASK_RUNNING);
 	rpc_stream_cancel(node->manager.stream);
 	run_until(*state, &node->n_times_attached, 2); /* the session reconnects by itself */
 	report_status(node, PB__TASK_STATE__TASK_COMPLETE);
 	run_until(*state, &node->manager.n_statuses, 2);
-	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_COMPLETE);
+	assert_int_equal(node->manager.last_task_state, PB__TASK_STATE__TASK_COMPLETE);
 	assert_int_equal(node_stop(node), 0);
 }
 
@@ -369,6 +369,7 @@ static void the_session_sends_network_acks_and_the_node_description(void **state
 	session_send_network_ack(node->session, 5, 4, NULL);
 	run_until(*state, &node->manager.n_acks, 1);
 	assert_string_equal(node->manager.last_ack, "5: 4");
+	/* An acknowledgement that reports an error carries version 0. */
 	sw_fail(&err, SW_EIO, " no VXLAN");
 	session_send_network_ack(node->session, 5, 6, &err);
 	run_until(*state, &node->manager.n_acks, 2);

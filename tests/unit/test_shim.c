@@ -121,7 +121,7 @@ static int fake_runtime_main(int argc, char **argv)
 	sw_autofree char *path = sw_asprintf("%s/script", bundle), *script = NULL;
 	sw_autofree char *start_fifo = sw_asprintf("%s/start", bundle);
 	struct sw_error err;
-	char pid[16];
+	char pid_text[16];
 	pid_t child;
 
 	if (sw_read_file(path, MAX_TEXT_SIZE, &script, NULL, &err) != 0)
@@ -138,9 +138,9 @@ static int fake_runtime_main(int argc, char **argv)
 		close(open(start_fifo, O_RDONLY));
 		run_script(script);
 	}
-	snprintf(pid, sizeof pid, "%d", (int)child);
-	return sw_write_file_nosync(option_value(argc, argv, "--pid-file"), pid, strlen(pid), 0600,
-				    &err);
+	snprintf(pid_text, sizeof pid_text, "%d", (int)child);
+	return sw_write_file_nosync(option_value(argc, argv, "--pid-file"), pid_text,
+				    strlen(pid_text), 0600, &err);
 }
 
 /* ---- the tests, which play the role of the agent ---- */
@@ -266,19 +266,19 @@ static int count_lines_slowly(const char *fifo)
 {
 	sw_autoclose int fd = open(fifo, O_RDONLY);
 	char chunk[4096];
-	int lines = 0;
+	int n_lines = 0;
 
 	unlink(fifo);
 	fcntl(fd, F_SETPIPE_SZ, (int)sizeof chunk);
 	for (ssize_t n; (n = read(fd, chunk, sizeof chunk)) > 0; usleep(40 * 1000))
 		while (n-- > 0)
-			lines += chunk[n] == '\n';
-	return lines;
+			n_lines += chunk[n] == '\n';
+	return n_lines;
 }
 
 static void the_end_of_the_output_is_not_lost_if_the_disk_is_slow(void **state)
 {
-	enum { LINES = 100 };
+	enum { N_LINES = 100 };
 	sw_autofree char *fifo = sw_asprintf("%s/log", fixture.dir);
 	struct sw_buf script = SW_BUF_INIT(MAX_TEXT_SIZE);
 	pid_t reader_pid;
@@ -289,12 +289,12 @@ static void the_end_of_the_output_is_not_lost_if_the_disk_is_slow(void **state)
 	reader_pid = fork();
 	if (reader_pid == 0)
 		_exit(count_lines_slowly(fifo));
-	for (int i = 0; i < LINES; i++)
+	for (int i = 0; i < N_LINES; i++)
 		sw_buf_addf(&script, "out %01000d\n", i);
 	run_container(sw_buf_str(&script), "log_files=2");
 	sw_buf_fini(&script);
 	assert_int_equal(waitpid(reader_pid, &status, 0), reader_pid);
-	assert_int_equal(WEXITSTATUS(status), LINES);
+	assert_int_equal(WEXITSTATUS(status), N_LINES);
 }
 
 static void death_by_signal_is_distinguished_from_a_normal_exit(void **state)

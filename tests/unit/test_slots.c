@@ -3,9 +3,10 @@
  * Tests how the leader manages a service's tasks: when it first creates them (depends_on), when it
  * replaces them, and which ones it removes when the service is scaled down.
  *
- * new_service creates a service called "web". count_running counts the running tasks of "web" on
- * one node, or on all nodes if the node ID is 0. set_reservations sets the memory and CPU that
- * "web" reserves, and returns the service's task spec.
+ * These helpers come from leader_fixture.h:
+ * - new_service creates a service called "web".
+ * - count_running counts the running tasks of "web" on one node, or on all if the node ID is 0.
+ * - set_reservations sets the memory and CPU that "web" reserves, and returns its task spec.
  */
 #include "tests/unit/leader_fixture.h"
 
@@ -23,7 +24,7 @@ static void make_room_for_tasks(struct world *w, uint64_t n)
 }
 
 /* Makes each task of "web" reserve 100 bytes of memory. */
-static void add_reservation(struct world *w)
+static void reserve_memory_for_web(struct world *w)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
@@ -73,7 +74,7 @@ static void a_dependency_is_met_once_all_replicas_are_running(void **state)
 	(void)state;
 	make_room_for_tasks(w, 1);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
-	add_reservation(w);
+	reserve_memory_for_web(w);
 	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_STARTED);
 	run_for_ms(w, 500);
 	assert_int_equal(count_running(w, 0), 1);
@@ -110,7 +111,7 @@ static void scaling_down_removes_pending_tasks_first(void **state)
 	(void)state;
 	make_room_for_tasks(w, 2);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
-	add_reservation(w);
+	reserve_memory_for_web(w);
 	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, 0), 2);
 	scale_web(w, 2);

@@ -92,7 +92,10 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, &err), 0);
 }
 
-/* After the truncation, the second chunk looks like an empty final chunk. */
+/*
+ * The truncation leaves only SEAL_OVERHEAD bytes of the second chunk, which is exactly the size of
+ * an empty final chunk.
+ */
 static void a_snapshot_that_is_truncated_just_after_a_chunk_is_refused(void **state)
 {
 	enum { MAGIC_BYTES = 8, CHUNK_BYTES = 1 << 20 };

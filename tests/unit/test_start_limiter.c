@@ -43,13 +43,13 @@ static void permits_are_limited_in_number_and_granted_in_order(void **state)
 
 static void the_limit_is_four_permits_per_processor_with_a_minimum_of_eight(void **state)
 {
-	static const unsigned rows[][2] = {{1, 8}, {3, 12}, {16, 64}}; /* processors, permits */
+	static const unsigned cases[][2] = {{1, 8}, {3, 12}, {16, 64}}; /* processors, permits */
 	struct start_limiter limiter;
 
 	(void)state;
-	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-		start_limiter_init(&limiter, rows[i][0]);
-		assert_int_equal(limiter.limit, rows[i][1]);
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		start_limiter_init(&limiter, cases[i][0]);
+		assert_int_equal(limiter.limit, cases[i][1]);
 	}
 }
 

@@ -157,10 +157,10 @@ static void a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix(void **state
 	store_free(s);
 }
 
-static void ids_win_over_names_and_a_prefix_matches_even_its_highest_id(void **state)
+static void ids_win_over_names_and_a_prefix_covers_its_whole_range_of_ids(void **state)
 {
-	enum { HIGHEST_ID = 2 * 36 - 1 }; /* the highest ID that starts with 000000000001 */
-	struct store *s = store_with_service(HIGHEST_ID, "web");
+	enum { LAST_ID_WITH_PREFIX = 2 * 36 - 1 }; /* the last ID with the prefix 000000000001 */
+	struct store *s = store_with_service(LAST_ID_WITH_PREFIX, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
 	const struct store_object *object;
 
@@ -168,17 +168,20 @@ static void ids_win_over_names_and_a_prefix_matches_even_its_highest_id(void **s
 	assert_int_equal(
 		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
 		0);
-	store_tx_create(tx, PB__KIND__KIND_SERVICE,
-			new_service(HIGHEST_ID - 1, sw_id_format(HIGHEST_ID).text));
-	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(HIGHEST_ID, HIGHEST_ID, 0));
+	store_tx_create(
+		tx, PB__KIND__KIND_SERVICE,
+		new_service(LAST_ID_WITH_PREFIX - 1, sw_id_format(LAST_ID_WITH_PREFIX).text));
+	store_tx_create(tx, PB__KIND__KIND_TASK,
+			new_task(LAST_ID_WITH_PREFIX, LAST_ID_WITH_PREFIX, 0));
 	assert_int_equal(commit(s, tx), 0);
 	assert_int_equal(
 		store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
 		SW_EINVAL);
 	assert_int_equal(store_find_by_id_or_name(s, PB__KIND__KIND_SERVICE,
-						  sw_id_format(HIGHEST_ID).text, &object, NULL),
+						  sw_id_format(LAST_ID_WITH_PREFIX).text, &object,
+						  NULL),
 			 0);
-	assert_int_equal(object->id, HIGHEST_ID);
+	assert_int_equal(object->id, LAST_ID_WITH_PREFIX);
 	/* Tasks have no names. */
 	assert_int_equal(
 		store_find_by_id_or_name(s, PB__KIND__KIND_TASK, "000000000001", &object, NULL), 0);
@@ -210,21 +213,21 @@ static void tasks_are_found_by_service_and_node(void **state)
 	for (uint64_t i = 1; i <= 300; i++)
 		store_tx_create(tx, PB__KIND__KIND_TASK, new_task(i, 7 + i % 2, i % 3));
 	assert_int_equal(commit(s, tx), 0);
-	size_t n = 0;
-	for (const Pb__Task *t; (t = store_next_service_task(s, 8, &it)) != NULL; n++)
+	size_t n_tasks = 0;
+	for (const Pb__Task *t; (t = store_next_service_task(s, 8, &it)) != NULL; n_tasks++)
 		assert_int_equal(t->id % 2, 1);
-	assert_int_equal(n, 150);
+	assert_int_equal(n_tasks, 150);
 	it = (struct store_iter){0};
-	for (n = 0; store_next_node_task(s, 0, &it) != NULL; n++)
+	for (n_tasks = 0; store_next_node_task(s, 0, &it) != NULL; n_tasks++)
 		;
-	assert_int_equal(n, 100);
+	assert_int_equal(n_tasks, 100);
 	tx = store_tx_new(s, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 3))->node_id = 2;
 	assert_int_equal(commit(s, tx), 0);
 	it = (struct store_iter){0};
-	for (n = 0; store_next_node_task(s, 0, &it) != NULL; n++)
+	for (n_tasks = 0; store_next_node_task(s, 0, &it) != NULL; n_tasks++)
 		;
-	assert_int_equal(n, 99);
+	assert_int_equal(n_tasks, 99);
 	store_free(s);
 }
 
@@ -467,16 +470,16 @@ static size_t pack_row_with_unknown_field(uint8_t **ret, int kind)
 	uint8_t unknown_field[] = {0x80, 0x7d, 0x2a}; /* field 2000, a varint: 42 */
 	Pb__Service *service = new_service(9, "future");
 	uint8_t *object;
-	size_t n_object = msg_pack(&service->base, &object), n;
+	size_t object_size = msg_pack(&service->base, &object), n;
 	Pb__Command c = PB__COMMAND__INIT;
 	Pb__Row row = PB__ROW__INIT, *rows[] = {&row};
 
 	msg_free(&service->base);
-	object = sw_realloc(object, n_object + sizeof unknown_field);
-	memcpy(object + n_object, unknown_field, sizeof unknown_field);
+	object = sw_realloc(object, object_size + sizeof unknown_field);
+	memcpy(object + object_size, unknown_field, sizeof unknown_field);
 	row.kind = (Pb__Kind)kind;
 	row.id = 9;
-	row.object = (ProtobufCBinaryData){n_object + sizeof unknown_field, object};
+	row.object = (ProtobufCBinaryData){object_size + sizeof unknown_field, object};
 	c.level = LEVEL_FIRST;
 	c.n_rows = 1;
 	c.rows = rows;
@@ -705,7 +708,7 @@ int main(void)
 		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
 		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
 		cmocka_unit_test(a_reference_is_an_id_a_name_or_an_unambiguous_id_prefix),
-		cmocka_unit_test(ids_win_over_names_and_a_prefix_matches_even_its_highest_id),
+		cmocka_unit_test(ids_win_over_names_and_a_prefix_covers_its_whole_range_of_ids),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),

@@ -132,7 +132,7 @@ static void start_serving_at(const struct helper *h, struct in6_addr address, ui
  */
 static void connect_repeatedly(int command_fd, int reply_fd)
 {
-	struct pollfd p = {.fd = command_fd, .events = POLLIN};
+	struct pollfd command_poll = {.fd = command_fd, .events = POLLIN};
 	/* A lost SYN counts as a failure, because the timeout expires before it is resent. */
 	struct timeval timeout = {.tv_usec = 900000};
 	struct sockaddr_in6 addr;
@@ -140,7 +140,7 @@ static void connect_repeatedly(int command_fd, int reply_fd)
 
 	if (read(command_fd, &addr, sizeof addr) != sizeof addr)
 		return;
-	while (poll(&p, 1, 0) == 0) {
+	while (poll(&command_poll, 1, 0) == 0) {
 		int fd = socket(AF_INET6, SOCK_STREAM, 0);
 
 		setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
@@ -225,7 +225,7 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 
 /**
  * Fails the test if connections fail in two consecutive runs of count_failures. One failed run is
- * tolerated, because if the kernel stalls for a second, the client sees a timeout.
+ * tolerated, because a one-second kernel stall is enough to make the client time out.
  */
 static void expect_no_failures(struct fixture *f, struct in6_addr address, uint16_t port,
 			       void (*change)(struct fixture *f, void *arg, unsigned round),

@@ -279,14 +279,14 @@ static void do_write_stderr(char *args)
 static void do_read_stdin(char *args)
 {
 	static char text[1 << 16];
-	ssize_t n, total = 0;
+	ssize_t n, total_bytes = 0;
 
 	/* Wait for the input, since a terminal does not deliver it immediately. */
 	poll(&(struct pollfd){stdio_fds[STDIO_IN], POLLIN, 0}, 1, -1);
 	for ((void)args; (n = read(stdio_fds[STDIO_IN], text, sizeof text)) > 0;
 	     script_run_until_idle())
-		total += n;
-	script_print("read %zd bytes%s", total, n == 0 ? " and the end of input" : "");
+		total_bytes += n;
+	script_print("read %zd bytes%s", total_bytes, n == 0 ? " and the end of input" : "");
 }
 
 static void do_close_stdio(char *args)
@@ -345,16 +345,16 @@ static void do_append_to_log(char *args)
 
 static void do_count_leaks(char *args)
 {
-	static int baseline;
+	static int n_open_before;
 	int n_open = 0;
 
 	do_close_stdio(args);
 	for (int fd = 0; fd < MAX_FD; fd++)
 		n_open += fcntl(fd, F_GETFD) >= 0;
-	if (baseline != 0)
-		script_print("%d open files, %u active handles", n_open - baseline,
+	if (n_open_before != 0)
+		script_print("%d open files, %u active handles", n_open - n_open_before,
 			     script_loop.active_handles);
-	baseline = n_open;
+	n_open_before = n_open;
 }
 
 /* Each comment gives the command's arguments, if it has any, and then what the command does. */

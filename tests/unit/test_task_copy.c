@@ -2,7 +2,7 @@
 /*
  * Tests the data and the status that a caller receives when it copies files out of a container. The
  * agent runs the program swarm-tar to pack the files; here, a child process of the test stands in
- * for it. The test fixture is `struct world`, from rpc_fixture.h.
+ * for swarm-tar. The test fixture is `struct world`, from rpc_fixture.h.
  */
 #include "agent/call/call.h"
 #include "base/process.h"
@@ -45,13 +45,13 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	if (*ret != 0)
 		return 0;
 	alarm(TEST_TIMEOUT_MS / 1000); /* in case the test fails and the writes block forever */
-	for (size_t total = 0; total < archive_size;) {
+	for (size_t total_written = 0; total_written < archive_size;) {
 		static const char block[65536];
-		size_t remaining = archive_size - total;
+		size_t remaining = archive_size - total_written;
 		ssize_t written =
 			write(fds[1], block, remaining < sizeof block ? remaining : sizeof block);
 
-		total += written > 0 ? (size_t)written : 0;
+		total_written += written > 0 ? (size_t)written : 0;
 	}
 	if (error_text != NULL)
 		(void)!write(fds[2], error_text, strlen(error_text));

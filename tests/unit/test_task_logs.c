@@ -14,7 +14,7 @@ static const uint64_t node_id = 9;
 
 static struct {
 	/* A pointer to one of these paths also serves as the task's `struct rt_container *`. */
-	char log_path[MAX_TASKS][80];
+	char log_paths[MAX_TASKS][80];
 	size_t count;
 	bool all_ended;
 	/*
@@ -47,7 +47,7 @@ void tasks_for_each_container(const struct tasks *unused,
 		t.slot = (uint32_t)i + 1;
 		a.task = &t;
 		a.service_name = (char *)"web";
-		cb(&a, (const struct rt_container *)tasks.log_path[i], arg);
+		cb(&a, (const struct rt_container *)tasks.log_paths[i], arg);
 	}
 }
 
@@ -65,7 +65,7 @@ bool tasks_is_task_finished(const struct tasks *unused, uint64_t task_id)
 
 static void write_line(size_t task_index, const char *text)
 {
-	FILE *f = fopen(tasks.log_path[task_index], "a");
+	FILE *f = fopen(tasks.log_paths[task_index], "a");
 
 	assert_non_null(f);
 	fprintf(f, "2026-12-17T10:00:00.000000000Z stdout F %s\n", text);
@@ -77,7 +77,7 @@ static size_t add_task(const char *dir, unsigned n_lines)
 {
 	size_t i = tasks.count++;
 
-	snprintf(tasks.log_path[i], sizeof tasks.log_path[i], "%s/%zu", dir, i);
+	snprintf(tasks.log_paths[i], sizeof tasks.log_paths[i], "%s/%zu", dir, i);
 	for (unsigned k = 1; k <= n_lines; k++) {
 		char text[20];
 
@@ -261,11 +261,11 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	tasks.count = 1;
 	tasks.all_ended = true;
 	run_until(w, &received.n_lines, 4);
-	assert_true(is_file_open(tasks.log_path[0]));
-	assert_false(is_file_open(tasks.log_path[1]));
+	assert_true(is_file_open(tasks.log_paths[0]));
+	assert_false(is_file_open(tasks.log_paths[1]));
 	rpc_stream_set_ops(s, NULL, NULL);
 	rpc_stream_cancel(s);
-	while (is_file_open(tasks.log_path[0]))
+	while (is_file_open(tasks.log_paths[0]))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
@@ -279,7 +279,7 @@ static void skipping_many_damaged_lines_does_not_block_the_loop(void **state)
 	FILE *f;
 
 	assert_non_null(mkdtemp(dir));
-	f = fopen(tasks.log_path[add_task(dir, 0)], "w");
+	f = fopen(tasks.log_paths[add_task(dir, 0)], "w");
 	assert_non_null(f);
 	for (int i = 0; i < 2000; i++)
 		fprintf(f, "%999s\n", "not a record");

@@ -459,7 +459,8 @@ static void *keep_taking_the_locale_lock(void *arg)
 
 /*
  * If the unpacker is forked while another thread holds the locale lock, the child inherits that
- * lock in the locked state. Unless the child calls exec, it may wait for that lock forever.
+ * lock in the locked state. The child may then wait for the lock forever, unless it calls exec
+ * first.
  */
 static void the_unpacker_cannot_deadlock_on_locks_held_by_other_threads(void **state)
 {

@@ -429,7 +429,7 @@ static void tasks_move_to_a_node_that_returns(void **state)
 }
 
 /*
- * A task stays where it is if it does not fit on the less loaded node. Rebalancing must never
+ * A task is not moved to a less loaded node that has no room for it. Rebalancing must never
  * reduce the number of running replicas.
  */
 static void rebalancing_ignores_full_nodes(void **state)
@@ -463,7 +463,7 @@ static void rebalancing_ignores_full_nodes(void **state)
  * Reports the given status for the first running task of the new revision, and lets the leader
  * process the report.
  */
-static void report_status_of_new_task(struct world *w, Pb__TaskState state, uint32_t restarts)
+static void report_status_of_new_task(struct world *w, Pb__TaskState state, uint32_t n_restarts)
 {
 	struct store_iter it = {0};
 	const Pb__Task *t = store_next_service_task(w->store, web_service_id(w), &it);
@@ -476,7 +476,7 @@ static void report_status_of_new_task(struct world *w, Pb__TaskState state, uint
 	assert_non_null(t);
 	s.task_id = t->id;
 	s.state = state;
-	s.restarts = restarts;
+	s.restarts = n_restarts;
 	leader_record_status(w->leader, t->node_id, &s);
 	w->now_ms += 300; /* the leader batches reports of restarts */
 	for (uint64_t id = 1; id <= N_NODES; id++)

@@ -90,20 +90,20 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 {
 	struct world *w = setup_old_cluster();
 	struct store_tx *tx;
-	int64_t due_ms;
+	int64_t due_at_ms;
 
 	(void)state;
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_supported_level(w, id, NEW_LEVEL);
-	due_ms = upgrade_due_at_ms(w->store);
+	due_at_ms = upgrade_due_at_ms(w->store);
 	/* The leader never sleeps for longer than LIVENESS_MAX_TICK_INTERVAL_MS. */
-	assert_int_equal(leader_ms_until_next_pass(w->leader, due_ms - 60000, w->now_ms),
+	assert_int_equal(leader_ms_until_next_pass(w->leader, due_at_ms - 60000, w->now_ms),
 			 LIVENESS_MAX_TICK_INTERVAL_MS);
-	assert_int_equal(leader_ms_until_next_pass(w->leader, due_ms - 7, w->now_ms), 7);
-	assert_int_equal(leader_ms_until_next_pass(w->leader, due_ms + 1, w->now_ms), 0);
+	assert_int_equal(leader_ms_until_next_pass(w->leader, due_at_ms - 7, w->now_ms), 7);
+	assert_int_equal(leader_ms_until_next_pass(w->leader, due_at_ms + 1, w->now_ms), 0);
 	/* The leader's reconciliation pass has nothing to change until the level is due to rise. */
-	assert_null(leader_compute_pass(w->leader, due_ms - 1, w->now_ms));
-	tx = leader_compute_pass(w->leader, due_ms, w->now_ms);
+	assert_null(leader_compute_pass(w->leader, due_at_ms - 1, w->now_ms));
+	tx = leader_compute_pass(w->leader, due_at_ms, w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(cluster_level(w), NEW_LEVEL);

@@ -69,13 +69,14 @@ static void long_lines_and_excess_groups_are_ignored(void **state)
 	/* The first line is one byte too long; the second just fits. */
 	sw_autofree char *long_passwd_text =
 		sw_asprintf("a:x:1:1:%04088d\na:x:2:2:%04087d\n", 0, 0);
-	sw_auto(sw_buf) struct sw_buf groups = SW_BUF_INIT(1 << 16);
+	sw_auto(sw_buf) struct sw_buf long_group_text = SW_BUF_INIT(1 << 16);
 	struct rt_user u;
 
 	(void)state;
 	for (int gid = 1; gid <= 1025; gid++)
-		sw_buf_addf(&groups, "g:x:%d:a\n", gid);
-	assert_int_equal(rt_user_resolve("a", NULL, long_passwd_text, groups.data, &u, NULL), 0);
+		sw_buf_addf(&long_group_text, "g:x:%d:a\n", gid);
+	assert_int_equal(
+		rt_user_resolve("a", NULL, long_passwd_text, long_group_text.data, &u, NULL), 0);
 	assert_int_equal(u.uid, 2);
 	assert_int_equal(u.n_groups, 1024);
 	rt_user_fini(&u);

@@ -25,7 +25,7 @@
 static void volume_options_are_checked_before_mounting(void **state)
 {
 	static const struct {
-		const char *option1, *option2, *option3, *message;
+		const char *option1, *option2, *option3, *expected_error;
 	} cases[] = {
 		{NULL, NULL, NULL, NULL},
 		{"type=tmpfs", NULL, NULL, NULL},
@@ -46,9 +46,9 @@ static void volume_options_are_checked_before_mounting(void **state)
 		struct sw_error err = {0};
 		int rc = vol_options_check(options, &err);
 
-		assert_int_equal(rc == 0, cases[i].message == NULL);
-		if (cases[i].message != NULL)
-			assert_non_null(strstr(err.msg, cases[i].message));
+		assert_int_equal(rc == 0, cases[i].expected_error == NULL);
+		if (cases[i].expected_error != NULL)
+			assert_non_null(strstr(err.msg, cases[i].expected_error));
 	}
 }
 
@@ -252,7 +252,7 @@ static void volume_names_are_limited_to_255_characters(void **state)
 static void populating_handles_missing_folders_conflicts_and_deep_trees(void **state)
 {
 	static const struct {
-		const char *script, *message; /* `message` is NULL on success */
+		const char *script, *expected_error; /* `expected_error` is NULL on success */
 	} rows[] = {
 		{"mkdir to", NULL},
 		{"mkdir to; : >from", NULL},
@@ -270,9 +270,10 @@ static void populating_handles_missing_folders_conflicts_and_deep_trees(void **s
 		struct sw_error err;
 
 		assert_int_equal(chdir(mkdtemp(dir)) ?: system(rows[i].script), 0);
-		assert_int_equal(vol_populate("to", "from", &err) == 0, rows[i].message == NULL);
-		if (rows[i].message != NULL)
-			assert_non_null(strstr(err.msg, rows[i].message));
+		assert_int_equal(vol_populate("to", "from", &err) == 0,
+				 rows[i].expected_error == NULL);
+		if (rows[i].expected_error != NULL)
+			assert_non_null(strstr(err.msg, rows[i].expected_error));
 		assert_int_equal(system("rm -rf from to") ?: chdir("/") ?: rmdir(dir), 0);
 	}
 }

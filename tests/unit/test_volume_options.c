@@ -147,7 +147,7 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 }
 
 /* If the options were lost in a power failure, the volume would turn into an empty local folder. */
-static void the_options_of_a_new_volume_are_synced(void **state)
+static void the_options_of_a_new_volume_are_synced_to_disk(void **state)
 {
 	char dir[] = "/tmp/test_volume_options.XXXXXX";
 	sw_autofree char *path = NULL;
@@ -195,7 +195,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(options_are_translated_into_mount_flags_and_data),
 		cmocka_unit_test(a_failed_mount_reports_its_reason_and_is_undone),
-		cmocka_unit_test(the_options_of_a_new_volume_are_synced),
+		cmocka_unit_test(the_options_of_a_new_volume_are_synced_to_disk),
 		cmocka_unit_test(an_unresponsive_file_server_does_not_block_removals),
 	};
 

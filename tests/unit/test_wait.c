@@ -497,7 +497,7 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 
 static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 {
-	const Pb__Kind kind = PB__KIND__KIND_SERVICE;
+	const Pb__Kind service_kind = PB__KIND__KIND_SERVICE;
 	struct test_service web, db;
 	uint64_t started_ms = fake_now_ms;
 
@@ -509,23 +509,24 @@ static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 	assert_int_equal(run_script(PB__KIND__KIND_STACK, SCRIPT({SYNC, NULL})), 0);
 	assert_int_equal(fake.request.stack_id, 5);
 	assert_int_equal(fake.request.service_id, 0);
-	assert_int_equal(
-		run_script(kind, SCRIPT({PUT, &web.service}, {SYNC, NULL}, {DELETE, &web.service})),
-		0);
+	assert_int_equal(run_script(service_kind, SCRIPT({PUT, &web.service}, {SYNC, NULL},
+							 {DELETE, &web.service})),
+			 0);
 	assert_int_equal(fake.script->action, END);
 	assert_int_equal(fake.request.stack_id, 0);
 	assert_int_equal(fake.request.service_id, 5);
 	assert_int_equal(fake_now_ms, started_ms);
-	assert_int_equal(run_script(kind, SCRIPT({PUT, &web.service}, {SYNC, NULL}, {BREAK, NULL},
-						 {SYNC, NULL})),
+	assert_int_equal(run_script(service_kind, SCRIPT({PUT, &web.service}, {SYNC, NULL},
+							 {BREAK, NULL}, {SYNC, NULL})),
 			 0);
 	assert_int_equal(
-		run_script(kind, SCRIPT({PUT, &db.service}, {PUT, &web.service}, {SYNC, NULL},
-					{TICK, NULL}, {DELETE, &db.service}, {DELETE, &web.task})),
+		run_script(service_kind,
+			   SCRIPT({PUT, &db.service}, {PUT, &web.service}, {SYNC, NULL},
+				  {TICK, NULL}, {DELETE, &db.service}, {DELETE, &web.task})),
 		SW_ETIMEOUT);
 	assert_string_equal(fake.err.msg, "web is still being removed");
 	assert_string_equal(fake.printed, "");
-	assert_int_equal(run_script(kind, SCRIPT({INTERRUPT, NULL})), 0);
+	assert_int_equal(run_script(service_kind, SCRIPT({INTERRUPT, NULL})), 0);
 	assert_int_equal(fake.exit_status, EXIT_INTERRUPTED);
 }
 

@@ -1,7 +1,7 @@
 // links: cli
 /*
  * Tests how the CLI waits until a draining node has no running tasks. The CLI follows the tasks
- * through a watch stream, which starts with a snapshot of the existing tasks. The client is
+ * through a watch stream, which starts with a snapshot of the existing tasks. The RPC client is
  * simulated.
  */
 #include "base/backoff.h"

@@ -56,13 +56,13 @@ static void assert_refused(const char *text, const char *expected_first_line)
 	assert_string_equal(messages, expected_first_line);
 }
 
-/* Returns `n` copies of `line`, followed by `suffix`. */
-static char *repeat(const char *line, size_t n, const char *suffix)
+/* Returns `n` copies of `text`, followed by `suffix`. */
+static char *repeat(const char *text, size_t n, const char *suffix)
 {
 	struct sw_buf b = SW_BUF_INIT(2 * YAML_BYTES_MAX);
 
 	while (n-- > 0)
-		sw_buf_add_str(&b, line);
+		sw_buf_add_str(&b, text);
 	sw_buf_add_str(&b, suffix);
 	return sw_buf_take(&b);
 }

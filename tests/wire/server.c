@@ -265,7 +265,7 @@ int main(int argc, char **argv)
 {
 	const struct rpc_method_table tables[] = {{methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
-	struct rpc_server *s;
+	struct rpc_server *server;
 	struct rpc_tls *tls;
 	struct sw_error err;
 	uv_loop_t loop;
@@ -275,15 +275,15 @@ int main(int argc, char **argv)
 		return 2;
 	uv_loop_init(&loop);
 	tls = make_tls(argv[1]);
-	s = rpc_server_new(&loop, &options);
-	if (rpc_server_listen_tls(s, "127.0.0.1:0", tls, &err) != 0)
+	server = rpc_server_new(&loop, &options);
+	if (rpc_server_listen_tls(server, "127.0.0.1:0", tls, &err) != 0)
 		die(&err);
 	rpc_tls_unref(tls);
 	uv_pipe_init(&loop, &stdin_pipe, 0);
 	uv_pipe_open(&stdin_pipe, 0);
-	stdin_pipe.data = s;
+	stdin_pipe.data = server;
 	uv_read_start((uv_stream_t *)&stdin_pipe, stdin_on_alloc, stdin_on_read);
-	printf("port %d\n", rpc_server_port(s));
+	printf("port %d\n", rpc_server_port(server));
 	fflush(stdout);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	return uv_loop_close(&loop) == 0 ? 0 : 3;

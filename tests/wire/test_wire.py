@@ -187,12 +187,12 @@ class RawClient:
         """Yields (kind, flags, stream, body) for each frame, until the server closes the connection."""
         while True:
             while len(self.buffer) >= 9:
-                n = int.from_bytes(self.buffer[:3], "big")
-                if len(self.buffer) < 9 + n:
+                body_len = int.from_bytes(self.buffer[:3], "big")
+                if len(self.buffer) < 9 + body_len:
                     break
                 yield (self.buffer[3], self.buffer[4],
-                       int.from_bytes(self.buffer[5:9], "big") & 0x7fffffff, self.buffer[9:9 + n])
-                self.buffer = self.buffer[9 + n:]
+                       int.from_bytes(self.buffer[5:9], "big") & 0x7fffffff, self.buffer[9:9 + body_len])
+                self.buffer = self.buffer[9 + body_len:]
             chunk = self.socket.recv(65536)
             if not chunk:
                 return

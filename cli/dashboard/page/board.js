@@ -86,7 +86,7 @@ function networkLines() {
 }
 
 /**
- * Draws the parts of the network lines that cross one row. The row with a stack's name lies between two service rows,
+ * Draws the parts of the network lines that cross one row. A stack's heading lies between two service rows,
  * so its `rowIndex` is fractional, such as 2.5.
  */
 const networkSegments = (lines, rowIndex, attachedNetworks) => html('span.networks',

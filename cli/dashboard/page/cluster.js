@@ -20,7 +20,7 @@ export const cluster = {
 };
 
 const events = new EventTarget();
-let connection, overviewAbortController, overviewDeadline = Infinity;
+let connection, overviewAbortController, overviewDeadlineMs = Infinity;
 
 /** Subscribes to changes. `topic` is 'overview', 'connection', 'selection', 'search' or 'usage'. */
 export const subscribe = (topic, listener, signal) => events.addEventListener(topic, () => listener(), { signal });
@@ -76,7 +76,7 @@ export function setSearch(text) {
 }
 
 /**
- * Returns the row or column for each key. A reply contains only those that changed, so the others are taken from the
+ * Returns the row or column for each key. A reply omits unchanged rows and columns, so they are taken from the
  * previous overview.
  */
 function mergeByKey(keys, previous = [], changed) {
@@ -107,14 +107,14 @@ function followOverview() {
 	for (const { axis, heading } of cluster.expandedGroups)
 		request[axis] = heading.fold;
 	overviewAbortController = new AbortController();
-	overviewDeadline = Date.now() + FIRST_OVERVIEW_TIMEOUT_MS;
+	overviewDeadlineMs = Date.now() + FIRST_OVERVIEW_TIMEOUT_MS;
 	return new Promise((resolve, reject) => {
 		overviewAbortController.signal.onabort = resolve;
 		stream('Overview', request, reply => {
 			// Messages that were queued while the computer was asleep are stale.
-			if (Date.now() > overviewDeadline)
+			if (Date.now() > overviewDeadlineMs)
 				return connection.close();
-			overviewDeadline = Date.now() + SILENCE_TIMEOUT_MS;
+			overviewDeadlineMs = Date.now() + SILENCE_TIMEOUT_MS;
 			handleOverview(reply);
 			if (reply.has_leader)
 				leaderSeenAtMs = Date.now();
@@ -126,23 +126,23 @@ function followOverview() {
 
 /** Connects to a manager, and tries the next one whenever the connection fails. Stops if the access key is refused. */
 export async function connect(key) {
-	setInterval(() => Date.now() > overviewDeadline && connection.close(), 1000);
-	for (let attempt = 0, failures = 0; cluster.outage?.code !== 'WRONG_KEY'; attempt++) {
+	setInterval(() => Date.now() > overviewDeadlineMs && connection.close(), 1000);
+	for (let attempt = 0, failureCount = 0; cluster.outage?.code !== 'WRONG_KEY'; attempt++) {
 		let manager;
 
 		connection = new Connection(key, attempt);
-		overviewDeadline = Date.now() + FIRST_OVERVIEW_TIMEOUT_MS;
+		overviewDeadlineMs = Date.now() + FIRST_OVERVIEW_TIMEOUT_MS;
 		try {
 			({ manager, write: cluster.writeEnabled } = await connection.hello);
 			for (;;)
 				await followOverview();
 		} catch ({ code, message }) {
-			failures = cluster.connected ? 0 : failures + 1;
+			failureCount = cluster.connected ? 0 : failureCount + 1;
 			cluster.connected = false;
 			cluster.outage = code === 'NO_LEADER' ? null : { code, message, manager };
 			emit('connection');
 		}
 		connection.close();
-		await sleep(Math.min(250 * 2 ** failures, 3000));
+		await sleep(Math.min(250 * 2 ** failureCount, 3000));
 	}
 }

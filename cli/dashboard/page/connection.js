@@ -10,13 +10,13 @@ export class Connection {
 	#calls = new Map();
 	#lastId = 0;
 	#isReady = false;
-	#hello = Promise.withResolvers();
+	#helloResolvers = Promise.withResolvers();
 
 	/**
 	 * Resolves to the server's hello message, in which `write` says whether changes are allowed and `manager` is the
 	 * manager's name. Rejects with the code WRONG_KEY or NO_SERVER.
 	 */
-	hello = this.#hello.promise;
+	hello = this.#helloResolvers.promise;
 
 	/**
 	 * `key` is the access key. `attempt` is the number of earlier connection attempts; swarmctl uses it to pick the
@@ -31,7 +31,7 @@ export class Connection {
 	close(code = 'NO_SERVER') {
 		this.#isReady = false;
 		this.#socket.close();
-		this.#hello.reject(toError({ ...CONNECTION_LOST, code }));
+		this.#helloResolvers.reject(toError({ ...CONNECTION_LOST, code }));
 		this.#calls.forEach(call => call.onEnd(CONNECTION_LOST));
 	}
 
@@ -68,7 +68,7 @@ export class Connection {
 	#receive({ id, hello, message, end }) {
 		if (hello) {
 			this.#isReady = true;
-			this.#hello.resolve(hello);
+			this.#helloResolvers.resolve(hello);
 		} else if (end) {
 			this.#calls.get(id)?.onEnd(end);
 		} else {

@@ -20,15 +20,15 @@ export function showTab(tab) {
 }
 
 function tabList(currentTab) {
-	const names = Object.keys(PANE_BY_TAB);
+	const tabNames = Object.keys(PANE_BY_TAB);
 	const onkeydown = ({ key }) => {
 		const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
 
 		if (step)
-			showTab(names.at((names.indexOf(currentTab) + step) % names.length));
+			showTab(tabNames.at((tabNames.indexOf(currentTab) + step) % tabNames.length));
 	};
 
-	return html('div', { role: 'tablist', onkeydown }, names.map(name => button(name, () => showTab(name), {
+	return html('div', { role: 'tablist', onkeydown }, tabNames.map(name => button(name, () => showTab(name), {
 		role: 'tab',
 		tabindex: name === currentTab ? 0 : -1,
 		'aria-selected': String(name === currentTab),

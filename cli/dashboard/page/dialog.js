@@ -7,8 +7,8 @@ let dialogController = new AbortController();
 
 /**
  * Opens the dialog with the focus on its close button, and returns an AbortSignal that is aborted when the dialog
- * closes. The footer may have a confirmation button (`footer.confirmButton`) and other content (`footer.content`),
- * which precedes the buttons.
+ * closes. `footer.confirmButton` is an optional confirmation button. `footer.content` is optional content that appears
+ * before the buttons.
  */
 export function showDialog(title, body, footer = {}) {
 	const closeButton = button(footer.confirmButton ? 'Cancel' : 'Close', () => dialog.close());

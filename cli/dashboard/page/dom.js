@@ -69,9 +69,9 @@ export const errorElement = error => html('p.error', { role: 'alert' }, error.me
 /** Shows a command line, with a button that copies it to the clipboard. */
 export function copyableCommand(command) {
 	const code = html('code', command);
-	const copy = button('Copy', () => navigator.clipboard.writeText(code.textContent).then(
-		() => setChildren(copy, 'Copied'),
+	const copyButton = button('Copy', () => navigator.clipboard.writeText(code.textContent).then(
+		() => setChildren(copyButton, 'Copied'),
 		() => getSelection().selectAllChildren(code)));
 
-	return html('div.command', code, copy);
+	return html('div.command', code, copyButton);
 }

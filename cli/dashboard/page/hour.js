@@ -56,8 +56,8 @@ const ageToPercent = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) /
 
 /**
  * Converts an event to a mark on the timeline, { lane, label, cssClass, startMs, endMs }, or to null if it is not
- * shown. A mark with `endMs` covers a period of time, and one without is a single point. `laterEvents` are the same
- * object's subsequent events.
+ * shown. A mark with `endMs` covers a period of time, and one without is a single point. `laterEvents` holds the later
+ * events of the same service, node or other object.
  */
 function toMark(event, laterEvents, now) {
 	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];
@@ -83,7 +83,7 @@ function toMark(event, laterEvents, now) {
 
 /**
  * Draws a lane: the marks of one stack, or of all nodes. Periods that overlap go on separate tracks, and points are
- * drawn only where there is room. A label that does not fit inside its period is drawn to the left of it.
+ * drawn only where there is room. A label that does not fit inside its mark is drawn to the left of the mark.
  */
 function laneElement(marks, now, percentPerCharacter) {
 	const tracks = [[]];
@@ -94,7 +94,7 @@ function laneElement(marks, now, percentPerCharacter) {
 		const left = ageToPercent(now - mark.startMs);
 		const right = mark.endMs ? ageToPercent(now - mark.endMs) : left + percentPerCharacter;
 		const labelWidth = (mark.label.length + 2) * percentPerCharacter,
-			labelInside = right - left >= labelWidth;
+			isLabelInside = right - left >= labelWidth;
 
 		if (mark.endMs && tracks.length < TRACKS_MAX && !tracks.some(track => isFree(track, left, right)))
 			tracks.push([]);
@@ -102,21 +102,21 @@ function laneElement(marks, now, percentPerCharacter) {
 
 		if (!track)
 			continue;
-		const labelBefore = !labelInside && left >= labelWidth && isFree(track, left - labelWidth, left);
+		const isLabelOnLeft = !isLabelInside && left >= labelWidth && isFree(track, left - labelWidth, left);
 		const element = html(`span.${mark.endMs ? 'period' : 'point'}.${mark.cssClass}`,
 			{ title: mark.label, style: { left: `${left}%`, width: `${right - left}%` } },
-			labelInside ? mark.label : labelBefore && html('span.outside-label', mark.label));
+			isLabelInside ? mark.label : isLabelOnLeft && html('span.outside-label', mark.label));
 
-		track.push({ left: labelBefore ? left - labelWidth : left, right, element });
+		track.push({ left: isLabelOnLeft ? left - labelWidth : left, right, element });
 	}
 	return html('div.lane', tracks.map(track => html('div.track', track.map(placed => placed.element))));
 }
 
 function timeline(events, now, width) {
 	// Where points overlap, only the first is drawn, so a stack's events must precede its services' events.
-	const ordered = ['node', 'stack', 'service', 'task'].flatMap(kind =>
+	const orderedEvents = ['node', 'stack', 'service', 'task'].flatMap(kind =>
 		events.filter(event => event.kind === kind));
-	const marks = [...Map.groupBy(ordered, event => event.object_id).values()]
+	const marks = [...Map.groupBy(orderedEvents, event => event.object_id).values()]
 		.flatMap(group => group.map((event, i) => toMark(event, group.slice(i + 1), now) ?? []).flat())
 		.sort((a, b) => (b.endMs ?? b.startMs) - (a.endMs ?? a.startMs));
 	const lanes = [...Map.groupBy(marks, mark => mark.lane)].slice(0, LANES_MAX).sort(([a], [b]) => a < b ? -1 : 1);

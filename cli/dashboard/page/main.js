@@ -86,11 +86,12 @@ const SHORTCUTS = {
 };
 
 function showShortcuts() {
-	const keys = [['↑ ↓ ← →', ['move around the board']], ['Enter', ['open a service, a node or a group']],
+	const entries = [['↑ ↓ ← →', ['move around the board']], ['Enter', ['open a service, a node or a group']],
 		...Object.entries(SHORTCUTS)];
 
 	showDialog('Keyboard shortcuts',
-		html('dl.facts', keys.map(([key, [meaning]]) => [html('dt', html('kbd', key)), html('dd', meaning)])));
+		html('dl.facts',
+			entries.map(([key, [description]]) => [html('dt', html('kbd', key)), html('dd', description)])));
 }
 
 addEventListener('keydown', event => {
@@ -111,8 +112,8 @@ byId('access-mode').onclick = () => canMakeChanges()
 	? showDialog('This page can make changes',
 		html('p', 'You will see the effect of each change, and be asked to confirm it.'))
 	: showDialog('This page is read-only', [
-		html('p', 'Instead of making a change, each button shows the command that would make it. ' +
-			'To make changes here, run the following command, using a context that is not read-only:'),
+		html('p', 'The buttons change nothing; each one shows the equivalent command instead. ' +
+			'To enable changes from this page, run this command with a context that has write access:'),
 		copyableCommand('swarmctl dashboard --write'),
 	]);
 byId('theme').onclick = () => {

@@ -10,14 +10,14 @@ import { formatCount, formatDuration, stripPrefix } from './text.js';
 const CHANGES_MAX = 8;
 
 async function describeGenerationChanges(generation, previous, signal) {
-	const { name: stack, services } = generation.spec, lines = [];
+	const { name: stackName, services } = generation.spec, lines = [];
 
 	if (!previous)
 		return [html('div.change', formatCount(services.length, 'service'))];
 	for (const name of new Set([...services, ...previous.spec.services].map(service => service.name))) {
 		const [from, to] = [previous, generation].map(({ spec }) =>
 			spec.services.find(service => service.name === name));
-		const prefix = `${stripPrefix(stack, name)}: `;
+		const prefix = `${stripPrefix(stackName, name)}: `;
 
 		if (!from || !to)
 			lines.push(html('div.change', prefix, to ? 'added' : 'no longer in the file'));

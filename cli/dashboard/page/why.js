@@ -93,17 +93,17 @@ function refusalDetails(refusal) {
 }
 
 function taskExplanation(task, showLastLogLine, signal) {
-	const hasLogs = task.failing && task.state !== 'TASK_REJECTED', output = html('p');
+	const hasLogs = task.failing && task.state !== 'TASK_REJECTED', logPreview = html('p');
 	const state = task.refusals.length > 0 ? 'no suitable node' : task.failing ? 'failed' : formatEnum(task.state);
 
 	if (hasLogs && showLastLogLine)
-		lastLogLine(task.location.task_id, signal).then(line => setChildren(output, line));
+		lastLogLine(task.location.task_id, signal).then(line => setChildren(logPreview, line));
 	return html('div.reason',
 		html('h3', task.name, task.node && ` on ${task.node}`,
 			task.similar_tasks > 0 && ` and ${formatNumber(task.similar_tasks)} more`, `: ${state} `,
 			hasLogs && button('Logs', () =>
 				select({ ...cluster.selection, tab: 'logs', task: task.location.task_id }))),
-		output,
+		logPreview,
 		task.refusals.length > 0
 			? task.refusals.toSorted((a, b) => !a.reservation - !b.reservation).map(refusalDetails)
 			: [html('p.muted', task.message),
@@ -154,14 +154,14 @@ const nodeFacts = ({ spec, role, description: host = {}, message }) => [
 ];
 
 export async function nodePane(pane, { id, name }, signal) {
-	const factsBox = html('div'), list = html('div.node-tasks');
+	const factsBox = html('div'), taskList = html('div.node-tasks');
 	const watchedState = () => [
 		cluster.overview.summary,
 		cluster.overview.columns.find(column => column.heading.key === id),
 		cluster.overview.rows.map(row => row.cells.find(cell => cell.column === id)),
 	];
 
-	setChildren(pane, html('div.why', factsBox, list));
+	setChildren(pane, html('div.why', factsBox, taskList));
 	keepPaneUpdated(pane, 'KIND_NODE', id, signal, watchedState, (node, { tasks, omitted: omittedCount }) => {
 		const isUp = node.state === 'NODE_READY', { availability } = node.spec;
 		const outcome = task => task.moved_to ? `now on ${task.moved_to}`
@@ -174,8 +174,8 @@ export async function nodePane(pane, { id, name }, signal) {
 						button('Drain…', () => setAvailability(id, name, 'DRAIN')),
 					availability !== 'ACTIVE' &&
 						button('Activate…', () => setAvailability(id, name, 'ACTIVE'))));
-		if (dataChanged(list, [isUp, tasks, omittedCount]))
-			setChildren(list, html('h3', tasks.length === 0 ? 'No tasks'
+		if (dataChanged(taskList, [isUp, tasks, omittedCount]))
+			setChildren(taskList, html('h3', tasks.length === 0 ? 'No tasks'
 				: isUp ? 'Tasks on this node' : 'Tasks that were on this node'),
 				factList(tasks.toSorted(compareByName).map(task => [task.name, outcome(task)])),
 				omittedCount > 0 && html('p', `and ${formatNumber(omittedCount)} more`));

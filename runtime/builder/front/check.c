@@ -122,8 +122,8 @@ static bool is_declared_arg(const struct bld_program *p, const char *name, size_
 }
 
 /*
- * Warns about undeclared variables in a FROM line. A form such as ${x:-y} handles the case where x
- * is unset, so it causes no warning.
+ * Warns about undeclared variables in a FROM line. There is no warning for a form such as ${x:-y},
+ * which handles the case where x is unset.
  */
 static void check_base_image_variables(const struct checker *c, const struct bld_node *node,
 				       const char *text)

@@ -133,7 +133,7 @@ static char **parse_plain_words(const char *s)
  * Parses the JSON form, ["a", "b"], into node->args. Returns 1 on success, 0 if the text is not a
  * JSON array, or a negative error code.
  */
-static int parse_json_list(const char *rest, struct bld_node *node, struct sw_error *err)
+static int parse_json_array(const char *rest, struct bld_node *node, struct sw_error *err)
 {
 	json_t *array;
 	int rc = 1;
@@ -193,7 +193,7 @@ static int split_words(const char *rest, char escape, struct bld_node *node, str
 static int split_json_or_command(const char *rest, char escape, struct bld_node *node,
 				 struct sw_error *err)
 {
-	int rc = parse_json_list(rest, node, err);
+	int rc = parse_json_array(rest, node, err);
 
 	return rc == 0 ? take_as_single_arg(rest, escape, node, err) : rc < 0 ? rc : 0;
 }
@@ -202,7 +202,7 @@ static int split_json_or_command(const char *rest, char escape, struct bld_node 
 static int split_json_or_words(const char *rest, char escape, struct bld_node *node,
 			       struct sw_error *err)
 {
-	int rc = parse_json_list(rest, node, err);
+	int rc = parse_json_array(rest, node, err);
 
 	return rc == 0 ? split_words(rest, escape, node, err) : rc < 0 ? rc : 0;
 }
@@ -234,10 +234,10 @@ static int split_pairs(const char *rest, char escape, struct bld_node *node, str
 		}
 	} else {
 		for (char **w = words; rc == 0 && w != NULL && *w != NULL; w++) {
-			const char *eq = strchr(*w, '=');
+			const char *equals_sign = strchr(*w, '=');
 			sw_autofree char *name = sw_strndup(*w, strcspn(*w, "="));
 
-			if (eq == NULL) {
+			if (equals_sign == NULL) {
 				rc = sw_fail(err, SW_EINVAL,
 					     "Syntax error - can't find = in \"%.100s\". Must be "
 					     "of the form: name=value",
@@ -245,7 +245,7 @@ static int split_pairs(const char *rest, char escape, struct bld_node *node, str
 				break;
 			}
 			node->args = sw_strv_add(node->args, name);
-			node->args = sw_strv_add(node->args, eq + 1);
+			node->args = sw_strv_add(node->args, equals_sign + 1);
 		}
 	}
 	sw_strv_free(words);

@@ -34,7 +34,7 @@ struct token {
 
 struct bld_glob {
 	struct token *tokens;
-	size_t n_tokens, cap;
+	size_t n_tokens, cap_tokens;
 	/*
 	 * How the pattern is matched. GENERAL uses the tokens. Simple patterns are matched by
 	 * comparing strings (EXACT, PREFIX, SUFFIX). In rare cases this shortcut changes the
@@ -64,7 +64,7 @@ static uint32_t next_char(const char **s)
 
 static struct token *append_token(struct bld_glob *g, enum token_kind kind, uint32_t c)
 {
-	sw_grow(g->tokens, g->cap, g->n_tokens + 1);
+	sw_grow(g->tokens, g->cap_tokens, g->n_tokens + 1);
 	g->tokens[g->n_tokens] = (struct token){.kind = kind, .character = c};
 	return &g->tokens[g->n_tokens++];
 }
@@ -92,7 +92,7 @@ static bool read_class_char(const char **s, uint32_t *ret)
 static bool parse_class(struct bld_glob *g, const char **s)
 {
 	struct token *t = append_token(g, CLASS, 0);
-	size_t cap = 0;
+	size_t cap_ranges = 0;
 
 	if (**s == '^') {
 		t->negated = true;
@@ -111,7 +111,7 @@ static bool parse_class(struct bld_glob *g, const char **s)
 		}
 		if (r.hi < r.lo)
 			return false;
-		sw_grow(t->ranges, cap, t->n_ranges + 1);
+		sw_grow(t->ranges, cap_ranges, t->n_ranges + 1);
 		t->ranges[t->n_ranges++] = r;
 	}
 	(*s)++;
@@ -299,10 +299,10 @@ bool bld_glob_has_wildcard(const char *pattern)
 char *bld_path_clean(const char *path)
 {
 	struct sw_buf b = SW_BUF_INIT(64 << 10);
-	bool absolute = *path == '/';
-	size_t min_len = absolute; /* length of the prefix that a ".." can't remove */
+	bool is_absolute = *path == '/';
+	size_t min_len = is_absolute; /* length of the prefix that a ".." can't remove */
 
-	if (absolute)
+	if (is_absolute)
 		sw_buf_add_char(&b, '/');
 	while (*path != 0) {
 		size_t n = strcspn(path, "/");
@@ -314,7 +314,7 @@ char *bld_path_clean(const char *path)
 				if (b.len > min_len)
 					b.len--;
 				b.data[b.len] = 0;
-			} else if (!absolute) {
+			} else if (!is_absolute) {
 				sw_buf_add_str(&b, b.len > 0 ? "/.." : "..");
 				min_len = b.len;
 			}

@@ -371,23 +371,24 @@ static int edit_distance(const char *a, const char *b)
 
 static int fail_unknown_instruction(const char *name, struct sw_error *err)
 {
-	const char *best = NULL;
+	const char *best_name = NULL;
 	char suggestion[32] = "";
 	int best_distance = SUGGESTION_DISTANCE_LIMIT;
 
 	for (int k = 0; k < BLD_INSTR_KIND_COUNT; k++) {
-		int d = edit_distance(name, instr_defs[k].name);
+		int distance = edit_distance(name, instr_defs[k].name);
 
-		if (d < best_distance) {
-			best_distance = d;
-			best = instr_defs[k].name;
+		if (distance < best_distance) {
+			best_distance = distance;
+			best_name = instr_defs[k].name;
 		}
 	}
-	if (best == NULL)
+	if (best_name == NULL)
 		return sw_fail(err, SW_EINVAL, "unknown instruction: %.60s", name);
 	/* The suggestion is in lower case if the user's word starts in lower case. */
-	for (size_t i = 0; best[i] != 0; i++)
-		suggestion[i] = (char)(*name >= 'a' && *name <= 'z' ? best[i] | 0x20 : best[i]);
+	for (size_t i = 0; best_name[i] != 0; i++)
+		suggestion[i] =
+			(char)(*name >= 'a' && *name <= 'z' ? best_name[i] | 0x20 : best_name[i]);
 	return sw_fail(err, SW_EINVAL, "unknown instruction: %.60s (did you mean %s?)", name,
 		       suggestion);
 }

@@ -16,7 +16,7 @@ enum { NO_MATCH = -1, TOO_MANY_STEPS = -2 };
 
 struct decoded_text { /* an invalid UTF-8 byte counts as one character */
 	uint32_t *chars;
-	size_t n;
+	size_t n_chars;
 };
 
 struct matcher {
@@ -57,7 +57,7 @@ static struct decoded_text decode_text(const char *s, bool is_pattern)
 			c = ANY_STRING;
 		else if (is_pattern && c == '?')
 			c = ANY_CHAR;
-		t.chars[t.n++] = c;
+		t.chars[t.n_chars++] = c;
 		s += len;
 	}
 	return t;
@@ -65,11 +65,11 @@ static struct decoded_text decode_text(const char *s, bool is_pattern)
 
 static void reverse_text(struct decoded_text *t)
 {
-	for (size_t i = 0; i < t->n / 2; i++) {
+	for (size_t i = 0; i < t->n_chars / 2; i++) {
 		uint32_t c = t->chars[i];
 
-		t->chars[i] = t->chars[t->n - 1 - i];
-		t->chars[t->n - 1 - i] = c;
+		t->chars[i] = t->chars[t->n_chars - 1 - i];
+		t->chars[t->n_chars - 1 - i] = c;
 	}
 }
 
@@ -80,7 +80,7 @@ static void reverse_text(struct decoded_text *t)
 static void add_position(const struct matcher *m, bool *set, size_t position)
 {
 	set[position] = true;
-	while (position < m->pattern->n && m->pattern->chars[position] == ANY_STRING)
+	while (position < m->pattern->n_chars && m->pattern->chars[position] == ANY_STRING)
 		set[++position] = true;
 }
 
@@ -91,7 +91,7 @@ static void add_position(const struct matcher *m, bool *set, size_t position)
  */
 static ssize_t match_at(struct matcher *m, size_t start, bool longest)
 {
-	size_t pattern_len = m->pattern->n;
+	size_t pattern_len = m->pattern->n_chars;
 	ssize_t end = NO_MATCH;
 
 	memset(m->current, 0, pattern_len + 1);
@@ -104,7 +104,7 @@ static ssize_t match_at(struct matcher *m, size_t start, bool longest)
 			if (!longest)
 				return end;
 		}
-		if (i == m->value->n)
+		if (i == m->value->n_chars)
 			return end;
 		memset(m->next, 0, pattern_len + 1);
 		for (size_t k = 0; k < pattern_len; k++) {
@@ -133,8 +133,8 @@ static struct matcher matcher_new(const struct decoded_text *value,
 {
 	return (struct matcher){.pattern = pattern,
 				.value = value,
-				.current = sw_new_n(bool, pattern->n + 1),
-				.next = sw_new_n(bool, pattern->n + 1)};
+				.current = sw_new_n(bool, pattern->n_chars + 1),
+				.next = sw_new_n(bool, pattern->n_chars + 1)};
 }
 
 static int fail_too_large(struct sw_error *err)
@@ -174,7 +174,7 @@ int bld_pattern_trim(const char *value, const char *pattern, bool from_end, bool
 	else if (end < 0)
 		*ret = sw_strdup(value);
 	else if (from_end)
-		*ret = sw_strndup(value, byte_offset(value, value_text.n - (size_t)end));
+		*ret = sw_strndup(value, byte_offset(value, value_text.n_chars - (size_t)end));
 	else
 		*ret = sw_strdup(value + byte_offset(value, (size_t)end));
 	free(m.current);
@@ -195,7 +195,7 @@ int bld_pattern_replace(const char *value, const char *pattern, const char *repl
 	int rc = 0;
 	const char *cursor = value;
 
-	for (size_t i = 0; i < value_text.n;) {
+	for (size_t i = 0; i < value_text.n_chars;) {
 		ssize_t end = stop_replacing ? NO_MATCH : match_at(&m, i, true);
 		size_t len;
 

@@ -7,7 +7,7 @@ app = flask.Flask(__name__)
 
 
 def connect():
-    """Connects to the cluster afresh, because its members get new addresses when they restart.
+    """Connects to the Redis cluster afresh, because its members get new addresses when they restart.
 
     While a member is down, requests that need it fail fast, so that they don't tie up the web server's threads.
     """
