@@ -3,10 +3,11 @@
 Usage: load.py RATE SECONDS HOST PORT [FILE]
 
 Stops early if FILE is deleted. Prints "N requests, F failed, D distinct responses", and then the most common
-failures. Exits with status 1 if any request failed. A response with truncated headers counts as a failure.
+failures. Exits with status 1 if any request failed. A truncated response counts as a failure.
 """
 import collections
 import os
+import re
 import socket
 import sys
 import threading
@@ -34,6 +35,9 @@ def send_request():
     head, sep, body = data.partition(b"\r\n\r\n")
     if not sep or b" 200 " not in head.split(b"\r\n")[0]:
         raise ValueError("unexpected response: " + repr(data[:60]))
+    content_length = re.search(rb"(?im)^content-length: *(\d+)", head)
+    if content_length and len(body) < int(content_length[1]):
+        raise ValueError(f"truncated body: {len(body)} of {int(content_length[1])} bytes")
     return body.strip().decode(errors="replace")
 
 
