@@ -157,7 +157,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
 	/* The gate is the network namespace that routes outbound traffic and published ports. */
-	sw_autofree char *interface_to_gate = net_host_uplink_name(a->interface_prefix);
+	sw_autofree char *interface_to_gate = net_name_of_interface_to_gate(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
 			 ? egress_choose_and_save_subnet(a->identity_dir, interface_to_gate,
@@ -182,7 +182,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 
 /*
  * Looks up this host's current address, and saves it if it has changed. The agent's advertise-addr
- * option takes precedence over the address given to `init` or `join`.
+ * option takes precedence over the address given to `swarmctl init` or `swarmctl join`.
  */
 static int refresh_address(struct agent *a, struct sw_error *err)
 {
@@ -249,7 +249,7 @@ static int start_node(void *arg, struct sw_error *err)
 	if (is_manager)
 		managerd_start(a->managerd);
 	else /* wipe any manager state that an earlier run left behind */
-		managerd_stop(a->managerd, true, NULL, NULL);
+		managerd_stop(a->managerd, /* wipe */ true, NULL, NULL);
 	session_start(a->session);
 	restarter_schedule_if_outdated(a->restarter);
 	peers_schedule_full_report(a->peers);
@@ -285,8 +285,8 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 
 /*
  * Puts `managers` at the front of the list of known managers. The session picks up the new list
- * automatically, but this node's manager has to be restarted, because it receives the list only at
- * startup.
+ * automatically, but the local swarm-managerd has to be restarted, because it receives the list
+ * only at startup.
  */
 static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
@@ -375,12 +375,12 @@ static void tear_down_node(struct agent *a, bool permanent, void (*cb)(void *arg
 
 static void leave_cluster(void *agent, void (*cb)(void *arg), void *arg)
 {
-	tear_down_node(agent, true, cb, arg);
+	tear_down_node(agent, /* permanent */ true, cb, arg);
 }
 
 static void stop_node(void *agent, void (*cb)(void *arg), void *arg)
 {
-	tear_down_node(agent, false, cb, arg);
+	tear_down_node(agent, /* permanent */ false, cb, arg);
 }
 
 /* ---- the modules in cluster/ ---- */
@@ -841,8 +841,8 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 
 /*
  * The agent exits without cleaning up. When it starts again, it recovers its state from the disk
- * and the kernel, as it would after a crash. Before exiting, it kills only the processes started by
- * exec requests, because their clients would have no way to reconnect.
+ * and the kernel, as it would after a crash. Containers keep running, but the processes started
+ * by exec requests are killed, because their clients would have no way to reconnect.
  */
 void agent_exit(struct agent *a)
 {

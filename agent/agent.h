@@ -14,7 +14,7 @@ struct agent;
 struct agent_options {
 	const char *state_dir; /* /var/lib/swarm */
 	const char *run_dir;   /* /run/swarm: sockets and namespaces */
-	/* This host's address or interface. If NULL, the one given to `init` or `join` is used. */
+	/* The address or interface to advertise. Defaults to the one given to `init` or `join`. */
 	const char *advertise;
 	char *const *managers;            /* addresses to try if no known manager answers */
 	const char *listen;               /* where the manager on this node listens */

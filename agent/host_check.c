@@ -20,8 +20,8 @@ struct host_check {
 	Pb__HostCheckRequest *request;
 	struct host_facts facts;
 	struct sw_job job;
-	char **managers;        /* addresses of the managers to contact */
-	size_t current_manager; /* index of the manager being contacted */
+	char **managers;      /* addresses of the managers to contact */
+	size_t manager_index; /* index of the manager being contacted */
 	struct rpc_tls *tls;
 	struct rpc_channel *channel;
 };
@@ -74,17 +74,17 @@ static void host_check_on_first_reply(const ProtobufCMessage *reply, const struc
 				      void *arg)
 {
 	struct host_check *check = arg;
-	struct host_manager_probe *m = &check->facts.managers[check->facts.n_managers++];
+	struct host_manager_probe *probe = &check->facts.managers[check->facts.n_managers++];
 	static uint8_t padding[PADDING_BYTES];
 	Pb__RootRequest request = PB__ROOT_REQUEST__INIT;
 
-	m->address = sw_strdup(check->managers[check->current_manager++]);
+	probe->address = sw_strdup(check->managers[check->manager_index++]);
 	if (reply == NULL)
-		m->error = sw_strdup(strstr(status->msg, "Connection refused") != NULL
-					     ? "refuses connections"
-					     : "does not answer");
+		probe->error = sw_strdup(strstr(status->msg, "Connection refused") != NULL
+						 ? "refuses connections"
+						 : "does not answer");
 	else if (((const Pb__RootReply *)reply)->now_ms != 0)
-		m->clock_ahead_ms = ((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
+		probe->clock_ahead_ms = ((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
 	if (reply != NULL) {
 		request.padding = (ProtobufCBinaryData){sizeof padding, padding};
 		rpc_call_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
@@ -100,11 +100,11 @@ static void contact_next_manager(struct host_check *check)
 	Pb__RootRequest request = PB__ROOT_REQUEST__INIT;
 	struct rpc_channel_options o = {.tls = check->tls};
 
-	if (check->managers == NULL || check->managers[check->current_manager] == NULL) {
+	if (check->managers == NULL || check->managers[check->manager_index] == NULL) {
 		host_check_finish(check);
 		return;
 	}
-	o.address = check->managers[check->current_manager];
+	o.address = check->managers[check->manager_index];
 	check->channel = rpc_channel_new(check->env->loop, &o);
 	rpc_call_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
 		       host_check_on_first_reply, check);

@@ -55,8 +55,8 @@ struct enrollment {
 	struct rpc_tls *tls;
 	char address[64];           /* this host's advertised address */
 	unsigned port;              /* the advertised port of this node's manager */
-	char *advertise;            /* the address or interface that the user gave, or "" */
-	char *listen;               /* listen address of this node's manager */
+	char *advertise_option;     /* the address or interface that the user gave, or "" */
+	char *listen_address;       /* where this node's manager listens */
 	char *token;                /* the join token */
 	char *key, *ca;             /* this node's private key and the cluster's root certificate */
 	char **managers;            /* addresses of the managers to try */
@@ -100,8 +100,8 @@ static void enrollment_free(struct enrollment *enrollment)
 		pki_free_secret(enrollment->key);
 	free(enrollment->ca);
 	free(enrollment->token);
-	free(enrollment->advertise);
-	free(enrollment->listen);
+	free(enrollment->advertise_option);
+	free(enrollment->listen_address);
 	sw_strv_free(enrollment->managers);
 	uv_close((uv_handle_t *)&enrollment->poll_timer.uv, enrollment_on_timer_closed);
 }
@@ -143,7 +143,7 @@ static int check_not_in_cluster(const struct join_env *env, struct sw_error *err
 	return env->identity->cert == NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s", reason);
 }
 
-/* Returns the fallback port if the default port is taken, for example by Docker Swarm. */
+/* Returns the default port or, if that is taken (say, by Docker Swarm), the fallback port. */
 static unsigned choose_port(void)
 {
 	return host_port_is_free(MANAGER_PORT) || !host_port_is_free(FALLBACK_MANAGER_PORT)
@@ -159,12 +159,12 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
 
 	if (rc != 0)
 		return rc;
-	enrollment->advertise = sw_strdup(requested != NULL ? requested : "");
+	enrollment->advertise_option = sw_strdup(requested != NULL ? requested : "");
 	listen = !sw_is_empty(listen) ? listen : enrollment->env->listen;
 	if (enrollment->port == 0)
 		enrollment->port =
 			listen != NULL ? host_address_port(listen, MANAGER_PORT) : choose_port();
-	enrollment->listen =
+	enrollment->listen_address =
 		listen != NULL ? sw_strdup(listen) : sw_asprintf("0.0.0.0:%u", enrollment->port);
 	return 0;
 }
@@ -175,7 +175,7 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
  */
 static int check_port_free(const struct enrollment *enrollment, struct sw_error *err)
 {
-	unsigned port = host_address_port(enrollment->listen, MANAGER_PORT);
+	unsigned port = host_address_port(enrollment->listen_address, MANAGER_PORT);
 
 	return host_port_is_free(port)
 		       ? 0
@@ -208,9 +208,9 @@ static int install_identity(struct enrollment *enrollment, char *owned_cert, cha
 	free(env->identity->advertise);
 	free(env->identity->address);
 	free(env->identity->listen);
-	env->identity->advertise = sw_strdup(enrollment->advertise);
+	env->identity->advertise = sw_strdup(enrollment->advertise_option);
 	env->identity->address = sw_strdup(enrollment->address);
-	env->identity->listen = sw_strdup(enrollment->listen);
+	env->identity->listen = sw_strdup(enrollment->listen_address);
 	(void)identity_set_managers(env->identity, managers, n_managers);
 	rc = identity_write_addresses(env->identity, env->identity_dir, err);
 	return rc != 0 ? rc : env->start_node(env->arg, err);

@@ -211,14 +211,14 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ---- volumes ---- */
 
-static void list_volumes(struct answer_job *a)
+static void list_volumes(struct answer_job *job)
 {
 	Pb__VolumeListReply *r = sw_new(Pb__VolumeListReply);
 	char **names = NULL;
 
 	pb__volume_list_reply__init(r);
-	a->reply = &r->base;
-	if (vol_list(((const struct local_env *)a->arg)->volumes, &names, &a->err) != 0)
+	job->reply = &r->base;
+	if (vol_list(((const struct local_env *)job->arg)->volumes, &names, &job->err) != 0)
 		return;
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		Pb__VolumeInfo *v = sw_new(Pb__VolumeInfo);
@@ -236,14 +236,14 @@ static void local_on_volume_list(struct rpc_stream *s, const ProtobufCMessage *m
 	answer_in_thread_pool(((const struct local_env *)arg)->loop, arg, s, m, list_volumes);
 }
 
-static void remove_volume(struct answer_job *a)
+static void remove_volume(struct answer_job *job)
 {
 	Pb__VolumeRemoveReply *r = sw_new(Pb__VolumeRemoveReply);
 
 	pb__volume_remove_reply__init(r);
-	a->reply = &r->base;
-	(void)!vol_remove(((const struct local_env *)a->arg)->volumes,
-			  ((const Pb__VolumeRef *)a->request)->name, &a->err);
+	job->reply = &r->base;
+	(void)!vol_remove(((const struct local_env *)job->arg)->volumes,
+			  ((const Pb__VolumeRef *)job->request)->name, &job->err);
 }
 
 static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

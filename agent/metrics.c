@@ -50,13 +50,13 @@ static bool is_manager(const struct metrics_env *env)
 
 static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out)
 {
-	struct sw_metric m;
+	struct sw_metric metric;
 	struct statvfs fs;
 
-	m = sw_metric_begin(
+	metric = sw_metric_begin(
 		out, "swarm_build_info", "gauge",
 		"The agent's release, and the newest state format (level) it supports.");
-	sw_metric_add(m, 1, "version", program_version, "level",
+	sw_metric_add(metric, 1, "version", program_version, "level",
 		      level_text(highest_supported_level).text, NULL);
 	sw_metric_write_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
 			      is_manager(env));
@@ -79,9 +79,10 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 		out, "swarm_networks_pending",
 		"Networks whose latest change has not been applied to the kernel yet.",
 		*env->net != NULL ? net_count_unapplied_networks(*env->net) : 0);
-	m = sw_metric_begin(out, "swarm_loop_stall_seconds_total", "counter",
-			    "Total duration of event loop stalls that lasted a second or more.");
-	sw_metric_add(m, (double)env->stall_detector->stalled_ms / 1000, NULL);
+	metric = sw_metric_begin(
+		out, "swarm_loop_stall_seconds_total", "counter",
+		"Total duration of event loop stalls that lasted a second or more.");
+	sw_metric_add(metric, (double)env->stall_detector->stalled_ms / 1000, NULL);
 }
 
 static void write_health_problems(const struct metrics_env *env,

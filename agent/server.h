@@ -4,7 +4,7 @@
  *
  * The server checks callers against the roster, which lists the managers and the revoked
  * certificates. The roster comes from a manager and is saved to disk, so that it survives a
- * restart. A single server lasts for the life of the program.
+ * restart. The agent creates one server and never frees it.
  */
 #pragma once
 
@@ -37,9 +37,7 @@ void server_forget_cluster(struct server *s);
  * current roster is newer than `roster`.
  */
 bool server_set_roster(struct server *s, const Pb__Roster *roster);
-/**
- * Rechecks the peers of all open connections. Call this when the root certificates have changed.
- */
+/** Rechecks all connected callers. Call this when the root certificates have changed. */
 void server_on_root_certs_changed(struct server *s);
 /** Returns 0 if task assignments may be accepted from this manager (see trust_check_manager). */
 int server_verify_manager(const struct server *s, const struct rpc_peer *manager,

@@ -236,7 +236,8 @@ static int64_t next_due_time_by_local_clock(const struct sw_cron *c, const struc
 	 */
 	int64_t day_number = local_s / SECONDS_PER_DAY - (local_s % SECONDS_PER_DAY < 0) - 1;
 
-	for (int64_t end = day_number + SEARCH_YEARS * 366; day_number < end; day_number++) {
+	for (int64_t end_day = day_number + SEARCH_YEARS * 366; day_number < end_day;
+	     day_number++) {
 		struct sw_date d = sw_date_from_unix(day_number * SECONDS_PER_DAY);
 		int64_t due_s;
 
@@ -258,8 +259,8 @@ static int64_t next_due_time_by_utc(const struct sw_cron *c, const struct sw_zon
 {
 	int64_t candidate_s = after_s + 1;
 
-	for (int64_t end = after_s + (int64_t)SEARCH_YEARS * 366 * SECONDS_PER_DAY;
-	     candidate_s < end;) {
+	for (int64_t end_s = after_s + (int64_t)SEARCH_YEARS * 366 * SECONDS_PER_DAY;
+	     candidate_s < end_s;) {
 		struct sw_date d = sw_date_from_unix(candidate_s + sw_zone_offset(z, candidate_s));
 		int minute, second;
 

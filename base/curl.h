@@ -1,6 +1,6 @@
 /**
- * Loads libcurl on first use. If it were always loaded, libcurl and the libraries that it needs for
- * other protocols (LDAP, Kerberos, RTMP, SSH) would account for a fifth of an idle agent's memory.
+ * Loads libcurl on first use. Otherwise, libcurl and the libraries that it needs for other
+ * protocols (LDAP, Kerberos, RTMP, SSH) would account for a fifth of an idle agent's memory.
  */
 #pragma once
 

@@ -79,7 +79,7 @@ int sw_fail_sys(struct sw_error *err, int errnum, const char *fmt, ...)
 {
 	int code = code_from_errno(errnum);
 	va_list ap;
-	size_t n;
+	size_t prefix_len;
 
 	if (err == NULL)
 		return code;
@@ -88,8 +88,8 @@ int sw_fail_sys(struct sw_error *err, int errnum, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(err->msg, sizeof err->msg, fmt, ap);
 	va_end(ap);
-	n = strlen(err->msg);
-	snprintf(err->msg + n, sizeof err->msg - n, ": %s", strerror(errnum));
+	prefix_len = strlen(err->msg);
+	snprintf(err->msg + prefix_len, sizeof err->msg - prefix_len, ": %s", strerror(errnum));
 	return code;
 }
 
@@ -97,7 +97,7 @@ int sw_wrap(struct sw_error *err, const char *fmt, ...)
 {
 	char cause[sizeof err->msg];
 	va_list ap;
-	size_t n;
+	size_t prefix_len;
 
 	if (err == NULL)
 		return SW_EINTERNAL;
@@ -105,8 +105,8 @@ int sw_wrap(struct sw_error *err, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(err->msg, sizeof err->msg, fmt, ap);
 	va_end(ap);
-	n = strlen(err->msg);
-	snprintf(err->msg + n, sizeof err->msg - n, ": %s", cause);
+	prefix_len = strlen(err->msg);
+	snprintf(err->msg + prefix_len, sizeof err->msg - prefix_len, ": %s", cause);
 	return err->code;
 }
 

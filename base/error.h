@@ -36,8 +36,8 @@ enum sw_code {
 };
 
 /**
- * The caller allocates this struct, usually on its stack. A function fills it in on failure, and
- * leaves it untouched on success. `msg` is meant for people, and `code` for programs.
+ * The caller allocates this struct, usually on the stack. The called function fills it in on
+ * failure, and leaves it untouched on success. `msg` is meant for people, and `code` for programs.
  */
 struct sw_error {
 	int code;      /* an enum sw_code, or 0 if there is no error */

@@ -36,17 +36,17 @@ struct sw_id_text sw_id_format(uint64_t id)
 bool sw_id_parse_prefix(const char *s, uint64_t *ret_lo, uint64_t *ret_hi)
 {
 	unsigned __int128 lo = 0, hi = 0;
-	size_t n = strnlen(s, SW_ID_LEN + 1);
+	size_t prefix_len = strnlen(s, SW_ID_LEN + 1);
 
-	if (n == 0 || n > SW_ID_LEN)
+	if (prefix_len == 0 || prefix_len > SW_ID_LEN)
 		return false;
 	for (size_t i = 0; i < SW_ID_LEN; i++) {
-		int digit = i < n ? digit_value(s[i]) : 0;
+		int digit = i < prefix_len ? digit_value(s[i]) : 0;
 
 		if (digit < 0)
 			return false;
 		lo = lo * 36 + (unsigned)digit;
-		hi = hi * 36 + (i < n ? (unsigned)digit : 35U);
+		hi = hi * 36 + (i < prefix_len ? (unsigned)digit : 35U);
 	}
 	if (lo > UINT64_MAX)
 		return false;

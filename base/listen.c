@@ -13,19 +13,19 @@ int sw_parse_listen_address(const char *address, struct sockaddr_storage *ret, s
 	const char *colon = strrchr(address, ':'), *host_start = address;
 	char host[64];
 	uint64_t port;
-	size_t n;
+	size_t host_len;
 
 	if (colon == NULL || !sw_parse_u64(colon + 1, 65535, &port))
 		return sw_fail(err, SW_EINVAL, "%s is not of the form address:port", address);
-	n = (size_t)(colon - address);
-	if (n >= 2 && address[0] == '[' && address[n - 1] == ']') {
+	host_len = (size_t)(colon - address);
+	if (host_len >= 2 && address[0] == '[' && address[host_len - 1] == ']') {
 		host_start++;
-		n -= 2;
+		host_len -= 2;
 	}
-	if (n >= sizeof host)
+	if (host_len >= sizeof host)
 		return sw_fail(err, SW_EINVAL, "%s is not of the form address:port", address);
-	memcpy(host, host_start, n);
-	host[n] = 0;
+	memcpy(host, host_start, host_len);
+	host[host_len] = 0;
 	memset(ret, 0, sizeof *ret);
 	if (uv_ip4_addr(host, (int)port, (struct sockaddr_in *)ret) == 0 ||
 	    uv_ip6_addr(host, (int)port, (struct sockaddr_in6 *)ret) == 0)

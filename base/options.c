@@ -96,7 +96,7 @@ static int read_config(const struct sw_option *table, const char *path,
 				    ordered_map_id_key((uint64_t)(option - table))))
 			continue;
 		value = equals != NULL ? trim_spaces(equals + 1) : "true";
-		if (!set_option(option, value, true))
+		if (!set_option(option, value, /* keep_existing */ true))
 			return sw_fail(err, SW_EINVAL,
 				       "%s: line %d: %s = %s: expected true or false", path,
 				       line_number, name, value);
@@ -139,7 +139,8 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 		}
 		if (option == NULL) /* --config, which is not in the table */
 			config_path = value;
-		else if (set_option(option, value != NULL ? value : "true", false))
+		else if (set_option(option, value != NULL ? value : "true",
+				    /* keep_existing */ false))
 			ordered_map_set(&command_line_options,
 					ordered_map_id_key((uint64_t)(option - table)),
 					option->variable);

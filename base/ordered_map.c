@@ -65,7 +65,7 @@ static uint32_t find_slot(const struct chunk *chunk, struct ordered_map_key k)
 {
 	uint32_t lo = 0, hi = chunk->n_entries;
 
-	/* Prefetch the chunk: in a large map, each step of the search would miss the cache. */
+	/* Without prefetching, each step of the search would miss the cache in a large map. */
 	for (size_t i = 0; i < CHUNK_ENTRIES; i += PREFETCH_STRIDE)
 		__builtin_prefetch(&chunk->entries[i]);
 	while (lo < hi) {

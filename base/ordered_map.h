@@ -73,6 +73,6 @@ void ordered_map_resume(struct ordered_map_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *ordered_map_next(struct ordered_map_iter *it);
 /**
- * Like ordered_map_next, but returns NULL unless the first half of the next key equals `first`.
+ * Like ordered_map_next, but returns NULL unless the next key begins with `first`.
  */
 void *ordered_map_next_with_prefix(struct ordered_map_iter *it, uint64_t first);

@@ -20,7 +20,7 @@ enum { FIRST_HIGH_FD = 10 }; /* higher than any descriptor number that a child r
 
 /* ---- starting ---- */
 
-static int call_posix_spawn(char *const *argv, const int *fds, int n, short flags, pid_t *ret)
+static int call_posix_spawn(char *const *argv, const int *fds, int n_fds, short flags, pid_t *ret)
 {
 	posix_spawn_file_actions_t actions;
 	posix_spawnattr_t attr;
@@ -34,54 +34,55 @@ static int call_posix_spawn(char *const *argv, const int *fds, int n, short flag
 	posix_spawnattr_setsigmask(&attr, &no_signals);
 	posix_spawnattr_setsigdefault(&attr, &all_signals);
 	posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | flags);
-	for (int i = 0; i < n; i++)
+	for (int i = 0; i < n_fds; i++)
 		if (fds[i] < 0)
 			posix_spawn_file_actions_addopen(&actions, i, "/dev/null", O_RDWR, 0);
 		else
 			posix_spawn_file_actions_adddup2(&actions, fds[i], i);
-	posix_spawn_file_actions_addclosefrom_np(&actions, n);
+	posix_spawn_file_actions_addclosefrom_np(&actions, n_fds);
 	rc = posix_spawnp(ret, argv[0], &actions, &attr, argv, environ);
 	posix_spawnattr_destroy(&attr);
 	posix_spawn_file_actions_destroy(&actions);
 	return rc;
 }
 
-static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short flags, pid_t *ret,
+static int spawn_with_fds(char *const *argv, const int *fds, size_t n_fds, short flags, pid_t *ret,
 			  struct sw_error *err)
 {
 	int high_fds[SW_SPAWN_MAX_FDS] = {-1, -1, -1, -1, -1}, rc = 0;
 
-	SW_ASSERT(n <= SW_SPAWN_MAX_FDS);
+	SW_ASSERT(n_fds <= SW_SPAWN_MAX_FDS);
 	/*
 	 * The descriptors are first duplicated to high numbers, so that no dup2 in the child
 	 * overwrites the source of a later one.
 	 */
-	for (size_t i = 0; i < n && rc == 0; i++)
+	for (size_t i = 0; i < n_fds && rc == 0; i++)
 		if (fds[i] >= 0 &&
 		    (high_fds[i] = fcntl(fds[i], F_DUPFD_CLOEXEC, FIRST_HIGH_FD)) < 0)
 			rc = errno;
 	if (rc == 0)
-		rc = call_posix_spawn(argv, high_fds, n > N_STDIO ? (int)n : N_STDIO, flags, ret);
-	for (size_t i = 0; i < n; i++)
+		rc = call_posix_spawn(argv, high_fds, n_fds > N_STDIO ? (int)n_fds : N_STDIO, flags,
+				      ret);
+	for (size_t i = 0; i < n_fds; i++)
 		sw_close_fd(&high_fds[i]);
 	return rc != 0 ? sw_fail_sys(err, rc, "run %s", argv[0]) : 0;
 }
 
-int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_error *err)
+int sw_spawn(char *const *argv, const int *fds, size_t n_fds, pid_t *ret, struct sw_error *err)
 {
-	return spawn_with_fds(argv, fds, n, POSIX_SPAWN_SETSID, ret, err);
+	return spawn_with_fds(argv, fds, n_fds, POSIX_SPAWN_SETSID, ret, err);
 }
 
-int sw_spawn_in_new_process_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+int sw_spawn_in_new_process_group(char *const *argv, const int *fds, size_t n_fds, pid_t *ret,
 				  struct sw_error *err)
 {
-	return spawn_with_fds(argv, fds, n, POSIX_SPAWN_SETPGROUP, ret, err);
+	return spawn_with_fds(argv, fds, n_fds, POSIX_SPAWN_SETPGROUP, ret, err);
 }
 
-int sw_spawn_in_our_process_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+int sw_spawn_in_our_process_group(char *const *argv, const int *fds, size_t n_fds, pid_t *ret,
 				  struct sw_error *err)
 {
-	return spawn_with_fds(argv, fds, n, 0, ret, err);
+	return spawn_with_fds(argv, fds, n_fds, 0, ret, err);
 }
 
 /* ---- termination ---- */

@@ -19,7 +19,7 @@ enum { SW_SPAWN_MAX_FDS = 5 }; /* the most descriptors that sw_spawn can give a 
  * /dev/null instead. Descriptors 0 to 2 also default to /dev/null if `fds` is too short. No other
  * file is inherited, even if a library opened it without CLOEXEC. Does not wait for the program.
  */
-int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
+int sw_spawn(char *const *argv, const int *fds, size_t n_fds, pid_t *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 
 /**
@@ -27,14 +27,14 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
  * short commands. The kernel may give each session its own share of CPU time (autogroup); a large
  * number of commands in separate sessions would then starve their parent.
  */
-int sw_spawn_in_new_process_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+int sw_spawn_in_new_process_group(char *const *argv, const int *fds, size_t n_fds, pid_t *ret,
 				  struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Like sw_spawn, but the program stays in our process group: it may use the terminal, and Ctrl-C
  * reaches it too.
  */
-int sw_spawn_in_our_process_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+int sw_spawn_in_our_process_group(char *const *argv, const int *fds, size_t n_fds, pid_t *ret,
 				  struct sw_error *err) SW_MUST_CHECK;
 
 /**

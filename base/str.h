@@ -23,9 +23,9 @@ static inline const char *sw_skip_prefix(const char *s, const char *prefix)
 
 static inline bool sw_ends_with(const char *s, const char *suffix)
 {
-	size_t n = strlen(s), m = strlen(suffix);
+	size_t len = strlen(s), suffix_len = strlen(suffix);
 
-	return n >= m && strcmp(s + n - m, suffix) == 0;
+	return len >= suffix_len && strcmp(s + len - suffix_len, suffix) == 0;
 }
 
 /**

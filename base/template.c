@@ -35,7 +35,7 @@ struct assignees {
 /* The state of one evaluation. */
 struct eval {
 	const char *begin, *p; /* the template's text, and the current position in it */
-	const struct template_options *options; /* NULL in template_render */
+	const struct template_options *options; /* NULL unless rendering is strict */
 	struct sw_buf *out;
 	struct sw_error *err;
 	unsigned depth;
@@ -109,10 +109,10 @@ static struct variable *find_variable(struct eval *e, const char *name)
 	return NULL;
 }
 
-/* Drops all variables except the first `n_outer`, which belong to enclosing scopes. */
-static void end_scope(struct eval *e, size_t n_outer)
+/* Drops all variables except those that belong to enclosing scopes. */
+static void end_scope(struct eval *e, size_t n_outer_variables)
 {
-	while (e->n_variables > n_outer)
+	while (e->n_variables > n_outer_variables)
 		json_decref(e->variables[--e->n_variables].value);
 }
 
@@ -258,7 +258,7 @@ static int eval_string(struct eval *e, json_t **ret)
 	return fail_at(e, "unterminated quoted string");
 }
 
-/* Parses the literals true and false. */
+/* Parses the literal `true` or `false` into *ret. Returns whether it found one. */
 static bool eval_boolean(struct eval *e, json_t **ret)
 {
 	const char *after_true = sw_skip_prefix(e->p, "true"),
@@ -591,7 +591,7 @@ static char **sorted_keys(json_t *v)
 static int eval_iteration(struct eval *e, const struct assignees *assignees, json_t *key,
 			  json_t *element, bool is_taken, const char **ret_keyword)
 {
-	size_t n_outer = e->n_variables;
+	size_t n_outer_variables = e->n_variables;
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < assignees->n && (is_taken || assignees->declares); i++)
@@ -599,7 +599,7 @@ static int eval_iteration(struct eval *e, const struct assignees *assignees, jso
 				  i + 1 < assignees->n ? key : element);
 	if (rc == 0)
 		rc = eval_branch(e, element, is_taken, ret_keyword);
-	end_scope(e, n_outer);
+	end_scope(e, n_outer_variables);
 	return rc;
 }
 
@@ -692,7 +692,7 @@ static int eval_action(struct eval *e, const json_t *dot, const char **ret_keywo
 		const char *keyword;
 		int (*eval)(struct eval *e, const json_t *dot);
 	} control_structures[] = {{"if", eval_if}, {"with", eval_with}, {"range", eval_range}};
-	size_t n_outer = e->n_variables;
+	size_t n_outer_variables = e->n_variables;
 	const char *keyword;
 	int rc;
 
@@ -708,7 +708,7 @@ static int eval_action(struct eval *e, const json_t *dot, const char **ret_keywo
 		if (!sw_streq(keyword, control_structures[i].keyword))
 			continue;
 		rc = control_structures[i].eval(e, dot);
-		end_scope(e, n_outer);
+		end_scope(e, n_outer_variables);
 		return rc;
 	}
 	*ret_keyword = keyword;
@@ -726,7 +726,7 @@ static int eval_action(struct eval *e, const json_t *dot, const char **ret_keywo
  */
 static int eval_block(struct eval *e, const json_t *dot, const char **ret_keyword)
 {
-	size_t n_outer = e->n_variables;
+	size_t n_outer_variables = e->n_variables;
 	int rc = 0;
 
 	*ret_keyword = "";
@@ -757,7 +757,7 @@ static int eval_block(struct eval *e, const json_t *dot, const char **ret_keywor
 		e->p += 2;
 		rc = eval_action(e, dot, ret_keyword);
 	}
-	end_scope(e, n_outer);
+	end_scope(e, n_outer_variables);
 	e->depth--;
 	return rc;
 }

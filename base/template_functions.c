@@ -151,16 +151,16 @@ static json_t *fn_print(json_t *const *args, size_t n)
 static const char *append_printf_arg(const char *p, const json_t *v, struct sw_buf *b)
 {
 	char c_format[16] = "%";
-	/* The % and any flags are scanned first. */
+	/* `n_scanned` first covers the % and any flags, and later everything before the verb. */
 	size_t n_scanned = 1 + strspn(p + 1, "-+ 0"),
-	       width_digits = strspn(p + n_scanned, "0123456789");
-	size_t precision_len = p[n_scanned + width_digits] == '.'
-				       ? 1 + strspn(p + n_scanned + width_digits + 1, "0123456789")
+	       width_len = strspn(p + n_scanned, "0123456789");
+	size_t precision_len = p[n_scanned + width_len] == '.'
+				       ? 1 + strspn(p + n_scanned + width_len + 1, "0123456789")
 				       : 0;
-	size_t verb_index = n_scanned + width_digits + precision_len;
+	size_t verb_index = n_scanned + width_len + precision_len;
 	sw_autofree char *text = NULL, *formatted = NULL;
 
-	if (n_scanned + width_digits > 6 || precision_len > 4 || p[verb_index] == 0) {
+	if (n_scanned + width_len > 6 || precision_len > 4 || p[verb_index] == 0) {
 		sw_buf_add_str(b, "%!(BADFORMAT)");
 		return p + verb_index;
 	}

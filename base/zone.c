@@ -152,15 +152,16 @@ static bool skip_abbreviation(struct cursor *c)
 /* Parses [+-]hh[:mm[:ss]] into seconds. RFC 8536 allows up to 167 hours. */
 static bool parse_time(struct cursor *c, int32_t *ret)
 {
-	int h, m = 0, s = 0;
+	int hours, minutes = 0, seconds = 0;
 	bool negative = accept_char(c, '-');
 
 	if (!negative)
 		(void)accept_char(c, '+');
-	if (!parse_number(c, 167, &h) || (accept_char(c, ':') && !parse_number(c, 59, &m)) ||
-	    (accept_char(c, ':') && !parse_number(c, 59, &s)))
+	if (!parse_number(c, 167, &hours) ||
+	    (accept_char(c, ':') && !parse_number(c, 59, &minutes)) ||
+	    (accept_char(c, ':') && !parse_number(c, 59, &seconds)))
 		return false;
-	*ret = (negative ? -1 : 1) * (h * 3600 + m * 60 + s);
+	*ret = (negative ? -1 : 1) * (hours * 3600 + minutes * 60 + seconds);
 	return true;
 }
 
@@ -203,13 +204,14 @@ static void read_footer(struct sw_zone *z, const char *p, size_t n)
 				     accept_char(&c, '\n');
 }
 
-int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret, struct sw_error *err)
+int sw_zone_parse(const void *data, size_t size, struct sw_zone **ret, struct sw_error *err)
 {
 	struct sw_zone *z = sw_new(struct sw_zone);
-	const uint8_t *bytes = p;
+	const uint8_t *bytes = data;
 	struct record_counts c;
 	size_t v1_size;
-	bool valid = n <= SW_ZONE_MAX_FILE_BYTES && read_counts(bytes, n, &c) && bytes[4] >= '2';
+	bool valid =
+		size <= SW_ZONE_MAX_FILE_BYTES && read_counts(bytes, size, &c) && bytes[4] >= '2';
 
 	/*
 	 * The first part of the file has 32-bit times, for old readers. The second part repeats the
@@ -217,15 +219,15 @@ int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret, struct sw_error
 	 */
 	if (valid) {
 		v1_size = HEADER_SIZE + body_size(&c, 4);
-		valid = v1_size <= n && read_counts(bytes + v1_size, n - v1_size, &c) &&
-			n - v1_size - HEADER_SIZE >= body_size(&c, 8);
+		valid = v1_size <= size && read_counts(bytes + v1_size, size - v1_size, &c) &&
+			size - v1_size - HEADER_SIZE >= body_size(&c, 8);
 	}
 	if (valid) {
 		size_t pos = v1_size + HEADER_SIZE;
 
 		valid = read_body(z, bytes + pos, &c);
 		pos += body_size(&c, 8);
-		read_footer(z, (const char *)bytes + pos, n - pos);
+		read_footer(z, (const char *)bytes + pos, size - pos);
 	}
 	if (!valid) {
 		sw_zone_free(z);
@@ -251,27 +253,27 @@ void sw_zone_free(struct sw_zone *z)
  */
 static int64_t rule_local_time(const struct dst_rule *r, int64_t year)
 {
-	int64_t month_start = sw_days_from_date(year, r->month, 1);
-	int64_t days_to_weekday = (r->weekday - sw_weekday_from_days(month_start) + 7) % 7;
-	int64_t day = month_start + days_to_weekday + 7 * (r->week - 1);
+	int64_t first_of_month = sw_days_from_date(year, r->month, 1);
+	int64_t days_to_weekday = (r->weekday - sw_weekday_from_days(first_of_month) + 7) % 7;
+	int64_t day = first_of_month + days_to_weekday + 7 * (r->week - 1);
 
-	if (day >= month_start + sw_days_in_month(year, r->month))
+	if (day >= first_of_month + sw_days_in_month(year, r->month))
 		day -= 7;
 	return day * SECONDS_PER_DAY + r->time_of_day;
 }
 
 static int32_t footer_offset(const struct sw_zone *z, int64_t utc_s)
 {
-	int64_t dst_start, dst_end, year;
+	int64_t start_utc_s, end_utc_s, year;
 	bool is_dst;
 
 	if (!z->has_dst)
 		return z->standard_offset;
 	year = sw_date_from_unix(utc_s + z->standard_offset).year;
-	dst_start = rule_local_time(&z->dst_start, year) - z->standard_offset;
-	dst_end = rule_local_time(&z->dst_end, year) - z->dst_offset;
-	is_dst = dst_start < dst_end ? utc_s >= dst_start && utc_s < dst_end
-				     : utc_s >= dst_start || utc_s < dst_end;
+	start_utc_s = rule_local_time(&z->dst_start, year) - z->standard_offset;
+	end_utc_s = rule_local_time(&z->dst_end, year) - z->dst_offset;
+	is_dst = start_utc_s < end_utc_s ? utc_s >= start_utc_s && utc_s < end_utc_s
+					 : utc_s >= start_utc_s || utc_s < end_utc_s;
 	return is_dst ? z->dst_offset : z->standard_offset;
 }
 

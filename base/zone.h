@@ -17,7 +17,7 @@ struct sw_zone;
 enum { SW_ZONE_MAX_FILE_BYTES = 64 * 1024, SW_ZONE_MAX_NAME_LEN = 64 };
 
 /** Returns SW_ECORRUPT if the data is not a time zone file. */
-int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret,
+int sw_zone_parse(const void *data, size_t size, struct sw_zone **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 void sw_zone_free(struct sw_zone *z);
 /**

@@ -32,7 +32,7 @@ static void put_length(struct sw_buf *b, size_t n)
 }
 
 /* Reads a length-prefixed block and advances *p. Returns NULL if the block is truncated. */
-static const uint8_t *read_block(const uint8_t **p, const uint8_t *end, size_t *ret_n)
+static const uint8_t *read_block(const uint8_t **p, const uint8_t *end, size_t *ret_size)
 {
 	const uint8_t *data = *p;
 	uint32_t len;
@@ -41,10 +41,10 @@ static const uint8_t *read_block(const uint8_t **p, const uint8_t *end, size_t *
 		return NULL;
 	memcpy(&len, data, sizeof len);
 	data += sizeof len;
-	*ret_n = le32toh(len);
-	if ((size_t)(end - data) < *ret_n)
+	*ret_size = le32toh(len);
+	if ((size_t)(end - data) < *ret_size)
 		return NULL;
-	*p = data + *ret_n;
+	*p = data + *ret_size;
 	return data;
 }
 
@@ -113,12 +113,12 @@ static int decrypt_chunks(struct backup *b, struct passphrase_key *key, const ui
 	bool first = true;
 
 	for (uint64_t i = 0; p != end || first; i++, first = false) {
-		size_t n;
-		const uint8_t *chunk = read_block(&p, end, &n);
+		size_t chunk_size;
+		const uint8_t *chunk = read_block(&p, end, &chunk_size);
 
-		if (chunk == NULL || n < PASSPHRASE_TAG_SIZE ||
-		    n > CHUNK_SIZE + PASSPHRASE_TAG_SIZE ||
-		    !passphrase_decrypt(key, i, p == end, chunk, n - PASSPHRASE_TAG_SIZE,
+		if (chunk == NULL || chunk_size < PASSPHRASE_TAG_SIZE ||
+		    chunk_size > CHUNK_SIZE + PASSPHRASE_TAG_SIZE ||
+		    !passphrase_decrypt(key, i, p == end, chunk, chunk_size - PASSPHRASE_TAG_SIZE,
 					(uint8_t *)b->content + b->content_size)) {
 			if (i == 0)
 				return sw_fail(err, SW_EAUTH,
@@ -129,7 +129,7 @@ static int decrypt_chunks(struct backup *b, struct passphrase_key *key, const ui
 				       "%s is damaged or truncated after %llu MiB", path,
 				       (unsigned long long)i);
 		}
-		b->content_size += n - PASSPHRASE_TAG_SIZE;
+		b->content_size += chunk_size - PASSPHRASE_TAG_SIZE;
 	}
 	return 0;
 }
@@ -204,14 +204,14 @@ char *backup_describe(const struct backup *b)
 		{PB__KIND__KIND_CONFIG, "config"},   {PB__KIND__KIND_VOLUME, "volume"},
 	};
 	const uint8_t *p = b->state.data, *end = p + b->state.len, *packed_row;
-	size_t counts[SW_COUNT(counted_kinds)] = {0}, n;
+	size_t counts[SW_COUNT(counted_kinds)] = {0}, block_size;
 	struct sw_buf text = SW_BUF_INIT(1000);
 	char ago[48];
 
 	/* The state is a header block, which we skip, followed by one block per database row. */
-	(void)read_block(&p, end, &n);
-	while ((packed_row = read_block(&p, end, &n)) != NULL) {
-		Pb__Row *row = msg_unpack(&pb__row__descriptor, packed_row, n);
+	(void)read_block(&p, end, &block_size);
+	while ((packed_row = read_block(&p, end, &block_size)) != NULL) {
+		Pb__Row *row = msg_unpack(&pb__row__descriptor, packed_row, block_size);
 
 		for (size_t i = 0; i < SW_COUNT(counted_kinds); i++)
 			counts[i] += row != NULL && row->kind == counted_kinds[i].kind;

@@ -36,6 +36,6 @@ void backup_fini(struct backup *b);
 void backup_append_bootstrap_message(struct sw_buf *content, const void *p, size_t n);
 /**
  * Returns a summary for the user: the cluster's ID, and the backup's age and contents. The caller
- * frees it.
+ * frees the summary.
  */
 char *backup_describe(const struct backup *b);

@@ -11,9 +11,9 @@ enum { MAX_NAME_WIDTH = 40, PLAIN_OUTPUT_NAME_WIDTH = 24, MIN_WIDTH = 10, MIN_HE
 /* ---- characters ---- */
 
 /*
- * Returns the length in bytes of the character at `p`, or 1 if it is not valid UTF-8. This file
- * counts each character as one column: the table is nearly all ASCII, and an inexact width only
- * affects the layout.
+ * Returns the length in bytes of the character at `p`, or 1 if the bytes are not valid UTF-8.
+ * Callers count each character as one column: the table is nearly all ASCII, and an inexact width
+ * only affects the layout.
  */
 static size_t utf8_length(const char *p)
 {
@@ -58,9 +58,9 @@ void append_sanitized_text(struct sw_buf *b, const char *text)
 	line_put(&(struct line){.out = b}, text);
 }
 
-static void line_pad(struct line *l, unsigned column)
+static void line_pad(struct line *l, unsigned target_column)
 {
-	while (l->column < column && (l->width == 0 || l->column < l->width)) {
+	while (l->column < target_column && (l->width == 0 || l->column < l->width)) {
 		sw_buf_add(l->out, " ", 1);
 		l->column++;
 	}
@@ -152,18 +152,18 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 			     const bool *is_shown, unsigned width)
 {
 	struct line l = {.out = b, .width = width};
-	size_t n_hidden = 0, n_converged = 0;
+	size_t n_hidden = 0, n_hidden_converged = 0;
 	char text[96];
 
 	for (size_t i = 0; i < n; i++) {
 		n_hidden += !is_shown[i];
-		n_converged += !is_shown[i] && rows[i].converged;
+		n_hidden_converged += !is_shown[i] && rows[i].converged;
 	}
-	if (n_converged == n_hidden)
+	if (n_hidden_converged == n_hidden)
 		snprintf(text, sizeof text, "… and %zu more (settled)", n_hidden);
 	else
 		snprintf(text, sizeof text, "… and %zu more, %zu of them settled", n_hidden,
-			 n_converged);
+			 n_hidden_converged);
 	line_put(&l, text);
 	sw_buf_add(b, "\n", 1);
 }

@@ -15,10 +15,9 @@
 
 enum { ENTRIES_PER_BATCH = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
 
+/* A file that the builder lacks. */
 struct missing_file {
-	/*
-	 * The index of the file's build context, and the file's index in that context's file list.
-	 */
+	/* `entry_index` is the file's position in the file list of its build context. */
 	uint32_t context_index, entry_index;
 };
 

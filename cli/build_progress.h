@@ -8,8 +8,8 @@
 struct build_progress;
 
 /**
- * Progress goes to standard error. With `live`, it is redrawn in place; with `quiet`, only warnings
- * are shown.
+ * Progress is printed to standard error. If `live` is set, the display is redrawn in place. If
+ * `quiet` is set, only warnings are shown.
  */
 struct build_progress *build_progress_new(bool live, bool quiet);
 /** Reports an event from one step of the build, such as its start or a line of output. */

@@ -1,6 +1,6 @@
 /*
  * The RPC client. It opens channels to the managers and the agent, and runs a loop that waits for
- * replies. A context is a file that holds the addresses and credentials for a remote cluster.
+ * replies. To reach a remote cluster, it reads the addresses and credentials from a context file.
  */
 #include "cli/client.h"
 
@@ -158,17 +158,16 @@ static int connect_agent(struct client *c, struct sw_error *err)
 
 /*
  * Fills in `err` with a message that says why no manager answers on this host, and where to find
- * one. Sets *ret_starting if this node has the manager role, because its manager process may then
- * still be starting.
+ * one. Sets *ret_may_be_starting if this node has the manager role.
  */
-static int explain_no_manager(struct client *c, const char *path, bool *ret_starting,
+static int explain_no_manager(struct client *c, const char *path, bool *ret_may_be_starting,
 			      struct sw_error *err)
 {
 	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 	Pb__InfoReply *info = NULL;
 	int rc = connect_agent(c, err);
 
-	*ret_starting = false;
+	*ret_may_be_starting = false;
 	if (rc == 0)
 		rc = client_call(c, METHOD_Info, &request.base, &info, err);
 	if (rc != 0)
@@ -178,13 +177,13 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 			"is swarm-agentd running on this host? "
 			"To manage a remote cluster, use a context (swarmctl context --help)",
 			c->run_dir);
-	*ret_starting = info->in_cluster && info->role == PB__NODE_ROLE__MANAGER;
+	*ret_may_be_starting = info->in_cluster && info->role == PB__NODE_ROLE__MANAGER;
 	if (info->locked)
 		sw_fail(err, SW_EPRECOND, CLUSTER_LOCKED_TEXT);
 	else if (!info->in_cluster)
 		sw_fail(err, SW_EPRECOND,
 			"this node is not in a cluster: run swarmctl init or swarmctl join first");
-	else if (*ret_starting)
+	else if (*ret_may_be_starting)
 		sw_fail(err, SW_EUNAVAIL,
 			"this node's manager is not answering at %s: it may be starting", path);
 	else
@@ -204,14 +203,14 @@ static int connect_local_manager(struct client *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/manager.sock", c->run_dir);
 	uint64_t deadline_ms = sw_mono_ms() + MANAGER_START_TIMEOUT_MS;
-	bool starting;
+	bool may_be_starting;
 
 	while (open_unix_channel(c, path, false /* fail_fast */, &c->manager, err) != 0) {
 		if (err->sys_errno == EACCES)
 			return sw_fail(err, SW_EDENIED,
 				       "%s: permission denied; run this command as root", path);
-		explain_no_manager(c, path, &starting, err);
-		if (!starting || sw_mono_ms() >= deadline_ms)
+		explain_no_manager(c, path, &may_be_starting, err);
+		if (!may_be_starting || sw_mono_ms() >= deadline_ms)
 			return err->code;
 		usleep(MANAGER_POLL_MS * 1000);
 	}

@@ -1,4 +1,4 @@
-/* cluster backup: saves the cluster's state to a file, or describes an existing backup. */
+/* `cluster backup` saves the cluster's state to a file, or describes an existing backup. */
 #include "cli/cmd.h"
 
 #include "base/mem.h"

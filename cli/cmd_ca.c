@@ -37,9 +37,9 @@ static void append_name(struct sw_buf *list, const char *s)
 }
 
 /*
- * Finds the nodes and operators (remote users) that still have old certificates. `ca_number`
- * identifies the CA that issued a certificate, so a certificate is old if that number differs from
- * cluster->ca_number.
+ * Finds the nodes and operators (remote users) that still have old certificates. Each node and
+ * operator has a `ca_number`, which identifies the CA that issued its certificate. The current CA
+ * is cluster->ca_number.
  */
 static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 				struct rotation_result *ret, struct sw_error *err)
@@ -159,7 +159,7 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__IdReply *r = NULL;
+	sw_automsg Pb__IdReply *rotate_reply = NULL;
 	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
 	struct client *c;
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
@@ -167,11 +167,11 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_get_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_CaRotate, &request.base, &r, err);
+		rc = client_call(c, METHOD_CaRotate, &request.base, &rotate_reply, err);
 	if (rc == 0 && !cli_flag_is_on(cli, "detach"))
 		rc = wait_for_rotation(cli, c, timeout_ms, err);
 	/* Renew the context even if the wait timed out, because the rotation continues. */
-	if (r != NULL && cli_is_remote(cli) && renew_context(cli, c, err) != 0)
+	if (rotate_reply != NULL && cli_is_remote(cli) && renew_context(cli, c, err) != 0)
 		return err->code;
 	return rc;
 }

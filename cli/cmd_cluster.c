@@ -82,7 +82,7 @@ static int prepare_restore(struct cli *cli, Pb__InitRequest *request, struct sw_
 			       err);
 }
 
-static void init_request_fini(Pb__InitRequest *request)
+static void free_init_request_fields(Pb__InitRequest *request)
 {
 	for (size_t i = 0; i < request->n_address_pools; i++)
 		free(request->address_pools[i]);
@@ -124,7 +124,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 		rc = cli_call_rpc(cli, METHOD_ClusterInit, &request.base, &r, err);
 	if (request.backup_metadata.data != NULL)
 		restore_clean_up(cli);
-	init_request_fini(&request);
+	free_init_request_fields(&request);
 	if (rc != 0)
 		return rc;
 	print_init_result(r);

@@ -1,4 +1,4 @@
-/* events: prints past events from the cluster's durable log, and follows new ones. */
+/* The `events` command prints past events from the cluster's durable log, and follows new ones. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"

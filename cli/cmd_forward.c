@@ -166,12 +166,12 @@ static void listener_on_connection(uv_poll_t *h, int status, int events)
 static int parse_mapping(const char *text, struct listener *l, struct sw_error *err)
 {
 	char **parts = sw_strv_split(text, ':');
-	size_t n = sw_strv_len(parts);
-	const char *address = n == 3 ? parts[0] : "127.0.0.1";
+	size_t n_parts = sw_strv_len(parts);
+	const char *address = n_parts == 3 ? parts[0] : "127.0.0.1";
 	uint64_t local_port = 0, task_port = 0;
-	bool ok = n >= 1 && n <= 3 && sw_parse_u64(parts[n - 1], 65535, &task_port) &&
-		  task_port > 0 &&
-		  sw_parse_u64(n == 1 ? parts[0] : parts[n - 2], 65535, &local_port) &&
+	bool ok = n_parts >= 1 && n_parts <= 3 &&
+		  sw_parse_u64(parts[n_parts - 1], 65535, &task_port) && task_port > 0 &&
+		  sw_parse_u64(n_parts == 1 ? parts[0] : parts[n_parts - 2], 65535, &local_port) &&
 		  inet_pton(AF_INET, address, &l->address.sin_addr) == 1;
 
 	sw_strv_free(parts);

@@ -67,12 +67,12 @@ static int compare_ports(const Pb__NetCheckPort *a, const Pb__NetCheckPort *b)
 	return order;
 }
 
-static int by_port(const void *a, const void *b)
+static int compare_port_pointers(const void *a, const void *b)
 {
 	return compare_ports(*(Pb__NetCheckPort *const *)a, *(Pb__NetCheckPort *const *)b);
 }
 
-static int by_port_and_node(const void *a, const void *b)
+static int compare_probes(const void *a, const void *b)
 {
 	const struct probe *x = a, *y = b;
 	int order = compare_ports(x->port, y->port);
@@ -112,9 +112,10 @@ static void collect_and_sort_probes(struct report *r, const Pb__NetCheckReply *r
 		}
 	}
 	if (r->n_probes > 0)
-		qsort(r->probes, r->n_probes, sizeof *r->probes, by_port_and_node);
+		qsort(r->probes, r->n_probes, sizeof *r->probes, compare_probes);
 	if (reply->n_ports > 0)
-		qsort(reply->ports, reply->n_ports, sizeof(Pb__NetCheckPort *), by_port);
+		qsort(reply->ports, reply->n_ports, sizeof(Pb__NetCheckPort *),
+		      compare_port_pointers);
 }
 
 /* ---- rows ---- */

@@ -44,13 +44,13 @@ static int by_service_name(const void *a, const void *b)
 static char *format_replicas(const Pb__Service *s, const struct object_list *tasks)
 {
 	const Pb__Placement *p = s->spec->task->placement;
-	uint64_t n_running, n_desired, n_completed, n_total;
+	uint64_t n_running, n_desired, n_completed, n_required;
 
 	cli_count_tasks(s, tasks, &n_running, &n_desired);
-	if (cli_count_completed_tasks(s, tasks, &n_completed, &n_total))
+	if (cli_count_completed_tasks(s, tasks, &n_completed, &n_required))
 		return sw_asprintf("%llu/%llu (%llu/%llu completed)", (unsigned long long)n_running,
 				   (unsigned long long)n_desired, (unsigned long long)n_completed,
-				   (unsigned long long)n_total);
+				   (unsigned long long)n_required);
 	if (p != NULL && p->max_replicas_per_node > 0)
 		return sw_asprintf("%llu/%llu (max %llu per node)", (unsigned long long)n_running,
 				   (unsigned long long)n_desired,

@@ -121,16 +121,17 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 {
 	struct compose_options options = {.name = cli->args[0]};
 	sw_auto(compose_result) struct compose_result stack_file = {0};
-	enum resolve_policy policy;
+	enum resolve_policy image_policy;
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
 	struct client *c;
 	int rc = load_stack(cli, &options, &stack_file, err);
 
 	if (rc == 0)
-		rc = resolve_policy_from_text(cli_option_value(cli, "resolve-image"), &policy, err);
+		rc = resolve_policy_from_text(cli_option_value(cli, "resolve-image"), &image_policy,
+					      err);
 	if (rc == 0)
-		rc = resolve_images_for_stack(cli, &stack_file, policy, err);
+		rc = resolve_images_for_stack(cli, &stack_file, image_policy, err);
 	if (rc == 0)
 		rc = cli_get_client(cli, &c, err);
 	if (rc == 0) {
@@ -195,7 +196,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	struct compose_result stack_file = {0};
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
-	enum resolve_policy policy;
+	enum resolve_policy image_policy;
 	struct rpc_channel *unused_channel;
 	uv_loop_t *unused_loop;
 	struct client *c;
@@ -203,7 +204,8 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	int rc = load_stack(cli, &options, &stack_file, err);
 
 	if (rc == 0)
-		rc = resolve_policy_from_text(cli_option_value(cli, "resolve-image"), &policy, err);
+		rc = resolve_policy_from_text(cli_option_value(cli, "resolve-image"), &image_policy,
+					      err);
 	if (rc == 0)
 		rc = cli_get_client(cli, &c, err);
 	/* Connect now, so that we don't build images only to find that no manager is reachable. */
@@ -212,7 +214,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	if (rc == 0 && options.build_images)
 		rc = build_stack_images(cli, &stack_file, err);
 	if (rc == 0)
-		rc = resolve_images_for_stack(cli, &stack_file, policy, err);
+		rc = resolve_images_for_stack(cli, &stack_file, image_policy, err);
 	if (rc == 0 && cli_flag_is_on(cli, "with-registry-auth"))
 		rc = send_registry_credentials(cli, stack_file.spec, err);
 	if (rc == 0) {

@@ -68,8 +68,8 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 
 /*
  * Returns the text for the ERROR column: the task's message in quotes, or "". A task that has a
- * health status or is waiting to be restarted always shows its message. Other tasks hide it if they
- * have shut down or are running as intended.
+ * health status or is waiting to be restarted always shows its message. Any other task shows its
+ * message unless the task has shut down or is running as intended.
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {
@@ -154,7 +154,7 @@ int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_
 	struct named_task *sorted_tasks = sw_new_n(struct named_task, tasks->n_items + 1);
 	sw_autojson json_t *rows = json_array();
 	bool is_table = sw_skip_prefix(cli_option_value(cli, "format") ?: "table", "table") != NULL;
-	size_t n = 0;
+	size_t n_tasks = 0;
 	int rc;
 
 	if ((rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err)) == 0 &&
@@ -163,11 +163,11 @@ int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_
 	for (size_t i = 0; rc == 0 && i < tasks->n_items; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
-		sorted_tasks[n++] = (struct named_task){
+		sorted_tasks[n_tasks++] = (struct named_task){
 			t, task_name(t, cli_find_by_id(&services, t->service_id))};
 	}
-	qsort(sorted_tasks, n, sizeof *sorted_tasks, by_name_then_newest);
-	for (size_t i = 0; i < n; i++) {
+	qsort(sorted_tasks, n_tasks, sizeof *sorted_tasks, by_name_then_newest);
+	for (size_t i = 0; i < n_tasks; i++) {
 		const Pb__Task *t = sorted_tasks[i].task;
 		bool was_replaced = is_table && i > 0 &&
 				    sw_streq(sorted_tasks[i].name, sorted_tasks[i - 1].name);
@@ -181,7 +181,7 @@ int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_
 				    "table {{.ID}}\t{{.Name}}\t{{.Image}}\t{{.Node}}\t"
 				    "{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}",
 				    NULL, err);
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_tasks; i++)
 		free(sorted_tasks[i].name);
 	free(sorted_tasks);
 	return rc;

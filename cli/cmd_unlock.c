@@ -16,7 +16,7 @@ int cmd_unlock(struct cli *cli, struct sw_error *err)
 	Pb__InfoRequest info_request = PB__INFO_REQUEST__INIT;
 	Pb__UnlockRequest request = PB__UNLOCK_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *info = NULL;
-	sw_automsg Pb__UnlockReply *r = NULL;
+	sw_automsg Pb__UnlockReply *reply = NULL;
 	struct client *c;
 	int rc;
 
@@ -30,7 +30,7 @@ int cmd_unlock(struct cli *cli, struct sw_error *err)
 	if ((rc = terminal_prompt("Enter unlock key", true /* hide the input */, &request.key,
 				  err)) != 0)
 		return rc;
-	rc = client_call(c, METHOD_ClusterUnlock, &request.base, &r, err);
+	rc = client_call(c, METHOD_ClusterUnlock, &request.base, &reply, err);
 	passphrase_free(request.key);
 	return rc;
 }
@@ -38,16 +38,16 @@ int cmd_unlock(struct cli *cli, struct sw_error *err)
 int cmd_unlock_key(struct cli *cli, struct sw_error *err)
 {
 	Pb__UnlockKeyRequest request = PB__UNLOCK_KEY_REQUEST__INIT;
-	sw_automsg Pb__UnlockKeyReply *r = NULL;
+	sw_automsg Pb__UnlockKeyReply *reply = NULL;
 	struct client *c;
 	int rc;
 
 	request.rotate = cli_flag_is_on(cli, "rotate");
 	if ((rc = cli_get_client(cli, &c, err)) != 0 ||
-	    (rc = client_call(c, METHOD_UnlockKeyGet, &request.base, &r, err)) != 0)
+	    (rc = client_call(c, METHOD_UnlockKeyGet, &request.base, &reply, err)) != 0)
 		return rc;
 	if (cli_flag_is_on(cli, "quiet")) {
-		printf("%s\n", r->key);
+		printf("%s\n", reply->key);
 		return 0;
 	}
 	if (request.rotate)
@@ -58,6 +58,6 @@ int cmd_unlock_key(struct cli *cli, struct sw_error *err)
 	       "    %s\n\n"
 	       "Remember to store this key in a password manager, since without it you\n"
 	       "will not be able to restart the manager.\n",
-	       r->key);
+	       reply->key);
 	return 0;
 }

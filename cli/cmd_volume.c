@@ -135,20 +135,21 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
  * Describes a volume as it exists on one node. `volume_copies` holds the managers' records of when
  * each volume was last used on each node.
  */
-static json_t *describe_volume_on_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
+static json_t *describe_volume_on_node(const Pb__NodeUsage *node_usage,
+				       const Pb__VolumeUsage *volume_usage,
 				       const struct object_list *volume_copies)
 {
 	json_t *users = json_array(), *object;
 	char timestamp[32];
 
-	for (size_t i = 0; i < u->n_users; i++)
-		json_array_append_new(users, json_string(u->users[i]));
-	object = json_pack("{ss, ss, so}", "Node", n->node, "Mountpoint", u->mountpoint, "UsedBy",
-			   users);
+	for (size_t i = 0; i < volume_usage->n_users; i++)
+		json_array_append_new(users, json_string(volume_usage->users[i]));
+	object = json_pack("{ss, ss, so}", "Node", node_usage->node, "Mountpoint",
+			   volume_usage->mountpoint, "UsedBy", users);
 	for (size_t i = 0; i < volume_copies->n_items; i++) {
 		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)volume_copies->items[i];
 
-		if (c->node_id != n->node_id || !sw_streq(c->name, u->name))
+		if (c->node_id != node_usage->node_id || !sw_streq(c->name, volume_usage->name))
 			continue;
 		json_object_set_new(object, "LastUsedBy", json_string(c->last_user));
 		json_object_set_new(object, "LastStartedAt",

@@ -24,22 +24,22 @@ enum { MAX_OUTPUT_BYTES = 64 * 1024 };
 static int spawn_helper(const char *program, int ret_fds[2], pid_t *ret_pid, struct sw_error *err)
 {
 	char *argv[] = {(char *)program, (char *)"get", NULL};
-	int in[2], out[2], rc;
+	int stdin_pipe[2], stdout_pipe[2], rc;
 
-	if (pipe2(in, O_CLOEXEC) < 0)
+	if (pipe2(stdin_pipe, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "pipe");
-	if (pipe2(out, O_CLOEXEC) < 0) {
+	if (pipe2(stdout_pipe, O_CLOEXEC) < 0) {
 		rc = sw_fail_sys(err, errno, "pipe");
-		close(in[0]);
-		close(in[1]);
+		close(stdin_pipe[0]);
+		close(stdin_pipe[1]);
 		return rc;
 	}
-	rc = sw_spawn_in_our_process_group(argv, (const int[]){in[0], out[1], STDERR_FILENO}, 3,
-					   ret_pid, err);
-	close(in[0]);
-	close(out[1]);
-	ret_fds[0] = out[0];
-	ret_fds[1] = in[1];
+	rc = sw_spawn_in_our_process_group(
+		argv, (const int[]){stdin_pipe[0], stdout_pipe[1], STDERR_FILENO}, 3, ret_pid, err);
+	close(stdin_pipe[0]);
+	close(stdout_pipe[1]);
+	ret_fds[0] = stdout_pipe[0];
+	ret_fds[1] = stdin_pipe[1];
 	if (rc == 0)
 		return 0;
 	close(ret_fds[0]);

@@ -18,15 +18,16 @@ enum { MAX_KEY_LIST_BYTES = 4096 };
 /* Compares a field's name with a filter key, ignoring case and any dashes or dots in the key. */
 static bool key_equals(const char *field, const char *key, size_t key_len)
 {
-	size_t k = 0;
+	size_t field_pos = 0;
 
-	for (size_t i = 0; i < key_len; i++) {
-		if (key[i] == '-' || key[i] == '.')
+	for (size_t key_pos = 0; key_pos < key_len; key_pos++) {
+		if (key[key_pos] == '-' || key[key_pos] == '.')
 			continue;
-		if (field[k] == 0 || strncasecmp(&field[k++], &key[i], 1) != 0)
+		if (field[field_pos] == 0 ||
+		    strncasecmp(&field[field_pos++], &key[key_pos], 1) != 0)
 			return false;
 	}
-	return field[k] == 0;
+	return field[field_pos] == 0;
 }
 
 /*

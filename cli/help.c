@@ -45,7 +45,10 @@ static char *format_option(const struct cli_option *o)
 			   o->placeholder != NULL ? o->placeholder : "");
 }
 
-/* Returns the greatest width in the array that starts at `option`, but at least `width`. */
+/*
+ * Returns the width of the widest formatted option, or `width` if that is greater. `option` is the
+ * first element of an array.
+ */
 static size_t max_option_width(const struct cli_option *option, size_t width)
 {
 	for (; option != NULL && option->name != NULL; option++) {

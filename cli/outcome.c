@@ -1,8 +1,9 @@
 /*
  * Decides whether a new or changed service has converged or failed. A task that is not known to be
- * healthy counts as ready only after it has stayed up for the "monitor period". Task states are
- * ordered. Except in a job, a desired state later than TASK_RUNNING means that the task should
- * stop.
+ * healthy counts as ready only after it has stayed up for the "monitor period".
+ *
+ * Task states are numbered in lifecycle order, so `desired > TASK_RUNNING` means that the task
+ * should stop. Jobs are the exception: their tasks run to TASK_COMPLETE.
  */
 #include "cli/outcome.h"
 

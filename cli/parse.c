@@ -83,9 +83,9 @@ static bool is_true_or_false(const char *s)
 }
 
 /* Reports an unknown option, with advice if we have any. */
-static int unknown_option_error(const struct command *c, char *option_to_free, struct sw_error *err)
+static int unknown_option_error(const struct command *c, char *owned_option, struct sw_error *err)
 {
-	sw_autofree char *option = option_to_free;
+	sw_autofree char *option = owned_option;
 	const char *advice =
 		synonyms_advice_for_unsupported_option(c != NULL ? c->name : "", option);
 

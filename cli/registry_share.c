@@ -31,13 +31,13 @@ int registry_send_credentials_to_cluster(struct cli *cli, const char *host, stru
 	return rc;
 }
 
-int registry_send_credentials_for_images(struct cli *cli, char *const *images, size_t n,
+int registry_send_credentials_for_images(struct cli *cli, char *const *images, size_t n_images,
 					 struct sw_error *err)
 {
 	sw_autostrv char **hosts = NULL;
 	int rc = 0;
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_images; i++) {
 		sw_autofree char *host = image_registry_host(images[i]);
 
 		if (!sw_strv_has(hosts, host))

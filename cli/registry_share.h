@@ -7,5 +7,5 @@
 int registry_send_credentials_to_cluster(struct cli *cli, const char *host,
 					 struct sw_error *err) SW_MUST_CHECK;
 /** Calls registry_send_credentials_to_cluster for the registry of each image. */
-int registry_send_credentials_for_images(struct cli *cli, char *const *images, size_t n,
+int registry_send_credentials_for_images(struct cli *cli, char *const *images, size_t n_images,
 					 struct sw_error *err) SW_MUST_CHECK;

@@ -26,8 +26,8 @@ int resolve_policy_from_text(const char *text, enum resolve_policy *ret, struct 
 }
 
 /*
- * Finds the deployed service with the same name as `spec`. Returns that service's image if the
- * image is pinned to a digest and has the same tag as the image in `spec`. Otherwise returns NULL.
+ * Returns the image of the deployed service that has the same name as `spec`. Returns NULL unless
+ * that image is pinned to a digest and has the name and tag that `spec` asks for.
  */
 static const char *find_deployed_image(const struct object_list *deployed_services,
 				       const Pb__ServiceSpec *spec)
@@ -107,8 +107,8 @@ static bool digest_matches(const Pb__ResolvedImage *resolved, const char *pinned
 
 /*
  * Replaces *image with the same image pinned to its digest. `deployed_image` is the service's
- * current image, or NULL. If the lookup failed, or showed that the image has not changed,
- * `deployed_image` is used instead.
+ * current image, or NULL. A service keeps its current image if the lookup failed or found no
+ * change.
  */
 static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *deployed_image)
 {

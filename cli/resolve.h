@@ -21,7 +21,8 @@ int resolve_policy_from_text(const char *text, enum resolve_policy *ret,
 
 /**
  * Adds a digest to each image that has none. A service in `deployed_services` keeps its current
- * digest, unless its tag has changed or a lookup shows that the tag now points to another image.
+ * digest, unless the service now uses another tag, or a lookup shows that the tag has moved to
+ * another image.
  *
  * Prints a warning for each image that can't be resolved. If that leaves a service without a
  * digest, the nodes will pull its image by tag.

@@ -82,8 +82,8 @@ static int read_env_files(const struct cli *cli, Pb__ServiceSpec *spec, struct s
 }
 
 /*
- * If a capability is both added and dropped, --cap-add wins. RESET is not a capability (it clears
- * the list), so it is never overridden.
+ * If a capability is both added and dropped, --cap-add wins. The exception is `--cap-drop RESET`,
+ * which clears the list and always applies.
  */
 static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_parsed_option *option)
 {

@@ -4,7 +4,7 @@
  * --env-add and --env-rm for `update`.
  *
  * Unless stated otherwise, the columns are: name, placeholder for the value, setter, help text. The
- * setter is the function that applies the option. Its name is written without the prefix, so
+ * setter is the function that applies the option. Setter names are shortened: for example,
  * `hostname` stands for flag_set_hostname (see service_flags_internal.h).
  */
 #pragma once

@@ -341,8 +341,8 @@ ADD(log_opt)
 /* ---- lists of objects ---- */
 
 /*
- * Adds a secret or config, replacing any with the same target. With `make_absolute`, a relative
- * target gets a leading slash.
+ * Adds a secret or config, replacing any existing one that has the same target. With
+ * `make_absolute`, a relative target gets a leading slash.
  */
 static int add_file_ref(Pb__FileRef ***refs, size_t *n, const char *value, bool make_absolute,
 			struct sw_error *err)
@@ -449,8 +449,8 @@ ADD(network)
 	if (rc != 0)
 		return rc;
 	/*
-	 * If the service already uses the network and only its name is given, keep the existing
-	 * aliases and address.
+	 * If the service already uses the network, and the option gives only the network's name,
+	 * keep the existing aliases and address.
 	 */
 	if (strchr(value, '=') == NULL && find_network(s->task, value) != NULL)
 		msg_free(&network->base);

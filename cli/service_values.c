@@ -81,8 +81,8 @@ static int parse_enum(const char *const *enum_names, const char *value, int *ret
 }
 
 /*
- * SETTER expands to the signature of an option's setter. The *_SETTER macros below define complete
- * setters.
+ * SETTER expands to the signature of a setter, the function that applies one option to a spec. The
+ * *_SETTER macros below define complete setters.
  */
 #define SETTER(name) \
 	int flag_set_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)

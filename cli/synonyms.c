@@ -94,23 +94,23 @@ static const struct {
 char **synonyms_translate_command(int argc, char **argv)
 {
 	char **words = NULL;
-	int n_consumed = 0;
+	int n_words_consumed = 0;
 
-	for (size_t i = 0; n_consumed == 0 && i < SW_COUNT(synonyms); i++)
-		if ((n_consumed = cli_match_words(synonyms[i].docker_name, argc, argv)) > 0 &&
+	for (size_t i = 0; n_words_consumed == 0 && i < SW_COUNT(synonyms); i++)
+		if ((n_words_consumed = cli_match_words(synonyms[i].docker_name, argc, argv)) > 0 &&
 		    *synonyms[i].our_name != 0)
 			words = sw_strv_split(synonyms[i].our_name, ' ');
-	for (size_t i = 0; n_consumed == 0 && argc > 1 && i < SW_COUNT(verb_synonyms); i++) {
+	for (size_t i = 0; n_words_consumed == 0 && argc > 1 && i < SW_COUNT(verb_synonyms); i++) {
 		char *candidate[] = {argv[0], (char *)verb_synonyms[i][1]};
 		int n_matched;
 
 		if (sw_streq(argv[1], verb_synonyms[i][0]) &&
 		    cli_find_command(2, candidate, &n_matched) != NULL && n_matched == 2) {
 			words = sw_strv_add(sw_strv_add(NULL, candidate[0]), candidate[1]);
-			n_consumed = n_matched;
+			n_words_consumed = n_matched;
 		}
 	}
-	for (int i = n_consumed; i < argc; i++)
+	for (int i = n_words_consumed; i < argc; i++)
 		words = sw_strv_add(words, argv[i]);
 	return words;
 }

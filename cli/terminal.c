@@ -73,21 +73,21 @@ bool terminal_get_size(int fd, unsigned *ret_rows, unsigned *ret_columns)
 }
 
 struct copy_thread_args {
-	int from, to;
+	int from_fd, to_fd;
 };
 
 static void *copy_thread_main(void *arg)
 {
-	struct copy_thread_args *c = arg;
+	struct copy_thread_args *args = arg;
 	char buf[32768];
 	ssize_t n;
 
-	while ((n = read(c->from, buf, sizeof buf)) > 0)
-		if (sw_write_all(c->to, buf, (size_t)n) != 0)
+	while ((n = read(args->from_fd, buf, sizeof buf)) > 0)
+		if (sw_write_all(args->to_fd, buf, (size_t)n) != 0)
 			break;
-	close(c->from);
-	close(c->to);
-	free(c);
+	close(args->from_fd);
+	close(args->to_fd);
+	free(args);
 	return NULL;
 }
 
@@ -103,7 +103,7 @@ int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int duplicate = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	int fds[2];
-	struct copy_thread_args *c;
+	struct copy_thread_args *args;
 	pthread_t thread;
 
 	if (duplicate < 0)
@@ -114,9 +114,9 @@ int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err)
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return sw_fail_sys(err, errno, "create a pipe");
-	c = sw_new(struct copy_thread_args);
-	*c = (struct copy_thread_args){take_fd(&duplicate), fds[1]};
-	if (pthread_create(&thread, NULL, copy_thread_main, c) != 0)
+	args = sw_new(struct copy_thread_args);
+	*args = (struct copy_thread_args){take_fd(&duplicate), fds[1]};
+	if (pthread_create(&thread, NULL, copy_thread_main, args) != 0)
 		abort(); /* treated like running out of memory */
 	pthread_detach(thread);
 	*ret_fd = fds[0];

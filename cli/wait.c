@@ -333,8 +333,8 @@ static void clear_objects(struct ordered_map *objects)
 }
 
 /*
- * The watch ends early if the leader changes or if we read the events too slowly. In that case, it
- * is restarted with a fresh snapshot.
+ * The watch ends early if the leader changes or if we read the events too slowly. This function
+ * then restarts the watch with a fresh snapshot.
  */
 static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_error *err)
 {

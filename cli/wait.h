@@ -13,7 +13,7 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
  *
  * Returns 0 once the services have converged, or SW_ETIMEOUT on a timeout. Returns SW_EPRECOND if a
  * service, an update or a job fails. A paused or rolled-back update also sets the command's exit
- * status.
+ * status to EXIT_PAUSED or EXIT_ROLLED_BACK.
  *
  * Progress is redrawn in place on a terminal, printed line by line elsewhere, and suppressed by
  * --quiet. After a failure or a timeout, the function explains why tasks are not running.

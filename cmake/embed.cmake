@@ -2,17 +2,18 @@
 # HEADER declares the struct and the table. Each row is {name, start, end}, and the last row is zeroed.
 function(sw_embed TARGET TABLE HEADER)
 	set(source ${CMAKE_CURRENT_BINARY_DIR}/${TABLE}.c)
-	set(text "#include \"${HEADER}\"\n")
+	set(declarations "#include \"${HEADER}\"\n")
 	set(rows)
 	foreach(file ${ARGN})
 		get_filename_component(name ${file} NAME)
 		string(MAKE_C_IDENTIFIER "${TABLE}_${name}" symbol)
-		string(APPEND text
+		string(APPEND declarations
 			"__asm__(\".pushsection .rodata\\n${symbol}: .incbin \\\"${file}\\\"\\n${symbol}_end:\\n.popsection\");\n"
 			"__attribute__((visibility(\"hidden\"))) extern const char ${symbol}[], ${symbol}_end[];\n")
 		string(APPEND rows "\t{\"${name}\", ${symbol}, ${symbol}_end},\n")
 	endforeach()
-	file(CONFIGURE OUTPUT ${source} CONTENT "${text}const struct embedded_file ${TABLE}[] = {\n${rows}\t{0},\n};\n")
+	file(CONFIGURE OUTPUT ${source}
+		CONTENT "${declarations}const struct embedded_file ${TABLE}[] = {\n${rows}\t{0},\n};\n")
 	set_source_files_properties(${source} PROPERTIES OBJECT_DEPENDS "${ARGN}")
 	target_sources(${TARGET} PRIVATE ${source})
 endfunction()

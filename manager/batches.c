@@ -86,8 +86,8 @@ static void batch_on_reply(const ProtobufCMessage *reply, const struct sw_error 
 }
 
 /*
- * Fails the pending batch without waiting for the former leader's answer. The RPC still refers to
- * the original struct, so the callback moves to a copy.
+ * Fails the pending batch without waiting for the former leader's answer. The callback is run from
+ * a copy of the struct, because the RPC still uses the original and will free it.
  */
 void batches_on_leader_changed(struct manager *m)
 {

@@ -43,10 +43,10 @@ static int read_identity(struct manager *m, char **ret_cert, char **ret_key, cha
 }
 
 /* Sets m->cert and m->node_id from the certificate, which must be a manager's. */
-static int load_cert_info(struct manager *m, const char *cert, struct sw_error *err)
+static int load_cert_info(struct manager *m, const char *cert_pem, struct sw_error *err)
 {
 	struct pki_cert_info info = {0};
-	int rc = pki_cert_info_from_pem(cert, &info, err);
+	int rc = pki_cert_info_from_pem(cert_pem, &info, err);
 
 	if (rc != 0)
 		return rc;
@@ -95,8 +95,8 @@ static void ca_key_search_on_entry(void *arg, uint64_t index, const uint8_t *dat
 }
 
 /*
- * After a restart, no entries are applied until there is a leader, so the cluster's row may exist
- * only in an unapplied entry of the Raft log. The entry need not be committed, because the row is
+ * After a restart, no entries are applied until there is a leader, so the cluster's row might still
+ * be in an unapplied entry of the Raft log. The entry need not be committed, because the row is
  * used only if it holds a root CA that this node already trusts. The caller frees the result.
  */
 static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, const char *ca_pem)
@@ -110,8 +110,8 @@ static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, cons
 	return search.cluster;
 }
 
-/* Replaces *cert with a certificate that expires later, signed with the root CA's key. */
-static int extend_certificate(struct manager *m, const char *ca_pem, char **cert,
+/* Replaces *cert_pem with a certificate that expires later, signed with the root CA's key. */
+static int extend_certificate(struct manager *m, const char *ca_pem, char **cert_pem,
 			      struct sw_error *err)
 {
 	Pb__Cluster *c = find_cluster_with_trusted_root(m, ca_pem);
@@ -122,40 +122,40 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 		return sw_fail(err, SW_ENOTFOUND,
 			       "this manager does not have the root CA's key yet");
 	key = sw_strndup((char *)c->ca_key.data, c->ca_key.len);
-	rc = pki_extend_validity(ca_pem, key, *cert, (int64_t)c->node_cert_ms, &extended, err);
+	rc = pki_extend_validity(ca_pem, key, *cert_pem, (int64_t)c->node_cert_ms, &extended, err);
 	pki_free_secret(key);
 	explicit_bzero(c->ca_key.data, c->ca_key.len);
 	msg_free(&c->base);
 	if (rc != 0)
 		return rc;
-	free(*cert);
-	*cert = extended;
+	free(*cert_pem);
+	*cert_pem = extended;
 	sw_info("extended the expired certificate for temporary use");
-	return load_cert_info(m, *cert, err);
+	return load_cert_info(m, *cert_pem, err);
 }
 
 int certificate_load(struct manager *m, struct sw_error *err)
 {
-	sw_autofree char *cert = NULL;
+	sw_autofree char *cert_pem = NULL;
 	sw_autofree char *ca_pem = NULL;
 	struct sw_error extend_err;
 	char *key = NULL;
-	int rc = read_identity(m, &cert, &key, &ca_pem, err);
+	int rc = read_identity(m, &cert_pem, &key, &ca_pem, err);
 
 	if (rc == 0)
-		rc = load_cert_info(m, cert, err);
+		rc = load_cert_info(m, cert_pem, err);
 	/*
 	 * A failure to extend the certificate is not fatal. If the root CA's key is not available
 	 * here (on a new manager, for example), the agent gets a certificate from another manager.
 	 */
 	if (rc == 0 && m->consensus != NULL && !pki_is_valid_at(&m->cert, sw_wall_ms()) &&
-	    extend_certificate(m, ca_pem, &cert, &extend_err) != 0)
+	    extend_certificate(m, ca_pem, &cert_pem, &extend_err) != 0)
 		sw_warn("certificate has expired", SW_ERR(&extend_err));
 	if (rc == 0 && m->tls == NULL) {
-		m->tls = rpc_tls_new(cert, key, ca_pem, err);
+		m->tls = rpc_tls_new(cert_pem, key, ca_pem, err);
 		rc = m->tls != NULL ? 0 : err->code;
 	} else if (rc == 0) {
-		rc = rpc_tls_renew(m->tls, cert, key, ca_pem, err);
+		rc = rpc_tls_renew(m->tls, cert_pem, key, ca_pem, err);
 	}
 	if (key != NULL)
 		pki_free_secret(key);

@@ -1,6 +1,6 @@
 /*
- * A node is overdue if its heartbeats are late. For each overdue node, this file finds out whether
- * the whole host is down or only its agent, by connecting to the agent's port. Only a running host
+ * A node is overdue if its heartbeats are late. This file connects to the agent's port on each
+ * overdue node, to find out whether the whole host is down or only the agent. Only a running host
  * can refuse a connection, so a refusal means that the node's containers are still running. The
  * leader then gives the agent time to restart.
  */

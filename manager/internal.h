@@ -33,7 +33,7 @@ struct member_link {
 	uint64_t raft_index_at_announcement;
 	char configured_address[MAX_ADDRESS_BYTES]; /* from the latest Raft configuration */
 	struct rpc_channel *channel;                /* for Raft frames and agents' reports */
-	/* for forwarded calls; a separate channel, so that they can't starve Raft traffic */
+	/* Forwarded calls have their own channel, so that they can't starve Raft traffic. */
 	struct rpc_channel *forwarding_channel;
 	struct rpc_stream *stream; /* outgoing Raft frames; NULL while there is no stream */
 	unsigned n_closing;        /* number of channels that are still closing */
@@ -95,8 +95,8 @@ struct manager {
 	struct restart_turns restart_turns;
 	/* node IDs of managers whose state differs from ours */
 	struct ordered_map diverged_managers;
-	struct sw_list probes;  /* probes of hosts that miss heartbeats */
-	struct sw_strmap zones; /* time zone name -> struct sw_zone */
+	struct sw_list probes;       /* probes of hosts that miss heartbeats */
+	struct sw_strmap time_zones; /* name -> struct sw_zone */
 	void (*close_cb)(void *);
 	void *close_arg;
 };
@@ -211,7 +211,7 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 /* compare.c */
 /** Compares the digest of another manager's state with our own. Only the leader calls this. */
 void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
-/** Forgets which managers had a different state, so that they can be reported again. */
+/** Forgets which managers' state differed from ours, so that a mismatch is reported again. */
 void forget_diverged_managers(struct manager *m);
 
 /* restarts.c */

@@ -80,8 +80,8 @@ static void link_on_state_change(struct rpc_channel *c, bool up, const struct sw
 }
 
 /*
- * Checks the peer of an outgoing connection. Without this check, a removed manager that has taken
- * over a member's address would receive the log.
+ * Checks the peer of an outgoing connection. Without this check, we would send the Raft log to a
+ * removed manager that has taken over a member's address.
  */
 static int admit_link_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
@@ -160,36 +160,36 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
 /* Replaces the link with a new one if the address has changed. */
 static void link_change_address(struct member_link *l, const char *address)
 {
-	struct member_link *moved;
+	struct member_link *new_link;
 
 	if (sw_streq(l->address, address))
 		return;
 	sw_info("a manager has moved", SW_STR("from", l->address), SW_STR("to", address));
 	link_remove(l);
-	moved = link_add(l->manager, l->raft_id, address);
-	snprintf(moved->configured_address, sizeof moved->configured_address, "%s",
+	new_link = link_add(l->manager, l->raft_id, address);
+	snprintf(new_link->configured_address, sizeof new_link->configured_address, "%s",
 		 l->configured_address);
 	sw_deferred_schedule(
 		&l->manager->deferred_members_update); /* agents need the address, too */
 }
 
 /*
- * Adopts the configured address only if it has changed. When the configuration changes for another
- * reason, it may still list this member's old address. That address must not override one that the
- * member has announced since.
+ * Adopts the member's address from the Raft configuration, but only if that address has changed.
+ * When the configuration changes for another reason, it may still list this member's old address.
+ * That address must not override one that the member has announced since.
  */
 static void apply_configured_address(struct manager *m, const struct consensus_member *member,
 				     uint64_t conf_index)
 {
 	struct member_link *l = find_link(m, member->raft_id);
-	bool changed;
+	bool should_adopt;
 
 	if (l == NULL)
 		l = link_add(m, member->raft_id, member->address);
-	changed = !sw_streq(l->configured_address, member->address) &&
-		  conf_index > l->raft_index_at_announcement;
+	should_adopt = !sw_streq(l->configured_address, member->address) &&
+		       conf_index > l->raft_index_at_announcement;
 	snprintf(l->configured_address, sizeof l->configured_address, "%s", member->address);
-	if (changed)
+	if (should_adopt)
 		link_change_address(l, member->address);
 }
 
@@ -250,9 +250,9 @@ struct inbound {
 };
 
 /*
- * Whether the Raft ID may belong to this node. A follower may not know yet that the node has
- * joined, so a follower accepts any ID that is not in use by another node. The leader's state is
- * current, so the leader also refuses an ID that differs from the one stored for the node.
+ * Whether `raft_id` could belong to the node `node_id`. A follower may not know yet that the node
+ * has joined, so a follower accepts any ID that is not in use by another node. The leader's state
+ * is current, so the leader also refuses an ID that differs from the one stored for the node.
  */
 static bool is_raft_id_of_node(const struct manager *m, uint64_t node_id, uint64_t raft_id)
 {

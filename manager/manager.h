@@ -11,7 +11,7 @@
 struct manager;
 
 struct manager_options {
-	const char *state_dir;         /* contains raft/, raft-id and bootstrap */
+	const char *state_dir;         /* holds raft/ and the files "raft-id" and "bootstrap" */
 	const char *identity_dir;      /* contains this node's cert.pem, key.pem and ca.pem */
 	const char *socket_path;       /* Unix socket for local operators */
 	const char *listen_address;    /* address:port */

@@ -10,7 +10,7 @@
 const struct sw_zone *zone_cache_get(void *arg, const char *name)
 {
 	struct manager *m = arg;
-	struct sw_zone *zone = sw_strmap_get(&m->zones, name);
+	struct sw_zone *zone = sw_strmap_get(&m->time_zones, name);
 	struct sw_error err = {0};
 	char *data = NULL;
 	size_t size;
@@ -25,7 +25,7 @@ const struct sw_zone *zone_cache_get(void *arg, const char *name)
 		return NULL;
 	}
 	free(data);
-	sw_strmap_set(&m->zones, name, zone);
+	sw_strmap_set(&m->time_zones, name, zone);
 	return zone;
 }
 
@@ -36,5 +36,5 @@ static void free_zone(void *z)
 
 void zone_cache_close(struct manager *m)
 {
-	sw_strmap_fini(&m->zones, free_zone);
+	sw_strmap_fini(&m->time_zones, free_zone);
 }

@@ -9,7 +9,7 @@
  * descriptors that a library opened in an applier.
  *
  * Each applier is connected to the loop by a socket, which carries pointers to batches in both
- * directions. It also carries the descriptors that the applier opens for the loop (SCM_RIGHTS).
+ * directions. Descriptors that the applier opens for the loop are sent the same way (SCM_RIGHTS).
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -68,9 +68,9 @@ static struct sync_batch *acquire_barrier(struct sync_batch *batch)
 
 #ifdef __SANITIZE_THREAD__
 /*
- * The thread sanitizer assumes a single descriptor table, in which equal numbers refer to the same
- * file. That causes false reports for the calls listed below, which only create and close
- * descriptors and access no shared memory.
+ * The thread sanitizer assumes that a descriptor number refers to the same file in every
+ * thread. That assumption causes false reports for the calls listed below, which only create and
+ * close descriptors and access no shared memory.
  */
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)

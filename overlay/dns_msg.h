@@ -63,7 +63,7 @@ struct dns_answer {
 
 /**
  * Writes an answer of at most `max_len` bytes (512 to 65535). `query` is the query as received, and
- * `q` is its parsed form. Returns the length.
+ * `q` is its parsed form. Returns the length of the answer.
  */
 size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max_len);

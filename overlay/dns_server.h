@@ -20,8 +20,8 @@ typedef size_t dns_get_views_fn(void *arg, uint64_t task_id, const struct view *
 
 /**
  * `upstreams` is a NULL-terminated list. If it is NULL, the servers in /etc/resolv.conf are used.
- * The new dns_server holds a reference on `refcount` until it is freed, so the caller can wait for
- * it to finish closing.
+ * The new dns_server holds a reference on `refcount` for its whole lifetime, so the caller can wait
+ * for the server to finish closing.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_refcount *refcount,
 				  char *const *upstreams, dns_get_views_fn *get_views, void *arg);

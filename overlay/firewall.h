@@ -31,8 +31,8 @@ struct firewall_table {
 	char *name; /* valid until the firewall is freed */
 };
 /**
- * Iterates over the tables with a forward chain. Start with *cursor = 0; returns false after the
- * last one.
+ * Iterates over the tables that have a forward chain, and returns false when there are no more.
+ * *cursor must initially be 0.
  */
 bool firewall_next_table(const struct firewall *f, size_t *cursor, struct firewall_table *ret);
 

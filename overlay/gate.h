@@ -34,9 +34,9 @@ struct gate *gate_new(uint32_t (*get_local_address)(void *arg, uint64_t task_id)
 void gate_free(struct gate *g);
 
 /**
- * Records whether a local task accepts connections. Normally this is learned from the view (the
- * managers' description of the network; see view.h), but the view lags behind. The change takes
- * effect when the task's service is next refreshed.
+ * Records whether a local task accepts connections. This overrides the view (the managers'
+ * description of the network; see view.h), which lags behind. The change takes effect when the
+ * task's service is next refreshed.
  */
 void gate_set_task_accepting(struct gate *g, uint64_t task_id, bool accepting);
 /** Undoes gate_set_task_accepting, so that the task's state is again taken from the view alone. */
@@ -94,8 +94,8 @@ struct ingress_port {
 	struct addr_binding binding;
 };
 /**
- * Whether at least one of the service's tasks accepts connections. Such a service is called open.
- * While a service is closed, the host's programs may use its ports.
+ * Whether at least one of the service's tasks accepts connections. If so, the service is "open".
+ * Otherwise it is "closed", and its published ports are left free for programs on the host.
  */
 bool gate_service_is_accepting(const struct gate *g, uint64_t service_id);
 /**

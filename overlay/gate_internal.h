@@ -1,7 +1,7 @@
 /**
  * The gate is a network namespace. When a client connects to a published port, the gate routes the
- * connection to a task. A "generation" is one version of the gate's nftables rules; its number
- * increases with each change.
+ * connection to a task. A "generation" is one version of the gate's nftables rules. The generation
+ * number increases with each change.
  *
  * This header is private to gate.c, which keeps struct gate up to date, and gate_text.c, which
  * generates the rules from that struct.

@@ -4,7 +4,7 @@
  *
  * Clients keep connecting during a change. A packet that is still traversing the old rules may look
  * up a map element after the new rules have taken effect. If the map was replaced along with the
- * rules, the lookup fails, even though both the old and the new map contain the element. Shared
+ * rules, the lookup fails, even though both the old and the new map contain the element. The named
  * maps are therefore never replaced, only changed one element at a time. A round-robin rule has an
  * inline map, which can only be replaced along with the rule. Each such rule is therefore followed
  * by a fallback rule that needs no map. See tests/unit/test_swap.c.
@@ -95,8 +95,8 @@ static void append_service(const struct gate_service *s, struct sw_buf *out)
 /*
  * The gate's interfaces are up0 (to the host), vx (to other gates) and gw0 (to the containers). The
  * bits 0x80000000 and 0x40000000 are GATE_MARK_FROM_REMOTE and GATE_MARK_TO_LOCAL (gate.h). The map
- * "svc" sends each port to the chain that chooses a node (append_node_choice). The map "loc" sends
- * it to the chain that chooses a local task (append_task_choice). The map "entry" translates
+ * "svc" gives, for each port, the chain that chooses a node (append_node_choice). The map "loc"
+ * gives the chain that chooses a local task (append_task_choice). The map "entry" translates
  * another gate's MAC address into a mark. The "identity" sets hold this node's addresses in the
  * ingress network.
  *
@@ -151,7 +151,7 @@ static const char static_chains[] =
 
 /*
  * Appends commands that add or delete (`verb`) the mappings between a node's mark and its gate's
- * MAC address. Both are derived from the node's number.
+ * MAC address. The mark and the address are derived from the node's number.
  */
 static void append_node_elements(uint32_t node_number, const char *verb, struct sw_buf *out)
 {
@@ -256,9 +256,9 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 }
 
 /*
- * This command adds or flushes an empty chain. The chain's name contains the hash returned by
- * append_tables. When the agent takes over a gate from an earlier run, it begins by flushing this
- * chain, so the takeover fails if the existing tables differ from ours.
+ * The format of a command that adds or flushes an empty chain. The chain's name contains the hash
+ * returned by append_tables. When the agent takes over a gate from an earlier run, it begins by
+ * flushing this chain, so the takeover fails if the existing tables differ from ours.
  */
 static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
 

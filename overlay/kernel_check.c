@@ -34,7 +34,7 @@ static void add_missing_feature(char ***missing_features, const char *feature,
 				const struct sw_error *err)
 {
 	const char *reason = err->msg;
-	/* Keep only the first line, because the rest of an nftables error quotes the commands. */
+	/* Keep only the first line. In an nftables error, the other lines repeat the commands. */
 	sw_autofree char *line =
 		sw_asprintf("%s: %.*s", feature, (int)strcspn(reason, "\n"), reason);
 

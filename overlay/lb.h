@@ -7,9 +7,9 @@
  * VIP to the chain of its service. The map is used at the output hook, so connections are balanced
  * in the sandbox that opens them. This also lets a sandbox reach itself through a VIP.
  *
- * When a service's backends change, its whole chain is replaced. Existing connections stay with
- * their backend because of conntrack, and new connections see only the new chain. A service without
- * backends refuses connections.
+ * When a service's backends change, its whole chain is replaced. Conntrack keeps each existing
+ * connection on its backend, so only new connections see the new chain. A service without backends
+ * refuses connections.
  */
 #pragma once
 

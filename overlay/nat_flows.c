@@ -52,7 +52,7 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 
 	/*
 	 * The client sends to `destination`, and `receiver` is that address after NAT. If they are
-	 * equal, the flow was not translated, and it is stale if its port has since been published.
+	 * equal, the flow was not translated. Such a flow is stale if its port is now published.
 	 */
 	if (same_address(&f->destination, &f->receiver))
 		return (is_ingress_port(m, f->port) || task_publishes_port(m, f->port, 0)) &&
@@ -60,7 +60,7 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 	/*
 	 * A translated flow is stale if its port no longer leads to the same address. Ingress ports
 	 * lead to this node's address in the ingress network, and host ports lead to a local task.
-	 * The first subnet below contains every node's ingress address and mesh address.
+	 * The ingress and mesh addresses of all nodes lie in one subnet, which is checked first.
 	 */
 	if (is_in_subnet(receiver, node_ingress_address(0), INGRESS_AND_MESH_PREFIX_LEN))
 		return receiver != node_ingress_address(m->host->node_number) ||

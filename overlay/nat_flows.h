@@ -23,7 +23,7 @@ struct nat_mappings { /* the host's port forwarding; all pointers are borrowed *
 /** Whether the current rules would send the flow elsewhere. Does no I/O. */
 bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f);
 /**
- * Ends the stale flows in the calling thread's network namespace. The caller need not fill in
- * `local_addresses`.
+ * Ends the stale flows in the calling thread's network namespace. This function looks up the local
+ * addresses itself, so the caller need not fill in `local_addresses`.
  */
 int nat_end_stale_flows(const struct nat_mappings *m, struct sw_error *err) SW_MUST_CHECK;

@@ -28,44 +28,44 @@ enum {
 	VXLAN_PORT = 4789,
 };
 
-struct network *network_get(const struct host_networking *n, uint64_t id)
+struct network *network_get(const struct host_networking *net, uint64_t id)
 {
-	return ordered_map_get(&n->networks, ordered_map_id_key(id));
+	return ordered_map_get(&net->networks, ordered_map_id_key(id));
 }
 
-struct network *network_get_or_add(struct host_networking *n, uint64_t id)
+struct network *network_get_or_add(struct host_networking *net, uint64_t id)
 {
-	struct network *network = network_get(n, id);
+	struct network *network = network_get(net, id);
 
 	if (network != NULL)
 		return network;
 	network = sw_new(struct network);
 	network->view = view_new(id);
 	network->lb = lb_new(id);
-	ordered_map_set(&n->networks, ordered_map_id_key(id), network);
+	ordered_map_set(&net->networks, ordered_map_id_key(id), network);
 	return network;
 }
 
-void net_schedule_batch(struct host_networking *n)
+void net_schedule_batch(struct host_networking *net)
 {
-	n->dirty = true;
-	if (!n->closing)
-		sw_deferred_schedule(&n->deferred_work);
+	net->dirty = true;
+	if (!net->closing)
+		sw_deferred_schedule(&net->deferred_work);
 }
 
-void net_mark_all_dirty(struct host_networking *n)
+void net_mark_all_dirty(struct host_networking *net)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
-	n->needs_host_check = true;
+	net->needs_host_check = true;
 	while ((sandbox = ordered_map_next(&it)) != NULL)
 		sandbox->dirty = true;
-	it = ordered_map_begin(&n->networks);
+	it = ordered_map_begin(&net->networks);
 	while ((network = ordered_map_next(&it)) != NULL)
 		network->dirty = true;
-	net_schedule_batch(n);
+	net_schedule_batch(net);
 }
 
 /* ---- removals ---- */
@@ -74,16 +74,16 @@ void net_mark_all_dirty(struct host_networking *n)
  * Adds `delta` (1 or -1) to the number of removals in progress for `id`. Depending on `kind`, `id`
  * is a task ID, a network ID or a VXLAN network identifier (VNI).
  */
-static void adjust_removal_count(struct host_networking *n, uint64_t id, enum removal_kind kind,
+static void adjust_removal_count(struct host_networking *net, uint64_t id, enum removal_kind kind,
 				 intptr_t delta)
 {
 	struct ordered_map_key key = {id, kind};
-	intptr_t count = (intptr_t)ordered_map_get(&n->removals_in_progress, key) + delta;
+	intptr_t count = (intptr_t)ordered_map_get(&net->removals_in_progress, key) + delta;
 
 	if (count > 0)
-		ordered_map_set(&n->removals_in_progress, key, (void *)count);
+		ordered_map_set(&net->removals_in_progress, key, (void *)count);
 	else
-		ordered_map_remove(&n->removals_in_progress, key);
+		ordered_map_remove(&net->removals_in_progress, key);
 }
 
 /**
@@ -91,55 +91,55 @@ static void adjust_removal_count(struct host_networking *n, uint64_t id, enum re
  * `removal->egress_offset_or_vni` holds a network's VNI, or the position of a sandbox's address in
  * the egress subnet.
  */
-static void track_removal(struct host_networking *n, const struct sync_removal *removal,
+static void track_removal(struct host_networking *net, const struct sync_removal *removal,
 			  intptr_t delta)
 {
-	adjust_removal_count(n, removal->id,
+	adjust_removal_count(net, removal->id,
 			     removal->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
 	if (!removal->is_sandbox)
-		adjust_removal_count(n, removal->egress_offset_or_vni, REMOVAL_VNI, delta);
+		adjust_removal_count(net, removal->egress_offset_or_vni, REMOVAL_VNI, delta);
 }
 
-bool net_is_removing(const struct host_networking *n, uint64_t id, enum removal_kind kind)
+bool net_is_removing(const struct host_networking *net, uint64_t id, enum removal_kind kind)
 {
-	return ordered_map_has(&n->removals_in_progress, ordered_map_pair_key(id, kind));
+	return ordered_map_has(&net->removals_in_progress, ordered_map_pair_key(id, kind));
 }
 
 /*
  * VNI 0 stands for a network left by an earlier run of the agent. That network's real VNI is not
  * known, so its removal conflicts with every overlay network.
  */
-bool network_is_blocked_by_removal(const struct host_networking *n, const struct network *network)
+bool network_is_blocked_by_removal(const struct host_networking *net, const struct network *network)
 {
 	const struct view *v = network->view;
 
-	return net_is_removing(n, v->network_id, REMOVAL_NETWORK) ||
+	return net_is_removing(net, v->network_id, REMOVAL_NETWORK) ||
 	       (v->network != NULL && view_is_overlay(v) &&
-		(net_is_removing(n, v->network->vni, REMOVAL_VNI) ||
-		 net_is_removing(n, 0, REMOVAL_VNI)));
+		(net_is_removing(net, v->network->vni, REMOVAL_VNI) ||
+		 net_is_removing(net, 0, REMOVAL_VNI)));
 }
 
-void net_queue_namespace_removal(struct host_networking *n, char *owned_path, uint64_t id,
+void net_queue_namespace_removal(struct host_networking *net, char *owned_path, uint64_t id,
 				 uint32_t egress_offset_or_vni, bool is_sandbox)
 {
-	sw_grow(n->queued_removals, n->cap_queued_removals, n->n_queued_removals + 1);
-	n->queued_removals[n->n_queued_removals] =
+	sw_grow(net->queued_removals, net->cap_queued_removals, net->n_queued_removals + 1);
+	net->queued_removals[net->n_queued_removals] =
 		(struct sync_removal){.path = owned_path,
 				      .id = id,
 				      .egress_offset_or_vni = egress_offset_or_vni,
 				      .is_sandbox = is_sandbox};
-	track_removal(n, &n->queued_removals[n->n_queued_removals++], 1);
-	net_schedule_batch(n);
+	track_removal(net, &net->queued_removals[net->n_queued_removals++], 1);
+	net_schedule_batch(net);
 }
 
 /** Returns the cleanup batch that is waiting to be submitted, creating it if necessary. */
-static struct sync_batch *ensure_cleanup_batch(struct host_networking *n)
+static struct sync_batch *ensure_cleanup_batch(struct host_networking *net)
 {
-	if (n->cleanup_batch == NULL) {
-		n->cleanup_batch = sync_batch_new(n->run_dir, n->name_prefix);
-		n->cleanup_batch->is_cleanup = true;
+	if (net->cleanup_batch == NULL) {
+		net->cleanup_batch = sync_batch_new(net->run_dir, net->name_prefix);
+		net->cleanup_batch->is_cleanup = true;
 	}
-	return n->cleanup_batch;
+	return net->cleanup_batch;
 }
 
 static void batch_add_removals(struct sync_batch *batch, struct sync_removal *owned_removals,
@@ -156,28 +156,28 @@ static void batch_add_removals(struct sync_batch *batch, struct sync_removal *ow
  * Queues the cleanup that follows a finished batch: removing the namespaces that no rule refers to
  * any more, and closing the sockets that the batch no longer needs.
  */
-static void queue_cleanup(struct host_networking *n, const struct sync_batch *batch)
+static void queue_cleanup(struct host_networking *net, const struct sync_batch *batch)
 {
-	size_t n_removals = n->n_removals_after_batch;
+	size_t n_removals = net->n_removals_after_batch;
 
-	n->n_removals_after_batch = 0;
+	net->n_removals_after_batch = 0;
 	if (n_removals > 0)
-		batch_add_removals(ensure_cleanup_batch(n), take_ptr(&n->removals_after_batch),
+		batch_add_removals(ensure_cleanup_batch(net), take_ptr(&net->removals_after_batch),
 				   n_removals);
 	for (size_t i = 0; i < batch->sockets_to_close.n_fds; i++) {
-		struct sync_close_list *list = &ensure_cleanup_batch(n)->sockets_to_close;
+		struct sync_close_list *list = &ensure_cleanup_batch(net)->sockets_to_close;
 
 		sw_grow(list->fds, list->cap, list->n_fds + 1);
 		list->fds[list->n_fds++] = batch->sockets_to_close.fds[i];
 	}
 }
 
-static void start_cleanup(struct host_networking *n)
+static void start_cleanup(struct host_networking *net)
 {
-	if (n->cleanup_running || n->cleanup_batch == NULL || n->closing)
+	if (net->cleanup_running || net->cleanup_batch == NULL || net->closing)
 		return;
-	n->cleanup_running = true;
-	applier_submit(n->appliers[CLEANUP_APPLIER], take_ptr(&n->cleanup_batch));
+	net->cleanup_running = true;
+	applier_submit(net->appliers[CLEANUP_APPLIER], take_ptr(&net->cleanup_batch));
 }
 
 /**
@@ -202,50 +202,50 @@ static void report_creation_failures(struct sw_list *failures)
 
 /* ---- batches ---- */
 
-static void maybe_submit_batch(struct host_networking *n)
+static void maybe_submit_batch(struct host_networking *net)
 {
 	struct sync_batch *batch;
 
-	if (n->batch_running || n->closing || !n->dirty)
+	if (net->batch_running || net->closing || !net->dirty)
 		return;
 	/*
 	 * Wait until the caller has said what to keep, by calling net_sandbox_adopt or
 	 * net_remove_leftovers. Submitting a batch sooner would remove the ports that the agent
 	 * published before it restarted.
 	 */
-	if (!n->leftovers_removed && n->n_queued_removals == 0 &&
-	    ordered_map_count(&n->networks) == 0 && ordered_map_count(&n->sandboxes) == 0)
+	if (!net->leftovers_removed && net->n_queued_removals == 0 &&
+	    ordered_map_count(&net->networks) == 0 && ordered_map_count(&net->sandboxes) == 0)
 		return;
-	n->dirty = false;
-	batch = sync_batch_new(n->run_dir, n->name_prefix);
-	batch->host = n->host;
-	batch->needs_host_check = n->needs_host_check;
-	n->needs_host_check = false;
-	n->batch_started_ms = sw_mono_ms();
-	batch_add_networks(n, batch);
-	batch_add_sandboxes(n, batch);
+	net->dirty = false;
+	batch = sync_batch_new(net->run_dir, net->name_prefix);
+	batch->host = net->host;
+	batch->needs_host_check = net->needs_host_check;
+	net->needs_host_check = false;
+	net->batch_started_ms = sw_mono_ms();
+	batch_add_networks(net, batch);
+	batch_add_sandboxes(net, batch);
 	if (batch->update_all_sandboxes) {
 		/* This batch deletes the rules that refer to the namespaces queued for removal. */
-		n->removals_after_batch = take_ptr(&n->queued_removals);
-		n->n_removals_after_batch = n->n_queued_removals;
-		n->n_queued_removals = n->cap_queued_removals = 0;
+		net->removals_after_batch = take_ptr(&net->queued_removals);
+		net->n_removals_after_batch = net->n_queued_removals;
+		net->n_queued_removals = net->cap_queued_removals = 0;
 	}
-	batch_add_gate(n, batch);
-	batch_add_wireguard(n, batch);
-	attach_gate_callbacks_to_batch(n);
-	n->batch_running = true;
-	applier_submit(n->appliers[MAIN_APPLIER], batch);
+	batch_add_gate(net, batch);
+	batch_add_wireguard(net, batch);
+	attach_gate_callbacks_to_batch(net);
+	net->batch_running = true;
+	applier_submit(net->appliers[MAIN_APPLIER], batch);
 }
 
 static void net_on_deferred_work(struct sw_deferred *d)
 {
-	struct host_networking *n = container_of(d, struct host_networking, deferred_work);
+	struct host_networking *net = container_of(d, struct host_networking, deferred_work);
 
-	report_creation_failures(&n->creation_failures);
-	maybe_submit_batch(n);
+	report_creation_failures(&net->creation_failures);
+	maybe_submit_batch(net);
 }
 
-static void notify_applied(const struct host_networking *n, struct network *network,
+static void notify_applied(const struct host_networking *net, struct network *network,
 			   uint64_t version, const struct sw_error *err)
 {
 	network->partly_applied_version = 0;
@@ -255,24 +255,24 @@ static void notify_applied(const struct host_networking *n, struct network *netw
 	 * applied even after an error, so that an unrelated failure does not break name resolution.
 	 */
 	view_mark_applied(network->view, version);
-	if (!n->closing)
-		n->on_applied(n->arg, network->view->network_id, version, err);
+	if (!net->closing)
+		net->on_applied(net->arg, network->view->network_id, version, err);
 }
 
 /**
  * Records the result for each network. A version of a network counts as applied only once every
  * sandbox has been updated to that version.
  */
-static void record_network_results(struct host_networking *n, const struct sync_batch *batch)
+static void record_network_results(struct host_networking *net, const struct sync_batch *batch)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->networks);
+	struct ordered_map_iter it = ordered_map_begin(&net->networks);
 
 	for (size_t i = 0; i < batch->n_networks; i++) {
 		const struct sync_network *result = &batch->networks[i];
-		struct network *network = network_get(n, result->desired.id);
+		struct network *network = network_get(net, result->desired.id);
 
 		if (network != NULL && result->err.code != 0)
-			notify_applied(n, network, result->version, &result->err);
+			notify_applied(net, network, result->version, &result->err);
 		else if (network != NULL)
 			network->partly_applied_version = result->version;
 	}
@@ -280,13 +280,13 @@ static void record_network_results(struct host_networking *n, const struct sync_
 	     batch->update_all_sandboxes && (network = ordered_map_next(&it)) != NULL;
 	     network->sandbox_update_failed = false)
 		if (network->partly_applied_version != 0 && !network->sandbox_update_failed)
-			notify_applied(n, network, network->partly_applied_version, NULL);
-	dns_server_retry_deferred_queries(n->dns);
+			notify_applied(net, network, network->partly_applied_version, NULL);
+	dns_server_retry_deferred_queries(net->dns);
 }
 
-unsigned net_count_unapplied_networks(const struct host_networking *n)
+unsigned net_count_unapplied_networks(const struct host_networking *net)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->networks);
+	struct ordered_map_iter it = ordered_map_begin(&net->networks);
 	unsigned n_unapplied = 0;
 
 	for (const struct network *network; (network = ordered_map_next(&it)) != NULL;)
@@ -295,59 +295,60 @@ unsigned net_count_unapplied_networks(const struct host_networking *n)
 	return n_unapplied;
 }
 
-const char *net_firewall_error(const struct host_networking *n)
+const char *net_firewall_error(const struct host_networking *net)
 {
-	return n->firewall_error;
+	return net->firewall_error;
 }
 
 /** Stores the batch's firewall error, and logs it unless it is the same as the previous one. */
-static void record_firewall_result(struct host_networking *n, const struct sync_batch *batch)
+static void record_firewall_result(struct host_networking *net, const struct sync_batch *batch)
 {
 	const char *reason = batch->firewall_err.code != 0 ? batch->firewall_err.msg : "";
 
 	if (!batch->needs_host_check || batch->err.code != 0)
 		return;
-	n->has_legacy_iptables = batch->has_legacy_iptables;
-	if (*reason != 0 && !sw_streq(reason, n->firewall_error))
+	net->has_legacy_iptables = batch->has_legacy_iptables;
+	if (*reason != 0 && !sw_streq(reason, net->firewall_error))
 		sw_warn("the host's firewall may block container traffic",
 			SW_ERR(&batch->firewall_err));
-	free(n->firewall_error);
-	n->firewall_error = sw_strdup(reason);
+	free(net->firewall_error);
+	net->firewall_error = sw_strdup(reason);
 }
 
-static void continue_closing(struct host_networking *n);
+static void continue_closing(struct host_networking *net);
 
 static void net_on_batch_done(void *arg, struct sync_batch *batch)
 {
-	struct host_networking *n = arg;
+	struct host_networking *net = arg;
 
-	n->batch_running = false;
+	net->batch_running = false;
 	if (batch->err.code != 0) {
 		sw_warn("failed to configure the host's network", SW_ERR(&batch->err));
-		n->needs_host_check = true;
+		net->needs_host_check = true;
 	}
-	queue_cleanup(n, batch);
+	queue_cleanup(net, batch);
 	batch->sockets_to_close.n_fds = 0;
 	/*
 	 * Wait twice as long as this batch took before updating all sandboxes again, so that such
 	 * updates use at most a third of the applier's time.
 	 */
 	if (batch->update_all_sandboxes)
-		n->next_full_update_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->batch_started_ms);
-	net_lb_record_results(n, batch);
-	record_network_results(n, batch);
-	gate_record_result(n, batch);
-	record_firewall_result(n, batch);
+		net->next_full_update_ms =
+			sw_mono_ms() + 2 * (sw_mono_ms() - net->batch_started_ms);
+	net_lb_record_results(net, batch);
+	record_network_results(net, batch);
+	gate_record_result(net, batch);
+	record_firewall_result(net, batch);
 	for (size_t i = 0; i < batch->n_sandboxes; i++)
-		sandbox_record_result(n, &batch->sandboxes[i]);
+		sandbox_record_result(net, &batch->sandboxes[i]);
 	sync_batch_free(batch);
-	if (n->closing) {
-		continue_closing(n);
+	if (net->closing) {
+		continue_closing(net);
 		return;
 	}
-	run_gate_callbacks(n);
-	start_cleanup(n);
-	maybe_submit_batch(n);
+	run_gate_callbacks(net);
+	start_cleanup(net);
+	maybe_submit_batch(net);
 }
 
 /*
@@ -356,31 +357,31 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
  */
 static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 {
-	struct host_networking *n = arg;
+	struct host_networking *net = arg;
 
-	n->cleanup_running = false;
+	net->cleanup_running = false;
 	if (batch->err.code != 0)
 		sw_warn("failed to clean up the host's network configuration", SW_ERR(&batch->err));
 	for (size_t i = 0; i < batch->n_removals; i++) {
 		const struct sync_removal *removal = &batch->removals[i];
 
 		if (removal->is_sandbox && removal->egress_offset_or_vni != 0)
-			ordered_map_remove(&n->used_egress_offsets,
+			ordered_map_remove(&net->used_egress_offsets,
 					   ordered_map_id_key(removal->egress_offset_or_vni));
-		track_removal(n, removal, -1);
+		track_removal(net, removal, -1);
 	}
 	bool had_removals = batch->n_removals > 0;
 	sync_batch_free(batch);
-	if (n->closing) {
-		continue_closing(n);
+	if (net->closing) {
+		continue_closing(net);
 		return;
 	}
-	start_cleanup(n);
+	start_cleanup(net);
 	if (had_removals)
-		net_schedule_batch(n);
+		net_schedule_batch(net);
 }
 
-static void time_out_sandbox(struct host_networking *n, struct sandbox *sandbox)
+static void time_out_sandbox(struct host_networking *net, struct sandbox *sandbox)
 {
 	struct creation_failure *failure = sw_new(struct creation_failure);
 
@@ -388,14 +389,14 @@ static void time_out_sandbox(struct host_networking *n, struct sandbox *sandbox)
 	failure->arg = sandbox->on_created_arg;
 	(void)sw_fail(&failure->err, SW_ETIMEOUT,
 		      "the managers did not send the task's networks within 30 s");
-	sw_list_append(&n->creation_failures, &failure->link);
-	sandbox_discard(n, sandbox);
-	net_schedule_batch(n);
+	sw_list_append(&net->creation_failures, &failure->link);
+	sandbox_discard(net, sandbox);
+	net_schedule_batch(net);
 }
 
-static void fail_overdue_sandboxes(struct host_networking *n)
+static void fail_overdue_sandboxes(struct host_networking *net)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 	uint64_t now_ms = sw_mono_ms();
 
 	for (struct sandbox *sandbox; (sandbox = ordered_map_next(&it)) != NULL;) {
@@ -403,54 +404,54 @@ static void fail_overdue_sandboxes(struct host_networking *n)
 
 		if (sandbox->state != SANDBOX_WAITING || now_ms <= sandbox->deadline_ms)
 			continue;
-		time_out_sandbox(n, sandbox);
-		it = ordered_map_seek(&n->sandboxes, ordered_map_id_key(task_id + 1));
+		time_out_sandbox(net, sandbox);
+		it = ordered_map_seek(&net->sandboxes, ordered_map_id_key(task_id + 1));
 	}
 }
 
 static void net_on_tick(struct sw_timer *t)
 {
-	struct host_networking *n = container_of(t, struct host_networking, tick_timer);
-	bool full_check_due = ++n->n_ticks % TICKS_PER_FULL_CHECK == 0;
+	struct host_networking *net = container_of(t, struct host_networking, tick_timer);
+	bool full_check_due = ++net->n_ticks % TICKS_PER_FULL_CHECK == 0;
 	/* These values change whenever the host's nftables or iptables rules change. */
-	uint32_t nft_generation = rules_read_nft_generation(n->nft_generation_fd),
-		 iptables_fingerprint = n->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
-	bool rules_changed = nft_generation != n->host_nft_generation ||
-			     iptables_fingerprint != n->iptables_fingerprint;
+	uint32_t nft_generation = rules_read_nft_generation(net->nft_generation_fd),
+		 iptables_fingerprint = net->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
+	bool rules_changed = nft_generation != net->host_nft_generation ||
+			     iptables_fingerprint != net->iptables_fingerprint;
 
-	fail_overdue_sandboxes(n);
-	net_check_underlay(n, full_check_due);
-	dns_server_retry_deferred_queries(n->dns);
+	fail_overdue_sandboxes(net);
+	net_check_underlay(net, full_check_due);
+	dns_server_retry_deferred_queries(net->dns);
 	if (full_check_due)
-		net_mark_all_dirty(n);
+		net_mark_all_dirty(net);
 	if (full_check_due)
-		net_lb_trim_history(n);
-	n->host_nft_generation = nft_generation;
-	n->iptables_fingerprint = iptables_fingerprint;
-	n->needs_host_check = n->needs_host_check || rules_changed;
-	if (full_check_due || n->rules_need_retry || rules_changed)
-		net_schedule_batch(n);
-	sw_timer_set(&n->tick_timer, sw_ms_until_next_period(TICK_MS));
+		net_lb_trim_history(net);
+	net->host_nft_generation = nft_generation;
+	net->iptables_fingerprint = iptables_fingerprint;
+	net->needs_host_check = net->needs_host_check || rules_changed;
+	if (full_check_due || net->rules_need_retry || rules_changed)
+		net_schedule_batch(net);
+	sw_timer_set(&net->tick_timer, sw_ms_until_next_period(TICK_MS));
 }
 
 /* ---- networks ---- */
 
-void net_apply_view(struct host_networking *n, const Pb__NetworkView *v)
+void net_apply_view(struct host_networking *net, const Pb__NetworkView *v)
 {
-	struct network *network = network_get_or_add(n, v->network_id);
+	struct network *network = network_get_or_add(net, v->network_id);
 
 	if (!view_merge(network->view, v))
 		return;
 	network->dirty = true;
 	network->is_leftover = false;
-	n->host.vxlan_port = (uint16_t)network->view->vxlan_port;
-	n->host.encrypted_vxlan_port = (uint16_t)(n->host.vxlan_port + 1);
+	net->host.vxlan_port = (uint16_t)network->view->vxlan_port;
+	net->host.encrypted_vxlan_port = (uint16_t)(net->host.vxlan_port + 1);
 	if (v->network_id == PB__NETWORK_ID__NETWORK_INGRESS) {
-		n->gate_uses_saved_state = false;
-		gate_update(n);
+		net->gate_uses_saved_state = false;
+		gate_update(net);
 	} else
-		lb_refresh(network->lb, network->view, sw_rand_u64(&n->rand));
-	net_schedule_batch(n);
+		lb_refresh(network->lb, network->view, sw_rand_u64(&net->rand));
+	net_schedule_batch(net);
 }
 
 static void network_free(struct network *network)
@@ -460,128 +461,130 @@ static void network_free(struct network *network)
 	free(network);
 }
 
-void net_forget_network(struct host_networking *n, uint64_t network_id)
+void net_forget_network(struct host_networking *net, uint64_t network_id)
 {
-	struct network *network = ordered_map_remove(&n->networks, ordered_map_id_key(network_id));
+	struct network *network =
+		ordered_map_remove(&net->networks, ordered_map_id_key(network_id));
 	uint32_t vni;
 
 	if (network == NULL)
 		return;
 	vni = network->view->network != NULL ? network->view->network->vni : 0;
 	network_free(network);
-	net_queue_namespace_removal(n, sync_network_path(n->run_dir, network_id), network_id, vni,
+	net_queue_namespace_removal(net, sync_network_path(net->run_dir, network_id), network_id,
+				    vni,
 				    /* is_sandbox */ false);
 }
 
-void net_remove_leftovers(struct host_networking *n)
+void net_remove_leftovers(struct host_networking *net)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 	struct sandbox *sandbox;
 	struct network *network;
 
 	while ((sandbox = ordered_map_next(&it)) != NULL) {
 		if (sandbox->state != SANDBOX_LEFTOVER)
 			continue;
-		sandbox_discard(n, sandbox);
-		it = ordered_map_begin(&n->sandboxes);
+		sandbox_discard(net, sandbox);
+		it = ordered_map_begin(&net->sandboxes);
 	}
-	it = ordered_map_begin(&n->networks);
+	it = ordered_map_begin(&net->networks);
 	while ((network = ordered_map_next(&it)) != NULL) {
 		if (!network->is_leftover)
 			continue;
-		net_forget_network(n, network->view->network_id);
-		it = ordered_map_begin(&n->networks);
+		net_forget_network(net, network->view->network_id);
+		it = ordered_map_begin(&net->networks);
 	}
-	n->leftovers_removed = true;
-	net_schedule_batch(n);
+	net->leftovers_removed = true;
+	net_schedule_batch(net);
 }
 
 /* ---- lifecycle ---- */
 
-static void free_sandboxes_and_networks(struct host_networking *n)
+static void free_sandboxes_and_networks(struct host_networking *net)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
 	while ((sandbox = ordered_map_next(&it)) != NULL)
-		sandbox_free(n, sandbox);
-	it = ordered_map_begin(&n->networks);
+		sandbox_free(net, sandbox);
+	it = ordered_map_begin(&net->networks);
 	while ((network = ordered_map_next(&it)) != NULL)
 		network_free(network);
-	ordered_map_fini(&n->sandboxes);
-	ordered_map_fini(&n->networks);
-	n->sandboxes = n->networks = (struct ordered_map){0};
+	ordered_map_fini(&net->sandboxes);
+	ordered_map_fini(&net->networks);
+	net->sandboxes = net->networks = (struct ordered_map){0};
 }
 
-static void net_free(struct host_networking *n)
+static void net_free(struct host_networking *net)
 {
-	ordered_map_fini(&n->used_egress_offsets);
-	ordered_map_fini(&n->removals_in_progress);
-	ordered_map_fini(&n->tasks_awaiting_next_batch);
-	ordered_map_fini(&n->tasks_awaiting_current_batch);
-	if (n->cleanup_batch != NULL)
-		sync_batch_free(n->cleanup_batch);
-	for (size_t i = 0; i < n->n_queued_removals; i++)
-		free(n->queued_removals[i].path);
-	free(n->queued_removals);
-	gate_free(n->gate);
-	explicit_bzero(&n->wireguard_key, sizeof n->wireguard_key);
-	free(n->wireguard_error);
-	free(n->firewall_error);
-	free(n->run_dir);
-	free(n->name_prefix);
-	sw_close_fd(&n->nft_generation_fd);
-	free(n);
+	ordered_map_fini(&net->used_egress_offsets);
+	ordered_map_fini(&net->removals_in_progress);
+	ordered_map_fini(&net->tasks_awaiting_next_batch);
+	ordered_map_fini(&net->tasks_awaiting_current_batch);
+	if (net->cleanup_batch != NULL)
+		sync_batch_free(net->cleanup_batch);
+	for (size_t i = 0; i < net->n_queued_removals; i++)
+		free(net->queued_removals[i].path);
+	free(net->queued_removals);
+	gate_free(net->gate);
+	explicit_bzero(&net->wireguard_key, sizeof net->wireguard_key);
+	free(net->wireguard_error);
+	free(net->firewall_error);
+	free(net->run_dir);
+	free(net->name_prefix);
+	sw_close_fd(&net->nft_generation_fd);
+	free(net);
 }
 
 /* The suffix "up" stands for "uplink". */
-char *net_host_uplink_name(const char *prefix)
+char *net_name_of_interface_to_gate(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);
 }
 
-static int net_setup(struct host_networking *n, const struct net_options *options,
+static int net_setup(struct host_networking *net, const struct net_options *options,
 		     struct sw_error *err)
 {
-	sw_autofree char *interface_to_gate = net_host_uplink_name(n->name_prefix);
+	sw_autofree char *interface_to_gate = net_name_of_interface_to_gate(net->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
 		[MAIN_APPLIER] = net_on_batch_done,
 		[CLEANUP_APPLIER] = net_on_cleanup_done,
 	};
-	sw_autofree char *folder = namespace_folder(n);
+	sw_autofree char *folder = namespace_folder(net);
 	int rc = parse_egress_subnet(options->egress_subnet != NULL ? options->egress_subnet
 								    : "172.18.0.0/16",
-				     &n->host, err);
+				     &net->host, err);
 
-	n->underlay_mtu = options->underlay_mtu;
-	n->has_configured_mtu = n->underlay_mtu != 0;
-	if (rc == 0 && !n->has_configured_mtu)
-		rc = find_underlay_mtu(options->underlay_address, n->underlay_name,
-				       &n->underlay_mtu, err);
-	n->host.underlay_address = n->underlay_address;
-	n->host.underlay_mtu = n->underlay_mtu;
-	net_set_smallest_mtu(n, n->underlay_mtu);
-	snprintf(n->host.interface_to_gate, sizeof n->host.interface_to_gate, "%s",
+	net->underlay_mtu = options->underlay_mtu;
+	net->has_configured_mtu = net->underlay_mtu != 0;
+	if (rc == 0 && !net->has_configured_mtu)
+		rc = find_underlay_mtu(options->underlay_address, net->underlay_name,
+				       &net->underlay_mtu, err);
+	net->host.underlay_address = net->underlay_address;
+	net->host.underlay_mtu = net->underlay_mtu;
+	net_set_smallest_mtu(net, net->underlay_mtu);
+	snprintf(net->host.interface_to_gate, sizeof net->host.interface_to_gate, "%s",
 		 interface_to_gate);
-	snprintf(n->host.wireguard_interface, sizeof n->host.wireguard_interface, "%.5swg",
-		 n->name_prefix);
-	n->host.agent_port = options->agent_port;
-	n->host.vxlan_port = VXLAN_PORT;
-	n->host.encrypted_vxlan_port = VXLAN_PORT + 1;
+	snprintf(net->host.wireguard_interface, sizeof net->host.wireguard_interface, "%.5swg",
+		 net->name_prefix);
+	net->host.agent_port = options->agent_port;
+	net->host.vxlan_port = VXLAN_PORT;
+	net->host.encrypted_vxlan_port = VXLAN_PORT + 1;
 	if (rc == 0)
-		rc = find_existing_namespaces(n, err);
+		rc = find_existing_namespaces(net, err);
 	if (rc == 0 && options->isolate_mounts)
 		ns_isolate_folder(folder);
 	if (rc == 0)
-		wireguard_init_key(n);
-	return rc < 0 ? rc : appliers_start(n->loop, on_done, n, n->appliers, err);
+		wireguard_init_key(net);
+	return rc < 0 ? rc : appliers_start(net->loop, on_done, net, net->appliers, err);
 }
 
 int net_open(uv_loop_t *loop, const struct net_options *options, struct host_networking **ret,
 	     struct sw_error *err)
 {
-	struct host_networking *n;
+	struct host_networking *net;
 	int rc;
 
 	if (sw_is_empty(options->name_prefix) ||
@@ -591,103 +594,104 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct host_net
 		return sw_fail(err, SW_EINVAL,
 			       "interface prefix must be 1 to %d lowercase letters or digits",
 			       NAME_PREFIX_LEN_MAX);
-	n = sw_new(struct host_networking);
-	n->loop = loop;
-	n->run_dir = sw_strdup(options->run_dir);
-	n->name_prefix = sw_strdup(options->name_prefix);
-	n->node_id = options->node_id;
-	n->underlay_address = options->underlay_address;
-	n->on_applied = options->on_applied;
-	n->on_mtu_change = options->on_mtu_change;
-	n->arg = options->arg;
-	sw_rand_init(&n->rand, sw_rand_new_seed());
-	n->gate = gate_new(gate_get_local_address, n);
-	n->nft_generation_fd = rules_open_socket();
-	n->firewall_error = sw_strdup("");
-	n->needs_host_check = true;
-	rc = net_setup(n, options, err);
+	net = sw_new(struct host_networking);
+	net->loop = loop;
+	net->run_dir = sw_strdup(options->run_dir);
+	net->name_prefix = sw_strdup(options->name_prefix);
+	net->node_id = options->node_id;
+	net->underlay_address = options->underlay_address;
+	net->on_applied = options->on_applied;
+	net->on_mtu_change = options->on_mtu_change;
+	net->arg = options->arg;
+	sw_rand_init(&net->rand, sw_rand_new_seed());
+	net->gate = gate_new(gate_get_local_address, net);
+	net->nft_generation_fd = rules_open_socket();
+	net->firewall_error = sw_strdup("");
+	net->needs_host_check = true;
+	rc = net_setup(net, options, err);
 	if (rc < 0) {
-		free_sandboxes_and_networks(n);
-		net_free(n);
+		free_sandboxes_and_networks(net);
+		net_free(net);
 		return rc;
 	}
-	sw_list_init(&n->creation_failures);
-	sw_deferred_init(&n->deferred_work, loop, &n->refcount, net_on_deferred_work);
-	sw_timer_init(&n->tick_timer, loop, &n->refcount, net_on_tick);
-	sw_timer_set(&n->tick_timer, TICK_MS);
-	n->dns = dns_server_new(loop, &n->refcount, options->upstream_dns, sandbox_get_views, n);
-	gate_load_saved_state(n);
-	*ret = n;
+	sw_list_init(&net->creation_failures);
+	sw_deferred_init(&net->deferred_work, loop, &net->refcount, net_on_deferred_work);
+	sw_timer_init(&net->tick_timer, loop, &net->refcount, net_on_tick);
+	sw_timer_set(&net->tick_timer, TICK_MS);
+	net->dns =
+		dns_server_new(loop, &net->refcount, options->upstream_dns, sandbox_get_views, net);
+	gate_load_saved_state(net);
+	*ret = net;
 	return 0;
 }
 
 static void net_on_closed(struct sw_refcount *r)
 {
-	struct host_networking *n = container_of(r, struct host_networking, refcount);
-	void (*cb)(void *) = n->on_closed;
-	void *arg = n->on_closed_arg;
-	sw_autofree char *folder = namespace_folder(n);
+	struct host_networking *net = container_of(r, struct host_networking, refcount);
+	void (*cb)(void *) = net->on_closed;
+	void *arg = net->on_closed_arg;
+	sw_autofree char *folder = namespace_folder(net);
 
-	if (n->teardown_submitted)
+	if (net->teardown_submitted)
 		ns_unmount_folder(folder);
-	net_free(n);
+	net_free(net);
 	if (cb != NULL)
 		cb(arg);
 }
 
 static void net_on_applier_stopped(void *arg)
 {
-	struct host_networking *n = arg;
+	struct host_networking *net = arg;
 
-	sw_refcount_release(&n->refcount);
+	sw_refcount_release(&net->refcount);
 }
 
 /**
  * Submits the batch that removes everything: the networks and sandboxes, then the gate and the
  * host's rules.
  */
-static void submit_teardown(struct host_networking *n)
+static void submit_teardown(struct host_networking *net)
 {
-	struct sync_batch *batch = take_ptr(&n->cleanup_batch);
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct sync_batch *batch = take_ptr(&net->cleanup_batch);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
-	batch = batch != NULL ? batch : sync_batch_new(n->run_dir, n->name_prefix);
+	batch = batch != NULL ? batch : sync_batch_new(net->run_dir, net->name_prefix);
 	while ((sandbox = ordered_map_next(&it)) != NULL)
-		net_queue_namespace_removal(n, sw_strdup(sandbox->path), sandbox->task_id,
+		net_queue_namespace_removal(net, sw_strdup(sandbox->path), sandbox->task_id,
 					    sandbox->egress_offset,
 					    /* is_sandbox */ true);
-	it = ordered_map_begin(&n->networks);
+	it = ordered_map_begin(&net->networks);
 	while ((network = ordered_map_next(&it)) != NULL)
 		net_queue_namespace_removal(
-			n, sync_network_path(n->run_dir, network->view->network_id),
+			net, sync_network_path(net->run_dir, network->view->network_id),
 			network->view->network_id, 0, /* is_sandbox */ false);
-	gate_remove_saved_state(n);
-	wireguard_delete_key(n->run_dir);
-	batch->host = n->host;
+	gate_remove_saved_state(net);
+	wireguard_delete_key(net->run_dir);
+	batch->host = net->host;
 	batch->is_host_teardown = true;
-	batch_add_removals(batch, take_ptr(&n->queued_removals), n->n_queued_removals);
-	n->n_queued_removals = n->cap_queued_removals = 0;
-	n->teardown_requested = false;
-	n->teardown_submitted = true;
-	n->batch_running = true;
-	applier_submit(n->appliers[MAIN_APPLIER], batch);
+	batch_add_removals(batch, take_ptr(&net->queued_removals), net->n_queued_removals);
+	net->n_queued_removals = net->cap_queued_removals = 0;
+	net->teardown_requested = false;
+	net->teardown_submitted = true;
+	net->batch_running = true;
+	applier_submit(net->appliers[MAIN_APPLIER], batch);
 }
 
 /**
  * Completes the shutdown once no batch is running. Called by net_close, and again whenever a batch
  * finishes.
  */
-static void continue_closing(struct host_networking *n)
+static void continue_closing(struct host_networking *net)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 	struct sandbox *sandbox;
 
-	if (n->batch_running || n->cleanup_running)
+	if (net->batch_running || net->cleanup_running)
 		return;
-	if (n->teardown_requested) {
-		submit_teardown(n);
+	if (net->teardown_requested) {
+		submit_teardown(net);
 		return;
 	}
 	while ((sandbox = ordered_map_next(&it)) != NULL)
@@ -697,30 +701,30 @@ static void continue_closing(struct host_networking *n)
 			failure->on_created = take_ptr(&sandbox->on_created);
 			failure->arg = sandbox->on_created_arg;
 			(void)sw_fail(&failure->err, SW_ECANCELED, "the agent is stopping");
-			sw_list_append(&n->creation_failures, &failure->link);
+			sw_list_append(&net->creation_failures, &failure->link);
 		}
-	report_creation_failures(&n->creation_failures);
-	free_sandboxes_and_networks(n);
-	dns_server_close(n->dns);
-	sw_deferred_close(&n->deferred_work);
-	sw_timer_close(&n->tick_timer);
-	sw_refcount_acquire(&n->refcount);
-	applier_stop(n->appliers[MAIN_APPLIER], net_on_applier_stopped);
-	sw_refcount_acquire(&n->refcount);
-	applier_stop(n->appliers[CLEANUP_APPLIER], net_on_applier_stopped);
-	sw_refcount_call_when_zero(&n->refcount, net_on_closed);
+	report_creation_failures(&net->creation_failures);
+	free_sandboxes_and_networks(net);
+	dns_server_close(net->dns);
+	sw_deferred_close(&net->deferred_work);
+	sw_timer_close(&net->tick_timer);
+	sw_refcount_acquire(&net->refcount);
+	applier_stop(net->appliers[MAIN_APPLIER], net_on_applier_stopped);
+	sw_refcount_acquire(&net->refcount);
+	applier_stop(net->appliers[CLEANUP_APPLIER], net_on_applier_stopped);
+	sw_refcount_call_when_zero(&net->refcount, net_on_closed);
 }
 
-void net_close(struct host_networking *n, void (*cb)(void *), void *arg)
+void net_close(struct host_networking *net, void (*cb)(void *), void *arg)
 {
-	n->closing = true;
-	n->on_closed = cb;
-	n->on_closed_arg = arg;
-	continue_closing(n);
+	net->closing = true;
+	net->on_closed = cb;
+	net->on_closed_arg = arg;
+	continue_closing(net);
 }
 
-void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg)
+void net_destroy(struct host_networking *net, void (*cb)(void *), void *arg)
 {
-	n->teardown_requested = true;
-	net_close(n, cb, arg);
+	net->teardown_requested = true;
+	net_close(net, cb, arg);
 }

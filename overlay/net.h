@@ -25,8 +25,8 @@ struct net_options {
 	/* if set, the mounts in run_dir don't reach other mount namespaces (ns_isolate_folder) */
 	bool isolate_mounts;
 	/**
-	 * Distinguishes the interface names of several agents on one host; up to 5 characters from
-	 * [a-z0-9].
+	 * A prefix for interface names, so that several agents can share a host. It has up to 5
+	 * characters from [a-z0-9].
 	 */
 	const char *name_prefix;
 	uint64_t node_id; /* this node's ID in views */
@@ -58,38 +58,38 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct host_net
  * Stops applying changes, and leaves everything in the kernel as it is. `cb` is called on a later
  * loop iteration.
  */
-void net_close(struct host_networking *n, void (*cb)(void *), void *arg);
+void net_close(struct host_networking *net, void (*cb)(void *), void *arg);
 /**
  * Like net_close, but first removes everything that this module created on the host. Call it when
  * the node leaves the cluster.
  */
-void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg);
+void net_destroy(struct host_networking *net, void (*cb)(void *), void *arg);
 
 /**
  * The name of the interface that links the host to the gate (the namespace that routes egress and
  * published ports). The caller frees the name.
  */
-char *net_host_uplink_name(const char *prefix);
+char *net_name_of_interface_to_gate(const char *prefix);
 
 /* ---- networks ---- */
 
 /** The underlay's MTU, which is checked for changes every second. */
-uint32_t net_underlay_mtu(const struct host_networking *n);
+uint32_t net_underlay_mtu(const struct host_networking *net);
 /**
  * This host's public key for encrypted networks. If the host can't encrypt, returns "" and sets
  * *ret_error.
  */
-const char *net_wireguard_public_key(const struct host_networking *n, const char **ret_error);
+const char *net_wireguard_public_key(const struct host_networking *net, const char **ret_error);
 
 /** Why the host's firewall may block container traffic, or "" if no problem was found. */
-const char *net_firewall_error(const struct host_networking *n);
+const char *net_firewall_error(const struct host_networking *net);
 /** The number of networks whose last change is waiting to be applied, or has failed. */
-unsigned net_count_unapplied_networks(const struct host_networking *n);
+unsigned net_count_unapplied_networks(const struct host_networking *net);
 
 /** Applies a view (either a snapshot or a delta) from the manager. `v` is copied. */
-void net_apply_view(struct host_networking *n, const Pb__NetworkView *v);
+void net_apply_view(struct host_networking *net, const Pb__NetworkView *v);
 /** Call this when no task on this node uses the network any more. */
-void net_forget_network(struct host_networking *n, uint64_t network_id);
+void net_forget_network(struct host_networking *net, uint64_t network_id);
 
 /* ---- sandboxes ---- */
 
@@ -118,32 +118,32 @@ struct net_sandbox_spec {
  * once, on a later loop iteration, with the path of the namespace (valid during the call) or the
  * reason for a failure. Creation waits up to 30 s for the views of the sandbox's networks.
  */
-void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *spec,
+void net_sandbox_create(struct host_networking *net, const struct net_sandbox_spec *spec,
 			void (*on_created)(void *arg, const char *netns,
 					   const struct sw_error *err),
 			void *arg);
 /**
  * Call this when a task starts or stops accepting connections. The next view will report the same
- * change, but this node can't wait for it: other nodes may get that view first, and start
- * forwarding connections to the new task.
+ * change, but that would be too late: other nodes may get the view first, and start forwarding
+ * connections to the new task.
  *
  * Returns true if the rules for published ports have yet to be updated. In that case `on_updated`
  * (which may be NULL) is called after the update, provided that the sandbox still exists. A later
  * call replaces the callback.
  */
-bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *net, uint64_t task_id, bool accepting,
 			       void (*on_updated)(void *arg), void *arg);
 /** Removes the sandbox in the background. Does nothing if the task has no sandbox. */
-void net_sandbox_remove(struct host_networking *n, uint64_t task_id);
+void net_sandbox_remove(struct host_networking *net, uint64_t task_id);
 
 /**
  * Call this after net_open to declare that a sandbox from an earlier run is still needed; `spec`
  * must be the spec that the sandbox was created with. Returns the path of its namespace, valid
  * until the next call into this module, or NULL if no such sandbox exists.
  */
-const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *spec);
+const char *net_sandbox_adopt(struct host_networking *net, const struct net_sandbox_spec *spec);
 /**
  * Removes the sandboxes and networks from an earlier run that are no longer needed. Call it after
  * every sandbox that is still needed has been passed to net_sandbox_adopt.
  */
-void net_remove_leftovers(struct host_networking *n);
+void net_remove_leftovers(struct host_networking *net);

@@ -34,7 +34,7 @@ static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 		       : 0;
 }
 
-static void add_network(const struct host_networking *n, const struct view *v,
+static void add_network(const struct host_networking *net, const struct view *v,
 			struct sync_batch *batch)
 {
 	struct ordered_map_iter it = ordered_map_begin(&v->endpoints);
@@ -49,12 +49,12 @@ static void add_network(const struct host_networking *n, const struct view *v,
 				      .desired = {.id = v->network_id,
 						  .has_vxlan = view_is_overlay(v),
 						  .vni = v->network->vni,
-						  .local_address = n->underlay_address,
-						  .mtu = net_mtu_for_view(n, v),
+						  .local_address = net->underlay_address,
+						  .mtu = net_mtu_for_view(net, v),
 						  .port = (uint16_t)v->vxlan_port}};
 	if (item->is_encrypted) {
-		item->desired.local_address = wireguard_address(net_own_node_number(n, v));
-		item->desired.port = n->host.encrypted_vxlan_port;
+		item->desired.local_address = wireguard_address(net_own_node_number(net, v));
+		item->desired.port = net->host.encrypted_vxlan_port;
 	}
 	item->desired.peers =
 		sw_new_n(struct remote_endpoint, ordered_map_count(&v->endpoints) + 1);
@@ -62,7 +62,8 @@ static void add_network(const struct host_networking *n, const struct view *v,
 		uint32_t node_address = item->is_encrypted ? node_wireguard_address(v, e->node_id)
 							   : e->node_address;
 
-		if (e->address != 0 && node_address != 0 && e->node_address != n->underlay_address)
+		if (e->address != 0 && node_address != 0 &&
+		    e->node_address != net->underlay_address)
 			item->desired.peers[item->desired.n_peers++] =
 				(struct remote_endpoint){e->address, node_address};
 	}
@@ -75,18 +76,18 @@ static void add_network(const struct host_networking *n, const struct view *v,
 	item->desired.n_peers = n_unique;
 }
 
-void batch_add_networks(struct host_networking *n, struct sync_batch *batch)
+void batch_add_networks(struct host_networking *net, struct sync_batch *batch)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->networks);
+	struct ordered_map_iter it = ordered_map_begin(&net->networks);
 	struct network *network;
 
 	while ((network = ordered_map_next(&it)) != NULL) {
 		if (!network->dirty || network->view->network == NULL ||
-		    network_is_blocked_by_removal(n, network))
+		    network_is_blocked_by_removal(net, network))
 			continue;
 		network->dirty = false;
 		if (view_needs_bridge(network->view)) {
-			add_network(n, network->view, batch);
+			add_network(net, network->view, batch);
 			continue;
 		}
 		/*
@@ -97,29 +98,29 @@ void batch_add_networks(struct host_networking *n, struct sync_batch *batch)
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
-		    n->host.node_number == 0)
-			n->on_applied(n->arg, network->view->network_id, network->view->version,
-				      NULL);
+		    net->host.node_number == 0)
+			net->on_applied(net->arg, network->view->network_id, network->view->version,
+					NULL);
 	}
 }
 
-static void add_sandboxes_in_state(struct host_networking *n, enum sandbox_state state,
+static void add_sandboxes_in_state(struct host_networking *net, enum sandbox_state state,
 				   struct sync_batch *batch)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 
 	for (struct sandbox *sandbox; (sandbox = ordered_map_next(&it)) != NULL;) {
 		if (!sandbox->dirty || sandbox->state != state ||
-		    !sandbox_can_be_configured(n, sandbox))
+		    !sandbox_can_be_configured(net, sandbox))
 			continue;
 		if (batch->n_sandboxes == SANDBOXES_PER_BATCH_MAX) {
-			n->dirty = true; /* the others follow in the next batch */
+			net->dirty = true; /* the others follow in the next batch */
 			return;
 		}
 		if (state == SANDBOX_WAITING)
 			sandbox->state = SANDBOX_CREATING;
 		sandbox->dirty = false;
-		batch_add_sandbox(n, sandbox, batch);
+		batch_add_sandbox(net, sandbox, batch);
 	}
 }
 
@@ -128,21 +129,21 @@ static void add_sandboxes_in_state(struct host_networking *n, enum sandbox_state
  * networks. Updating hundreds of sandboxes takes longer than creating a new one. These updates are
  * therefore limited to a third of the applier's time while new sandboxes are waiting.
  */
-void batch_add_sandboxes(struct host_networking *n, struct sync_batch *batch)
+void batch_add_sandboxes(struct host_networking *net, struct sync_batch *batch)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 
 	/* New sandboxes go first, because their tasks are waiting to start. */
-	add_sandboxes_in_state(n, SANDBOX_WAITING, batch);
+	add_sandboxes_in_state(net, SANDBOX_WAITING, batch);
 	batch->update_all_sandboxes =
-		batch->n_sandboxes == 0 || n->batch_started_ms >= n->next_full_update_ms;
-	add_sandboxes_in_state(n, SANDBOX_READY, batch);
-	n->dirty = n->dirty || !batch->update_all_sandboxes;
+		batch->n_sandboxes == 0 || net->batch_started_ms >= net->next_full_update_ms;
+	add_sandboxes_in_state(net, SANDBOX_READY, batch);
+	net->dirty = net->dirty || !batch->update_all_sandboxes;
 	for (struct sandbox *sandbox; (sandbox = ordered_map_next(&it)) != NULL;) {
 		if (sandbox->state != SANDBOX_CREATING && sandbox->state != SANDBOX_READY)
 			continue;
-		batch_add_ports(n, sandbox, batch);
+		batch_add_ports(net, sandbox, batch);
 		if (batch->update_all_sandboxes || sandbox->state == SANDBOX_CREATING)
-			batch_add_load_balancing(n, sandbox, batch);
+			batch_add_load_balancing(net, sandbox, batch);
 	}
 }

@@ -3,7 +3,7 @@
  * description of the ingress network, called a view, and this file keeps the gate in sync with it.
  * Changes are collected in a batch, which another thread applies to the kernel.
  *
- * The lists of ports and nodes are saved on tmpfs. Otherwise, an agent that restarted while no
+ * The lists of ports and nodes are saved on tmpfs. Without them, an agent that restarted while no
  * manager was reachable would delete the rules for all published ports.
  */
 #include "base/fs.h"
@@ -16,9 +16,9 @@
 
 enum { BUFFER_SIZE_MAX = 16 << 20 };
 
-static struct network *find_ingress(const struct host_networking *n)
+static struct network *find_ingress(const struct host_networking *net)
 {
-	return network_get(n, PB__NETWORK_ID__NETWORK_INGRESS);
+	return network_get(net, PB__NETWORK_ID__NETWORK_INGRESS);
 }
 
 /*
@@ -27,63 +27,63 @@ static struct network *find_ingress(const struct host_networking *n)
  */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {
-	const struct host_networking *n = arg;
-	const struct sandbox *sandbox = sandbox_get(n, task_id);
+	const struct host_networking *net = arg;
+	const struct sandbox *sandbox = sandbox_get(net, task_id);
 
 	return sandbox != NULL && sandbox->egress_offset != 0 &&
 			       (sandbox->state == SANDBOX_READY ||
 				sandbox->state == SANDBOX_CREATING)
-		       ? n->host.gateway - 1 + sandbox->egress_offset
+		       ? net->host.gateway - 1 + sandbox->egress_offset
 		       : 0;
 }
 
-void gate_update(struct host_networking *n)
+void gate_update(struct host_networking *net)
 {
-	struct network *ingress = find_ingress(n);
+	struct network *ingress = find_ingress(net);
 
 	if (ingress == NULL || ingress->view->network == NULL)
 		return;
-	net_update_cluster_mtu(n, ingress->view);
-	gate_refresh(n->gate, ingress->view, n->node_id, sw_rand_u64(&n->rand));
-	n->host.node_number = gate_node_number(n->gate);
-	n->host.vni = ingress->view->network->vni;
-	n->host.vxlan_port = (uint16_t)ingress->view->vxlan_port;
-	n->host.encrypted_vxlan_port = (uint16_t)(n->host.vxlan_port + 1);
-	n->needs_host_check = true;
+	net_update_cluster_mtu(net, ingress->view);
+	gate_refresh(net->gate, ingress->view, net->node_id, sw_rand_u64(&net->rand));
+	net->host.node_number = gate_node_number(net->gate);
+	net->host.vni = ingress->view->network->vni;
+	net->host.vxlan_port = (uint16_t)ingress->view->vxlan_port;
+	net->host.encrypted_vxlan_port = (uint16_t)(net->host.vxlan_port + 1);
+	net->needs_host_check = true;
 	ingress->dirty = true;
-	net_schedule_batch(n);
+	net_schedule_batch(net);
 }
 
-bool gate_update_task(struct host_networking *n, uint64_t task_id)
+bool gate_update_task(struct host_networking *net, uint64_t task_id)
 {
-	struct network *ingress = find_ingress(n);
+	struct network *ingress = find_ingress(net);
 	const Pb__Endpoint *e = ingress != NULL ? ordered_map_get(&ingress->view->endpoints,
 								  ordered_map_id_key(task_id))
 						: NULL;
 
 	if (e == NULL)
 		return false;
-	ordered_map_set(&ingress->view->changed_services, ordered_map_id_key(e->service_id), n);
-	gate_update(n);
+	ordered_map_set(&ingress->view->changed_services, ordered_map_id_key(e->service_id), net);
+	gate_update(net);
 	return true;
 }
 
-/* ---- state saved for the next run ---- */
+/* ---- state saved for the next agent process ---- */
 
-static char *saved_state_path(const struct host_networking *n)
+static char *saved_state_path(const struct host_networking *net)
 {
-	return sw_asprintf("%s/ingress", n->run_dir);
+	return sw_asprintf("%s/ingress", net->run_dir);
 }
 
 /**
  * Saves the lists of nodes and ports. A service's ports are saved only if one of its tasks accepts
  * connections. Tasks are not saved; they arrive with the next view.
  */
-static void gate_save(struct host_networking *n)
+static void gate_save(struct host_networking *net)
 {
-	const struct view *v = find_ingress(n)->view;
+	const struct view *v = find_ingress(net)->view;
 	struct ordered_map_iter it = ordered_map_begin(&v->services);
-	sw_autofree char *path = saved_state_path(n);
+	sw_autofree char *path = saved_state_path(net);
 	Pb__NetworkView saved = PB__NETWORK_VIEW__INIT;
 	struct sw_error err;
 	sw_autofree uint8_t *packed = NULL;
@@ -95,7 +95,7 @@ static void gate_save(struct host_networking *n)
 	saved.services = sw_new_n(Pb__ServiceView *, ordered_map_count(&v->services) + 1);
 	saved.peers = sw_new_n(Pb__NodePeer *, ordered_map_count(&v->peers) + 1);
 	for (Pb__ServiceView *s; (s = ordered_map_next(&it)) != NULL;)
-		if (gate_service_is_accepting(n->gate, s->service_id))
+		if (gate_service_is_accepting(net->gate, s->service_id))
 			saved.services[saved.n_services++] = s;
 	it = ordered_map_begin(&v->peers);
 	for (Pb__NodePeer *peer; (peer = ordered_map_next(&it)) != NULL;)
@@ -108,9 +108,9 @@ static void gate_save(struct host_networking *n)
 	free(saved.peers);
 }
 
-void gate_load_saved_state(struct host_networking *n)
+void gate_load_saved_state(struct host_networking *net)
 {
-	sw_autofree char *path = saved_state_path(n), *data = NULL;
+	sw_autofree char *path = saved_state_path(net), *data = NULL;
 	Pb__NetworkView *saved;
 	size_t size;
 
@@ -119,15 +119,15 @@ void gate_load_saved_state(struct host_networking *n)
 	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
 	if (saved == NULL)
 		return;
-	n->gate_uses_saved_state = true;
-	view_merge(network_get_or_add(n, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
+	net->gate_uses_saved_state = true;
+	view_merge(network_get_or_add(net, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
 	pb__network_view__free_unpacked(saved, NULL);
-	gate_update(n);
+	gate_update(net);
 }
 
-void gate_remove_saved_state(const struct host_networking *n)
+void gate_remove_saved_state(const struct host_networking *net)
 {
-	sw_autofree char *path = saved_state_path(n);
+	sw_autofree char *path = saved_state_path(net);
 
 	unlink(path);
 }
@@ -142,41 +142,41 @@ void gate_remove_saved_state(const struct host_networking *n)
  * - `nft_generation` is the kernel's own count of nftables changes.
  * - `ingress_version` is the version of the ingress network's view.
  */
-void batch_add_gate(struct host_networking *n, struct sync_batch *batch)
+void batch_add_gate(struct host_networking *net, struct sync_batch *batch)
 {
-	const struct network *ingress = find_ingress(n);
+	const struct network *ingress = find_ingress(net);
 	struct sw_buf commands = SW_BUF_INIT(BUFFER_SIZE_MAX),
 		      takeover_commands = SW_BUF_INIT(BUFFER_SIZE_MAX);
 	const struct remote_endpoint *peers;
 
-	if (n->host.node_number == 0)
+	if (net->host.node_number == 0)
 		return;
-	peers = gate_peers(n->gate, &batch->host.n_peers);
+	peers = gate_peers(net->gate, &batch->host.n_peers);
 	batch->host.peers = sw_memdup(peers, batch->host.n_peers * sizeof *peers);
 	batch->n_ingress_ports =
-		gate_ports(n->gate, n->gate_uses_saved_state, &batch->ingress_ports);
-	if (n->gate_uses_saved_state)
+		gate_ports(net->gate, net->gate_uses_saved_state, &batch->ingress_ports);
+	if (net->gate_uses_saved_state)
 		return; /* keep the existing rules, since the saved state has no tasks */
-	if (n->gate_saved_layout_generation != gate_layout_generation(n->gate)) {
-		gate_save(n);
-		n->gate_saved_layout_generation = gate_layout_generation(n->gate);
+	if (net->gate_saved_layout_generation != gate_layout_generation(net->gate)) {
+		gate_save(net);
+		net->gate_saved_layout_generation = gate_layout_generation(net->gate);
 	}
-	batch->gate.nft_generation = n->gate_nft_generation;
+	batch->gate.nft_generation = net->gate_nft_generation;
 	batch->gate.ingress_version = ingress != NULL ? ingress->view->version : 0;
-	batch->gate.rules_generation = gate_rules_generation(n->gate);
-	if (batch->gate.rules_generation == n->gate_applied_generation)
+	batch->gate.rules_generation = gate_rules_generation(net->gate);
+	if (batch->gate.rules_generation == net->gate_applied_generation)
 		return;
-	gate_append_commands(n->gate, n->gate_applied_generation, &commands);
-	if (!n->gate_takeover_attempted) { /* try to take over an earlier agent's rules */
-		gate_append_takeover_commands(n->gate, &takeover_commands);
+	gate_append_commands(net->gate, net->gate_applied_generation, &commands);
+	if (!net->gate_takeover_attempted) { /* try to take over an earlier agent's rules */
+		gate_append_takeover_commands(net->gate, &takeover_commands);
 		batch->gate.takeover_commands = sw_buf_take(&takeover_commands);
 	}
-	gate_collect_stale_flows(n->gate, n->gate_applied_generation, &batch->gate.flow_filters,
+	gate_collect_stale_flows(net->gate, net->gate_applied_generation, &batch->gate.flow_filters,
 				 &batch->gate.n_flow_filters, &batch->gate.cap_flow_filters);
 	batch->gate.commands = commands.len > 0 ? sw_buf_take(&commands) : sw_strdup("");
 }
 
-void gate_record_result(struct host_networking *n, const struct sync_batch *batch)
+void gate_record_result(struct host_networking *net, const struct sync_batch *batch)
 {
 	const struct sw_error *err = batch->gate.err.code != 0 ? &batch->gate.err
 				     : batch->err.code != 0    ? &batch->err
@@ -184,23 +184,26 @@ void gate_record_result(struct host_networking *n, const struct sync_batch *batc
 
 	if (batch->gate.ingress_version == 0)
 		return;
-	n->gate_takeover_attempted =
-		n->gate_takeover_attempted || batch->gate.takeover_commands != NULL;
+	net->gate_takeover_attempted =
+		net->gate_takeover_attempted || batch->gate.takeover_commands != NULL;
 	if (batch->gate.commands != NULL) {
-		n->gate_applied_generation =
+		net->gate_applied_generation =
 			batch->gate.err.code == 0 ? batch->gate.rules_generation : 0;
-		n->gate_nft_generation = batch->gate.err.code == 0 ? batch->gate.nft_generation : 0;
-		gate_trim_history(n->gate, n->gate_applied_generation);
+		net->gate_nft_generation =
+			batch->gate.err.code == 0 ? batch->gate.nft_generation : 0;
+		gate_trim_history(net->gate, net->gate_applied_generation);
 	}
 	if (batch->gate.rules_changed_externally) {
 		sw_info("rules in the gate were changed by another program");
-		n->gate_applied_generation = n->gate_nft_generation = 0;
-		net_schedule_batch(n);
+		net->gate_applied_generation = net->gate_nft_generation = 0;
+		net_schedule_batch(net);
 	}
 	if (batch->gate.err.code != 0)
-		n->rules_need_retry = true; /* retried on the next tick */
-	if (n->closing || (err == NULL && n->gate_reported_version == batch->gate.ingress_version))
+		net->rules_need_retry = true; /* retried on the next tick */
+	if (net->closing ||
+	    (err == NULL && net->gate_reported_version == batch->gate.ingress_version))
 		return;
-	n->gate_reported_version = err == NULL ? batch->gate.ingress_version : 0;
-	n->on_applied(n->arg, PB__NETWORK_ID__NETWORK_INGRESS, batch->gate.ingress_version, err);
+	net->gate_reported_version = err == NULL ? batch->gate.ingress_version : 0;
+	net->on_applied(net->arg, PB__NETWORK_ID__NETWORK_INGRESS, batch->gate.ingress_version,
+			err);
 }

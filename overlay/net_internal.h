@@ -93,7 +93,7 @@ struct host_networking {
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
 	uint64_t low_mtu_node_id;    /* a node whose MTU is too small to use, or 0 */
-	struct host_net_config host; /* its list of peers is left empty */
+	struct host_net_config host; /* without peers; each batch adds those */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
@@ -156,123 +156,124 @@ struct host_networking {
 };
 
 /* net_sandbox.c */
-struct sandbox *sandbox_get(const struct host_networking *n, uint64_t task_id);
-void sandbox_free(struct host_networking *n, struct sandbox *sandbox);
+struct sandbox *sandbox_get(const struct host_networking *net, uint64_t task_id);
+void sandbox_free(struct host_networking *net, struct sandbox *sandbox);
 /**
- * Removes the sandbox from n->sandboxes and, if it may have a namespace, queues the namespace for
+ * Removes the sandbox from net->sandboxes and, if it may have a namespace, queues the namespace for
  * removal.
  */
-void sandbox_discard(struct host_networking *n, struct sandbox *sandbox);
+void sandbox_discard(struct host_networking *net, struct sandbox *sandbox);
 /**
  * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
  */
-bool sandbox_can_be_configured(const struct host_networking *n, const struct sandbox *sandbox);
+bool sandbox_can_be_configured(const struct host_networking *net, const struct sandbox *sandbox);
 /** The DNS resolver's callback (dns_get_views_fn). Stores a task's network views in `ret`. */
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
-char *sandbox_path(const struct host_networking *n, uint64_t task_id, uint32_t offset);
+char *sandbox_path(const struct host_networking *net, uint64_t task_id, uint32_t egress_offset);
 /** Adds the sandbox's desired state to the batch. */
-void batch_add_sandbox(const struct host_networking *n, const struct sandbox *sandbox,
+void batch_add_sandbox(const struct host_networking *net, const struct sandbox *sandbox,
 		       struct sync_batch *batch);
 /** Adds the sandbox's host-mode ports to the batch. */
-void batch_add_ports(const struct host_networking *n, const struct sandbox *sandbox,
+void batch_add_ports(const struct host_networking *net, const struct sandbox *sandbox,
 		     struct sync_batch *batch);
 /** Attaches the pending on_gate_updated callbacks to the batch that is being submitted. */
-void attach_gate_callbacks_to_batch(struct host_networking *n);
+void attach_gate_callbacks_to_batch(struct host_networking *net);
 /** Runs the on_gate_updated callbacks of the batch that has just finished. */
-void run_gate_callbacks(struct host_networking *n);
-void sandbox_record_result(struct host_networking *n, struct sync_sandbox *result);
+void run_gate_callbacks(struct host_networking *net);
+void sandbox_record_result(struct host_networking *net, struct sync_sandbox *result);
 
 /* net_gate.c: the ingress network */
 /** Returns a local task's address on the gate's bridge, or 0. This is gate_new's callback. */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id);
 /** Call this after a change to the ingress network's view or to a local task on that network. */
-void gate_update(struct host_networking *n);
+void gate_update(struct host_networking *net);
 /**
  * Updates the gate's rules for the task's service. Returns false if the task has no published port.
  */
-bool gate_update_task(struct host_networking *n, uint64_t task_id);
+bool gate_update_task(struct host_networking *net, uint64_t task_id);
 /**
  * Loads the ports and nodes that the previous run saved, so that published ports keep working until
  * the agent has connected to a manager.
  */
-void gate_load_saved_state(struct host_networking *n);
-void gate_remove_saved_state(const struct host_networking *n);
-void batch_add_gate(struct host_networking *n, struct sync_batch *batch);
-void gate_record_result(struct host_networking *n, const struct sync_batch *batch);
+void gate_load_saved_state(struct host_networking *net);
+void gate_remove_saved_state(const struct host_networking *net);
+void batch_add_gate(struct host_networking *net, struct sync_batch *batch);
+void gate_record_result(struct host_networking *net, const struct sync_batch *batch);
 
 /* net_wireguard.c: the WireGuard interface */
 /** Loads or creates this host's key, or records why the host can't encrypt. */
-void wireguard_init_key(struct host_networking *n);
-void batch_add_wireguard(const struct host_networking *n, struct sync_batch *batch);
+void wireguard_init_key(struct host_networking *net);
+void batch_add_wireguard(const struct host_networking *net, struct sync_batch *batch);
 /** Returns the node number that the view gives for this node, or 0 if it is not known. */
-uint32_t net_own_node_number(const struct host_networking *n, const struct view *v);
+uint32_t net_own_node_number(const struct host_networking *net, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**
  * Adds to the batch any load-balancing rules that the sandbox still lacks. Call this after
  * batch_add_sandbox.
  */
-void batch_add_load_balancing(const struct host_networking *n, const struct sandbox *sandbox,
+void batch_add_load_balancing(const struct host_networking *net, const struct sandbox *sandbox,
 			      struct sync_batch *batch);
-void net_lb_record_results(struct host_networking *n, struct sync_batch *batch);
+void net_lb_record_results(struct host_networking *net, struct sync_batch *batch);
 /**
  * For each network, forgets the load-balancing changes that have already been applied to all of its
  * sandboxes.
  */
-void net_lb_trim_history(struct host_networking *n);
+void net_lb_trim_history(struct host_networking *net);
 /** Call this when another program has changed the sandbox's rules. They will all be rewritten. */
-void net_lb_handle_external_change(struct host_networking *n, struct sandbox *sandbox);
+void net_lb_handle_external_change(struct host_networking *net, struct sandbox *sandbox);
 
 /* net_find.c: inspecting the host */
 /**
- * Finds the MTU of the interface that has `address`. `name` caches the interface's name. The
- * interface is looked up again if `name` is empty or no interface has that name any more.
+ * Finds the MTU of the interface that has `address`. `interface_name` is a cache: the interface is
+ * looked up again only if the cache is empty or the cached interface is gone.
  */
-int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret,
+int find_underlay_mtu(uint32_t address, char interface_name[IF_NAMESIZE], uint32_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
 /** Whether IPv6 is enabled here, and `mtu` is large enough for it. */
 bool is_ipv6_usable(uint32_t mtu);
-int parse_egress_subnet(const char *text, struct host_net_config *h,
+int parse_egress_subnet(const char *text, struct host_net_config *host,
 			struct sw_error *err) SW_MUST_CHECK;
 /** The folder in which namespaces are mounted. The caller frees the path. */
-char *namespace_folder(const struct host_networking *n);
+char *namespace_folder(const struct host_networking *net);
 /** Registers the networks and sandboxes whose namespaces were left by an earlier run. */
-int find_existing_namespaces(struct host_networking *n, struct sw_error *err) SW_MUST_CHECK;
+int find_existing_namespaces(struct host_networking *net, struct sw_error *err) SW_MUST_CHECK;
 
 /* net.c */
-struct network *network_get(const struct host_networking *n, uint64_t id);
+struct network *network_get(const struct host_networking *net, uint64_t id);
 /** Returns the network with this ID, creating it if necessary. */
-struct network *network_get_or_add(struct host_networking *n, uint64_t id);
+struct network *network_get_or_add(struct host_networking *net, uint64_t id);
 /** Queues a namespace for removal. The parameters are the members of struct sync_removal. */
-void net_queue_namespace_removal(struct host_networking *n, char *owned_path, uint64_t id,
+void net_queue_namespace_removal(struct host_networking *net, char *owned_path, uint64_t id,
 				 uint32_t egress_offset_or_vni, bool is_sandbox);
-bool net_is_removing(const struct host_networking *n, uint64_t id, enum removal_kind kind);
+bool net_is_removing(const struct host_networking *net, uint64_t id, enum removal_kind kind);
 /**
  * Whether the network must wait for a pending removal: its own, or that of another network with the
  * same VNI.
  */
-bool network_is_blocked_by_removal(const struct host_networking *n, const struct network *network);
+bool network_is_blocked_by_removal(const struct host_networking *net,
+				   const struct network *network);
 /** Arranges for a batch to be submitted soon. */
-void net_schedule_batch(struct host_networking *n);
+void net_schedule_batch(struct host_networking *net);
 /** Marks everything dirty, so that it is compared with the kernel again. */
-void net_mark_all_dirty(struct host_networking *n);
+void net_mark_all_dirty(struct host_networking *net);
 
 /* net_mtu.c */
-void net_set_smallest_mtu(struct host_networking *n, uint32_t mtu);
+void net_set_smallest_mtu(struct host_networking *net, uint32_t mtu);
 /** Recomputes the smallest MTU from the ingress network's view, which lists all nodes. */
-void net_update_cluster_mtu(struct host_networking *n, const struct view *ingress);
+void net_update_cluster_mtu(struct host_networking *net, const struct view *ingress);
 /**
  * Checks whether the underlay's MTU has changed. If `rescan_interfaces` is set, the interface is
  * first looked up again by its address.
  */
-void net_check_underlay(struct host_networking *n, bool rescan_interfaces);
+void net_check_underlay(struct host_networking *net, bool rescan_interfaces);
 /** The MTU of the network's interfaces. */
-uint32_t net_mtu_for_view(const struct host_networking *n, const struct view *v);
+uint32_t net_mtu_for_view(const struct host_networking *net, const struct view *v);
 
 /* net_batch.c */
-void batch_add_networks(struct host_networking *n, struct sync_batch *batch);
+void batch_add_networks(struct host_networking *net, struct sync_batch *batch);
 /**
  * Adds the dirty sandboxes to the batch, and decides whether the batch also updates the rules of
  * all sandboxes. Call this after batch_add_networks.
  */
-void batch_add_sandboxes(struct host_networking *n, struct sync_batch *batch);
+void batch_add_sandboxes(struct host_networking *net, struct sync_batch *batch);

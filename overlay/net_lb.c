@@ -17,7 +17,7 @@
 
 enum { COMMANDS_SIZE_MAX = 16 << 20 };
 
-void batch_add_load_balancing(const struct host_networking *n, const struct sandbox *sandbox,
+void batch_add_load_balancing(const struct host_networking *net, const struct sandbox *sandbox,
 			      struct sync_batch *batch)
 {
 	struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
@@ -26,7 +26,7 @@ void batch_add_load_balancing(const struct host_networking *n, const struct sand
 	size_t n_filters = 0, cap_filters = 0;
 
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
-		const struct network *network = network_get(n, sandbox->networks[i].network_id);
+		const struct network *network = network_get(net, sandbox->networks[i].network_id);
 
 		if (network == NULL || network->view->network == NULL ||
 		    !view_needs_bridge(network->view))
@@ -55,10 +55,10 @@ void batch_add_load_balancing(const struct host_networking *n, const struct sand
 					.lb_generations = generations};
 }
 
-static void mark_update_failed(const struct host_networking *n, struct sync_batch *batch,
+static void mark_update_failed(const struct host_networking *net, struct sync_batch *batch,
 			       uint64_t network_id, const struct sw_error *err)
 {
-	struct network *network = network_get(n, network_id);
+	struct network *network = network_get(net, network_id);
 
 	if (network != NULL)
 		network->sandbox_update_failed = true;
@@ -67,12 +67,12 @@ static void mark_update_failed(const struct host_networking *n, struct sync_batc
 			batch->networks[i].err = *err;
 }
 
-void net_lb_record_results(struct host_networking *n, struct sync_batch *batch)
+void net_lb_record_results(struct host_networking *net, struct sync_batch *batch)
 {
-	n->rules_need_retry = false;
+	net->rules_need_retry = false;
 	for (size_t i = 0; i < batch->n_lb_updates; i++) {
 		const struct sync_lb_update *result = &batch->lb_updates[i];
-		struct sandbox *sandbox = sandbox_get(n, result->task_id);
+		struct sandbox *sandbox = sandbox_get(net, result->task_id);
 
 		/*
 		 * Skip a sandbox that was removed while the batch ran. If it has been requested
@@ -85,36 +85,36 @@ void net_lb_record_results(struct host_networking *n, struct sync_batch *batch)
 			sandbox->lb_generations[k] =
 				result->err.code == 0 ? result->lb_generations[k] : 0;
 			if (result->err.code != 0)
-				mark_update_failed(n, batch, sandbox->networks[k].network_id,
+				mark_update_failed(net, batch, sandbox->networks[k].network_id,
 						   &result->err);
 		}
 		if (result->err.code == 0)
 			continue;
-		n->rules_need_retry = true;
+		net->rules_need_retry = true;
 		sw_warn("failed to update a sandbox's load balancer", SW_ERR(&result->err));
 	}
 }
 
-void net_lb_handle_external_change(struct host_networking *n, struct sandbox *sandbox)
+void net_lb_handle_external_change(struct host_networking *net, struct sandbox *sandbox)
 {
 	sw_info("rules in a sandbox were changed by another program",
 		SW_ID("task", sandbox->task_id));
 	for (size_t i = 0; i < sandbox->n_networks; i++)
 		sandbox->lb_generations[i] = 0;
 	sandbox->nft_generation = 0;
-	net_schedule_batch(n);
+	net_schedule_batch(net);
 }
 
-void net_lb_trim_history(struct host_networking *n)
+void net_lb_trim_history(struct host_networking *net)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->networks), sandbox_it;
+	struct ordered_map_iter it = ordered_map_begin(&net->networks), sandbox_it;
 	struct network *network;
 	struct sandbox *sandbox;
 
 	while ((network = ordered_map_next(&it)) != NULL) {
 		uint64_t oldest_generation = lb_generation(network->lb);
 
-		sandbox_it = ordered_map_begin(&n->sandboxes);
+		sandbox_it = ordered_map_begin(&net->sandboxes);
 		while ((sandbox = ordered_map_next(&sandbox_it)) != NULL)
 			for (size_t i = 0; i < sandbox->n_networks; i++)
 				if (sandbox->networks[i].network_id == network->view->network_id &&

@@ -6,73 +6,73 @@
 #include "base/str.h"
 #include "overlay/net_internal.h"
 
-void net_set_smallest_mtu(struct host_networking *n, uint32_t mtu)
+void net_set_smallest_mtu(struct host_networking *net, uint32_t mtu)
 {
-	n->smallest_mtu = mtu;
+	net->smallest_mtu = mtu;
 	/*
 	 * The overlay MTU also applies to the interface that carries a container's outbound
 	 * traffic, because that interface serves the published ports. A connection to such a port
 	 * may arrive through another node, and the replies must then fit into VXLAN packets.
 	 */
-	n->host.mtu = view_overlay_mtu(mtu);
-	n->host.has_ipv6 = is_ipv6_usable(n->host.mtu);
+	net->host.mtu = view_overlay_mtu(mtu);
+	net->host.has_ipv6 = is_ipv6_usable(net->host.mtu);
 }
 
 /* A view is the managers' description of a network. The ingress view lists every node's MTU. */
-void net_update_cluster_mtu(struct host_networking *n, const struct view *ingress)
+void net_update_cluster_mtu(struct host_networking *net, const struct view *ingress)
 {
 	uint64_t low_mtu_node_id;
-	uint32_t mtu = view_smallest_mtu(ingress, n->underlay_mtu, &low_mtu_node_id);
+	uint32_t mtu = view_smallest_mtu(ingress, net->underlay_mtu, &low_mtu_node_id);
 
-	if (low_mtu_node_id != n->low_mtu_node_id && low_mtu_node_id != 0)
+	if (low_mtu_node_id != net->low_mtu_node_id && low_mtu_node_id != 0)
 		sw_warn("a node's underlay MTU is below 1330 bytes, too small for overlay "
 			"networks; "
 			"large packets to that node will be lost until its MTU is raised",
 			SW_ID("node", low_mtu_node_id));
-	n->low_mtu_node_id = low_mtu_node_id;
-	if (mtu == n->smallest_mtu)
+	net->low_mtu_node_id = low_mtu_node_id;
+	if (mtu == net->smallest_mtu)
 		return;
 	sw_info("overlay MTU adjusted to the smallest underlay MTU", SW_INT("mtu", mtu),
-		SW_INT("previous", n->smallest_mtu));
-	net_set_smallest_mtu(n, mtu);
-	net_mark_all_dirty(n);
+		SW_INT("previous", net->smallest_mtu));
+	net_set_smallest_mtu(net, mtu);
+	net_mark_all_dirty(net);
 }
 
 /*
- * The underlay's MTU may change, or its address may move to another interface, so both are checked
- * periodically. While no interface has the address, the MTU is left unchanged, since the node is
- * disconnected anyway.
+ * The underlay's MTU may change, and the node's address may move to another interface, so both are
+ * checked periodically. While no interface has the address, the MTU is left unchanged, since the
+ * node is disconnected anyway.
  */
-void net_check_underlay(struct host_networking *n, bool rescan_interfaces)
+void net_check_underlay(struct host_networking *net, bool rescan_interfaces)
 {
-	const struct network *ingress =
-		ordered_map_get(&n->networks, ordered_map_id_key(PB__NETWORK_ID__NETWORK_INGRESS));
+	const struct network *ingress = ordered_map_get(
+		&net->networks, ordered_map_id_key(PB__NETWORK_ID__NETWORK_INGRESS));
 	uint32_t mtu;
 
 	if (rescan_interfaces)
-		n->underlay_name[0] = 0;
-	if (n->has_configured_mtu ||
-	    find_underlay_mtu(n->underlay_address, n->underlay_name, &mtu, NULL) != 0 ||
-	    mtu == n->underlay_mtu)
+		net->underlay_name[0] = 0;
+	if (net->has_configured_mtu ||
+	    find_underlay_mtu(net->underlay_address, net->underlay_name, &mtu, NULL) != 0 ||
+	    mtu == net->underlay_mtu)
 		return;
 	sw_warn("the underlay's MTU has changed", SW_INT("mtu", mtu),
-		SW_INT("previous", n->underlay_mtu), SW_STR("interface", n->underlay_name));
-	n->underlay_mtu = n->host.underlay_mtu = mtu;
+		SW_INT("previous", net->underlay_mtu), SW_STR("interface", net->underlay_name));
+	net->underlay_mtu = net->host.underlay_mtu = mtu;
 	if (ingress != NULL)
-		net_update_cluster_mtu(n, ingress->view);
+		net_update_cluster_mtu(net, ingress->view);
 	else
-		net_set_smallest_mtu(n, mtu);
-	net_mark_all_dirty(n);
-	if (n->on_mtu_change != NULL)
-		n->on_mtu_change(n->arg);
+		net_set_smallest_mtu(net, mtu);
+	net_mark_all_dirty(net);
+	if (net->on_mtu_change != NULL)
+		net->on_mtu_change(net->arg);
 }
 
-uint32_t net_mtu_for_view(const struct host_networking *n, const struct view *v)
+uint32_t net_mtu_for_view(const struct host_networking *net, const struct view *v)
 {
-	return view_mtu(v, view_is_overlay(v) ? n->smallest_mtu : n->underlay_mtu);
+	return view_mtu(v, view_is_overlay(v) ? net->smallest_mtu : net->underlay_mtu);
 }
 
-uint32_t net_underlay_mtu(const struct host_networking *n)
+uint32_t net_underlay_mtu(const struct host_networking *net)
 {
-	return n->underlay_mtu;
+	return net->underlay_mtu;
 }

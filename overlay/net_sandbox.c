@@ -19,19 +19,20 @@ enum { VIEW_WAIT_MS = 30000 };
 /* An egress offset is an address's position in the egress subnet. The gateway has offset 1. */
 enum { EGRESS_OFFSET_MIN = 2, EGRESS_OFFSET_MAX = 60000 };
 
-struct sandbox *sandbox_get(const struct host_networking *n, uint64_t task_id)
+struct sandbox *sandbox_get(const struct host_networking *net, uint64_t task_id)
 {
-	return ordered_map_get(&n->sandboxes, ordered_map_id_key(task_id));
+	return ordered_map_get(&net->sandboxes, ordered_map_id_key(task_id));
 }
 
-char *sandbox_path(const struct host_networking *n, uint64_t task_id, uint32_t offset)
+char *sandbox_path(const struct host_networking *net, uint64_t task_id, uint32_t egress_offset)
 {
-	return sw_asprintf("%s/netns/s-%s-%u", n->run_dir, sw_id_format(task_id).text, offset);
+	return sw_asprintf("%s/netns/s-%s-%u", net->run_dir, sw_id_format(task_id).text,
+			   egress_offset);
 }
 
-void sandbox_free(struct host_networking *n, struct sandbox *sandbox)
+void sandbox_free(struct host_networking *net, struct sandbox *sandbox)
 {
-	(void)n;
+	(void)net;
 	if (sandbox->resolver != NULL)
 		dns_sandbox_close(sandbox->resolver);
 	free(sandbox->path);
@@ -42,20 +43,20 @@ void sandbox_free(struct host_networking *n, struct sandbox *sandbox)
 	free(sandbox);
 }
 
-void sandbox_discard(struct host_networking *n, struct sandbox *sandbox)
+void sandbox_discard(struct host_networking *net, struct sandbox *sandbox)
 {
-	ordered_map_remove(&n->sandboxes, ordered_map_id_key(sandbox->task_id));
+	ordered_map_remove(&net->sandboxes, ordered_map_id_key(sandbox->task_id));
 	if (sandbox->state == SANDBOX_WAITING && sandbox->egress_offset != 0)
-		ordered_map_remove(&n->used_egress_offsets,
+		ordered_map_remove(&net->used_egress_offsets,
 				   ordered_map_id_key(sandbox->egress_offset));
 	if (sandbox->state != SANDBOX_WAITING)
-		net_queue_namespace_removal(n, take_ptr(&sandbox->path), sandbox->task_id,
+		net_queue_namespace_removal(net, take_ptr(&sandbox->path), sandbox->task_id,
 					    sandbox->egress_offset,
 					    /* is_sandbox */ true);
-	sandbox_free(n, sandbox);
+	sandbox_free(net, sandbox);
 }
 
-static void fail_creation(struct host_networking *n, struct sandbox *sandbox,
+static void fail_creation(struct host_networking *net, struct sandbox *sandbox,
 			  const struct sw_error *err)
 {
 	struct creation_failure *failure = sw_new(struct creation_failure);
@@ -64,8 +65,8 @@ static void fail_creation(struct host_networking *n, struct sandbox *sandbox,
 	failure->arg = sandbox->on_created_arg;
 	failure->err = *err;
 	sandbox->on_created = NULL;
-	sw_list_append(&n->creation_failures, &failure->link);
-	sw_deferred_schedule(&n->deferred_work);
+	sw_list_append(&net->creation_failures, &failure->link);
+	sw_deferred_schedule(&net->deferred_work);
 }
 
 static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_spec *spec)
@@ -89,14 +90,14 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_
  * only when the main bridge is full. Offsets on the main bridge are assigned in rotation, to delay
  * the reuse of addresses.
  */
-static int allocate_egress_offset(struct host_networking *n, uint32_t *ret, struct sw_error *err)
+static int allocate_egress_offset(struct host_networking *net, uint32_t *ret, struct sw_error *err)
 {
-	/* The end of the subnet is reserved for the link between the host and the gate. */
-	uint32_t max_offset = n->host.prefix_len >= 17 ? (1u << (32 - n->host.prefix_len)) - 6
-						       : EGRESS_OFFSET_MAX;
+	/* The subnet's last addresses are reserved for the link between the host and the gate. */
+	uint32_t max_offset = net->host.prefix_len >= 17 ? (1u << (32 - net->host.prefix_len)) - 6
+							 : EGRESS_OFFSET_MAX;
 	uint32_t main_bridge_max =
 		max_offset < PLAN_SANDBOXES_PER_BRIDGE ? max_offset : PLAN_SANDBOXES_PER_BRIDGE - 1;
-	uint32_t offset = n->last_egress_offset;
+	uint32_t offset = net->last_egress_offset;
 
 	for (uint32_t i = EGRESS_OFFSET_MIN; i <= main_bridge_max + max_offset; i++) {
 		if (i <= main_bridge_max)
@@ -106,14 +107,14 @@ static int allocate_egress_offset(struct host_networking *n, uint32_t *ret, stru
 		else
 			offset = i - main_bridge_max + 1;
 		if (offset > max_offset ||
-		    ordered_map_has(&n->used_egress_offsets, ordered_map_id_key(offset)))
+		    ordered_map_has(&net->used_egress_offsets, ordered_map_id_key(offset)))
 			continue;
-		ordered_map_set(&n->used_egress_offsets, ordered_map_id_key(offset), n);
-		n->last_egress_offset = *ret = offset;
+		ordered_map_set(&net->used_egress_offsets, ordered_map_id_key(offset), net);
+		net->last_egress_offset = *ret = offset;
 		return 0;
 	}
 	return sw_fail(err, SW_EFULL, "no address left in this node's egress subnet (/%u)",
-		       n->host.prefix_len);
+		       net->host.prefix_len);
 }
 
 static bool ports_conflict(const struct net_port *a, const struct net_port *b)
@@ -126,10 +127,10 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
  * Checks for conflicts with the ports of other sandboxes. Ports are published with NAT rules, not
  * sockets, so trying to bind a port would not reveal a conflict.
  */
-static int check_port_conflicts(struct host_networking *n, const struct net_sandbox_spec *spec,
+static int check_port_conflicts(struct host_networking *net, const struct net_sandbox_spec *spec,
 				struct sw_error *err)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->sandboxes);
+	struct ordered_map_iter it = ordered_map_begin(&net->sandboxes);
 	struct sandbox *sandbox;
 
 	if (spec->n_ports > 0 && !spec->has_egress)
@@ -148,17 +149,17 @@ static int check_port_conflicts(struct host_networking *n, const struct net_sand
 	return 0;
 }
 
-void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *spec,
+void net_sandbox_create(struct host_networking *net, const struct net_sandbox_spec *spec,
 			void (*on_created)(void *arg, const char *netns,
 					   const struct sw_error *err),
 			void *arg)
 {
-	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
+	struct sandbox *sandbox = sandbox_get(net, spec->task_id);
 	struct sw_error err = {0};
 	int rc = 0;
 
 	if (sandbox != NULL && sandbox->state == SANDBOX_LEFTOVER) {
-		sandbox_discard(n, sandbox);
+		sandbox_discard(net, sandbox);
 		sandbox = NULL;
 	}
 	if (sandbox != NULL)
@@ -169,79 +170,79 @@ void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec
 	sandbox->on_created_arg = arg;
 	sandbox_copy_spec(sandbox, spec);
 	if (rc == 0)
-		rc = check_port_conflicts(n, spec, &err);
+		rc = check_port_conflicts(net, spec, &err);
 	if (rc == 0 && spec->has_egress)
-		rc = allocate_egress_offset(n, &sandbox->egress_offset, &err);
+		rc = allocate_egress_offset(net, &sandbox->egress_offset, &err);
 	if (rc < 0) {
-		fail_creation(n, sandbox, &err);
-		sandbox_free(n, sandbox);
+		fail_creation(net, sandbox, &err);
+		sandbox_free(net, sandbox);
 		return;
 	}
-	sandbox->path = sandbox_path(n, sandbox->task_id, sandbox->egress_offset);
+	sandbox->path = sandbox_path(net, sandbox->task_id, sandbox->egress_offset);
 	sandbox->state = SANDBOX_WAITING;
 	sandbox->dirty = true;
 	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
-	ordered_map_set(&n->sandboxes, ordered_map_id_key(sandbox->task_id), sandbox);
-	net_schedule_batch(n);
+	ordered_map_set(&net->sandboxes, ordered_map_id_key(sandbox->task_id), sandbox);
+	net_schedule_batch(net);
 }
 
 /**
  * Removes the task's endpoints (its addresses) from the views without waiting for the managers to
  * do so. The load balancers then stop sending connections to the task.
  */
-static void remove_endpoints(struct host_networking *n, const struct sandbox *sandbox)
+static void remove_endpoints(struct host_networking *net, const struct sandbox *sandbox)
 {
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
-		struct network *network = network_get(n, sandbox->networks[i].network_id);
+		struct network *network = network_get(net, sandbox->networks[i].network_id);
 
 		if (network == NULL || !view_remove_endpoint(network->view, sandbox->task_id))
 			continue;
-		lb_refresh(network->lb, network->view, sw_rand_u64(&n->rand));
+		lb_refresh(network->lb, network->view, sw_rand_u64(&net->rand));
 		network->dirty = true;
 	}
 }
 
-bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *net, uint64_t task_id, bool accepting,
 			       void (*on_updated)(void *arg), void *arg)
 {
-	struct sandbox *sandbox = sandbox_get(n, task_id);
+	struct sandbox *sandbox = sandbox_get(net, task_id);
 
 	if (sandbox == NULL)
 		return false;
-	gate_set_task_accepting(n->gate, task_id, accepting);
-	if (!gate_update_task(n, task_id) ||
-	    gate_rules_generation(n->gate) == n->gate_applied_generation)
+	gate_set_task_accepting(net->gate, task_id, accepting);
+	if (!gate_update_task(net, task_id) ||
+	    gate_rules_generation(net->gate) == net->gate_applied_generation)
 		return false;
 	sandbox->on_gate_updated = on_updated;
 	sandbox->on_gate_updated_arg = arg;
-	ordered_map_set(&n->tasks_awaiting_next_batch, ordered_map_id_key(task_id), n);
+	ordered_map_set(&net->tasks_awaiting_next_batch, ordered_map_id_key(task_id), net);
 	return true;
 }
 
-void attach_gate_callbacks_to_batch(struct host_networking *n)
+void attach_gate_callbacks_to_batch(struct host_networking *net)
 {
-	n->tasks_awaiting_current_batch = n->tasks_awaiting_next_batch;
-	n->tasks_awaiting_next_batch = (struct ordered_map){0};
+	net->tasks_awaiting_current_batch = net->tasks_awaiting_next_batch;
+	net->tasks_awaiting_next_batch = (struct ordered_map){0};
 }
 
-void run_gate_callbacks(struct host_networking *n)
+void run_gate_callbacks(struct host_networking *net)
 {
-	sw_auto(ordered_map) struct ordered_map waiting_tasks = n->tasks_awaiting_current_batch;
+	sw_auto(ordered_map) struct ordered_map waiting_tasks = net->tasks_awaiting_current_batch;
 	struct ordered_map_iter it = ordered_map_begin(&waiting_tasks);
 
-	n->tasks_awaiting_current_batch = (struct ordered_map){0};
+	net->tasks_awaiting_current_batch = (struct ordered_map){0};
 	while (ordered_map_next(&it) != NULL) {
-		const struct sandbox *sandbox = sandbox_get(n, it.key.first);
+		const struct sandbox *sandbox = sandbox_get(net, it.key.first);
 
 		if (sandbox != NULL && sandbox->on_gate_updated != NULL &&
-		    !ordered_map_has(&n->tasks_awaiting_next_batch, it.key))
+		    !ordered_map_has(&net->tasks_awaiting_next_batch, it.key))
 			sandbox->on_gate_updated(sandbox->on_gate_updated_arg);
 	}
 }
 
-void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 {
-	struct sandbox *sandbox = sandbox_get(n, task_id);
+	struct sandbox *sandbox = sandbox_get(net, task_id);
 	struct sw_error err = {0};
 
 	if (sandbox == NULL)
@@ -249,18 +250,18 @@ void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
 	if (sandbox->on_created != NULL) {
 		(void)sw_fail(&err, SW_ECANCELED,
 			      "the sandbox was removed while it was being created");
-		fail_creation(n, sandbox, &err);
+		fail_creation(net, sandbox, &err);
 	}
-	remove_endpoints(n, sandbox);
-	sandbox_discard(n, sandbox);
-	gate_forget_task(n->gate, task_id);
-	gate_update_task(n, task_id);
-	net_schedule_batch(n);
+	remove_endpoints(net, sandbox);
+	sandbox_discard(net, sandbox);
+	gate_forget_task(net->gate, task_id);
+	gate_update_task(net, task_id);
+	net_schedule_batch(net);
 }
 
-const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *spec)
+const char *net_sandbox_adopt(struct host_networking *net, const struct net_sandbox_spec *spec)
 {
-	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
+	struct sandbox *sandbox = sandbox_get(net, spec->task_id);
 
 	if (sandbox == NULL || sandbox->state != SANDBOX_LEFTOVER ||
 	    spec->has_egress != (sandbox->egress_offset != 0))
@@ -268,27 +269,27 @@ const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbo
 	sandbox_copy_spec(sandbox, spec);
 	/* Keep the sandbox's networks from being removed as leftovers before their views arrive. */
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
-		struct network *network = network_get(n, sandbox->networks[i].network_id);
+		struct network *network = network_get(net, sandbox->networks[i].network_id);
 
 		if (network != NULL)
 			network->is_leftover = false;
 	}
 	sandbox->state = SANDBOX_READY;
 	sandbox->dirty = true;
-	gate_update_task(n, sandbox->task_id);
-	net_schedule_batch(n);
+	gate_update_task(net, sandbox->task_id);
+	net_schedule_batch(net);
 	return sandbox->path;
 }
 
-bool sandbox_can_be_configured(const struct host_networking *n, const struct sandbox *sandbox)
+bool sandbox_can_be_configured(const struct host_networking *net, const struct sandbox *sandbox)
 {
-	if (net_is_removing(n, sandbox->task_id, REMOVAL_SANDBOX))
+	if (net_is_removing(net, sandbox->task_id, REMOVAL_SANDBOX))
 		return false;
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
-		const struct network *network = network_get(n, sandbox->networks[i].network_id);
+		const struct network *network = network_get(net, sandbox->networks[i].network_id);
 
 		if (network == NULL || network->view->network == NULL ||
-		    network_is_blocked_by_removal(n, network))
+		    network_is_blocked_by_removal(net, network))
 			return false;
 	}
 	return true;
@@ -296,12 +297,12 @@ bool sandbox_can_be_configured(const struct host_networking *n, const struct san
 
 size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
-	const struct host_networking *n = arg;
-	const struct sandbox *sandbox = sandbox_get(n, task_id);
+	const struct host_networking *net = arg;
+	const struct sandbox *sandbox = sandbox_get(net, task_id);
 	size_t count = 0;
 
 	for (size_t i = 0; sandbox != NULL && i < sandbox->n_networks && count < max; i++) {
-		const struct network *network = network_get(n, sandbox->networks[i].network_id);
+		const struct network *network = network_get(net, sandbox->networks[i].network_id);
 
 		if (network != NULL && network->view->network != NULL)
 			ret[count++] = network->view;
@@ -309,7 +310,7 @@ size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, s
 	return count;
 }
 
-void batch_add_sandbox(const struct host_networking *n, const struct sandbox *sandbox,
+void batch_add_sandbox(const struct host_networking *net, const struct sandbox *sandbox,
 		       struct sync_batch *batch)
 {
 	struct sync_sandbox *item;
@@ -325,7 +326,7 @@ void batch_add_sandbox(const struct host_networking *n, const struct sandbox *sa
 	item->desired.interfaces =
 		sw_new_n(struct desired_interface_state, sandbox->n_networks + 1);
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
-		const struct view *v = network_get(n, sandbox->networks[i].network_id)->view;
+		const struct view *v = network_get(net, sandbox->networks[i].network_id)->view;
 
 		if (!view_needs_bridge(v))
 			continue;
@@ -334,7 +335,7 @@ void batch_add_sandbox(const struct host_networking *n, const struct sandbox *sa
 		interface->address = sandbox->networks[i].address;
 		interface->prefix_len =
 			(uint8_t)(v->network->prefix_len <= 32 ? v->network->prefix_len : 32);
-		interface->mtu = net_mtu_for_view(n, v);
+		interface->mtu = net_mtu_for_view(net, v);
 		snprintf(interface->outer_veth_name, sizeof interface->outer_veth_name, "v%s",
 			 sw_id_format(sandbox->task_id).text);
 		snprintf(interface->bridge_name, sizeof interface->bridge_name, "br0");
@@ -342,16 +343,16 @@ void batch_add_sandbox(const struct host_networking *n, const struct sandbox *sa
 	if (!sandbox->has_egress)
 		return;
 	interface = &item->desired.interfaces[item->desired.n_interfaces++];
-	interface->address = n->host.gateway - 1 + sandbox->egress_offset;
-	interface->prefix_len = n->host.prefix_len;
-	interface->mtu = n->host.mtu;
-	plan_egress_veth_name(interface->outer_veth_name, n->name_prefix, sandbox->egress_offset);
+	interface->address = net->host.gateway - 1 + sandbox->egress_offset;
+	interface->prefix_len = net->host.prefix_len;
+	interface->mtu = net->host.mtu;
+	plan_egress_veth_name(interface->outer_veth_name, net->name_prefix, sandbox->egress_offset);
 	plan_egress_bridge_name(interface->bridge_name, sandbox->egress_offset);
-	item->desired.gateway = n->host.gateway;
-	item->desired.has_ipv6 = n->host.has_ipv6;
+	item->desired.gateway = net->host.gateway;
+	item->desired.has_ipv6 = net->host.has_ipv6;
 }
 
-void batch_add_ports(const struct host_networking *n, const struct sandbox *sandbox,
+void batch_add_ports(const struct host_networking *net, const struct sandbox *sandbox,
 		     struct sync_batch *batch)
 {
 	for (size_t i = 0; sandbox->has_egress && i < sandbox->n_ports; i++) {
@@ -364,13 +365,13 @@ void batch_add_ports(const struct host_networking *n, const struct sandbox *sand
 			.published = p->published,
 			.target = p->target,
 			.binding = p->binding,
-			.address = n->host.gateway - 1 + sandbox->egress_offset};
+			.address = net->host.gateway - 1 + sandbox->egress_offset};
 	}
 }
 
-void sandbox_record_result(struct host_networking *n, struct sync_sandbox *result)
+void sandbox_record_result(struct host_networking *net, struct sync_sandbox *result)
 {
-	struct sandbox *sandbox = sandbox_get(n, result->desired.task_id);
+	struct sandbox *sandbox = sandbox_get(net, result->desired.task_id);
 	void (*on_created)(void *, const char *, const struct sw_error *);
 	void *arg;
 
@@ -383,22 +384,23 @@ void sandbox_record_result(struct host_networking *n, struct sync_sandbox *resul
 		return;
 	}
 	if (result->resolver_fd >= 0)
-		sandbox->resolver = dns_sandbox_open(n->dns, sandbox->task_id, result->resolver_fd,
-						     sandbox->dns_servers, sandbox->has_egress);
+		sandbox->resolver =
+			dns_sandbox_open(net->dns, sandbox->task_id, result->resolver_fd,
+					 sandbox->dns_servers, sandbox->has_egress);
 	on_created = sandbox->on_created;
 	arg = sandbox->on_created_arg;
 	sandbox->on_created = NULL;
 	if (sandbox->state == SANDBOX_CREATING && result->err.code != 0) {
-		sandbox_discard(n, sandbox);
-		net_schedule_batch(n);
+		sandbox_discard(net, sandbox);
+		net_schedule_batch(net);
 		if (on_created != NULL)
 			on_created(arg, NULL, &result->err);
 		return;
 	}
 	if (result->rules_changed_externally)
-		net_lb_handle_external_change(n, sandbox);
+		net_lb_handle_external_change(net, sandbox);
 	if (sandbox->state != SANDBOX_READY)
-		gate_update_task(n, sandbox->task_id);
+		gate_update_task(net, sandbox->task_id);
 	sandbox->state = SANDBOX_READY;
 	if (result->err.code != 0)
 		sw_warn("failed to repair a sandbox", SW_ID("task", sandbox->task_id),

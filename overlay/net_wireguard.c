@@ -12,19 +12,19 @@
 
 enum { CONFIG_SIZE_MAX = 4 << 20 };
 
-void wireguard_init_key(struct host_networking *n)
+void wireguard_init_key(struct host_networking *net)
 {
 	struct sw_error err = {0};
 
 	if (wireguard_check_support(&err) < 0 ||
-	    wireguard_load_key(n->run_dir, &n->wireguard_key, &err) < 0)
-		n->wireguard_error = sw_strdup(err.msg);
+	    wireguard_load_key(net->run_dir, &net->wireguard_key, &err) < 0)
+		net->wireguard_error = sw_strdup(err.msg);
 }
 
-const char *net_wireguard_public_key(const struct host_networking *n, const char **ret_error)
+const char *net_wireguard_public_key(const struct host_networking *net, const char **ret_error)
 {
-	*ret_error = n->wireguard_error != NULL ? n->wireguard_error : "";
-	return n->wireguard_error == NULL ? n->wireguard_key.public : "";
+	*ret_error = net->wireguard_error != NULL ? net->wireguard_error : "";
+	return net->wireguard_error == NULL ? net->wireguard_key.public : "";
 }
 
 static int compare_node_numbers(const void *a, const void *b)
@@ -35,20 +35,20 @@ static int compare_node_numbers(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-uint32_t net_own_node_number(const struct host_networking *n, const struct view *v)
+uint32_t net_own_node_number(const struct host_networking *net, const struct view *v)
 {
-	const Pb__NodePeer *self = ordered_map_get(&v->peers, ordered_map_id_key(n->node_id));
+	const Pb__NodePeer *self = ordered_map_get(&v->peers, ordered_map_id_key(net->node_id));
 
 	return self != NULL ? self->number : 0;
 }
 
-static void add_peers(const struct host_networking *n, const struct view *v,
+static void add_peers(const struct host_networking *net, const struct view *v,
 		      struct wireguard_peer **peers, size_t *n_peers, size_t *cap_peers)
 {
 	struct ordered_map_iter it = ordered_map_begin(&v->peers);
 
 	for (const Pb__NodePeer *node; (node = ordered_map_next(&it)) != NULL;) {
-		if (node->address == n->underlay_address || node->number == 0 ||
+		if (node->address == net->underlay_address || node->number == 0 ||
 		    !wireguard_is_valid_key(node->wireguard_key))
 			continue;
 		sw_grow(*peers, *cap_peers, *n_peers + 1);
@@ -62,9 +62,9 @@ static void add_peers(const struct host_networking *n, const struct view *v,
 	}
 }
 
-void batch_add_wireguard(const struct host_networking *n, struct sync_batch *batch)
+void batch_add_wireguard(const struct host_networking *net, struct sync_batch *batch)
 {
-	struct ordered_map_iter it = ordered_map_begin(&n->networks);
+	struct ordered_map_iter it = ordered_map_begin(&net->networks);
 	struct sw_buf config = SW_BUF_INIT(CONFIG_SIZE_MAX);
 	struct wireguard_peer *peers = NULL;
 	size_t n_peers = 0, cap_peers = 0, n_unique = 0;
@@ -73,8 +73,8 @@ void batch_add_wireguard(const struct host_networking *n, struct sync_batch *bat
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
 		batch->wireguard.should_configure = true;
-		batch->wireguard.node_number = net_own_node_number(n, network->view);
-		add_peers(n, network->view, &peers, &n_peers, &cap_peers);
+		batch->wireguard.node_number = net_own_node_number(net, network->view);
+		add_peers(net, network->view, &peers, &n_peers, &cap_peers);
 	}
 	if (!batch->wireguard.should_configure)
 		return;
@@ -83,11 +83,11 @@ void batch_add_wireguard(const struct host_networking *n, struct sync_batch *bat
 	for (size_t i = 0; i < n_peers; i++)
 		if (n_unique == 0 || peers[n_unique - 1].node_number != peers[i].node_number)
 			peers[n_unique++] = peers[i];
-	wireguard_append_config(&n->wireguard_key, peers, n_unique, &config);
+	wireguard_append_config(&net->wireguard_key, peers, n_unique, &config);
 	batch->wireguard.config = sw_buf_take(&config);
-	batch->wireguard.mtu = n->smallest_mtu - WIREGUARD_OVERHEAD;
-	if (n->wireguard_error != NULL)
-		(void)sw_fail(&batch->wireguard.err, SW_EUNSUPP, "%s", n->wireguard_error);
+	batch->wireguard.mtu = net->smallest_mtu - WIREGUARD_OVERHEAD;
+	if (net->wireguard_error != NULL)
+		(void)sw_fail(&batch->wireguard.err, SW_EUNSUPP, "%s", net->wireguard_error);
 	else if (batch->wireguard.node_number == 0)
 		(void)sw_fail(&batch->wireguard.err, SW_EUNAVAIL,
 			      "this node has not been assigned a WireGuard address yet");

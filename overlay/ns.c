@@ -76,9 +76,9 @@ static void set_sysctls(const char *folder, const char *const (*settings)[2], si
 }
 
 /**
- * Enables or disables IPv6. Disabling it avoids sending neighbour discovery packets that would just
- * be dropped. When it is enabled, our interfaces ignore router advertisements, skip duplicate
- * address detection, and have only the addresses that we assign.
+ * Enables or disables IPv6. With IPv6 disabled, the kernel sends no neighbour discovery packets,
+ * which would just be dropped. With IPv6 enabled, our interfaces ignore router advertisements, skip
+ * duplicate address detection, and have only the addresses that we assign.
  */
 static void configure_ipv6(bool enable_ipv6)
 {

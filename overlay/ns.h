@@ -25,8 +25,8 @@ int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
 
 int ns_enter(int fd, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes to a file under /proc/sys/net in the thread's namespace. Errors are ignored: whatever
- * depends on the setting fails later, with a clearer error.
+ * Writes to a file under /proc/sys/net in the thread's namespace. Errors are ignored, because any
+ * operation that needs the setting will fail later with a clearer error.
  */
 void ns_set_sysctl(const char *path, const char *value);
 /**

@@ -8,8 +8,8 @@
  *	                    |  VXLAN (the mesh)
  *	               other gates
  *
- * The sandboxes' egress traffic leaves through the gate, and connections to published ports enter
- * through it: on up0 if the client connected to this host, or on vx if it connected to another
+ * The sandboxes' egress traffic leaves through the gate. Connections to published ports enter the
+ * gate on up0 if the client connected to this host, or on vx if the client connected to another
  * node. In both cases the client's source address is preserved (docs/protocols/ingress.md).
  *
  * When a packet leaves on vx, its fwmark (not its IP address) determines which gate it goes to. All
@@ -143,8 +143,8 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 }
 
 /**
- * A branch is an extra bridge for the sandboxes that do not fit on gw0. Returns the number in its
- * name: 7 for "gw7".
+ * A branch is an extra bridge for the sandboxes that do not fit on gw0. This function returns the
+ * number in a branch's name: 7 for "gw7".
  */
 static unsigned branch_number(const char *name)
 {

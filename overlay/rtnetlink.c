@@ -28,8 +28,8 @@
 
 enum {
 	/*
-	 * Each reply takes about 800 bytes of the socket's 200 KB receive buffer, and all the
-	 * replies to a batch must fit.
+	 * All the replies to a batch must fit in the socket's 200 KB receive buffer. Each reply
+	 * takes about 800 bytes.
 	 */
 	BATCH_MESSAGES_MAX = 64,
 	BATCH_BYTES_MAX = 64 << 10,
@@ -48,8 +48,8 @@ struct rtnetlink {
 		enum plan_op op;
 		enum addr_family family;
 		char name[PLAN_NAME_SIZE];
-	} queued[BATCH_MESSAGES_MAX]; /* the queued steps, for interpreting their errors */
-	unsigned n_queued;            /* number of messages in `send_buffer` */
+	} queued_steps[BATCH_MESSAGES_MAX]; /* for interpreting their errors */
+	unsigned n_queued;                  /* number of messages in `send_buffer` */
 	uint32_t seq;
 	char recv_buffer[RECV_BUFFER_SIZE] __attribute__((aligned(8)));
 };
@@ -154,8 +154,8 @@ static struct nl_msg *wireguard_message(const struct plan_step *s)
 }
 
 /**
- * The device is created in the outer namespace, but its UDP socket stays in the host's namespace,
- * because this message is sent on the host's netlink socket.
+ * The VXLAN device is created in the outer namespace, but its UDP socket stays in the host's
+ * namespace, because this message is sent on the host's netlink socket.
  */
 static struct nl_msg *vxlan_message(const struct plan_step *s,
 				    const struct rtnetlink_namespaces *namespaces)
@@ -413,9 +413,9 @@ int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 	if (!ok)
 		return sw_fail(err, SW_EINTERNAL, "netlink batch exceeds %d bytes",
 			       BATCH_BYTES_MAX);
-	rtnl->queued[rtnl->n_queued].op = s->op;
-	rtnl->queued[rtnl->n_queued].family = s->family;
-	snprintf(rtnl->queued[rtnl->n_queued].name, PLAN_NAME_SIZE, "%s", s->name);
+	rtnl->queued_steps[rtnl->n_queued].op = s->op;
+	rtnl->queued_steps[rtnl->n_queued].family = s->family;
+	snprintf(rtnl->queued_steps[rtnl->n_queued].name, PLAN_NAME_SIZE, "%s", s->name);
 	rtnl->n_queued++;
 	return 0;
 }
@@ -481,11 +481,11 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 			if (h->nlmsg_type != NLMSG_ERROR || i >= n_requests)
 				continue;
 			n_answered++;
-			if (rc == 0 &&
-			    !is_benign_error(rtnl->queued[i].op, rtnl->queued[i].family, e->error))
+			if (rc == 0 && !is_benign_error(rtnl->queued_steps[i].op,
+							rtnl->queued_steps[i].family, e->error))
 				rc = sw_fail_sys(err, -e->error, "%s %s",
-						 plan_op_name(rtnl->queued[i].op),
-						 rtnl->queued[i].name);
+						 plan_op_name(rtnl->queued_steps[i].op),
+						 rtnl->queued_steps[i].name);
 		}
 	}
 	return rc;
@@ -607,7 +607,7 @@ static void read_default_route(struct netns_state *state, struct nlmsghdr *h)
 
 /*
  * Reads entries only for our VXLAN devices. Each network's namespace has one such device. So does
- * the "gate", the namespace that routes outbound traffic and published ports.
+ * the "gate", the namespace that routes outbound traffic and traffic to published ports.
  */
 static void read_neigh(struct netns_state *state, struct nlmsghdr *h)
 {

@@ -37,9 +37,9 @@ struct rtnetlink_namespaces {
 };
 
 /**
- * Queues a step, first sending the current batch if it is full. An error may therefore come from an
- * earlier step. For a PLAN_ADD_VXLAN step, `rtnl` must have been opened in the host's namespace, so
- * that the VXLAN device's UDP socket stays there.
+ * Queues a step. If the current batch is full, that batch is sent first, so an error may come from
+ * an earlier step. For a PLAN_ADD_VXLAN step, `rtnl` must have been opened in the host's namespace,
+ * so that the VXLAN device's UDP socket stays there.
  */
 int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 			 const struct rtnetlink_namespaces *namespaces,

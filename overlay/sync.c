@@ -28,7 +28,7 @@
 #include <unistd.h>
 
 /*
- * Closing an nftables socket is slow, so the close is normally deferred. A descriptor above
+ * Closing an nftables socket is slow, so we normally close it later. A descriptor above
  * DEFERRED_FD_MAX is closed at once, because libnftables needs a free descriptor below 1,024.
  */
 enum { DEFERRED_FD_MAX = 511 };
@@ -409,8 +409,8 @@ static bool is_nft_socket(int fd)
 
 /*
  * A libnftables context opens a socket in the current namespace but does not expose it. Closing the
- * socket takes 10 ms, so we postpone the close by holding on to a duplicate of its descriptor. The
- * socket normally gets the lowest free descriptor; if another thread took that number first, we
+ * socket takes 10 ms, so we keep it open for now by holding on to a duplicate of its descriptor.
+ * The socket normally gets the lowest free descriptor; if another thread took that number first, we
  * can't find the socket, and nft_ctx_free closes it at once.
  */
 int run_nft(struct sync_close_list *sockets_to_close, const char *commands, struct sw_error *err)

@@ -46,7 +46,7 @@ struct sync_sandbox {
 struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	uint64_t task_id;
 	char *path, *commands; /* the sandbox's mount point, and nftables commands; owned */
-	/* these select the connections to terminate after the update; owned */
+	/* connections that match these filters are terminated after the update; owned */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, cap_flow_filters;
 	/* for each of the sandbox's networks, the version number of its new rules (lb.h); owned */

@@ -1,7 +1,8 @@
 /**
- * The state of an applier, a thread that executes batches (struct sync_batch) to change the
- * kernel's network state. Private to sync*.c and applier.c. A sandbox is a container's network
- * namespace. The gate is the namespace that routes published ports and outbound traffic.
+ * Declares the state of an applier. An applier is a thread that executes batches (struct
+ * sync_batch) to change the kernel's network state. Private to sync*.c and applier.c. A sandbox is
+ * a container's network namespace. The gate is the namespace that routes published ports and
+ * outbound traffic.
  */
 #pragma once
 

@@ -80,8 +80,9 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch
 }
 
 /**
- * The base commands recreate the tables, and the port commands fill them. The tables are recreated
- * only if the base commands have changed or another program has modified the tables.
+ * Loads the NAT rules. The base commands recreate the tables, and the port commands fill them. The
+ * tables are recreated only if the base commands have changed or another program has modified the
+ * tables.
  */
 static int load_nat(struct sync_context *ctx, const struct sync_batch *batch,
 		    const struct sw_buf *base_commands, const struct sw_buf *port_commands,

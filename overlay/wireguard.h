@@ -46,7 +46,7 @@ int wireguard_check_support(struct sw_error *err) SW_MUST_CHECK;
 
 /** Appends the input for `wg syncconf`: key, port and peers. Does no I/O. */
 void wireguard_append_config(const struct wireguard_key *key, const struct wireguard_peer *peers,
-			     size_t n, struct sw_buf *out);
+			     size_t n_peers, struct sw_buf *out);
 
 /**
  * For kernels without WireGuard: starts wireguard-go, which creates the interface.

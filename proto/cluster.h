@@ -25,11 +25,11 @@ void cluster_set_defaults(Pb__Cluster *c);
 uint64_t cluster_heartbeat_ms(const Pb__Cluster *c);
 /** Validates all settings except the address pools, which base/cidr.h checks. */
 int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
-/** The index of the webhook with this URL, or n_webhooks if there is none. */
+/** Returns the index of the webhook with this URL, or c->n_webhooks if there is none. */
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
 /**
- * Whether `a` and `b` are equal apart from their webhooks, versions and update times. Those fields
- * change whenever a webhook records that it has delivered an event. Returns false if either
- * argument is NULL.
+ * Whether `a` and `b` are equal, ignoring the webhooks and each object's version and update time.
+ * Those fields change whenever the delivery of an event to a webhook is recorded. Returns false if
+ * either argument is NULL.
  */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

@@ -190,15 +190,15 @@ static int lookup_secret_or_config(const struct template_sources *sources, bool 
 {
 	Pb__FileRef *const *refs =
 		is_secret ? sources->container->secrets : sources->container->configs;
-	size_t n = is_secret ? sources->container->n_secrets : sources->container->n_configs;
+	size_t n_refs = is_secret ? sources->container->n_secrets : sources->container->n_configs;
 	const char *kind = is_secret ? "secret" : "config";
 	const Pb__FileRef *found = NULL;
 	const ProtobufCBinaryData *content;
 
-	for (size_t i = n; i-- > 0;)
+	for (size_t i = n_refs; i-- > 0;)
 		if (sw_streq(refs[i]->name, key))
 			found = refs[i];
-	for (size_t i = n; i-- > 0;)
+	for (size_t i = n_refs; i-- > 0;)
 		if (sw_streq(refs[i]->target, key))
 			found = refs[i];
 	if (found == NULL)

@@ -87,22 +87,23 @@ void generic_resources_pick(const Pb__Resources *available, const Pb__Resources 
 	for (size_t i = 0; available != NULL && requested != NULL && i < requested->n_generic;
 	     i++) {
 		const Pb__GenericResource *request = requested->generic[i];
-		uint64_t remaining = request->amount;
+		uint64_t n_still_needed = request->amount;
 
-		for (size_t k = 0; k < available->n_generic && remaining > 0; k++) {
+		for (size_t k = 0; k < available->n_generic && n_still_needed > 0; k++) {
 			const Pb__GenericResource *g = available->generic[k];
 
 			if (!sw_streq(g->kind, request->kind))
 				continue;
 			if (g->value[0] == 0) { /* this kind is counted rather than named */
-				msg_add(ret, ret_n, new_resource(request->kind, remaining, ""));
+				msg_add(ret, ret_n,
+					new_resource(request->kind, n_still_needed, ""));
 				break;
 			}
 			if (has_named_resource(taken, n_taken, g) ||
 			    has_named_resource(*ret, *ret_n, g))
 				continue;
 			msg_add(ret, ret_n, new_resource(request->kind, 0, g->value));
-			remaining--;
+			n_still_needed--;
 		}
 	}
 }

@@ -8,10 +8,10 @@
 
 char *image_registry_host(const char *image)
 {
-	size_t n = strcspn(image, "/");
-	sw_autofree char *first_part = sw_strndup(image, n);
+	size_t first_part_len = strcspn(image, "/");
+	sw_autofree char *first_part = sw_strndup(image, first_part_len);
 
-	if (image[n] == 0 ||
+	if (image[first_part_len] == 0 ||
 	    (strpbrk(first_part, ".:") == NULL && !sw_streq(first_part, "localhost")) ||
 	    sw_streq(first_part, "index.docker.io"))
 		return sw_strdup("docker.io");
@@ -67,12 +67,12 @@ bool image_is_pinned(const char *image)
 
 char *image_display_name(const char *image)
 {
-	size_t n = strcspn(image, "@");
-	const char *last_part = memrchr(image, '/', n);
+	size_t name_len = strcspn(image, "@");
+	const char *last_part = memrchr(image, '/', name_len);
 
 	last_part = last_part != NULL ? last_part : image;
-	return memchr(last_part, ':', n - (size_t)(last_part - image)) != NULL
-		       ? sw_strndup(image, n)
+	return memchr(last_part, ':', name_len - (size_t)(last_part - image)) != NULL
+		       ? sw_strndup(image, name_len)
 		       : sw_strdup(image);
 }
 

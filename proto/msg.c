@@ -253,7 +253,7 @@ static size_t element_heap_size(const ProtobufCFieldDescriptor *f, const void *s
 size_t msg_heap_size(const ProtobufCMessage *m)
 {
 	const ProtobufCMessageDescriptor *d = m->descriptor;
-	size_t total = d->sizeof_message + MALLOC_OVERHEAD;
+	size_t total_bytes = d->sizeof_message + MALLOC_OVERHEAD;
 
 	for (unsigned i = 0; i < d->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
@@ -262,17 +262,18 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 
 		if (f->label != PROTOBUF_C_LABEL_REPEATED) {
 			if (!is_unselected_oneof_member(m, f))
-				total += element_heap_size(f, field_pointer(m, f));
+				total_bytes += element_heap_size(f, field_pointer(m, f));
 			continue;
 		}
 		n = element_count(m, f);
 		memcpy(&elements, field_pointer(m, f), sizeof elements);
 		if (n > 0)
-			total += n * msg_field_type_size(f->type) + MALLOC_OVERHEAD;
+			total_bytes += n * msg_field_type_size(f->type) + MALLOC_OVERHEAD;
 		for (size_t k = 0; k < n; k++)
-			total += element_heap_size(f, elements + k * msg_field_type_size(f->type));
+			total_bytes +=
+				element_heap_size(f, elements + k * msg_field_type_size(f->type));
 	}
-	return total;
+	return total_bytes;
 }
 
 static bool is_zero_or_empty(const ProtobufCFieldDescriptor *f, const void *p)

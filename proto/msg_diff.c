@@ -212,11 +212,11 @@ static void free_texts(char **texts, uint32_t n)
 static bool same_message_elements(const ProtobufCMessage *a, const ProtobufCMessage *b,
 				  const ProtobufCFieldDescriptor *f, uint32_t n)
 {
-	ProtobufCMessage *const *x = *(ProtobufCMessage * *const *)field_pointer(a, f);
-	ProtobufCMessage *const *y = *(ProtobufCMessage * *const *)field_pointer(b, f);
+	ProtobufCMessage *const *a_elements = *(ProtobufCMessage * *const *)field_pointer(a, f);
+	ProtobufCMessage *const *b_elements = *(ProtobufCMessage * *const *)field_pointer(b, f);
 
 	for (uint32_t i = 0; f->type == PROTOBUF_C_TYPE_MESSAGE && i < n; i++)
-		if (!msg_equal(x[i], y[i]))
+		if (!msg_equal(a_elements[i], b_elements[i]))
 			return false;
 	return true;
 }

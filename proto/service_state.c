@@ -37,10 +37,10 @@ static bool update_state_is_either(const Pb__Service *s, Pb__UpdateState a, Pb__
 
 bool service_uses_network(const Pb__Service *s, uint64_t network_id)
 {
-	const Pb__TaskSpec *t = s->spec->task;
+	const Pb__TaskSpec *task_spec = s->spec->task;
 
-	for (size_t i = 0; t != NULL && i < t->n_networks; i++)
-		if (t->networks[i]->network_id == network_id)
+	for (size_t i = 0; task_spec != NULL && i < task_spec->n_networks; i++)
+		if (task_spec->networks[i]->network_id == network_id)
 			return true;
 	return false;
 }

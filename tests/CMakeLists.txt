@@ -2,7 +2,7 @@
 #   // links: a b     the libraries to link. No others are linked, so a forbidden dependency causes a link error.
 #   // with: lib/x.c  additional sources, relative to tests/
 #   // runs: x        a program that the test starts, and that must therefore be built first
-#   // wraps: f       redirects calls to f to the test's __wrap_f. Use it when the real f has to be linked too.
+#   // wraps: f       redirects calls to f to the test's __wrap_f. Use this if the real f has to be linked too.
 file(GLOB unit_tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/test_*.c)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${unit_tests})
 foreach(source ${unit_tests})

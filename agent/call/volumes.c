@@ -1,6 +1,6 @@
 /*
- * Peer.Volumes: lists or removes this node's volumes, and reports which tasks use each one. The
- * disk is accessed on a worker thread.
+ * Handles the Peer.Volumes call, which lists or removes this node's volumes, and reports which
+ * tasks use each one. The disk is accessed on a worker thread.
  */
 #include "agent/call/call.h"
 
@@ -22,7 +22,8 @@ struct volumes_call {
 	struct sw_strmap active_containers; /* IDs of containers that are not stopping */
 };
 
-static void remember_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
+static void record_container_info(const Pb__TaskAssignment *a, const struct rt_container *c,
+				  void *arg)
 {
 	struct volumes_call *call = arg;
 
@@ -122,7 +123,7 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	pb__node_usage__init(call->reply);
 	call->reply->node_id = *env->node_id;
 	call->reply->node = sw_strdup(env->hostname);
-	tasks_for_each_container(env->tasks, remember_container, call);
+	tasks_for_each_container(env->tasks, record_container_info, call);
 	rpc_stream_set_ops(s, &ops, call);
 	sw_job_start_on_own_thread(&call->job, env->loop, NULL, remove_and_list_in_thread,
 				   volumes_on_listed);

@@ -29,8 +29,7 @@ struct autolock {
 	struct sw_timer retry_timer;
 };
 
-static int give_file_to_manager_group(const struct autolock *a, const char *path,
-				      struct sw_error *err)
+static int chgrp_to_manager(const struct autolock *a, const char *path, struct sw_error *err)
 {
 	if (chown(path, (uid_t)-1, a->env.manager_gid) != 0)
 		return sw_fail_sys(err, errno, "failed to change the group of %s to %u", path,
@@ -39,8 +38,8 @@ static int give_file_to_manager_group(const struct autolock *a, const char *path
 }
 
 /*
- * Writes the decrypted disk key to `run_dir`. The file is given to the manager's group first, and
- * then renamed into place.
+ * Writes the decrypted disk key to `run_dir`. The file's group is set before the file is renamed
+ * into place, so the manager can always read it.
  */
 static int write_decrypted_disk_key(const struct autolock *a, const char *disk_key,
 				    struct sw_error *err)
@@ -53,7 +52,7 @@ static int write_decrypted_disk_key(const struct autolock *a, const char *disk_k
 		sw_err("autolock does not protect this node: its run-dir must be on a tmpfs",
 		       SW_STR("run-dir", a->env.run_dir));
 	if (rc == 0)
-		rc = give_file_to_manager_group(a, temporary_path, err);
+		rc = chgrp_to_manager(a, temporary_path, err);
 	return rc != 0 ? rc : sw_rename(temporary_path, a->decrypted_disk_key_path, err);
 }
 
@@ -81,7 +80,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 	 * file's group.
 	 */
 	if (rc == 0 && sw_path_exists(a->private_key_path))
-		rc = give_file_to_manager_group(a, a->private_key_path, err);
+		rc = chgrp_to_manager(a, a->private_key_path, err);
 	return rc;
 }
 
@@ -127,8 +126,8 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 }
 
 /*
- * Encrypts the disk key and the private key. Every step is idempotent, so if the agent is killed
- * midway, it completes the work after restarting.
+ * Encrypts the disk key and the private key. Every step is idempotent, so an agent that is killed
+ * midway can repeat all the steps after restarting.
  */
 static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
@@ -137,7 +136,7 @@ static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw
 	if ((rc = store_disk_key(a, unlock_key, err)) != 0 ||
 	    (rc = autolock_unlock(a, unlock_key, err)) != 0 ||
 	    (rc = keyfile_encrypt(a->private_key_path, KEY_MODE, err)) != 0 ||
-	    (rc = give_file_to_manager_group(a, a->private_key_path, err)) != 0)
+	    (rc = chgrp_to_manager(a, a->private_key_path, err)) != 0)
 		return rc;
 	a->env.on_enabled(a->env.arg);
 	return 0;
@@ -156,7 +155,7 @@ static int discard_disk_key(struct autolock *a, struct sw_error *err)
 		return 0;
 	}
 	if ((rc = keyfile_disable_encryption(a->private_key_path, KEY_MODE, err)) != 0 ||
-	    (rc = give_file_to_manager_group(a, a->private_key_path, err)) != 0)
+	    (rc = chgrp_to_manager(a, a->private_key_path, err)) != 0)
 		return rc;
 	return sw_remove_tree(a->stored_disk_key_path, err);
 }

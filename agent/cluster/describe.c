@@ -137,7 +137,7 @@ Pb__NodeDescription *describe_node(const struct node_description_input *input)
 		subtract_reserved(host_total_memory_bytes(), input->reserved_memory);
 	for (size_t i = 0; labels != NULL && labels[i] != NULL; i++)
 		add_label(description, labels[i]);
-	/* main.c has already validated these resources. */
+	/* Errors are ignored, because main.c has already validated these resources. */
 	for (size_t i = 0; generic_resources != NULL && generic_resources[i] != NULL; i++)
 		(void)!generic_resources_parse_and_add(description->resources, generic_resources[i],
 						       NULL);

@@ -64,10 +64,10 @@ struct egress_route *egress_read_routes(size_t *ret_n)
  * otherwise, only routes through other interfaces are considered.
  */
 static const struct egress_route *
-find_overlapping_route(const struct egress_route *routes, size_t n, uint32_t address,
+find_overlapping_route(const struct egress_route *routes, size_t n_routes, uint32_t address,
 		       unsigned prefix_len, const char *gateway_interface, bool via_gateway)
 {
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_routes; i++)
 		if (sw_streq(routes[i].interface, gateway_interface) == via_gateway &&
 		    cidr_overlaps(routes[i].address, routes[i].prefix_len, address, prefix_len))
 			return &routes[i];
@@ -102,8 +102,8 @@ void egress_choose_subnet(const char *previous, const char *gateway_interface,
 				return;
 		}
 	/*
-	 * No subnet is free, so use the first anyway. The operator can choose another with the
-	 * egress-subnet option.
+	 * No subnet is free, so use the first candidate anyway. The operator can choose another
+	 * with the egress-subnet option.
 	 */
 	snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d", candidate_ranges[0].first_octet,
 		 candidate_ranges[0].second_octet_min, SUBNET_PREFIX_LEN);
@@ -114,12 +114,12 @@ int egress_choose_and_save_subnet(const char *dir, const char *gateway_interface
 {
 	sw_autofree char *path = sw_asprintf("%s/egress", dir), *previous = NULL;
 	sw_autofree struct egress_route *routes = NULL;
-	size_t n = 0;
+	size_t n_routes = 0;
 
 	/* The file does not exist on the first run. */
 	(void)!sw_read_file(path, EGRESS_CIDR_SIZE - 1, &previous, NULL, NULL);
-	routes = egress_read_routes(&n);
-	egress_choose_subnet(previous, gateway_interface, routes, n, ret);
+	routes = egress_read_routes(&n_routes);
+	egress_choose_subnet(previous, gateway_interface, routes, n_routes, ret);
 	if (previous != NULL && sw_streq(ret, previous))
 		return 0;
 	if (previous != NULL)

@@ -135,7 +135,10 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 				identity.managers = sw_strv_add(identity.managers, lines[i]);
 		sw_strv_free(lines);
 	}
-	/* `advertise` is the address or interface the user gave; `address` is the resolved form. */
+	/*
+	 * `advertise` holds the address or interface name that the user specified. `address` holds
+	 * the IP address that it resolves to.
+	 */
 	identity.advertise = read_first_line(dir, "advertise");
 	identity.address = read_first_line(dir, "address");
 	if (identity.address == NULL)
@@ -226,13 +229,13 @@ char **manager_list_add(char **managers, const char *address)
 
 bool identity_set_managers(struct identity *identity, char *const *managers, size_t n_managers)
 {
-	size_t n_equal = 0;
+	size_t n_matching_managers = 0;
 
-	while (n_equal < n_managers && identity->managers != NULL &&
-	       identity->managers[n_equal] != NULL &&
-	       sw_streq(identity->managers[n_equal], managers[n_equal]))
-		n_equal++;
-	if (n_equal == n_managers && sw_strv_len(identity->managers) == n_managers)
+	while (n_matching_managers < n_managers && identity->managers != NULL &&
+	       identity->managers[n_matching_managers] != NULL &&
+	       sw_streq(identity->managers[n_matching_managers], managers[n_matching_managers]))
+		n_matching_managers++;
+	if (n_matching_managers == n_managers && sw_strv_len(identity->managers) == n_managers)
 		return false;
 	sw_strv_free(identity->managers);
 	identity->managers = NULL;

@@ -1,8 +1,8 @@
 /*
- * While this node is a manager, swarm-managerd runs as an unprivileged child in its own session
- * (setsid). The manager outlives the agent, and a restarted agent finds it through a pid file and
- * checks that the pid still belongs to swarm-managerd. If the manager exits unexpectedly, it is
- * restarted after a back-off.
+ * While this node is a manager, the agent runs swarm-managerd as an unprivileged child process in a
+ * separate session (setsid). The manager keeps running if the agent exits. A restarted agent finds
+ * the manager through a pid file, and checks that the pid still belongs to swarm-managerd. If the
+ * manager exits unexpectedly, it is restarted after a back-off.
  */
 #include "agent/cluster/managerd.h"
 
@@ -256,10 +256,10 @@ static bool has_current_arguments(const struct managerd *m, pid_t pid)
 		offset += strlen(cmdline + offset) + 1;
 		i++;
 	}
-	bool same = expected[i] == NULL;
+	bool all_match = expected[i] == NULL;
 
 	sw_strv_free(expected);
-	return same;
+	return all_match;
 }
 
 /* Takes over the manager named by the pid file. Returns false if no such manager is running. */

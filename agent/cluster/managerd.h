@@ -1,5 +1,5 @@
 /**
- * Runs swarm-managerd while the node's role is manager, and restarts it when it exits.
+ * Runs swarm-managerd for as long as this node is a manager, and restarts the process if it exits.
  *
  * The manager keeps running when the agent exits, and the next agent process adopts it. A graceful
  * stop of the agent may be part of an upgrade, so after such a stop the manager is considered
@@ -29,8 +29,8 @@ struct managerd_env {
 
 struct managerd *managerd_new(const struct managerd_env *env);
 /**
- * Starts the manager. If one is already running, adopts it instead, and restarts it if its command
- * line is out of date.
+ * Starts the manager. A manager that is already running is adopted instead, and is restarted if its
+ * command line is out of date.
  */
 void managerd_start(struct managerd *m);
 /**

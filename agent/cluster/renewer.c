@@ -46,7 +46,7 @@ struct renewal {
 	char *key, *cert, *ca;       /* `ca` holds the root certificates */
 	bool roots_only;             /* only `ca` has changed */
 	struct rpc_channel *channel; /* used if the certificate is expired or untrusted */
-	char *manager;               /* the address that `channel` connects to */
+	char *manager_address;       /* the address that `channel` connects to */
 	struct sw_error err;
 };
 
@@ -79,7 +79,7 @@ static void renewal_free(struct renewal *renewal)
 		pki_free_secret(renewal->key);
 	free(renewal->cert);
 	free(renewal->ca);
-	free(renewal->manager);
+	free(renewal->manager_address);
 	if (renewal->channel != NULL)
 		rpc_channel_close(renewal->channel, NULL, NULL);
 	renewal->owner->renewal = NULL;
@@ -94,8 +94,9 @@ static void retry_later(struct renewer *r)
 static void renewal_fail(struct renewal *renewal, const char *message, const struct sw_error *err)
 {
 	sw_warn(message, SW_ERR(err));
-	if (renewal->manager != NULL)
-		manager_choice_mark_failed(&renewal->owner->manager_choice, renewal->manager);
+	if (renewal->manager_address != NULL)
+		manager_choice_mark_failed(&renewal->owner->manager_choice,
+					   renewal->manager_address);
 	retry_later(renewal->owner);
 	renewal_free(renewal);
 }
@@ -202,9 +203,9 @@ static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 
 	if (tls == NULL)
 		return NULL;
-	renewal->manager = sw_strdup(manager);
+	renewal->manager_address = sw_strdup(manager);
 	const struct rpc_channel_options o = {
-		.address = renewal->manager,
+		.address = renewal->manager_address,
 		.tls = tls,
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.fail_fast = true,
@@ -233,8 +234,8 @@ static bool cert_is_unusable(const struct renewer *r)
 /*
  * Creates the signing request, normally with a new key. If the certificate is unusable, or the root
  * certificate is being rotated, the existing key is reused instead. This matters if the agent is
- * killed before it writes the new certificate. When it restarts, the managers may no longer trust
- * the old certificate, but they can still recognise the node by its key.
+ * killed before it writes the new certificate. When the agent restarts, the managers may no longer
+ * trust the old certificate, but they can still recognise the node by its key.
  */
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)

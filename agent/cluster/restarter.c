@@ -36,7 +36,7 @@ static void postpone_restart(struct restarter *r, const char *reason)
 	sw_timer_set(&r->timer, RETRY_INTERVAL_MS);
 }
 
-static void handle_no_leader(struct restarter *r, const char *reason)
+static void postpone_or_force_restart(struct restarter *r, const char *reason)
 {
 	if (sw_mono_ms() < r->last_reply_at_ms + MAX_WAIT_FOR_LEADER_MS)
 		postpone_restart(r, reason);
@@ -53,7 +53,7 @@ static void restarter_on_reply(const ProtobufCMessage *reply, const struct sw_er
 	if (!managerd_is_outdated(r->managerd))
 		return;
 	if (turn_reply == NULL) {
-		handle_no_leader(r, status->msg);
+		postpone_or_force_restart(r, status->msg);
 		return;
 	}
 	r->last_reply_at_ms = sw_mono_ms();
@@ -72,7 +72,7 @@ static void restarter_on_timer(struct sw_timer *timer)
 	if (!managerd_is_outdated(r->managerd))
 		return;
 	if (c == NULL)
-		handle_no_leader(r, "no manager answers");
+		postpone_or_force_restart(r, "no manager answers");
 	else
 		rpc_call_unary(c, &restart_turn_method, &request.base, CALL_TIMEOUT_MS,
 			       restarter_on_reply, r);

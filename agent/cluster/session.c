@@ -52,10 +52,9 @@ struct session {
 	uint64_t detached_at_ms; /* when the node last detached, or 0 if it never has */
 	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
 	/*
-	 * The version of the newest cluster state that this node has received. This field is not
-	 * restored from disk, because the previous agent process may have seen a newer version than
-	 * the one it saved. Instead, it starts at 0 (unknown), which makes the manager ask the
-	 * leader for the current version.
+	 * The version of the newest cluster state that this node has received. This field starts at
+	 * 0 (unknown), which makes the manager ask the leader for the current version. The version
+	 * on disk can't be used, because the previous agent process may have seen a newer one.
 	 */
 	uint64_t seen_version;
 	struct sw_buf assignment_parts; /* the parts received so far */

@@ -39,7 +39,7 @@ struct session_env {
 	void (*on_assignments)(void *arg, const Pb__Assignments *assignments);
 	/**
 	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
-	 * (may be NULL) is the autolock setting from the same version of the cluster's state.
+	 * is the autolock setting as of the same moment as the roster. `autolock` may be NULL.
 	 */
 	void (*on_roster)(void *arg, const Pb__Roster *roster, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */

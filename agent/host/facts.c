@@ -105,15 +105,15 @@ static char *socket_owner(uint64_t inode)
  * Records which program, if any, uses the port. `kernel_owner_name` is the name to report if the
  * socket belongs to the kernel itself; pass NULL to ignore such sockets.
  */
-static void read_port_owner(struct host_port_status *p, unsigned number, bool is_udp,
+static void read_port_owner(struct host_port_status *p, unsigned port, bool is_udp,
 			    const char *kernel_owner_name)
 {
 	uint64_t inode =
-		find_socket_inode(is_udp ? "/proc/net/udp" : "/proc/net/tcp", number, !is_udp);
+		find_socket_inode(is_udp ? "/proc/net/udp" : "/proc/net/tcp", port, !is_udp);
 
-	p->number = number;
+	p->number = port;
 	if (inode == 0)
-		inode = find_socket_inode(is_udp ? "/proc/net/udp6" : "/proc/net/tcp6", number,
+		inode = find_socket_inode(is_udp ? "/proc/net/udp6" : "/proc/net/tcp6", port,
 					  !is_udp);
 	if (inode == 0 || is_own_socket(inode))
 		return;
@@ -131,14 +131,15 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 
 	facts->user_chose_manager_port = listen != NULL;
 	read_port_owner(&facts->ports[HOST_PORT_MANAGER],
-			host_address_port(listen != NULL ? listen : "", MANAGER_PORT), false,
+			host_address_port(listen != NULL ? listen : "", MANAGER_PORT),
+			/* is_udp */ false, "the kernel");
+	read_port_owner(&facts->ports[HOST_PORT_MANAGER_FALLBACK], FALLBACK_MANAGER_PORT,
+			/* is_udp */ false, "the kernel");
+	read_port_owner(&facts->ports[HOST_PORT_AGENT], query->peer_port, /* is_udp */ false,
 			"the kernel");
-	read_port_owner(&facts->ports[HOST_PORT_MANAGER_FALLBACK], FALLBACK_MANAGER_PORT, false,
-			"the kernel");
-	read_port_owner(&facts->ports[HOST_PORT_AGENT], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
-	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, true, NULL);
-	read_port_owner(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, true,
+	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, /* is_udp */ true, NULL);
+	read_port_owner(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, /* is_udp */ true,
 			"another WireGuard interface");
 }
 

@@ -1,4 +1,4 @@
-/** Collects facts about this host. They are then checked by host_evaluate_facts (findings.h). */
+/** Collects facts about this host, for host_evaluate_facts (findings.h) to check. */
 #pragma once
 
 #include "agent/host/findings.h"

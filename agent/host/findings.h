@@ -20,7 +20,8 @@ struct host_port_status {
 	char *used_by;   /* the other program that is using the port, or NULL */
 };
 
-struct host_manager_probe {       /* a manager of the cluster being joined */
+/** The result of probing one manager of the cluster that this host is joining. */
+struct host_manager_probe {
 	char *address, *error;    /* `error` is NULL or a phrase such as "does not answer" */
 	bool drops_large_packets; /* small packets get through, but full-size ones don't */
 	int64_t clock_ahead_ms;   /* how far the manager's clock is ahead of this host's */

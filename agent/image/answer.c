@@ -4,18 +4,18 @@
 #include "proto/msg.h"
 
 /*
- * The limit on concurrent removals of images and volumes. They all use the same disk, so a higher
- * limit would not make them faster.
+ * The limit on concurrent removals of images and volumes. All removals use the same disk, so a
+ * higher limit would not make them faster.
  */
 enum { REMOVALS_MAX = 8 };
 
 static unsigned n_removals;
 
-static void build_reply_in_thread(struct sw_job *j)
+static void make_reply_in_thread(struct sw_job *j)
 {
 	struct answer_job *a = container_of(j, struct answer_job, job);
 
-	a->build_reply(a);
+	a->make_reply(a);
 }
 
 static void send_reply(void *arg)
@@ -35,7 +35,7 @@ static void send_reply(void *arg)
 	free(a);
 }
 
-static void answer_on_reply_built(struct sw_job *j)
+static void answer_on_reply_ready(struct sw_job *j)
 {
 	struct answer_job *a = container_of(j, struct answer_job, job);
 
@@ -55,7 +55,7 @@ static void answer_on_stream_end(struct rpc_stream *s, const struct sw_error *st
 
 static struct answer_job *answer_new(void *arg, struct rpc_stream *s,
 				     const ProtobufCMessage *request,
-				     void (*build_reply)(struct answer_job *))
+				     void (*make_reply)(struct answer_job *))
 {
 	static const struct rpc_stream_ops ops = {.on_end = answer_on_stream_end};
 	struct answer_job *a = sw_new(struct answer_job);
@@ -63,22 +63,21 @@ static struct answer_job *answer_new(void *arg, struct rpc_stream *s,
 	a->arg = arg;
 	a->stream = s;
 	a->request = msg_clone(request);
-	a->build_reply = build_reply;
+	a->make_reply = make_reply;
 	rpc_stream_set_ops(s, &ops, a);
 	return a;
 }
 
 void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			   const ProtobufCMessage *request,
-			   void (*build_reply)(struct answer_job *))
+			   const ProtobufCMessage *request, void (*make_reply)(struct answer_job *))
 {
-	sw_job_start(&answer_new(arg, s, request, build_reply)->job, loop, NULL,
-		     build_reply_in_thread, answer_on_reply_built);
+	sw_job_start(&answer_new(arg, s, request, make_reply)->job, loop, NULL,
+		     make_reply_in_thread, answer_on_reply_ready);
 }
 
 void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 			      const ProtobufCMessage *request,
-			      void (*build_reply)(struct answer_job *))
+			      void (*make_reply)(struct answer_job *))
 {
 	struct answer_job *a;
 	struct sw_error err;
@@ -89,9 +88,9 @@ void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	a = answer_new(arg, s, request, build_reply);
+	a = answer_new(arg, s, request, make_reply);
 	a->is_removal = true;
 	n_removals++;
-	sw_job_start_on_own_thread(&a->job, loop, NULL, build_reply_in_thread,
-				   answer_on_reply_built);
+	sw_job_start_on_own_thread(&a->job, loop, NULL, make_reply_in_thread,
+				   answer_on_reply_ready);
 }

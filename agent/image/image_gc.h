@@ -17,7 +17,7 @@ struct image_gc_env {
 	uv_loop_t *loop;
 	struct img_store *store;
 	const char *state_dir;
-	unsigned watermark_percent;    /* images are removed above this disk usage; 0 = never */
+	unsigned watermark_percent;    /* disk usage at which image removal starts; 0 = never */
 	const struct session *session; /* used to ask the managers which images are needed */
 };
 

@@ -17,17 +17,17 @@
 
 static Pb__ImageSummary *summary_of(const struct img_image *image)
 {
-	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT, *out = &summary;
+	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT, *borrowed = &summary;
 
-	out->id = image->id;
-	out->digest = image->digest;
-	out->created_ms = image->added_ms;
-	out->size = image->size;
-	out->labels = image->config.labels;
-	out->n_labels = sw_strv_len(image->config.labels);
-	out->names = image->names;
-	out->n_names = sw_strv_len(image->names);
-	return msg_clone_of(Pb__ImageSummary, out);
+	borrowed->id = image->id;
+	borrowed->digest = image->digest;
+	borrowed->created_ms = image->added_ms;
+	borrowed->size = image->size;
+	borrowed->labels = image->config.labels;
+	borrowed->n_labels = sw_strv_len(image->config.labels);
+	borrowed->names = image->names;
+	borrowed->n_names = sw_strv_len(image->names);
+	return msg_clone_of(Pb__ImageSummary, borrowed);
 }
 
 Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id)
@@ -40,9 +40,9 @@ Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id)
 	return summary;
 }
 
-static const struct images_env *env_of(const struct answer_job *a)
+static const struct images_env *env_of(const struct answer_job *job)
 {
-	return a->arg;
+	return job->arg;
 }
 
 static uv_loop_t *loop_of(const struct images_env *env)
@@ -50,22 +50,22 @@ static uv_loop_t *loop_of(const struct images_env *env)
 	return env->loop;
 }
 
-static void list_images(struct answer_job *a)
+static void list_images(struct answer_job *job)
 {
 	struct img_image **images = NULL;
-	size_t n = 0;
+	size_t n_images = 0;
 
-	if (img_store_list(env_of(a)->store, &images, &n, &a->err) != 0)
+	if (img_store_list(env_of(job)->store, &images, &n_images, &job->err) != 0)
 		return;
 	Pb__ImageListReply *r = sw_new(Pb__ImageListReply);
 
 	pb__image_list_reply__init(r);
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_images; i++) {
 		msg_add(&r->images, &r->n_images, summary_of(images[i]));
 		img_image_free(images[i]);
 	}
 	free(images);
-	a->reply = &r->base;
+	job->reply = &r->base;
 }
 
 void images_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -73,26 +73,26 @@ void images_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	answer_in_thread_pool(loop_of(arg), arg, s, m, list_images);
 }
 
-static const char *ref_of(const struct answer_job *a)
+static const char *ref_of(const struct answer_job *job)
 {
-	return ((const Pb__ImageRef *)a->request)->ref;
+	return ((const Pb__ImageRef *)job->request)->ref;
 }
 
-static void set_json_reply(struct answer_job *a, char *owned_json)
+static void set_json_reply(struct answer_job *job, char *owned_json)
 {
 	Pb__ImageInspectReply *r = sw_new(Pb__ImageInspectReply);
 
 	pb__image_inspect_reply__init(r);
 	r->json = owned_json;
-	a->reply = &r->base;
+	job->reply = &r->base;
 }
 
-static void inspect_image(struct answer_job *a)
+static void inspect_image(struct answer_job *job)
 {
 	struct img_image *image = NULL;
 
-	if (img_store_get(env_of(a)->store, ref_of(a), &image, &a->err) == 0)
-		set_json_reply(a, img_image_json(image));
+	if (img_store_get(env_of(job)->store, ref_of(job), &image, &job->err) == 0)
+		set_json_reply(job, img_image_json(image));
 	img_image_free(image);
 }
 
@@ -101,12 +101,12 @@ void images_on_inspect(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	answer_in_thread_pool(loop_of(arg), arg, s, m, inspect_image);
 }
 
-static void read_history(struct answer_job *a)
+static void read_history(struct answer_job *job)
 {
 	char *json = NULL;
 
-	if (img_history_json(env_of(a)->store, ref_of(a), &json, &a->err) == 0)
-		set_json_reply(a, json);
+	if (img_history_json(env_of(job)->store, ref_of(job), &json, &job->err) == 0)
+		set_json_reply(job, json);
 }
 
 void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -114,24 +114,24 @@ void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 	answer_in_thread_pool(loop_of(arg), arg, s, m, read_history);
 }
 
-static void tag_image(struct answer_job *a)
+static void tag_image(struct answer_job *job)
 {
-	const Pb__ImageTagRequest *request = (const Pb__ImageTagRequest *)a->request;
+	const Pb__ImageTagRequest *request = (const Pb__ImageTagRequest *)job->request;
 	Pb__ImageTagReply *r = sw_new(Pb__ImageTagReply);
 	struct img_image *image = NULL;
-	int rc = img_store_get(env_of(a)->store, request->source, &image, &a->err);
+	int rc = img_store_get(env_of(job)->store, request->source, &image, &job->err);
 
 	pb__image_tag_reply__init(r);
-	a->reply = &r->base;
+	job->reply = &r->base;
 	if (rc == 0 && strchr(request->target, '@') != NULL)
-		rc = sw_fail(&a->err, SW_EINVAL,
+		rc = sw_fail(&job->err, SW_EINVAL,
 			     "refusing to create a tag with a digest reference: %.200s",
 			     request->target);
 	if (rc == 0)
-		(void)!img_store_tag(env_of(a)->store, image->id, request->target, &a->err);
+		(void)!img_store_tag(env_of(job)->store, image->id, request->target, &job->err);
 	img_image_free(image);
 	/* On success, report this node's images to the managers before replying. */
-	a->report_images_via = a->err.code == 0 ? env_of(a)->peers : NULL;
+	job->report_images_via = job->err.code == 0 ? env_of(job)->peers : NULL;
 }
 
 void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -149,15 +149,15 @@ static bool is_id_prefix(const char *ref, const char *id)
 		sw_skip_prefix(id + strlen("sha256:"), ref) != NULL);
 }
 
-static void remove_one_image(struct answer_job *a)
+static void remove_one_image(struct answer_job *job)
 {
 	struct img_image *image = NULL, *still_stored = NULL;
-	struct img_store *store = env_of(a)->store;
-	const char *ref = ref_of(a);
+	struct img_store *store = env_of(job)->store;
+	const char *ref = ref_of(job);
 	Pb__ImageRemoveReply *r;
 
-	if (img_store_get(store, ref, &image, &a->err) != 0 ||
-	    img_store_remove(store, ref, &a->err) != 0) {
+	if (img_store_get(store, ref, &image, &job->err) != 0 ||
+	    img_store_remove(store, ref, &job->err) != 0) {
 		img_image_free(image);
 		return;
 	}
@@ -167,8 +167,8 @@ static void remove_one_image(struct answer_job *a)
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
 	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
-	a->report_images_via = env_of(a)->peers;
-	a->reply = &r->base;
+	job->report_images_via = env_of(job)->peers;
+	job->reply = &r->base;
 	img_image_free(image);
 	img_image_free(still_stored);
 }
@@ -178,26 +178,26 @@ void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	answer_in_removal_thread(loop_of(arg), arg, s, m, remove_one_image);
 }
 
-static void prune_images(struct answer_job *a)
+static void prune_images(struct answer_job *job)
 {
-	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)a->request;
-	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(a)->state_dir);
+	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)job->request;
+	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(job)->state_dir);
 	size_t n_images = 0, n_steps = 0, n_cache_folders = 0;
 	uint64_t image_bytes = 0, cache_bytes = 0;
 	Pb__ImagePruneReply *r = sw_new(Pb__ImagePruneReply);
 	int rc = 0;
 
 	pb__image_prune_reply__init(r);
-	a->reply = &r->base;
+	job->reply = &r->base;
 	if (request->build_cache) /* also prune the build cache */
-		rc = img_store_prune_cached_steps(env_of(a)->store, request->before_ms,
-						  request->keep_bytes, &n_steps, &a->err);
+		rc = img_store_prune_cached_steps(env_of(job)->store, request->before_ms,
+						  request->keep_bytes, &n_steps, &job->err);
 	if (request->build_cache && rc == 0)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
-				      &n_cache_folders, &cache_bytes, &a->err);
+				      &n_cache_folders, &cache_bytes, &job->err);
 	if (rc == 0)
-		(void)!img_store_prune(env_of(a)->store, request->all, &n_images, &image_bytes,
-				       &a->err);
+		(void)!img_store_prune(env_of(job)->store, request->all, &n_images, &image_bytes,
+				       &job->err);
 	r->images = (uint32_t)n_images;
 	r->steps = (uint32_t)n_steps;
 	r->caches = (uint32_t)n_cache_folders;

@@ -105,12 +105,14 @@ struct upload { /* a layer that is being sent to another node */
 static int queue_missing_bytes(void *arg, const void *p, size_t n, struct sw_error *err)
 {
 	struct upload *u = arg;
-	size_t skipped = n < u->bytes_to_skip ? n : (size_t)u->bytes_to_skip;
+	size_t n_skipped = n < u->bytes_to_skip ? n : (size_t)u->bytes_to_skip;
 
 	if (atomic_load(u->cancel))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
-	u->bytes_to_skip -= skipped;
-	return skipped == n ? 0 : u->sink(u->sink_ctx, (const char *)p + skipped, n - skipped, err);
+	u->bytes_to_skip -= n_skipped;
+	return n_skipped == n
+		       ? 0
+		       : u->sink(u->sink_ctx, (const char *)p + n_skipped, n - n_skipped, err);
 }
 
 /*

@@ -61,7 +61,7 @@ static void *pump_thread(void *ctx)
 	struct sw_error err = {0};
 
 	if (pump->ops->produce(pump->arg, enqueue_chunks, pump, &pump->cancelled, &err) == 0)
-		err = (struct sw_error){0}; /* `produce` may have recovered from an error */
+		err = (struct sw_error){0}; /* forget errors that `produce` recovered from */
 	pthread_mutex_lock(&pump->lock);
 	pump->err = err;
 	pump->thread_finished = true;

@@ -22,8 +22,8 @@ struct missing_files {
 
 struct chunk { /* a part of a file */
 	struct chunk *next;
-	uint32_t context, index; /* which context, and which of its entries */
-	bool is_last;            /* this is the file's last chunk */
+	uint32_t context_index, entry_index;
+	bool is_last; /* this is the file's last chunk */
 	size_t len;
 	uint8_t data[];
 };
@@ -42,7 +42,7 @@ struct receiver {
 	bool client_finished;                      /* receiver_end_input has been called */
 	struct chunk *queued_chunks, **queue_tail; /* chunks for the next write job */
 	size_t queued_bytes;
-	/* The remaining fields are for the job that finds missing files or writes chunks. */
+	/* The fields below are for the current job, which finds missing files or writes chunks. */
 	struct sw_job job;
 	bool job_running;
 	atomic_bool stop_requested;
@@ -73,13 +73,13 @@ struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, struct r
 	return r;
 }
 
-static void free_chunks(struct chunk *p)
+static void free_chunks(struct chunk *chunk)
 {
-	while (p != NULL) {
-		struct chunk *next = p->next;
+	while (chunk != NULL) {
+		struct chunk *next = chunk->next;
 
-		free(p);
-		p = next;
+		free(chunk);
+		chunk = next;
 	}
 }
 
@@ -272,14 +272,14 @@ static void write_chunks_in_thread(struct sw_job *j)
 	struct receiver *r = container_of(j, struct receiver, job);
 
 	while (r->chunks_being_written != NULL && !atomic_load(&r->stop_requested)) {
-		struct chunk *p = r->chunks_being_written;
+		struct chunk *chunk = r->chunks_being_written;
 
-		if (bld_context_store_chunk(r->contexts[p->context], p->index, p->data, p->len,
-					    p->is_last, &r->err) < 0)
+		if (bld_context_store_chunk(r->contexts[chunk->context_index], chunk->entry_index,
+					    chunk->data, chunk->len, chunk->is_last, &r->err) < 0)
 			return;
-		r->n_files_written += p->is_last;
-		r->chunks_being_written = p->next;
-		free(p);
+		r->n_files_written += chunk->is_last;
+		r->chunks_being_written = chunk->next;
+		free(chunk);
 	}
 }
 
@@ -313,20 +313,20 @@ static void receiver_on_written(struct sw_job *j)
 
 int receiver_add_file_chunk(struct receiver *r, const Pb__BuildFile *f, struct sw_error *err)
 {
-	struct chunk *p;
+	struct chunk *chunk;
 
 	if (r->phase != RECEIVING_FILES || r->n_missing_files == 0 || f->context >= r->n_contexts)
 		return sw_fail(err, SW_EINVAL, "received a file that was not requested");
-	p = sw_alloc(sizeof *p + f->data.len);
-	*p = (struct chunk){.context = f->context,
-			    .index = f->index,
-			    .is_last = f->last_chunk,
-			    .len = f->data.len};
-	if (p->len > 0)
-		memcpy(p->data, f->data.data, p->len);
-	*r->queue_tail = p;
-	r->queue_tail = &p->next;
-	r->queued_bytes += sizeof *p + p->len;
+	chunk = sw_alloc(sizeof *chunk + f->data.len);
+	*chunk = (struct chunk){.context_index = f->context,
+				.entry_index = f->index,
+				.is_last = f->last_chunk,
+				.len = f->data.len};
+	if (chunk->len > 0)
+		memcpy(chunk->data, f->data.data, chunk->len);
+	*r->queue_tail = chunk;
+	r->queue_tail = &chunk->next;
+	r->queued_bytes += sizeof *chunk + chunk->len;
 	if (!r->job_running)
 		write_queued_chunks(r);
 	else if (r->queued_bytes >= QUEUED_BYTES_MAX)

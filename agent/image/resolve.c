@@ -27,7 +27,7 @@ static int resolve_digest(void *arg, img_sink sink, void *ctx, const atomic_bool
 
 	if (rc < 0)
 		return rc;
-	if (ref.tag == NULL) { /* the name already contains a digest */
+	if (ref.tag == NULL) { /* the name has a digest instead of a tag */
 		rc = sink(ctx, ref.digest, strlen(ref.digest), err);
 		img_ref_fini(&ref);
 		return rc;

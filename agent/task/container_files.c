@@ -118,7 +118,7 @@ char **task_labels(const struct task *t)
  * Returns whether generic resource `i` is the first in the task's list to have its `kind` (such as
  * "gpu").
  */
-static bool is_first_resource_with_kind(const Pb__Task *task, size_t i)
+static bool is_first_resource_of_its_kind(const Pb__Task *task, size_t i)
 {
 	for (size_t k = 0; k < i; k++)
 		if (sw_streq(task->generic_resources[k]->kind, task->generic_resources[i]->kind))
@@ -138,7 +138,7 @@ char **task_resource_env_vars(const struct task *t)
 		struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 		const char *sep = "";
 
-		if (!is_first_resource_with_kind(task, i))
+		if (!is_first_resource_of_its_kind(task, i))
 			continue;
 		sw_buf_add_str(&b, "DOCKER_RESOURCE_");
 		for (const char *p = task->generic_resources[i]->kind; *p != 0; p++)

@@ -12,7 +12,7 @@ struct health health_begin(const struct rt_health_config *check, uint64_t contai
 {
 	struct health h = {
 		.state = HEALTH_STARTING,
-		.count_failures_from_ms =
+		.ignore_failures_until_ms =
 			container_started_ms + check->start_period_ms + check->interval_ms,
 	};
 
@@ -29,14 +29,14 @@ bool health_record_probe(struct health *h, const struct rt_health_config *check,
 			 uint64_t probe_started_ms, uint64_t now_ms)
 {
 	bool should_count_probe = success || h->state != HEALTH_STARTING ||
-				  probe_started_ms >= h->count_failures_from_ms;
+				  probe_started_ms >= h->ignore_failures_until_ms;
 
 	if (success) {
 		h->state = HEALTH_HEALTHY;
 		h->failing_streak = 0;
 	} else if (should_count_probe) {
 		h->failing_streak++;
-		h->count_failures_from_ms = probe_started_ms + check->interval_ms;
+		h->ignore_failures_until_ms = probe_started_ms + check->interval_ms;
 		if (h->failing_streak >= check->retries)
 			h->state = HEALTH_UNHEALTHY;
 	}

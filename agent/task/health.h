@@ -25,7 +25,7 @@ struct health {
 	enum health_state state;
 	uint32_t failing_streak; /* consecutive counted failures */
 	uint64_t next_probe_ms;  /* time of the next probe, or UINT64_MAX if there is none */
-	uint64_t count_failures_from_ms; /* applies only in HEALTH_STARTING */
+	uint64_t ignore_failures_until_ms; /* applies only in HEALTH_STARTING */
 };
 
 /** The initial health of a newly started container. */

@@ -25,16 +25,16 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 	sw_autofree char *path =
 		sw_asprintf("%s/%s", dir, sw_id_format(r->assignment->task->id).text);
 	sw_autofree uint8_t *packed = NULL;
-	size_t n = msg_pack(&r->base, &packed);
+	size_t packed_len = msg_pack(&r->base, &packed);
 	uint8_t digest[SW_SHA256_SIZE];
 	uint64_t short_digest;
 	int rc;
 
-	sw_sha256_of(packed, n, digest);
+	sw_sha256_of(packed, packed_len, digest);
 	memcpy(&short_digest, digest, sizeof short_digest);
 	if (short_digest == *last_digest)
 		return 0;
-	rc = sw_write_file_nosync(path, packed, n, 0600, err);
+	rc = sw_write_file_nosync(path, packed, packed_len, 0600, err);
 	*last_digest = rc == 0 ? short_digest : 0;
 	return rc;
 }
@@ -50,11 +50,11 @@ static Pb__TaskRecord *load_record(const char *path, uint64_t task_id)
 {
 	sw_autofree char *data = NULL;
 	Pb__TaskRecord *r;
-	size_t n;
+	size_t data_len;
 
-	if (sw_read_file(path, RECORD_MAX_BYTES, &data, &n, NULL) != 0)
+	if (sw_read_file(path, RECORD_MAX_BYTES, &data, &data_len, NULL) != 0)
 		return NULL;
-	r = msg_unpack(&pb__task_record__descriptor, data, n);
+	r = msg_unpack(&pb__task_record__descriptor, data, data_len);
 	if (r != NULL && r->assignment != NULL && r->assignment->task != NULL &&
 	    r->assignment->task->id == task_id && r->revision != NULL &&
 	    r->revision->task != NULL && r->revision->task->container != NULL)

@@ -2,13 +2,17 @@
  * Restarts exited containers in place, if their restart policy allows it. "In place" means that the
  * container still belongs to the same task, and keeps its files, log and addresses. The managers
  * see no new task, only changes to the `restarts` count and the `restarting` flag in the task's
- * status. Unless the policy sets a fixed delay, the delay starts at one second and doubles each
- * time, to a maximum of five minutes plus jitter. The delay is reset once the container has run for
- * a minute. If a task is restarted too many times in a row, this node gives up, and the managers
- * replace the task.
+ * status.
  *
- * A job's task is never restarted in place, because each attempt is a new task. Nor is a task whose
- * policy limits the attempts per time window, because the managers count those attempts.
+ * Each restart is delayed. Unless the policy sets a fixed delay, the delay starts at one second and
+ * doubles each time, to a maximum of five minutes plus jitter. The delay is reset once the
+ * container has run for a minute. If a task is restarted too many times in a row, this node gives
+ * up, and the managers replace the task.
+ *
+ * Two kinds of task are never restarted in place:
+ * - A job's task, because each attempt is a new task.
+ * - A task whose policy limits the attempts per time window, because the managers count those
+ *   attempts.
  *
  * A standalone container (one that belongs to no service) is never replaced, so its node never
  * gives up.

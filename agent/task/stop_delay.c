@@ -5,7 +5,7 @@
  * connections so far. A late poll means that the host is busy and may be delaying connections too,
  * so each poll adds at most two poll intervals to the idle time.
  */
-static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
+static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
 {
 	uint64_t gap_ms = now_ms - d->last_poll_ms;
 
@@ -17,7 +17,7 @@ static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_
 bool stop_delay_needs_accept_queue_length(const struct stop_delay *d, uint64_t now_ms,
 					  uint64_t n_accepted)
 {
-	return n_accepted != 0 && idle_ms(d, now_ms, n_accepted) >= STOP_DELAY_IDLE_MS;
+	return n_accepted != 0 && compute_idle_ms(d, now_ms, n_accepted) >= STOP_DELAY_IDLE_MS;
 }
 
 bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
@@ -25,7 +25,7 @@ bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
 {
 	if (d->deadline_ms == 0)
 		d->deadline_ms = now_ms + STOP_DELAY_MAX_MS;
-	d->idle_ms = idle_ms(d, now_ms, n_accepted);
+	d->idle_ms = compute_idle_ms(d, now_ms, n_accepted);
 	d->n_accepted = n_accepted;
 	d->last_poll_ms = now_ms;
 	if (n_accepted == 0 || now_ms >= d->deadline_ms ||

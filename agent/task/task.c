@@ -1,5 +1,5 @@
 /*
- * The life cycle of a task on this node.
+ * The life cycle of a task on this node. A task goes through these steps:
  *
  *	IDLE → PULLING → JOINING_NETWORKS → CREATING → CREATED → STARTING → RUNNING
  *	     → (STOPPING) → ENDED
@@ -73,8 +73,8 @@ static void send_status(void *arg)
 
 /*
  * Tells the network layer whether the task accepts connections. Returns true if `accepting` is set
- * but the published ports do not forward to the task yet. The status report must then wait:
- * send_status will be called as soon as forwarding begins.
+ * but traffic to the published ports is not yet forwarded to the task. The status report must then
+ * wait: send_status will be called as soon as forwarding begins.
  */
 static bool set_accepting(struct task *t, bool accepting)
 {
@@ -87,7 +87,7 @@ static bool set_accepting(struct task *t, bool accepting)
 
 /*
  * Updates the status and sends it to the managers. The state never moves backwards, so a task that
- * is being restarted stays RUNNING. Its `restarting` flag shows the restart.
+ * is being restarted stays RUNNING, with `status.restarting` set.
  */
 static void report_state(struct task *t, Pb__TaskState state, const char *message)
 {
@@ -117,9 +117,9 @@ bool task_check_for_stall(struct task *t)
 						      : NULL;
 	sw_autofree char *reason = NULL;
 
-	t->n_checks_in_step = t->step == t->last_checked_step ? t->n_checks_in_step + 1 : 0;
+	t->n_stall_checks = t->step == t->last_checked_step ? t->n_stall_checks + 1 : 0;
 	t->last_checked_step = t->step;
-	if (t->n_checks_in_step >= STALL_CHECKS_BEFORE_REPORT &&
+	if (t->n_stall_checks >= STALL_CHECKS_BEFORE_REPORT &&
 	    task_state_info(t->status.state)->live)
 		reason = format_wait_reason(t->step, activity, t->status.message);
 	/*
@@ -131,7 +131,7 @@ bool task_check_for_stall(struct task *t)
 		tasks_release_permit(t->tasks, t);
 	if (reason != NULL)
 		report_state(t, t->status.state, reason);
-	return t->step == STEP_ENDED && t->cleanup_attempts > 0;
+	return t->step == STEP_ENDED && t->n_failed_cleanups > 0;
 }
 
 bool task_should_stop(const struct task *t)
@@ -454,8 +454,9 @@ static void begin_container_creation(struct task *t)
 static const char health_wait_message[] = "waiting for its health check";
 
 /*
- * The reported state of a service's task does not change until a probe succeeds. A new task stays
- * STARTING. A task that was RUNNING before a restart stays RUNNING, with `restarting` set.
+ * Starts the probes. If the task belongs to a service, its reported state does not change until a
+ * probe succeeds: a new task stays STARTING, and a task that was RUNNING before a restart stays
+ * RUNNING, with `restarting` set.
  */
 static void begin_health_checks(struct task *t)
 {
@@ -735,7 +736,7 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 	 * Return to STEP_ENDED, so that task_check_for_stall triggers another attempt.
 	 */
 	if (err != NULL && !tasks_is_removing_all(t->tasks) &&
-	    ++t->cleanup_attempts < CLEANUP_ATTEMPTS_MAX) {
+	    ++t->n_failed_cleanups < CLEANUP_ATTEMPTS_MAX) {
 		t->step = STEP_ENDED;
 		return;
 	}

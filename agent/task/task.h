@@ -39,7 +39,7 @@ struct task {
 	Pb__TaskStatus status;  /* status.message is freed with the task */
 	enum task_step step;
 	enum task_step last_checked_step; /* the step that task_check_for_stall last saw */
-	unsigned n_checks_in_step;        /* consecutive checks that found it in that step */
+	unsigned n_stall_checks;          /* consecutive checks that saw that step */
 	struct rt_container *container;
 	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
 	char *netns;
@@ -59,7 +59,7 @@ struct task {
 	uint64_t up_since_ms, restart_at_ms;
 	struct stop_delay stop_delay;
 	struct start_permit permit;    /* its permit to create a container (start_limiter.h) */
-	uint32_t cleanup_attempts;     /* failed attempts to remove its container */
+	uint32_t n_failed_cleanups;    /* failed attempts to remove its container */
 	uint32_t consecutive_restarts; /* restarts without a stable run in between */
 	struct health health;
 	const struct rt_health_config *health_check; /* NULL unless the container is being probed */
@@ -209,7 +209,7 @@ void tasks_rearm_timer(struct tasks *tasks);
 /**
  * Whether another task with the same slot (replica number) is still being stopped here. If so,
  * t->awaits_slot is set, and task_advance will be called when the other task has ended. The two
- * must not run together, because they share the slot's volumes.
+ * tasks must not run together, because they share the slot's volumes.
  */
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
 /** Wakes the tasks that are waiting for the slot of `t`. Call this when `t` has ended. */

@@ -17,7 +17,7 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-/* One timer callback handles at most this many tasks, because each may take milliseconds. */
+/* Restarting or stopping a task can take milliseconds, so a timer callback handles only a few. */
 enum { DUE_BATCH_MAX = 16 };
 
 /*
@@ -35,8 +35,8 @@ struct tasks {
 	struct ordered_map registries;      /* registry ID -> Pb__Registry, with its credentials */
 	struct ordered_map secrets;         /* secret ID -> Pb__Secret */
 	struct ordered_map configs;         /* config ID -> Pb__Config */
-	struct ordered_map networks;        /* set of IDs of the networks known to this node */
-	struct ordered_map network_specs;   /* network ID -> Pb__Network */
+	struct ordered_map network_ids;     /* set of IDs of the networks known to this node */
+	struct ordered_map networks;        /* network ID -> Pb__Network */
 	struct sw_timer due_timer;          /* fires at the earliest next_due_ms of any task */
 	struct sw_timer stall_timer;        /* checks for tasks that are stuck in a step */
 	struct probes *probes;
@@ -254,7 +254,7 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 		t->netns = netns != NULL ? sw_strdup(netns) : NULL;
 		for (size_t i = 0; i < t->assignment->task->n_networks; i++)
 			ordered_map_set(
-				&tasks->networks,
+				&tasks->network_ids,
 				ordered_map_id_key(t->assignment->task->networks[i]->network_id),
 				tasks);
 		free((void *)sandbox.ports);
@@ -323,8 +323,8 @@ static void cache_objects(struct tasks *tasks, const Pb__Assignments *m)
 
 static void forget_network(struct tasks *tasks, uint64_t network_id)
 {
-	ordered_map_remove(&tasks->networks, ordered_map_id_key(network_id));
-	msg_free(ordered_map_remove(&tasks->network_specs, ordered_map_id_key(network_id)));
+	ordered_map_remove(&tasks->network_ids, ordered_map_id_key(network_id));
+	msg_free(ordered_map_remove(&tasks->networks, ordered_map_id_key(network_id)));
 	if (*tasks->env.net != NULL)
 		net_forget_network(*tasks->env.net, network_id);
 }
@@ -335,8 +335,8 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 		const Pb__NetworkView *view = m->networks[i];
 
 		if (view->network != NULL && view->network->spec != NULL)
-			cache_object(&tasks->network_specs, view->network_id, &view->network->base);
-		ordered_map_set(&tasks->networks, ordered_map_id_key(view->network_id), tasks);
+			cache_object(&tasks->networks, view->network_id, &view->network->base);
+		ordered_map_set(&tasks->network_ids, ordered_map_id_key(view->network_id), tasks);
 		if (*tasks->env.net != NULL)
 			net_apply_view(*tasks->env.net, view);
 	}
@@ -360,7 +360,7 @@ static void drop_unused_networks(struct tasks *tasks)
 				ordered_map_id_key(t->assignment->task->networks[i]->network_id),
 				tasks);
 	ordered_map_set(&used, ordered_map_id_key(PB__NETWORK_ID__NETWORK_INGRESS), tasks);
-	it = ordered_map_begin(&tasks->networks);
+	it = ordered_map_begin(&tasks->network_ids);
 	while (ordered_map_next(&it) != NULL)
 		if (!ordered_map_has(&used, it.key))
 			ordered_map_set(&unused, it.key, tasks);
@@ -396,7 +396,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	if (t->revision == NULL)
 		t->revision = msg_clone_of(Pb__Revision, revision);
 	/*
-	 * Save the request to stop. That way, even if the agent crashes, the task is not started
+	 * Record that the task must stop. Then, even if the agent crashes, the task is not started
 	 * again, and its replacement still waits for it to stop.
 	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
@@ -584,7 +584,7 @@ const Pb__Config *tasks_find_config(const struct tasks *tasks, uint64_t id)
 
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id)
 {
-	const Pb__Network *n = ordered_map_get(&tasks->network_specs, ordered_map_id_key(id));
+	const Pb__Network *n = ordered_map_get(&tasks->networks, ordered_map_id_key(id));
 
 	return n != NULL && n->spec->internal;
 }
@@ -599,7 +599,7 @@ static void *first_value_after_id(const struct ordered_map *map, uint64_t id)
 
 const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_id)
 {
-	return first_value_after_id(&tasks->network_specs, after_id);
+	return first_value_after_id(&tasks->networks, after_id);
 }
 
 struct task *tasks_next_task(const struct tasks *tasks, uint64_t after_id)

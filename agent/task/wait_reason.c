@@ -1,5 +1,5 @@
 /*
- * Explains why a task is stuck in one step of its life cycle. Tasks are checked every second. If a
+ * Explains why a task is stuck in one step of its lifecycle. Tasks are checked every second. If a
  * task has not advanced for several checks, it reports what it is waiting for, and the message
  * appears in `service ps`.
  */

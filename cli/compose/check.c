@@ -88,7 +88,7 @@ static struct yaml_node *check_text_list(struct schema_checker *c, struct yaml_n
 					 const struct compose_path *path)
 {
 	struct yaml_node *list = n;
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	if (n->kind == YAML_SCALAR && !yaml_is_null(n)) {
 		list = yaml_new(c->pool, YAML_SEQ, n);
@@ -102,9 +102,9 @@ static struct yaml_node *check_text_list(struct schema_checker *c, struct yaml_n
 		struct yaml_node *item = check_scalar(c, TYPE_TEXT, list->items[i], &child_path);
 
 		if (item)
-			list->items[kept++] = item;
+			list->items[n_kept++] = item;
 	}
-	list->n_children = kept;
+	list->n_children = n_kept;
 	return list;
 }
 
@@ -191,7 +191,7 @@ static struct yaml_node *check_pairs(struct schema_checker *c, const struct sche
 				     struct yaml_node *n, const struct compose_path *path)
 {
 	struct yaml_node *map = n;
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	if (n->kind == YAML_SEQ) {
 		map = yaml_new(c->pool, YAML_MAP, n);
@@ -215,9 +215,9 @@ static struct yaml_node *check_pairs(struct schema_checker *c, const struct sche
 			continue;
 		if (yaml_is_null(map->pairs[i].value) && !missing_value_stays_null(k))
 			set_text(c, map->pairs[i].value, "");
-		map->pairs[kept++] = map->pairs[i];
+		map->pairs[n_kept++] = map->pairs[i];
 	}
-	map->n_children = kept;
+	map->n_children = n_kept;
 	return map;
 }
 
@@ -235,7 +235,7 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 					     struct yaml_node *n, const struct compose_path *path)
 {
 	bool requires_definition = sw_streq(k->name, "services");
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	if (n->kind != YAML_MAP)
 		return report_wrong_type(c, n, path, schema_describe_type(TYPE_NAMED_OBJECTS));
@@ -256,7 +256,7 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 			pair->value = empty;
 		}
 		if (pair->value->has_reset_tag) {
-			n->pairs[kept++] = *pair;
+			n->pairs[n_kept++] = *pair;
 			continue;
 		}
 		if (pair->value->kind != YAML_MAP) {
@@ -266,17 +266,17 @@ static struct yaml_node *check_named_objects(struct schema_checker *c, const str
 			continue;
 		}
 		check_mapping(c, k->subsection, pair->value, &child_path);
-		n->pairs[kept++] = *pair;
+		n->pairs[n_kept++] = *pair;
 	}
-	n->had_errors |= kept < n->n_children;
-	n->n_children = kept;
+	n->had_errors |= n_kept < n->n_children;
+	n->n_children = n_kept;
 	return n;
 }
 
 static struct yaml_node *check_object_list(struct schema_checker *c, const struct schema_key *k,
 					   struct yaml_node *n, const struct compose_path *path)
 {
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	if (n->kind != YAML_SEQ)
 		return report_wrong_type(c, n, path, schema_describe_type(TYPE_OBJECT_LIST));
@@ -288,9 +288,9 @@ static struct yaml_node *check_object_list(struct schema_checker *c, const struc
 			continue;
 		}
 		check_mapping(c, k->subsection, n->items[i], &child_path);
-		n->items[kept++] = n->items[i];
+		n->items[n_kept++] = n->items[i];
 	}
-	n->n_children = kept;
+	n->n_children = n_kept;
 	return n;
 }
 
@@ -389,17 +389,17 @@ static bool check_entry(struct schema_checker *c, const struct schema_section *s
 static void check_mapping(struct schema_checker *c, const struct schema_section *section,
 			  struct yaml_node *map, const struct compose_path *path)
 {
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	for (size_t i = 0; i < map->n_children; i++) {
 		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
 		if (check_entry(c, section, &map->pairs[i], map->from_short_form, &child_path))
-			map->pairs[kept++] = map->pairs[i];
+			map->pairs[n_kept++] = map->pairs[i];
 		else
 			map->had_errors = true;
 	}
-	map->n_children = kept;
+	map->n_children = n_kept;
 	for (size_t i = 0; i < section->n_keys && !map->had_errors; i++)
 		if (section->keys[i].required && yaml_get(map, section->keys[i].name) == NULL)
 			diag_report(c->diag, DIAG_ERROR, map, path, "%s is required",

@@ -89,7 +89,7 @@ static struct yaml_node *render_bytes(struct compose_loader *l, const char *sect
 	return sw_streq(section, "tmpfs") ? unquoted_node(l, text, n) : n;
 }
 
-/* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
+/* Compose prints a build context as an absolute path; `docker stack config` keeps it as written. */
 static struct yaml_node *render_build_context(struct compose_loader *l, struct yaml_node *n)
 {
 	sw_autofree char *absolute_path =

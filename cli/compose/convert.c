@@ -1,4 +1,4 @@
-/* Converts a stack file's YAML tree to a StackSpec, and provides helpers for reading its values. */
+/* Converts a stack file's YAML tree to a StackSpec, and has helpers for reading YAML values. */
 #include "cli/compose/convert.h"
 
 #include "base/mem.h"
@@ -184,7 +184,8 @@ Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
 	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n_children; i++)
 		convert_service(&c, services->pairs[i].key->text, services->pairs[i].value);
 	/*
-	 * Compose turns `container_name` and `links` into aliases; `docker stack deploy` doesn't.
+	 * Compose turns `container_name` and `links` into network aliases; `docker stack deploy`
+	 * doesn't.
 	 */
 	if (!l->uses_stack_deploy_rules)
 		convert_aliases(&c);

@@ -85,7 +85,7 @@ void convert_mounts(struct converter *c, Pb__ContainerSpec *out, const struct ya
 		    const struct compose_path *path);
 void convert_deploy_section(struct converter *c, Pb__ServiceSpec *out,
 			    const struct yaml_node *service, const struct compose_path *path);
-/** Converts the top-level networks, volumes, secrets and configs. Call it after the services. */
+/** Converts the top-level networks, volumes, secrets and configs. Convert the services first. */
 void convert_top_level_objects(struct converter *c);
 /**
  * These functions warn about values that have no effect, and report errors for unsupported ones.

@@ -129,7 +129,7 @@ static void convert_healthcheck(struct converter *c, Pb__ContainerSpec *out,
  */
 static void convert_file_refs(struct converter *c, const struct yaml_node *service,
 			      const char *kind, const char *target_prefix, Pb__FileRef ***out,
-			      size_t *n, const struct compose_path *path)
+			      size_t *n_out, const struct compose_path *path)
 {
 	const struct yaml_node *list = yaml_get(service, kind),
 			       *definitions = yaml_get(c->root, kind);
@@ -142,13 +142,13 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 		const char *source = yaml_get_text(ref, "source"),
 			   *target = yaml_get_text(ref, "target");
 		const char *uid = yaml_get_text(ref, "uid"), *gid = yaml_get_text(ref, "gid");
-		sw_autofree char *name = NULL, *default_target = NULL;
+		sw_autofree char *full_name = NULL, *default_target = NULL;
 		struct compose_path item_path = {&key_path, NULL, i};
 		Pb__FileRef *file;
 
 		definition = source ? yaml_get(definitions, source) : NULL;
 		if (definition == NULL) {
-			/* Do not report this if an earlier error may have caused it. */
+			/* Stay silent if an earlier error may explain the missing definition. */
 			if (!ref->had_errors && (definitions == NULL || !definitions->had_errors))
 				converter_report_error(c, ref, &item_path, NULL,
 						       "undefined %.*s \"%.60s\"; "
@@ -159,16 +159,16 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 		}
 		sw_strmap_set(used_names, source,
 			      (void *)c /* dummy value: the map is used as a set */);
-		name = object_full_name(c, definition, source);
+		full_name = object_full_name(c, definition, source);
 		default_target = sw_asprintf("%s%s", target_prefix, source);
 		file = NEW_MESSAGE(Pb__FileRef, PB__FILE_REF__INIT);
-		msg_set_str(&file->name, name);
+		msg_set_str(&file->name, full_name);
 		msg_set_str(&file->target, target && *target ? target : default_target);
 		msg_set_str(&file->uid, uid && *uid ? uid : "0");
 		msg_set_str(&file->gid, gid && *gid ? gid : "0");
 		file->mode = (uint32_t)convert_uint(c, ref, "mode", 0444 /* default */, 07777,
 						    &item_path);
-		msg_add(out, n, file);
+		msg_add(out, n_out, file);
 	}
 }
 

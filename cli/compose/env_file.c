@@ -43,19 +43,19 @@ static bool has_space(const char *s)
 
 static int parse_raw_line(struct env_reader *r, char *line, struct sw_error *err)
 {
-	char *eq;
+	char *equals_sign;
 	const char *value;
 
 	while (isspace((unsigned char)*line))
 		line++;
 	if (*line == 0 || *line == '#')
 		return 0;
-	eq = strchr(line, '=');
-	if (eq)
-		*eq = 0;
+	equals_sign = strchr(line, '=');
+	if (equals_sign)
+		*equals_sign = 0;
 	if (*line == 0 || has_space(line))
 		return sw_fail(err, SW_EINVAL, "\"%.60s\" is not a variable name", line);
-	value = eq ? eq + 1 : scope_get_var(r->scope, line);
+	value = equals_sign ? equals_sign + 1 : scope_get_var(r->scope, line);
 	if (value)
 		free(sw_strmap_set(&r->file_variables, line, sw_strdup(value)));
 	return 0;
@@ -90,7 +90,8 @@ static int parse_raw(struct env_reader *r, char *text, struct dotenv_position *e
 static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 			  const struct compose_path *path)
 {
-	const char *file = yaml_get_text(item, "path"), *required = yaml_get_text(item, "required");
+	const char *file = yaml_get_text(item, "path"),
+		   *required_text = yaml_get_text(item, "required");
 	const char *format = yaml_get_text(item, "format");
 	const struct interpolate_env env = {.getenv = env_lookup, .arg = r};
 	sw_autofree char *absolute_path = NULL, *text = NULL;
@@ -104,7 +105,7 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	r->scope = scope_of_yaml_node(r->loader, item);
 	absolute_path = scope_resolve_path(r->scope, file);
 	rc = loader_read_file(r->loader, absolute_path, ENV_FILE_BYTES_MAX, &text, &len, &err);
-	if (rc == SW_ENOTFOUND && required && sw_streq(required, "false"))
+	if (rc == SW_ENOTFOUND && required_text && sw_streq(required_text, "false"))
 		return;
 	if (rc == 0)
 		rc = r->loader->uses_stack_deploy_rules || (format && sw_streq(format, "raw"))
@@ -161,7 +162,7 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 		sw_strmap_set(&all_variables, environment->pairs[i].key->text,
 			      resolve_value(&r, &environment->pairs[i]));
 	for (size_t i = 0; i < all_variables.n_entries; i++)
-		n_values += yaml_node_weight(all_variables.entries[i].value);
+		n_values += yaml_node_value_count(all_variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->has_override_tag =
 		environment_is_reset || (environment && environment->has_override_tag);

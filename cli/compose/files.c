@@ -3,7 +3,7 @@
 #include "base/str.h"
 #include "cli/compose/load.h"
 
-enum { SEARCH_DEPTH_MAX = 64 }; /* counts the current folder and its ancestors */
+enum { SEARCH_DEPTH_MAX = 64 }; /* folders to search, including the current one */
 
 static const char *const default_names[] = {"compose.yaml", "compose.yml", "docker-compose.yml",
 					    "docker-compose.yaml", NULL};

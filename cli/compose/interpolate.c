@@ -21,11 +21,11 @@ struct interpolation {
 static int expand_string(struct interpolation *state, const char **cursor, bool inside_braces,
 			 struct sw_buf *out, struct sw_error *err);
 
-static int fail_invalid_syntax(const char *start, struct sw_error *err)
+static int fail_invalid_syntax(const char *dollar_sign, struct sw_error *err)
 {
 	return sw_fail(err, SW_EINVAL,
 		       "invalid interpolation at \"%.60s\"; write $$ for a literal dollar sign",
-		       start);
+		       dollar_sign);
 }
 
 static size_t name_length(const char *s)
@@ -58,9 +58,9 @@ static void record_unset(struct interpolation *state, const char *name, size_t n
  * Parses the operator and the word that follow "${NAME", and appends either the variable's value or
  * the word.
  */
-static int expand_operator(struct interpolation *state, const char *start, const char **cursor,
-			   const char *name, size_t name_len, struct sw_buf *out,
-			   struct sw_error *err)
+static int expand_operator(struct interpolation *state, const char *dollar_sign,
+			   const char **cursor, const char *name, size_t name_len,
+			   struct sw_buf *out, struct sw_error *err)
 {
 	const char *value = lookup_variable(state, name, name_len);
 	bool has_colon = **cursor == ':';
@@ -71,13 +71,13 @@ static int expand_operator(struct interpolation *state, const char *start, const
 	int rc;
 
 	if (op == 0 || strchr("-?+", op) == NULL)
-		return fail_invalid_syntax(start, err);
+		return fail_invalid_syntax(dollar_sign, err);
 	*cursor += has_colon + 1;
 	state->in_unused_word = was_in_unused_word || (op == '+' ? !is_set : is_set);
 	rc = expand_string(state, cursor, true /* inside_braces */, &word, err);
 	state->in_unused_word = was_in_unused_word;
 	if (rc == 0 && **cursor != '}')
-		rc = fail_invalid_syntax(start, err);
+		rc = fail_invalid_syntax(dollar_sign, err);
 	if (rc == 0 && op == '?' && !is_set && !state->in_unused_word)
 		rc = sw_fail(err, SW_EINVAL, "required variable %.*s is missing a value%s%s",
 			     (int)name_len, name, word.len ? ": " : "", sw_buf_str(&word));
@@ -92,14 +92,14 @@ static int expand_operator(struct interpolation *state, const char *start, const
 static int expand_variable(struct interpolation *state, const char **cursor, struct sw_buf *out,
 			   struct sw_error *err)
 {
-	const char *start = *cursor, *name, *value;
+	const char *dollar_sign = *cursor, *name, *value;
 	bool has_brace = (*cursor)[1] == '{';
 	size_t name_len;
 
 	name = *cursor + 1 + has_brace;
 	name_len = name_length(name);
 	if (name_len == 0)
-		return fail_invalid_syntax(start, err);
+		return fail_invalid_syntax(dollar_sign, err);
 	*cursor = name + name_len;
 	if (!has_brace || **cursor == '}') {
 		value = lookup_variable(state, name, name_len);
@@ -112,7 +112,7 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 	if (++state->depth > NESTING_MAX)
 		return sw_fail(err, SW_EINVAL, "variables are nested more than %d levels deep",
 			       NESTING_MAX);
-	int rc = expand_operator(state, start, cursor, name, name_len, out, err);
+	int rc = expand_operator(state, dollar_sign, cursor, name, name_len, out, err);
 
 	state->depth--;
 	if (rc == 0)

@@ -8,7 +8,7 @@
 
 static const struct {
 	const char *key;
-	const char *kind; /* a manager's messages about such an object begin with this word */
+	const char *kind; /* the first word of a manager's errors about such an object */
 } sections[] = {
 	{"services", "service"}, {"networks", "network"}, {"volumes", "volume"},
 	{"secrets", "secret"},   {"configs", "config"},

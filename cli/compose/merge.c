@@ -221,16 +221,16 @@ static struct yaml_node *replace_items_and_sort(struct yaml_pool *pool,
 {
 	struct yaml_node *result = shallow_copy(pool, base);
 	/* identity -> address of the item in base->items */
-	struct sw_strmap item_by_identity = {0};
+	struct sw_strmap slot_by_identity = {0};
 
 	for (size_t i = base->n_children; i-- > 0;) {
 		sw_autofree char *identity = policy->identity(result->items[i]);
 
-		sw_strmap_set(&item_by_identity, identity, &base->items[i]);
+		sw_strmap_set(&slot_by_identity, identity, &base->items[i]);
 	}
 	for (size_t i = 0; i < override->n_children; i++) {
 		sw_autofree char *identity = policy->identity(override->items[i]);
-		struct yaml_node **slot = sw_strmap_get(&item_by_identity, identity);
+		struct yaml_node **slot = sw_strmap_get(&slot_by_identity, identity);
 
 		if (slot)
 			result->items[slot - base->items] = override->items[i];
@@ -239,7 +239,7 @@ static struct yaml_node *replace_items_and_sort(struct yaml_pool *pool,
 	}
 	if (result->n_children > 1)
 		qsort(result->items, result->n_children, sizeof *result->items, policy->compare);
-	sw_strmap_fini(&item_by_identity, NULL);
+	sw_strmap_fini(&slot_by_identity, NULL);
 	return result;
 }
 
@@ -283,8 +283,8 @@ static struct yaml_node *merge_maps(struct compose_loader *l, const struct compo
 
 		old = yaml_get_pair(result, pair->key->text);
 		/*
-		 * A value tagged !reset is kept until merge_finalize, so that it can also reset the
-		 * values from earlier files.
+		 * A value tagged !reset stays in the tree until merge_finalize, because the result
+		 * may later be merged over another file or service.
 		 */
 		if (old && (pair->value->has_reset_tag || old->value->has_reset_tag))
 			old->value = pair->value;
@@ -335,8 +335,9 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
 
 /*
  * A null does not replace a list or a mapping, because it is often accidental: for example,
- * `deploy:` is null if all of its contents are commented out. The schema check turns some
- * nulls, such as a network with no settings, into empty mappings, which still count as nulls.
+ * `deploy:` is null if all of its contents are commented out. The schema check replaces some nulls
+ * with empty mappings, for example for a network with no settings. This function treats those
+ * mappings as nulls too.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {
@@ -395,16 +396,16 @@ static void deduplicate(struct compose_loader *l, const struct compose_path *pat
 			struct yaml_node *list, const struct merge_policy *policy)
 {
 	/* identity -> address of the item in list->items */
-	struct sw_strmap item_by_identity = {0};
+	struct sw_strmap slot_by_identity = {0};
 	size_t n_kept = 0;
 
 	for (size_t i = 0; i < list->n_children; i++) {
 		struct yaml_node *item = list->items[i], **slot;
 		sw_autofree char *identity = policy->identity(item);
 
-		slot = sw_strmap_get(&item_by_identity, identity);
+		slot = sw_strmap_get(&slot_by_identity, identity);
 		if (slot == NULL) {
-			sw_strmap_set(&item_by_identity, identity, &list->items[n_kept]);
+			sw_strmap_set(&slot_by_identity, identity, &list->items[n_kept]);
 			list->items[n_kept++] = item;
 		} else {
 			*slot = policy->strategy == MERGE_COMBINE_ITEMS
@@ -413,7 +414,7 @@ static void deduplicate(struct compose_loader *l, const struct compose_path *pat
 		}
 	}
 	list->n_children = n_kept;
-	sw_strmap_fini(&item_by_identity, NULL);
+	sw_strmap_fini(&slot_by_identity, NULL);
 }
 
 static void finalize_value(struct compose_loader *l, const struct compose_path *path,

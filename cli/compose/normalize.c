@@ -87,11 +87,11 @@ static void append_ports(struct schema_checker *c, struct yaml_node *list, const
 {
 	struct sw_error err = {0};
 	Pb__PortConfig **ports = NULL;
-	size_t n = 0;
+	size_t n_ports = 0;
 
-	if (spec_parse_short_ports(text, &ports, &n, &err))
+	if (spec_parse_short_ports(text, &ports, &n_ports, &err))
 		diag_report(c->diag, DIAG_ERROR, item, path, "%s", err.msg);
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_ports; i++) {
 		struct yaml_node *port;
 
 		if (item->kind == YAML_MAP) { /* long form: copy it for each port */
@@ -213,7 +213,7 @@ struct yaml_node *normalize_volumes(struct schema_checker *c, struct yaml_node *
 
 /* ---- lists whose items may be abbreviated to one value ---- */
 
-/* Replaces each scalar in the list `n` with a mapping that holds it under `key`. */
+/* Replaces each scalar in the list `n` with the mapping {key: scalar}. */
 static struct yaml_node *wrap_items(struct schema_checker *c, struct yaml_node *n,
 				    const struct compose_path *path, const char *key)
 {

@@ -62,8 +62,8 @@ struct schema_key {
 	bool nullable;
 	/*
 	 * If set, a SCHEMA_IGNORED key is ignored only in files that declare version 3.x, which
-	 * follow the rules of `docker stack deploy`. Other files follow Compose's rules: there, the
-	 * key takes effect and causes no warning.
+	 * follow the rules of `docker stack deploy`. Other files follow Compose's rules, under
+	 * which the key takes effect and causes no warning.
 	 */
 	bool ignored_only_by_stack_deploy;
 };

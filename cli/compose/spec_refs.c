@@ -119,9 +119,9 @@ int spec_parse_network(const char *s, Pb__NetworkAttachment **ret, struct sw_err
 
 int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 {
-	static const char *const names[] = {"core",    "cpu",      "data",   "fsize",      "locks",
-					    "memlock", "msgqueue", "nice",   "nofile",     "nproc",
-					    "rss",     "rtprio",   "rttime", "sigpending", "stack"};
+	static const char *const known_names[] = {
+		"core",   "cpu",   "data", "fsize",  "locks",  "memlock",    "msgqueue", "nice",
+		"nofile", "nproc", "rss",  "rtprio", "rttime", "sigpending", "stack"};
 	Pb__Ulimit empty = PB__ULIMIT__INIT, *u;
 	sw_autofree char *name = sw_strdup(s);
 	char *soft_text = strchr(name, '='), *hard_text;
@@ -132,8 +132,8 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "invalid ulimit \"%s\": expected name=soft[:hard]",
 			       s);
 	*soft_text++ = 0;
-	for (size_t i = 0; i < SW_COUNT(names); i++)
-		is_known_name |= sw_streq(names[i], name);
+	for (size_t i = 0; i < SW_COUNT(known_names); i++)
+		is_known_name |= sw_streq(known_names[i], name);
 	if (!is_known_name)
 		return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", name);
 	hard_text = strchr(soft_text, ':');
@@ -166,11 +166,12 @@ int spec_parse_device(const char *s, Pb__Device **ret, struct sw_error *err)
 {
 	Pb__Device empty = PB__DEVICE__INIT, *d;
 	char **parts = sw_strv_split(s, ':');
-	size_t n = sw_strv_len(parts);
-	const char *permissions = n == 3 ? parts[2] : "rwm", *target = n > 1 ? parts[1] : parts[0];
-	bool valid = n <= 3 && *parts[0] == '/';
+	size_t n_parts = sw_strv_len(parts);
+	const char *permissions = n_parts == 3 ? parts[2] : "rwm",
+		   *target = n_parts > 1 ? parts[1] : parts[0];
+	bool valid = n_parts <= 3 && *parts[0] == '/';
 
-	if (n == 2 && is_permission_string(parts[1])) {
+	if (n_parts == 2 && is_permission_string(parts[1])) {
 		permissions = parts[1];
 		target = parts[0];
 	}

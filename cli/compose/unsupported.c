@@ -130,17 +130,18 @@ bool spec_supports_log_option(const char *option)
 static void check_logging(struct converter *c, const struct yaml_node *service,
 			  const struct compose_path *path)
 {
-	const struct yaml_node *log = yaml_get(service, "logging");
-	const char *driver = yaml_get_text(log, "driver");
+	const struct yaml_node *logging = yaml_get(service, "logging");
+	const char *driver = yaml_get_text(logging, "driver");
 	struct compose_path key_path = {path, "logging", 0}, driver_path = {&key_path, "driver", 0};
 
 	if (driver && !spec_supports_log_driver(driver))
-		diag_report(c->loader->diag, DIAG_WARNING, yaml_get(log, "driver"), &driver_path,
+		diag_report(c->loader->diag, DIAG_WARNING, yaml_get(logging, "driver"),
+			    &driver_path,
 			    "\"%.60s\" has no effect: "
 			    "logs stay on the node; read them with \"swarmctl service logs\"",
 			    driver);
 	else
-		warn_unsupported_options(c, log, "options", supported_log_options,
+		warn_unsupported_options(c, logging, "options", supported_log_options,
 					 SW_COUNT(supported_log_options),
 					 "only max-size and max-file are supported", &key_path);
 }

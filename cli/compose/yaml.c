@@ -166,12 +166,12 @@ void yaml_remove(struct yaml_node *map, const char *key)
 
 bool yaml_is_null(const struct yaml_node *n)
 {
-	static const char *const words[] = {"", "~", "null", "Null", "NULL"};
+	static const char *const null_spellings[] = {"", "~", "null", "Null", "NULL"};
 
 	if (n->kind != YAML_SCALAR || n->quoted)
 		return false;
-	for (size_t i = 0; i < SW_COUNT(words); i++)
-		if (sw_streq(n->text, words[i]))
+	for (size_t i = 0; i < SW_COUNT(null_spellings); i++)
+		if (sw_streq(n->text, null_spellings[i]))
 			return true;
 	return false;
 }
@@ -185,7 +185,7 @@ const char *yaml_kind_name(const struct yaml_node *n)
 	return yaml_is_null(n) ? "nothing" : "a single value";
 }
 
-size_t yaml_node_weight(const struct yaml_node *n)
+size_t yaml_node_value_count(const struct yaml_node *n)
 {
 	return 1 + n->len / 64; /* a long string counts as several values towards YAML_VALUES_MAX */
 }
@@ -251,7 +251,7 @@ static void add_anchor(struct yaml_reader *r, const yaml_char_t *name, struct ya
 }
 
 /* Returns the node that an alias refers to. The latest definition of an anchor wins. */
-static struct yaml_node *find_anchor(struct yaml_reader *r, const yaml_event_t *e)
+static struct yaml_node *resolve_alias(struct yaml_reader *r, const yaml_event_t *e)
 {
 	const char *name = (const char *)e->data.alias.anchor;
 	char message[160];
@@ -418,7 +418,7 @@ static bool handle_event(struct yaml_reader *r, const yaml_event_t *e)
 		end_collection(r, e);
 		return false;
 	case YAML_ALIAS_EVENT:
-		n = find_anchor(r, e);
+		n = resolve_alias(r, e);
 		if (n)
 			attach_node(r, n, e);
 		return false;

@@ -10,7 +10,7 @@ struct dashboard {
 	struct dashboard_config config;
 	char access_key[2 * ACCESS_KEY_BYTES + 1]; /* in hex; the page must send it */
 	unsigned n_load_jobs;     /* stack files being loaded, each on its own thread */
-	uint64_t next_warning_ms; /* no warning about a wrong key until this uv_now() */
+	uint64_t next_warning_ms; /* earliest time (uv_now) to warn again about a wrong key */
 };
 
 /** Takes over a request that was upgraded to a WebSocket. */

@@ -90,7 +90,7 @@ static void session_send(struct browser_session *s, json_int_t id, const char *f
 	websocket_send(s->socket, text);
 }
 
-/* Ends a call. If `owned_message` is not NULL, it is first sent to the page and freed. */
+/* Sends a last message to the page, unless `owned_message` is NULL, and then ends the call. */
 static void session_end_call(struct browser_session *s, json_int_t id, json_t *owned_message,
 			     const struct sw_error *status)
 {

@@ -54,15 +54,15 @@ static const char *get_uploaded_variable(void *arg, const char *name)
  */
 static char *relative_to_upload_dir(const char *path)
 {
-	struct sw_buf name = SW_BUF_INIT(PATH_MAX);
+	struct sw_buf relative_path = SW_BUF_INIT(PATH_MAX);
 	size_t common_len = strlen(UPLOAD_DIR "/");
 
 	if (sw_skip_prefix(path, UPLOAD_ROOT "/") == NULL)
 		return sw_strdup(path);
 	for (; strncmp(path, UPLOAD_DIR "/", common_len) != 0; common_len -= strlen("-/"))
-		sw_buf_add_str(&name, "../");
-	sw_buf_add_str(&name, path + common_len);
-	return sw_buf_take(&name);
+		sw_buf_add_str(&relative_path, "../");
+	sw_buf_add_str(&relative_path, path + common_len);
+	return sw_buf_take(&relative_path);
 }
 
 static int read_uploaded_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,

@@ -93,10 +93,10 @@ void archive_get(struct request *r)
 
 	if (path_stat == NULL)
 		return;
-	sw_autofree char *text = json_dumps(path_stat, JSON_COMPACT),
-			 *header = sw_base64(text, strlen(text));
+	sw_autofree char *stat_json = json_dumps(path_stat, JSON_COMPACT),
+			 *stat_base64 = sw_base64(stat_json, strlen(stat_json));
 
-	http_add_header(r->http, "X-Docker-Container-Path-Stat", header);
+	http_add_header(r->http, "X-Docker-Container-Path-Stat", stat_base64);
 	if (sw_streq(http_method(r->http), "HEAD"))
 		reply_empty(r, 200);
 	else

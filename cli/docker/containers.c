@@ -21,12 +21,12 @@
 static const Pb__ContainersReply *await_containers(struct request *r, const char *ref,
 						   uint64_t after_task_id)
 {
-	Pb__ContainersRequest message = PB__CONTAINERS_REQUEST__INIT;
+	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 
-	message.ref = (char *)ref;
-	message.after_id = after_task_id;
-	if ((page = await_rpc(r, METHOD_Containers, &message)) != NULL)
+	req.ref = (char *)ref;
+	req.after_id = after_task_id;
+	if ((page = await_rpc(r, METHOD_Containers, &req)) != NULL)
 		r->json_context.networks =
 			(struct object_list){(ProtobufCMessage **)page->networks, page->n_networks};
 	return page;
@@ -173,13 +173,13 @@ static const json_t *get_container_image(struct request *r, const Pb__Container 
 
 void containers_inspect(struct request *r)
 {
-	sw_autojson json_t *images = json_object();
+	sw_autojson json_t *image_cache = json_object();
 	struct found_container found;
 
 	if (find_container(r, &found))
 		reply_json(r, 200,
 			   docker_container_json(found.info,
-						 get_container_image(r, found.info, images),
+						 get_container_image(r, found.info, image_cache),
 						 &r->json_context));
 }
 
@@ -226,12 +226,12 @@ void containers_list(struct request *r)
 	bool include_stopped = request_bool_param(r, "all") || limit > 0 ||
 			       filters_value(r->filters, "status", 0) != NULL;
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
-	sw_autojson json_t *images = json_object();
+	sw_autojson json_t *image_cache = json_object();
 	json_t *list = json_array();
 
 	/* Fetch all the images first, so that the list is built only on the handler's last run. */
 	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL; i++)
-		get_container_image(r, containers[i], images);
+		get_container_image(r, containers[i], image_cache);
 	for (size_t i = 0; request_can_continue(r) && containers[i] != NULL &&
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {
@@ -239,9 +239,9 @@ void containers_list(struct request *r)
 
 		if (!include_stopped && !container_is_up(containers[i]))
 			continue;
-		summary = docker_container_summary(containers[i],
-						   get_container_image(r, containers[i], images),
-						   sw_wall_ms(), &r->json_context);
+		summary = docker_container_summary(
+			containers[i], get_container_image(r, containers[i], image_cache),
+			sw_wall_ms(), &r->json_context);
 		if (passes_filters(r, containers[i], summary))
 			json_array_append(list, summary);
 	}

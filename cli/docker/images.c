@@ -92,14 +92,14 @@ static json_t *make_image_list_entry(struct request *r, size_t i, const void *ar
 
 void images_list(struct request *r)
 {
-	const Pb__ImageListReply *all = list_local_images(r);
+	const Pb__ImageListReply *listing = list_local_images(r);
 
 	if (*request_param(r, "filter") != 0) /* sent by clients older than API 1.41 */
 		set_json_at_path(
 			r->filters, "reference",
 			json_pack("[o]", sanitized_json_string(request_param(r, "filter"))));
-	if (all != NULL)
-		reply_list(r, all->n_images, make_image_list_entry, all, sizeof *all);
+	if (listing != NULL)
+		reply_list(r, listing->n_images, make_image_list_entry, listing, sizeof *listing);
 }
 
 void images_inspect(struct request *r)
@@ -178,13 +178,13 @@ void images_prune(struct request *r)
 {
 	bool include_tagged = !filters_match_bool(r->filters, "dangling", true);
 	int64_t cutoff_ms = prune_cutoff_ms(r);
-	const Pb__ImageListReply *all = list_local_images(r);
+	const Pb__ImageListReply *listing = list_local_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
 	json_t *report = json_array();
 	uint64_t reclaimed_bytes = 0;
 
-	for (size_t i = 0; request_can_continue(r) && i < all->n_images; i++) {
-		const Pb__ImageSummary *image = all->images[i];
+	for (size_t i = 0; request_can_continue(r) && i < listing->n_images; i++) {
+		const Pb__ImageSummary *image = listing->images[i];
 		sw_autojson json_t *summary = docker_image_summary(image);
 
 		if (image->created_ms < cutoff_ms && passes_request_filters(r, summary) &&

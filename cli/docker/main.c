@@ -16,8 +16,8 @@
 
 enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, MALLOC_TRIM_DELAY_MS = 1000 };
 /*
- * Any connection may stream a log, and the agent serves at most 256 log streams. The read-only
- * socket accepts fewer connections than that, so that its clients can't use up all the streams.
+ * The agent serves at most 256 log streams, and each connection may use one. The read-only socket
+ * accepts fewer connections than that, so that its clients can't use up all the streams.
  */
 enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
 
@@ -148,7 +148,7 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	return 0;
 }
 
-/* Opens a channel to the manager or the agent. RPCs on it wait while that program is restarting. */
+/* Opens a channel to the manager or the agent. While the other end restarts, RPCs wait. */
 static struct rpc_channel *open_channel(struct program *p, const char *socket_name)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s/%s", p->dockerd.run_dir, socket_name);
@@ -193,8 +193,8 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 }
 
 /*
- * Gives up the protection from the OOM killer that this process inherited from the agent. When
- * memory runs out, this process should be killed before any container.
+ * The agent is protected from the OOM killer, and this process inherits that protection. We give it
+ * up, because this process should be killed before any container when memory runs out.
  */
 static void drop_oom_protection(void)
 {

@@ -2,8 +2,8 @@
  * The /networks endpoints. A manager shows all the cluster's networks; a worker shows only the ones
  * in use on that node.
  *
- * An await_* call starts an RPC, and at first returns no result. When the answer arrives, the
- * handler runs again from the top, and the same call then returns the answer (see request.h).
+ * An await_* call starts an RPC and returns without a result. When the answer arrives, the handler
+ * runs again from the top, and the same call then returns the answer (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -16,7 +16,7 @@ static json_t *networks_by_name(struct request *r)
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 	struct object_list list = {0};
-	json_t *all;
+	json_t *networks;
 
 	if (host == NULL)
 		return NULL;
@@ -25,15 +25,15 @@ static json_t *networks_by_name(struct request *r)
 		list = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	else if ((page = await_rpc(r, METHOD_Containers, &req)) != NULL)
 		list = (struct object_list){(ProtobufCMessage **)page->networks, page->n_networks};
-	all = docker_predefined_networks(host->in_cluster);
+	networks = docker_predefined_networks(host->in_cluster);
 	for (size_t i = 0; i < list.n_items; i++) {
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 
 		if (!n->retired) /* a retired network is no longer part of its stack */
-			json_object_set_new(all, n->spec->name,
+			json_object_set_new(networks, n->spec->name,
 					    docker_network_json(n, &r->json_context));
 	}
-	return all;
+	return networks;
 }
 
 /* Only a predefined network, such as "host" or "none", has an ID that equals its name. */
@@ -44,8 +44,8 @@ static bool is_predefined(const json_t *network)
 
 static json_t *find_network(struct request *r)
 {
-	sw_autojson json_t *all = networks_by_name(r);
-	json_t *found = json_object_get(all, r->name_from_url), *network;
+	sw_autojson json_t *networks = networks_by_name(r);
+	json_t *found = json_object_get(networks, r->name_from_url), *network;
 	const char *name;
 	unsigned n_matches = 0;
 
@@ -53,7 +53,7 @@ static json_t *find_network(struct request *r)
 		return NULL;
 	if (found != NULL)
 		return json_incref(found);
-	json_object_foreach (all, name, network) {
+	json_object_foreach (networks, name, network) {
 		if (!is_predefined(network) &&
 		    sw_skip_prefix(json_text_at_path(network, "Id"), r->name_from_url) != NULL &&
 		    n_matches++ == 0)
@@ -70,11 +70,11 @@ static json_t *find_network(struct request *r)
 
 void networks_list(struct request *r)
 {
-	sw_autojson json_t *all = networks_by_name(r);
+	sw_autojson json_t *networks = networks_by_name(r);
 	json_t *list = json_array(), *network;
 	const char *name;
 
-	json_object_foreach (all, name, network) {
+	json_object_foreach (networks, name, network) {
 		if (passes_request_filters(r, network) &&
 		    filters_match(r->filters, "type", FILTER_EQUAL,
 				  is_predefined(network) ? "builtin" : "custom"))
@@ -129,12 +129,12 @@ void networks_remove(struct request *r)
 void networks_prune(struct request *r)
 {
 	int64_t cutoff_ms = prune_cutoff_ms(r);
-	struct object_list all = await_is_manager(r) ? await_list(r, PB__KIND__KIND_NETWORK, 0)
-						     : (struct object_list){0};
+	struct object_list networks = await_is_manager(r) ? await_list(r, PB__KIND__KIND_NETWORK, 0)
+							  : (struct object_list){0};
 	json_t *deleted = json_array();
 
-	for (size_t i = 0; i < all.n_items && request_can_continue(r); i++) {
-		const Pb__Network *n = (const Pb__Network *)all.items[i];
+	for (size_t i = 0; i < networks.n_items && request_can_continue(r); i++) {
+		const Pb__Network *n = (const Pb__Network *)networks.items[i];
 		sw_autojson json_t *network = docker_network_json(n, &r->json_context);
 
 		if (!n->retired && n->created_ms < cutoff_ms &&

@@ -9,8 +9,8 @@
 
 enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
 /*
- * Limits on the number of values for one filter key. Every value is compared with every object, and
- * all other clients have to wait in the meantime.
+ * Limits on the number of values for one filter key. They are needed because every value is
+ * compared with every object, and all other clients wait in the meantime.
  */
 enum { VALUES_PER_KEY_MAX = 2000, PATTERNS_PER_KEY_MAX = 32 };
 
@@ -194,15 +194,17 @@ bool query_parse_time(const char *text, int64_t *ret_ms)
 
 int query_parse_credentials(const json_t *auth_config, char **ret, struct sw_error *err)
 {
-	sw_autofree char *pair = sw_asprintf("%s:%s", json_text_at_path(auth_config, "username"),
-					     json_text_at_path(auth_config, "password"));
+	sw_autofree char *user_and_password =
+		sw_asprintf("%s:%s", json_text_at_path(auth_config, "username"),
+			    json_text_at_path(auth_config, "password"));
 
 	if (is_set_at_path(auth_config, "identitytoken") ||
 	    is_set_at_path(auth_config, "registrytoken"))
 		return sw_fail(err, SW_EUNSUPP,
 			       "identity tokens are not supported: "
 			       "log in with a username and a password or access token");
-	*ret = *pair != ':' ? sw_base64(pair, strlen(pair)) : sw_strdup("");
+	*ret = *user_and_password != ':' ? sw_base64(user_and_password, strlen(user_and_password))
+					 : sw_strdup("");
 	return 0;
 }
 

@@ -27,9 +27,9 @@ struct query_filter {
 };
 
 /**
- * Parses the `filters` parameter, which is either {"key": {"value": true}}, as the Go client sends
- * it, or {"key": ["value"]}. *ret always has the second form. `text` may be NULL. `known_filters`
- * lists the accepted keys, and ends with a zeroed entry.
+ * Parses the `filters` parameter. The Go client sends it as {"key": {"value": true}}; the form
+ * {"key": ["value"]} is also accepted. *ret always has the second form. `text` may be NULL.
+ * `known_filters` lists the accepted keys, and ends with a zeroed entry.
  */
 int filters_parse(const char *text, const struct query_filter *known_filters, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;

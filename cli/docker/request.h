@@ -3,9 +3,9 @@
  *
  * Most handlers need several answers from the agent or the manager, each depending on the previous
  * one. Even so, handlers are written as sequential code. A handler makes each RPC with one of the
- * await_* functions. The first time, the function starts the call and returns NULL, and the handler
- * returns. When the answer arrives, the handler runs again from the top. Each await_* call that
- * has already been answered returns its stored answer, so no RPC is made twice.
+ * await_* functions. When first reached, an await_* call starts its RPC and returns NULL, and the
+ * handler returns. When the answer arrives, the handler runs again from the top. Each await_* call
+ * that has already been answered returns its stored answer, so no RPC is made twice.
  *
  *     const Pb__Node *n = await_object(r, PB__KIND__KIND_NODE, r->name_from_url);
  *
@@ -167,8 +167,8 @@ void request_discard_last_answer(struct request *r);
 /** Discards the last answer, and runs the handler again after `delay_ms`. */
 void request_retry_in(struct request *r, uint64_t delay_ms);
 /**
- * Like request_retry_in, but the delay grows over time. If the request arrived more than two
- * minutes ago, it fails with the message "timed out waiting for <awaited>".
+ * Like request_retry_in, but the delay grows over time. A request that is more than two minutes old
+ * fails with the message "timed out waiting for <awaited>".
  */
 void request_poll_for(struct request *r, const char *awaited);
 

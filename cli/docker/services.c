@@ -230,7 +230,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 		       ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id_format(t->id).text)
 		       : sw_asprintf("%s.%s.%s", s->spec->name, sw_id_format(t->node_id).text,
 				     sw_id_format(t->id).text);
-	/* If only one service is listed, it is already known to match the `service` filter. */
+	/* If `lists` holds only one service, it is known to match the `service` filter. */
 	if (!passes_common_filters(r, s, t->id, name) ||
 	    (lists->services.n_items > 1 &&
 	     !matches_ref_filter(r, "service", s->id, s->spec->name)) ||
@@ -250,14 +250,14 @@ void tasks_list(struct request *r)
 {
 	const Pb__Service *s = NULL;
 	struct object_lists lists = {0};
-	size_t n_refs = 0;
+	size_t n_service_refs = 0;
 
 	for (const char *ref; request_can_continue(r) &&
-			      (ref = filters_value(r->filters, "service", n_refs)) != NULL;
-	     n_refs++)
+			      (ref = filters_value(r->filters, "service", n_service_refs)) != NULL;
+	     n_service_refs++)
 		s = find_service(r, ref);
 	/* If the filter names exactly one service, the manager does the filtering. */
-	uint64_t service_id = n_refs == 1 && s != NULL ? s->id : 0;
+	uint64_t service_id = n_service_refs == 1 && s != NULL ? s->id : 0;
 
 	lists.tasks = await_list(r, PB__KIND__KIND_TASK, service_id);
 	lists.services = await_list(r, PB__KIND__KIND_SERVICE, service_id);

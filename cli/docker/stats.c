@@ -19,7 +19,7 @@ enum { SAMPLE_INTERVAL_MS = 1000, PROC_FILE_BYTES_MAX = 1 << 20 };
 
 struct sample {
 	int64_t wall_ms;
-	uint64_t time_ns, cpu_ns; /* the node's clock, and the CPU time used by the container */
+	uint64_t monotonic_ns, cpu_ns; /* the node's clock; the CPU time used by the container */
 };
 
 /*
@@ -39,8 +39,8 @@ static json_t *cpu_stats(const struct sample *s)
 		json_array_append_new(per_cpu, json_integer((json_int_t)s->cpu_ns / n_cpus));
 	return json_pack("{s{sIso}sIsI}", "cpu_usage", "total_usage", (json_int_t)s->cpu_ns,
 			 "percpu_usage", per_cpu, "system_cpu_usage",
-			 (json_int_t)(s->time_ns * (uint64_t)n_cpus & INT64_MAX), "online_cpus",
-			 n_cpus);
+			 (json_int_t)(s->monotonic_ns * (uint64_t)n_cpus & INT64_MAX),
+			 "online_cpus", n_cpus);
 }
 
 /*

@@ -96,7 +96,7 @@ static void write_path_and_args(json_t *j)
 
 static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 {
-	static const char *const policies[] = {"always", "on-failure", "no", NULL};
+	static const char *const policy_names[] = {"always", "on-failure", "no", NULL};
 	static const Pb__Resources unlimited = PB__RESOURCES__INIT;
 	const Pb__RestartPolicy *restart = spec->standalone != NULL ? spec->restart : NULL;
 
@@ -108,7 +108,7 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 			      : spec->n_networks > 0   ? spec->networks[0]->name
 						       : "bridge");
 	set_json_text_at_path(host_config, "RestartPolicy.Name",
-			      restart != NULL ? docker_enum_name(policies, restart->condition)
+			      restart != NULL ? docker_enum_name(policy_names, restart->condition)
 					      : "no");
 	set_json_at_path(host_config, "RestartPolicy.MaximumRetryCount",
 			 json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
@@ -125,20 +125,21 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 
 static json_t *mounts_json(const Pb__ContainerSpec *spec)
 {
-	static const char *const types[] = {"bind", "volume", "tmpfs", NULL};
+	static const char *const type_names[] = {"bind", "volume", "tmpfs", NULL};
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < spec->n_mounts; i++) {
 		const Pb__Mount *m = spec->mounts[i];
 		bool is_volume = m->type == PB__MOUNT_TYPE__MOUNT_VOLUME;
 
-		json_array_append_new(
-			list,
-			json_pack("{ssss*ssssss*sssbss}", "Type", docker_enum_name(types, m->type),
-				  "Name", is_volume ? m->source : NULL, "Source",
-				  is_volume ? "" : m->source, "Destination", m->target, "Driver",
-				  is_volume ? "local" : NULL, "Mode", m->read_only ? "ro" : "rw",
-				  "RW", !m->read_only, "Propagation", m->propagation));
+		json_array_append_new(list,
+				      json_pack("{ssss*ssssss*sssbss}", "Type",
+						docker_enum_name(type_names, m->type), "Name",
+						is_volume ? m->source : NULL, "Source",
+						is_volume ? "" : m->source, "Destination",
+						m->target, "Driver", is_volume ? "local" : NULL,
+						"Mode", m->read_only ? "ro" : "rw", "RW",
+						!m->read_only, "Propagation", m->propagation));
 	}
 	return list;
 }

@@ -4,7 +4,7 @@
  * maps one field, and optional hook functions handle what the rows can't express. Nothing here does
  * I/O.
  *
- * The field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration
+ * A field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration
  * in nanoseconds, bytes in base64, and a list of KeyValue as an object. Like Go's JSON decoder,
  * map_from_json matches names case-insensitively, and ignores nulls and unknown names.
  */

@@ -232,15 +232,16 @@ json_t *docker_version_json(const Pb__InfoReply *host)
 	return j;
 }
 
-static json_t *remote_managers(const Pb__InfoReply *host, const Pb__ClusterReply *c)
+static json_t *remote_managers(const Pb__InfoReply *host, const Pb__ClusterReply *cluster)
 {
 	json_t *list = json_array();
 
-	for (size_t i = 0; c != NULL && i < c->n_managers; i++)
-		json_array_append_new(list, json_pack("{ssss}", "NodeID",
-						      sw_id_format(c->managers[i]->node_id).text,
-						      "Addr", c->managers[i]->address));
-	for (size_t i = 0; c == NULL && i < host->n_managers; i++)
+	for (size_t i = 0; cluster != NULL && i < cluster->n_managers; i++)
+		json_array_append_new(list,
+				      json_pack("{ssss}", "NodeID",
+						sw_id_format(cluster->managers[i]->node_id).text,
+						"Addr", cluster->managers[i]->address));
+	for (size_t i = 0; cluster == NULL && i < host->n_managers; i++)
 		json_array_append_new(list,
 				      json_pack("{ssss}", "NodeID", "", "Addr", host->managers[i]));
 	return list;

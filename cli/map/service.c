@@ -194,8 +194,7 @@ int docker_parse_service(const json_t *body, const Pb__ServiceSpec *stored,
 
 /*
  * Returns the attachment's network, or NULL if the attachment has no address yet. Such attachments
- * must be omitted, because clients reject the whole response if they can't parse one of its
- * addresses.
+ * must be omitted, because one unparsable address makes clients reject the whole response.
  */
 static const Pb__Network *network_if_allocated(const Pb__TaskNetwork *attachment,
 					       const struct docker_json_context *json_context)
@@ -285,7 +284,7 @@ static void write_status(json_t *j, const Pb__Task *t,
 	 */
 	const char *state = t->restarting ? "starting" : task_state_info(t->state)->name;
 	/*
-	 * Only real problems go in Status.Err, because Docker's CLI shows it instead of the
+	 * Only real problems go in Status.Err, because Docker's CLI shows that field instead of the
 	 * progress bar.
 	 */
 	bool has_error = task_state_info(t->state)->failed || t->restarting ||

@@ -140,11 +140,11 @@ static void write_container(json_t *j, const void *message,
 static int read_hosts(Pb__ContainerSpec *c, struct sw_error *err)
 {
 	sw_autofree char **lines = take_ptr(&c->extra_hosts);
-	size_t n = c->n_extra_hosts;
+	size_t n_lines = c->n_extra_hosts;
 	int rc = 0;
 
 	c->n_extra_hosts = 0;
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_lines; i++) {
 		char *rest, *address = strtok_r(lines[i], " \t", &rest),
 			    *name = strtok_r(NULL, " \t", &rest);
 

@@ -11,7 +11,7 @@ rerun_as_root() {
 	exec sudo env ${LAB:+LAB="$LAB"} ${SWARM_BIN:+SWARM_BIN="$SWARM_BIN"} "$0" "$@"
 }
 
-# Builds whatever is out of date, and prints the programs' folder. If SWARM_BIN is set, prints that instead.
+# Builds whatever is out of date, and prints the programs' folder. If SWARM_BIN is set, only prints its value.
 build_programs() {
 	if [ -n "${SWARM_BIN:-}" ]; then
 		echo "$SWARM_BIN"

@@ -102,8 +102,10 @@ const Pb__Node *subnet_find_node_with_overlapping_route(const struct allocator *
 							unsigned prefix_len,
 							uint32_t *ret_route_subnet,
 							unsigned *ret_route_prefix_len);
-/** Adds the node's routes to a->routes or, if `present` is false, removes them. `n` may be NULL. */
-void allocator_track_node_routes(struct allocator *a, const Pb__Node *n, bool present);
+/**
+ * Adds the node's routes to a->routes or, if `present` is false, removes them. `node` may be NULL.
+ */
+void allocator_track_node_routes(struct allocator *a, const Pb__Node *node, bool present);
 /** Returns a network that overlaps the subnet, or NULL. */
 const Pb__Network *subnet_find_overlapping_network(const struct allocator *a, uint32_t subnet,
 						   unsigned prefix_len);

@@ -66,16 +66,16 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 
 /* ---- the nodes' routes ---- */
 
-void allocator_track_node_routes(struct allocator *a, const Pb__Node *n, bool present)
+void allocator_track_node_routes(struct allocator *a, const Pb__Node *node, bool present)
 {
 	uint32_t address;
 	unsigned prefix_len;
 
-	for (size_t i = 0; n != NULL && n->description != NULL && i < n->description->n_routes;
-	     i++) {
-		if (cidr_parse(n->description->routes[i], &address, &prefix_len, NULL) != 0)
+	for (size_t i = 0;
+	     node != NULL && node->description != NULL && i < node->description->n_routes; i++) {
+		if (cidr_parse(node->description->routes[i], &address, &prefix_len, NULL) != 0)
 			continue;
-		struct ordered_map_key key = {(uint64_t)address << 8 | prefix_len, n->id};
+		struct ordered_map_key key = {(uint64_t)address << 8 | prefix_len, node->id};
 
 		if (present)
 			ordered_map_set(&a->routes, key, a);
@@ -119,14 +119,15 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
 		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 
 	for (size_t i = 0; c != NULL && i < c->n_address_pools; i++) {
-		uint32_t base, step = 1U << (32 - subnet_prefix_len), route_subnet;
+		uint32_t pool_start, addresses_per_subnet = 1U << (32 - subnet_prefix_len),
+				     route_subnet;
 		unsigned pool_prefix_len, route_prefix_len;
 
-		if (cidr_parse(c->address_pools[i], &base, &pool_prefix_len, NULL) != 0)
+		if (cidr_parse(c->address_pools[i], &pool_start, &pool_prefix_len, NULL) != 0)
 			continue;
-		for (uint64_t candidate = base;
-		     candidate < (uint64_t)base + (1ULL << (32 - pool_prefix_len));
-		     candidate += step) {
+		for (uint64_t candidate = pool_start;
+		     candidate < (uint64_t)pool_start + (1ULL << (32 - pool_prefix_len));
+		     candidate += addresses_per_subnet) {
 			if (subnet_find_overlapping_network(a, (uint32_t)candidate,
 							    subnet_prefix_len) != NULL ||
 			    subnet_find_node_with_overlapping_route(
@@ -340,12 +341,12 @@ void address_map_set_claimed(struct address_map *map, uint32_t address, bool cla
 
 uint32_t address_map_allocate_any(struct address_map *map)
 {
-	for (uint32_t k = 0; k < map->size; k++) {
-		uint32_t i = (map->next_offset + k) % map->size;
+	for (uint32_t distance = 0; distance < map->size; distance++) {
+		uint32_t i = (map->next_offset + distance) % map->size;
 		uint64_t taken = map->used[i / 64] | map->claimed[i / 64];
 
 		if (taken == UINT64_MAX) {
-			k += 63 - i % 64; /* skips the rest of this word */
+			distance += 63 - i % 64; /* skips the rest of this word */
 			continue;
 		}
 		if ((taken >> (i % 64) & 1) == 0) {

@@ -60,7 +60,7 @@ void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t ca_n
 void ca_add_initial_objects(struct store_tx *tx, struct sw_rand *rng,
 			    const struct ca_bootstrap *bootstrap);
 /**
- * Adds only the manager's node object to `tx`. Ignores the cluster's settings in `bootstrap` (root
- * CA, address pools and VXLAN port).
+ * Adds only the first manager's node object to `tx`. Ignores the cluster's settings in `bootstrap`
+ * (root CA, address pools and VXLAN port).
  */
 void ca_add_first_manager(struct store_tx *tx, const struct ca_bootstrap *bootstrap);

@@ -107,7 +107,7 @@ void consensus_frame_encode(const struct consensus_frame *f, struct sw_buf *b)
 }
 
 struct reader {
-	const uint8_t *p;
+	const uint8_t *cursor;
 	size_t remaining;
 	bool malformed;
 };
@@ -121,8 +121,8 @@ static uint64_t get_uint(struct reader *r, size_t n_bytes)
 		return 0;
 	}
 	for (size_t i = 0; i < n_bytes; i++)
-		value |= (uint64_t)r->p[i] << (8 * i);
-	r->p += n_bytes;
+		value |= (uint64_t)r->cursor[i] << (8 * i);
+	r->cursor += n_bytes;
 	r->remaining -= n_bytes;
 	return value;
 }
@@ -139,13 +139,13 @@ static uint64_t get_index_or_term(struct reader *r)
 
 static const uint8_t *get_bytes(struct reader *r, size_t n)
 {
-	const uint8_t *p = r->p;
+	const uint8_t *p = r->cursor;
 
 	if (r->remaining < n) {
 		r->malformed = true;
 		return NULL;
 	}
-	r->p += n;
+	r->cursor += n;
 	r->remaining -= n;
 	return p;
 }
@@ -157,7 +157,7 @@ static const uint8_t *get_bytes(struct reader *r, size_t n)
  */
 bool consensus_conf_is_valid(const uint8_t *p, size_t n)
 {
-	struct reader r = {.p = p, .remaining = n};
+	struct reader r = {.cursor = p, .remaining = n};
 	uint64_t ids[CONSENSUS_MAX_MEMBERS];
 	uint64_t n_members;
 
@@ -175,10 +175,10 @@ bool consensus_conf_is_valid(const uint8_t *p, size_t n)
 		for (uint64_t j = 0; j < i; j++)
 			if (ids[j] == ids[i])
 				return false;
-		nul = memchr(r.p, 0, r.remaining);
-		if (nul == NULL || nul == r.p || nul - r.p > CONSENSUS_MAX_ADDRESS_LEN)
+		nul = memchr(r.cursor, 0, r.remaining);
+		if (nul == NULL || nul == r.cursor || nul - r.cursor > CONSENSUS_MAX_ADDRESS_LEN)
 			return false;
-		get_bytes(&r, (size_t)(nul - r.p) + 1);
+		get_bytes(&r, (size_t)(nul - r.cursor) + 1);
 		if (get_uint(&r, 1) > CONF_ROLE_MAX || r.malformed)
 			return false;
 	}
@@ -295,7 +295,7 @@ static void get_body(struct reader *r, struct consensus_frame *f)
 int consensus_frame_decode(const uint8_t *p, size_t n, struct consensus_frame *ret,
 			   struct sw_error *err)
 {
-	struct reader r = {.p = p, .remaining = n};
+	struct reader r = {.cursor = p, .remaining = n};
 	struct consensus_frame f = {0};
 	uint64_t version = get_uint(&r, 1);
 

@@ -1,8 +1,8 @@
 /*
  * Runs a Raft member on an event loop. The public functions only queue work. Everything happens in
- * `run_turn`, once per turn (iteration) of the loop. That function first gives the Raft logic in
- * core.c its input: completed disk writes, frames from peers, a batch of proposals, and timeouts.
- * It then runs the callbacks that are due. As a result, no callback ever fires inside the call that
+ * `run_turn`, once per turn (iteration) of the loop. That function first passes completed disk
+ * writes, frames from peers, a batch of proposals, and timeouts to the Raft logic in core.c. Then
+ * it runs the callbacks that are due. As a result, no callback ever fires inside the call that
  * queued its work.
  */
 #include "manager/consensus/consensus.h"
@@ -67,7 +67,7 @@ struct consensus {
 	char address[128];
 	struct consensus_core *core;
 	struct consensus_disk *disk;
-	struct seal *seal; /* used on the loop's thread to decrypt snapshots for sending */
+	struct seal *seal; /* the key that the loop's thread uses to decrypt outgoing snapshots */
 	struct sw_refcount refcount;
 	struct sw_timer timer;
 	struct sw_deferred next_turn; /* schedules run_turn */
@@ -126,16 +126,17 @@ static size_t read_snapshot_from_fsm(void *arg, uint8_t *buf, size_t cap)
 	return n;
 }
 
-static void snapshot_work(struct sw_job *j)
+static void write_snapshot_in_thread(struct sw_job *j)
 {
 	struct consensus *c = container_of(j, struct consensus, snapshot.job);
 	struct seal *seal = NULL;
 	char key_path[PATH_MAX];
 
 	snprintf(key_path, sizeof key_path, "%s/key", consensus_disk_dir(c->disk));
-	c->snapshot.succeeded = seal_load_key(key_path, false, &seal, &c->snapshot.err) == 0 &&
-				snapshot_write(consensus_disk_dir(c->disk), seal, c->snapshot.index,
-					       read_snapshot_from_fsm, c, &c->snapshot.err) == 0;
+	c->snapshot.succeeded =
+		seal_load_key(key_path, /* create */ false, &seal, &c->snapshot.err) == 0 &&
+		snapshot_write(consensus_disk_dir(c->disk), seal, c->snapshot.index,
+			       read_snapshot_from_fsm, c, &c->snapshot.err) == 0;
 	seal_free(seal);
 }
 
@@ -165,7 +166,8 @@ static void io_snapshot_take(void *arg, const struct consensus_snapshot_meta *m)
 	c->snapshot.size = 0;
 	c->snapshot.err = (struct sw_error){0};
 	c->snapshot.handle = c->options.fsm.snapshot_begin(c->options.fsm.arg);
-	sw_job_start(&c->snapshot.job, c->loop, &c->refcount, snapshot_work, snapshot_on_done);
+	sw_job_start(&c->snapshot.job, c->loop, &c->refcount, write_snapshot_in_thread,
+		     snapshot_on_done);
 }
 
 static void io_snapshot_discard(void *arg, uint64_t index)
@@ -399,25 +401,26 @@ static void submit_pending(struct consensus *c)
 	struct consensus_entry **entries = sw_new_n(struct consensus_entry *, c->n_unanswered + 1);
 	struct consensus_entry *barrier = NULL;
 	uint64_t first_index = 0, term = 0;
-	size_t n = 0;
+	size_t n_entries = 0;
 	int rc;
 
 	sw_list_each (l, &c->pending) {
 		struct consensus_request *req = sw_list_entry(l, struct consensus_request, link);
 
 		if (req->entry != NULL)
-			entries[n++] = req->entry;
+			entries[n_entries++] = req->entry;
 		else if (barrier == NULL)
 			barrier = consensus_entry_new(0, CONSENSUS_BARRIER, barrier_payload,
 						      sizeof barrier_payload);
 	}
 	if (barrier != NULL)
-		entries[n++] = barrier;
+		entries[n_entries++] = barrier;
 	rc = consensus_core_is_elected(c->core) ? 0 : SW_ENOTLEADER;
 	if (rc == 0)
-		rc = consensus_core_propose(c->core, sw_mono_ms(), entries, n, &first_index, &term);
-	move_pending(c, true, first_index, term, rc);          /* the proposals */
-	move_pending(c, false, first_index + n - 1, term, rc); /* the readers */
+		rc = consensus_core_propose(c->core, sw_mono_ms(), entries, n_entries, &first_index,
+					    &term);
+	move_pending(c, true, first_index, term, rc);                  /* the proposals */
+	move_pending(c, false, first_index + n_entries - 1, term, rc); /* the readers */
 	if (barrier != NULL)
 		consensus_entry_unref(barrier);
 	free(entries);
@@ -564,7 +567,7 @@ static int open_core(struct consensus *c, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);
-	rc = seal_load_key(key_path, false, &c->seal, err);
+	rc = seal_load_key(key_path, /* create */ false, &c->seal, err);
 	if (rc == 0 && state.snapshot.index > 0)
 		rc = c->options.fsm.restore(c->options.fsm.arg, state.snapshot.index, snapshot,
 					    snapshot_len, err);

@@ -69,7 +69,7 @@ struct consensus_fsm {
 struct consensus_transport {
 	/**
 	 * Queues `n` bytes for a member. Returns false if the member is not connected or its queue
-	 * is full (the bytes are then resent later).
+	 * is full. In that case, Raft retries later.
 	 */
 	bool (*send)(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
 	void *arg;
@@ -99,7 +99,7 @@ int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char
 				   void (*on_new_group)(void *arg, uint64_t index),
 				   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Recovers from a loss of quorum by turning one member into a new group (recovery.c). The
+ * Recovers from a loss of quorum by starting a new group with this member alone (recovery.c). The
  * member's folder must not be in use by any process. The state machine receives every entry in the
  * member's log, committed or not. Then `on_new_group` is called with the new group's first index,
  * and may modify the state.

@@ -143,7 +143,7 @@ struct consensus_core {
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
 	/* When to try the next election. It is 0 unless the connection to the leader was lost. */
 	uint64_t failover_due_ms;
-	unsigned failover_tries;
+	unsigned n_failover_attempts;
 
 	struct member_change membership_change;
 	struct transfer *transfers;

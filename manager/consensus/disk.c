@@ -54,8 +54,9 @@ static void job_free_all(struct disk_job *j)
 }
 
 /*
- * Detaches up to MAX_BATCH_BYTES of jobs from the front of the queue, so that jobs added later
- * can't join the batch while it is being written. The caller must hold d->lock.
+ * Takes jobs from the front of the queue until they total at least MAX_BATCH_BYTES or the queue is
+ * empty. The batch is detached, so that later jobs can't join it while it is being written. The
+ * caller must hold d->lock.
  */
 static struct disk_job *dequeue_batch(struct consensus_disk *d)
 {

@@ -24,7 +24,7 @@
 
 #define REJOIN_ADVICE "remove this manager's data folder and rejoin the cluster as a new manager"
 
-/* Kinds of encrypted records, for struct seal_record_id; snapshot.c uses kind 3. */
+/* Kinds of encrypted records, for struct seal_record_id. Kind 3 is used by snapshot.c. */
 enum { RECORD_ENTRY = 1, RECORD_TERM = 2, RECORD_SNAPSHOT_META = 4 };
 
 /* Stored snapshot metadata: index, term and configuration index, followed by the configuration. */
@@ -59,7 +59,7 @@ static const char *const query_texts[N_QUERIES] = {
 #define RESERVED_BYTES ((off_t)16 << 20)
 
 struct reservation {
-	int fd; /* stays open: closing it would release SQLite's locks */
+	int fd; /* stays open: closing it would release SQLite's locks on the file */
 	off_t reserved_end;
 };
 

@@ -31,9 +31,9 @@ bool guard_reject_stale_term(struct consensus_core *c, uint64_t sender_id, const
 }
 
 /*
- * S2: our committed entries are the same as the leader's, and may have been compacted away. An
- * AppendEntries that starts below the commit index is trimmed to start there. Returns false if the
- * frame must be dropped.
+ * S2: if an AppendEntries starts below the commit index, it is trimmed to start there, because our
+ * log may no longer hold the earlier entries. Trimming is safe, since committed entries always
+ * match the leader's. Returns false if the frame must be dropped.
  */
 bool guard_trim_append_entries(struct consensus_core *c, struct consensus_frame *f)
 {
@@ -73,9 +73,9 @@ uint32_t guard_max_batch_length(const struct consensus_core *c,
 }
 
 /*
- * S4: the entries from `from_index` onward are being deleted. A pending write may still include
- * them, but only the entries before `from_index` will be reported as written. libraft tracks
- * written entries by index alone, and would otherwise acknowledge entries that are not durable.
+ * S4: when the entries from `from_index` onward are deleted, pending disk writes must not report
+ * them as written. libraft tracks written entries by index alone, so it would acknowledge their
+ * replacements before those are durable.
  */
 void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index)
 {
@@ -205,11 +205,13 @@ static unsigned count_up_to_date_voters(struct consensus_core *c, uint64_t membe
 /*
  * S7: the membership may change only when the barrier (the first entry of our term) has been
  * applied, and all other voters have replicated both the barrier and the latest configuration.
- * There are two exceptions to the second condition. First, an address change is always exempt: it
- * does not affect the majority, and the other voters may be unreachable until their own addresses
- * are updated. Second, an unreachable member may be removed once a majority of the remaining voters
- * are up to date, since they can elect a leader by themselves; otherwise two dead members would
- * block each other's removal.
+ * Two kinds of change need not wait for all the voters:
+ *
+ * - An address change. It does not affect the majority, and the other voters may be unreachable
+ *   until their own addresses are updated.
+ * - The removal of an unreachable member. A majority of the remaining voters is enough, since they
+ *   can elect a leader by themselves. Without this exception, two dead members would block each
+ *   other's removal.
  */
 bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool is_address_change)
 {

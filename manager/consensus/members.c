@@ -13,7 +13,7 @@
 
 enum { ROLE_REMOVED = -1 }; /* used in place of a libraft role, to remove the member */
 enum { POLL_MS = 20, ADD_TIMEOUT_MS = 60000, REMOVE_TIMEOUT_MS = 10000 };
-enum { MAX_MISSING_ENTRIES = 64 }; /* a member that lacks at most this many entries has caught up */
+enum { MAX_LAG_ENTRIES = 64 }; /* a member this close to the leader counts as caught up */
 
 static void end_change(struct consensus_core *c, int status, uint64_t index)
 {
@@ -23,8 +23,8 @@ static void end_change(struct consensus_core *c, int status, uint64_t index)
 
 /*
  * Returns the address to record for the existing member `s`. libraft refuses duplicate addresses,
- * so if a new member has taken over the address, `s` gets a placeholder. The placeholder remains
- * until `s` reports its new address.
+ * so if the member being added has the same address as `s`, this function returns a placeholder.
+ * The placeholder remains until `s` reports its new address.
  */
 static const char *address_to_record(const struct consensus_core *c, const struct raft_server *s,
 				     char buf[64])
@@ -96,8 +96,8 @@ static void try_submit_change(struct consensus_core *c, int role, enum change_st
 }
 
 /*
- * Whether the member lacks at most MAX_MISSING_ENTRIES entries, which it can fetch quickly. Always
- * false unless we are the leader.
+ * Whether the member is at most MAX_LAG_ENTRIES entries behind our log. Always false unless we are
+ * the leader.
  */
 static bool is_caught_up(const struct consensus_core *c, uint64_t id)
 {
@@ -105,13 +105,12 @@ static bool is_caught_up(const struct consensus_core *c, uint64_t id)
 	raft_index match_index = 0;
 
 	return raft_state(r) == RAFT_LEADER && raft_match_index(r, id, &match_index) == 0 &&
-	       match_index != 0 && match_index + MAX_MISSING_ENTRIES >= raft_last_index(r);
+	       match_index != 0 && match_index + MAX_LAG_ENTRIES >= raft_last_index(r);
 }
 
 /*
- * A standby becomes a voter once it has caught up. We don't use libraft's own catch-up mechanism.
- * If the standby were already up to date, that mechanism would wait for the next entry, which may
- * never come.
+ * A standby becomes a voter once it has caught up. We don't use libraft's own catch-up mechanism,
+ * because it makes an up-to-date standby wait for the next entry, which may never come.
  */
 static void promote_if_caught_up(struct consensus_core *c)
 {
@@ -145,8 +144,7 @@ static void begin_change(struct consensus_core *c)
 		/* Only the address changes, so skip straight to the last step. */
 		try_submit_change(c, RAFT_VOTER, STEP_AWAIT_PROMOTION);
 	else
-		c->membership_change.step =
-			STEP_CATCH_UP; /* an earlier attempt made it a standby */
+		c->membership_change.step = STEP_CATCH_UP; /* the member is already a standby */
 }
 
 void members_tick(struct consensus_core *c)

@@ -115,7 +115,10 @@ static void release_entry(struct memlog *l, size_t i)
 	consensus_entry_unref(e);
 }
 
-/* Counts entries backwards from `index` until a limit is reached. The result is at least 1. */
+/*
+ * Counts backwards from `index` to find how many entries fit within `max_entries` and `max_bytes`.
+ * The result is at least 1.
+ */
 uint64_t memlog_count_within_limits(const struct memlog *l, uint64_t index, uint64_t max_entries,
 				    size_t max_bytes)
 {

@@ -24,8 +24,8 @@ struct consensus_entry *memlog_get(const struct memlog *l, uint64_t index);
 /** Returns the term of the entry at `index`, or 0 if it is not known. */
 uint64_t memlog_term(const struct memlog *l, uint64_t index);
 /**
- * Counts backward from `index`, and returns how many entries fit within `max_entries` and
- * `max_bytes`. The result is at least 1.
+ * Returns how many consecutive entries, ending with the one at `index`, fit within `max_entries`
+ * and `max_bytes`. The result is at least 1.
  */
 uint64_t memlog_count_within_limits(const struct memlog *l, uint64_t index, uint64_t max_entries,
 				    size_t max_bytes);

@@ -29,8 +29,8 @@ struct snapshot_file {
 	int fd;
 	/* `index` is the last log index in the snapshot; `size` is the decrypted size in bytes. */
 	uint64_t index, size;
-	struct seal *seal;     /* the encryption key and cipher state */
-	uint64_t cached_chunk; /* number of the chunk in `plain`, or UINT64_MAX if none */
+	struct seal *seal;            /* the encryption key and cipher state */
+	uint64_t cached_chunk_number; /* the chunk in `plain`, or UINT64_MAX if none */
 	size_t cached_len;
 	uint8_t *plain, *sealed;
 };
@@ -148,7 +148,7 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 	f->size = body_len / SEALED_CHUNK_BYTES * CHUNK_BYTES +
 		  (body_len % SEALED_CHUNK_BYTES - SEAL_OVERHEAD);
 	f->seal = seal;
-	f->cached_chunk = UINT64_MAX;
+	f->cached_chunk_number = UINT64_MAX;
 	f->plain = sw_alloc(CHUNK_BYTES);
 	f->sealed = sw_alloc(SEALED_CHUNK_BYTES);
 	*ret = f;
@@ -166,7 +166,7 @@ static int load_chunk(struct snapshot_file *f, uint64_t chunk_number, struct sw_
 	size_t len = (is_last ? (size_t)(f->size % CHUNK_BYTES) : CHUNK_BYTES) + SEAL_OVERHEAD;
 	off_t offset = (off_t)(sizeof magic + chunk_number * SEALED_CHUNK_BYTES);
 
-	f->cached_chunk = UINT64_MAX;
+	f->cached_chunk_number = UINT64_MAX;
 	if (pread(f->fd, f->sealed, len, offset) != (ssize_t)len ||
 	    !seal_decrypt(f->seal, chunk_record_id(f->index, chunk_number, is_last), f->sealed, len,
 			  f->plain))
@@ -174,7 +174,7 @@ static int load_chunk(struct snapshot_file *f, uint64_t chunk_number, struct sw_
 			       "chunk %llu of snapshot %llu is damaged: remove this manager's data "
 			       "folder and rejoin the cluster as a new manager",
 			       (unsigned long long)chunk_number, (unsigned long long)f->index);
-	f->cached_chunk = chunk_number;
+	f->cached_chunk_number = chunk_number;
 	f->cached_len = len - SEAL_OVERHEAD;
 	return 0;
 }
@@ -185,13 +185,14 @@ size_t snapshot_read(struct snapshot_file *f, uint64_t offset, uint8_t *buf, siz
 	size_t n = 0;
 
 	while (n < cap && offset < f->size) {
-		size_t skip = (size_t)(offset % CHUNK_BYTES), len;
+		size_t offset_in_chunk = (size_t)(offset % CHUNK_BYTES), len;
 
-		if (f->cached_chunk != offset / CHUNK_BYTES &&
+		if (f->cached_chunk_number != offset / CHUNK_BYTES &&
 		    load_chunk(f, offset / CHUNK_BYTES, err) != 0)
 			return 0;
-		len = f->cached_len - skip < cap - n ? f->cached_len - skip : cap - n;
-		memcpy(buf + n, f->plain + skip, len);
+		len = f->cached_len - offset_in_chunk < cap - n ? f->cached_len - offset_in_chunk
+								: cap - n;
+		memcpy(buf + n, f->plain + offset_in_chunk, len);
 		n += len;
 		offset += len;
 	}
@@ -212,28 +213,28 @@ int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t m
 		  uint8_t **ret, size_t *ret_n, struct sw_error *err)
 {
 	struct snapshot_file *f = NULL;
-	uint8_t *p = NULL;
+	uint8_t *data = NULL;
 	size_t n;
 	int rc = snapshot_open(dir, seal, index, &f, err);
 
 	if (rc != 0)
 		return rc;
 	n = (size_t)f->size;
-	p = sw_try_alloc((size_t)max_bytes + 1, n + 1);
-	if (p == NULL)
+	data = sw_try_alloc((size_t)max_bytes + 1, n + 1);
+	if (data == NULL)
 		rc = sw_fail(err, SW_ETOOBIG,
 			     "snapshot %llu is too large (%zu bytes; the limit is %llu)",
 			     (unsigned long long)index, n, (unsigned long long)max_bytes);
-	else if (snapshot_read(f, 0, p, n, err) != n)
+	else if (snapshot_read(f, 0, data, n, err) != n)
 		rc = SW_ECORRUPT;
 	else if (n % CHUNK_BYTES == 0) /* the last chunk is empty, but must still be verified */
 		rc = load_chunk(f, n / CHUNK_BYTES, err);
 	snapshot_close(f);
 	if (rc != 0) {
-		free(p);
+		free(data);
 		return rc;
 	}
-	*ret = p;
+	*ret = data;
 	*ret_n = n;
 	return 0;
 }

@@ -19,19 +19,20 @@ enum { MAX_WRITE_DELAY_MS = 2000 }; /* S12: how long a write may wait for a new 
  */
 static void send_append(struct consensus_core *c, const struct raft_message *m)
 {
-	const struct raft_append_entries *a = &m->append_entries;
-	struct consensus_frame f = {.type = CONSENSUS_FRAME_APPEND, .term = a->term};
-	uint64_t prev_index = a->prev_log_index, last_index = prev_index + a->n_entries;
+	const struct raft_append_entries *request = &m->append_entries;
+	struct consensus_frame f = {.type = CONSENSUS_FRAME_APPEND, .term = request->term};
+	uint64_t prev_index = request->prev_log_index, last_index = prev_index + request->n_entries;
 	struct consensus_frame_entry *frame_entries =
-		a->n_entries > 0 ? sw_new_n(struct consensus_frame_entry, a->n_entries) : NULL;
+		request->n_entries > 0 ? sw_new_n(struct consensus_frame_entry, request->n_entries)
+				       : NULL;
 
 	/* S12: if an entry reduces two voters to one, it is not sent until it is on our disk. */
 	if (c->delayed_send_index != 0 && last_index >= c->delayed_send_index)
 		last_index = prev_index >= c->delayed_send_index ? prev_index
 								 : c->delayed_send_index - 1;
 	f.append.prev_index = prev_index;
-	f.append.prev_term = a->prev_log_term;
-	f.append.commit_index = a->leader_commit;
+	f.append.prev_term = request->prev_log_term;
+	f.append.commit_index = request->leader_commit;
 	f.append.entries = frame_entries;
 	do {
 		size_t bytes = 0;
@@ -136,9 +137,9 @@ static void hold_entries(struct consensus_core *c, struct raft_update *u)
 
 /*
  * S12: detects when this leader changes the number of voters from one to two, or from two to one.
- * In the first case, we delay writing the change until the new voter has it, because no member
- * could become leader if we crashed while holding the only copy. In the second case, we delay
- * sending the change until we have written it.
+ * In the first case, we delay writing the change until the new voter has received it. Otherwise a
+ * crash could leave us with the only copy, and no member could then become leader. In the second
+ * case, we delay sending the change until we have written it.
  */
 static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t index,
 					 const struct consensus_entry *e)
@@ -202,10 +203,10 @@ static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 		 * new leader has either kept the change or just overwritten it, so it is now safe
 		 * to write whatever the log holds.
 		 */
-		uint64_t delayed_from = c->delayed_write_index;
+		uint64_t first_unwritten_index = c->delayed_write_index;
 
 		c->delayed_write_index = 0;
-		core_queue_log_write(c, delayed_from);
+		core_queue_log_write(c, first_unwritten_index);
 	}
 }
 

@@ -16,7 +16,7 @@ enum {
 	FAILOVER_BASE_MS = 5,         /* how long the first voter waits before it campaigns */
 	FAILOVER_STAGGER_MS = 30,     /* each voter waits this much longer than the previous one */
 	FAILOVER_RETRY_MS = 60,
-	MAX_FAILOVER_TRIES = 4,
+	MAX_FAILOVER_ATTEMPTS = 4,
 };
 
 static void deliver_timeout(struct consensus_core *c)
@@ -115,7 +115,7 @@ static void tick_failover(struct consensus_core *c)
 	if ((!is_leaderless_follower && !is_in_pre_vote) || core_is_sole_voter(c) ||
 	    raft_role(&c->raft) != RAFT_VOTER)
 		return;
-	if (++c->failover_tries < MAX_FAILOVER_TRIES)
+	if (++c->n_failover_attempts < MAX_FAILOVER_ATTEMPTS)
 		c->failover_due_ms = c->now + FAILOVER_RETRY_MS;
 	/* Backdate the election timer, so that libraft sees it as expired. */
 	c->raft.election_timer_start = c->now > 2 * c->options.election_timeout_ms
@@ -126,7 +126,8 @@ static void tick_failover(struct consensus_core *c)
 
 /*
  * A leader steps down if it does not hear from a majority within an election timeout. A leader that
- * is starved of CPU time sends nothing, so the timeout is extended by the time that was lost.
+ * is starved of CPU time sends nothing and so gets no replies. Its timeout is therefore extended by
+ * the time that it lost.
  */
 static void extend_step_down_deadline(struct consensus_core *c)
 {
@@ -173,32 +174,32 @@ void consensus_core_tick(struct consensus_core *c, uint64_t now)
 static uint64_t next_election_due(const struct consensus_core *c)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_role only reads */
-	uint64_t due = raft_timeout(&c->raft);
+	uint64_t due_ms = raft_timeout(&c->raft);
 
 	if (raft_role(r) != RAFT_VOTER)
 		return UINT64_MAX;
-	return due > c->next_election_ms ? due : c->next_election_ms;
+	return due_ms > c->next_election_ms ? due_ms : c->next_election_ms;
 }
 
 uint64_t consensus_core_next_tick(const struct consensus_core *c)
 {
-	uint64_t next, due;
+	uint64_t earliest_ms, due_ms;
 
 	if (c->had_fatal_error)
 		return UINT64_MAX;
 	if (c->stalled || c->restart_pending || !c->started)
 		return c->now + STALL_RETRY_MS;
-	next = c->is_elected ? c->next_heartbeat_ms : next_election_due(c);
-	if (c->failover_due_ms != 0 && c->failover_due_ms < next)
-		next = c->failover_due_ms;
-	if (c->delayed_write_index != 0 && c->delayed_write_deadline_ms < next)
-		next = c->delayed_write_deadline_ms;
-	if (is_excluded(c) && c->next_removal_check_ms < next)
-		next = c->next_removal_check_ms;
-	due = snapshot_transfer_next_tick_ms(c);
-	next = due < next ? due : next;
-	due = members_next_tick_ms(c);
-	return due < next ? due : next;
+	earliest_ms = c->is_elected ? c->next_heartbeat_ms : next_election_due(c);
+	if (c->failover_due_ms != 0 && c->failover_due_ms < earliest_ms)
+		earliest_ms = c->failover_due_ms;
+	if (c->delayed_write_index != 0 && c->delayed_write_deadline_ms < earliest_ms)
+		earliest_ms = c->delayed_write_deadline_ms;
+	if (is_excluded(c) && c->next_removal_check_ms < earliest_ms)
+		earliest_ms = c->next_removal_check_ms;
+	due_ms = snapshot_transfer_next_tick_ms(c);
+	earliest_ms = due_ms < earliest_ms ? due_ms : earliest_ms;
+	due_ms = members_next_tick_ms(c);
+	return due_ms < earliest_ms ? due_ms : earliest_ms;
 }
 
 void consensus_core_on_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id)
@@ -219,6 +220,6 @@ void consensus_core_on_peer_lost(struct consensus_core *c, uint64_t now, uint64_
 	 * vote.
 	 */
 	c->failover_due_ms = now + FAILOVER_BASE_MS + FAILOVER_STAGGER_MS * n_earlier_voters;
-	c->failover_tries = 0;
+	c->n_failover_attempts = 0;
 	core_after_event(c);
 }

@@ -300,7 +300,7 @@ void incoming_snapshot_on_chunk(struct consensus_core *c, uint64_t sender_id, co
 		/*
 		 * We already have everything in this snapshot, so acknowledge all of it. The
 		 * leader's next heartbeat refers to the snapshot's index, and our answer will tell
-		 * libraft that we have that entry.
+		 * the leader that we have that entry.
 		 */
 		ack.ack.index = f->snapshot.index;
 		ack.ack.received_bytes = f->snapshot.total_bytes;

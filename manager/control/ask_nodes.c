@@ -73,7 +73,7 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *f
 {
 	static const struct rpc_stream_ops ops = {.on_end = fanout_on_stream_end};
 	struct store_iter it = {0};
-	sw_auto(ordered_map) struct ordered_map selected_ids = {0};
+	sw_auto(ordered_map) struct ordered_map selected_ids = {0}; /* the values are unused */
 	size_t index = 0;
 
 	for (size_t i = 0; i < fanout->n_node_ids; i++)

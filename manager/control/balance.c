@@ -14,9 +14,9 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 			      bool dry_run, Pb__RebalanceReply *reply)
 {
 	uint64_t task_ids[MAX_MOVES];
-	size_t n = leader_plan_moves(c->env.leader, s, store_tx_now(tx), task_ids, MAX_MOVES);
+	size_t n_moves = leader_plan_moves(c->env.leader, s, store_tx_now(tx), task_ids, MAX_MOVES);
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_moves; i++) {
 		const Pb__Task *t = store_task(c->env.store, task_ids[i]);
 		const struct store_object *node =
 			(const struct store_object *)store_node(c->env.store, t->node_id);

@@ -4,7 +4,8 @@
  *
  * There is one source file for each kind of object. The functions in those files do no I/O: they
  * turn a request and the current state into a transaction or an error. writes.c proposes the
- * transactions to Raft. After a conflict, the transaction is built again on the new state.
+ * transactions to Raft. If a transaction conflicts with another write, it is built again from the
+ * new state.
  */
 #pragma once
 

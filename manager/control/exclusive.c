@@ -29,7 +29,7 @@ static bool is_removed_or_replaced(Pb__Kind kind, const struct store_object *old
 	       !((const Pb__Network *)old)->retired;
 }
 
-static bool requests_address(const Pb__ServiceSpec *s)
+static bool requests_fixed_address(const Pb__ServiceSpec *s)
 {
 	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++)
 		if (!sw_is_empty(s->task->networks[i]->ipv4_address))
@@ -48,7 +48,7 @@ static bool claims_port_or_address(const Pb__Service *old, const Pb__Service *ed
 	return (has_fixed_port &&
 		(old == NULL || !ctl_same_ports(old->spec->ports, old->spec->n_ports,
 						edited->spec->ports, edited->spec->n_ports))) ||
-	       requests_address(edited->spec);
+	       requests_fixed_address(edited->spec);
 }
 
 static bool claims_subnet(const Pb__Network *old, const Pb__Network *edited)

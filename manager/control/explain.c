@@ -1,7 +1,7 @@
 /*
  * Implements the Explain method, which says why a task, service or node is in its current state.
- * The reply contains both structured data and text. Tasks and nodes with the same explanation are
- * grouped, so the reply stays short in a cluster of any size.
+ * The reply contains both structured data and text. Tasks with the same explanation are grouped,
+ * and so are nodes. This keeps the reply short in a cluster of any size.
  */
 #include "manager/control/internal.h"
 
@@ -15,7 +15,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { TASK_GROUPS_MAX = 20, NODES_PER_REASON = 4, LISTED_TASKS_MAX = 100 };
+enum { TASK_GROUPS_MAX = 20, LISTED_NODES_MAX = 4, LISTED_TASKS_MAX = 100 };
 
 static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -70,14 +70,14 @@ static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task,
 	refusal->reason = sw_strdup(result->reason);
 	refusal->reservation =
 		result->requested != NULL ? msg_clone(&result->requested->base) : NULL;
-	refusal->nodes = sw_new_n(Pb__ExplainNode *, NODES_PER_REASON + 1);
+	refusal->nodes = sw_new_n(Pb__ExplainNode *, LISTED_NODES_MAX + 1);
 	msg_add(&task->refusals, &task->n_refusals, refusal);
 	return refusal;
 }
 
 /*
  * Adds a rejected node to the matching refusal. Every node is counted, but only the first
- * NODES_PER_REASON are listed.
+ * LISTED_NODES_MAX are listed.
  */
 static void add_rejected_node(void *arg, const struct sched_node_result *result)
 {
@@ -95,7 +95,7 @@ static void add_rejected_node(void *arg, const struct sched_node_result *result)
 	     position--)
 		refusal->nodes[position] = refusal->nodes[position - 1];
 	refusal->nodes[position] = n;
-	if (refusal->n_nodes > NODES_PER_REASON)
+	if (refusal->n_nodes > LISTED_NODES_MAX)
 		msg_free(&refusal->nodes[--refusal->n_nodes]->base);
 }
 
@@ -224,7 +224,7 @@ static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 
 static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 {
-	char time[32];
+	char time_text[32];
 
 	if (s->job == NULL)
 		return;
@@ -233,7 +233,7 @@ static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 	if (s->job->message[0] != 0)
 		add_line(reply, "  last missed run: %s", s->job->message);
 	if (s->job->next_ms != 0 && s->job->next_ms != INT64_MAX)
-		add_line(reply, "  next run at %s", sw_time_rfc3339(s->job->next_ms, time));
+		add_line(reply, "  next run at %s", sw_time_rfc3339(s->job->next_ms, time_text));
 }
 
 /* The key that a task shares with its successors: its slot or, if it has none, its node. */
@@ -292,19 +292,19 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
  */
 static void find_replacements(const struct store *store, Pb__ExplainReply *reply)
 {
-	sw_auto(ordered_map) struct ordered_map replaced_by_slot = {
-		0}; /* keyed by (service ID, slot) */
+	/* The key is (service ID, slot). */
+	sw_auto(ordered_map) struct ordered_map replaced_tasks = {0};
 	uint64_t service_id = 0;
 
 	for (size_t i = 0; i < reply->n_tasks; i++) {
 		const Pb__Task *t = store_task(store, reply->tasks[i]->location->task_id);
 
 		if (t->slot != 0 && !task_counts_as_replica(t))
-			ordered_map_set(&replaced_by_slot,
+			ordered_map_set(&replaced_tasks,
 					ordered_map_pair_key(t->service_id, t->slot),
 					reply->tasks[i]);
 	}
-	for (struct ordered_map_iter it = ordered_map_begin(&replaced_by_slot);
+	for (struct ordered_map_iter it = ordered_map_begin(&replaced_tasks);
 	     ordered_map_next(&it) != NULL;) {
 		struct store_iter task_it = {0};
 
@@ -314,7 +314,7 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 		for (const Pb__Task *t;
 		     (t = store_next_service_task(store, service_id, &task_it)) != NULL;) {
 			Pb__ExplainTask *replaced = ordered_map_get(
-				&replaced_by_slot, ordered_map_pair_key(service_id, t->slot));
+				&replaced_tasks, ordered_map_pair_key(service_id, t->slot));
 
 			if (replaced != NULL && is_running(t))
 				msg_set_str(&replaced->moved_to,

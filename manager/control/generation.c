@@ -33,20 +33,20 @@ static void wipe_data(ProtobufCBinaryData *blob)
 
 static void replace_data_with_ids(const struct store_tx *tx, Pb__StackGeneration *g)
 {
-	Pb__StackSpec *s = g->spec;
+	Pb__StackSpec *spec = g->spec;
 
-	g->secret_ids = sw_new_n(uint64_t, s->n_secrets);
-	g->config_ids = sw_new_n(uint64_t, s->n_configs);
-	g->n_secret_ids = s->n_secrets;
-	g->n_config_ids = s->n_configs;
-	for (size_t i = 0; i < s->n_secrets; i++) {
-		wipe_data(&s->secrets[i]->data);
-		(void)ctl_find_by_name(tx, PB__KIND__KIND_SECRET, s->secrets[i]->name,
+	g->secret_ids = sw_new_n(uint64_t, spec->n_secrets);
+	g->config_ids = sw_new_n(uint64_t, spec->n_configs);
+	g->n_secret_ids = spec->n_secrets;
+	g->n_config_ids = spec->n_configs;
+	for (size_t i = 0; i < spec->n_secrets; i++) {
+		wipe_data(&spec->secrets[i]->data);
+		(void)ctl_find_by_name(tx, PB__KIND__KIND_SECRET, spec->secrets[i]->name,
 				       &g->secret_ids[i]);
 	}
-	for (size_t i = 0; i < s->n_configs; i++) {
-		wipe_data(&s->configs[i]->data);
-		(void)ctl_find_by_name(tx, PB__KIND__KIND_CONFIG, s->configs[i]->name,
+	for (size_t i = 0; i < spec->n_configs; i++) {
+		wipe_data(&spec->configs[i]->data);
+		(void)ctl_find_by_name(tx, PB__KIND__KIND_CONFIG, spec->configs[i]->name,
 				       &g->config_ids[i]);
 	}
 }

@@ -90,9 +90,9 @@ static bool has_name(char *const *names, size_t n, const char *name)
 }
 
 /*
- * Whether `digest` should replace the recorded digest (an image can have several, one per
- * manifest). `trusted` means that `digest` came from an operator or a manager. Services are pinned
- * to the recorded digest, so a worker must not change that digest or supply a missing one.
+ * Whether `digest` should replace the recorded digest. An image has one digest per manifest, but
+ * only one is recorded. Services are pinned to that digest, so a worker must not change it or
+ * supply a missing one. `trusted` means that `digest` came from an operator or a manager.
  */
 static bool should_replace_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
@@ -226,7 +226,7 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *r)
 {
 	struct store_iter it = {0};
-	sw_auto(ordered_map) struct ordered_map reported = {0};
+	sw_auto(ordered_map) struct ordered_map reported = {0}; /* a set: the values are unused */
 	size_t n_images_left = 0;
 
 	for (size_t i = 0; i < r->n_images; i++)
@@ -321,12 +321,12 @@ const struct rpc_method control_image_methods[] = {
 /* A node may only report its own images, so the node ID in the report is overwritten. */
 static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct ctl_write_method w = {&control_image_methods[0],
-						  ctl_tx_for_image_report};
+	static const struct ctl_write_method write_method = {&control_image_methods[0],
+							     ctl_tx_for_image_report};
 	Pb__ImageReport report = *(const Pb__ImageReport *)m;
 
 	report.node_id = rpc_stream_peer(s)->node_id;
-	ctl_start_write(arg, s, &report.base, &w);
+	ctl_start_write(arg, s, &report.base, &write_method);
 }
 
 /* ---- queries ---- */
@@ -462,7 +462,7 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
 	Pb__ImageKeepReply r = PB__IMAGE_KEEP_REPLY__INIT;
-	struct sw_strmap needed = {0}, deletable = {0};
+	struct sw_strmap needed = {0}, deletable = {0}; /* sets: the values are unused */
 	struct store_iter it = {0};
 
 	(void)m;
@@ -515,19 +515,19 @@ static const Pb__Node *choose_build_node(struct control *c, const char *ref, str
 {
 	const struct store *s = c->env.store;
 	const struct store_object *object;
-	const Pb__Node *best = NULL;
+	const Pb__Node *chosen = NULL;
 	struct store_iter it = {0};
 	size_t fewest_tasks = SIZE_MAX;
 
 	if (*ref != 0) {
 		if (store_find_by_id_or_name(s, PB__KIND__KIND_NODE, ref, &object, err) != 0)
 			return NULL;
-		best = (const Pb__Node *)object;
-		if (!can_build(best)) {
+		chosen = (const Pb__Node *)object;
+		if (!can_build(chosen)) {
 			sw_fail(err, SW_EPRECOND, "node %s is not ready to build", ref);
 			return NULL;
 		}
-		return best;
+		return chosen;
 	}
 	while ((object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL) {
 		const Pb__Node *n = (const Pb__Node *)object;
@@ -535,12 +535,12 @@ static const Pb__Node *choose_build_node(struct control *c, const char *ref, str
 
 		if (n_tasks < fewest_tasks) {
 			fewest_tasks = n_tasks;
-			best = n;
+			chosen = n;
 		}
 	}
-	if (best == NULL)
+	if (chosen == NULL)
 		sw_fail(err, SW_EUNAVAIL, "no node is ready to build");
-	return best;
+	return chosen;
 }
 
 struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n)

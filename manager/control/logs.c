@@ -2,7 +2,7 @@
  * Collects the log lines of a task, a service or a stack. The client that asked for the logs is
  * called the reader. For each node that has any of the requested tasks, we open one stream
  * (Peer.Logs) to the node's agent. If a node can't be reached, the reader gets a notice with the
- * node's name, and the other nodes' streams continue. If the reader is slow, all its streams are
+ * node's name, and the other nodes' streams continue. If the reader is slow, the nodes' streams are
  * paused, so that nothing is dropped.
  *
  * With --follow, new streams are opened as needed when tasks or nodes change, and a broken stream

@@ -1,7 +1,7 @@
 /*
  * The control API's method table, which says who may call each method. Every method is open to
  * operators and to the root user on the manager's own host (RPC_ROLE_LOCAL). A few are also open to
- * managers and to viewers, who are users with read-only access.
+ * managers and to read-only users (viewers).
  */
 #include "manager/control/internal.h"
 

@@ -46,16 +46,16 @@ static void plan_add_node(struct net_check_plan *p, const Pb__Node *n)
 /* Forms a ring of the nodes that are up: the last node's successor is the first node. */
 static void link_nodes(struct net_check_plan *p)
 {
-	size_t n = p->reply->n_nodes, last_index = n, next_index = n;
+	size_t n_nodes = p->reply->n_nodes, last_index = n_nodes, next_index = n_nodes;
 
-	for (size_t i = n; i-- > 0;) {
+	for (size_t i = n_nodes; i-- > 0;) {
 		if (!is_up(p->nodes[i]))
 			continue;
-		last_index = last_index == n ? i : last_index;
+		last_index = last_index == n_nodes ? i : last_index;
 		p->successor[i] = next_index;
 		next_index = i;
 	}
-	if (last_index != n)
+	if (last_index != n_nodes)
 		p->successor[last_index] = next_index;
 }
 
@@ -285,7 +285,7 @@ static int plan_add_named_services(struct control *c, struct net_check_plan *p,
 int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetCheckReply *ret,
 		       struct sw_error *err)
 {
-	size_t n = store_count(c->env.store, PB__KIND__KIND_NODE);
+	size_t n_nodes = store_count(c->env.store, PB__KIND__KIND_NODE);
 	struct net_check_plan p = {.store = c->env.store, .reply = ret};
 	struct store_iter it = {0};
 	int rc = 0;
@@ -294,12 +294,12 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 		return sw_fail(err, SW_ETOOBIG,
 			       "%zu services were specified; at most %d are allowed", r->n_services,
 			       NAMED_SERVICES_MAX);
-	p.nodes = sw_new_n(const Pb__Node *, n + 1);
-	p.successor = sw_new_n(size_t, n + 1);
-	p.has_task = sw_new_n(bool, n + 1);
-	p.ports_left = n * PROBE_TARGETS_PER_NODE_MAX <= CTL_TOTAL_PROBES_MAX
+	p.nodes = sw_new_n(const Pb__Node *, n_nodes + 1);
+	p.successor = sw_new_n(size_t, n_nodes + 1);
+	p.has_task = sw_new_n(bool, n_nodes + 1);
+	p.ports_left = n_nodes * PROBE_TARGETS_PER_NODE_MAX <= CTL_TOTAL_PROBES_MAX
 			       ? PROBE_TARGETS_PER_NODE_MAX / 2
-			       : CTL_TOTAL_PROBES_MAX / n / 2;
+			       : CTL_TOTAL_PROBES_MAX / n_nodes / 2;
 	for (const struct store_object *object;
 	     (object = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		plan_add_node(&p, (const Pb__Node *)object);

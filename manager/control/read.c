@@ -73,7 +73,7 @@ struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind ki
  * Finds the nodes that run an older release than the others, and adds them to the reply. Releases
  * are compared by level. A release's level is the newest data format version that it supports.
  */
-static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
+static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *reply)
 {
 	struct store_iter it = {0};
 	uint32_t highest_level = upgrade_get_highest_node_level(store);
@@ -89,14 +89,14 @@ static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 				   level_of_node(n) < n->description->level
 					   ? "; its manager has not restarted yet"
 					   : "");
-		msg_add_str(&r->outdated_nodes, &r->n_outdated_nodes, text);
+		msg_add_str(&reply->outdated_nodes, &reply->n_outdated_nodes, text);
 	}
 }
 
 void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
-	Pb__ClusterReply r = PB__CLUSTER_REPLY__INIT;
+	Pb__ClusterReply reply = PB__CLUSTER_REPLY__INIT;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
 	Pb__ManagerStatus statuses[CLUSTER_MANAGERS_MAX], *managers[CLUSTER_MANAGERS_MAX];
 	struct store_object *copy;
@@ -109,20 +109,20 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		return;
 	}
 	copy = ctl_copy_for_caller(s, PB__KIND__KIND_CLUSTER, (const struct store_object *)cluster);
-	r.cluster = (Pb__Cluster *)copy;
-	r.self_id = c->env.self_node_id;
-	r.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
-	r.managers = managers;
-	for (size_t i = 0; i < r.n_managers; i++) {
+	reply.cluster = (Pb__Cluster *)copy;
+	reply.self_id = c->env.self_node_id;
+	reply.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
+	reply.managers = managers;
+	for (size_t i = 0; i < reply.n_managers; i++) {
 		managers[i] = &statuses[i];
 		if (statuses[i].leader)
-			r.leader_id = statuses[i].node_id;
+			reply.leader_id = statuses[i].node_id;
 	}
-	add_outdated_nodes(c->env.store, &r);
-	rpc_stream_reply(s, &r.base);
-	for (size_t i = 0; i < r.n_outdated_nodes; i++)
-		free(r.outdated_nodes[i]);
-	free(r.outdated_nodes);
+	add_outdated_nodes(c->env.store, &reply);
+	rpc_stream_reply(s, &reply.base);
+	for (size_t i = 0; i < reply.n_outdated_nodes; i++)
+		free(reply.outdated_nodes[i]);
+	free(reply.outdated_nodes);
 	msg_free(&copy->base);
 }
 
@@ -212,9 +212,9 @@ static const struct store_object *next_object(struct list_call *l, struct store_
 static void fill_page(struct list_call *l, Pb__ListReply *page)
 {
 	struct store_iter it = {0};
-	size_t page_size = 0;
+	size_t n_bytes = 0;
 
-	for (const struct store_object *object; page_size < PAGE_BYTES;) {
+	for (const struct store_object *object; n_bytes < PAGE_BYTES;) {
 		object = next_object(l, &it);
 		if (object == NULL) {
 			l->done = true;
@@ -232,7 +232,7 @@ static void fill_page(struct list_call *l, Pb__ListReply *page)
 		page->objects =
 			sw_realloc(page->objects, (page->n_objects + 1) * sizeof *page->objects);
 		page->objects[page->n_objects++] = packed;
-		page_size += packed.len;
+		n_bytes += packed.len;
 		l->last_id = object->id;
 	}
 }

@@ -41,7 +41,7 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__QuorumReply r = PB__QUORUM_REPLY__INIT;
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
-	char *lost[CLUSTER_MANAGERS_MAX];
+	char *lost_names[CLUSTER_MANAGERS_MAX];
 	uint64_t unreachable[CLUSTER_MANAGERS_MAX];
 	const struct control *c = arg;
 
@@ -51,8 +51,8 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	     i < n; i++)
 		if (!managers[i].reachable && rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
 			unreachable[r.n_unreachable_ids++] = managers[i].raft_id;
-	r.lost_managers = lost;
-	r.n_lost_managers = find_lost_managers(arg, managers, lost);
+	r.lost_managers = lost_names;
+	r.n_lost_managers = find_lost_managers(arg, managers, lost_names);
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -61,12 +61,12 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct control *c = arg;
 	Pb__RecoverReply r = PB__RECOVER_REPLY__INIT;
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
-	char *lost[CLUSTER_MANAGERS_MAX];
+	char *lost_names[CLUSTER_MANAGERS_MAX];
 	struct sw_error err;
 	int rc = 0;
 
-	r.lost_managers = lost;
-	r.n_lost_managers = find_lost_managers(c, managers, lost);
+	r.lost_managers = lost_names;
+	r.n_lost_managers = find_lost_managers(c, managers, lost_names);
 	/* The reply also gives the term and index of the last entry in this manager's log. */
 	c->env.get_last_entry(c->env.arg, &r.term, &r.last_index);
 	/* A stolen operator certificate must not be enough to split the cluster. */

@@ -90,7 +90,7 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 {
 	const char *name = ((const Pb__SecretSpec *)spec)->name;
 	const struct store_object *old;
-	enum ctl_put_result change;
+	enum ctl_put_result put_result;
 	struct replacement replacement = {.kind = kind};
 	uint64_t id;
 	int rc = ctl_check_secret_or_config(kind, spec, err);
@@ -101,15 +101,15 @@ static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const Pro
 	}
 	if (rc != 0)
 		return rc;
-	change = ctl_put_secret_or_config(d->control, d->tx, kind, spec, d->stack_id,
-					  &replacement.id);
-	if (change == CTL_PUT_REPLACED) {
+	put_result = ctl_put_secret_or_config(d->control, d->tx, kind, spec, d->stack_id,
+					      &replacement.id);
+	if (put_result == CTL_PUT_REPLACED) {
 		sw_grow(d->replacements, d->cap_replacements, d->n_replacements + 1);
 		d->replacements[d->n_replacements++] = replacement;
 	}
-	if (change == CTL_PUT_CREATED)
+	if (put_result == CTL_PUT_CREATED)
 		report_created(d, kind, name);
-	else if (change != CTL_PUT_UNCHANGED)
+	else if (put_result != CTL_PUT_UNCHANGED)
 		add_reply_line(&d->reply->updated, &d->reply->n_updated, store_kinds[kind].name,
 			       name);
 	return 0;
@@ -136,7 +136,7 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 	const Pb__Service *old = NULL;
 	Pb__ServiceSpec *copy;
 	uint64_t id;
-	int change, rc;
+	int put_result, rc;
 
 	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0) {
 		old = store_tx_get(d->tx, PB__KIND__KIND_SERVICE, id);
@@ -161,14 +161,14 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 		msg_free(&copy->base);
 		return rc;
 	}
-	ctl_put_service(d->control, d->tx, copy, d->stack_id, &change);
+	ctl_put_service(d->control, d->tx, copy, d->stack_id, &put_result);
 	/* Warn if the new constraints exclude the node that stores the service's data. */
 	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0)
 		ctl_warn_if_volume_left_behind(d->control, d->tx, id, &d->reply->warnings,
 					       &d->reply->n_warnings);
-	if (change == CTL_SERVICE_CREATED)
+	if (put_result == CTL_SERVICE_CREATED)
 		report_created(d, PB__KIND__KIND_SERVICE, spec->name);
-	else if (change == CTL_SERVICE_UPDATED)
+	else if (put_result == CTL_SERVICE_UPDATED)
 		add_reply_line(&d->reply->updated, &d->reply->n_updated, "service", spec->name);
 	return 0;
 }
@@ -261,7 +261,7 @@ static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 		return NULL;
 	while (removed[current])
 		current++;
-	/* This service might not be in a cycle itself, but its dependencies lead into one. */
+	/* This service might not be in a cycle, so follow its dependencies, which lead into one. */
 	while (n_remaining-- > 0)
 		current = blocker[current];
 	return spec->services[current];

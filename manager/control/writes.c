@@ -102,9 +102,10 @@ static void op_wait(struct write_op *op, const struct sw_error *reason)
 
 static bool is_near_deadline(const struct write_op *op)
 {
-	uint64_t deadline = op->stream != NULL ? rpc_stream_deadline(op->stream) : 0;
+	uint64_t deadline_ms = op->stream != NULL ? rpc_stream_deadline(op->stream) : 0;
 
-	return deadline != 0 && uv_now(op->control->env.loop) + DEADLINE_MARGIN_MS >= deadline;
+	return deadline_ms != 0 &&
+	       uv_now(op->control->env.loop) + DEADLINE_MARGIN_MS >= deadline_ms;
 }
 
 static void writes_on_deadline_timer(struct sw_timer *t)

@@ -20,7 +20,8 @@ struct dispatcher_env {
 	/**
 	 * Sends the sessions' reports to the leader. `cb` is called once, on a later turn of the
 	 * event loop, with either an error or the Raft index that the leader's store has reached.
-	 * After an error, the dispatcher retries. It never makes another call before `cb` has run.
+	 * After an error, the dispatcher retries. It never calls `send_reports` again before `cb`
+	 * has run.
 	 */
 	void (*send_reports)(void *arg, const Pb__StatusBatch *b,
 			     void (*cb)(void *cb_arg, int rc, uint64_t leader_raft_index),

@@ -255,12 +255,12 @@ static uint32_t mtu_of(const Pb__Node *n)
 
 static void mark_peer_dirty(struct assigner *a, uint64_t node_id)
 {
-	struct ordered_map_iter counts = ordered_map_begin(&a->member_counts);
+	struct ordered_map_iter it = ordered_map_begin(&a->member_counts);
 
 	mark_dirty(a, INGRESS, PEER, node_id);
-	while (ordered_map_next(&counts) != NULL)
-		if (counts.key.second == node_id)
-			mark_dirty(a, counts.key.first, PEER, node_id);
+	while (ordered_map_next(&it) != NULL)
+		if (it.key.second == node_id)
+			mark_dirty(a, it.key.first, PEER, node_id);
 }
 
 static const Pb__Node *next_node_with_address(const struct store *s, const char *address,
@@ -348,8 +348,8 @@ void views_rebuild_from_store(struct assigner *a)
 /* ---- messages ---- */
 
 /*
- * Returns 0 unless the address is written in canonical form. Other notations are refused because
- * the leader compares addresses as strings, and so would not recognize them as duplicates.
+ * Returns 0 unless the address is written in canonical form. The leader compares addresses as
+ * strings, so it would miss a duplicate that is written in another notation.
  */
 static uint32_t parse_ipv4(const char *s)
 {
@@ -371,13 +371,13 @@ static const Pb__NetworkAttachment *find_network_attachment(const Pb__TaskSpec *
  * Adds the task's custom host name, if it has one. The name must resolve in DNS, because programs
  * may advertise it to each other. Agents derive the default host names themselves (overlay/view.c).
  */
-static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Service *svc,
+static void add_hostname(Pb__Endpoint *e, const struct store *store, const Pb__Service *svc,
 			 const Pb__Revision *r, const Pb__Task *t)
 {
 	const char *hostname = r != NULL && r->task != NULL && r->task->container != NULL
 				       ? r->task->container->hostname
 				       : "";
-	const Pb__Node *n = store_node(st, t->node_id);
+	const Pb__Node *n = store_node(store, t->node_id);
 	const Pb__NodeDescription *d = n != NULL ? n->description : NULL;
 	const struct placeholder_values values = {.service_id = t->service_id,
 						  .service_name =
@@ -401,10 +401,10 @@ static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Serv
 	free(expanded);
 }
 
-static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb__Task *t)
+static void add_endpoint(const struct store *store, Pb__NetworkView *view, const Pb__Task *t)
 {
-	const Pb__Service *svc = store_service(st, t->service_id);
-	const Pb__Revision *r = store_revision(st, t->revision_id);
+	const Pb__Service *svc = store_service(store, t->service_id);
+	const Pb__Revision *r = store_revision(store, t->revision_id);
 	const Pb__NetworkAttachment *attachment =
 		find_network_attachment(r != NULL ? r->task : NULL, view->network_id);
 	Pb__Endpoint *e = sw_new(Pb__Endpoint);
@@ -416,14 +416,14 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb
 	for (size_t i = 0; i < t->n_networks; i++)
 		if (t->networks[i]->network_id == view->network_id)
 			e->address = t->networks[i]->address;
-	e->node_address = parse_ipv4(address_of(store_node(st, t->node_id)));
+	e->node_address = parse_ipv4(address_of(store_node(store, t->node_id)));
 	e->slot = t->slot;
 	e->draining = t->desired > PB__TASK_STATE__TASK_RUNNING;
 	e->ready = t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting && !e->draining;
 	msg_set_str(&e->service, svc != NULL ? svc->spec->name : "");
 	for (size_t i = 0; attachment != NULL && i < attachment->n_aliases; i++)
 		msg_add_str(&e->aliases, &e->n_aliases, attachment->aliases[i]);
-	add_hostname(e, st, svc, r, t);
+	add_hostname(e, store, svc, r, t);
 	msg_add(&view->endpoints, &view->n_endpoints, e);
 }
 
@@ -496,7 +496,7 @@ static void add_full_view(const struct assigner *a, Pb__NetworkView *view)
 {
 	uint64_t id = view->network_id;
 	struct ordered_map_iter it = ordered_map_seek(&a->members, ordered_map_pair_key(id, 0));
-	struct store_iter nodes = {0};
+	struct store_iter node_it = {0};
 	const struct store_object *object;
 
 	while (ordered_map_next_with_prefix(&it, id) != NULL)
@@ -508,7 +508,7 @@ static void add_full_view(const struct assigner *a, Pb__NetworkView *view)
 	while (id != INGRESS && ordered_map_next_with_prefix(&it, id) != NULL)
 		view_update_peer(a, view, it.key.second);
 	while (id == INGRESS &&
-	       (object = store_next(a->store, PB__KIND__KIND_NODE, &nodes)) != NULL)
+	       (object = store_next(a->store, PB__KIND__KIND_NODE, &node_it)) != NULL)
 		view_update_peer(a, view, object->id);
 }
 

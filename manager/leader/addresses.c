@@ -6,7 +6,7 @@
 struct addresses {
 	const struct store *store;
 	bool stale;                   /* `conflicts` must be recomputed */
-	struct ordered_map conflicts; /* node ID -> ID of the other node that owns its address */
+	struct ordered_map conflicts; /* node ID -> ID of the node that had the address first */
 };
 
 struct addresses *addresses_new(const struct store *s)

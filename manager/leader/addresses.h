@@ -14,5 +14,5 @@ struct addresses *addresses_new(const struct store *s);
 void addresses_free(struct addresses *a);
 /** Call this when a node has been added, changed or removed. */
 void addresses_invalidate(struct addresses *a);
-/** If another node owns the address that `node_id` reports, returns the owner's ID; else 0. */
+/** Returns the ID of another node that owns the address that `node_id` reports, or 0 if none. */
 uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id);

@@ -83,11 +83,11 @@ const char *invariants_check_tx(const struct store_tx *tx, uint64_t *ret_id)
 		struct store_iter it = {0};
 
 		while (checks[kind] != NULL && store_tx_next_change(tx, (Pb__Kind)kind, &it, &c)) {
-			const char *rule = invariants_check_change(&c);
+			const char *broken_rule = invariants_check_change(&c);
 
-			if (rule != NULL) {
+			if (broken_rule != NULL) {
 				*ret_id = c.id;
-				return rule;
+				return broken_rule;
 			}
 		}
 	}

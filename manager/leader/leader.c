@@ -235,8 +235,8 @@ static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const 
 }
 
 /*
- * A node may report only on its own tasks. Only the latest report for each task is kept, so a
- * report from any other node could displace the genuine one.
+ * A node may report only on its own tasks. Otherwise a false report could displace the genuine one,
+ * because only the latest report for each task is kept.
  */
 void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s)
 {
@@ -305,23 +305,23 @@ static void set_node_state(struct store_tx *tx, uint64_t id, Pb__NodeState state
 	msg_set_str(&n->message, reason);
 }
 
-static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64_t owner_id)
+static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64_t address_owner_id)
 {
 	char reason[160];
 
 	snprintf(
 		reason, sizeof reason,
 		"its address %.64s belongs to node %s, which is up: give this node another address",
-		n->description->address, sw_id_format(owner_id).text);
+		n->description->address, sw_id_format(address_owner_id).text);
 	if (!sw_streq(n->message, reason))
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
 }
 
 static void update_ready_node_message(struct store_tx *tx, const Pb__Node *n,
-				      bool is_agent_port_closed)
+				      bool host_refuses_connections)
 {
 	const char *reason =
-		is_agent_port_closed
+		host_refuses_connections
 			? "its agent is not running, but its containers may still be up"
 			: "";
 
@@ -333,10 +333,10 @@ static void update_ready_node_message(struct store_tx *tx, const Pb__Node *n,
 static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Node *n)
 {
 	bool alive = liveness_is_node_alive(l->liveness, n->id);
-	uint64_t owner_id = alive ? addresses_conflicting_owner(l->addresses, n->id) : 0;
+	uint64_t address_owner_id = alive ? addresses_conflicting_owner(l->addresses, n->id) : 0;
 
-	if (owner_id != 0)
-		mark_address_conflict(tx, n, owner_id);
+	if (address_owner_id != 0)
+		mark_address_conflict(tx, n, address_owner_id);
 	else if (alive && n->state != PB__NODE_STATE__NODE_READY)
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_READY, "");
 	else if (!alive && n->state == PB__NODE_STATE__NODE_READY)
@@ -360,14 +360,14 @@ static bool update_liveness_of_all_nodes(struct leader *l, struct store_tx *tx)
 	return false;
 }
 
-static bool must_wait(const struct leader *l, uint64_t mono_ms)
+static bool must_delay_pass(const struct leader *l, uint64_t mono_ms)
 {
 	return l->pass_in_flight || mono_ms < l->retry_at_ms;
 }
 
 /*
- * Records in l->violation which invariant the pass violates, if any. Such a pass is dropped, and
- * the next one starts from rebuilt state.
+ * Records in l->violation which invariant the pass violates, if any. A pass that violates one is
+ * dropped, and the next pass starts from rebuilt state.
  */
 static bool violates_invariant(struct leader *l, const struct store_tx *tx)
 {
@@ -381,7 +381,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	struct store_tx *tx;
 	bool more_work;
 
-	if (!l->is_leader || must_wait(l, mono_ms))
+	if (!l->is_leader || must_delay_pass(l, mono_ms))
 		return NULL;
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
@@ -418,8 +418,8 @@ const struct leader_violation *leader_last_rule_violation(const struct leader *l
 }
 
 /*
- * Sets the size and the earliest start of the next pass from the previous pass's result. After a
- * conflict (an operator's write came first) there is no need to wait, because the next pass will
+ * Uses the last pass's result to decide how large the next pass may be and when it may start. After
+ * a conflict (an operator's write came first) there is no need to wait, because the next pass will
  * see that write.
  */
 static void plan_next_pass(struct leader *l, int rc)
@@ -453,7 +453,7 @@ void leader_finish_pass(struct leader *l, int rc)
 
 bool leader_has_work(const struct leader *l)
 {
-	return l->is_leader && !must_wait(l, l->mono_ms) &&
+	return l->is_leader && !must_delay_pass(l, l->mono_ms) &&
 	       (l->needs_pass || l->has_urgent_reports);
 }
 
@@ -465,7 +465,7 @@ bool leader_has_delayed_reports(const struct leader *l)
 uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	uint64_t propagation_remaining_ms = propagation_ms_until_due(l->propagation, mono_ms);
-	uint64_t soonest_ms = liveness_ms_until_next_tick(l->liveness, mono_ms);
+	uint64_t wait_ms = liveness_ms_until_next_tick(l->liveness, mono_ms);
 	int64_t due_wall_ms = orch_next_due_ms(l->orch),
 		upgrade_wall_ms = upgrade_due_at_ms(l->store);
 
@@ -473,20 +473,20 @@ uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint
 		return UINT64_MAX;
 	if (mono_ms < l->retry_at_ms)
 		return l->retry_at_ms - mono_ms;
-	soonest_ms = propagation_remaining_ms < soonest_ms ? propagation_remaining_ms : soonest_ms;
+	wait_ms = propagation_remaining_ms < wait_ms ? propagation_remaining_ms : wait_ms;
 	due_wall_ms = upgrade_wall_ms < due_wall_ms ? upgrade_wall_ms : due_wall_ms;
 	if (due_wall_ms != INT64_MAX) {
 		uint64_t remaining_ms =
 			due_wall_ms > wall_ms ? (uint64_t)(due_wall_ms - wall_ms) : 0;
 
-		soonest_ms = remaining_ms < soonest_ms ? remaining_ms : soonest_ms;
+		wait_ms = remaining_ms < wait_ms ? remaining_ms : wait_ms;
 	}
 	if (l->batch_due_ms != UINT64_MAX) {
 		uint64_t remaining_ms = l->batch_due_ms > mono_ms ? l->batch_due_ms - mono_ms : 0;
 
-		soonest_ms = remaining_ms < soonest_ms ? remaining_ms : soonest_ms;
+		wait_ms = remaining_ms < wait_ms ? remaining_ms : wait_ms;
 	}
-	return soonest_ms;
+	return wait_ms;
 }
 
 const struct allocator *leader_get_allocator(const struct leader *l)

@@ -51,7 +51,7 @@ bool leader_is_leading(const struct leader *l);
  */
 void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s);
 void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_ms);
-/** Fills `ret` with the IDs of the nodes whose heartbeats are overdue, and returns their number. */
+/** Fills `ret` with the IDs of the nodes whose heartbeats are overdue, and returns the count. */
 size_t leader_list_overdue_nodes(const struct leader *l, uint64_t *ret, size_t max);
 /** Records that the node's host is up, but nothing is listening on the agent's port. */
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms);
@@ -86,8 +86,8 @@ void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass might find something to do if it ran now. */
 bool leader_has_work(const struct leader *l);
 /**
- * Whether any reports from agents are being held back for batching. leader_ms_until_next_pass takes
- * into account when the batch is due.
+ * Whether any reports from agents are being held back for batching. The result of
+ * leader_ms_until_next_pass already allows for the batch's deadline.
  */
 bool leader_has_delayed_reports(const struct leader *l);
 /**
@@ -100,7 +100,7 @@ uint64_t leader_ms_until_next_pass(const struct leader *l, int64_t wall_ms, uint
 const struct allocator *leader_get_allocator(const struct leader *l);
 /**
  * Fills `ret` with the IDs of the tasks that should be moved so that the service is spread evenly,
- * and returns their number.
+ * and returns the count.
  */
 size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t wall_ms,
 			 uint64_t *ret, size_t max);

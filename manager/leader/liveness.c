@@ -22,15 +22,15 @@ struct contact {
 
 struct liveness {
 	const struct store *store;
-	struct ordered_map contacts; /* node ID -> struct contact */
-	uint64_t mono_ms;            /* the time given to the last liveness_set_time */
-	uint64_t heartbeat_ms;       /* the heartbeat interval at that time */
-	/* until this listening time, nodes count as alive even if they have not been heard from */
+	struct ordered_map contacts;    /* node ID -> struct contact */
+	uint64_t mono_ms;               /* the time given to the last liveness_set_time */
+	uint64_t heartbeat_interval_ms; /* as of `mono_ms` */
+	/* in listening time; until then, nodes that have not been heard from count as alive */
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms; /* the listening time as of `mono_ms` */
 	/*
-	 * when a node last reconnected, in listening time; a node counts as reconnected when this
-	 * leader receives its first heartbeat
+	 * The listening time of the most recent reconnection. A node reconnects by sending its
+	 * first heartbeat to this leader.
 	 */
 	uint64_t last_reconnect_ms;
 };
@@ -79,9 +79,9 @@ void liveness_set_time(struct liveness *l, uint64_t mono_ms)
 
 	l->listening_ms = listening_time_at(l, mono_ms);
 	l->mono_ms = mono_ms;
-	if (interval_ms < l->heartbeat_ms)
+	if (interval_ms < l->heartbeat_interval_ms)
 		restart_grace_periods(l);
-	l->heartbeat_ms = interval_ms;
+	l->heartbeat_interval_ms = interval_ms;
 }
 
 static struct contact *reset_contact(struct liveness *l, uint64_t node_id)
@@ -164,12 +164,12 @@ void liveness_forget_node(struct liveness *l, uint64_t node_id)
 
 static uint64_t grace_ms(const struct liveness *l)
 {
-	return LIVENESS_GRACE_HEARTBEATS * l->heartbeat_ms;
+	return LIVENESS_GRACE_HEARTBEATS * l->heartbeat_interval_ms;
 }
 
 /*
  * A host that refuses connections is still up, so its agent is given time to restart. Returns the
- * restart's deadline, in listening time, or 0 if the host has not refused a connection.
+ * listening time by which the agent must be back, or 0 if the host has not refused a connection.
  */
 static uint64_t agent_restart_deadline(const struct liveness *l, const struct contact *c)
 {

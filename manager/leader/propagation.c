@@ -5,8 +5,9 @@
 #include "proto/task_state.h"
 
 /*
- * Each node is sent network views, which list the endpoints on its networks. A task waits twice for
- * the nodes to apply these views: before it counts as reachable, and before it may stop.
+ * For each of its networks, a node receives a "view" that lists the network's endpoints. A task
+ * waits twice for the nodes to apply their views: once before it counts as reachable, and again
+ * before it may stop.
  */
 enum wait_kind { WAIT_NONE, WAIT_UNTIL_REACHABLE, WAIT_UNTIL_MAY_STOP };
 
@@ -22,8 +23,8 @@ struct node_progress {
 
 struct propagation {
 	const struct store *store;
-	struct ordered_map waits;    /* (task, 0) -> struct task_wait */
-	struct ordered_map progress; /* (node, 0) -> struct node_progress */
+	struct ordered_map waits;    /* task ID -> struct task_wait */
+	struct ordered_map progress; /* node ID -> struct node_progress */
 	struct ordered_map
 		task_counts; /* (network, node) -> number of the node's tasks on that network */
 };
@@ -252,8 +253,8 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 }
 
 /*
- * For each task that `tx` edits, ends the wait at once if it can be skipped. Ending it later would
- * take another Raft entry.
+ * If a task that `tx` edits need not wait, its wait is ended in the same transaction. This saves a
+ * Raft entry.
  */
 static void end_skippable_waits(struct store_tx *tx)
 {

@@ -1,7 +1,7 @@
 /**
  * After an upgrade, managers restart one at a time. That way the others keep a majority, and if the
- * new release fails to start, only one manager goes down. On each manager's host, the agent polls
- * the leader until it is that manager's turn. The leader restarts last.
+ * new release fails to start, only one manager goes down. The agent on each manager's host keeps
+ * asking the leader for a turn until it gets one. The leader restarts last.
  *
  * Only the leader knows whose turn it is. A new leader waits before it grants the first turn,
  * because its predecessor may be restarting. This module does no I/O.
@@ -24,7 +24,7 @@ enum {
 struct restart_turns {
 	uint64_t node_id;           /* the node whose turn it is, or 0 */
 	uint64_t reserved_until_ms; /* no other node gets a turn before this time */
-	/* The time of the latest request from a follower, or else of the leader's first request. */
+	/* When a follower last asked for a turn. If none has asked, when the leader first did. */
 	uint64_t leader_wait_start_ms;
 };
 

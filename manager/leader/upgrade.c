@@ -26,12 +26,12 @@ static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct st
 static uint32_t attainable_level(const struct store_tx *tx, const Pb__Cluster *c)
 {
 	struct store_iter it = {0};
-	uint32_t lowest = 0;
+	uint32_t lowest_node_level = 0;
 
 	for (const Pb__Node *n; (n = next_node_with_level(tx, &it)) != NULL;)
-		if (lowest == 0 || level_of_node(n) < lowest)
-			lowest = level_of_node(n);
-	return lowest > level_of_cluster(c) ? lowest : 0;
+		if (lowest_node_level == 0 || level_of_node(n) < lowest_node_level)
+			lowest_node_level = level_of_node(n);
+	return lowest_node_level > level_of_cluster(c) ? lowest_node_level : 0;
 }
 
 void upgrade_raise_format_level_when_due(struct store_tx *tx)

@@ -16,8 +16,8 @@ void cluster_metrics_fini(struct cluster_metrics *c)
 	*c = (struct cluster_metrics){0};
 }
 
-static void count_failure(struct cluster_metrics *c, const Pb__Task *t, enum failure_reason reason,
-			  uint64_t n)
+static void count_failures(struct cluster_metrics *c, const Pb__Task *t, enum failure_reason reason,
+			   uint64_t n_failures)
 {
 	uint64_t *counts = ordered_map_get(&c->failures, ordered_map_id_key(t->service_id));
 
@@ -25,22 +25,22 @@ static void count_failure(struct cluster_metrics *c, const Pb__Task *t, enum fai
 		counts = sw_new_n(uint64_t, N_FAILURE_REASONS);
 		ordered_map_set(&c->failures, ordered_map_id_key(t->service_id), counts);
 	}
-	counts[reason] += n;
+	counts[reason] += n_failures;
 }
 
 void cluster_metrics_on_change(struct cluster_metrics *c, const struct store_change *change)
 {
-	const Pb__Task *old = (const Pb__Task *)change->old, *t = (const Pb__Task *)change->new;
+	const Pb__Task *old = (const Pb__Task *)change->old, *new = (const Pb__Task *)change->new;
 
 	if (change->kind == PB__KIND__KIND_SERVICE && change->new == NULL)
 		free(ordered_map_remove(&c->failures, ordered_map_id_key(change->id)));
-	if (change->kind != PB__KIND__KIND_TASK || old == NULL || t == NULL)
+	if (change->kind != PB__KIND__KIND_TASK || old == NULL || new == NULL)
 		return;
-	if (t->restarts > old->restarts)
-		count_failure(c, t, RESTARTED, t->restarts - old->restarts);
-	if (task_state_info(t->state)->failed && !task_state_info(old->state)->failed)
-		count_failure(c, t, t->state == PB__TASK_STATE__TASK_REJECTED ? REJECTED : FAILED,
-			      1);
+	if (new->restarts > old->restarts)
+		count_failures(c, new, RESTARTED, new->restarts - old->restarts);
+	if (task_state_info(new->state)->failed && !task_state_info(old->state)->failed)
+		count_failures(c, new,
+			       new->state == PB__TASK_STATE__TASK_REJECTED ? REJECTED : FAILED, 1);
 }
 
 static void write_nodes(const struct store *s, struct sw_buf *out)
@@ -146,8 +146,8 @@ static void write_paused_updates(const struct store *s, struct sw_buf *out)
 }
 
 /*
- * Writes the failure counters, even those that are zero. Prometheus does not count the first sample
- * of a series as an increase, so it would otherwise miss a service's first failure.
+ * Writes the failure counters, even those that are zero. Otherwise Prometheus would miss a
+ * service's first failure, because the first sample of a series does not count as an increase.
  */
 static void write_failures(const struct cluster_metrics *c, const struct store *s,
 			   struct sw_buf *out)

@@ -14,6 +14,6 @@ struct cluster_metrics {
 void cluster_metrics_fini(struct cluster_metrics *c);
 /** Updates the counters if the change shows that a task has failed or restarted. */
 void cluster_metrics_on_change(struct cluster_metrics *c, const struct store_change *change);
-/** Writes the metrics to `out`. The running time is proportional to the number of tasks. */
+/** Writes the metrics to `out`. This takes time proportional to the number of tasks. */
 void cluster_metrics_write(const struct cluster_metrics *c, const struct store *s,
 			   struct sw_buf *out);

@@ -55,7 +55,7 @@ static bool add_line_if_it_fits(struct sw_buf *text, const Pb__Event *e)
 	       sw_buf_add_str(text, line);
 }
 
-char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index)
+char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_last_index)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_MAX_TEXT_BYTES);
 	sw_autojson json_t *events = json_array(), *body = NULL;
@@ -78,8 +78,9 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 	if (ordered_map_count(&undelivered) == 0)
 		return NULL;
 	it = ordered_map_begin(&undelivered);
-	for (const Pb__Event *e; (e = ordered_map_next(&it)) != NULL; *ret_index = e->version) {
-		if (json_array_size(events) >= PAYLOAD_MAX_EVENTS && e->version != *ret_index)
+	for (const Pb__Event *e; (e = ordered_map_next(&it)) != NULL;
+	     *ret_last_index = e->version) {
+		if (json_array_size(events) >= PAYLOAD_MAX_EVENTS && e->version != *ret_last_index)
 			break;
 		json_array_append_new(events, event_to_json(e));
 		/* Once one line does not fit, all later ones are omitted too. */

@@ -10,8 +10,8 @@ enum {
 
 /**
  * Returns the JSON of the oldest events that match the webhook's filter and have not been
- * delivered, or NULL if there are none. The caller frees the result. Sets *ret_index to the Raft
- * index of the newest event in the payload. After a successful delivery, store that index in
+ * delivered, or NULL if there are none. The caller frees the result. Sets *ret_last_index to the
+ * Raft index of the newest event in the payload. After a successful delivery, store that index in
  * hook->delivered_index.
  */
-char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index);
+char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_last_index);

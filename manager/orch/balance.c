@@ -2,7 +2,7 @@
  * Rebalancing moves tasks from the fullest nodes to the emptiest ones, until the nodes' loads
  * differ by at most one task. A task that is marked as `moving` is replaced as if its node were
  * being drained, except that its successor starts first. Automatic rebalancing runs only if the
- * service's spec enables it. It moves one task at a time.
+ * service's spec enables it, and moves only one task at a time.
  */
 #include "manager/orch/internal.h"
 

@@ -1,6 +1,6 @@
 /*
  * Reconciles a global service. Such a service has one slot on each node where it is allowed to run.
- * A slot holds a task and the task's predecessors, and its key is the node's ID. A struct
+ * A slot is keyed by the node's ID, and holds a task and that task's predecessors. A struct
  * service_view holds the service and its slots.
  */
 #include "manager/orch/internal.h"

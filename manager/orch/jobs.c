@@ -87,13 +87,13 @@ static void mark_active_runs_replaced(struct service_view *v)
 static void ensure_run_for_revision(struct service_view *v)
 {
 	const Pb__JobStatus *job = v->service->job;
-	const Pb__JobRun *last =
+	const Pb__JobRun *last_run =
 		job != NULL && job->n_history > 0 ? job->history[job->n_history - 1] : NULL;
 	uint64_t total_tasks = service_is_global(v->service) ? 0 : v->service->spec->replicas;
 
-	if (last != NULL && last->revision_id == v->service->revision_id) {
-		if (last->state == PB__JOB_STATE__JOB_ACTIVE && last->total != total_tasks)
-			job_edit_run(v, last->number)->total = total_tasks;
+	if (last_run != NULL && last_run->revision_id == v->service->revision_id) {
+		if (last_run->state == PB__JOB_STATE__JOB_ACTIVE && last_run->total != total_tasks)
+			job_edit_run(v, last_run->number)->total = total_tasks;
 		return;
 	}
 	mark_active_runs_replaced(v);
@@ -151,7 +151,7 @@ static int64_t skip_to_last_due_tick(struct service_view *v, const struct sw_cro
 }
 
 /* Returns the reason for skipping the tick, or NULL if it gets a run. */
-static char *skip_reason(struct service_view *v, int64_t tick_ms)
+static char *reason_for_skipping(struct service_view *v, int64_t tick_ms)
 {
 	const Pb__Schedule *s = v->service->spec->schedule;
 	size_t n_active = count_active_runs(v->service->job);
@@ -171,7 +171,7 @@ static void handle_tick(struct service_view *v, const struct sw_cron *cron,
 {
 	int64_t next_ms,
 		tick_ms = skip_to_last_due_tick(v, cron, zone, v->service->job->next_ms, &next_ms);
-	sw_autofree char *reason = skip_reason(v, tick_ms);
+	sw_autofree char *reason = reason_for_skipping(v, tick_ms);
 
 	if (reason != NULL) {
 		record_missed_ticks(v, 1, reason);

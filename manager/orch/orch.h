@@ -1,8 +1,8 @@
 /**
  * The orchestrators create and stop tasks so that each service matches its spec.
  *
- * They do no I/O and are level-triggered: their actions depend only on the service, its tasks and
- * their nodes. Events merely select the services to check.
+ * They do no I/O and are level-triggered: their actions depend only on the current state of the
+ * service, its tasks and the nodes. Events merely select the services to check.
  *
  *   replicated.c, global.c   decide which slots (replicas) a service has
  *   slot.c                   reconciles each slot

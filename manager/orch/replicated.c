@@ -52,13 +52,13 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		uint64_t node_id =
 			candidates[i].live_task != NULL ? candidates[i].live_task->node_id : 0;
-		uintptr_t k =
+		uintptr_t rank =
 			(uintptr_t)ordered_map_get(&task_counts, ordered_map_id_key(node_id)) + 1;
 
 		if (node_id == 0)
 			continue;
-		ordered_map_set(&task_counts, ordered_map_id_key(node_id), (void *)k);
-		candidates[i].rank_on_node = k;
+		ordered_map_set(&task_counts, ordered_map_id_key(node_id), (void *)rank);
+		candidates[i].rank_on_node = rank;
 	}
 }
 
@@ -90,7 +90,7 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 /*
  * New slots get the lowest free numbers; the number of a slot that is being removed counts as free.
  * If an old task is still stopping in such a slot, the agent waits for that task to end, and then
- * gives the old task's volumes and name to the new one. This function assumes that v->slots is
+ * gives the old task's volumes and name to the new task. This function assumes that v->slots is
  * sorted by number.
  */
 static void add_slots(struct service_view *v, uint64_t n_missing)
@@ -113,15 +113,15 @@ static void add_slots(struct service_view *v, uint64_t n_missing)
 
 void replicated_reconcile(struct service_view *v)
 {
-	uint64_t n_actual = 0, n_desired = v->service->spec->replicas;
+	uint64_t n_active_slots = 0, n_desired = v->service->spec->replicas;
 
 	for (size_t i = 0; i < v->n_slots; i++)
-		n_actual += !is_being_removed(&v->slots[i]);
-	if (n_actual > n_desired)
-		remove_slots(v, (size_t)(n_actual - n_desired));
+		n_active_slots += !is_being_removed(&v->slots[i]);
+	if (n_active_slots > n_desired)
+		remove_slots(v, (size_t)(n_active_slots - n_desired));
 	for (size_t i = 0; i < v->n_slots && !service_view_tx_is_full(v); i++)
 		if (!is_being_removed(&v->slots[i]))
 			slot_reconcile(v, &v->slots[i]);
-	if (n_actual < n_desired)
-		add_slots(v, n_desired - n_actual);
+	if (n_active_slots < n_desired)
+		add_slots(v, n_desired - n_active_slots);
 }

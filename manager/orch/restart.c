@@ -3,8 +3,8 @@
  * position of one replica in its service.
  *
  * If the spec sets a delay, that delay is used unchanged. Otherwise, the delay starts at one second
- * and doubles with each failure, up to five minutes. It is reset once a task has run for a minute.
- * (Docker always waits five seconds.) A task that died with its node is replaced at once.
+ * and doubles with each failure, up to five minutes. (Docker always waits five seconds.) The delay
+ * is reset once a task has run for a minute. A task whose node went down is replaced at once.
  */
 #include "manager/orch/internal.h"
 
@@ -60,9 +60,9 @@ static int64_t lifetime_ms(const Pb__Task *t)
 }
 
 /*
- * Returns how many times to double the delay. Counts the consecutive tasks that died within
- * STABLE_LIFETIME_MS, going back from the slot's newest task. Each failure after the first doubles
- * the delay.
+ * Returns how many times to double the delay. Going back from the slot's newest task, it counts the
+ * consecutive tasks that lived for less than STABLE_LIFETIME_MS. Each such failure after the first
+ * doubles the delay.
  */
 static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead)
 {

@@ -18,17 +18,17 @@ enum { STOP_MARGIN_MS = 60 * 1000, DEFAULT_STOP_GRACE_MS = 10 * 1000 };
 const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *s,
 			       bool want_current)
 {
-	const Pb__Task *best = NULL;
+	const Pb__Task *most_advanced = NULL;
 
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (service_view_task_is_live(v, t) &&
 		    service_view_task_is_current(v, t) == want_current &&
-		    (best == NULL || t->state > best->state))
-			best = t;
+		    (most_advanced == NULL || t->state > most_advanced->state))
+			most_advanced = t;
 	}
-	return best;
+	return most_advanced;
 }
 
 /*

@@ -33,7 +33,7 @@ enum { DEFAULT_MONITOR_MS = 5000, DEFAULT_PROGRESS_TIMEOUT_MS = 10 * 60 * 1000 }
 
 struct slot_tally {
 	size_t n_old, n_busy, n_slots, n_failed; /* a "new" slot counts only in `n_slots` */
-	int64_t last_start_ms;                   /* start time of the newest running task */
+	int64_t latest_start_ms;                 /* start time of the newest running task */
 	const Pb__Task *failed_task; /* NULL unless a task actually failed or restarted */
 };
 
@@ -155,8 +155,8 @@ static void tally_running(struct service_view *v, struct slot_tally *tally, cons
 	int64_t delay_end_ms =
 		running_since_ms(current) + (int64_t)effective_update_config(v->service)->delay_ms;
 
-	if (running_since_ms(current) > tally->last_start_ms)
-		tally->last_start_ms = running_since_ms(current);
+	if (running_since_ms(current) > tally->latest_start_ms)
+		tally->latest_start_ms = running_since_ms(current);
 	if (delay_end_ms > v->now_ms &&
 	    (v->service->update == NULL || current->created_ms >= v->service->update->started_ms)) {
 		tally->n_busy++;
@@ -172,7 +172,10 @@ static void tally_slot(struct service_view *v, struct slot_tally *tally, const s
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed_task = updating ? find_failed_task(v, s) : NULL;
 
-	/* If home_node_id is set, the task is waiting for that node, which holds its data. */
+	/*
+	 * Skip slots that take no part in the update. That includes a slot whose task is waiting
+	 * for the node that holds its data (home_node_id).
+	 */
 	if (is_node_ineligible(v, s) ||
 	    (failed_task == NULL && current == NULL && old == NULL &&
 	     slot_has_stopped_permanently(v, s)) ||
@@ -321,7 +324,7 @@ static void mark_generation_failed(struct service_view *v)
 static void roll_back(struct service_view *v, const char *reason)
 {
 	Pb__Service *s = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id);
-	sw_autofree char *text = sw_asprintf("rolling back: %s", reason);
+	sw_autofree char *status_message = sw_asprintf("rolling back: %s", reason);
 
 	mark_generation_failed(v);
 	msg_free(&s->spec->base);
@@ -332,10 +335,10 @@ static void roll_back(struct service_view *v, const char *reason)
 	s->update->state = PB__UPDATE_STATE__ROLLBACK_RUNNING;
 	s->update->automatic = true;
 	s->update->started_ms = v->now_ms;
-	msg_set_str(&s->update->message, text);
+	msg_set_str(&s->update->message, status_message);
 }
 
-/* Says why a task counts as failed. `t` is NULL if no task started in time. */
+/* Says why a slot counts as failed. `t` is the failed task, or NULL if no task started in time. */
 static const char *describe_failure(const Pb__Task *t)
 {
 	if (t == NULL)
@@ -359,11 +362,11 @@ static void fail_update(struct service_view *v, const struct slot_tally *tally)
 		roll_back(v, reason);
 		return;
 	}
-	sw_autofree char *text =
+	sw_autofree char *status_message =
 		sw_asprintf("%s paused: %s", is_rollback ? "rollback" : "update", reason);
 	edit_update_status(v)->state =
 		is_rollback ? PB__UPDATE_STATE__ROLLBACK_PAUSED : PB__UPDATE_STATE__UPDATE_PAUSED;
-	msg_set_str(&edit_update_status(v)->message, text);
+	msg_set_str(&edit_update_status(v)->message, status_message);
 }
 
 /* Marks the old tasks that remain after an update as moving, so that they are replaced later. */
@@ -383,17 +386,17 @@ static void complete_update(struct service_view *v, const struct slot_tally *tal
 	Pb__UpdateStatus *u = edit_update_status(v);
 	const char *operation = is_rollback ? "rollback" : "update";
 	const char *reason = is_rollback ? sw_skip_prefix(u->message, "rolling back: ") : NULL;
-	sw_autofree char *text = reason != NULL && tally->n_failed == 0
-					 ? sw_asprintf("rollback completed: %s", reason)
-				 : tally->n_failed > 0
-					 ? sw_asprintf("%s completed, %zu of %zu new tasks failed",
-						       operation, tally->n_failed, tally->n_slots)
-					 : sw_asprintf("%s completed", operation);
+	sw_autofree char *status_message =
+		reason != NULL && tally->n_failed == 0
+			? sw_asprintf("rollback completed: %s", reason)
+		: tally->n_failed > 0 ? sw_asprintf("%s completed, %zu of %zu new tasks failed",
+						    operation, tally->n_failed, tally->n_slots)
+				      : sw_asprintf("%s completed", operation);
 
 	u->state = is_rollback ? PB__UPDATE_STATE__ROLLBACK_COMPLETED
 			       : PB__UPDATE_STATE__UPDATE_COMPLETED;
 	u->completed_ms = v->now_ms;
-	msg_set_str(&u->message, text);
+	msg_set_str(&u->message, status_message);
 }
 
 void rolling_update_reconcile(struct service_view *v)
@@ -415,8 +418,8 @@ void rolling_update_reconcile(struct service_view *v)
 		start_replacements(v, parallelism - tally.n_busy);
 	if (!service_is_updating(v->service) || tally.n_old > 0 || tally.n_busy > 0)
 		return;
-	if (v->now_ms < tally.last_start_ms + monitor_period_ms(c)) {
-		service_view_wake_at(v, tally.last_start_ms + monitor_period_ms(c));
+	if (v->now_ms < tally.latest_start_ms + monitor_period_ms(c)) {
+		service_view_wake_at(v, tally.latest_start_ms + monitor_period_ms(c));
 		return;
 	}
 	mark_leftovers_moving(v);

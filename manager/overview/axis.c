@@ -90,8 +90,8 @@ static void add_fold(struct axis *a, struct span span, size_t fold_number, const
 }
 
 /*
- * Chooses at most `n_spare_lines` items to get lines of their own, and returns one flag per item.
- * The caller frees the array.
+ * Chooses which items get lines of their own: at most `n_spare_lines` of them, in order of
+ * priority. Returns one flag per item. The caller frees the array.
  */
 static bool *choose_unfolded_items(const struct axis *a, struct span span, size_t n_spare_lines)
 {

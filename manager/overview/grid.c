@@ -79,17 +79,17 @@ static void add_empty_row(struct reply_builder *b, size_t line)
 
 static void row_drop_empty_cells(Pb__OverviewRow *row)
 {
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	for (size_t i = 0; i < row->n_cells; i++) {
 		Pb__OverviewCell *c = row->cells[i];
 
 		if (c->running + c->updated + c->starting + c->failing + c->waiting + c->lost > 0)
-			row->cells[kept++] = c;
+			row->cells[n_kept++] = c;
 		else
 			msg_free(&c->base);
 	}
-	row->n_cells = kept;
+	row->n_cells = n_kept;
 }
 
 /*
@@ -139,7 +139,7 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 		verdict_add_counts_to_cell(v, revision->id, counts, row->cells[index]);
 		/* `state_ms` is the time at which the node went down. */
 		if (down && b->context->now_ms - n->state_ms < SHOW_LOST_MS)
-			row->cells[index]->lost += counts->tasks[TALLY_STOPPING];
+			row->cells[index]->lost += counts->n_tasks[TALLY_STOPPING];
 	}
 }
 

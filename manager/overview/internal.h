@@ -10,12 +10,12 @@
 
 enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name */
 
-/** A cache entry for a near miss: the node that is closest to having room for a waiting task. */
-struct near_miss {
+/** The node that is closest to having room for a waiting task. This is a cache entry. */
+struct closest_fit {
 	uint64_t task_id;
 	int64_t expires_ms;        /* wall-clock time at which this cache entry expires */
-	double fit_score;          /* ratio of free to requested resources; -1 if no near miss */
-	char text[TEXT_BYTES_MAX]; /* names the node and what it lacks; "" if no near miss */
+	double fit_score;          /* ratio of free to requested resources, or -1 */
+	char text[TEXT_BYTES_MAX]; /* names the node and what it lacks; "" if no node was found */
 };
 
 struct overview {
@@ -26,10 +26,10 @@ struct overview {
 	struct axis nodes, services; /* the grid's columns and rows */
 	bool nodes_sorted, services_sorted;
 	/*
-	 * Finding a near miss means checking every node, so it is done for only a few tasks, and
-	 * the results are cached.
+	 * Finding the closest fit means checking every node, so it is done for only a few tasks,
+	 * and the results are cached.
 	 */
-	struct near_miss near_misses[3];
+	struct closest_fit closest_fits[3];
 };
 
 /** A service's state: its task counts, and the tasks that show what is wrong with it. */

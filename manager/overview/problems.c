@@ -19,7 +19,7 @@ enum {
 	PROBLEMS_MAX = 24,
 	NAMES_MAX = 5,              /* the most node names that one problem lists */
 	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
-	NEAR_MISS_TTL_MS = 10000,   /* how long the result of describe_near_miss is cached */
+	CLOSEST_FIT_TTL_MS = 10000, /* how long a waiting task's closest fit is cached */
 	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
 };
 
@@ -147,18 +147,18 @@ static void add_problem_for_paused_update(struct reply_builder *b, const struct 
 static void add_problem_for_failing_tasks(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Task *t = v->persistently_failing_task;
-	uint32_t restarts = t->restarts + t->attempt;
+	uint32_t n_restarts = t->restarts + t->attempt;
 	Pb__Problem *problem = insert_service_problem(
 		b, v->service,
 		v->running == 0 ? PB__PROBLEM_KIND__PROBLEM_OUTAGE
 				: PB__PROBLEM_KIND__PROBLEM_FAILING,
-		restarts > 0 ? 0 : t->updated_ms, restarts > 0 ? "keeps failing" : "has failed",
+		n_restarts > 0 ? 0 : t->updated_ms, n_restarts > 0 ? "keeps failing" : "has failed",
 		task_id_for_logs(t) != 0 ? "service logs" : "explain");
 
 	problem->task_id = task_id_for_logs(t);
-	if (restarts > 0)
-		problem_add_detail(problem, "%u restart%s so far%s%s", restarts,
-				   restarts == 1 ? "" : "s", t->message[0] != 0 ? ": " : ".",
+	if (n_restarts > 0)
+		problem_add_detail(problem, "%u restart%s so far%s%s", n_restarts,
+				   n_restarts == 1 ? "" : "s", t->message[0] != 0 ? ": " : ".",
 				   t->message);
 	else
 		problem_add_sentence(problem, t->message);
@@ -166,52 +166,53 @@ static void add_problem_for_failing_tasks(struct reply_builder *b, const struct 
 }
 
 /*
- * Called by sched_explain for each node. Remembers the near miss: the node that comes closest to
- * having room for the task.
+ * Called by sched_explain for each node. Remembers the node that comes closest to having room for
+ * the task.
  */
-static void update_near_miss(void *arg, const struct sched_node_result *result)
+static void update_closest_fit(void *arg, const struct sched_node_result *result)
 {
-	struct near_miss *m = arg;
+	struct closest_fit *closest_fit = arg;
 	double fit_score = result->requested != NULL
 				   ? sched_fit_score(result->requested, result->free_nano_cpus,
 						     result->free_memory)
 				   : -1;
 
-	if (fit_score <= m->fit_score)
+	if (fit_score <= closest_fit->fit_score)
 		return;
-	m->fit_score = fit_score;
-	snprintf(m->text, sizeof m->text, "The closest fit is %s, which is short of %s.",
+	closest_fit->fit_score = fit_score;
+	snprintf(closest_fit->text, sizeof closest_fit->text,
+		 "The closest fit is %s, which is short of %s.",
 		 store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)result->node),
 		 result->detail);
 }
 
 /* Returns a sentence about the node that comes closest to fitting the task, or "". */
-static const char *describe_near_miss(struct reply_builder *b, const Pb__Task *t)
+static const char *describe_closest_fit(struct reply_builder *b, const Pb__Task *t)
 {
-	struct near_miss *cache = b->overview->near_misses, *free_entry = NULL;
+	struct closest_fit *cache = b->overview->closest_fits, *free_entry = NULL;
 
-	for (size_t i = 0; i < SW_COUNT(b->overview->near_misses); i++)
+	for (size_t i = 0; i < SW_COUNT(b->overview->closest_fits); i++)
 		if (cache[i].expires_ms <= b->context->now_ms)
 			free_entry = &cache[i];
 		else if (cache[i].task_id == t->id)
 			return cache[i].text;
 	/*
-	 * A task already has a more specific message if it is waiting for an address or for the
-	 * node that holds its volumes.
+	 * Skip a task that is waiting for an address or for the node that holds its volumes,
+	 * because its own message is more specific.
 	 */
 	if (free_entry == NULL || b->context->sched == NULL || t->node_id != 0 ||
 	    sw_skip_prefix(t->message, "no suitable node") == NULL)
 		return "";
-	*free_entry = (struct near_miss){.task_id = t->id,
-					 .expires_ms = b->context->now_ms + NEAR_MISS_TTL_MS,
-					 .fit_score = -1};
-	sched_explain(b->context->sched, t, update_near_miss, free_entry);
+	*free_entry = (struct closest_fit){.task_id = t->id,
+					   .expires_ms = b->context->now_ms + CLOSEST_FIT_TTL_MS,
+					   .fit_score = -1};
+	sched_explain(b->context->sched, t, update_closest_fit, free_entry);
 	return free_entry->text;
 }
 
 static void add_problem_for_waiting_tasks(struct reply_builder *b, const struct service_verdict *v)
 {
-	const char *near_miss = describe_near_miss(b, v->waiting_task);
+	const char *closest_fit = describe_closest_fit(b, v->waiting_task);
 	sw_autofree char *phrase =
 		sw_asprintf("has no suitable node for %s task%s",
 			    format_number(v->total.waiting).text, v->total.waiting == 1 ? "" : "s");
@@ -221,8 +222,8 @@ static void add_problem_for_waiting_tasks(struct reply_builder *b, const struct 
 						       : PB__PROBLEM_KIND__PROBLEM_PLACEMENT,
 				       v->waiting_task->created_ms, phrase, "explain");
 
-	if (near_miss[0] != 0)
-		problem_add_detail(problem, "%s", near_miss);
+	if (closest_fit[0] != 0)
+		problem_add_detail(problem, "%s", closest_fit);
 	else
 		problem_add_sentence(problem, v->waiting_task->message);
 	problem_add_running_count(problem, v);
@@ -298,7 +299,7 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	const struct overview *o = b->overview;
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
 	const struct axis_item *first = NULL;
-	size_t count = 0;
+	size_t n_affected = 0;
 
 	for (size_t i = 0; i < o->nodes.n_items; i++) {
 		const struct axis_item *item = &o->nodes.items[i];
@@ -307,16 +308,17 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 		    !is_affected(store_node(o->store, item->id)))
 			continue;
 		first = first ?: item;
-		if (count++ < NAMES_MAX)
-			sw_buf_addf(&names, "%s%s", count > 1 ? ", " : "", item->name);
+		if (n_affected++ < NAMES_MAX)
+			sw_buf_addf(&names, "%s%s", n_affected > 1 ? ", " : "", item->name);
 	}
 	if (first == NULL)
 		return;
 	const Pb__Node *n = store_node(o->store, first->id);
 	Pb__Problem *problem = insert_problem(
 		b, PB__PROBLEM_KIND__PROBLEM_NODE, node_is_down(n) ? n->state_ms : 0,
-		count == 1 ? sw_asprintf("%s %s", first->name, singular_phrase)
-			   : sw_asprintf("%s nodes %s", format_number(count).text, plural_phrase));
+		n_affected == 1 ? sw_asprintf("%s %s", first->name, singular_phrase)
+				: sw_asprintf("%s nodes %s", format_number(n_affected).text,
+					      plural_phrase));
 
 	problem->node_id = n->id;
 	problem->name = sw_strdup(first->name);
@@ -324,13 +326,14 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	 * The command uses the ID, because a node chooses its own hostname, which may not be safe
 	 * to paste into a shell.
 	 */
-	problem->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id_format(n->id).text)
-				      : sw_strdup("swarmctl node ls");
-	if (count > 1)
+	problem->command = n_affected == 1
+				   ? sw_asprintf("swarmctl explain %s", sw_id_format(n->id).text)
+				   : sw_strdup("swarmctl node ls");
+	if (n_affected > 1)
 		problem_add_detail(problem, "%s%s", sw_buf_str(&names),
-				   count > NAMES_MAX ? " and others" : "");
+				   n_affected > NAMES_MAX ? " and others" : "");
 	problem_add_sentence(problem, node_is_down(n) ? n->message : n->description->problem);
-	if (count == 1 && node_is_down(n))
+	if (n_affected == 1 && node_is_down(n))
 		problem_add_lost_tasks(problem, &o->tally, n->id);
 }
 

@@ -57,7 +57,7 @@ static void add_or_subtract_task(struct tally *t, const Pb__Task *task, int sign
 
 	if (cell == NULL)
 		ordered_map_set(&t->cells, key, cell = sw_new(struct tally_cell));
-	cell->tasks[class] += sign;
+	cell->n_tasks[class] += sign;
 	cell->n_with_reservation += sign * task_holds_resources(task);
 	if (memcmp(cell, &empty, sizeof empty) == 0)
 		free(ordered_map_remove(&t->cells, key));
@@ -128,10 +128,10 @@ bool tally_task_is_superseded(const struct tally *t, const Pb__Task *task)
 	for (struct ordered_map_iter it =
 		     ordered_map_seek(&t->tasks_by_slot, ordered_map_id_key(slot_key));
 	     ordered_map_next_with_prefix(&it, slot_key) != NULL;) {
-		const Pb__Task *other = store_task(t->store, it.key.second);
+		const Pb__Task *same_slot_task = store_task(t->store, it.key.second);
 
-		if (other->created_ms > task->created_ms &&
-		    other->state >= PB__TASK_STATE__TASK_RUNNING)
+		if (same_slot_task->created_ms > task->created_ms &&
+		    same_slot_task->state >= PB__TASK_STATE__TASK_RUNNING)
 			return true;
 	}
 	return false;

@@ -25,8 +25,8 @@ enum tally_class {
 
 /** The task counts for one revision in one column. */
 struct tally_cell {
-	uint32_t tasks[TALLY_N_CLASSES]; /* the number of tasks in each class */
-	uint32_t n_with_reservation;     /* tasks that have resources reserved on their nodes */
+	uint32_t n_tasks[TALLY_N_CLASSES]; /* the number of tasks in each class */
+	uint32_t n_with_reservation;       /* tasks that have resources reserved on their nodes */
 };
 
 /**

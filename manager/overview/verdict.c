@@ -20,11 +20,11 @@ void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revisi
 
 	if (revision_id == s->revision_id &&
 	    (service_is_updating(s) || service_update_is_paused(s)))
-		to->updated += from->tasks[TALLY_RUNNING];
+		to->updated += from->n_tasks[TALLY_RUNNING];
 	else
-		to->running += from->tasks[TALLY_RUNNING];
-	to->starting += from->tasks[TALLY_STARTING];
-	to->waiting += from->tasks[TALLY_WAITING];
+		to->running += from->n_tasks[TALLY_RUNNING];
+	to->starting += from->n_tasks[TALLY_STARTING];
+	to->waiting += from->n_tasks[TALLY_WAITING];
 }
 
 /*
@@ -82,7 +82,7 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 	     (cell = ordered_map_next_with_prefix(&it, revision_id)) != NULL;) {
 		verdict_add_counts_to_cell(v, revision_id, cell, &v->total);
 		for (int class = 0; class < TALLY_STOPPING; class ++)
-			v->desired += cell->tasks[class];
+			v->desired += cell->n_tasks[class];
 	}
 	/* One-off tasks are skipped, because `swarmctl run` already shows their failures. */
 	if (v->service->one_off || v->service->removing)

@@ -151,7 +151,7 @@ static const struct {
 	{"engine.labels.", KEY_ENGINE_LABEL, true},
 };
 
-/* Returns an enum key_kind, or -1. If the key names a label, *ret_label is that name. */
+/* Returns an enum key_kind, or -1. For a label key, sets *ret_label to the label's name. */
 static int key_kind_of(const char *key, const char **ret_label)
 {
 	for (size_t i = 0; i < SW_COUNT(keys); i++) {

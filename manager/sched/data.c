@@ -224,8 +224,8 @@ static const Pb__Revision *revision_of(const struct home_search *search, uint64_
 /*
  * A shared volume should exist on only one node, whereas an unshared volume has a separate copy on
  * every node where the task's service runs. A volume counts as shared if another service in the
- * stack also uses it. However, if the task's service limits its replicas per node, it may need
- * several nodes, so none of its volumes count as shared.
+ * stack also uses it. However, a service that limits its replicas per node may need several nodes,
+ * so none of its volumes count as shared.
  */
 static bool volume_is_shared(const struct home_search *search, const char *volume)
 {
@@ -248,22 +248,23 @@ static bool volume_is_shared(const struct home_search *search, const char *volum
 	return found;
 }
 
-/* Considers the node of the task `other` if that task is live and uses the volume. */
-static void consider_task(struct home_search *search, const Pb__Task *other, const char *volume,
-			  bool shared)
+/* Considers the node of `other_task` if that task is live and uses the volume. */
+static void consider_task(struct home_search *search, const Pb__Task *other_task,
+			  const char *volume, bool shared)
 {
-	const Pb__Service *s = service_of(search, other->service_id);
-	const Pb__Revision *r = revision_of(search, other->revision_id);
+	const Pb__Service *s = service_of(search, other_task->service_id);
+	const Pb__Revision *r = revision_of(search, other_task->revision_id);
 	char **names;
 
-	if (s == NULL || r == NULL || (other->service_id == search->task->service_id && !shared) ||
-	    other->node_id == 0 || s->stack_id != search->service->stack_id ||
-	    !task_counts_as_replica(other))
+	if (s == NULL || r == NULL ||
+	    (other_task->service_id == search->task->service_id && !shared) ||
+	    other_task->node_id == 0 || s->stack_id != search->service->stack_id ||
+	    !task_counts_as_replica(other_task))
 		return;
-	names = task_local_volumes(s, r->task, other);
+	names = task_local_volumes(s, r->task, other_task);
 	if (sw_strv_has(names, volume))
-		consider_node(search, AFFINITY_SHARED_COPY, other->node_id, other->created_ms,
-			      volume);
+		consider_node(search, AFFINITY_SHARED_COPY, other_task->node_id,
+			      other_task->created_ms, volume);
 	sw_strv_free(names);
 }
 
@@ -281,10 +282,10 @@ static void consider_stack(struct home_search *search, const char *volume)
 
 		if (!spec_uses_local_volumes(s->spec->task))
 			continue;
-		for (const Pb__Task *other;
-		     (other = store_next_service_task(search->sched->store, s->id, &task_it)) !=
-		     NULL;)
-			consider_task(search, other, volume, shared);
+		for (const Pb__Task *other_task;
+		     (other_task = store_next_service_task(search->sched->store, s->id,
+							   &task_it)) != NULL;)
+			consider_task(search, other_task, volume, shared);
 	}
 }
 
@@ -377,7 +378,7 @@ static char *describe_node_problem(const struct node_info *n, int filter_index)
 		return sw_asprintf(
 			"is not accepting tasks (availability %s)",
 			n->node->spec->availability == PB__AVAILABILITY__DRAIN ? "drain" : "pause");
-	/* The reason may end in " %s", a placeholder for the number of nodes. Omit it. */
+	/* Omit any trailing " %s" in the reason: it is a placeholder for the number of nodes. */
 	return sw_asprintf("can't take the task: %.*s",
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }

@@ -1,7 +1,7 @@
 /*
- * Explains whether a task can be placed on each node. If a filter refuses a node, the explanation
- * says why. Throughout this file, `g` is the task's group: the waiting tasks that share its
- * revision. A revision is one version of a service's task spec.
+ * For each node, explains whether a task can be placed on that node. If a filter refuses a node,
+ * the explanation says why. Throughout this file, `g` is the task's group: the waiting tasks that
+ * have the same revision as that task. A revision is one version of a service's task spec.
  */
 #include "manager/sched/internal.h"
 
@@ -40,14 +40,14 @@ void explain_resources(const struct task_group *g, const struct node_info *n, st
 	const Pb__Resources *requested = g->revision->task->reservations;
 	const Pb__Resources *capacity =
 		n->node->description != NULL ? n->node->description->resources : NULL;
-	uint64_t cpus = capacity != NULL ? capacity->nano_cpus : 0;
+	uint64_t nano_cpus = capacity != NULL ? capacity->nano_cpus : 0;
 	uint64_t memory = capacity != NULL ? capacity->memory : 0;
 
-	if (requested->nano_cpus > saturating_sub(cpus, n->reserved_nano_cpus))
+	if (requested->nano_cpus > saturating_sub(nano_cpus, n->reserved_nano_cpus))
 		sw_buf_addf(b, "%sCPUs: %.2f requested, %.2f of %.2f free", b->len > 0 ? "; " : "",
 			    (double)requested->nano_cpus / 1e9,
-			    (double)saturating_sub(cpus, n->reserved_nano_cpus) / 1e9,
-			    (double)cpus / 1e9);
+			    (double)saturating_sub(nano_cpus, n->reserved_nano_cpus) / 1e9,
+			    (double)nano_cpus / 1e9);
 	if (requested->memory > saturating_sub(memory, n->reserved_memory))
 		sw_buf_addf(b,
 			    "%smemory: %" PRIu64 " MiB requested, %" PRIu64 " of %" PRIu64
@@ -135,7 +135,7 @@ static char *reason_without_placeholder(const struct sched_filter *f)
 
 /*
  * Returns the filter to report for the node, or NULL if all pass. A lack of resources is reported
- * only if no other filter fails, because only then would freeing resources help.
+ * only if no other filter fails, because freeing resources would not help otherwise.
  */
 static const struct sched_filter *
 find_refusing_filter(const struct sched *s, const struct task_group *g, const struct node_info *n)
@@ -153,12 +153,13 @@ find_refusing_filter(const struct sched *s, const struct task_group *g, const st
 double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 		       uint64_t free_memory)
 {
-	double cpus = requested->nano_cpus > 0
-			      ? (double)free_nano_cpus / (double)requested->nano_cpus
-			      : 1;
-	double memory = requested->memory > 0 ? (double)free_memory / (double)requested->memory : 1;
+	double cpu_score = requested->nano_cpus > 0
+				   ? (double)free_nano_cpus / (double)requested->nano_cpus
+				   : 1;
+	double memory_score =
+		requested->memory > 0 ? (double)free_memory / (double)requested->memory : 1;
 
-	return cpus < memory ? cpus : memory;
+	return cpu_score < memory_score ? cpu_score : memory_score;
 }
 
 void sched_explain(const struct sched *s, const Pb__Task *t,

@@ -15,8 +15,8 @@
 #include <strings.h>
 
 /*
- * Initializes the group that `t` belongs to. Waiting tasks are grouped by revision, which is a
- * version of a service's task spec. The group holds the data that its tasks share.
+ * Waiting tasks are grouped by revision (a version of a service's task spec). This function fills
+ * `g` with the data that is shared by all the tasks in `t`'s group.
  */
 void task_group_init(struct task_group *g, const struct sched *s, const struct store_tx *tx,
 		     const Pb__Task *t)

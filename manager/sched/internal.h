@@ -164,7 +164,7 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**
- * Like sched_account_for_task, for a task placed in this pass. Also counts the task in
+ * Reserves the resources of a task that was placed in this pass, and counts the task in
  * `family_task_counts`. At the end of the pass, sched_run undoes both changes by passing a `sign`
  * of -1, because the task is counted again when the transaction is applied.
  */

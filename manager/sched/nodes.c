@@ -203,17 +203,17 @@ static bool is_waiting(const Pb__Task *t)
  */
 static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const Pb__Task *after)
 {
-	bool held_resources = before != NULL && task_holds_resources(before);
-	bool holds_resources = after != NULL && task_holds_resources(after);
+	bool was_holding = before != NULL && task_holds_resources(before);
+	bool is_holding = after != NULL && task_holds_resources(after);
 
 	update_family_count(s, before, after);
-	if (held_resources && (!holds_resources || before->node_id != after->node_id)) {
+	if (was_holding && (!is_holding || before->node_id != after->node_id)) {
 		sched_account_for_task(s, node_info_get(s, before->node_id), before,
 				       store_revision(s->store, before->revision_id), -1);
 		s->must_retry_waiting_tasks = true;
-		held_resources = false;
+		was_holding = false;
 	}
-	if (holds_resources && !held_resources)
+	if (is_holding && !was_holding)
 		sched_account_for_task(s, node_info_get(s, after->node_id), after,
 				       store_revision(s->store, after->revision_id), 1);
 	if (after != NULL && task_state_info(after->state)->failed && after->node_id != 0 &&

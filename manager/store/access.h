@@ -1,6 +1,6 @@
 /**
  * Looks up the current roles of nodes and operators in the cluster's state. A certificate is not
- * enough, because it shows only the role that its owner had at the time of signing.
+ * enough, because it shows only the role that its owner had when the certificate was issued.
  */
 #pragma once
 

@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 enum {
-	TRIM_SLACK = 200, /* trimming begins once the count exceeds EVENTS_TO_KEEP by this much */
+	TRIM_SLACK = 200, /* how many events beyond EVENTS_TO_KEEP may exist before trimming */
 	MESSAGE_MAX_BYTES = 300,
 	/* An event's ID is the time in ms, followed by this many random bits. */
 	ID_RANDOM_BITS = 20,
@@ -262,13 +262,13 @@ void events_set_actor(struct store_tx *tx, const char *actor)
 void events_trim(struct store_tx *tx)
 {
 	const struct store *store = store_tx_get_store(tx);
-	size_t n = store_count(store, PB__KIND__KIND_EVENT);
+	size_t n_events = store_count(store, PB__KIND__KIND_EVENT);
 	struct store_iter it = {0};
 	const struct store_object *object;
 
-	if (n <= EVENTS_TO_KEEP + TRIM_SLACK)
+	if (n_events <= EVENTS_TO_KEEP + TRIM_SLACK)
 		return;
-	for (size_t i = 0; i < 2 * TRIM_SLACK && n - i > EVENTS_TO_KEEP &&
+	for (size_t i = 0; i < 2 * TRIM_SLACK && n_events - i > EVENTS_TO_KEEP &&
 			   (object = store_next(store, PB__KIND__KIND_EVENT, &it)) != NULL;
 	     i++)
 		store_tx_remove(tx, PB__KIND__KIND_EVENT, object->id);

@@ -17,7 +17,7 @@ struct store {
 	struct table tables[STORE_KIND_COUNT];
 	struct store_watcher *watchers;
 	uint64_t index, digest; /* the last applied Raft index, and a hash of the state */
-	/* the most recent digests, stored at position index % N_RECENT_DIGESTS */
+	/* A ring buffer: the digest for Raft index i is in slot i % N_RECENT_DIGESTS. */
 	struct {
 		uint64_t index, digest;
 	} recent_digests[N_RECENT_DIGESTS];

@@ -26,11 +26,11 @@ struct store_snapshot {
 struct store_snapshot *store_snapshot_begin(struct store *s)
 {
 	struct store_snapshot *snap = sw_new(struct store_snapshot);
-	size_t total = 0;
+	size_t n_objects = 0;
 
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++)
-		total += ordered_map_count(&s->tables[kind].by_id);
-	snap->items = sw_new_n(struct store_item *, total);
+		n_objects += ordered_map_count(&s->tables[kind].by_id);
+	snap->items = sw_new_n(struct store_item *, n_objects);
 	for (int kind = 0; kind < STORE_KIND_COUNT; kind++) {
 		struct ordered_map_iter it = ordered_map_begin(&s->tables[kind].by_id);
 
@@ -43,7 +43,7 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 	snap->header.level = level_of_cluster(store_cluster(s)); /* the data format's version */
 	snap->header.index = s->index;
 	snap->header.digest = s->digest;
-	snap->header.rows = total;
+	snap->header.rows = n_objects;
 	return snap;
 }
 
@@ -88,16 +88,16 @@ size_t store_snapshot_read(struct store_snapshot *snap, uint8_t *buf, size_t cap
 
 	while (n < cap) {
 		size_t remaining = snap->frame_len - snap->frame_offset;
-		size_t chunk = remaining < cap - n ? remaining : cap - n;
+		size_t n_to_copy = remaining < cap - n ? remaining : cap - n;
 
 		if (remaining == 0) {
 			if (!pack_next_frame(snap))
 				break;
 			continue;
 		}
-		memcpy(buf + n, snap->frame_buf + snap->frame_offset, chunk);
-		snap->frame_offset += chunk;
-		n += chunk;
+		memcpy(buf + n, snap->frame_buf + snap->frame_offset, n_to_copy);
+		snap->frame_offset += n_to_copy;
+		n += n_to_copy;
 	}
 	return n;
 }

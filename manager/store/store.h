@@ -104,9 +104,9 @@ void store_unwatch(struct store *s, struct store_watcher *w);
 /**
  * Applies the packed Pb__Command in Raft entry `index`, either completely or not at all. Returns
  * SW_ECONFLICT if an object is not at the version that the command expects, or SW_EEXIST if a name
- * is taken. The outcome is the same on every manager, unless it is SW_EUNSUPP, which means that
- * this release is too old to apply the entry. The manager must then stop, so that its state does
- * not diverge from that of the other managers.
+ * is taken. Every manager gets the same result, with one exception: SW_EUNSUPP means that this
+ * release is too old to apply the entry. The manager must then stop, so that its state does not
+ * diverge from that of the other managers.
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
 

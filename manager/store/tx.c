@@ -196,20 +196,21 @@ int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 	if (level >= highest_supported_level)
 		return 0;
 	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL;) {
-		const struct level_requirement *unsupported =
+		const struct level_requirement *unmet_requirement =
 			e->object != NULL ? level_find_unsupported(level_requirements, level,
 								   &e->object->base)
 					  : NULL;
 
-		if (unsupported != NULL)
+		if (unmet_requirement != NULL)
 			return sw_fail(
 				err, SW_EPRECOND,
 				"%s%s%s needs release %s on all nodes, but the cluster is still "
 				"at level %s: see swarmctl cluster inspect",
-				unsupported->message->short_name,
-				unsupported->field != NULL ? "." : "",
-				unsupported->field != NULL ? unsupported->field : "",
-				level_text(unsupported->min_level).text, level_text(level).text);
+				unmet_requirement->message->short_name,
+				unmet_requirement->field != NULL ? "." : "",
+				unmet_requirement->field != NULL ? unmet_requirement->field : "",
+				level_text(unmet_requirement->min_level).text,
+				level_text(level).text);
 	}
 	return 0;
 }
@@ -217,14 +218,14 @@ int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 {
 	size_t n_rows = ordered_map_count(&tx->edits), i = 0, len;
-	Pb__Command c = PB__COMMAND__INIT;
+	Pb__Command command = PB__COMMAND__INIT;
 	Pb__Row *rows = sw_new_n(Pb__Row, n_rows);
 	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
 
 	SW_ASSERT(store_tx_check_level(tx, NULL) == 0);
-	c.level = level_of_cluster(store_cluster(tx->store));
-	c.rows = sw_new_n(Pb__Row *, n_rows);
-	c.n_rows = n_rows;
+	command.level = level_of_cluster(store_cluster(tx->store));
+	command.rows = sw_new_n(Pb__Row *, n_rows);
+	command.n_rows = n_rows;
 	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL; i++) {
 		pb__row__init(&rows[i]);
 		rows[i].kind = (Pb__Kind)it.key.first;
@@ -232,12 +233,12 @@ size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 		rows[i].expected_version = e->original != NULL ? e->original->object->version : 0;
 		if (e->object != NULL)
 			rows[i].object.len = msg_pack(&e->object->base, &rows[i].object.data);
-		c.rows[i] = &rows[i];
+		command.rows[i] = &rows[i];
 	}
-	len = msg_pack(&c.base, ret);
+	len = msg_pack(&command.base, ret);
 	for (i = 0; i < n_rows; i++)
 		free(rows[i].object.data);
 	free(rows);
-	free(c.rows);
+	free(command.rows);
 	return len;
 }

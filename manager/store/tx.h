@@ -52,12 +52,12 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 			  struct store_change *ret);
 
 /**
- * Returns SW_EPRECOND if any part of the transaction needs a higher level than the cluster has. The
- * level is the version of the data format; see proto/level.h.
+ * A cluster's level is the version of its data format (see proto/level.h). Returns SW_EPRECOND if
+ * any part of the transaction needs a higher level.
  */
 int store_tx_check_level(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Packs the transaction, which must pass store_tx_check_level, into a command. Returns the length
- * of *ret, which the caller frees.
+ * Packs the transaction into a command, and returns the command's length. The caller frees *ret.
+ * The transaction must pass store_tx_check_level.
  */
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret);

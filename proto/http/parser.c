@@ -11,7 +11,7 @@ struct http_parser {
 	struct http_head head;
 	struct sw_buf url, headers; /* the URL and headers received so far */
 	struct sw_buf *body;        /* the caller's buffer; set during http_parser_feed */
-	size_t max_head_bytes, head_bytes;
+	size_t max_head_bytes, n_head_bytes_read;
 	bool head_complete, request_complete;
 };
 
@@ -144,9 +144,9 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 	llhttp_errno_t rc;
 
 	if (!p->head_complete) {
-		if (n > p->max_head_bytes - p->head_bytes)
-			n = p->max_head_bytes - p->head_bytes;
-		p->head_bytes += n;
+		if (n > p->max_head_bytes - p->n_head_bytes_read)
+			n = p->max_head_bytes - p->n_head_bytes_read;
+		p->n_head_bytes_read += n;
 	}
 	p->body = body;
 	rc = llhttp_execute(&p->llhttp, text, n);
@@ -155,7 +155,7 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 			llhttp_get_error_reason(&p->llhttp));
 		return HTTP_PARSE_ERROR;
 	}
-	if (!p->head_complete && p->head_bytes == p->max_head_bytes) {
+	if (!p->head_complete && p->n_head_bytes_read == p->max_head_bytes) {
 		sw_fail(err, SW_ETOOBIG, "the request headers are larger than %zu bytes",
 			p->max_head_bytes);
 		return HTTP_PARSE_ERROR;

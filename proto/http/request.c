@@ -14,7 +14,7 @@ static const struct http_request_ops empty_ops;
 static const struct {
 	int status;
 	const char *text;
-} reasons[] = {
+} reason_phrases[] = {
 	{101, "Switching Protocols"},
 	{200, "OK"},
 	{201, "Created"},
@@ -37,9 +37,9 @@ static const struct {
 
 static const char *reason_phrase(int status)
 {
-	for (size_t i = 0; i < SW_COUNT(reasons); i++)
-		if (reasons[i].status == status)
-			return reasons[i].text;
+	for (size_t i = 0; i < SW_COUNT(reason_phrases); i++)
+		if (reason_phrases[i].status == status)
+			return reason_phrases[i].text;
 	return "";
 }
 

@@ -35,8 +35,8 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 
 		if (fd < 0 && errno != EAGAIN) {
 			/*
-			 * Pause listening. If we are out of file descriptors, the socket stays
-			 * readable, so the event loop would otherwise spin.
+			 * Pause listening, so that the event loop does not spin. The socket stays
+			 * readable while we are out of file descriptors.
 			 */
 			uv_poll_stop(&s->poll);
 			sw_timer_set(&s->accept_retry_timer, ACCEPT_RETRY_MS);

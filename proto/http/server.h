@@ -30,11 +30,11 @@ struct http_server_options {
 	/**
 	 * Called when the server itself refuses a request (400, 408, 413, 431, 503). The callback
 	 * must send the error with http_reply. The request may have an empty method and path. If
-	 * this callback is NULL, the message is sent as plain text.
+	 * this callback is NULL, the server sends `message` as plain text.
 	 */
 	void (*on_refusal)(struct http_request *r, int status, const char *message, void *arg);
 	/** Called when the number of open connections has changed. May be NULL. */
-	void (*on_connection_count_changed)(unsigned n, void *arg);
+	void (*on_connection_count_changed)(unsigned n_connections, void *arg);
 	void *arg;
 	/* "Name: value\r\n" lines added to every response; not copied; may be NULL */
 	const char *headers;
@@ -112,7 +112,7 @@ void http_set_ops(struct http_request *r, const struct http_request_ops *ops, vo
 /**
  * Collects the body for on_body. A body larger than `max_bytes` is refused with 413. No body is
  * read, and no "100 Continue" is sent, until this function or http_stream_body is called. Both
- * require an on_end callback, because the body may never arrive.
+ * functions require an on_end callback, because the body may never arrive.
  */
 void http_read_body(struct http_request *r, size_t max_bytes);
 /**

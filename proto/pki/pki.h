@@ -70,8 +70,8 @@ static inline bool pki_is_valid_at(const struct pki_cert_info *info, int64_t wal
 }
 /**
  * Checks that `cert` is signed by one of the certificates in `ca`, is currently valid, and matches
- * the private key `key` (unless that is NULL). `cert` may include intermediate certificates, and
- * `ca` may contain several roots.
+ * the private key `key`, if one is given. `cert` may include intermediate certificates, and `ca`
+ * may contain several roots.
  */
 int pki_check_cert(const char *cert, const char *key, const char *ca,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -4,8 +4,8 @@
  * A connection is anonymous until it has presented a certificate. Anybody can open anonymous
  * connections, so their number is limited. When the limit is reached, the oldest anonymous
  * connection that has sent nothing is evicted. If there is no such connection, the oldest anonymous
- * one is evicted. That connection is unlikely to be legitimate, because a handshake takes only
- * milliseconds.
+ * one is evicted. An old anonymous connection is unlikely to be legitimate, because a handshake
+ * takes only milliseconds.
  *
  * A certificate records the role that its owner had at the time of signing. The current role is
  * determined by the server's `admit_peer` callback, which is called when a connection begins, and

@@ -284,7 +284,7 @@ void conn_schedule_flush(struct conn *c)
 	if (c->dead)
 		return;
 	if (!sw_list_is_linked(&c->dirty_link))
-		sw_list_append(&c->reactor->dirty, &c->dirty_link);
+		sw_list_append(&c->reactor->dirty_conns, &c->dirty_link);
 	reactor_wake(c->reactor);
 }
 

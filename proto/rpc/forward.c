@@ -41,15 +41,15 @@ struct rpc_peer *identify_original_caller(const struct rpc_stream *s)
 	const char *role = rpc_stream_metadata(s, "swarm-role");
 	const char *caller = rpc_stream_metadata(s, "swarm-caller");
 	struct rpc_peer *p;
-	size_t n;
+	size_t caller_len;
 
 	if (s->conn == NULL || s->conn->peer.role != RPC_ROLE_MANAGER ||
 	    s->conn->peer.is_unconfirmed_manager || role == NULL || caller == NULL ||
 	    rpc_stream_metadata(s, "swarm-forwarded") == NULL)
 		return NULL;
-	n = strlen(caller);
-	p = sw_alloc(sizeof *p + n + 1);
-	memcpy(p + 1, caller, n + 1);
+	caller_len = strlen(caller);
+	p = sw_alloc(sizeof *p + caller_len + 1);
+	memcpy(p + 1, caller, caller_len + 1);
 	*p = (struct rpc_peer){
 		.role = RPC_ROLE_NONE,
 		.name = (const char *)(p + 1),
@@ -242,14 +242,14 @@ static void upstream_on_writable(struct rpc_stream *s, void *arg)
 		rpc_stream_pause(f->caller_stream, false);
 }
 
-/* Whether the other end reported how the call ended. */
+/* Whether the upstream server reported how the call ended. */
 static bool has_final_status(const struct rpc_stream *upstream, const struct sw_error *status)
 {
 	return upstream->got_trailers || status->code == 0 || status->code == SW_ETIMEOUT ||
 	       status->code == SW_EREVOKED;
 }
 
-/* Whether the other end certainly did not start to process the call. */
+/* Whether the upstream server certainly did not start to process the call. */
 static bool was_not_processed(const struct rpc_stream *upstream, const struct sw_error *status)
 {
 	if (has_final_status(upstream, status))
@@ -410,13 +410,13 @@ static void recheck_leader(struct forwarded_call *f)
 
 static int count_call_and_check_limits(struct forwarded_call *f, struct sw_error *err)
 {
-	size_t n_calls = adjust_call_count(f, 1),
+	size_t n_calls_from_caller = adjust_call_count(f, 1),
 	       max_calls = max_calls_for_caller(rpc_stream_peer(f->caller_stream));
 
 	if (f->server->n_forwarded_calls > MAX_FORWARDED_CALLS)
 		return sw_fail(err, SW_EFULL, "already forwarding %d calls to the leader",
 			       MAX_FORWARDED_CALLS);
-	if (n_calls > max_calls)
+	if (n_calls_from_caller > max_calls)
 		return sw_fail(err, SW_EFULL,
 			       "%zu calls from %s to the leader are already in progress", max_calls,
 			       f->caller_key);

@@ -139,8 +139,8 @@ static int h2_on_stream_close(nghttp2_session *h2, int32_t id, uint32_t error, v
 }
 
 /*
- * A server may finish its response before the request is complete. It then resets the stream, so
- * that the client stops sending (RFC 9113, 8.1).
+ * A server may finish its response before the request is complete. The server then resets the
+ * stream, so that the client stops sending (RFC 9113, 8.1).
  */
 static int h2_on_frame_send(nghttp2_session *h2, const nghttp2_frame *f, void *arg)
 {

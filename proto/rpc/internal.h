@@ -28,8 +28,8 @@ enum {
 	RPC_CONN_WINDOW_BYTES = 4 << 20,
 	RPC_MAX_STREAMS = 1000, /* concurrent calls per connection */
 	/*
-	 * A peer without a certificate has a lower limit, because a joining node makes only one
-	 * call at a time.
+	 * The limit for a peer without a certificate. Such a peer is normally a joining node, which
+	 * makes only one call at a time.
 	 */
 	RPC_MAX_ANONYMOUS_STREAMS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
@@ -63,8 +63,8 @@ struct reactor {
 	uint64_t timer_due_ms;           /* when `timer` fires, on uv_now's clock; 0 = not set */
 	struct ordered_map deadlines;    /* (time, deadline ID) -> stream */
 	uint64_t last_deadline_id;       /* the IDs keep the keys of `deadlines` unique */
-	struct sw_list ready;            /* streams with events to deliver */
-	struct sw_list dirty;            /* connections with data to send */
+	struct sw_list ready_streams;    /* streams with events to deliver */
+	struct sw_list dirty_conns;      /* connections with data to send */
 	size_t n_streams;
 	void (*after_run)(struct reactor *); /* called after each run */
 	char *read_buf;                      /* shared by all connections */

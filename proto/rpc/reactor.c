@@ -22,13 +22,13 @@ void reactor_run(struct reactor *r)
 	struct sw_list batch, *link;
 
 	/*
-	 * Streams that become ready during this run are served in the next one, so that a busy
+	 * Streams that become ready during this run are served in the next run, so that a busy
 	 * stream can't starve the others.
 	 */
-	move_all(&r->ready, &batch);
+	move_all(&r->ready_streams, &batch);
 	while ((link = sw_list_pop(&batch)) != NULL)
 		stream_deliver_events(sw_list_entry(link, struct rpc_stream, ready_link));
-	move_all(&r->dirty, &batch);
+	move_all(&r->dirty_conns, &batch);
 	while ((link = sw_list_pop(&batch)) != NULL)
 		conn_flush(sw_list_entry(link, struct conn, dirty_link));
 	r->after_run(r);
@@ -93,8 +93,8 @@ void reactor_init(struct reactor *r, uv_loop_t *loop, struct sw_refcount *refcou
 	r->loop = loop;
 	r->refcount = refcount;
 	r->after_run = after_run;
-	sw_list_init(&r->ready);
-	sw_list_init(&r->dirty);
+	sw_list_init(&r->ready_streams);
+	sw_list_init(&r->dirty_conns);
 	sw_deferred_init(&r->deferred_run, loop, refcount, reactor_on_iteration_end);
 	sw_timer_init(&r->timer, loop, refcount, reactor_on_timer);
 	r->read_buf = sw_alloc(READ_BUF_BYTES);

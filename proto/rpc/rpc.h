@@ -51,7 +51,7 @@ struct rpc_peer {
 	uint64_t node_id;    /* parsed from `name`; 0 for operators and unix sockets */
 	const char *name;    /* the certificate's common name (CN) */
 	const char *address; /* such as "10.0.0.1:2377", or "unix" */
-	/* From its certificate: */
+	/* From the peer's certificate: */
 	const char *serial;
 	int64_t issued_ms, not_after_ms;
 	/*
@@ -88,9 +88,9 @@ struct rpc_stream_ops {
 };
 
 /**
- * Whether a call must be handled by the leader. A follower forwards such a call, waiting a few
- * seconds for an election if necessary. Only UNARY and SERVER_STREAM calls can be routed to the
- * leader.
+ * Which server handles a call. If the call is routed to the leader, a follower forwards it, waiting
+ * a few seconds for an election if necessary. Only UNARY and SERVER_STREAM calls can be routed to
+ * the leader.
  */
 enum rpc_routing {
 	RPC_NOT_ROUTED, /* the server that receives the call handles it */
@@ -212,16 +212,16 @@ int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode
  */
 int rpc_server_port(const struct rpc_server *s);
 /**
- * Call this when the leader has changed. It retries the calls that are waiting for a leader, and
- * those that the old leader did not answer.
+ * Call this when the leader has changed. The server then retries the calls that are waiting for a
+ * leader, and those that the old leader did not answer.
  */
 void rpc_server_leader_changed(struct rpc_server *s);
 void rpc_server_set_serving(struct rpc_server *server, bool serving); /* for health checks */
 /**
  * Call this when a node or an operator has been removed, a role has changed, or a root certificate
- * is no longer trusted. `admit_peer` is called again for every connection. If it refuses a peer,
- * the connection is closed and the peer sees SW_EREVOKED. If it lowers a peer's role, calls that
- * the new role does not allow are ended. A peer whose root certificate is no longer trusted is
+ * is no longer trusted. `admit_peer` is called again for every connection. If the callback refuses
+ * a peer, the connection is closed and the peer sees SW_EREVOKED. If it lowers a peer's role, calls
+ * that the new role does not allow are ended. A peer whose root certificate is no longer trusted is
  * disconnected after a minute.
  */
 void rpc_server_recheck_admission(struct rpc_server *s);
@@ -257,8 +257,8 @@ struct rpc_channel_options {
 	bool allow_any_node;
 	uint64_t node_id;
 	/**
-	 * Decides whether to accept the server, like rpc_server_options.admit_peer. If it refuses
-	 * the server or lowers its role, no call is sent to that server. May be NULL.
+	 * Decides whether to accept the server, like rpc_server_options.admit_peer. No calls are
+	 * sent to a server that is refused or given a lower role. May be NULL.
 	 */
 	int (*admit_peer)(void *arg, struct rpc_peer *peer, struct sw_error *err);
 	/** Called when the connection is established or lost. May be NULL. */

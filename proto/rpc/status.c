@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 /*
- * Encodes grpc-message. Printable ASCII except '%' is left unchanged; every other byte becomes %XX.
+ * Encodes grpc-message. Each '%', and each byte that is not printable ASCII, becomes %XX.
  */
 char *grpc_message_encode(const char *msg)
 {

@@ -87,7 +87,7 @@ static void stream_free(struct rpc_stream *s)
 void stream_schedule_delivery(struct rpc_stream *s)
 {
 	if (!sw_list_is_linked(&s->ready_link))
-		sw_list_append(&s->reactor->ready, &s->ready_link);
+		sw_list_append(&s->reactor->ready_streams, &s->ready_link);
 	reactor_wake(s->reactor);
 }
 
@@ -184,11 +184,11 @@ static bool should_notify_writable(const struct rpc_stream *s)
 ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags)
 {
 	size_t n_queued = s->out.len - s->out_offset;
-	size_t count = n_queued < n ? n_queued : n;
+	size_t n_taken = n_queued < n ? n_queued : n;
 
-	if (count > 0) {
-		memcpy(buf, s->out.data + s->out_offset, count);
-		s->out_offset += count;
+	if (n_taken > 0) {
+		memcpy(buf, s->out.data + s->out_offset, n_taken);
+		s->out_offset += n_taken;
 		/*
 		 * Dropping the sent bytes means moving the unsent ones, so do it only when
 		 * everything has been sent, or when enough has been sent to justify the cost.
@@ -200,20 +200,20 @@ ssize_t stream_dequeue_output(struct rpc_stream *s, uint8_t *buf, size_t n, uint
 		if (should_notify_writable(s))
 			stream_schedule_delivery(s);
 	}
-	if (count == n_queued && s->outgoing != DIRECTION_OPEN) {
+	if (n_taken == n_queued && s->outgoing != DIRECTION_OPEN) {
 		*flags |= NGHTTP2_DATA_FLAG_EOF;
 		if (s->server_side) {
 			*flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
 			submit_trailers(s, false);
 		}
 		s->outgoing = DIRECTION_ENDED;
-		return (ssize_t)count;
+		return (ssize_t)n_taken;
 	}
-	if (count == 0) {
+	if (n_taken == 0) {
 		s->send_deferred = true;
 		return NGHTTP2_ERR_DEFERRED;
 	}
-	return (ssize_t)count;
+	return (ssize_t)n_taken;
 }
 
 static ssize_t stream_on_data_request(nghttp2_session *h2, int32_t id, uint8_t *buf, size_t n,
@@ -463,13 +463,13 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
  */
 static void replenish_window(struct rpc_stream *s, bool include_buffered)
 {
-	size_t n_withheld = include_buffered ? 0 : s->in.len, n;
+	size_t n_withheld = include_buffered ? 0 : s->in.len, n_credited;
 
 	if (s->conn == NULL || s->uncredited_bytes <= n_withheld)
 		return;
-	n = s->uncredited_bytes - n_withheld;
+	n_credited = s->uncredited_bytes - n_withheld;
 	s->uncredited_bytes = n_withheld;
-	nghttp2_session_consume_stream(s->conn->h2, s->id, n);
+	nghttp2_session_consume_stream(s->conn->h2, s->id, n_credited);
 	conn_schedule_flush(s->conn);
 }
 
@@ -620,8 +620,8 @@ static void notify_end(struct rpc_stream *s)
 			     (ops == NULL || ops->on_end == NULL);
 
 	/*
-	 * If the handler has already finished the call, report success to it, even if the client
-	 * disconnected before receiving the status.
+	 * A handler that has already finished the call gets a success status, even if the
+	 * client disconnected before receiving the status.
 	 */
 	bool ended_normally = s->server_side && s->owner_done && s->outgoing != DIRECTION_OPEN;
 

@@ -199,7 +199,7 @@ int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_by
 {
 	struct folder *folders;
 	size_t n = list_folders(caches_dir, &folders);
-	uint64_t kept_bytes = 0;
+	uint64_t surviving_bytes = 0;
 	int rc = 0;
 
 	for (size_t i = 0; i < n; i++) {
@@ -212,13 +212,13 @@ int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_by
 		int remove_rc = 0;
 
 		if (is_trash_or_stale ||
-		    (keep_bytes != UINT64_MAX && kept_bytes + bytes > keep_bytes))
+		    (keep_bytes != UINT64_MAX && surviving_bytes + bytes > keep_bytes))
 			remove_rc = remove_folder(caches_dir, folders[i].name, &folder_err);
 		if (remove_rc == 1) {
 			*ret_count += *folders[i].name != TRASH_PREFIX;
 			*ret_bytes += bytes;
 		} else {
-			kept_bytes += bytes;
+			surviving_bytes += bytes;
 		}
 		if (remove_rc < 0 && rc == 0) {
 			*err = folder_err;

@@ -1,8 +1,8 @@
 /*
  * A build context is the list of files that a client sends for a build. The files' contents are
  * stored in the pool, a folder that all builds share. Files in the pool are named after their
- * digests. Some builds need the context as a real folder, which is called the tree. Its files are
- * hard links to files in the pool.
+ * digests. Some builds need the context as a real folder, which is called the tree. Each file in
+ * the tree is a hard link to a file in the pool.
  */
 #include "runtime/builder/context.h"
 
@@ -598,7 +598,8 @@ static int compare_most_recent_first(const void *a, const void *b)
 /*
  * Appends the pool's files to *files, descending one level into its subfolders (see pool_path).
  */
-static void list_pool(const char *dir, struct pool_file **files, size_t *n, size_t *cap, int depth)
+static void list_pool(const char *dir, struct pool_file **files, size_t *n_files, size_t *cap,
+		      int depth)
 {
 	DIR *d = opendir(dir);
 
@@ -610,11 +611,11 @@ static void list_pool(const char *dir, struct pool_file **files, size_t *n, size
 			free(path);
 		} else if (S_ISDIR(st.st_mode)) {
 			if (depth == 0)
-				list_pool(path, files, n, cap, 1);
+				list_pool(path, files, n_files, cap, 1);
 			free(path);
 		} else {
-			sw_grow(*files, *cap, *n + 1);
-			(*files)[(*n)++] =
+			sw_grow(*files, *cap, *n_files + 1);
+			(*files)[(*n_files)++] =
 				(struct pool_file){path, st.st_mtime, (uint64_t)st.st_size};
 		}
 	}
@@ -625,15 +626,15 @@ static void list_pool(const char *dir, struct pool_file **files, size_t *n, size
 int bld_context_prune_pool(const char *pool_dir, uint64_t keep_bytes, struct sw_error *err)
 {
 	struct pool_file *files = NULL;
-	size_t n = 0, cap = 0;
+	size_t n_files = 0, cap = 0;
 	uint64_t total_bytes = 0;
 	int64_t cutoff_s = sw_wall_ms() / 1000 - KEEP_RECENT_S;
 	int rc = 0;
 
-	list_pool(pool_dir, &files, &n, &cap, 0);
-	if (n > 1)
-		qsort(files, n, sizeof *files, compare_most_recent_first);
-	for (size_t i = 0; i < n; i++) {
+	list_pool(pool_dir, &files, &n_files, &cap, 0);
+	if (n_files > 1)
+		qsort(files, n_files, sizeof *files, compare_most_recent_first);
+	for (size_t i = 0; i < n_files; i++) {
 		total_bytes += files[i].size;
 		if (total_bytes > keep_bytes && files[i].last_used_s < cutoff_s &&
 		    unlink(files[i].path) < 0 && rc == 0)

@@ -53,8 +53,8 @@ int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p
 			    bool is_last, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Returns the modification time that the client sent for a file, in seconds, or -1 if there is no
- * such file.
+ * Returns an entry's modification time in seconds, as sent by the client. Returns -1 if there is no
+ * such entry, or if the time is not positive.
  */
 int64_t bld_context_mtime(const struct bld_context *c, const char *path);
 /** Reads a file from the context. Returns SW_ENOTFOUND if there is no such file. */

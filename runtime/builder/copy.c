@@ -379,7 +379,7 @@ static int copy_source_file(const struct bld_copy_options *o, int path_fd, const
 	int rc = open_dest_parent(o, source, dest, &to_dir_fd, &name, err);
 
 	if (rc == 0)
-		rc = remove_existing_dest(to_dir_fd, name, false, err);
+		rc = remove_existing_dest(to_dir_fd, name, /* source_is_folder */ false, err);
 	if (rc < 0)
 		return rc;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
@@ -415,7 +415,8 @@ int bld_copy_path(const struct bld_copy_options *options, const char *source, co
 
 		rc = open_dest_parent(o, source, dest, &to_dir_fd, &name, err);
 		if (rc == 0)
-			rc = remove_existing_dest(to_dir_fd, name, false, err);
+			rc = remove_existing_dest(to_dir_fd, name, /* source_is_folder */ false,
+						  err);
 		if (rc == 0 && mknodat(to_dir_fd, name, st.st_mode, st.st_rdev) < 0)
 			rc = sw_fail_sys(err, errno, "create %s", dest);
 		return rc == 0 ? set_metadata(o, to_dir_fd, name, &st, err) : rc;
@@ -433,7 +434,7 @@ int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mo
 	int rc = open_parent(o, dest, &to_dir_fd, &name, err);
 
 	if (rc == 0)
-		rc = remove_existing_dest(to_dir_fd, name, false, err);
+		rc = remove_existing_dest(to_dir_fd, name, /* source_is_folder */ false, err);
 	if (rc < 0)
 		return rc;
 	out = openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);

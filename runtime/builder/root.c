@@ -41,19 +41,20 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 	sw_autofree char *prefix = sw_strdup(path);
 	sw_autoclose int parent_fd = bld_root_openat(r, "/", O_PATH | O_DIRECTORY);
 
-	for (char *s = prefix; parent_fd >= 0 && *s != 0;) {
-		char *end = strchrnul(s, '/');
+	for (char *component = prefix; parent_fd >= 0 && *component != 0;) {
+		char *end = strchrnul(component, '/');
 		char separator = *end;
 		sw_autoclose int fd = -1;
 
-		if (end == s) {
-			s++;
+		if (end == component) {
+			component++;
 			continue;
 		}
 		*end = 0;
 		fd = bld_root_openat(r, prefix, O_PATH | O_DIRECTORY);
-		if (fd < 0 && errno == ENOENT && mkdirat(parent_fd, s, 0755) == 0) {
-			fd = openat(parent_fd, s, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+		if (fd < 0 && errno == ENOENT && mkdirat(parent_fd, component, 0755) == 0) {
+			fd = openat(parent_fd, component,
+				    O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 			if (fd >= 0 && (uid != 0 || gid != 0) &&
 			    fchownat(fd, "", uid, gid, AT_EMPTY_PATH) < 0)
 				return sw_fail_sys(err, errno, "chown %s", prefix);
@@ -63,7 +64,7 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 		close(parent_fd);
 		parent_fd = take_fd(&fd);
 		*end = separator;
-		s = end;
+		component = end;
 	}
 	if (parent_fd < 0)
 		return sw_fail_sys(err, errno, "open the root folder");

@@ -31,7 +31,7 @@ struct run {
 	size_t n_binds, cap_binds;
 	struct bld_root *source_roots; /* the file systems that type=bind mounts come from */
 	size_t n_source_roots;
-	struct run_temp_mount_point *temp_mount_points; /* for targets that the image lacks */
+	struct run_temp_mount_point *temp_mount_points; /* for targets missing from the image */
 	size_t n_temp_mount_points, cap_temp_mount_points;
 	struct run_cache *caches; /* the open folders of the type=cache mounts */
 	size_t n_caches;

@@ -255,7 +255,7 @@ static const char *cache_id(const struct run_mount *m)
 	return m->id != NULL ? m->id : m->target;
 }
 
-static int add_mount_to_key(struct run *r, const struct run_mount *m)
+static int add_mount_to_cache_key(struct run *r, const struct run_mount *m)
 {
 	static const char *const types[] = {"bind", "cache", "tmpfs", "secret"};
 	struct source src;
@@ -289,7 +289,7 @@ int run_mounts_add_to_cache_key(struct run *r)
 	int rc = 0;
 
 	for (size_t k = 0; rc == 0 && k < r->n_mounts; k++)
-		rc = add_mount_to_key(r, &r->mounts[k]);
+		rc = add_mount_to_cache_key(r, &r->mounts[k]);
 	return rc;
 }
 
@@ -378,7 +378,7 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned
 
 /*
  * Adds a type=bind mount. The path m->source is resolved inside the stage, image or build context
- * named by m->from. This prevents a symbolic link from exposing files on the host.
+ * named by m->from, so that a symbolic link can't expose files on the host.
  */
 static int bind_from_source(struct run *r, const struct bld_root *root, const struct run_mount *m)
 {
@@ -550,7 +550,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 			rc = bind_secret(r, root, m);
 			break;
 		case MOUNT_TMPFS:
-			record_temp_mount_points(r, root, m->target, /* read_only */ true);
+			record_temp_mount_points(r, root, m->target, /* is_folder */ true);
 			break;
 		}
 	}

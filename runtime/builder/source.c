@@ -36,7 +36,7 @@ int source_find(struct step *s, const char *name, struct source *ret)
 		ret->context = *name == 0 ? b->options->context : named_context->context;
 		return 0;
 	}
-	/* `program` holds the Dockerfile's stages. Only those before s->stage are searched. */
+	/* b->program holds the Dockerfile's stages. Only those before s->stage are searched. */
 	stage_index =
 		named_context == NULL ? bld_stage_find(&b->program, name, s->stage->index) : -1;
 	if (stage_index >= 0) {

@@ -25,15 +25,16 @@ void step_emit_line(struct step *s, const char *line)
 
 	for (size_t k = 0; k < s->build->options->n_secrets; k++) {
 		const struct bld_secret *secret = &s->build->options->secrets[k];
-		size_t n = secret->size;
+		size_t secret_len = secret->size;
 
-		while (n > 0 && ((const char *)secret->data)[n - 1] == '\n')
-			n--;
-		if (n < MASKED_SECRET_MIN_LEN)
+		while (secret_len > 0 && ((const char *)secret->data)[secret_len - 1] == '\n')
+			secret_len--;
+		if (secret_len < MASKED_SECRET_MIN_LEN)
 			continue;
 		for (char *match = text;
-		     (match = memmem(match, strlen(match), secret->data, n)) != NULL; match += n)
-			memset(match, '*', n);
+		     (match = memmem(match, strlen(match), secret->data, secret_len)) != NULL;
+		     match += secret_len)
+			memset(match, '*', secret_len);
 	}
 	build_emit_event(s->build, BLD_EV_LINE, s->number, NULL, text, 0);
 }
@@ -102,8 +103,8 @@ const char *step_history_timestamp(const struct step *s)
 }
 
 /*
- * A hold on a layer prevents the image store from removing it. This function records a hold, so
- * that it can be released when the build ends.
+ * A hold on a layer prevents the image store from removing it. This function records the layer,
+ * so that the hold can be released when the build ends.
  */
 static void record_held_layer(struct build *b, const char *diff_id)
 {
@@ -165,7 +166,8 @@ static int build_layer(struct step *s, bool from_scratch,
 	sw_autofree char *upper_dir = NULL;
 	struct bld_root root;
 	int rc = bld_root_open(s->build->host->store, s->build->mounts_dir,
-			       from_scratch ? NULL : s->image->layers, true, &root, s->err);
+			       from_scratch ? NULL : s->image->layers, /* writable */ true, &root,
+			       s->err);
 
 	if (rc < 0)
 		return rc;

@@ -30,7 +30,7 @@ struct step {
 /** These two functions add a named value (a string or a list) to the cache key. */
 void step_cache_key_add(struct step *s, const char *name, const char *value);
 void step_cache_key_add_list(struct step *s, const char *name, char *const *list);
-/** Expands the stage's variables in a word. The caller frees *ret. */
+/** Expands the stage's variables in `text`, which is one word. The caller frees *ret. */
 int step_expand_word(struct step *s, const char *text, char **ret) SW_MUST_CHECK;
 
 /** Assigns the step its number and sends its first progress event. */

@@ -29,8 +29,9 @@ enum {
 /* ---- the command and its cache key ---- */
 
 /*
- * Sets r->argv. If the instruction is just "RUN <<EOF", the heredoc is the script to run. If the
- * instruction has a command, as in "RUN cat <<EOF", the shell passes the heredoc to that command.
+ * Sets r->argv. If the instruction is just "RUN <<EOF", the shell runs the heredoc. A heredoc that
+ * begins with "#!" is instead stored in r->script and executed directly. If the instruction has a
+ * command, as in "RUN cat <<EOF", the shell passes the heredoc to that command.
  */
 static void prepare_command(struct run *r)
 {
@@ -238,8 +239,8 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 }
 
 /*
- * The error message includes the last line of the output. That line is omitted if the build uses
- * secrets, because the line might contain a secret.
+ * The error message includes the last line of the output, unless the build uses secrets, which that
+ * line might reveal.
  */
 static int fail_with_exit_code(struct run *r, const struct output *output, int exit_code)
 {

@@ -66,16 +66,16 @@ enum rt_locality rt_path_locality(const char *path, char *mountinfo)
 	/* Lines have the form "36 35 98:0 /root /mount/point options - type source options". */
 	for (char *save = NULL, *line = strtok_r(mountinfo, "\n", &save); line != NULL;
 	     line = strtok_r(NULL, "\n", &save)) {
-		const char *type = strstr(line, " - ");
+		const char *dash = strstr(line, " - ");
 		char mount_point[4096];
 
-		if (type == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) != 1)
+		if (dash == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) != 1)
 			continue;
-		has_network_mount = has_network_mount || is_network_fs(type + 3);
+		has_network_mount = has_network_mount || is_network_fs(dash + 3);
 		if (!is_at_or_below(path, mount_point) || strlen(mount_point) < longest_match_len)
 			continue;
 		longest_match_len = strlen(mount_point);
-		locality = is_network_fs(type + 3) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
+		locality = is_network_fs(dash + 3) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
 	}
 	return locality == RT_PATH_LOCAL && has_network_mount ? RT_PATH_MAYBE_REMOTE : locality;
 }

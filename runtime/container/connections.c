@@ -9,8 +9,8 @@ enum { LINE_MAX_LEN = 512, STATE_LISTEN = 0x0a /* the kernel's TCP_LISTEN */ };
 
 /*
  * Lines in /proc/net/tcp have the form "SLOT: LOCAL:PORT REMOTE:PORT STATE TXQUEUE:RXQUEUE ...".
- * The fields shown after SLOT are hexadecimal. The kernel lists listening sockets first; for those,
- * RXQUEUE is the length of the accept queue.
+ * All of these fields except SLOT are hexadecimal. The kernel lists listening sockets first; for
+ * those, RXQUEUE is the length of the accept queue.
  */
 unsigned rt_parse_accept_queue_length(FILE *tcp)
 {
@@ -34,11 +34,11 @@ unsigned rt_parse_accept_queue_length(FILE *tcp)
 uint64_t rt_parse_total_connection_count(FILE *snmp)
 {
 	char line[LINE_MAX_LEN];
-	uint64_t n;
+	uint64_t passive_opens;
 
 	while (fgets(line, sizeof line, snmp) != NULL)
-		if (sscanf(line, "Tcp: %*d %*d %*d %*d %*d %" SCNu64, &n) == 1)
-			return n;
+		if (sscanf(line, "Tcp: %*d %*d %*d %*d %*d %" SCNu64, &passive_opens) == 1)
+			return passive_opens;
 	return 0;
 }
 

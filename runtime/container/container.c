@@ -40,8 +40,8 @@ const char *rt_state_name(enum rt_state s)
 
 /*
  * A container's processes can outlive its shim if the shim was killed, or if the container shares
- * the host's PID namespace. In a shared namespace, the kernel does not kill the other processes
- * when the first one exits.
+ * the host's PID namespace. In a shared namespace, the kernel does not kill the container's other
+ * processes when its first process exits.
  */
 bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd)
 {

@@ -68,8 +68,8 @@ struct rt_spec {
 	 */
 	const char *hostname;
 	/*
-	 * The path of a network namespace, "" for the host's, or "none" for a new one. It must not
-	 * be NULL.
+	 * The path of a network namespace, "" for the host's namespace, or "none" for a new, empty
+	 * namespace. Must not be NULL.
 	 */
 	const char *netns;
 	const char *hosts, *resolv_conf; /* file contents, or NULL to keep the image's files */
@@ -120,9 +120,8 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
 /** Sends a signal to the container's first process. */
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cleans up an EXITED container but keeps its writable layer and its log. They are reused by the
- * next rt_create with the same ID. On success, the container is freed and the callback's `c` is
- * NULL.
+ * Cleans up an EXITED container, but keeps its writable layer and its log for the next rt_create
+ * with the same ID. On success, the container is freed and the callback's `c` is NULL.
  */
 int rt_reset(struct rt_container *c, rt_done_fn done, void *ctx,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -164,8 +163,8 @@ const struct rt_exit *rt_exit_info(const struct rt_container *c);
  */
 const char *rt_describe_current_op(const struct rt_container *c);
 /**
- * Whether the container's volumes are being mounted. If a volume's file server is down, this can
- * last until the server is back up.
+ * Whether the container's volumes are being mounted. If a volume's file server is down, mounting
+ * can hang until the server recovers.
  */
 bool rt_is_mounting(const struct rt_container *c);
 pid_t rt_container_pid(const struct rt_container *c); /* 0 before creation and after the exit */

@@ -39,7 +39,7 @@ struct rt_process_result {
 	 * could not be started.
 	 */
 	int code;
-	char reason[300]; /* why it could not be started; also written to the process's stderr */
+	char reason[300]; /* why the command could not be started; also written to its stderr */
 };
 
 /** The caller's callbacks. */

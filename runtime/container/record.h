@@ -52,7 +52,7 @@ pid_t rt_read_pid_file(const char *dir, const char *file);
 /** Whether the container's first process has started running the container's command. */
 bool rt_command_has_started(pid_t pid);
 /**
- * Fills in *ret from the file "exit" and the cgroup's count of OOM kills. If that file is missing,
- * sets ret->status_lost and ret->reason.
+ * Fills in *ret from the file "exit" and the cgroup's count of OOM kills. If the "exit" file is
+ * missing, sets ret->status_lost and ret->reason.
  */
 void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_exit *ret);

@@ -77,9 +77,9 @@ int rt_ensure_tmpfs(const char *dir, struct sw_error *err)
  */
 static char *read_image_file(const struct img_image *image, const char *path)
 {
-	for (size_t n = sw_strv_len(image->layer_dirs); n-- > 0;) {
+	for (size_t i = sw_strv_len(image->layer_dirs); i-- > 0;) {
 		sw_autoclose int dir_fd =
-			open(image->layer_dirs[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
+			open(image->layer_dirs[i], O_PATH | O_DIRECTORY | O_CLOEXEC);
 		char *text =
 			sw_read_regular_file(dir_fd, path, SW_FOLLOW_ALL, PASSWD_FILE_MAX_BYTES);
 
@@ -96,16 +96,16 @@ static char *read_image_file(const struct img_image *image, const char *path)
 static int resolve_user(const struct rt_bundle_args *args, struct rt_user *u, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = args->spec->task->container;
-	const char *name = *c->user != 0 ? c->user : args->image->config.user;
-	sw_autofree char *passwd = read_image_file(args->image, "etc/passwd");
-	sw_autofree char *group = read_image_file(args->image, "etc/group");
+	const char *user = *c->user != 0 ? c->user : args->image->config.user;
+	sw_autofree char *passwd_text = read_image_file(args->image, "etc/passwd");
+	sw_autofree char *group_text = read_image_file(args->image, "etc/group");
 	char **extra_groups = NULL;
 	int rc;
 
 	for (size_t i = 0; i < c->n_group_add; i++)
 		extra_groups = sw_strv_add(extra_groups, c->group_add[i]);
-	rc = rt_user_resolve(name, extra_groups, passwd != NULL ? passwd : "",
-			     group != NULL ? group : "", u, err);
+	rc = rt_user_resolve(user, extra_groups, passwd_text != NULL ? passwd_text : "",
+			     group_text != NULL ? group_text : "", u, err);
 	sw_strv_free(extra_groups);
 	return rc;
 }
@@ -120,8 +120,8 @@ static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
 	struct sw_buf b = SW_BUF_INIT(MOUNT_OPTIONS_MAX_BYTES);
 
 	sw_buf_add_str(&b, "index=off,metacopy=off,lowerdir=");
-	for (size_t n = sw_strv_len(args->image->layer_dirs); n-- > 0;)
-		sw_buf_addf(&b, "%s%s", args->image->layer_dirs[n], n > 0 ? ":" : "");
+	for (size_t i = sw_strv_len(args->image->layer_dirs); i-- > 0;)
+		sw_buf_addf(&b, "%s%s", args->image->layer_dirs[i], i > 0 ? ":" : "");
 	if (args->image->layer_dirs == NULL)
 		sw_buf_addf(&b, "%s/empty", args->dir);
 	sw_buf_addf(&b, ",upperdir=%s/upper,workdir=%s/work", args->dir, args->dir);
@@ -268,8 +268,8 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
 			rc = acquire_volume(volumes, m, m->source, s->id, &path, err);
 		/*
-		 * This call only serves to access the path. If a file server is unresponsive, we
-		 * then wait here, and not at a later stage of creating the container.
+		 * Access the path now, and ignore the result. If its file server is unresponsive,
+		 * we want to block here rather than at a later stage of creating the container.
 		 */
 		if (rc == 0)
 			(void)is_read_only_mount(path != NULL ? path : m->source);

@@ -1,8 +1,7 @@
 /*
- * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. The runtime runs from such a
- * copy so that a container can't overwrite the installed program. Without our copy, the runtime
- * would make its own each time it runs. Our copy is executed through a symbolic link to
- * /proc/PID/fd/N.
+ * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. Running from a copy prevents
+ * containers from overwriting the installed program. If we did not provide a copy, the runtime
+ * would make one each time it runs. Our copy is executed through a symbolic link to /proc/PID/fd/N.
  */
 #include "runtime/container/sealed.h"
 
@@ -30,7 +29,7 @@ struct rt_sealed_copy {
 	char *link_path;         /* the symbolic link to the copy */
 	pthread_mutex_t lock;    /* guards the fields below */
 	struct stat source_stat; /* the installed file's status when it was copied */
-	int fd; /* the memfd; the link contains this number, so it must not change */
+	int fd; /* the memfd; its number is part of the link's target and must not change */
 };
 
 static bool is_same_file_version(const struct stat *a, const struct stat *b)

@@ -3,9 +3,9 @@
  * reused.
  *
  * On every run, the OCI runtime (crun or runc) normally makes a sealed copy of itself and executes
- * the copy, so that containers can't overwrite the installed binary. That doubles the cost of the
- * `start` and `exec` commands, and thus of every health check. Running our own sealed copy avoids
- * the extra cost.
+ * the copy, so that containers can't overwrite the installed binary. The copying doubles the cost
+ * of the `start` and `exec` commands, and thus of every health check. Running our own sealed copy
+ * avoids the extra cost.
  */
 #pragma once
 

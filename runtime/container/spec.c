@@ -107,10 +107,10 @@ static void env_set(char ***env, const char *entry)
 
 static void env_unset(char **env, const char *name)
 {
-	size_t n = strlen(name), n_kept = 0;
+	size_t name_len = strlen(name), n_kept = 0;
 
 	for (char **e = env; e != NULL && *e != NULL; e++) {
-		if (strncmp(*e, name, n) == 0 && (*e)[n] == '=')
+		if (strncmp(*e, name, name_len) == 0 && (*e)[name_len] == '=')
 			free(*e);
 		else
 			env[n_kept++] = *e;
@@ -238,7 +238,7 @@ static int build_rlimits(const struct config_draft *d, json_t *process, struct s
 
 	for (size_t i = 0; i < d->spec->n_ulimits; i++) {
 		const Pb__Ulimit *u = d->spec->ulimits[i];
-		char name[40] = "RLIMIT_";
+		char rlimit_type[40] = "RLIMIT_";
 		size_t k = 0;
 
 		while (k < SW_COUNT(ulimit_names) && !sw_streq(ulimit_names[k], u->name))
@@ -248,25 +248,26 @@ static int build_rlimits(const struct config_draft *d, json_t *process, struct s
 			return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", u->name);
 		}
 		for (size_t j = 0; ulimit_names[k][j] != 0; j++)
-			name[strlen("RLIMIT_") + j] = (char)(ulimit_names[k][j] - 'a' + 'A');
-		add_rlimit(rlimits, name, u->soft, u->hard);
+			rlimit_type[strlen("RLIMIT_") + j] = (char)(ulimit_names[k][j] - 'a' + 'A');
+		add_rlimit(rlimits, rlimit_type, u->soft, u->hard);
 	}
 	add_default_open_file_limit(d, rlimits);
 	json_object_set_new(process, "rlimits", rlimits);
 	return 0;
 }
 
-static bool has_security_opt(const struct config_draft *d, const char *option)
+static bool has_security_opt(const struct config_draft *d, const char *wanted)
 {
 	for (size_t i = 0; i < d->spec->n_security_opt; i++) {
-		const char *s = d->spec->security_opt[i];
-		size_t n = strcspn(s, ":=");
+		const char *option = d->spec->security_opt[i];
+		size_t key_len = strcspn(option, ":=");
 
-		if (strncmp(s, option, n) != 0)
+		if (strncmp(option, wanted, key_len) != 0)
 			continue;
 		/* "seccomp:unconfined" and "seccomp=unconfined" are the same. */
-		if (s[n] == 0 ? option[n] == 0
-			      : option[n] == '=' && sw_streq(s + n + 1, option + n + 1))
+		if (option[key_len] == 0 ? wanted[key_len] == 0
+					 : wanted[key_len] == '=' && sw_streq(option + key_len + 1,
+									      wanted + key_len + 1))
 			return true;
 	}
 	return false;

@@ -63,7 +63,7 @@ static int enter_dir(const char *dir, struct sw_error *err)
 
 /*
  * Changes to the parent folder of `dest`, and names the copy after the last component of `dest`.
- * This applies when `dest` is not an existing folder.
+ * Used when `dest` is not an existing folder.
  */
 static int enter_parent(struct unpacker *u, const char *dest, struct sw_error *err)
 {

@@ -83,25 +83,26 @@ static int copy_content(struct packer *packer, const char *name, struct sw_error
 {
 	sw_autofree char *zeros_buf = NULL;
 	const void *p;
-	int64_t position = 0, offset;
+	int64_t bytes_written = 0, block_offset;
 	size_t n;
 	int rc;
 
-	while ((rc = archive_read_data_block(packer->disk_reader, &p, &n, &offset)) == ARCHIVE_OK) {
-		if (offset > position && zeros_buf == NULL)
+	while ((rc = archive_read_data_block(packer->disk_reader, &p, &n, &block_offset)) ==
+	       ARCHIVE_OK) {
+		if (block_offset > bytes_written && zeros_buf == NULL)
 			zeros_buf = sw_alloc(BLOCK_BYTES);
-		while (position < offset) { /* fill a hole with zeros */
-			size_t n_zeros = (size_t)(offset - position) < BLOCK_BYTES
-						 ? (size_t)(offset - position)
+		while (bytes_written < block_offset) { /* fill a hole with zeros */
+			size_t n_zeros = (size_t)(block_offset - bytes_written) < BLOCK_BYTES
+						 ? (size_t)(block_offset - bytes_written)
 						 : BLOCK_BYTES;
 
 			if (archive_write_data(packer->tar_writer, zeros_buf, n_zeros) < 0)
 				return fail_with_archive_error(packer->tar_writer, name, err);
-			position += (int64_t)n_zeros;
+			bytes_written += (int64_t)n_zeros;
 		}
 		if (archive_write_data(packer->tar_writer, p, n) < 0)
 			return fail_with_archive_error(packer->tar_writer, name, err);
-		position += (int64_t)n;
+		bytes_written += (int64_t)n;
 	}
 	return rc == ARCHIVE_EOF ? 0 : fail_with_archive_error(packer->disk_reader, name, err);
 }
@@ -109,10 +110,10 @@ static int copy_content(struct packer *packer, const char *name, struct sw_error
 static int copy_entry(struct packer *packer, struct archive_entry *e, struct sw_error *err)
 {
 	const char *path = archive_entry_pathname(e);
-	const char *rest = sw_streq(packer->path, "/") ? path : path + strlen(packer->path);
-	sw_autofree char *name =
-		sw_asprintf("%s%s%s", packer->top_level_name, *rest != '/' && *rest != 0 ? "/" : "",
-			    sw_streq(rest, "/") ? "" : rest);
+	const char *subpath = sw_streq(packer->path, "/") ? path : path + strlen(packer->path);
+	sw_autofree char *name = sw_asprintf("%s%s%s", packer->top_level_name,
+					     *subpath != '/' && *subpath != 0 ? "/" : "",
+					     sw_streq(subpath, "/") ? "" : subpath);
 	struct archive_entry *unused_entry = NULL;
 	bool has_content;
 

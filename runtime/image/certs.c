@@ -54,10 +54,10 @@ static bool is_valid_host(const char *host)
 static int add_ca_file(struct img_certs *c, const char *path, struct sw_error *err)
 {
 	sw_autofree char *pem = NULL, *old_ca_pem = take_ptr(&c->ca_pem);
-	size_t n;
-	int rc = sw_read_file(path, PEM_FILE_MAX_BYTES, &pem, &n, err);
+	size_t pem_len;
+	int rc = sw_read_file(path, PEM_FILE_MAX_BYTES, &pem, &pem_len, err);
 
-	if (rc == 0 && c->ca_pem_len + n > CA_TOTAL_MAX_BYTES)
+	if (rc == 0 && c->ca_pem_len + pem_len > CA_TOTAL_MAX_BYTES)
 		rc = sw_fail(err, SW_ETOOBIG, "%s: the CA certificates exceed %d bytes in total",
 			     c->dir, CA_TOTAL_MAX_BYTES);
 	if (rc < 0)
@@ -67,18 +67,18 @@ static int add_ca_file(struct img_certs *c, const char *path, struct sw_error *e
 	return 0;
 }
 
-/* Finds the key file for a certificate file, or vice versa. `ret_other` may be NULL. */
-static int find_matching_file(const char *path, const char *suffix, const char *other_suffix,
-			      char **ret_other, struct sw_error *err)
+/* Finds the key file for a certificate file, or vice versa. `ret_matching_path` may be NULL. */
+static int find_matching_file(const char *path, const char *suffix, const char *matching_suffix,
+			      char **ret_matching_path, struct sw_error *err)
 {
-	sw_autofree char *other =
-		sw_asprintf("%.*s%s", (int)(strlen(path) - strlen(suffix)), path, other_suffix);
+	sw_autofree char *matching_path =
+		sw_asprintf("%.*s%s", (int)(strlen(path) - strlen(suffix)), path, matching_suffix);
 
-	if (!sw_path_exists(other))
+	if (!sw_path_exists(matching_path))
 		return sw_fail(err, SW_EPRECOND, "%s: the matching file %s is missing", path,
-			       other);
-	if (ret_other != NULL)
-		*ret_other = take_ptr(&other);
+			       matching_path);
+	if (ret_matching_path != NULL)
+		*ret_matching_path = take_ptr(&matching_path);
 	return 0;
 }
 
@@ -92,12 +92,12 @@ static int refuse_passphrase(char *buf, int size, int for_writing, void *arg)
 /* Reads the file into *ret_text, and opens a BIO on that text. The caller frees both. */
 static int open_pem(const char *path, BIO **ret_bio, char **ret_text, struct sw_error *err)
 {
-	size_t n;
-	int rc = sw_read_file(path, PEM_FILE_MAX_BYTES, ret_text, &n, err);
+	size_t text_len;
+	int rc = sw_read_file(path, PEM_FILE_MAX_BYTES, ret_text, &text_len, err);
 
 	if (rc < 0)
 		return rc;
-	*ret_bio = BIO_new_mem_buf(*ret_text, (int)n);
+	*ret_bio = BIO_new_mem_buf(*ret_text, (int)text_len);
 	return *ret_bio != NULL ? 0 : sw_fail(err, SW_EINTERNAL, "%s: out of memory", path);
 }
 

@@ -21,8 +21,8 @@ struct img_inflate {
 	void *ctx;
 	unsigned char magic[MAGIC_LEN]; /* the first bytes of the stream */
 	size_t magic_len;
-	bool in_frame;     /* inside a gzip member or zstd frame */
-	bool member_ended; /* a gzip member has ended; zero padding may follow */
+	bool in_frame;            /* inside a gzip member or zstd frame */
+	bool has_seen_member_end; /* a gzip member has ended; zero padding may follow */
 	struct inflate_state gzip;
 	ZSTD_DStream *zstd;
 	unsigned char out[OUT_BUF_SIZE];
@@ -63,7 +63,7 @@ static int decompress_gzip(struct img_inflate *z, const unsigned char *p, size_t
 			 * Skip the zero padding that may follow a member. A new member never starts
 			 * with a zero byte.
 			 */
-			if (z->member_ended && *p == 0) {
+			if (z->has_seen_member_end && *p == 0) {
 				p++, n--;
 				continue;
 			}
@@ -89,7 +89,7 @@ static int decompress_gzip(struct img_inflate *z, const unsigned char *p, size_t
 		n -= chunk_len - z->gzip.avail_in;
 		if (z->gzip.block_state == ISAL_BLOCK_FINISH) {
 			z->in_frame = false;
-			z->member_ended = true;
+			z->has_seen_member_end = true;
 		}
 	}
 	return 0;

@@ -344,14 +344,14 @@ static int check_common_fields(const struct parse_ctx *c, const json_t *object)
 {
 	int64_t version = 0;
 	const json_t *subject = json_object_get(object, "subject");
-	char *type = NULL;
+	char *artifact_type = NULL;
 	int rc = get_int(c, object, "schemaVersion", &version);
 
 	if (rc == 0 && version != 2)
 		rc = fail_field(c, "schemaVersion", "must be 2 (schema 1 is not supported)");
 	if (rc == 0)
-		rc = get_str(c, object, "artifactType", &type);
-	if (rc == 0 && type != NULL && !is_valid_media_type(type))
+		rc = get_str(c, object, "artifactType", &artifact_type);
+	if (rc == 0 && artifact_type != NULL && !is_valid_media_type(artifact_type))
 		rc = fail_field(c, "artifactType", "not a media type");
 	if (rc == 0 && subject != NULL && !json_is_null(subject)) {
 		struct img_descriptor d = {0};
@@ -359,7 +359,7 @@ static int check_common_fields(const struct parse_ctx *c, const json_t *object)
 		rc = parse_descriptor(c, subject, "subject", &d);
 		img_descriptor_fini(&d);
 	}
-	free(type);
+	free(artifact_type);
 	return rc < 0 ? rc : check_annotations(c, object);
 }
 

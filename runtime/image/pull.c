@@ -556,18 +556,18 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	return 0;
 }
 
-bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_done,
-		       unsigned *ret_total)
+bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_finished_layers,
+		       unsigned *ret_total_layers)
 {
 	sw_list_each (link, &p->pulls) {
 		struct img_pull *pull = sw_list_entry(link, struct img_pull, link);
 
-		sw_list_each (w, &pull->waiters) {
-			if (sw_list_entry(w, struct waiter, link)->ctx != ctx)
+		sw_list_each (waiter_link, &pull->waiters) {
+			if (sw_list_entry(waiter_link, struct waiter, link)->ctx != ctx)
 				continue;
-			*ret_done = atomic_load(&pull->layers_done);
-			*ret_total = atomic_load(&pull->layers_total);
-			return *ret_total > 0;
+			*ret_finished_layers = atomic_load(&pull->layers_done);
+			*ret_total_layers = atomic_load(&pull->layers_total);
+			return *ret_total_layers > 0;
 		}
 	}
 	return false;

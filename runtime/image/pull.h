@@ -53,7 +53,8 @@ struct img_peer_ops {
 	void *ctx;
 };
 
-struct img_puller_options { /* its pointers must stay valid until the puller is freed */
+/** Everything referenced here must outlive the puller. */
+struct img_puller_options {
 	struct img_registry_config registries;
 	const struct img_peer_ops *peer_ops; /* if NULL, only registries are used */
 };
@@ -88,5 +89,5 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
  * Finds the pull that was started with `ctx`, and reports the number of finished layers and the
  * total number of layers. Returns false if the total is not known yet.
  */
-bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_done,
-		       unsigned *ret_total);
+bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_finished_layers,
+		       unsigned *ret_total_layers);

@@ -39,8 +39,8 @@ bool img_pull_find_peers(struct img_pull *pull)
 {
 	const struct img_peer_ops *ops = pull->puller->options.peer_ops;
 	/*
-	 * Search by image ID as soon as the registry has supplied one: managers know the ID of
-	 * every image in the cluster, but not all of its names.
+	 * Search by image ID if the registry has supplied one: managers know the ID of every image
+	 * in the cluster, but may not know all of an image's names.
 	 */
 	const char *image_id = pull->manifest.config.digest;
 	struct img_location found = {0};
@@ -176,7 +176,7 @@ struct peer_fetch { /* the state of fetching one layer from peers */
 	size_t n_peers;
 	bool *excluded; /* for each peer: true once it has sent a corrupt layer */
 	/* the peer that last added to the part file; NULL if an earlier pull left the file */
-	const char *last_peer;
+	const char *last_part_writer;
 	int64_t peak_part_size; /* the largest size that the part file has reached */
 	bool progressed;        /* `peak_part_size` grew in this round of attempts */
 	/*
@@ -208,12 +208,13 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 		img_partial_close(attempt.part, is_resumable(rc));
 		if (rc == SW_ECORRUPT && attempt.resume_offset > 0) {
 			fetch->suspect_error = *err;
-			fetch->suspect = fetch->last_peer;
+			fetch->suspect = fetch->last_part_writer;
 			continue;
 		}
 		if (rc == SW_ECORRUPT) {
 			fetch->excluded[peer_index] = true;
-			fetch->suspect_error.code = 0; /* `peer` may be to blame for both errors */
+			/* Clear the suspect: `peer` may have caused the earlier error too. */
+			fetch->suspect_error.code = 0;
 			ops->on_corrupt(ops->ctx, peer, fetch->diff_id, err);
 		} else if (rc == 0 && fetch->suspect_error.code != 0) {
 			ops->on_corrupt(ops->ctx, fetch->suspect, fetch->diff_id,
@@ -223,7 +224,7 @@ static int try_peer(struct peer_fetch *fetch, size_t peer_index, struct sw_error
 		fetch->peak_part_size =
 			part_size > fetch->peak_part_size ? part_size : fetch->peak_part_size;
 		if (part_size > attempt.resume_offset)
-			fetch->last_peer = peer;
+			fetch->last_part_writer = peer;
 		return rc;
 	}
 }
@@ -313,7 +314,8 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 
 /*
  * Waits for `wait_ms`, and meanwhile polls for peers that now have the image. Returns true if one
- * of them supplied the layer. Skips the polling if *peer_err holds an earlier error.
+ * of them supplied the layer. If *peer_err shows that fetching from peers has already failed, this
+ * function only waits.
  */
 static bool wait_and_poll_peers(struct img_pull *pull, size_t layer_index, int64_t wait_ms,
 				struct sw_error *peer_err)

@@ -26,10 +26,10 @@ void img_reserve_space(const char *store_dir)
 {
 	sw_autofree char *path = reserve_path(store_dir);
 	sw_autoclose int fd = -1;
-	struct statvfs s;
+	struct statvfs disk;
 
-	if (access(path, F_OK) == 0 || statvfs(store_dir, &s) != 0 ||
-	    (uint64_t)s.f_bavail * s.f_frsize < 4 * (uint64_t)RESERVE_BYTES)
+	if (access(path, F_OK) == 0 || statvfs(store_dir, &disk) != 0 ||
+	    (uint64_t)disk.f_bavail * disk.f_frsize < 4 * (uint64_t)RESERVE_BYTES)
 		return;
 	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (fd >= 0 && posix_fallocate(fd, 0, RESERVE_BYTES) != 0)

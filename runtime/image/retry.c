@@ -22,7 +22,7 @@ int64_t img_retry_next_delay_ms(struct img_retry *r, uint64_t now_ms, int64_t re
 		r->requested_delay_too_long = (uint64_t)retry_after_s > remaining_ms / 1000;
 		return r->requested_delay_too_long ? -1 : retry_after_s * 1000;
 	}
-	if (++r->failures >= IMG_RETRY_ATTEMPTS_MAX)
+	if (++r->n_failures >= IMG_RETRY_ATTEMPTS_MAX)
 		return -1;
 	delay_ms = sw_backoff_next(&r->backoff, rand);
 	return delay_ms <= remaining_ms ? (int64_t)delay_ms : -1;

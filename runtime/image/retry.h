@@ -18,7 +18,7 @@ enum { IMG_RETRY_TIMEOUT_MS = 120000, IMG_RETRY_ATTEMPTS_MAX = 5 };
 
 struct img_retry { /* initialized by img_retry_begin */
 	struct sw_backoff backoff;
-	unsigned failures;             /* failed attempts without a Retry-After */
+	unsigned n_failures;           /* failed attempts without a Retry-After */
 	uint64_t deadline_ms;          /* on the same clock as the `now_ms` arguments */
 	bool requested_delay_too_long; /* the Retry-After delay would end after the deadline */
 };

@@ -97,31 +97,31 @@ static char *build_manifest(const struct img_image *image, size_t config_len, js
 	return text;
 }
 
-static void add_index_entry(struct archive_writer *writer, const char *name, const char *digest,
-			    size_t manifest_len)
+static void add_index_entry(struct archive_writer *writer, const char *name,
+			    const char *manifest_digest, size_t manifest_len)
 {
-	json_t *desc = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MEDIA_TYPE_OCI_MANIFEST,
-				 "digest", digest, "size", (json_int_t)manifest_len);
+	json_t *descriptor = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MEDIA_TYPE_OCI_MANIFEST,
+				       "digest", manifest_digest, "size", (json_int_t)manifest_len);
 
 	if (name != NULL)
-		json_object_set_new(desc, "annotations",
+		json_object_set_new(descriptor, "annotations",
 				    json_pack("{s:s, s:s}", "io.containerd.image.name", name,
 					      "org.opencontainers.image.ref.name",
 					      strrchr(name, ':') + 1));
-	json_array_append_new(writer->index_entries, desc);
+	json_array_append_new(writer->index_entries, descriptor);
 }
 
 /* Adds one entry per tag, or a single unnamed entry if the image has no tags. */
 static void add_index_entries(struct archive_writer *writer, const struct img_image *image,
-			      const char *digest, size_t manifest_len)
+			      const char *manifest_digest, size_t manifest_len)
 {
 	size_t n_before = json_array_size(writer->index_entries);
 
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		if (strchr(*name, '@') == NULL)
-			add_index_entry(writer, *name, digest, manifest_len);
+			add_index_entry(writer, *name, manifest_digest, manifest_len);
 	if (json_array_size(writer->index_entries) == n_before)
-		add_index_entry(writer, NULL, digest, manifest_len);
+		add_index_entry(writer, NULL, manifest_digest, manifest_len);
 }
 
 static void add_docker_entry(struct archive_writer *writer, const struct img_image *image,
@@ -166,7 +166,7 @@ static void keep_only_requested_name(struct img_image *image, const char *ref)
 static int save_image(struct archive_writer *writer, const char *ref)
 {
 	sw_autofree char *config = NULL, *original_manifest = NULL, *manifest = NULL,
-			 *digest = NULL;
+			 *manifest_digest = NULL;
 	json_t *layers = json_array(), *layer_paths = json_array();
 	struct img_image *image = NULL;
 	size_t config_len = 0, original_manifest_len;
@@ -194,11 +194,11 @@ static int save_image(struct archive_writer *writer, const char *ref)
 		rc = put_blob(writer, image->id, config, config_len);
 	if (rc == 0) {
 		manifest = build_manifest(image, config_len, layers);
-		digest = digest_of(manifest);
-		rc = put_blob(writer, digest, manifest, strlen(manifest));
+		manifest_digest = digest_of(manifest);
+		rc = put_blob(writer, manifest_digest, manifest, strlen(manifest));
 	}
 	if (rc == 0) {
-		add_index_entries(writer, image, digest, strlen(manifest));
+		add_index_entries(writer, image, manifest_digest, strlen(manifest));
 		add_docker_entry(writer, image, layer_paths);
 	}
 	json_decref(layers);

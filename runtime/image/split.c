@@ -153,12 +153,12 @@ static void put_raw(struct img_split *s, const void *p, size_t n)
 	const char *cursor = p;
 
 	while (n > 0) {
-		size_t chunk =
+		size_t chunk_len =
 			RECORD_MAX_BYTES - s->raw.len < n ? RECORD_MAX_BYTES - s->raw.len : n;
 
-		sw_buf_add(&s->raw, cursor, chunk);
-		cursor += chunk;
-		n -= chunk;
+		sw_buf_add(&s->raw, cursor, chunk_len);
+		cursor += chunk_len;
+		n -= chunk_len;
 		if (s->raw.len == RECORD_MAX_BYTES)
 			flush_raw(s);
 	}
@@ -166,11 +166,11 @@ static void put_raw(struct img_split *s, const void *p, size_t n)
 
 static void put_file_record(struct img_split *s, uint64_t size, const char *path)
 {
-	unsigned char len[10];
+	unsigned char encoded_len[10];
 
 	flush_raw(s);
 	put_record_header(s, 'F', size);
-	write_compressed(s, len, encode_varint(strlen(path), len), ZSTD_e_continue);
+	write_compressed(s, encoded_len, encode_varint(strlen(path), encoded_len), ZSTD_e_continue);
 	write_compressed(s, path, strlen(path), ZSTD_e_continue);
 }
 
@@ -207,10 +207,10 @@ static int64_t parse_tar_number(const unsigned char *p, size_t n)
 
 static char *path_from_header(const unsigned char *h)
 {
-	bool ustar = memcmp(h + TAR_MAGIC_OFFSET, "ustar\0", 6) == 0;
+	bool is_ustar = memcmp(h + TAR_MAGIC_OFFSET, "ustar\0", 6) == 0;
 	sw_autofree char *name = sw_strndup((const char *)h, TAR_NAME_LEN);
 	sw_autofree char *prefix =
-		sw_strndup((const char *)h + TAR_PREFIX_OFFSET, ustar ? TAR_PREFIX_LEN : 0);
+		sw_strndup((const char *)h + TAR_PREFIX_OFFSET, is_ustar ? TAR_PREFIX_LEN : 0);
 
 	return *prefix != 0 ? sw_asprintf("%s/%s", prefix, name) : sw_strdup(name);
 }
@@ -283,13 +283,13 @@ static void handle_file(struct img_split *s, int64_t size)
 
 static void handle_header(struct img_split *s)
 {
-	static const unsigned char zero[BLOCK_BYTES];
+	static const unsigned char zero_block[BLOCK_BYTES];
 	const unsigned char *h = s->header;
 	int64_t size = parse_tar_number(h + TAR_SIZE_OFFSET, TAR_SIZE_LEN);
 	char type = (char)h[TAR_TYPE_OFFSET];
 
 	put_raw(s, h, BLOCK_BYTES);
-	if (memcmp(h, zero, BLOCK_BYTES) == 0)
+	if (memcmp(h, zero_block, BLOCK_BYTES) == 0)
 		return;
 	if (size < 0) {
 		s->cannot_rebuild = true;
@@ -341,28 +341,29 @@ void img_split_add(struct img_split *s, const void *p, size_t n)
 	const unsigned char *cursor = p;
 
 	while (n > 0 && s->state != DISCARD && !s->cannot_rebuild) {
-		size_t chunk;
+		size_t chunk_len;
 
 		if (s->state == HEADER) {
-			chunk = BLOCK_BYTES - s->header_len < n ? BLOCK_BYTES - s->header_len : n;
-			memcpy(s->header + s->header_len, cursor, chunk);
-			s->header_len += chunk;
+			chunk_len =
+				BLOCK_BYTES - s->header_len < n ? BLOCK_BYTES - s->header_len : n;
+			memcpy(s->header + s->header_len, cursor, chunk_len);
+			s->header_len += chunk_len;
 			if (s->header_len == BLOCK_BYTES) {
 				s->header_len = 0;
 				handle_header(s);
 			}
 		} else {
-			chunk = s->remaining < n ? (size_t)s->remaining : n;
+			chunk_len = s->remaining < n ? (size_t)s->remaining : n;
 			if (s->state != FILE_PAYLOAD)
-				put_raw(s, cursor, chunk);
+				put_raw(s, cursor, chunk_len);
 			if (s->state == METADATA)
-				sw_buf_add(&s->metadata, cursor, chunk);
-			s->remaining -= chunk;
+				sw_buf_add(&s->metadata, cursor, chunk_len);
+			s->remaining -= chunk_len;
 			if (s->remaining == 0)
 				end_payload(s);
 		}
-		cursor += chunk;
-		n -= chunk;
+		cursor += chunk_len;
+		n -= chunk_len;
 	}
 }
 
@@ -495,17 +496,17 @@ static int copy_raw_record(struct rebuilder *r, uint64_t n)
 {
 	while (n > 0) {
 		int rc = refill(r);
-		size_t chunk = r->decompressed_len - r->read_offset < n
-				       ? r->decompressed_len - r->read_offset
-				       : (size_t)n;
+		size_t chunk_len = r->decompressed_len - r->read_offset < n
+					   ? r->decompressed_len - r->read_offset
+					   : (size_t)n;
 
 		if (rc <= 0)
 			return rc < 0 ? rc : fail_malformed(r);
-		rc = r->sink(r->ctx, r->decompressed + r->read_offset, chunk, r->err);
+		rc = r->sink(r->ctx, r->decompressed + r->read_offset, chunk_len, r->err);
 		if (rc < 0)
 			return rc;
-		r->read_offset += chunk;
-		n -= chunk;
+		r->read_offset += chunk_len;
+		n -= chunk_len;
 	}
 	return 0;
 }

@@ -103,7 +103,7 @@ static int remove_orphaned_split_files(const char *dir, struct sw_error *err)
 }
 
 /* Removes any overlay mounts left behind by a process that was killed during img_save_rootfs. */
-static void unmount_all(const char *tmp_dir)
+static void remove_leftover_mounts(const char *tmp_dir)
 {
 	DIR *d = opendir(tmp_dir);
 
@@ -127,7 +127,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	sw_autofree char *db_path = sw_asprintf("%s/images.db", dir);
 	sw_autofree char *lock_path = sw_asprintf("%s/lock", dir);
 	sw_autofree char *boot_id = NULL;
-	size_t n;
+	size_t boot_id_len;
 	int rc;
 
 	s->dir = sw_strdup(dir);
@@ -140,7 +140,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = sw_lock_file(lock_path, &s->lock_fd, err);
 	if (rc == 0)
-		unmount_all(tmp_dir);
+		remove_leftover_mounts(tmp_dir);
 	if (rc == 0)
 		rc = sw_remove_tree(tmp_dir, err);
 	if (rc == 0)
@@ -149,7 +149,8 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = img_db_open(db_path, &s->db, err);
 	if (rc == 0)
-		rc = sw_read_file("/proc/sys/kernel/random/boot_id", 100, &boot_id, &n, err);
+		rc = sw_read_file("/proc/sys/kernel/random/boot_id", 100, &boot_id, &boot_id_len,
+				  err);
 	if (rc == 0)
 		rc = img_db_recover_from_crash(s->db, layers_dir, boot_id, err);
 	if (rc == 0)
@@ -459,10 +460,10 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 static int prune_leftovers_locked(struct img_store *s, int64_t before_ms, char ***trash,
 				  struct sw_error *err)
 {
-	const struct sw_strmap none = {0};
+	const struct sw_strmap no_layers_to_keep = {0};
 
 	img_partial_remove_old(s->dir, before_ms);
-	return trash_unused_layers(s, before_ms, &none, trash, err);
+	return trash_unused_layers(s, before_ms, &no_layers_to_keep, trash, err);
 }
 
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
@@ -470,15 +471,15 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 {
 	struct img_image **images = NULL;
 	char **trash = NULL;
-	size_t n = 0, n_removed = 0;
+	size_t n_images = 0, n_removed = 0;
 	uint64_t freed_bytes;
 	int rc, trash_rc;
 
 	lock_store(s);
 	img_release_reserved_space(s->dir);
 	freed_bytes = img_db_total_layer_bytes(s->db);
-	rc = list_locked(s, &images, &n, err);
-	for (size_t i = 0; rc == 0 && i < n; i++) {
+	rc = list_locked(s, &images, &n_images, err);
+	for (size_t i = 0; rc == 0 && i < n_images; i++) {
 		if (is_in_use(s, &s->pins, images[i]->id) || (!all && images[i]->names != NULL))
 			continue;
 		rc = remove_image(s, images[i]->id, &trash, err);
@@ -491,7 +492,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
 	rc = rc != 0 ? rc : trash_rc;
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_images; i++)
 		img_image_free(images[i]);
 	free(images);
 	if (rc == 0) {

@@ -1,7 +1,7 @@
 /*
  * swarm-shim: the parent process of one container.
  *
- * The shim runs in a separate session, so it outlives the agent that started it. It mounts the
+ * The shim runs in a separate session, so that it can outlive the agent. The shim mounts the
  * container's root file system in a private mount namespace (so nothing needs unmounting later),
  * and runs the OCI runtime to create the container. It then copies the container's output to the
  * log, and finally writes the container's exit status to the file "exit".
@@ -185,8 +185,8 @@ static void parse_arguments(struct shim *s, char **argv)
 /*
  * Unmounts the network namespaces of all other containers from the shim's mount namespace. The
  * runtime copies and reads the mount table several times, so without this, each running container
- * would slow down the start of the next. This works only if the folder that contains `path` is a
- * mount point (the agent normally makes it one).
+ * would slow down the start of the next. `path` is this container's own network namespace. Its
+ * folder must be a mount point, as the agent normally arranges; otherwise nothing is unmounted.
  */
 static int unmount_other_netns(const char *path)
 {

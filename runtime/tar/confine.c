@@ -141,8 +141,8 @@ static int allow_non_executable_memory(scmp_filter_ctx filter)
 }
 
 /*
- * System calls that are not allowed fail with ENOSYS, as on an older kernel, so that the C library
- * falls back to older system calls.
+ * A blocked system call fails with ENOSYS, as it would on an older kernel, so that the C library
+ * falls back to an older system call.
  */
 static int install_seccomp_filter(struct sw_error *err)
 {

@@ -2,7 +2,7 @@
  * swarm-tar reads and writes untrusted archives. It can access only one folder, which is passed as
  * descriptor 3, and it may use only a few capabilities and system calls.
  *
- *	swarm-tar unpack MODE MAX_BYTES MAX_ENTRIES   fd 0: a socket; archive in, reply out
+ *	swarm-tar unpack MODE MAX_BYTES MAX_ENTRIES   fd 0: a socket for the archive and reply
  *	swarm-tar out|follow|stat PATH                fd 1: the output; fd 2: errors
  *	swarm-tar in|extract PATH                     fd 0: the archive; fd 2: errors
  *

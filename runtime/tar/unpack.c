@@ -67,11 +67,11 @@ static int fail_write(const struct unpacker *u, const char *context)
 /* Creates any missing parent folders of `path`, since the archive may not list them. */
 static int make_parents(const struct unpacker *u, char *path)
 {
-	for (char *s = strchr(path, '/'); s != NULL; s = strchr(s + 1, '/')) {
-		*s = 0;
+	for (char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+		*slash = 0;
 		if (mkdir(path, 0755) < 0 && errno != EEXIST)
 			return fail_sys(u, errno, "create %s", path);
-		*s = '/';
+		*slash = '/';
 	}
 	return 0;
 }
@@ -128,7 +128,7 @@ static void drop_unsafe_xattrs(struct archive_entry *entry)
 		void *value;
 		size_t size;
 	} *kept = NULL;
-	size_t n = 0, cap = 0, size;
+	size_t n_kept = 0, cap = 0, size;
 	const char *name;
 	const void *value;
 
@@ -137,13 +137,13 @@ static void drop_unsafe_xattrs(struct archive_entry *entry)
 		if (sw_skip_prefix(name, "trusted.") != NULL ||
 		    sw_skip_prefix(name, "user.overlay.") != NULL)
 			continue;
-		sw_grow(kept, cap, n + 1);
-		kept[n].name = sw_strdup(name);
-		kept[n].value = sw_memdup(value, size);
-		kept[n++].size = size;
+		sw_grow(kept, cap, n_kept + 1);
+		kept[n_kept].name = sw_strdup(name);
+		kept[n_kept].value = sw_memdup(value, size);
+		kept[n_kept++].size = size;
 	}
 	archive_entry_xattr_clear(entry);
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_kept; i++) {
 		archive_entry_xattr_add_entry(entry, kept[i].name, kept[i].value, kept[i].size);
 		free(kept[i].name);
 		free(kept[i].value);

@@ -47,7 +47,7 @@ bool vol_name_is_valid(const char *name)
 	       n;
 }
 
-/* Finishes removals that were interrupted. */
+/* Finishes volume removals that were interrupted. */
 static void finish_removals(const char *dir)
 {
 	DIR *d = opendir(dir);
@@ -124,7 +124,7 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 			 struct sw_error *err)
 {
 	sw_autofree char *options_path = sw_asprintf("%s/options", dir),
-			 *requested = join_options(options);
+			 *requested_options = join_options(options);
 	sw_autofree char *data_dir = sw_asprintf("%s/_data", dir);
 	/*
 	 * Check for the options file first. If it exists, _data may be a mount from an unresponsive
@@ -133,15 +133,16 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
 	int rc = vol_options_check(options, err);
 
-	if (rc == 0 && is_new && *requested != 0)
+	if (rc == 0 && is_new && *requested_options != 0)
 		rc = sw_mkdir_p(dir, 0755, err);
-	if (rc == 0 && is_new && *requested != 0)
-		rc = sw_write_file(options_path, requested, strlen(requested), 0600, err);
+	if (rc == 0 && is_new && *requested_options != 0)
+		rc = sw_write_file(options_path, requested_options, strlen(requested_options), 0600,
+				   err);
 	if (rc == 0)
 		rc = sw_mkdir_p(data_dir, 0755, err);
 	if (rc == 0)
 		rc = read_options(dir, ret, err);
-	if (rc == 0 && *requested != 0 && !sw_streq(requested, *ret))
+	if (rc == 0 && *requested_options != 0 && !sw_streq(requested_options, *ret))
 		rc = sw_fail(err, SW_EPRECOND,
 			     "volume %s was created with %s driver options on this node: remove it "
 			     "first, or give the new one another name",
@@ -300,8 +301,8 @@ void vol_release(struct vol_store *s, const char *container_id)
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		/*
 		 * If another container still uses the volume, there is nothing to unmount. Don't
-		 * even claim it: the claim may be held by a thread that is waiting for a file
-		 * server.
+		 * even claim the volume: the claim may be held by a thread that is waiting for a
+		 * file server.
 		 */
 		if (find_usage_record(s, *name) != NULL)
 			continue;

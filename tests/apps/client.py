@@ -4,8 +4,7 @@ client.py read-write PORT JOURNAL FLAG_FILE RATE ADDRESS...
     Sends RATE requests per second until FLAG_FILE is removed. Each request uses a new connection, and goes to the next
     address in turn. A request writes a row, writes a file, or reads the application's version (its "edition"). Each
     acknowledged write is recorded in the file JOURNAL. Prints "N requests, F failed", and then one line for each kind
-    of failure. That line gives the time and address of the first and last occurrences. Exits with 1 if any request
-    failed.
+    of failure, with the time and address of its first and last occurrences. Exits with 1 if any request failed.
 client.py read PORT FLAG_FILE RATE ADDRESS...
     Like "read-write", but only reads the edition. After a timeout or a lost connection it retries once, as a user
     would. Prints "N requests, F failed, R retried".

@@ -56,29 +56,29 @@ static void request_sandbox(void)
 {
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
-	const struct net_sandbox_spec s = {.task_id = ++n_requested,
-					   .has_egress = true,
-					   .networks = networks,
-					   .n_networks = sandboxes_share_network};
+	const struct net_sandbox_spec spec = {.task_id = ++n_requested,
+					      .has_egress = true,
+					      .networks = networks,
+					      .n_networks = sandboxes_share_network};
 
 	network.network_id = NETWORK_ID;
 	network.address = SUBNET + 10 + n_requested;
-	net_sandbox_create(net, &s, sandbox_on_created, NULL);
+	net_sandbox_create(net, &spec, sandbox_on_created, NULL);
 }
 
 /* Announces the subnet and one service. A "view" is what a node knows about a network. */
 static void announce_network(void)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
-	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
+	Pb__ServiceView service = PB__SERVICE_VIEW__INIT, *services = &service;
 	Pb__Network network = PB__NETWORK__INIT;
 
 	network.vni = 4097;
 	network.subnet = SUBNET;
 	network.prefix_len = 16;
-	s.service_id = SERVICE_ID;
-	s.name = "web";
-	s.vip = SUBNET + 2;
+	service.service_id = SERVICE_ID;
+	service.name = "web";
+	service.vip = SUBNET + 2;
 	view.network_id = NETWORK_ID;
 	view.version = ++last_view_version;
 	view.snapshot = true;

@@ -10,7 +10,7 @@
 set -uo pipefail
 LAB=${LAB:-distance}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
-writes=${WRITES:-200}
+n_writes=${WRITES:-200}
 
 print_row() { printf '%-64s %14s   %s\n' "$1" "$2" "${3:-}"; }
 count_elections() { cat "$run_dir"/n*/agent.log | grep -c '"event":"leading"'; }
@@ -28,8 +28,8 @@ print_row "round trip" \
 		awk 'NR == 1 { printf "%.0f ms", $1 * 1000 }')"
 leader_node=$(current_leader) elections_before=$(count_elections) start_s=$SECONDS
 latency_before=$(latency_sum_and_count "$leader_node")
-for ((i = 0; i < writes; i++)); do ctl "$leader_node" config create "c$i" "$0" >/dev/null; done
-print_row "time to commit a write, mean of $writes writes" \
+for ((i = 0; i < n_writes; i++)); do ctl "$leader_node" config create "c$i" "$0" >/dev/null; done
+print_row "time to commit a write, mean of $n_writes writes" \
 	"$(awk '{ printf "%.0f ms", ($3 - $1) / ($4 - $2) * 1000 }' \
 		<<<"$latency_before $(latency_sum_and_count "$leader_node")")" \
 	"one round trip"

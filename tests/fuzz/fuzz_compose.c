@@ -26,16 +26,16 @@ static struct input split_input(const char *p, size_t n)
 	struct input in = {0};
 
 	for (const char *end = p + n; in.n_parts <= ENV_PART; in.n_parts++) {
-		const char *next =
+		const char *separator =
 			in.n_parts < ENV_PART ? memchr(p, '\f', (size_t)(end - p)) : NULL;
 
 		in.part[in.n_parts] = p;
-		in.len[in.n_parts] = (size_t)((next ? next : end) - p);
-		if (next == NULL) {
+		in.len[in.n_parts] = (size_t)((separator ? separator : end) - p);
+		if (separator == NULL) {
 			in.n_parts++;
 			break;
 		}
-		p = next + 1;
+		p = separator + 1;
 	}
 	return in;
 }
@@ -50,14 +50,15 @@ static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t
 {
 	const struct input *in = arg;
 	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
-	size_t i = sw_streq(name, ".env") ? ENV_PART : (size_t)(unsigned char)*name % ENV_PART;
+	size_t part_index =
+		sw_streq(name, ".env") ? ENV_PART : (size_t)(unsigned char)*name % ENV_PART;
 
-	if (i < ENV_PART && i >= in->n_parts)
-		i = 0;
-	if (i >= in->n_parts || *name == 0)
+	if (part_index < ENV_PART && part_index >= in->n_parts)
+		part_index = 0;
+	if (part_index >= in->n_parts || *name == 0)
 		return sw_fail(err, SW_ENOTFOUND, "open %s: no such file", path);
-	*ret_n = in->len[i] < max ? in->len[i] : max;
-	*ret = sw_strndup(in->part[i], *ret_n);
+	*ret_n = in->len[part_index] < max ? in->len[part_index] : max;
+	*ret = sw_strndup(in->part[part_index], *ret_n);
 	return 0;
 }
 

@@ -19,10 +19,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 static void try_ports(const char *s, struct sw_error *err)
 {
 	Pb__PortConfig **ports = NULL;
-	size_t count = 0;
+	size_t n_ports = 0;
 
-	(void)!spec_parse_publish_option(s, &ports, &count, err);
-	for (size_t i = 0; i < count; i++)
+	(void)!spec_parse_publish_option(s, &ports, &n_ports, err);
+	for (size_t i = 0; i < n_ports; i++)
 		msg_free(&ports[i]->base);
 	free(ports);
 }
@@ -45,12 +45,12 @@ static void try_other_parsers(const char *s, struct sw_error *err)
 {
 	struct interpolate_env env = {fake_getenv, NULL};
 	struct img_ref ref;
-	char *out, **words = split_shell_words(s), number_text[64], duration_text[40];
+	char *interpolated, **words = split_shell_words(s), number_text[64], duration_text[40];
 	int64_t value, reparsed;
 
 	sw_strv_free(words);
-	if (interpolate(s, &env, &out, err) == 0)
-		free(out);
+	if (interpolate(s, &env, &interpolated, err) == 0)
+		free(interpolated);
 	if (unit_parse_duration(s, &value) && value >= 0) {
 		unit_format_duration(value, duration_text);
 		/* It must be possible to parse a formatted duration. */
@@ -60,10 +60,10 @@ static void try_other_parsers(const char *s, struct sw_error *err)
 	(void)unit_parse_nano_cpus(s, &value);
 	(void)unit_normalize_number(s, number_text);
 	if (img_ref_parse(s, &ref, err) == 0) {
-		sw_autofree char *full = img_ref_format_full(&ref);
+		sw_autofree char *full_name = img_ref_format_full(&ref);
 		struct img_ref reparsed_ref;
 
-		SW_ASSERT(img_ref_parse(full, &reparsed_ref, err) == 0);
+		SW_ASSERT(img_ref_parse(full_name, &reparsed_ref, err) == 0);
 		img_ref_fini(&reparsed_ref);
 		img_ref_fini(&ref);
 	}

@@ -60,7 +60,7 @@ check "all nodes are ready" within 15 all_nodes_are_ready
 
 echo "== a worker moves, and then the leader changes"
 # A manager may still have a session with the worker at its old address. The new leader must not restore that address.
-# The worker picks its manager at random, so this is repeated several times.
+# The worker picks its manager at random, so the test is repeated several times.
 for octet in 34 35 36 37; do
 	move_without_reboot n4 $octet
 	has_new_address=(output_matches "\"Addr\": \"192.168.77.$octet\"" ctl n1 node inspect n4)

@@ -119,12 +119,12 @@ except OSError:
     sys.exit(1)
 PY
 check "bridge: egress works" in_task_netns n1 kinds_bridged ip route get 192.168.77.254
-task_pid() { list_containers "$1" | awk -v c="$2" 'index($1, c) { print $2; exit }'; } # NODE TASK-ID
-host_task=$(ctl n1 service ps kinds_host --no-trunc -q | head -n 1)
-none_task=$(ctl n1 service ps kinds_none --no-trunc -q | head -n 1)
+task_pid() { list_containers "$1" | awk -v id="$2" 'index($1, id) { print $2; exit }'; } # NODE TASK-ID
+host_task_id=$(ctl n1 service ps kinds_host --no-trunc -q | head -n 1)
+none_task_id=$(ctl n1 service ps kinds_none --no-trunc -q | head -n 1)
 check "host: the task shares the node's network" \
-	test "$(stat -Lc %i "/proc/$(task_pid n1 "$host_task")/ns/net")" = "$(stat -Lc %i "/run/netns/swl-$LAB-n1")"
+	test "$(stat -Lc %i "/proc/$(task_pid n1 "$host_task_id")/ns/net")" = "$(stat -Lc %i "/run/netns/swl-$LAB-n1")"
 check "none: the task has only a loopback interface" \
-	test "$(nsenter --net="/proc/$(task_pid n1 "$none_task")/ns/net" ls /proc/net/dev >/dev/null &&
-		nsenter --net="/proc/$(task_pid n1 "$none_task")/ns/net" ip -o link | wc -l)" = 1
+	test "$(nsenter --net="/proc/$(task_pid n1 "$none_task_id")/ns/net" ls /proc/net/dev >/dev/null &&
+		nsenter --net="/proc/$(task_pid n1 "$none_task_id")/ns/net" ip -o link | wc -l)" = 1
 finish_test

@@ -17,8 +17,7 @@ docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE;
 	"$docker" "${@:2}" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
 }
-# drive_terminal.py types into a terminal. The commands below tell it to resize the terminal, wait until the shell sees
-# the new size, and type "exit 3".
+# A script for drive_terminal.py: it resizes the terminal, waits until the shell sees the new size, and types "exit 3".
 resize_script='expect / #
 size 31 101
 type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n
@@ -229,7 +228,7 @@ check "memory stays bounded when read-only clients request large lists and never
 	via_read_only_socket faulty_client request_lists_without_reading /services
 check "the lists are freed when their clients hang up" \
 	within 60 output_is 200 via_read_only_socket http_status /services
-check "the large services are removed" ctl n1 service rm heavy{0..19}
+check "the large services are removed" ctl n1 service rm heavy{0..19} # named by create_large_services
 
 echo "== clients hang up"
 sleep_seconds=9$$9 # a unique value, which distinguishes our sleep processes from those of other tests

@@ -19,7 +19,7 @@ start_lab 2 1
 check "a secret is created" ctl n1 secret create password - <<<hunter2
 check "there is no unlock key at first" output_matches "no unlock key" not ctl n1 unlock-key
 check "turning autolock on prints the unlock key" output_matches 'SWMKEY-1-[A-Za-z0-9+/]{43}$' ctl n1 update --autolock
-key=$(ctl n1 unlock-key -q)
+unlock_key=$(ctl n1 unlock-key -q)
 check "the manager encrypts its keys" within 120 has_encrypted_keys n1
 check "the CA is rotated" ctl n1 ca rotate
 check "the manager's disk holds no key in plaintext" \
@@ -36,20 +36,20 @@ check "commands explain how to unlock the manager" output_matches 'swarmctl unlo
 check "init does not overwrite the locked manager's state" output_matches 'swarmctl unlock' not ctl n1 init
 check "/healthz reports that the manager is locked" \
 	within 60 output_matches locked on_node n1 curl -s http://127.0.0.1:9323/healthz
-check "a wrong key is refused" output_matches "invalid key" not unlock n1 "${key}x"
-check "the right key is accepted" unlock n1 "$key"
+check "a wrong key is refused" output_matches "invalid key" not unlock n1 "${unlock_key}x"
+check "the right key is accepted" unlock n1 "$unlock_key"
 check "the cluster's state is intact" lists_password_secret n1
 check "the worker reconnects without an unlock key" reaches_state n2 attached
 
 echo "== a new unlock key"
 cp "$state_root/n1/identity/disk-key" "$work_dir/old-disk-key"
-new_key=$(ctl n1 unlock-key --rotate -q)
+new_unlock_key=$(ctl n1 unlock-key --rotate -q)
 check "the disk key is re-encrypted with the new unlock key" \
 	within 120 not cmp "$state_root/n1/identity/disk-key" "$work_dir/old-disk-key"
 "$lab_script" reboot n1
 check "the manager is locked" reaches_state n1 locked
-check "the old key is refused" output_matches "invalid key" not unlock n1 "$key"
-check "the new key is accepted" unlock n1 "$new_key"
+check "the old key is refused" output_matches "invalid key" not unlock n1 "$unlock_key"
+check "the new key is accepted" unlock n1 "$new_unlock_key"
 
 echo "== promotion and demotion"
 check "n2 is promoted" within 120 ctl n1 node promote n2

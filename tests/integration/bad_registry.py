@@ -101,13 +101,13 @@ MANIFESTS = {
 
 def merge_manifests(first, second):
     """Returns the manifest of an image that combines the layers of two images."""
-    parts = [json.loads(m) for m in (first, second)]
-    configs = [json.loads(BLOBS[p["config"]["digest"]]) for p in parts]
+    manifests = [json.loads(m) for m in (first, second)]
+    configs = [json.loads(BLOBS[m["config"]["digest"]]) for m in manifests]
     configs[0]["rootfs"]["diff_ids"] += configs[1]["rootfs"]["diff_ids"]
     config = json.dumps(configs[0]).encode()
-    parts[0]["config"] |= {"digest": add_blob(config), "size": len(config)}
-    parts[0]["layers"] += parts[1]["layers"]
-    return json.dumps(parts[0]).encode()
+    manifests[0]["config"] |= {"digest": add_blob(config), "size": len(config)}
+    manifests[0]["layers"] += manifests[1]["layers"]
+    return json.dumps(manifests[0]).encode()
 
 
 # The large layers of these repositories stall halfway on the first request. "norange" also ignores Range headers.
@@ -131,7 +131,7 @@ RATE_LIMITS = {
     "parallel429": (first_layer_digest("parallel429"), 1, "50"),
     "layer429": (first_layer_digest("layer429"), 0, "7"),
 }
-LAYER_REQUESTS = collections.Counter()  # requests for the rate-limited layer, per repository
+LAYER_REQUEST_COUNTS = collections.Counter()  # requests for the rate-limited layer, per repository
 REQUEST_COUNTS = collections.Counter()  # all requests, per repository
 BAD_CONFIG_DIGEST = json.loads(MANIFESTS["badconfig"])["config"]["digest"]
 CORRUPT_DIGEST, FLAKY_DIGEST, SHORT_DIGEST = map(first_layer_digest, ("corrupt", "flaky", "short"))
@@ -207,8 +207,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if digest == BAD_CONFIG_DIGEST:
             data = data.replace(b"amd64", b"amd65")
         if repo in RATE_LIMITS and digest == RATE_LIMITS[repo][0]:
-            LAYER_REQUESTS[repo] += 1
-            if LAYER_REQUESTS[repo] == RATE_LIMITS[repo][1] + 1:
+            LAYER_REQUEST_COUNTS[repo] += 1
+            if LAYER_REQUEST_COUNTS[repo] == RATE_LIMITS[repo][1] + 1:
                 return self.respond_with_error(429, "TOOMANYREQUESTS", "slow down",
                                                Retry_After=RATE_LIMITS[repo][2])
         if digest == CORRUPT_DIGEST:

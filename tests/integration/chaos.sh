@@ -50,14 +50,14 @@ start_clients() { # FILE: starts three clients, which write to FILE.1, FILE.2 an
 stop_clients() { kill "${client_pids[@]}"; wait "${client_pids[@]}" 2>/dev/null; client_pids=(); }
 
 # At most one node is down or cut off at a time, so that the managers keep their quorum.
-fault='' heal_at=0 # the current fault ("kill NODE" or "cut NODE"), and the value of $SECONDS at which it ends
+fault='' fault_ends_at=0 # the current fault ("kill NODE" or "cut NODE"), and the value of $SECONDS when it ends
 inject_fault() { # kill|cut NODE
 	[ -z "$fault" ] || return
 	case $1 in
 	kill) "$lab_script" kill "$2" all ;;
 	cut) "$lab_script" cut "$2" ;;
 	esac
-	fault="$1 $2" heal_at=$((SECONDS + 1 + RANDOM % 10))
+	fault="$1 $2" fault_ends_at=$((SECONDS + 1 + RANDOM % 10))
 }
 # Ends the current fault. If a node was killed, random_action may have restarted its agent since then. The agent is
 # therefore killed again before the node is started.
@@ -91,7 +91,7 @@ chaos_ends_at=$((SECONDS + duration_s)) n_actions=0
 while [ $SECONDS -lt $chaos_ends_at ]; do
 	random_action >>"$work_dir/actions" 2>&1
 	n_actions=$((n_actions + 1))
-	[ -z "$fault" ] || [ $SECONDS -lt $heal_at ] || heal >>"$work_dir/actions" 2>&1
+	[ -z "$fault" ] || [ $SECONDS -lt $fault_ends_at ] || heal >>"$work_dir/actions" 2>&1
 	sleep "0.$((RANDOM % 10))" # the next action runs at a random moment
 done
 stop_clients

@@ -31,9 +31,9 @@ check "scaling up does not wait for the monitoring period" test $SECONDS -lt 15
 
 echo "== swarmctl run prints its task's output"
 count_lost_outputs() { # NODE RUNS
-	local i n=0
-	for ((i = 0; i < $2; i++)); do [ "$(ctl "$1" run --rm busybox echo hi)" = hi ] || n=$((n + 1)); done
-	echo $n
+	local i n_lost=0
+	for ((i = 0; i < $2; i++)); do [ "$(ctl "$1" run --rm busybox echo hi)" = hi ] || n_lost=$((n_lost + 1)); done
+	echo $n_lost
 }
 for node in n1 n2 n2; do count_lost_outputs $node $((${RUNS:-60} / 3)) >"$work_dir/lost.$node.$RANDOM" & done
 wait $(jobs -p)

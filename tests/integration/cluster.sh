@@ -39,12 +39,12 @@ check "the logs still include every task" \
 	within 10 output_is 20 sh -c "'$lab_script' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
 
 echo "== a worker is cut off"
-cut_at=$SECONDS
+cut_off_at_s=$SECONDS
 "$lab_script" cut n4
 check "the worker is marked as down" within 10 node_is n4 down
 check "its tasks run elsewhere" \
 	within 15 sh -c "! '$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^n4 ' | grep -vqi running && [ \$('$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}}' | grep -vc '^n4\$') = 20 ]"
-echo "     after $((SECONDS - cut_at)) s"
+echo "     after $((SECONDS - cut_off_at_s)) s"
 "$lab_script" heal
 check "the worker is ready again" within 15 node_is n4 ready
 check "no duplicate containers remain" within 15 output_is 20 count_containers
@@ -82,14 +82,14 @@ chmod +x "$work_dir/writer"
 touch "$work_dir/keep-writing" "$work_dir/acked"
 "$work_dir/writer" &
 writer_pid=$!
-chaos_ends_at=$((SECONDS + ${CHAOS_SECONDS:-20}))
+chaos_ends_at_s=$((SECONDS + ${CHAOS_SECONDS:-20}))
 n_kills=0
 enough_kills_and_writes() {
 	[ $n_kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work_dir/acked")" -ge $n_kills ]
 }
 # A busy machine may need extra time to complete enough kills and writes.
-needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((chaos_ends_at + $(scaled_time_limit 10))) ]; }
-while [ $SECONDS -lt $chaos_ends_at ] || needs_more_time; do
+needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((chaos_ends_at_s + $(scaled_time_limit 10))) ]; }
+while [ $SECONDS -lt $chaos_ends_at_s ] || needs_more_time; do
 	victim=
 	for n in n1 n2 n3; do
 		victim=$(timeout 3 "$lab_script" ctl $n node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null |

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Deploys a typical `docker compose` project. The project uses `include`, `profiles`, `container_name` and a .env file.
-# It also has two YAML documents in one file, bind mounts of folders that don't exist yet, a service that runs once,
-# and an image with several tags.
+# It also has two YAML documents in one file, bind mounts of folders that don't exist yet, a one-off job, and an image
+# with several tags.
 set -uo pipefail
 LAB=${LAB:-compose}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

@@ -26,8 +26,8 @@ check "the README's build command works with a relative path" ctl n1 image build
 check "the README's deploy command works with a relative path" ctl n1 stack deploy -c deploy/shop/stack.yml shop
 
 echo "== the lab (the demo's cluster) is killed, but its files remain"
-# The file n1/holder contains the pid of the process that keeps n1's namespaces alive. Overwrite it with the pid of
-# an unrelated process, as if that pid had been reused. The lab must not kill that process.
+# The file n1/holder contains the pid of the process that keeps n1's namespaces alive. To simulate pid reuse, the test
+# writes the pid of an unrelated process to the file. The lab must not kill the unrelated process.
 sleep 1000 &
 unrelated_pid=$!
 background_pids+=("$unrelated_pid")

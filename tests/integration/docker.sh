@@ -30,13 +30,14 @@ start_docker() { # NODE
 	within 60 run_docker "$1" version
 }
 stop_docker() { # stops dockerd on both nodes, and unmounts what it leaves behind
-	local n p
+	local n pid mount_point
 	for n in n1 n2; do
 		[ -e "$work_dir/$n/pid" ] || continue
 		run_docker "$n" swarm leave --force >/dev/null 2>&1
-		p=$(cat "$work_dir/$n/pid") && kill "$p" && within 30 not kill -0 "$p" 2>/dev/null
+		pid=$(cat "$work_dir/$n/pid") && kill "$pid" && within 30 not kill -0 "$pid" 2>/dev/null
 	done
-	grep -F " $work_dir/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r | while read -r p; do umount -l "$p"; done
+	grep -F " $work_dir/" /proc/self/mountinfo | awk '{ print $5 }' | sort -r |
+		while read -r mount_point; do umount -l "$mount_point"; done
 }
 trap 'stop_docker; clean_up' EXIT
 
@@ -72,13 +73,15 @@ docker_service_works() {
 }
 # Checks the same three things as docker_service_works, for our stack.
 our_stack_works() {
-	local n address
-	address=$(on_node n2 nsenter --net="$(task_netns n2 t_server)" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }')
+	local n server_address
+	server_address=$(on_node n2 nsenter --net="$(task_netns n2 t_server)" ip -o -4 addr show dev eth0 |
+		awk '{ sub("/.*", "", $4); print $4 }')
 	for n in n1 n2; do output_matches "^server $outside_ip " ask_from_outside "192.168.77.${n#n}" 9000 || return 1; done
 	output_matches '^outside ' on_node n1 nsenter --net="$(task_netns n1 t_client)" python3 "$integration_dir/echo.py" \
 		ask tcp $outside_ip 7000 &&
 		output_matches '^server ' \
-		on_node n1 nsenter --net="$(task_netns n1 t_client)" python3 "$integration_dir/echo.py" ask tcp "$address" 9000
+		on_node n1 nsenter --net="$(task_netns n1 t_client)" python3 "$integration_dir/echo.py" ask tcp \
+		"$server_address" 9000
 }
 
 start_lab 2 2 --empty # two nodes that have not formed a cluster yet
@@ -91,6 +94,7 @@ echo "== Docker starts first"
 for n in n1 n2; do check "dockerd starts on $n" start_docker $n; done
 check "Docker creates its swarm" run_docker n1 swarm init --advertise-addr 192.168.77.1
 check "a second node joins Docker's swarm" run_docker n2 swarm join --advertise-addr 192.168.77.2 --token "$(run_docker n1 swarm join-token -q worker)" 192.168.77.1:2377
+# The Docker services are named "first" and "second", and their networks "one" and "two".
 check "Docker starts a service" create_docker_service first one 8000
 check "Docker's service works" within 20 docker_service_works first one 8000
 

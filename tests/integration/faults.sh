@@ -59,6 +59,11 @@ check_pull_error() {
 #   dotdot      the layer tries to escape its folder with ".."
 #   link        the layer tries to escape with a symlink
 #   hard        the layer tries to escape with a hard link
+#
+# The registry also reports three figures for each image:
+#   requests/IMAGE/x  the number of requests received
+#   sent/IMAGE/x      the number of blob bytes sent
+#   size/IMAGE/x      the size of the first layer
 
 # The next two pulls take a long time, so they start now and are checked at the end of the test.
 ctl n1 image pull -q $registry/stall:1 >/dev/null 2>"$work_dir/stall" &
@@ -178,7 +183,7 @@ ln -s "$(command -v crun)" "$work_dir/missing-runtime"
 check "the runtime is found once it is installed" within 20 has_running_tasks n1 late 1
 
 # The next checks cover the images "stall" and "silent", whose pulls started at the beginning of the test.
-check "a stalled blob is requested again" wait $stall_pid
+check "a pull succeeds although its download stalled" wait $stall_pid
 check "the download resumes where it stopped" output_is "$(registry_get size/stall/x)" registry_get sent/stall/x
 check "a pull times out if the registry never answers" \
 	within 60 output_matches "too slow|time" ctl n1 service ps --no-trunc silent

@@ -113,7 +113,7 @@ YML
 check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" t
 start_echo_server n2 t_web web 9000
 for n in n1 n2 n3; do start_echo_server $n t_all $n 9000; done
-# A server for the egress checks. With run_outside_cluster, $! would be a subshell's pid, so use nsenter directly.
+# A server for the egress checks. It does not use run_outside_cluster, because $! would then be a subshell's PID.
 nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/echo.py" serve outside 7000 >/dev/null 2>&1 &
 background_pids+=($!)
 

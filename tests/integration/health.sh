@@ -33,9 +33,10 @@ count_addresses() {
 }
 # count_processes WORD: counts the processes whose command line contains WORD, in all of this lab's containers
 count_processes() {
-	local n=0 pid prefix
-	for pid in $(for prefix in $(cat "$run_dir"/n*/run/cgroup); do
-		cat /sys/fs/cgroup/pids/"$prefix"/*/cgroup.procs /sys/fs/cgroup/"$prefix"/*/cgroup.procs 2>/dev/null
+	local n=0 pid node_cgroup
+	for pid in $(for node_cgroup in $(cat "$run_dir"/n*/run/cgroup); do
+		cat /sys/fs/cgroup/pids/"$node_cgroup"/*/cgroup.procs \
+			/sys/fs/cgroup/"$node_cgroup"/*/cgroup.procs 2>/dev/null
 	done); do
 		tr '\0' ' ' <"/proc/$pid/cmdline" 2>/dev/null | grep -qF -- "$1" && n=$((n + 1))
 	done
@@ -43,10 +44,11 @@ count_processes() {
 }
 
 hanging_check_pid() { # prints the pid of the health check `sleep 12348` on n2, if it is running
-	local p prefix
-	prefix=$(cat "$run_dir/n2/run/cgroup")
-	for p in $(cat /sys/fs/cgroup/pids/"$prefix"/*/cgroup.procs /sys/fs/cgroup/"$prefix"/*/cgroup.procs 2>/dev/null); do
-		[ "$(tr '\0' ' ' <"/proc/$p/cmdline" 2>/dev/null)" = "sleep 12348 " ] && echo "$p" && return
+	local pid node_cgroup
+	node_cgroup=$(cat "$run_dir/n2/run/cgroup")
+	for pid in $(cat /sys/fs/cgroup/pids/"$node_cgroup"/*/cgroup.procs \
+		/sys/fs/cgroup/"$node_cgroup"/*/cgroup.procs 2>/dev/null); do
+		[ "$(tr '\0' ' ' <"/proc/$pid/cmdline" 2>/dev/null)" = "sleep 12348 " ] && echo "$pid" && return
 	done
 	return 1
 }

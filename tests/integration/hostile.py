@@ -8,7 +8,7 @@ because our own client would refuse to send such traffic. hostile.sh checks the 
     hostile.py node DIR ADDRESS PAYLOAD [ARG]  opens a session with the key in DIR, and sends one of PAYLOADS
     hostile.py images DIR ADDRESS...           reports a million image names
     hostile.py impostor ADDRESS ROOT CERT      poses as a manager: answers a joining node with the real root
-                                               certificate ROOT, followed by its own certificate CERT
+                                               certificate ROOT, followed by the impostor's certificate CERT
 
 DIR holds a node's key and certificate. PATH is a gRPC method's path, and HEX is the request in hexadecimal.
 The modes "idle", "unfinished", "node" and "impostor" run until killed.
@@ -124,9 +124,10 @@ class Connection:
         except ssl.SSLError:
             return False
         while len(self.buffer) >= 9 and len(self.buffer) >= 9 + int.from_bytes(self.buffer[:3], "big"):
-            n = 9 + int.from_bytes(self.buffer[:3], "big")
-            self.on_frame(self.buffer[3], self.buffer[4], int.from_bytes(self.buffer[5:9], "big"), self.buffer[9:n])
-            self.buffer = self.buffer[n:]
+            frame_size = 9 + int.from_bytes(self.buffer[:3], "big")
+            self.on_frame(self.buffer[3], self.buffer[4], int.from_bytes(self.buffer[5:9], "big"),
+                          self.buffer[9:frame_size])
+            self.buffer = self.buffer[frame_size:]
         return True
 
     def on_frame(self, kind, flags, stream, body):
@@ -145,7 +146,7 @@ class Connection:
             self.write_tls(encode_frame(WINDOW_UPDATE, 0, stream, struct.pack(">I", len(body))))
 
     def send(self, stream, data, is_last=False):
-        """Sends as much as the peer accepts. Returns False when it accepts no more."""
+        """Sends as much as the peer accepts. Returns False if the peer stops reading or ends the call."""
         deadline = time.monotonic() + 10
         while data and not self.call_ended:
             n = min(len(data), self.connection_window, self.stream_window, 16384)
@@ -197,10 +198,10 @@ def begin_unfinished_calls(address, count):
     keep_open(connect, int(count) // 16)  # each connection carries 16 requests
 
 
-def forward_operator_call(identity_dir, address, path, body):
+def forward_operator_call(identity_dir, address, path, request_hex):
     forwarded = [(b"swarm-forwarded", b"1"), (b"swarm-role", b"operator"), (b"swarm-caller", b"joe")]
     call = encode_call_headers(1, path.encode(), forwarded) + \
-        encode_frame(DATA, END_STREAM, 1, grpc_message(bytes.fromhex(body)))
+        encode_frame(DATA, END_STREAM, 1, grpc_message(bytes.fromhex(request_hex)))
     c = Connection(address, identity_dir, call)
     deadline = time.monotonic() + 1
     while time.monotonic() < deadline and not c.call_ended and c.receive(0.1):
@@ -257,12 +258,12 @@ def report_many_images(identity_dir, *addresses):
             c.receive(1)
 
 
-def pose_as_manager(address, root, cert):
+def pose_as_manager(address, root_path, cert_path):
     """Answers a joining node's request for the root certificate, and prints any join token that the node sends."""
     ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    ctx.load_cert_chain(cert)
+    ctx.load_cert_chain(cert_path)
     ctx.set_alpn_protocols(["h2"])
-    with open(root, "rb") as root_file, open(cert, "rb") as cert_file:
+    with open(root_path, "rb") as root_file, open(cert_path, "rb") as cert_file:
         roots = root_file.read() + cert_file.read()
     server = socket.create_server(parse_address(address))
     print("listening", flush=True)

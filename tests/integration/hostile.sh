@@ -59,8 +59,8 @@ manager_answers() {
 }
 # Succeeds if all managers keep answering for longer than it takes to mark a silent node as down.
 managers_keep_answering() {
-	local end=$((SECONDS + 5)) i
-	while [ $SECONDS -lt $end ]; do
+	local deadline=$((SECONDS + 5)) i
+	while [ $SECONDS -lt $deadline ]; do
 		for i in 1 2 3; do within 10 manager_answers $i || return 1; done # the machine may be busy
 	done
 }

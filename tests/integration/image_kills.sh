@@ -1,6 +1,6 @@
 #!/bin/bash
 # Kills the agent at random moments during builds, pulls, loads and pushes. The kills must not damage anything or leave
-# anything behind, and the image must still have the correct digests afterwards.
+# anything behind, and the test image must still have the correct digests afterwards.
 # KILLS (default: 20) sets the number of kills. Set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-kills}
@@ -61,8 +61,8 @@ list_build_leftovers() {
 		"$n2_run_dir/build/secrets" "$n2_run_dir/build/oci" 2>/dev/null |
 		grep -v ':$' | grep .
 	# One tmpfs for secrets stays mounted between builds, so it is not a leftover.
-	on_node n2 awk -v d="$n2_run_dir/build/" \
-		'index($2, d) == 1 && ($2 != d "secrets" || n_secret_mounts++) { print "mounted: " $2 }' /proc/mounts
+	on_node n2 awk -v dir="$n2_run_dir/build/" \
+		'index($2, dir) == 1 && ($2 != dir "secrets" || n_secret_mounts++) { print "mounted: " $2 }' /proc/mounts
 	list_containers n2
 	ls "$image_store/tmp"
 	true

@@ -17,8 +17,8 @@ echo_server_answers() {
 	address=$(on_node "$1" nsenter --net="$ns" ip -o -4 addr show dev eth1 2>/dev/null | awk '{ sub("/.*", "", $4); print $4 }')
 	on_node "$1" python3 "$integration_dir/echo.py" ask tcp "${address:-0.0.0.0}" "$4" | grep -q "^$3 "
 }
-# start_echo_server_with_retries NODE SERVICE NAME PORT: like start_echo_server, but retries until the server answers,
-# because `service ps` may still show the old task right after a crash.
+# start_echo_server_with_retries NODE SERVICE NAME PORT: like start_echo_server, but retries until the server answers.
+# Right after a crash, `service ps` may still show the old task, so an attempt may pick the wrong network namespace.
 start_echo_server_with_retries() {
 	local try
 	for try in 1 2 3 4 5 6 7 8 9 10; do
@@ -407,7 +407,7 @@ check "the connection survives the restart of all agents" test "${line%% *}" = r
 check "only the task's node, n2, is down" \
 	within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
 check "net check reports the dead node" fails_with '^- +- +n2 +- +node n2 is down' net_check
-# This check is retried, because probes can still be routed to n2 while the rules include its tasks.
+# This check is retried, because probes are routed to n2 until its tasks are removed from the load-balancing rules.
 check "net check probes the other nodes" \
 	within 5 fails_with '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
 echo >&"${LONG_LIVED[1]}"

@@ -10,8 +10,8 @@ port_answers_on() { # NODE: succeeds if the published port answers on that node
 	nsenter --net="/run/netns/swl-$LAB" curl -s -m 3 "http://192.168.77.${1#n}:8080/" | grep -q nginx
 }
 count_updated_tasks() { # prints how many running tasks of the web service are not listed in $work_dir/old
-	ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | while read -r t; do
-		ctl n1 task inspect "$t" 2>/dev/null | grep -q '"State": "running"' && echo "$t"
+	ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | while read -r task; do
+		ctl n1 task inspect "$task" 2>/dev/null | grep -q '"State": "running"' && echo "$task"
 	done | sort | comm -23 - "$work_dir/old" | wc -l
 }
 update_state() { ctl n1 service inspect m_web | jq -r '.[0].UpdateStatus.State // empty'; }
@@ -86,9 +86,9 @@ ctl n1 service rm pinned >/dev/null
 echo "== managers stall as if their machines were paused; no task may be rescheduled"
 # pause_managers SECONDS NODE...: suspends the nodes' managers for that long
 pause_managers() {
-	local n seconds=$1 pids=()
+	local node seconds=$1 pids=()
 	shift
-	for n; do pids+=("$(cat "$run_dir/$n/run/manager.pid")"); done
+	for node; do pids+=("$(cat "$run_dir/$node/run/manager.pid")"); done
 	kill -STOP "${pids[@]}"
 	sleep "$seconds"
 	kill -CONT "${pids[@]}"

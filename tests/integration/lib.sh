@@ -25,13 +25,13 @@ background_pids=() # these processes are killed when the test ends
 integration_dir=$repo_dir/tests/integration
 
 clean_up() {
-	local n
-	[ $has_failed = 0 ] || for n in $(cd "$run_dir" 2>/dev/null && ls -d n[0-9]* 2>/dev/null || true); do
-		echo "--- log of $n"
-		tail -n 8 "$run_dir/$n/agent.log"
+	local node pid
+	[ $has_failed = 0 ] || for node in $(cd "$run_dir" 2>/dev/null && ls -d n[0-9]* 2>/dev/null || true); do
+		echo "--- log of $node"
+		tail -n 8 "$run_dir/$node/agent.log"
 	done
-	for n in $(pgrep -P $$); do # kill only our own children, because a recorded pid may have been reused
-		[[ " ${background_pids[*]} " != *" $n "* ]] || kill "$n" 2>/dev/null
+	for pid in $(pgrep -P $$); do # kill only our own children, because a recorded pid may have been reused
+		[[ " ${background_pids[*]} " != *" $pid "* ]] || kill "$pid" 2>/dev/null
 	done
 	"$lab_script" down >/dev/null 2>&1
 	rm -rf "$work_dir"
@@ -45,15 +45,16 @@ start_lab() { # NODES MANAGERS [OPTION...]: starts the lab with that many nodes,
 }
 # Lists anything that remains after the lab has been taken down. The list should be empty.
 list_leftovers() { # CGROUP-PREFIX...
-	local p
+	local prefix proc
 	ip netns list 2>/dev/null | grep -E "^swl-$LAB( |\$|-)"
 	ip -o link show "swl-$LAB" 2>/dev/null
 	nft list tables | grep -w "swl_$LAB"
 	grep -F "/swarm-lab/$LAB/" /proc/self/mountinfo
 	ls -d "$run_dir" "/var/lib/swarm-lab/$LAB" 2>/dev/null
-	for p; do ls -d /sys/fs/cgroup/*/"$p" /sys/fs/cgroup/"$p" 2>/dev/null; done
-	for p in /proc/[0-9]*; do
-		grep -qs -aF "/swarm-lab/$LAB/" "$p/cmdline" && [ "$p" != "/proc/$$" ] && tr '\0' ' ' <"$p/cmdline"
+	for prefix; do ls -d /sys/fs/cgroup/*/"$prefix" /sys/fs/cgroup/"$prefix" 2>/dev/null; done
+	for proc in /proc/[0-9]*; do
+		grep -qs -aF "/swarm-lab/$LAB/" "$proc/cmdline" && [ "$proc" != "/proc/$$" ] &&
+			tr '\0' ' ' <"$proc/cmdline"
 	done
 	true
 }
@@ -156,17 +157,18 @@ task_netns() {
 # list_containers [NODE]: prints "CONTAINER INIT-PID" for each live container in the nodes' cgroups. It avoids forking
 # once per container, because a thousand forks would steal CPU time from the processes being measured.
 list_containers() {
-	local n prefix c init_pid pid p
-	for n in ${1:-$(cd "$run_dir" && ls -d n[0-9]*)}; do
-		prefix=$(cat "$run_dir/$n/run/cgroup" 2>/dev/null) || continue
-		for c in /sys/fs/cgroup/pids/"$prefix"/* /sys/fs/cgroup/"$prefix"/*; do
-			[ -d "$c" ] || continue
+	local node prefix cgroup init_pid pid member
+	for node in ${1:-$(cd "$run_dir" && ls -d n[0-9]*)}; do
+		prefix=$(cat "$run_dir/$node/run/cgroup" 2>/dev/null) || continue
+		for cgroup in /sys/fs/cgroup/pids/"$prefix"/* /sys/fs/cgroup/"$prefix"/*; do
+			[ -d "$cgroup" ] || continue
 			pid='' init_pid='' # the init process need not have the lowest pid, because pids wrap around
-			read -r init_pid 2>/dev/null <"/var/lib/swarm-lab/$LAB/$n/containers/containers/${c##*/}/pid"
-			while read -r p; do
-				[ -n "$pid" ] && [ "$p" != "$init_pid" ] || pid=$p
-			done 2>/dev/null <"$c/cgroup.procs"
-			[ -n "$pid" ] && echo "${c##*/} $pid"
+			read -r init_pid 2>/dev/null \
+				<"/var/lib/swarm-lab/$LAB/$node/containers/containers/${cgroup##*/}/pid"
+			while read -r member; do
+				[ -n "$pid" ] && [ "$member" != "$init_pid" ] || pid=$member
+			done 2>/dev/null <"$cgroup/cgroup.procs"
+			[ -n "$pid" ] && echo "${cgroup##*/} $pid"
 		done
 	done | sort
 }

@@ -43,11 +43,11 @@ def send_request():
 
 def send_requests(thread_index):
     global request_count
-    start = time.monotonic() + thread_index / rate_per_s
+    start_time = time.monotonic() + thread_index / rate_per_s
     i = 0
     while True:
-        due_time = start + i * N_THREADS / rate_per_s
-        if due_time > start + duration_s or (keep_running_file and not os.path.exists(keep_running_file)):
+        due_time = start_time + i * N_THREADS / rate_per_s
+        if due_time > start_time + duration_s or (keep_running_file and not os.path.exists(keep_running_file)):
             return
         time.sleep(max(0, due_time - time.monotonic()))
         try:

@@ -9,7 +9,7 @@ LAB=${LAB:-members}
 state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
 raft_id() { cat "$state_root/$1/manager/raft-id"; }
 count_live_managers() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
-all_are_serving() { # NODE...: succeeds if, given N nodes, each of them reports N live managers
+all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are NODEs
 	local n
 	for n; do output_is $# count_live_managers "$n" || return; done
 }

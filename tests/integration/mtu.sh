@@ -24,6 +24,7 @@ task_mtu() { # NODE INTERFACE: prints the MTU of that interface in the node's ta
 	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" ip -o link show dev "$2" |
 		sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
 }
+# task_address NODE INTERFACE: prints the address of that interface in the node's task.
 task_address() { on_node "$1" nsenter --net="$(task_netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
 send_echo_request() { # NODE tcp|udp HOST BYTES: sends that many bytes from the node's task to the echo server on HOST
 	on_node "$1" nsenter --net="$(task_netns "$1" t_all)" python3 "$integration_dir/echo.py" ask "$2" "$3" 9000 0 "$4"

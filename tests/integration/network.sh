@@ -39,8 +39,8 @@ networks:
     internal: true
 YML
 
-# in_task NODE SERVICE COMMAND...: runs the command in the namespaces of the service's container. It uses `timeout`,
-# because busybox's wget crashes when it is given its own timeout option, -T.
+# in_task NODE SERVICE COMMAND...: runs the command in the namespaces of the service's container. It uses `timeout`
+# because busybox's wget crashes when given its own timeout option, -T.
 in_task() {
 	local node=$1 id pid
 	id=$(ctl n1 service ps "$2" --filter desired-state=running --no-trunc -q | head -n 1)

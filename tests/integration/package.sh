@@ -30,8 +30,9 @@ install_packages() {
 }
 check "the packages are installed" install_packages
 check "swarmctl runs" output_matches "^swarmctl [0-9]" in_chroot swarmctl version
-for p in agentd managerd dockerd tar shim; do
-	check "swarm-$p finds its libraries" not output_matches "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$p"
+for program in agentd managerd dockerd tar shim; do
+	check "swarm-$program finds its libraries" \
+		not output_matches "not found" in_chroot ldd "/usr/libexec/swarm-node/swarm-$program"
 done
 check "the agent runs and lists its options" \
 	output_matches "advertise-addr" in_chroot /usr/libexec/swarm-node/swarm-agentd --help

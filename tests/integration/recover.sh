@@ -14,8 +14,8 @@ services:
     deploy: { replicas: 5, placement: { max_replicas_per_node: 1 } }
 YML
 port_answers_on() { # NODE...: succeeds if each node answers on its published port
-	local n
-	for n; do on_node "$n" curl -fsS -m 3 "http://192.168.77.${n#n}:8080/" | grep -q here || return; done
+	local node
+	for node; do on_node "$node" curl -fsS -m 3 "http://192.168.77.${node#n}:8080/" | grep -q here || return; done
 }
 count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'; }
 surviving_containers() { for n in n1 n4 n5; do list_containers $n; done; }

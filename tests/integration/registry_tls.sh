@@ -1,6 +1,6 @@
 #!/bin/bash
-# A registry that uses a private CA and requires client certificates. The agent finds the CA and its own certificate
-# in a Docker-style certs.d folder.
+# Tests pushes and pulls with a registry that uses a private CA and requires client certificates. The agent finds the
+# CA's certificate and the client certificate in a Docker-style certs.d folder.
 set -uo pipefail
 LAB=${LAB:-tls}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

@@ -60,8 +60,8 @@ for i in 1 2 3; do
 done
 rm "$work_dir/load"
 wait "$load_pid"
-rc=$?
-check "no request was lost: $(head -n 1 "$work_dir/load.out")" test $rc = 0
+load_status=$?
+check "no request was lost: $(head -n 1 "$work_dir/load.out")" test $load_status = 0
 check "the leader has not changed" output_is "$elections_before" count_elections
 
 echo "== the node that was down returns"

@@ -113,11 +113,11 @@ check "an expiry that is too short is refused" output_matches 'expected 1h to' c
 check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
 check "an invalid subnet size is refused" \
 	output_matches 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4
-address=$(ctl n1 node inspect n3 --format '{{.Status.Addr}}')
+n3_address=$(ctl n1 node inspect n3 --format '{{.Status.Addr}}')
 check "invalid pools are refused" \
-	output_matches "hold a /20 subnet" ctl n3 init --advertise-addr "$address" --default-addr-pool 192.168.0.0/24
+	output_matches "hold a /20 subnet" ctl n3 init --advertise-addr "$n3_address" --default-addr-pool 192.168.0.0/24
 check "no cluster is created" output_matches 'Swarm: inactive' ctl n3 info
-check "valid settings are accepted" output_matches 'Swarm initialized' ctl n3 init --advertise-addr "$address" \
+check "valid settings are accepted" output_matches 'Swarm initialized' ctl n3 init --advertise-addr "$n3_address" \
 	--default-addr-pool 192.168.0.0/24 --default-addr-pool-mask-length 26 \
 	--task-history-limit 2 --placement-strategy binpack --cert-expiry 48h --dispatcher-heartbeat 2s
 check "the pools are applied" output_matches '192.168.0.0/24' get_setting AddressPools n3

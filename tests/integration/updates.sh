@@ -28,7 +28,9 @@ secrets:
 YML
 }
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
-job_progress() { ctl n1 service ls --format '{{.Name}} {{.Replicas}}' | awk -v n="$1" '$1 == n { print $2, $3, $4 }'; }
+job_progress() {
+	ctl n1 service ls --format '{{.Name}} {{.Replicas}}' | awk -v job="$1" '$1 == job { print $2, $3, $4 }'
+}
 tasks_replaced_by() { # ARGS...: runs swarmctl, and prints the shop_web tasks that it replaced, plus any error
 	local before
 	before=$(task_ids shop_web)

@@ -37,7 +37,9 @@ install_on_nodes() { # FOLDER NODE...: installs on all these nodes at once
 max_managers_down() {
 	sed -nE 's/.*"time":"([^"]+)".*"program":"(agent","event":"restarting the manager|manager","event":"manager started)".*/\1 \2/p' \
 		"$run_dir"/n[123]/agent.log | sort |
-		awk -v since="$1" '$1 > since { n += /restarting/ ? 1 : -1; if (n < 0) n = 0; if (n > most) most = n } END { print most + 0 }'
+		awk -v since="$1" '
+			$1 > since { down += /restarting/ ? 1 : -1; if (down < 0) down = 0; if (down > peak) peak = down }
+			END { print peak + 0 }'
 }
 now() { date -u +%FT%T.%3NZ; }
 

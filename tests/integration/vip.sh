@@ -133,10 +133,10 @@ check "no request was lost through the published port: $(head -n 1 "$work_dir/lo
 sed -n '2,$p' "$work_dir/load.port.out" | sed 's/^/     /'
 
 echo "== a task is not stopped until it has accepted its queued connections"
-# queue.py PID TIMEOUT_MS runs in the task's network namespace. It opens a listening socket and connects to it. It
-# waits for a line of input, and accepts the connection shortly afterwards. Just before accepting, it reports whether
-# the task's process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and reports
-# whether the process is dead or alive.
+# queue.py PID TIMEOUT_MS runs in the task's network namespace. The script connects to its own listening socket,
+# waits for a line of input, and accepts the connection shortly afterwards. Just before accepting, the script reports
+# whether the task's process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and
+# reports whether the process is dead or alive.
 cat >"$work_dir/queue.py" <<'PY'
 import os, socket, sys, time
 def task_is_alive():

@@ -1,6 +1,6 @@
 /**
- * A fixture for tests of the Compose loader: it loads stack files from an in-memory folder, /w,
- * with a made-up shell environment.
+ * A fixture for tests of the Compose loader: it loads stack files from an in-memory folder named
+ * /w, and uses a fake shell environment.
  */
 #pragma once
 

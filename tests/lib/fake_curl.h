@@ -22,6 +22,7 @@ void fake_curl_set_reply(char *args);
 /** Selects what is printed for each request: "off", "urls" or "headers". */
 void fake_curl_set_trace_level(char *level);
 /**
- * Returns whether requests are printed. Tracing must be off while several threads make requests.
+ * Returns whether tracing is on, that is, whether requests are printed. Tracing must be off while
+ * several threads make requests.
  */
 bool fake_curl_is_tracing(void);

@@ -506,7 +506,7 @@ static _Noreturn void serve(const char *dir, int ready_fd)
 	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_server *server;
 	struct sw_error err;
-	size_t n = 0;
+	size_t n_tables = 0;
 
 	for (size_t i = 0; i < METHOD_COUNT; i++) {
 		struct rpc_method *m = methods[i];
@@ -518,7 +518,7 @@ static _Noreturn void serve(const char *dir, int ready_fd)
 		m->routing = RPC_NOT_ROUTED;
 		m->handle = handle_call;
 		canned_methods[i] = (struct canned_method){&fake->canned, m, should_answer_early};
-		tables[n++] = (struct rpc_method_table){m, &canned_methods[i]};
+		tables[n_tables++] = (struct rpc_method_table){m, &canned_methods[i]};
 	}
 	uv_loop_init(&loop);
 	server = rpc_server_new(&loop, &options);

@@ -140,7 +140,7 @@ static void end_request(struct http_request *r)
 
 /*
  * Prints the JSON fields that are listed after "|" in the transcript's request line. If `j` is an
- * array, they are printed for each element.
+ * array, the fields of each element are printed.
  */
 static void print_fields(const struct http_request *r, const json_t *j)
 {

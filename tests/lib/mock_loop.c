@@ -51,7 +51,7 @@ static void schedule(uint64_t due_ms, void (*run)(void *), void *arg)
 	sw_list_append(&queue, &c->link);
 }
 
-/* Returns the first queued callback with this function and argument. A NULL `arg` matches any. */
+/* Returns the first queued callback with this function and argument. A NULL `arg` is a wildcard. */
 static struct callback *find_callback(void (*run)(void *), const void *arg)
 {
 	sw_list_each (l, &queue) {
@@ -113,7 +113,7 @@ void mock_loop_advance_time(char *ms_text)
 
 /* ---- base/loop.h ---- */
 
-/* A refcount tracks an object's open handles, and calls `cb` once the object can be freed. */
+/* A refcount tracks an object's open handles, and runs a callback once the object can be freed. */
 void sw_refcount_acquire(struct sw_refcount *refcount)
 {
 	refcount->n_open_handles++;

@@ -302,13 +302,13 @@ void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *add
 			  void *arg)
 {
 	mock_print("raft: add %" PRIu64 " at %s", raft_id, address);
-	request_new(true, cb, arg);
+	request_new(/* wait_for_commit */ true, cb, arg);
 }
 
 void consensus_remove_member(struct consensus *c, uint64_t raft_id, request_cb cb, void *arg)
 {
 	mock_print("raft: remove %" PRIu64, raft_id);
-	request_new(true, cb, arg);
+	request_new(/* wait_for_commit */ true, cb, arg);
 }
 
 void consensus_transfer_leadership(struct consensus *c)

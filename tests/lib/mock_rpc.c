@@ -292,11 +292,11 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
 int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const char *ca,
 		  struct sw_error *err)
 {
-	struct pki_cert_info subject;
+	struct pki_cert_info cert_info;
 
-	SW_ASSERT(pki_cert_info_from_pem(cert, &subject, err) == 0);
+	SW_ASSERT(pki_cert_info_from_pem(cert, &cert_info, err) == 0);
 	mock_print("TLS uses a certificate with %d s left",
-		   (int)((subject.not_after_ms - sw_wall_ms()) / 1000));
+		   (int)((cert_info.not_after_ms - sw_wall_ms()) / 1000));
 	return 0;
 }
 

@@ -66,7 +66,7 @@ static bool read_more(int fd, struct request *r)
 static bool read_request(int fd, struct request *r)
 {
 	sw_autofree char *content_length = NULL;
-	const char *head_end = NULL, *s;
+	const char *head_end = NULL, *cursor;
 	size_t head_len;
 
 	*r = (struct request){.raw = SW_BUF_INIT(MAX_BYTES)};
@@ -83,10 +83,10 @@ static bool read_request(int fd, struct request *r)
 		if (!read_more(fd, r))
 			return false;
 	r->body = r->raw.data + head_len;
-	s = r->raw.data;
-	r->method = sw_strndup(s, strcspn(s, " "));
-	s += strcspn(s, " ") + 1;
-	r->path = sw_strndup(s, strcspn(s, " "));
+	cursor = r->raw.data;
+	r->method = sw_strndup(cursor, strcspn(cursor, " "));
+	cursor += strcspn(cursor, " ") + 1;
+	r->path = sw_strndup(cursor, strcspn(cursor, " "));
 	return true;
 }
 
@@ -129,7 +129,7 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 	const struct item *item = sw_strmap_get(&registry.items, r->path);
 	sw_autofree char *range = get_header(r, "Range"), *headers = NULL;
 	char hex[SW_SHA256_HEX_SIZE];
-	size_t offset = 0, n;
+	size_t offset = 0, body_len;
 
 	if (sw_streq(r->path, "/v2/")) { /* clients check their credentials here */
 		append_response_head(out, "200 OK", "", 0);
@@ -145,20 +145,20 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 	}
 	if (range != NULL)
 		offset = strtoul(strchr(range, '=') + 1, NULL, 10);
-	n = item->content.len - offset;
+	body_len = item->content.len - offset;
 	headers = sw_asprintf("Content-Type: %s\r\nDocker-Content-Digest: sha256:%s\r\n"
 			      "Content-Range: bytes %zu-%zu/%zu\r\n",
 			      item->content_type,
 			      sw_sha256_hex(item->content.data, item->content.len, hex), offset,
 			      item->content.len - 1, item->content.len);
-	append_response_head(out, offset > 0 ? "206 Partial Content" : "200 OK", headers, n);
+	append_response_head(out, offset > 0 ? "206 Partial Content" : "200 OK", headers, body_len);
 	if (sw_streq(r->method, "GET"))
-		sw_buf_add(out, item->content.data + offset, n);
+		sw_buf_add(out, item->content.data + offset, body_len);
 }
 
-static void discard_previous_upload(const char *repository)
+static void discard_previous_upload(const char *repository_path)
 {
-	sw_autofree char *path = sw_asprintf("%s/blobs/uploads/1", repository);
+	sw_autofree char *path = sw_asprintf("%s/blobs/uploads/1", repository_path);
 	struct item *item = sw_strmap_get(&registry.items, path);
 
 	if (item != NULL)
@@ -170,10 +170,11 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 {
 	const char *digest_param = strstr(r->path, "digest="),
 		   *mount_param = strstr(r->path, "mount=");
-	/* `repository` is the start of the path, "/v2/NAME". */
-	sw_autofree char *repository = sw_strndup(r->path, strcspn(r->path + 4, "/") + 4);
+	/* The repository's path has the form "/v2/NAME". */
+	sw_autofree char *repository_path = sw_strndup(r->path, strcspn(r->path + 4, "/") + 4);
 	sw_autofree char *upload_path = sw_strndup(r->path, strcspn(r->path, "?"));
-	sw_autofree char *headers = sw_asprintf("Location: %s/blobs/uploads/1\r\n", repository);
+	sw_autofree char *headers =
+		sw_asprintf("Location: %s/blobs/uploads/1\r\n", repository_path);
 	struct item *item = sw_strmap_get(&registry.items, upload_path);
 
 	if (mount_param != NULL) {
@@ -182,7 +183,8 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 			sw_strndup(mount_param + 6, strcspn(mount_param + 6, "&"));
 		sw_autofree char *from_path = sw_asprintf("/v2/%s/blobs/%s", from_repository,
 							  blob_digest),
-				 *to_path = sw_asprintf("%s/blobs/%s", repository, blob_digest);
+				 *to_path =
+					 sw_asprintf("%s/blobs/%s", repository_path, blob_digest);
 
 		item = sw_strmap_get(&registry.items, from_path);
 		if (item != NULL)
@@ -191,7 +193,8 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 		append_response_head(out, item != NULL ? "201 Created" : "202 Accepted", headers,
 				     0);
 	} else if (digest_param != NULL) {
-		sw_autofree char *path = sw_asprintf("%s/blobs/%s", repository, digest_param + 7);
+		sw_autofree char *path =
+			sw_asprintf("%s/blobs/%s", repository_path, digest_param + 7);
 		char hex[SW_SHA256_HEX_SIZE];
 		bool digest_matches =
 			item != NULL &&
@@ -205,7 +208,7 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 				     0);
 	} else {
 		if (sw_streq(r->method, "POST"))
-			discard_previous_upload(repository);
+			discard_previous_upload(repository_path);
 		else if (sw_streq(r->method, "PATCH"))
 			store_item(true, upload_path, "", r->body, r->body_len);
 		append_response_head(out, "202 Accepted", headers, 0);
@@ -337,8 +340,8 @@ unsigned registry_count_requests(const char *method, const char *substring)
 	pthread_mutex_lock(&registry.lock);
 	lines = sw_strv_split(sw_buf_str(&registry.log), '\n');
 	pthread_mutex_unlock(&registry.lock);
-	for (char **l = lines; *l != NULL; l++)
-		n += sw_skip_prefix(*l, method) != NULL && strstr(*l, substring) != NULL;
+	for (char **line = lines; *line != NULL; line++)
+		n += sw_skip_prefix(*line, method) != NULL && strstr(*line, substring) != NULL;
 	return n;
 }
 

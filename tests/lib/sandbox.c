@@ -20,7 +20,7 @@ enum { MAX_TEXT_BYTES = 1 << 20, SHORT_HASH_LEN = 12, TIME_LIMIT_S = 300 };
 
 static char temp_dir[] = "/tmp/sandbox.XXXXXX";
 static const struct sandbox *sandbox;
-static struct sw_buf result = SW_BUF_INIT(MAX_TEXT_BYTES); /* the current command's output */
+static struct sw_buf command_output = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 void sandbox_print(const char *fmt, ...)
 {
@@ -30,7 +30,7 @@ void sandbox_print(const char *fmt, ...)
 	va_start(ap, fmt);
 	SW_ASSERT(vasprintf(&line, fmt, ap) >= 0);
 	va_end(ap);
-	sw_buf_addf(&result, "%s%s", line, sw_ends_with(line, "\n") ? "" : "\n");
+	sw_buf_addf(&command_output, "%s%s", line, sw_ends_with(line, "\n") ? "" : "\n");
 }
 
 bool sandbox_check(int rc, const struct sw_error *err)
@@ -96,12 +96,12 @@ static char *expand_hashes(const char *s)
 	return sw_buf_take(&b);
 }
 
-/* Moves the result to the transcript, with paths made relative and hashes replaced by {NAME}. */
-static void flush_result(struct transcript *t)
+/* Moves the output to the transcript, with paths made relative and hashes replaced by {NAME}. */
+static void flush_output(struct transcript *t)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 
-	for (const char *s = sw_buf_str(&result); *s != 0;) {
+	for (const char *s = sw_buf_str(&command_output); *s != 0;) {
 		if (sw_skip_prefix(s, temp_dir) != NULL) {
 			s += strlen(temp_dir) + 1;
 		} else if (strspn(s, HEX_DIGITS) >= SHORT_HASH_LEN) {
@@ -114,7 +114,7 @@ static void flush_result(struct transcript *t)
 		}
 	}
 	transcript_add_result(t, "", sw_buf_str(&b));
-	sw_buf_reset(&result);
+	sw_buf_reset(&command_output);
 }
 
 static void run_line(struct transcript *t, const char *text)
@@ -125,7 +125,7 @@ static void run_line(struct transcript *t, const char *text)
 		sandbox_shell(line + 1);
 	else
 		transcript_run_commands(line, sandbox->commands, sandbox->n_commands);
-	flush_result(t);
+	flush_output(t);
 }
 
 static void begin_file(const char *file)

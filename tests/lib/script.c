@@ -30,7 +30,7 @@ uv_loop_t script_loop;
 static const struct script *script;
 static char temp_dir[] = "/tmp/script.XXXXXX", failing_operation[32];
 static pthread_mutex_t results_lock = PTHREAD_MUTEX_INITIALIZER;
-static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), thread_results = SW_BUF_INIT(MAX_TEXT);
+static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), background_results = SW_BUF_INIT(MAX_TEXT);
 static struct rpc_stream streams[MAX_STREAMS], *latest_stream = streams;
 static bool stream_is_full, ignore_threads;
 static unsigned n_async_handles_when_idle; /* the count when no thread is working */
@@ -52,7 +52,7 @@ void script_print(const char *fmt, ...)
 	vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
 	pthread_mutex_lock(&results_lock);
-	sw_buf_addf(gettid() == getpid() ? &results : &thread_results, "%s\n", text);
+	sw_buf_addf(gettid() == getpid() ? &results : &background_results, "%s\n", text);
 	pthread_mutex_unlock(&results_lock);
 }
 
@@ -343,7 +343,7 @@ static void do_wait_until(char *args)
 		script_run_until_idle();
 		pthread_mutex_lock(&results_lock);
 		found = strstr(sw_buf_str(&results), args) != NULL ||
-			strstr(sw_buf_str(&thread_results), args) != NULL ||
+			strstr(sw_buf_str(&background_results), args) != NULL ||
 			(sw_streq(args, "blocked") && n_refused_sends > 0);
 		pthread_mutex_unlock(&results_lock);
 	}
@@ -354,7 +354,7 @@ static void do_discard_results(char *args)
 	(void)args;
 	pthread_mutex_lock(&results_lock);
 	sw_buf_reset(&results);
-	sw_buf_reset(&thread_results);
+	sw_buf_reset(&background_results);
 	pthread_mutex_unlock(&results_lock);
 }
 
@@ -412,7 +412,7 @@ static void run_line(struct transcript *t, const char *line)
 	ignore_threads = false;
 	script_run_until_idle();
 	*failing_operation = 0;
-	transcript_add_result(t, "* ", sw_buf_str(&thread_results));
+	transcript_add_result(t, "* ", sw_buf_str(&background_results));
 	transcript_add_result(t, "", sw_buf_str(&results));
 	do_discard_results(NULL);
 }

@@ -3,7 +3,7 @@
 const fs = require('node:fs');
 const { startSimulatedCluster, main, newPage, stackOfIdenticalServices, waitUntil } = require('./lib.js');
 
-const PAGE_LOADS = 5, UPDATES = 10; // how many page loads and updates are timed
+const LOAD_COUNT = 5, UPDATE_COUNT = 10; // how many page loads and updates are timed
 
 const memoryMiB = pid => (/Pss:\s*(\d+)/.exec(fs.readFileSync(`/proc/${pid}/smaps_rollup`))[1] / 1024).toFixed(1);
 const cpuMs = pid => fs.readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')[0] / 1e6;
@@ -11,20 +11,20 @@ const median = list => list.sort((a, b) => a - b)[list.length >> 1];
 
 /** Returns the process's CPU use, in milliseconds per second. */
 async function cpuMsPerSecond(pid) {
-	const before = cpuMs(pid);
+	const cpuMsBefore = cpuMs(pid);
 
 	await new Promise(resolve => setTimeout(resolve, 5000));
-	return ((cpuMs(pid) - before) / 5).toFixed(1);
+	return ((cpuMs(pid) - cpuMsBefore) / 5).toFixed(1);
 }
 
 /** Runs in the page. Measures the time from each update's WebSocket message to the end of the resulting layout. */
 function installTimers() {
-	const { set } = Object.getOwnPropertyDescriptor(WebSocket.prototype, 'onmessage');
+	const { set: originalSetter } = Object.getOwnPropertyDescriptor(WebSocket.prototype, 'onmessage');
 
 	window.updateTimesMs = [];
 	window.firstRenderMs = new Promise(resolve => Object.defineProperty(WebSocket.prototype, 'onmessage', {
 		set(handler) {
-			set.call(this, event => {
+			originalSetter.call(this, event => {
 				const start = performance.now();
 
 				handler(event);
@@ -38,13 +38,14 @@ function installTimers() {
 	}));
 }
 
-async function measure(browser, { nodes, zones, stacks, replicas }) {
-	const { manager, ctl, deploy, runStatusCommand, startDashboard } = await startSimulatedCluster(nodes, zones),
+async function measure(browser, { nodeCount, zoneCount, stackCount, replicas }) {
+	const { manager, ctl, deploy, runStatusCommand, startDashboard } =
+			await startSimulatedCluster(nodeCount, zoneCount),
 		loadTimesMs = [];
 
-	for (let i = 1; i <= stacks; i++)
+	for (let i = 1; i <= stackCount; i++)
 		deploy(`team${i}`, stackOfIdenticalServices(10, replicas));
-	// Polls with `service ls`, because `swarmctl status` would inflate the manager's memory use, which we measure.
+	// Polls with `service ls`, because `swarmctl status` would inflate the manager's measured memory use.
 	await waitUntil(() => ctl('service', 'ls', '--format', '{{.Replicas}}').trim().split('\n')
 		.every(line => line === `${replicas}/${replicas}`), 600e3);
 	// The manager is measured twice: first without the dashboard, then with it open.
@@ -52,7 +53,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 	const server = await startDashboard();
 	let page;
 
-	for (let i = 0; i < PAGE_LOADS; i++) {
+	for (let i = 0; i < LOAD_COUNT; i++) {
 		await page?.context().close();
 		page = await newPage();
 		await page.addInitScript(installTimers);
@@ -62,7 +63,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 	const usageWithPage = { cpu: await cpuMsPerSecond(manager.pid), memory: memoryMiB(manager.pid) };
 
 	console.log(runStatusCommand().stdout.trim().replace('\n', ' '));
-	for (let i = 1; i <= UPDATES; i++) {
+	for (let i = 1; i <= UPDATE_COUNT; i++) {
 		ctl('service', 'scale', '-d', `team1_s${i}=${replicas * 1.5}`);
 		await waitUntil(() => page.evaluate(n => updateTimesMs.length > n, i));
 	}
@@ -79,7 +80,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 	const formatUsage = ({ memory, cpu }) => `${memory} MiB, CPU ${cpu} ms/s`;
 	const loadMs = median(loadTimesMs).toFixed(0), downloadedKB = (downloadedBytes / 1000).toFixed(0);
 
-	console.log(`  first render   ${loadMs} ms (median of ${PAGE_LOADS}, empty cache, ${downloadedKB} kB of files)
+	console.log(`  first render   ${loadMs} ms (median of ${LOAD_COUNT}, empty cache, ${downloadedKB} kB of files)
   update         ${median(updateTimesMs).toFixed(1)} ms (median), ${Math.max(...updateTimesMs).toFixed(1)} ms at most
   browser        ${(usedSize / 2 ** 20).toFixed(1)} MiB of heap, ${await page.countElements('*')} elements, largest renderer ${rendererMiB} MiB
   swarmctl       ${memoryMiB(server.pid)} MiB
@@ -90,6 +91,6 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 }
 
 main(async browser => {
-	await measure(browser, { nodes: 40, zones: 3, stacks: 1, replicas: 40 });
-	await measure(browser, { nodes: 10000, zones: 30, stacks: 10, replicas: 1000 });
+	await measure(browser, { nodeCount: 40, zoneCount: 3, stackCount: 1, replicas: 40 });
+	await measure(browser, { nodeCount: 10000, zoneCount: 30, stackCount: 10, replicas: 1000 });
 });

@@ -36,9 +36,10 @@ static struct {
 static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 {
 	sw_autofree uint8_t *entry = NULL;
-	size_t n = store_tx_pack(tx, &entry);
+	size_t entry_size = store_tx_pack(tx, &entry);
 
-	return store_apply(cluster.store, store_applied_index(cluster.store) + 1, entry, n, err);
+	return store_apply(cluster.store, store_applied_index(cluster.store) + 1, entry, entry_size,
+			   err);
 }
 
 /*

@@ -10,7 +10,7 @@ const TIMEOUT_MS = 60e3;
 const VIEWPORTS = { narrow: { width: 390, height: 844 }, wide: { width: 1440, height: 900 } };
 
 const repoRoot = path.join(__dirname, '../..'), screenshotDir = `${repoRoot}/build/page/shots`;
-// The programs under test also use this temporary folder as their HOME.
+// This temporary folder also serves as HOME for the programs under test.
 const workDir = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: workDir, XDG_CONFIG_HOME: workDir };
 const programPath = name => `${process.env.SWARM_BIN}/${name}`;
 const children = [];

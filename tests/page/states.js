@@ -85,11 +85,11 @@ async function testFortyNodes() {
 		await screenshotAndCheckAccessibility(page, 'problems');
 	});
 	await step('the "n" key steps through the problems and shows the cause of each', async () => {
-		for (const [name, text] of [['update', 'exited with code 1'], ['node', /now on fra-/],
+		for (const [problem, cause] of [['update', 'exited with code 1'], ['node', /now on fra-/],
 			['pending', '16 GiB requested']]) {
 			await pressKeys(page, 'n');
-			await page.waitForVisible('.pane', text);
-			await screenshotAndCheckAccessibility(page, `why-${name}`);
+			await page.waitForVisible('.pane', cause);
+			await screenshotAndCheckAccessibility(page, `why-${problem}`);
 		}
 		await page.waitForVisible('.pane', /31 nodes.*node.labels.disk==ssd/);
 	});

@@ -358,8 +358,8 @@ static bool run_seed(void *arg, uint64_t seed)
 	run_for(w, FAULT_PHASE_MS);
 	w->host.faults_disabled = true;
 	/*
-	 * The agent may have failed to remove a container that has no task record. It only retries
-	 * at startup, so force a restart.
+	 * The agent may have failed to remove a container that has no task record. The agent
+	 * retries such removals only at startup, so force a restart.
 	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);

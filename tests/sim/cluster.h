@@ -92,7 +92,7 @@ struct agent {
 	struct ordered_map endpoints;
 	struct sw_list pending_view_changes; /* changes that the kernel has not yet applied */
 	uint64_t assignments_version;        /* the latest version received; 0 after a restart */
-	uint64_t highest_version_ever_seen;  /* the same, but kept across restarts */
+	uint64_t highest_version_ever_seen;  /* assignments_version, kept across restarts */
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
 	bool is_down;                 /* the host is down */
 	bool is_cut_off;              /* cut off from all managers */
@@ -207,12 +207,12 @@ bool apply_due_network_changes(struct agent *a);
 /** Drops the pending network changes. If `including_applied` is set, drops the applied ones too. */
 void drop_network_changes(struct agent *a, bool including_applied);
 /**
- * Returns true if the host has an endpoint for the task and the endpoint's readiness equals
- * `ready`. A host sends new connections only to ready endpoints. An endpoint counts only if it is
- * on the ingress network, or if the host runs a container that could connect to the task.
+ * Returns true if the node has an endpoint for the task and the endpoint's readiness equals
+ * `ready`. A node sends new connections only to ready endpoints. An endpoint counts only if it is
+ * on the ingress network, or if the node runs a container that could connect to the task.
  */
-bool node_has_task_endpoint(const struct agent *a, const struct store *s, const Pb__Task *t,
-			    bool ready);
+bool node_sees_task_readiness_as(const struct agent *a, const struct store *s, const Pb__Task *t,
+				 bool ready);
 
 /* cluster_client.c */
 void client_tick(struct world *w);
@@ -276,7 +276,7 @@ void create_special_services(struct world *w, struct store_tx *tx, struct contro
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void check_dependency_order(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void check_device_assignments(struct manager *m, const Pb__Node *n);
-void check_special_services(struct manager *m);
+void check_global_device_and_dependent_services(struct manager *m);
 
 /* cluster_nodes.c */
 void add_simulated_node(struct store_tx *tx, uint64_t id);

@@ -22,7 +22,7 @@
 /* Once the faults have ended, all nodes apply the managers' state within this time. */
 enum { PROPAGATION_MS = 1000 };
 
-static bool is_ready(const Pb__Node *n)
+static bool is_node_ready(const Pb__Node *n)
 {
 	return n != NULL && n->state == PB__NODE_STATE__NODE_READY;
 }
@@ -31,7 +31,7 @@ static bool is_ready(const Pb__Node *n)
  * Records when the task was first asked to stop, or was deleted (`t` is NULL). The stored value is
  * the time plus 1, so that 0 can mean "never".
  */
-static void note_stopping(struct world *w, uint64_t task_id, const Pb__Task *t)
+static void record_stopping_since(struct world *w, uint64_t task_id, const Pb__Task *t)
 {
 	if ((t == NULL || t->desired > PB__TASK_STATE__TASK_RUNNING) &&
 	    !ordered_map_has(&w->stopping_since, ordered_map_id_key(task_id)))
@@ -120,14 +120,14 @@ void check_task_may_start(void *arg, uint64_t task_id)
 		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
 	for (int i = 0; w->calm && t != NULL && i < N_AGENTS; i++)
 		if (!w->agents[i].is_network_stuck &&
-		    node_has_task_endpoint(&w->agents[i], s, t, /* ready */ true))
+		    node_sees_task_readiness_as(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a node sends connections to a task that is starting",
 				   task_id, w->agents[i].node_id);
 }
 
 /*
- * A healthy task may be stopped only at the managers' request, and only once all ready nodes have
- * stopped sending it new connections or PROPAGATION_TIMEOUT_MS has passed.
+ * A healthy task may be stopped only at the managers' request. Even then, the agent must wait until
+ * no ready node sends the task new connections, or until PROPAGATION_TIMEOUT_MS has passed.
  */
 void check_task_may_stop(void *arg, uint64_t task_id)
 {
@@ -142,12 +142,12 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 		world_fail(w, "a task that should be running was stopped", task_id, a->node_id);
 	if (t == NULL || t->state != PB__TASK_STATE__TASK_RUNNING ||
 	    w->sim.now_ms + 1 >= stopping_since + PROPAGATION_TIMEOUT_MS ||
-	    a->last_not_ready_ms + 1 >= stopping_since || !is_ready(store_node(s, a->node_id)))
+	    a->last_not_ready_ms + 1 >= stopping_since || !is_node_ready(store_node(s, a->node_id)))
 		return;
 	for (int i = 0; i < N_AGENTS; i++)
 		if (w->agents[i].last_not_ready_ms + 1 < stopping_since &&
-		    is_ready(store_node(s, w->agents[i].node_id)) &&
-		    node_has_task_endpoint(&w->agents[i], s, t, /* ready */ true))
+		    is_node_ready(store_node(s, w->agents[i].node_id)) &&
+		    node_sees_task_readiness_as(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a task was stopped while still receiving connections", t->id,
 				   w->agents[i].node_id);
 	w->n_stop_checks++;
@@ -155,7 +155,7 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 
 /* ---- managers' decisions ---- */
 
-static void note_running(struct world *w, const Pb__Task *t)
+static void record_running_since(struct world *w, const Pb__Task *t)
 {
 	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->restarting)
 		ordered_map_remove(&w->running_since, ordered_map_id_key(t->id));
@@ -183,8 +183,8 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *befo
 		const struct agent *a = &w->agents[i];
 
 		if (a->last_not_ready_ms + 1 < running_since &&
-		    is_ready(store_node(m->store, a->node_id)) &&
-		    node_has_task_endpoint(a, m->store, after, /* ready */ false))
+		    is_node_ready(store_node(m->store, a->node_id)) &&
+		    node_sees_task_readiness_as(a, m->store, after, /* ready */ false))
 			world_fail(w, "a task is marked reachable before every node routes to it",
 				   after->id, a->node_id);
 	}
@@ -199,7 +199,7 @@ void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 	if (broken_rule != NULL)
 		world_fail(m->world, broken_rule, c->id, index);
 	if (c->kind == PB__KIND__KIND_TASK)
-		note_stopping(m->world, c->id, (const Pb__Task *)c->new);
+		record_stopping_since(m->world, c->id, (const Pb__Task *)c->new);
 	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL) {
 		check_placement_follows_volume(m, (const Pb__Task *)c->old,
 					       (const Pb__Task *)c->new);
@@ -207,14 +207,14 @@ void check_store_change(void *arg, const struct store_change *c, uint64_t index)
 	}
 	if (index > m->world->max_applied_index && c->kind == PB__KIND__KIND_TASK &&
 	    c->new != NULL) {
-		note_running(m->world, (const Pb__Task *)c->new);
+		record_running_since(m->world, (const Pb__Task *)c->new);
 		check_became_reachable(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
 	check_secret_or_config_change(m, c);
 	stacks_check_change(m, c);
 	if (c->kind == PB__KIND__KIND_NODE && find_agent_by_node_id(m->world, c->id) != NULL &&
 	    c->new != NULL &&
-	    (!is_ready((const Pb__Node *)c->old) || !is_ready((const Pb__Node *)c->new)))
+	    (!is_node_ready((const Pb__Node *)c->old) || !is_node_ready((const Pb__Node *)c->new)))
 		find_agent_by_node_id(m->world, c->id)->last_not_ready_ms = m->world->sim.now_ms;
 	if (c->kind == PB__KIND__KIND_SERVICE) {
 		const char *violation = sim_job_check_change((const Pb__Service *)c->old,
@@ -410,7 +410,7 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 			continue;
 		for (int i = 0; i < N_AGENTS; i++)
 			if (!w->agents[i].is_network_stuck &&
-			    node_has_task_endpoint(&w->agents[i], s, t, /* ready */ false))
+			    node_sees_task_readiness_as(&w->agents[i], s, t, /* ready */ false))
 				world_fail(w, "a node refuses connections to a running task", t->id,
 					   w->agents[i].node_id);
 	}
@@ -443,7 +443,7 @@ void check_final_state(struct world *w)
 	check_secrets_and_configs_at_end(leader);
 	stacks_check_final_state(leader);
 	check_local_volumes_at_end(leader);
-	check_special_services(leader);
+	check_global_device_and_dependent_services(leader);
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);
 		const char *violation =
@@ -473,8 +473,8 @@ void check_final_state(struct world *w)
 		if (svc->n_vips != svc->spec->task->n_networks)
 			world_fail(w, "a service lacks a virtual IP", expected->id, svc->n_vips);
 		/*
-		 * A service can end up with a failing image. If it is updated while it has no
-		 * tasks, nothing fails, so the update is never rolled back.
+		 * A service can end up with a failing image: if the service has no tasks during the
+		 * update, the image is never tried, so the update is never rolled back.
 		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
 		    count_healthy_tasks(w, leader->store, expected->id) != svc->spec->replicas)

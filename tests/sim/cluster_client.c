@@ -8,7 +8,10 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Records the outcome of creating a service. Other writes pass a dummy expected_service. */
+/*
+ * Records the outcome of creating a service. Callers that don't need the outcome pass a dummy
+ * expected_service as `arg`.
+ */
 void client_on_write_done(void *arg, int rc)
 {
 	struct expected_service *s = arg;
@@ -38,8 +41,8 @@ static void write_on_done(void *arg, int rc)
 }
 
 /*
- * Proposes an operator's write. An exclusive write must not overlap with any other write. Where the
- * real API (manager/control/writes.c) would make a write wait, this function refuses it.
+ * Proposes an operator's write. An exclusive write must not overlap with any other write. The real
+ * API (manager/control/writes.c) delays a write that would overlap; this function refuses it.
  */
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg)

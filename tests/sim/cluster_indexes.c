@@ -34,7 +34,7 @@ static bool same_keys_and_values(const struct ordered_map *a, const struct order
 	return ordered_map_count(a) == ordered_map_count(b);
 }
 
-/* Each map has two bitmaps: the addresses in use, and the addresses claimed by services. */
+/* An address map has two bitmaps: the addresses in use, and those claimed by services. */
 static bool same_address_maps(const struct allocator *a, const struct allocator *b)
 {
 	struct ordered_map_iter it = ordered_map_begin(&a->address_maps);

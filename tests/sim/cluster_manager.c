@@ -58,8 +58,8 @@ static void apply_entry(void *arg, uint64_t index, const struct consensus_entry 
 	if (!m->is_leader && index % 64 == 0)
 		check_allocator_and_scheduler(m);
 	/*
-	 * The overview holds the dashboard's counts. A wrong count stays wrong, so it is enough to
-	 * check the overview now and then, on one manager at a time.
+	 * The overview holds the dashboard's counts. A wrong count never corrects itself, so it is
+	 * enough to check the overview now and then, on one manager at a time.
 	 */
 	if (index % (32 * N_MANAGERS) == 32u * m->host_number)
 		check_overview(m);
@@ -178,14 +178,14 @@ static void proposal_on_done(void *arg, int rc)
 
 static void run_pass(struct manager *m)
 {
-	uint64_t now = m->world->sim.now_ms;
-	struct store_tx *tx = leader_compute_pass(m->leader_logic, sw_wall_ms(), now);
-	uint64_t delay_ms = leader_ms_until_next_pass(m->leader_logic, sw_wall_ms(), now);
+	uint64_t now_ms = m->world->sim.now_ms;
+	struct store_tx *tx = leader_compute_pass(m->leader_logic, sw_wall_ms(), now_ms);
+	uint64_t delay_ms = leader_ms_until_next_pass(m->leader_logic, sw_wall_ms(), now_ms);
 
-	m->next_pass_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;
+	m->next_pass_ms = delay_ms < UINT64_MAX - now_ms ? now_ms + delay_ms : UINT64_MAX;
 	if (leader_last_rule_violation(m->leader_logic) != NULL)
 		world_fail(m->world, leader_last_rule_violation(m->leader_logic)->rule,
-			   leader_last_rule_violation(m->leader_logic)->id, now);
+			   leader_last_rule_violation(m->leader_logic)->id, now_ms);
 	if (tx == NULL)
 		return;
 	if (!manager_propose(m, tx, proposal_on_done, m))
@@ -206,20 +206,20 @@ static void end_leadership(struct manager *m)
 
 void manager_tick(struct manager *m)
 {
-	uint64_t now = m->world->sim.now_ms;
+	uint64_t now_ms = m->world->sim.now_ms;
 
 	if (m->raft.core == NULL) /* the manager is down */
 		return;
 	sim_member_tick(&m->raft);
 	if (m->is_leader && !m->was_leader) {
-		leader_begin_term(m->leader_logic, now);
+		leader_begin_term(m->leader_logic, now_ms);
 		m->epoch = ++m->world->last_epoch; /* identifies this period of leadership */
 	} else if (!m->is_leader && m->was_leader) {
 		end_leadership(m);
 	}
 	m->was_leader = m->is_leader;
-	if (m->is_leader && (leader_has_work(m->leader_logic) || now >= m->next_pass_ms ||
-			     leader_ms_until_next_pass(m->leader_logic, sw_wall_ms(), now) == 0))
+	if (m->is_leader && (leader_has_work(m->leader_logic) || now_ms >= m->next_pass_ms ||
+			     leader_ms_until_next_pass(m->leader_logic, sw_wall_ms(), now_ms) == 0))
 		run_pass(m);
 }
 

@@ -1,4 +1,4 @@
-/* Nodes that leave permanently, and the hosts that join in their place. */
+/* Simulates nodes that leave permanently, and the hosts that join in their place. */
 #include "base/mem.h"
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"

@@ -24,12 +24,12 @@ static uint64_t required_running_tasks(const Pb__Service *s)
 
 static void run_and_check_budgets(struct world *w, uint64_t duration_ms)
 {
-	for (uint64_t end = w->sim.now_ms + duration_ms;
-	     w->sim.now_ms < end && w->failure[0] == 0;) {
+	for (uint64_t end_ms = w->sim.now_ms + duration_ms;
+	     w->sim.now_ms < end_ms && w->failure[0] == 0;) {
 		struct manager *leader = find_leader(w);
 		uint64_t n_healthy[MAX_SERVICES];
 
-		world_run(w, 25, false);
+		world_run(w, 25, /* inject_faults */ false);
 		if (leader != NULL)
 			count_healthy_tasks_by_service(w, leader->store, n_healthy);
 		for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
@@ -241,7 +241,7 @@ static void scale_down_while_network_changes_hang(struct world *w)
 	}
 	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
-	world_run(w, PROPAGATION_TIMEOUT_MS + 5000, false);
+	world_run(w, PROPAGATION_TIMEOUT_MS + 5000, /* inject_faults */ false);
 	if (w->failure[0] == 0)
 		check_final_state(w);
 	for (int i = 0; i < N_AGENTS; i++)
@@ -360,7 +360,7 @@ static void resume_schedule(struct world *w)
 			return;
 		if (s != NULL)
 			client_suspend_schedule(w, leader, false);
-		world_run(w, 1000, false);
+		world_run(w, 1000, /* inject_faults */ false);
 	}
 }
 
@@ -382,14 +382,14 @@ void world_heal(struct world *w)
 	 * Wait until every proposal has been answered. That takes a while, because a disk may hang
 	 * for up to eight seconds.
 	 */
-	world_run(w, 10000, false);
+	world_run(w, 10000, /* inject_faults */ false);
 	leader = find_leader(w);
 	if (leader != NULL)
 		finish_pending_joins(w, leader->store);
 	for (int i = 0; i < N_AGENTS; i++)
 		w->agents[i].is_down = w->agents[i].is_cut_off = w->agents[i].is_network_stuck =
 			false;
-	world_run(w, 5000, false);
+	world_run(w, 5000, /* inject_faults */ false);
 	upgrade_all_hosts(w);
 	/* Healing does not undo drains, so make sure that at least one node accepts tasks. */
 	leader = find_leader(w);
@@ -403,7 +403,7 @@ void world_heal(struct world *w)
 		store_tx_free(tx);
 	}
 	resume_schedule(w);
-	world_run(w, HEAL_PHASE_MS, false);
+	world_run(w, HEAL_PHASE_MS, /* inject_faults */ false);
 	if (w->failure[0] == 0)
 		check_final_state(w);
 	if (w->failure[0] == 0)

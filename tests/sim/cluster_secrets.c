@@ -47,11 +47,11 @@ static enum ctl_put_result put_file(struct manager *m, struct store_tx *tx, stru
 {
 	struct control c = control_context_of(m);
 	Pb__SecretSpec *spec = new_file_spec(m->world, f);
-	enum ctl_put_result change =
+	enum ctl_put_result result =
 		ctl_put_secret_or_config(&c, tx, f->kind, &spec->base, 0, ret_id);
 
 	msg_free(&spec->base);
-	return change;
+	return result;
 }
 
 void create_secrets_and_configs(struct manager *m, struct store_tx *tx)
@@ -86,7 +86,7 @@ void add_secret_and_config_refs(struct world *w, Pb__ContainerSpec *c)
 	}
 }
 
-/* Returns the version of the file that the spec uses, or 0 if it uses none. */
+/* Returns the ID of the version of `f` that the task spec uses, or 0 if it does not use `f`. */
 static uint64_t file_version_in(const Pb__TaskSpec *t, const struct expected_file *f)
 {
 	const Pb__ContainerSpec *c = t->container;
@@ -133,11 +133,11 @@ static void check_services_use_version(struct manager *m, const struct expected_
 	     (object = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *s = (const Pb__Service *)object;
 		const Pb__Revision *r = store_revision(m->store, s->revision_id);
-		uint64_t used_version = r != NULL ? file_version_in(r->task, f) : 0;
+		uint64_t used_version_id = r != NULL ? file_version_in(r->task, f) : 0;
 
-		if (used_version != 0 && used_version != version_id && !s->removing)
+		if (used_version_id != 0 && used_version_id != version_id && !s->removing)
 			world_fail(m->world, "a service still uses an old version of a file", s->id,
-				   used_version);
+				   used_version_id);
 	}
 }
 

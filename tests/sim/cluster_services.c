@@ -2,8 +2,8 @@
  * Creates and checks three special services, each of which tests a different feature:
  *
  *	"global"     runs on every node, and uses the second of the cluster's two networks
- *	"device"     needs one device per task (each node has one); its image is in a
- *	             registry that requires credentials
+ *	"device"     needs one device per task (each node has one device), and uses an image
+ *	             from a registry that requires credentials
  *	"dependent"  depends on "device", is spread across zones, and uses both networks
  *
  * The invariants:
@@ -178,7 +178,7 @@ void check_device_assignments(struct manager *m, const Pb__Node *n)
 }
 
 /* Counts the service's running tasks on one node, or on all nodes if `node_id` is 0. */
-static uint64_t count_running_on(struct manager *m, uint64_t service_id, uint64_t node_id)
+static uint64_t count_running_tasks(struct manager *m, uint64_t service_id, uint64_t node_id)
 {
 	struct store_iter it = {0};
 	uint64_t n = 0;
@@ -189,7 +189,7 @@ static uint64_t count_running_on(struct manager *m, uint64_t service_id, uint64_
 	return n;
 }
 
-void check_special_services(struct manager *m)
+void check_global_device_and_dependent_services(struct manager *m)
 {
 	struct store_iter it = {0};
 	struct world *w = m->world;
@@ -203,21 +203,21 @@ void check_special_services(struct manager *m)
 				   n->spec->availability == PB__AVAILABILITY__ACTIVE;
 
 		n_eligible_nodes += is_eligible;
-		if (count_running_on(m, w->global_service_id, n->id) != is_eligible)
+		if (count_running_tasks(m, w->global_service_id, n->id) != is_eligible)
 			world_fail(w, "a node runs the wrong number of global tasks", n->id,
 				   is_eligible);
 	}
 	/* This is only a lower bound: a drained node may keep a task that fits nowhere else. */
-	if (count_running_on(m, w->device_service_id, 0) <
+	if (count_running_tasks(m, w->device_service_id, 0) <
 	    (n_eligible_nodes < DEVICE_REPLICAS ? n_eligible_nodes : DEVICE_REPLICAS))
 		world_fail(w, "a device is free while a task waits for one",
-			   count_running_on(m, w->device_service_id, 0), n_eligible_nodes);
+			   count_running_tasks(m, w->device_service_id, 0), n_eligible_nodes);
 	check_nodes_have_newest_credentials(m);
 	if (dependent == NULL ||
 	    (n_eligible_nodes >= DEVICE_REPLICAS && !dependent->dependencies_met) ||
 	    (dependent->dependencies_met &&
-	     count_running_on(m, w->dependent_service_id, 0) != DEPENDENT_REPLICAS))
+	     count_running_tasks(m, w->dependent_service_id, 0) != DEPENDENT_REPLICAS))
 		world_fail(w, "a service is still waiting although its dependency is met",
 			   w->dependent_service_id,
-			   count_running_on(m, w->dependent_service_id, 0));
+			   count_running_tasks(m, w->dependent_service_id, 0));
 }

@@ -79,8 +79,8 @@ static void inject_fault(struct world *w)
 
 void world_run(struct world *w, uint64_t duration_ms, bool inject_faults)
 {
-	for (uint64_t end = w->sim.now_ms + duration_ms;
-	     w->sim.now_ms < end && w->failure[0] == 0;) {
+	for (uint64_t end_ms = w->sim.now_ms + duration_ms;
+	     w->sim.now_ms < end_ms && w->failure[0] == 0;) {
 		uint64_t until_ms = w->sim.now_ms + 1;
 
 		while (sim_step(&w->sim, until_ms) && w->failure[0] == 0)

@@ -1,8 +1,8 @@
 /*
  * A stack is deployed, rolled back, removed and recreated while hosts fail. It has two services, a
  * secret and a published port. A deploy is described by two numbers: the image version and the
- * secret's value. Each is between 1 and N_VALUES, so some deploys are identical. The image version
- * also determines which service publishes the port.
+ * secret's value. Both are random numbers between 1 and N_VALUES, so some deploys are identical.
+ * The image version also determines which service publishes the port.
  *
  * Each version of the stack's spec is stored as a "generation". These invariants are checked:
  * - A generation never changes.
@@ -24,7 +24,7 @@
 #define STACK_NAME  "stack"
 #define SECRET_NAME "stack_key"
 
-enum { N_SERVICES = 2, N_VALUES = 4, REPLICAS = 2, KEPT_GENERATIONS = 10, PORT = 8080 };
+enum { N_SERVICES = 2, N_VALUES = 4, REPLICAS = 2, MAX_KEPT_GENERATIONS = 10, PORT = 8080 };
 
 struct pending_deploy { /* a deploy or rollback in progress */
 	struct manager *manager;
@@ -101,7 +101,7 @@ static void check_secrets_exist(struct manager *m, const Pb__StackGeneration *g)
 }
 
 /* Checks that the secrets of each stored generation exist. Returns the number of generations. */
-static size_t check_generations(struct manager *m, uint64_t stack_id)
+static size_t check_and_count_generations(struct manager *m, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
@@ -145,9 +145,9 @@ void stacks_check_change(struct manager *m, const struct store_change *c)
 void stacks_check_store(struct manager *m)
 {
 	const Pb__Stack *s = find_stack(m->store);
-	size_t n = s != NULL ? check_generations(m, s->id) : 0;
+	size_t n = s != NULL ? check_and_count_generations(m, s->id) : 0;
 
-	if (n > KEPT_GENERATIONS)
+	if (n > MAX_KEPT_GENERATIONS)
 		world_fail(m->world, "more than ten generations are kept", s->id, n);
 }
 

@@ -2,7 +2,7 @@
  * Simulates a Raft group in virtual time, with an unreliable network and unreliable disks. Each
  * node runs the real consensus core, and is a member of the group unless it is joining or has been
  * removed. A node's Raft ID is its `host_number` plus 1. Host numbers are not reused, so a removed
- * member's ID never reappears. A seed determines the run.
+ * member's ID never reappears. The same seed always produces the same run.
  *
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
@@ -229,7 +229,7 @@ static void boot_new_node(struct cluster *cluster)
 }
 
 /*
- * Picks a member to add or remove; request_member_change later asks the leader to make the change.
+ * Picks a node to add or remove; request_member_change later asks the leader to make the change.
  * The last entry of `nodes` is reserved for check_new_node_can_join.
  */
 static void plan_member_change(struct cluster *cluster)

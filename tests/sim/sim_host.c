@@ -162,11 +162,11 @@ static void sandbox_on_due(void *arg, bool should_run)
 	p->sandbox_done(p->ctx, "/ns", NULL);
 }
 
-void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *s,
+void net_sandbox_create(struct host_networking *net, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
-	struct host *h = (struct host *)n;
+	struct host *h = (struct host *)net;
 
 	schedule_result(
 		(struct pending_result){
@@ -182,21 +182,21 @@ static void drop_sandbox(struct host *h, uint64_t task_id)
 	ordered_map_remove(&h->sandboxes, ordered_map_id_key(task_id));
 }
 
-bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *net, uint64_t task_id, bool accepting,
 			       void (*on_updated)(void *arg), void *arg)
 {
-	(void)n, (void)task_id, (void)accepting, (void)on_updated, (void)arg;
+	(void)net, (void)task_id, (void)accepting, (void)on_updated, (void)arg;
 	return false;
 }
 
-void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 {
-	drop_sandbox((struct host *)n, task_id);
+	drop_sandbox((struct host *)net, task_id);
 }
 
-const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *s)
+const char *net_sandbox_adopt(struct host_networking *net, const struct net_sandbox_spec *s)
 {
-	struct host *h = (struct host *)n;
+	struct host *h = (struct host *)net;
 
 	if (ordered_map_get(&h->sandboxes, ordered_map_id_key(s->task_id)) == NULL)
 		return NULL;
@@ -204,17 +204,17 @@ const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbo
 	return "/ns";
 }
 
-void net_apply_view(struct host_networking *n, const Pb__NetworkView *v)
+void net_apply_view(struct host_networking *net, const Pb__NetworkView *v)
 {
-	const struct host *h = (struct host *)n;
+	const struct host *h = (struct host *)net;
 
 	if (h->ops->on_network_view != NULL)
 		h->ops->on_network_view(h->arg, v);
 }
 
-void net_forget_network(struct host_networking *n, uint64_t network_id)
+void net_forget_network(struct host_networking *net, uint64_t network_id)
 {
-	const struct host *h = (struct host *)n;
+	const struct host *h = (struct host *)net;
 
 	if (h->ops->on_forget_network != NULL)
 		h->ops->on_forget_network(h->arg, network_id);

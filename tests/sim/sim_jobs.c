@@ -132,11 +132,11 @@ const char *sim_job_check_concurrency(const struct store *s, const Pb__Service *
 
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		const struct ordered_map_key run = {t->job_run, 0};
-		uintptr_t n = (uintptr_t)ordered_map_get(&live_tasks_per_run, run);
+		uintptr_t n_live = (uintptr_t)ordered_map_get(&live_tasks_per_run, run);
 
 		if (task_counts_as_replica(t))
-			ordered_map_set(&live_tasks_per_run, run, (void *)(n + 1));
-		if (task_counts_as_replica(t) && n + 1 > svc->spec->max_concurrent)
+			ordered_map_set(&live_tasks_per_run, run, (void *)(n_live + 1));
+		if (task_counts_as_replica(t) && n_live + 1 > svc->spec->max_concurrent)
 			violation = "a job exceeds its concurrency limit";
 	}
 	ordered_map_fini(&live_tasks_per_run);

@@ -31,9 +31,9 @@ struct world {
 static inline void commit(struct world *w, struct store_tx *tx)
 {
 	uint8_t *entry;
-	size_t n = store_tx_pack(tx, &entry);
+	size_t entry_size = store_tx_pack(tx, &entry);
 
-	assert_int_equal(store_apply(w->store, ++w->log_index, entry, n, NULL), 0);
+	assert_int_equal(store_apply(w->store, ++w->log_index, entry, entry_size, NULL), 0);
 	free(entry);
 }
 
@@ -182,7 +182,7 @@ static inline Pb__StackApplyReply *deploy_and_get_reply(struct world *w, Pb__Sta
 {
 	Pb__StackApplyReply *r = new_stack_apply_reply();
 
-	if (try_deploy(w, spec, false, false, r) != 0)
+	if (try_deploy(w, spec, /* prune */ false, /* dry_run */ false, r) != 0)
 		fail_msg("%s", w->err.msg);
 	msg_free(&spec->base);
 	return r;

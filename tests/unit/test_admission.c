@@ -29,12 +29,12 @@ static int open_idle_connection(const struct world *w)
 static void idle_connections_do_not_block_other_clients(void **state)
 {
 	struct world *w = *state;
-	int fd[N_IDLE_CONNS];
+	int fds[N_IDLE_CONNS];
 
 	start_server(w);
 	w->server->options.max_connections = MAX_CONNS_PER_ADDRESS + 10;
 	for (int i = 0; i < N_IDLE_CONNS; i++) {
-		fd[i] = open_idle_connection(w);
+		fds[i] = open_idle_connection(w);
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	}
 	assert_true(w->server->n_conns <= MAX_CONNS_PER_ADDRESS + 1);
@@ -42,7 +42,7 @@ static void idle_connections_do_not_block_other_clients(void **state)
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	for (int i = 0; i < N_IDLE_CONNS; i++)
-		close(fd[i]);
+		close(fds[i]);
 }
 
 static void a_server_can_require_a_certificate(void **state)
@@ -151,7 +151,7 @@ static void a_peer_is_disconnected_when_it_is_revoked(void **state)
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
 
-/* The connection remains open. A call is ended only if it needs the old role. */
+/* A demotion leaves the connection open, and ends only the calls that need the old role. */
 static void a_demoted_manager_can_still_make_worker_calls(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
@@ -184,18 +184,18 @@ static void expect_call_on_new_channel(struct world *w, uint64_t node_id, int co
 					      .admit_peer = admit,
 					      .arg = w,
 					      .fail_fast = true};
-	unsigned n = w->n_ended_client_calls + 1;
+	unsigned n_calls_expected = w->n_ended_client_calls + 1;
 
 	options.tls = make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS);
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(options.tls);
 	start_unary_call(w, &methods[UNARY], "x", 5000);
-	run_until(w, &w->n_ended_client_calls, n);
+	run_until(w, &w->n_ended_client_calls, n_calls_expected);
 	assert_int_equal(w->client_status.code, code);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 }
 
-/* Suppose that another node in the cluster has taken over the intended node's address. */
+/* In this test, another node in the cluster has taken over the intended node's address. */
 static void a_call_is_not_delivered_to_the_wrong_node(void **state)
 {
 	struct world *w = *state;

@@ -98,7 +98,7 @@ FAKE_RECORDING(managerd_mark_outdated, const struct managerd *m)
 FAKE_RECORDING(managerd_reload, struct managerd *m)
 FAKE_RECORDING(managerd_restart, struct managerd *m)
 FAKE_RECORDING(managerd_start, struct managerd *m)
-FAKE_RECORDING(net_remove_leftovers, struct host_networking *n)
+FAKE_RECORDING(net_remove_leftovers, struct host_networking *net)
 FAKE_RECORDING(peers_schedule_report, struct peers *p)
 FAKE_RECORDING(peers_schedule_full_report, struct peers *p)
 FAKE_RECORDING(renewer_on_cert_rejected, struct renewer *r)
@@ -122,7 +122,7 @@ FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
 FAKE_RETURNING(is_disk_full ? "disk full" : NULL,
 	       const char *disk_full_message(const struct disk_monitor *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
-FAKE_RETURNING(NULL, char *net_host_uplink_name(const char *prefix))
+FAKE_RETURNING(NULL, char *net_name_of_interface_to_gate(const char *prefix))
 FAKE_RETURNING("no runtime", const char *oci_runtime_problem(const struct oci_finder *oci))
 FAKE_RETURNING("crun 1", const char *oci_runtime_version(const struct oci_finder *oci))
 FAKE_RETURNING((const void *)p,
@@ -239,7 +239,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct host_net
 	return script_injected_error("net", err);
 }
 
-void net_destroy(struct host_networking *n, void (*cb)(void *), void *arg)
+void net_destroy(struct host_networking *net, void (*cb)(void *), void *arg)
 {
 	script_print("net_destroy");
 	cb(arg);

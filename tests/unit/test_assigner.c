@@ -418,7 +418,7 @@ static void views_are_built_from_existing_and_restored_state(void **state)
 	struct store_snapshot *snapshot;
 	struct store_tx *tx = store_tx_new(f->store, 1);
 	uint8_t data[4096];
-	size_t n;
+	size_t data_len;
 
 	add_node(tx, PULLING_NODE, PB__NODE_STATE__NODE_READY);
 	publish_port(tx);
@@ -429,14 +429,14 @@ static void views_are_built_from_existing_and_restored_state(void **state)
 	assert_int_equal(expect_single_peer(f, 0), PULLING_NODE);
 
 	snapshot = store_snapshot_begin(f->store);
-	n = store_snapshot_read(snapshot, data, sizeof data);
+	data_len = store_snapshot_read(snapshot, data, sizeof data);
 	store_snapshot_end(snapshot);
 	assigner_free(f->assigner);
 	store_free(f->store);
 	f->store = store_new();
 	f->assigner = assigner_new(f->store);
 	assigner_attach(f->assigner, OTHER_NODE, 0);
-	assert_int_equal(store_restore(f->store, data, n, NULL), 0);
+	assert_int_equal(store_restore(f->store, data, data_len, NULL), 0);
 	assert_int_equal(expect_single_peer(f, 0), PULLING_NODE);
 }
 

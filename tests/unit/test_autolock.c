@@ -26,7 +26,7 @@
 static char dir[] = "/tmp/test-autolock-XXXXXX";
 static uv_loop_t loop;
 static struct autolock *autolock;
-static unsigned n_on_enabled_calls;
+static unsigned n_times_enabled;
 static struct sw_error err;
 
 static gid_t manager_gid(void)
@@ -37,7 +37,7 @@ static gid_t manager_gid(void)
 static void autolock_on_enabled(void *arg)
 {
 	(void)arg;
-	n_on_enabled_calls++;
+	n_times_enabled++;
 }
 
 /* Only managers receive an unlock key; on a worker, `unlock_key` is empty. */
@@ -77,7 +77,7 @@ static int reset_node(void **state)
 {
 	(void)state;
 	autolock_discard_secrets(autolock);
-	n_on_enabled_calls = 0;
+	n_times_enabled = 0;
 	unlink("identity/disk-key");
 	return keyfile_write(PRIVATE_KEY_FILE, PRIVATE_KEY, strlen(PRIVATE_KEY), 0640, &err);
 }
@@ -89,7 +89,7 @@ static void only_the_latest_unlock_key_works(void **state)
 	assert_true(private_key_is_plaintext());
 	apply_setting(true, "first");
 	assert_false(private_key_is_plaintext());
-	assert_int_equal(n_on_enabled_calls, 1);
+	assert_int_equal(n_times_enabled, 1);
 	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0); /* the agent restarts */
 	assert_false(unlocks_after_reboot(NULL));
 	assert_false(private_key_is_readable());
@@ -142,7 +142,7 @@ static void an_unchanged_setting_is_not_applied_again(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	apply_setting(true, "first");
-	assert_int_equal(n_on_enabled_calls, 1);
+	assert_int_equal(n_times_enabled, 1);
 }
 
 static void a_node_whose_private_key_is_missing_can_be_unlocked(void **state)
@@ -163,7 +163,7 @@ static void a_new_setting_is_not_applied_while_the_private_key_is_unreadable(voi
 	assert_int_equal(unlink(PRIVATE_KEY_FILE) | mkdir(PRIVATE_KEY_FILE, 0700), 0);
 	apply_setting(true, "second");
 	assert_int_equal(rmdir(PRIVATE_KEY_FILE), 0);
-	assert_int_equal(n_on_enabled_calls, 1);
+	assert_int_equal(n_times_enabled, 1);
 	assert_true(uv_loop_alive(&loop)); /* the retry is pending */
 	autolock_discard_secrets(autolock);
 	assert_false(uv_loop_alive(&loop));
@@ -175,7 +175,7 @@ static void the_unlock_key_cannot_change_while_the_node_is_locked(void **state)
 	apply_setting(true, "first");
 	autolock_discard_secrets(autolock);
 	apply_setting(true, "second");
-	assert_int_equal(n_on_enabled_calls, 1);
+	assert_int_equal(n_times_enabled, 1);
 	assert_true(unlocks_after_reboot("first"));
 }
 
@@ -262,7 +262,7 @@ static void enabling_autolock_is_retried_after_a_failure(void **state)
 	(void)state;
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
-	assert_int_equal(n_on_enabled_calls, 0);
+	assert_int_equal(n_times_enabled, 0);
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
 	uv_walk(&loop, expire_timer, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
@@ -278,7 +278,7 @@ static void assert_mode_and_group(const char *path, mode_t mode, gid_t group)
 	assert_int_equal(st.st_gid, group);
 }
 
-static void only_the_manager_can_read_the_keys(void **state)
+static void key_files_have_restrictive_permissions(void **state)
 {
 	(void)state;
 	apply_setting(true, "first");
@@ -328,7 +328,7 @@ int main(void)
 			reset_node),
 		cmocka_unit_test(a_damaged_key_file_is_detected),
 		cmocka_unit_test_setup(enabling_autolock_is_retried_after_a_failure, reset_node),
-		cmocka_unit_test_setup(only_the_manager_can_read_the_keys, reset_node),
+		cmocka_unit_test_setup(key_files_have_restrictive_permissions, reset_node),
 		cmocka_unit_test_setup(
 			a_decrypted_disk_key_left_over_from_a_previous_cluster_is_deleted,
 			reset_node),

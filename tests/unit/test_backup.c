@@ -77,7 +77,7 @@ static void a_wrong_passphrase_is_refused(void **state)
 	expect_refused("wrong", SW_EAUTH, "passphrase is wrong");
 }
 
-/* Writes the first n bytes of `intact`. If `offset` is less than n, flips a bit there. */
+/* Writes the first n bytes of `intact`. If `offset` < n, flips a bit at that offset. */
 static void write_damaged(const char *intact, size_t n, size_t offset)
 {
 	char *p = sw_memdup(intact, n);

@@ -45,7 +45,7 @@ int statvfs(const char *path, struct statvfs *s)
 /*
  * Runs a step of a fake Dockerfile. The step "from" requests a base image, "run" requests the
  * network, and "print" emits an event. The step "stall" waits until the build is cancelled, and
- * "flood" keeps emitting events until then.
+ * "flood" keeps emitting events until the build is cancelled.
  */
 static int run_step(const struct bld_host *host, const char *step, struct sw_error *err)
 {
@@ -174,20 +174,20 @@ bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *re
 	return ctx == pull_ctx && script_injected_error("progress", &(struct sw_error){0}) == 0;
 }
 
-void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *s,
+void net_sandbox_create(struct host_networking *net, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
-	(void)n;
+	(void)net;
 	script_print("create a sandbox, egress=%d", s->has_egress);
 	sandbox_task_id = s->task_id;
 	sandbox_done_cb = done;
 	sandbox_arg = arg;
 }
 
-void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 {
-	(void)n;
+	(void)net;
 	script_print("remove %s sandbox", task_id == sandbox_task_id ? "the" : "another");
 }
 

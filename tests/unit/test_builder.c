@@ -234,7 +234,7 @@ static struct bld_context *context_from_folder(char *folder)
 {
 	FTS *tree = fts_open((char *[]){folder, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
 	struct bld_context *c = bld_context_new(fixture.pool_dir);
-	sw_autofree uint32_t *missing_indexes = NULL;
+	sw_autofree uint32_t *missing_file_indexes = NULL;
 	sw_autostrv char **paths = NULL;
 	uint64_t missing_bytes;
 
@@ -246,13 +246,15 @@ static struct bld_context *context_from_folder(char *folder)
 	}
 	fts_close(tree);
 	SW_ASSERT(bld_context_finalize(c, NULL) == 0);
-	for (size_t i = bld_context_find_missing(c, &missing_indexes, &missing_bytes); i-- > 0;) {
+	for (size_t i = bld_context_find_missing(c, &missing_file_indexes, &missing_bytes);
+	     i-- > 0;) {
 		sw_autofree char *data = NULL;
 		size_t n;
 
-		SW_ASSERT(sw_read_file(paths[missing_indexes[i]], MAX_FILE_BYTES, &data, &n,
+		SW_ASSERT(sw_read_file(paths[missing_file_indexes[i]], MAX_FILE_BYTES, &data, &n,
 				       NULL) == 0);
-		SW_ASSERT(bld_context_store_chunk(c, missing_indexes[i], data, n, true, NULL) == 0);
+		SW_ASSERT(bld_context_store_chunk(c, missing_file_indexes[i], data, n, true,
+						  NULL) == 0);
 	}
 	return c;
 }

@@ -70,13 +70,13 @@ static size_t prune(int64_t cutoff_ms, uint64_t keep_bytes, uint64_t *ret_freed_
 {
 	struct sw_error err = {0};
 	uint64_t ignored = 0;
-	size_t n = 0;
+	size_t n_removed = 0;
 
-	assert_int_equal(bld_caches_prune(cache_root, cutoff_ms, keep_bytes, &n,
+	assert_int_equal(bld_caches_prune(cache_root, cutoff_ms, keep_bytes, &n_removed,
 					  ret_freed_bytes != NULL ? ret_freed_bytes : &ignored,
 					  &err),
 			 0);
-	return n;
+	return n_removed;
 }
 
 /* Counts the cache folders, including those that are being removed. */
@@ -110,13 +110,13 @@ static void an_id_always_gets_the_same_folder(void **state)
 static void old_caches_are_removed(void **state)
 {
 	sw_autofree char *old = make_cache("old", 1000), *recent = make_cache("young", 10);
-	uint64_t bytes = 0;
+	uint64_t freed_bytes = 0;
 
 	(void)state;
-	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, &bytes), 1);
+	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, &freed_bytes), 1);
 	assert_false(sw_path_exists(old));
 	assert_true(sw_path_exists(recent));
-	assert_in_range(bytes, 64 << 10, 200 << 10);
+	assert_in_range(freed_bytes, 64 << 10, 200 << 10);
 	assert_int_equal(count_cache_folders(), 1);
 }
 
@@ -245,8 +245,8 @@ static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **
 static void pruning_continues_after_errors_and_reports_the_first_error(void **state)
 {
 	struct sw_error err = {0};
-	uint64_t bytes = 0;
-	size_t n = 0;
+	uint64_t freed_bytes = 0;
+	size_t n_removed = 0;
 
 	(void)state;
 	free(make_cache("a", 1000));
@@ -257,10 +257,10 @@ static void pruning_continues_after_errors_and_reports_the_first_error(void **st
 		assert_int_equal(mkdir(dir, 0755), 0);
 		set_last_use(dir, sw_wall_ms() / 1000 - i);
 	}
-	assert_true(bld_caches_prune(cache_root, INT64_MAX, 0, &n, &bytes, &err) < 0);
+	assert_true(bld_caches_prune(cache_root, INT64_MAX, 0, &n_removed, &freed_bytes, &err) < 0);
 	assert_int_equal(err.sys_errno, ENAMETOOLONG);
 	assert_non_null(strstr(err.msg, "/10000"));
-	assert_int_equal(n, 1);
+	assert_int_equal(n_removed, 1);
 }
 
 static void a_cache_in_use_is_not_removed(void **state)
@@ -355,12 +355,14 @@ static void pruning_finishes_an_interrupted_removal(void **state)
 static void a_missing_cache_root_is_not_an_error(void **state)
 {
 	struct sw_error err = {0};
-	uint64_t bytes = 0;
-	size_t n = 0;
+	uint64_t freed_bytes = 0;
+	size_t n_removed = 0;
 
 	(void)state;
-	assert_int_equal(bld_caches_prune("/nonexistent/cache", INT64_MAX, 0, &n, &bytes, &err), 0);
-	assert_int_equal(n, 0);
+	assert_int_equal(bld_caches_prune("/nonexistent/cache", INT64_MAX, 0, &n_removed,
+					  &freed_bytes, &err),
+			 0);
+	assert_int_equal(n_removed, 0);
 }
 
 int main(void)

@@ -133,7 +133,7 @@ static void oversized_and_unreadable_folders_are_refused(void **state)
 	assert_int_not_equal(load_certs("loop", &certs), 0);
 }
 
-/* Returns a self-signed certificate, as PEM, whose subject is `name`. The caller frees it. */
+/* Returns a self-signed PEM certificate whose subject is `name`. The caller frees it. */
 static char *new_cert(const char *name, EVP_PKEY *key)
 {
 	X509 *cert = X509_new();

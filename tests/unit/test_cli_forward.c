@@ -52,10 +52,10 @@ int cli_find_task_and_connect(struct cli *cli, const char *task_ref, Pb__TaskLoc
 	return 0;
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
-	assert_int_equal(deadline_ms, 0);
+	assert_int_equal(timeout_ms, 0);
 	agent_call = (struct rpc_stream){.ops = ops, .arg = arg, .is_full = true};
 	return &agent_call;
 }
@@ -70,7 +70,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 }
 
 void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
-		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
 		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
 		    void *arg)
 {

@@ -93,7 +93,10 @@ static int prepare_and_check(struct sw_error *err)
 	return rc;
 }
 
-/* The original cluster must be down. swarmctl probes up to CLUSTER_MANAGERS_MAX managers. */
+/*
+ * The original cluster must be down. To check this, swarmctl tries to connect to the first
+ * CLUSTER_MANAGERS_MAX managers that the backup lists.
+ */
 static void a_restore_is_refused_if_any_manager_is_running(void **state)
 {
 	struct sockaddr_in listen_addr = {.sin_family = AF_INET,

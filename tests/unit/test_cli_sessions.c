@@ -146,15 +146,15 @@ static void exec_forwards_every_keystroke_and_the_size_of_the_terminal(void **st
 }
 
 /*
- * `exec` makes the terminal non-blocking in order to poll for input. This also affects writes, so
- * `exec` must wait and retry when the terminal's output buffer is full.
+ * `exec` makes the terminal non-blocking in order to poll for input. Writes become non-blocking
+ * too, so `exec` must wait and retry when the terminal's output buffer is full.
  */
 static void exec_waits_for_a_slow_terminal(void **state)
 {
 	enum { OUTPUT_BYTES = 200000 };
 	sw_autofree char *answer =
 		sw_asprintf("answer Exec out: \"%0*d\" ended: true\n", OUTPUT_BYTES, 0);
-	size_t n = 0;
+	size_t n_bytes_read = 0;
 
 	(void)state;
 	start_command("swarmctl exec -it 1task1 sh", answer);
@@ -165,8 +165,8 @@ static void exec_waits_for_a_slow_terminal(void **state)
 	assert_int_equal(
 		ioctl(terminal_fd, TIOCSWINSZ, &(struct winsize){.ws_row = 5, .ws_col = 9}), 0);
 	for (char c; read(terminal_fd, &c, 1) == 1 && c == '0';)
-		n++;
-	assert_int_equal(n, OUTPUT_BYTES);
+		n_bytes_read++;
+	assert_int_equal(n_bytes_read, OUTPUT_BYTES);
 	assert_int_equal(wait_for_exit(), 0);
 }
 

@@ -122,7 +122,7 @@ static char *read_all(int fd)
 
 static int real_stderr_fd; /* saved while a command's standard error is redirected */
 static char *current_command;
-static int terminal_fd = -1; /* the descriptor to connect to a terminal, or -1 for none */
+static int terminal_stream = -1; /* which of fds 0 to 2 gets a terminal, or -1 for none */
 static bool disk_full;
 
 /* Replaces `fd` with a terminal, and returns the master side, for reading the output. */
@@ -165,9 +165,9 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 	lseek(stream_fds[0], 0, SEEK_SET);
 	for (int i = 0; i < 3; i++)
 		dup2(stream_fds[i], i);
-	if (terminal_fd >= 0) {
-		close(stream_fds[terminal_fd]);
-		stream_fds[terminal_fd] = attach_terminal(terminal_fd);
+	if (terminal_stream >= 0) {
+		close(stream_fds[terminal_stream]);
+		stream_fds[terminal_stream] = attach_terminal(terminal_stream);
 	}
 	if (disk_full) {
 		sw_autoclose int dev_full = open("/dev/full", O_WRONLY | O_CLOEXEC);
@@ -328,12 +328,13 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 	for (manager->failing_call_number = 1; manager->failing_call_number <= n_calls;
 	     manager->failing_call_number++) {
 		struct result r = run_command(words, setup_lines, input);
-		sw_autofree char *name = sw_asprintf("%s: %s", c->name, manager->failed_method);
+		sw_autofree char *failed_call =
+			sw_asprintf("%s: %s", c->name, manager->failed_method);
 		bool reported = r.status != 0 && strstr(r.err, INJECTED_FAILURE_MESSAGE) != NULL;
 
 		if (manager->n_calls >= manager->failing_call_number &&
-		    reported == sw_strv_has((char **)optional_calls, name)) {
-			printf("a failure of \"%s\" was %s (exit status %d)\n%s", name,
+		    reported == sw_strv_has((char **)optional_calls, failed_call)) {
+			printf("a failure of \"%s\" was %s (exit status %d)\n%s", failed_call,
 			       reported ? "reported although the call is optional" : "not reported",
 			       r.status, r.err);
 			n_misreported_failures++;
@@ -393,7 +394,7 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 	if (!script.no_reruns && show_requests)
 		check_options(words, setup_lines, input, &r);
 	restore_variable();
-	terminal_fd = -1;
+	terminal_stream = -1;
 	disk_full = false;
 	result_fini(&r);
 	sw_strv_free(words);
@@ -473,7 +474,7 @@ static void handle_line(struct transcript *t, const char *line)
 	else if ((rest = sw_skip_prefix(line, "env ")) != NULL)
 		set_variable(rest);
 	else if ((rest = sw_skip_prefix(line, "terminal ")) != NULL)
-		terminal_fd = *rest - '0';
+		terminal_stream = *rest - '0';
 	else if ((rest = sw_skip_prefix(line, "sh ")) != NULL)
 		run_shell(t, rest);
 	else if (sw_streq(line, "disk-full"))
@@ -573,9 +574,9 @@ static int listen_at(const char *address, unsigned port)
 
 static int setup(void **state)
 {
-	static const char *const unset_variables[] = {"SWARM_CONTEXT", "SWARM_RUN_DIR",
-						      "XDG_CONFIG_HOME", "DOCKER_CONFIG",
-						      "SOURCE_DATE_EPOCH"};
+	static const char *const variables_to_unset[] = {"SWARM_CONTEXT", "SWARM_RUN_DIR",
+							 "XDG_CONFIG_HOME", "DOCKER_CONFIG",
+							 "SOURCE_DATE_EPOCH"};
 
 	(void)state;
 	signal(SIGPIPE, SIG_IGN);
@@ -583,8 +584,8 @@ static int setup(void **state)
 	umask(022);
 	if (mkdtemp(temp_dir) == NULL)
 		return -1;
-	for (size_t i = 0; i < SW_COUNT(unset_variables); i++)
-		unsetenv(unset_variables[i]);
+	for (size_t i = 0; i < SW_COUNT(variables_to_unset); i++)
+		unsetenv(variables_to_unset[i]);
 	setenv("SWARM_RUN_DIR", temp_dir, 1);
 	setenv("LC_ALL", "C", 1); /* keeps tar's messages in English */
 	setenv("SWARM_MONITOR", "0s", 1);

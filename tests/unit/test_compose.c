@@ -1,10 +1,11 @@
 // links: compose
 // with: lib/docker_api.c
 /*
- * Loads the stack files in SW_CASES_DIR (see cases.h), and compares our results with those
- * of Docker's CLI. The results are the output of `stack config` and the objects that a deployment
- * would create. The table `deviations` lists the cases that differ on purpose, and says why. The
- * test fails if one of those cases no longer differs.
+ * Loads the stack files in SW_CASES_DIR (see cases.h), and compares two things with Docker's CLI:
+ * what `stack config` prints, and which objects a deployment would create.
+ *
+ * The table `deviations` lists the cases that differ on purpose, and says why. The test fails if
+ * one of those cases no longer differs.
  *
  * The check_* functions return NULL on success. On failure they return a description, which the
  * caller frees.
@@ -246,17 +247,17 @@ static char *check_reloaded_config(const struct compose_options *options, const 
 	const char *const file_names[] = {"printed.yml"};
 	struct case_input in = *(const struct case_input *)options->arg;
 	json_t *texts = in.texts ? json_copy((json_t *)in.texts) : json_object(), *actual;
-	struct compose_options o = *options;
+	struct compose_options reload_options = *options;
 	struct compose_result result;
 	char *failure;
 
 	json_object_set_new(texts, file_names[0], json_string(text));
 	in.texts = texts;
-	o.files = file_names;
-	o.n_files = 1;
-	o.n_profiles = o.n_env_files = 0;
-	o.arg = &in;
-	if (compose_load(&o, &result) != 0) {
+	reload_options.files = file_names;
+	reload_options.n_files = 1;
+	reload_options.n_profiles = reload_options.n_env_files = 0;
+	reload_options.arg = &in;
+	if (compose_load(&reload_options, &result) != 0) {
 		failure = sw_asprintf("the output of stack config was refused: %.300s",
 				      result.diagnostics);
 	} else {
@@ -276,13 +277,13 @@ static char *check_reloaded_config(const struct compose_options *options, const 
  */
 static char *check_printed_config(const struct compose_options *options, const json_t *expected)
 {
-	struct compose_options o = *options;
+	struct compose_options print_options = *options;
 	struct compose_result result;
 	char *failure = NULL;
 
-	o.skip_stack_spec = true;
-	o.config_format = COMPOSE_YAML;
-	if (compose_load(&o, &result) != 0)
+	print_options.skip_stack_spec = true;
+	print_options.config_format = COMPOSE_YAML;
+	if (compose_load(&print_options, &result) != 0)
 		failure = sw_asprintf("stack config failed: %.300s", result.diagnostics);
 	else if (strstr(result.config, "\nversion:") == NULL || strchr(result.config, '$') == NULL)
 		failure = check_reloaded_config(options, result.config, expected);
@@ -566,11 +567,11 @@ static void sort_list(json_t *list)
 			json_t *a = json_array_get(list, k - 1), *b = json_array_get(list, k);
 			char *a_text = json_dumps(a, JSON_ENCODE_ANY | JSON_SORT_KEYS);
 			char *b_text = json_dumps(b, JSON_ENCODE_ANY | JSON_SORT_KEYS);
-			bool swap = strcmp(a_text, b_text) > 0;
+			bool is_out_of_order = strcmp(a_text, b_text) > 0;
 
 			free(a_text);
 			free(b_text);
-			if (!swap)
+			if (!is_out_of_order)
 				break;
 			json_incref(a);
 			json_array_set(list, k - 1, b);

@@ -52,7 +52,7 @@ static bool check_result(int rc)
 	return sandbox_check(rc, &last_error);
 }
 
-/* Runs the loop until `flag` is set, then clears it. */
+/* Runs the loop until `flag` is set, then clears the flag. */
 static void run_until(bool *flag)
 {
 	while (!*flag)
@@ -233,7 +233,7 @@ static void do_kill(char *args)
 
 /*
  * Waits until the container's exit is reported, or until rt_describe_current_op returns a different
- * description. The description changes when leftover processes delay the report.
+ * description. The description changes when leftover processes cause the exit to be reported late.
  */
 static void do_wait(char *args)
 {

@@ -42,10 +42,7 @@ static void a_changed_secret_updates_only_services_that_use_it(void **state)
 	assert_true(find_service(w, "shop_db")->revision_id == db_revision_id);
 	assert_true(find_secret(w, "shop_key")->id != secret_id);
 	assert_true(secret_data_equals(find_secret(w, "shop_key"), "k2"));
-	/*
-	 * The deployment created only one new revision, so a rollback would restore the original
-	 * revision.
-	 */
+	/* A rollback would restore the revision from the first deployment. */
 	assert_true(find_service(w, "shop_web")->prev_revision_id == web_revision_id);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
 			 PB__UPDATE_STATE__UPDATE_RUNNING);

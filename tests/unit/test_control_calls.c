@@ -178,7 +178,7 @@ static void edit_object(const char *text)
 
 struct proposal {
 	uint8_t *entry;
-	size_t size;
+	size_t entry_size;
 	void (*cb)(void *arg, int rc, const struct sw_error *err);
 	void *arg;
 	struct sw_error err;
@@ -200,7 +200,8 @@ static void proposal_on_timer(uv_timer_t *t)
 	if (fixture.deposed)
 		sw_fail(&p->err, SW_ENOTLEADER, "deposed");
 	else
-		store_apply(fixture.store, ++fixture.applied_index, p->entry, p->size, &p->err);
+		store_apply(fixture.store, ++fixture.applied_index, p->entry, p->entry_size,
+			    &p->err);
 	free(p->entry);
 	p->cb(p->arg, p->err.code, &p->err);
 	uv_close((uv_handle_t *)t, proposal_on_closed);
@@ -214,7 +215,7 @@ static void fake_propose(void *arg, const struct store_tx *tx,
 	(void)arg;
 	record_changes(tx);
 	*p = (struct proposal){.cb = cb, .arg = cb_arg};
-	p->size = store_tx_pack(tx, &p->entry);
+	p->entry_size = store_tx_pack(tx, &p->entry);
 	uv_timer_init(&fixture.loop, &p->timer);
 	p->timer.data = p;
 	uv_timer_start(&p->timer, proposal_on_timer, 0, 0);
@@ -631,9 +632,9 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	else
 		assert_non_null(ordered_map_remove(&mirror->ids, ordered_map_id_key(e->id)));
 	/*
-	 * Watch begins by sending a snapshot of the existing events. While it does so, add and
-	 * remove events at both ends of the ID range. The low IDs have already been sent, and the
-	 * high IDs have not.
+	 * Watch begins by sending a snapshot of the existing events. In the middle of the snapshot,
+	 * the test adds and removes events at both ends of the ID range. The low IDs have already
+	 * been sent, and the high IDs have not.
 	 */
 	if (mirror->n_received++ == 0) {
 		create_events(1, 1, 2);
@@ -861,7 +862,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void list_on_page(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void list_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)s;
 	*(size_t *)arg += ((const Pb__ListReply *)m)->n_objects;
@@ -869,7 +870,7 @@ static void list_on_page(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 static void a_list_that_spans_many_pages_contains_each_object_once(void **state)
 {
-	static const struct rpc_stream_ops ops = {.on_message = list_on_page,
+	static const struct rpc_stream_ops ops = {.on_message = list_on_message,
 						  .on_end = call_on_end};
 	sw_automsg Pb__ListRequest *request =
 		msg_text_read(&pb__list_request__descriptor, "kind: KIND_EVENT");

@@ -146,7 +146,7 @@ static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 	assert_int_equal(f.append_result.last_index, 3);
 }
 
-/* S1: the sender would take a rejected_index of 0 to mean success. */
+/* S1: the former leader would take a rejected_index of 0 to mean success. */
 static void a_rejection_sent_to_a_former_leader_never_has_index_zero(void **state)
 {
 	struct consensus_frame f;
@@ -255,8 +255,8 @@ static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state
 }
 
 /*
- * S5: the newest configuration determines whether we are the sole voter. It may be in the log or in
- * the snapshot.
+ * S5: the newest configuration determines whether we are the sole voter. That configuration may be
+ * in the log or in the snapshot.
  */
 static void a_sole_voter_starts_in_a_new_term(void **state)
 {
@@ -389,7 +389,8 @@ static void advance_with_two_followers(uint64_t ms)
 }
 
 /*
- * S7: if removing one dead voter required an answer from the other, neither could ever be removed.
+ * S7: two voters are dead. If removing one of them required an answer from the other, neither could
+ * ever be removed.
  */
 static void two_dead_voters_can_be_removed_one_after_the_other(void **state)
 {

@@ -445,18 +445,18 @@ static void a_list_of_seconds_gives_several_ticks_in_one_minute(void **state)
 
 static void offsets_agree_with_the_c_library(void **state)
 {
-	static const char *const names[] = {"Etc/GMT+3",           "Asia/Kolkata",
-					    "America/St_Johns",    "Europe/Berlin",
-					    "Australia/Lord_Howe", "Pacific/Chatham"};
+	static const char *const zone_names[] = {"Etc/GMT+3",           "Asia/Kolkata",
+						 "America/St_Johns",    "Europe/Berlin",
+						 "Australia/Lord_Howe", "Pacific/Chatham"};
 	static const int years[] = {1800, 2005, 2048};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(names); i++) {
-		struct sw_zone *zone = load_zone(names[i]);
+	for (size_t i = 0; i < SW_COUNT(zone_names); i++) {
+		struct sw_zone *zone = load_zone(zone_names[i]);
 
 		if (zone == NULL)
 			skip();
-		setenv("TZ", names[i], 1);
+		setenv("TZ", zone_names[i], 1);
 		tzset();
 		for (size_t y = 0; y < SW_COUNT(years); y++) {
 			time_t start = sw_days_from_date(years[y], 3, 1) * 86400;
@@ -464,7 +464,7 @@ static void offsets_agree_with_the_c_library(void **state)
 
 			for (time_t t = start; t < start + 260 * 86400; t += 3600)
 				if (sw_zone_offset(zone, t) != localtime_r(&t, &tm)->tm_gmtoff)
-					fail_msg("%s: wrong offset at %lld", names[i],
+					fail_msg("%s: wrong offset at %lld", zone_names[i],
 						 (long long)t);
 		}
 		sw_zone_free(zone);

@@ -119,8 +119,8 @@ static uint64_t create_database(struct world *w)
 }
 
 /*
- * Checks that n2 is recorded as the location of the data. To do so, it tries two constraints. Only
- * the one that excludes n2 should cause a warning.
+ * Checks that n2 is recorded as the location of the data. Two constraints are tried, and only the
+ * one that excludes n2 should cause a warning.
  */
 static void expect_data_on_n2(struct world *w, uint64_t service_id)
 {

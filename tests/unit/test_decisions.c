@@ -686,7 +686,7 @@ static void do_attach(char *args)
 	assigner_attach(fixture.assigner, parse_id(&args), 0);
 }
 
-/* Applies `edit` to `m` to remove the uninteresting fields, then appends `m` to `out`. */
+/* Appends `m` to `out`, after applying `edit`, which removes the uninteresting fields. */
 static void format_message(const char *name, void *m, const char *edit, struct sw_buf *out)
 {
 	msg_text_edit(m, edit);
@@ -861,7 +861,7 @@ static const struct transcript_command commands[] = {
 	{"check-network", do_check_network}, /* SPEC: checks the subnet */
 	/* SERVICE…: checks that no two of them request the same port or address */
 	{"check-together", do_check_conflicts},
-	/* SERVICE: checks that the node that holds its data satisfies its constraints */
+	/* SERVICE: checks that the service's constraints allow the node where its data is stored */
 	{"check-data", do_check_stranded_data},
 	{"check-events", do_check_event_names}, /* NAME…: checks that each is an event name */
 };

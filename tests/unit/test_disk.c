@@ -96,10 +96,11 @@ static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_
 static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 {
 	/*
-	 * These are never freed. They are static so that the leak sanitizer does not report them.
+	 * The loop and the monitor are never freed. They are static so that the leak sanitizer does
+	 * not report them.
 	 */
 	static uv_loop_t loop;
-	static const struct disk_monitor *disk;
+	static const struct disk_monitor *monitor;
 	char dir[] = "/tmp/test_disk.XXXXXX";
 	struct disk_monitor_env env = {
 		.loop = &loop, .state_dir = dir, .hostname = "n1", .on_change = disk_on_changed};
@@ -110,7 +111,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	uv_loop_init(&loop);
 	assert_int_equal(vol_store_open(dir, &env.volumes, &err), 0);
 	fake_disk.free_bytes = 40 * MB;
-	disk = disk_monitor_new(&env);
+	monitor = disk_monitor_new(&env);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 32 * MB), 0);
 	fake_disk.unreadable = true;
 	assert_int_equal(set_free_space_and_count_changes(&loop, 0), 0);
@@ -119,11 +120,11 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	while (fake_disk.n_changes == 0) /* the callback runs after a disk usage scan */
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(fake_disk.reported_full);
-	assert_string_equal(disk_full_message(disk), "the disk of node n1 is full");
+	assert_string_equal(disk_full_message(monitor), "the disk of node n1 is full");
 	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB - 1), 1);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB), 2);
 	assert_false(fake_disk.reported_full);
-	assert_null(disk_full_message(disk));
+	assert_null(disk_full_message(monitor));
 	vol_store_close(env.volumes);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
@@ -146,7 +147,7 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 			 *sparse_file = sw_asprintf("%s/file", sparse_dir);
 	struct disk_monitor_env env = {
 		.loop = &loop, .state_dir = dir, .hostname = "n1", .on_change = disk_on_changed};
-	const struct disk_monitor *disk;
+	const struct disk_monitor *monitor;
 
 	(void)state;
 	uv_loop_init(&loop);
@@ -161,7 +162,7 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	fake_disk.total_bytes = 320 * MB;
 	fake_disk.free_bytes = 10 * MB;
 	fake_disk.n_changes = 0;
-	disk = disk_monitor_new(&env);
+	monitor = disk_monitor_new(&env);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 10 * MB), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *folder = sw_asprintf("%s/%s", dir, rows[i][0]),
@@ -173,7 +174,7 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 		fake_disk.n_changes = 0;
 		while (set_free_space_and_count_changes(&loop, 9 * MB) == 0)
 			continue;
-		assert_non_null(strstr(disk_full_message(disk), rows[i][1]));
+		assert_non_null(strstr(disk_full_message(monitor), rows[i][1]));
 		assert_int_equal(set_free_space_and_count_changes(&loop, 19 * MB), 1);
 		assert_int_equal(set_free_space_and_count_changes(&loop, 20 * MB), 2);
 		unlink(file);

@@ -51,7 +51,7 @@ struct fixture {
 	char credentials_letter;         /* first letter of the latest registry credentials */
 	unsigned n_credentials_received; /* counts the messages with credentials */
 	unsigned n_reports;              /* reports that the leader received */
-	size_t max_report_bytes;         /* packed size of the largest report */
+	size_t largest_report_bytes;     /* packed size of the largest report */
 	unsigned n_statuses_received;    /* statuses in the reports */
 	bool fail_next_report;           /* makes the next report with statuses fail */
 	bool current_report_fails;       /* makes the in-flight report fail */
@@ -89,7 +89,7 @@ static void fake_send_reports(void *arg, const Pb__StatusBatch *batch,
 	struct fixture *f = arg;
 	size_t n = protobuf_c_message_get_packed_size(&batch->base);
 
-	f->max_report_bytes = n > f->max_report_bytes ? n : f->max_report_bytes;
+	f->largest_report_bytes = n > f->largest_report_bytes ? n : f->largest_report_bytes;
 	if (batch->n_nodes > 0 && batch->nodes[0]->n_statuses > 0) {
 		f->n_statuses_received += (unsigned)batch->nodes[0]->n_statuses;
 		f->status_text_length = strlen(batch->nodes[0]->statuses[0]->message);
@@ -414,11 +414,11 @@ static void a_report_to_the_leader_fits_in_one_message(void **state)
 	}
 	while (f->n_statuses_received < 5 * N_STATUSES + 1)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	assert_in_range(f->max_report_bytes, 500000, 1100000);
+	assert_in_range(f->largest_report_bytes, 500000, 1100000);
 }
 
-/* The manager must repeat a failed report, because the agent does not resend its statuses. */
-static void failed_reports_are_repeated(void **state)
+/* The manager must retry a failed report, because the agent does not resend its statuses. */
+static void failed_reports_are_retried(void **state)
 {
 	struct fixture *f = *state;
 
@@ -656,7 +656,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(assignments_of_any_size_arrive, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_report_to_the_leader_fits_in_one_message, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(failed_reports_are_repeated, setup, teardown),
+		cmocka_unit_test_setup_teardown(failed_reports_are_retried, setup, teardown),
 		cmocka_unit_test_setup_teardown(statuses_for_tasks_of_other_nodes_are_ignored,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(long_node_descriptions_are_refused, setup,

@@ -30,7 +30,7 @@
 
 enum { MAX_TEXT_BYTES = 1 << 20, STILL_OPEN = 1 };
 
-/* Replaces the real stream. It records what the dispatcher sends to one agent. */
+/* A fake stream that records what the dispatcher sends to one agent. */
 struct rpc_stream {
 	struct rpc_peer peer;
 	const struct rpc_stream_ops *ops;
@@ -389,8 +389,8 @@ static void every_large_message_is_split_into_parts_in_the_same_way(void **state
 }
 
 /*
- * Calls put_object, then checks that agent1 receives `expected`. NULL means that nothing may be
- * sent.
+ * Calls put_object, then checks that agent1 receives `expected`. If `expected` is NULL, agent1 must
+ * receive nothing.
  */
 static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *expected)
 {

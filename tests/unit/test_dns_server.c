@@ -59,7 +59,7 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 		int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
 		assert_true(fd >= 0);
-		sandboxes[i] = dns_sandbox_open(server, i + 1, fd, NULL, true);
+		sandboxes[i] = dns_sandbox_open(server, i + 1, fd, NULL, /* may_forward */ true);
 	}
 	for (size_t i = 0; i < SW_COUNT(sandboxes); i++)
 		dns_sandbox_close(sandboxes[i]);
@@ -146,7 +146,7 @@ static void a_query_is_deferred_until_the_rules_are_applied_or_it_times_out(void
 		server = dns_server_new(&loop, &refcount, upstreams, get_single_view, NULL);
 		assert_int_equal(
 			bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
-		sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
+		sandbox = dns_sandbox_open(server, 1, server_fd, NULL, /* may_forward */ true);
 		client_fd = send_query(server_fd);
 		uv_run(&loop, UV_RUN_ONCE);
 		assert_int_equal(receive_response_code(client_fd), -1);
@@ -184,7 +184,7 @@ static void a_sandbox_can_have_at_most_512_deferred_queries(void **state)
 	server = dns_server_new(&loop, &refcount, (char *[]){"192.0.2.1", NULL}, get_single_view,
 				NULL);
 	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
-	sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
+	sandbox = dns_sandbox_open(server, 1, server_fd, NULL, /* may_forward */ true);
 	for (int i = 0; i <= 512; i++) {
 		sw_autoclose int fd = send_query(server_fd);
 

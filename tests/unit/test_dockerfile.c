@@ -53,10 +53,10 @@ static const char *get_env_var(void *ctx, const char *name)
 
 	json_array_foreach ((json_t *)ctx, i, entry) {
 		const char *s = json_string_value(entry);
-		size_t n = strlen(name);
+		size_t name_len = strlen(name);
 
-		if (strncmp(s, name, n) == 0 && s[n] == '=')
-			found = s + n + 1;
+		if (strncmp(s, name, name_len) == 0 && s[name_len] == '=')
+			found = s + name_len + 1;
 	}
 	return found;
 }
@@ -101,14 +101,14 @@ static void run_word_cases(const char *file, bool split_words)
 static void variables_in_words_are_expanded(void **state)
 {
 	(void)state;
-	run_word_cases("shell-envvar.json", false);
-	run_word_cases("shell-modifiers.json", false);
+	run_word_cases("shell-envvar.json", /* split_words */ false);
+	run_word_cases("shell-modifiers.json", /* split_words */ false);
 }
 
 static void words_are_split(void **state)
 {
 	(void)state;
-	run_word_cases("shell-words.json", true);
+	run_word_cases("shell-words.json", /* split_words */ true);
 }
 
 /* Returns `ctx` as the value of every variable. */
@@ -368,10 +368,10 @@ static void set_string_field(json_t *object, const char *key, const char *value)
 static void set_copy_fields(json_t *object, const struct bld_instr *instr)
 {
 	char **args = instr->node->args;
-	size_t n = sw_strv_len(args);
+	size_t n_args = sw_strv_len(args);
 	json_t *heredocs = json_array(), *sources = json_array();
 
-	for (size_t k = 0; k + 1 < n; k++) {
+	for (size_t k = 0; k + 1 < n_args; k++) {
 		int heredoc = bld_heredoc_index(instr->node, k);
 
 		if (heredoc < 0)
@@ -382,7 +382,7 @@ static void set_copy_fields(json_t *object, const struct bld_instr *instr)
 							instr->node->heredocs[heredoc].text, "path",
 							instr->node->heredocs[heredoc].name));
 	}
-	set_string_field(object, "dest", args[n - 1]);
+	set_string_field(object, "dest", args[n_args - 1]);
 	set_string_field(object, "from",
 			 sw_is_empty(instr->flag_values[BLD_FLAG_FROM])
 				 ? NULL
@@ -478,14 +478,14 @@ static json_t *instr_to_json(const struct bld_instr *instr)
 {
 	json_t *object = json_pack("{s:s}", "name", instr->node->name);
 	char **args = instr->node->args;
-	size_t n = sw_strv_len(args);
+	size_t n_args = sw_strv_len(args);
 	sw_autofree char *trigger = NULL;
 
 	switch (instr->kind) {
 	case BLD_CMD:
 	case BLD_ENTRYPOINT:
 	case BLD_RUN:
-		json_object_set_new(object, "cmd", strings_to_json(args, 0, n));
+		json_object_set_new(object, "cmd", strings_to_json(args, 0, n_args));
 		json_object_set_new(object, "shell_form", json_boolean(!instr->node->is_json));
 		if (instr->kind == BLD_RUN)
 			set_run_fields(object, instr);
@@ -500,14 +500,14 @@ static json_t *instr_to_json(const struct bld_instr *instr)
 				    pairs_to_json(args));
 		break;
 	case BLD_EXPOSE:
-		qsort(args, n, sizeof *args, compare_strings);
-		json_object_set_new(object, "ports", strings_to_json(args, 0, n));
+		qsort(args, n_args, sizeof *args, compare_strings);
+		json_object_set_new(object, "ports", strings_to_json(args, 0, n_args));
 		break;
 	case BLD_VOLUME:
-		json_object_set_new(object, "volumes", strings_to_json(args, 0, n));
+		json_object_set_new(object, "volumes", strings_to_json(args, 0, n_args));
 		break;
 	case BLD_SHELL:
-		json_object_set_new(object, "shell", strings_to_json(args, 0, n));
+		json_object_set_new(object, "shell", strings_to_json(args, 0, n_args));
 		break;
 	case BLD_ARG:
 		json_object_set_new(object, "args", build_args_to_json(args));

@@ -179,7 +179,7 @@ static void excess_events_in_a_transaction_are_summarized(void **state)
 	assert_true(has_summary);
 }
 
-/* The log is cut back to EVENTS_TO_KEEP events only once it exceeds that by more than 200. */
+/* The log is not trimmed until it holds more than EVENTS_TO_KEEP + 200 events. */
 static void events_are_trimmed_in_batches(void **state)
 {
 	struct fixture *f = *state;

@@ -237,9 +237,9 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	create_network.spec = &net_spec;
 	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &create_network, &reply), 0);
 	/*
-	 * The network is edited three times. The second edit retires the network: it marks the
-	 * network for removal once nothing uses it. Only that edit is exclusive, because it
-	 * releases the network's name. The other two neither claim nor release anything.
+	 * The network is edited three times. The second edit retires it, so that it will be removed
+	 * once it is unused. Only that edit is exclusive, because retiring a network releases its
+	 * name. The other two edits neither claim nor release anything.
 	 */
 	for (int step = 0; step < 3; step++) {
 		Pb__Network *network;

@@ -188,8 +188,8 @@ static void our_rules_are_removed_completely(void **state)
 		changes_for("-P FORWARD DROP\n-N swarm-abc\n" OUR_JUMP OUR_RULES, &config);
 	assert_string_equal(text,
 			    "*filter\n:swarm-abc - [0:0]\n-D FORWARD 1\n-X swarm-abc\nCOMMIT\n");
-	sw_autofree char *nothing_to_remove = changes_for("-P FORWARD DROP\n", &config);
-	assert_true(sw_is_empty(nothing_to_remove));
+	sw_autofree char *empty_changes = changes_for("-P FORWARD DROP\n", &config);
+	assert_true(sw_is_empty(empty_changes));
 }
 
 static void only_rules_that_differ_are_changed(void **state)

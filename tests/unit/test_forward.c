@@ -8,8 +8,8 @@
  * holds. expect_calls_ended(w, n, code, text) waits until n client calls have ended, and checks the
  * status of the last one. call_and_expect makes a call and checks its status in the same way.
  *
- * The follower answers the UNARY method itself. Once a UNARY call has ended, a test knows that all
- * earlier calls have reached the follower.
+ * Tests use the UNARY method as a barrier. The follower answers it without forwarding, so once a
+ * UNARY call has ended, all earlier calls have reached the follower.
  */
 #include "tests/unit/rpc_frozen_time.h"
 

@@ -152,7 +152,7 @@ static void writes_are_synced_reads_are_limited_and_locks_are_exclusive(void **s
 {
 	sw_autofree char *path_a = sw_asprintf("%s/a", test_dir),
 			 *path_b = sw_asprintf("%s/b", test_dir), *text = NULL;
-	sw_autoclose int first_lock = -1, second_lock = -1;
+	sw_autoclose int first_lock_fd = -1, second_lock_fd = -1;
 
 	(void)state;
 	*sync_log = 0;
@@ -161,9 +161,9 @@ static void writes_are_synced_reads_are_limited_and_locks_are_exclusive(void **s
 	assert_string_equal(sync_log, "fdd");
 	assert_int_equal(sw_read_file(path_b, 3, &text, NULL, NULL), SW_ETOOBIG);
 	assert_int_equal(sw_read_file(path_b, 4, &text, NULL, NULL), 0);
-	assert_int_equal(sw_lock_file(path_a, &first_lock, NULL), 0);
-	assert_int_equal(sw_lock_file(path_a, &second_lock, NULL), SW_EEXIST);
-	assert_int_equal(sw_lock_file("none/lock", &second_lock, NULL), SW_ENOTFOUND);
+	assert_int_equal(sw_lock_file(path_a, &first_lock_fd, NULL), 0);
+	assert_int_equal(sw_lock_file(path_a, &second_lock_fd, NULL), SW_EEXIST);
+	assert_int_equal(sw_lock_file("none/lock", &second_lock_fd, NULL), SW_ENOTFOUND);
 }
 
 static void removal_does_not_enter_a_tmpfs(void **state)

@@ -54,8 +54,8 @@ static void failures_do_not_count_until_one_interval_has_passed(void **state)
 }
 
 /*
- * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, it takes
- * the start period plus one interval for each retry.
+ * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, that time
+ * is the start period plus one interval for each retry.
  */
 static uint64_t ms_until_unhealthy(const struct rt_health_config *config, uint64_t start_ms)
 {
@@ -192,7 +192,7 @@ static void a_health_check_runs_directly_or_through_a_shell(void **state)
 {
 	char *cmd[] = {(char *)"CMD", (char *)"a b", (char *)"c"};
 	char *shell_cmd[] = {(char *)"CMD-SHELL", (char *)"a b"};
-	char *none[] = {(char *)"NONE"};
+	char *none_cmd[] = {(char *)"NONE"};
 	char *image_test[] = {(char *)"CMD", (char *)"image", NULL};
 	char *shell[] = {(char *)"/bin/bash", (char *)"-ec", NULL};
 	struct img_config image = {0};
@@ -209,7 +209,7 @@ static void a_health_check_runs_directly_or_through_a_shell(void **state)
 	assert_merged_command(&spec, &image, "[/bin/bash][-ec][a b]");
 	image.health_test = image_test;
 	assert_merged_command(NULL, &image, "[image]");
-	spec.test = none, spec.n_test = 1;
+	spec.test = none_cmd, spec.n_test = 1;
 	assert_merged_command(&spec, &image, "");
 }
 

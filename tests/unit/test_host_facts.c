@@ -72,8 +72,8 @@ uint32_t net_underlay_mtu(const struct host_networking *net)
 }
 
 /*
- * Instead of a real struct host_networking, the tests pass a string. This fake returns it as the
- * key.
+ * Instead of a real struct host_networking, the tests pass a string. This function returns that
+ * string as the public key.
  */
 const char *net_wireguard_public_key(const struct host_networking *net, const char **ret_error)
 {
@@ -346,7 +346,7 @@ static void a_host_with_both_cgroup_versions_is_described_as_hybrid(void **state
 	assert_string_equal(description->cgroup, "hybrid");
 }
 
-static void the_default_route_supplies_the_address_if_the_old_one_is_gone(void **state)
+static void a_lost_address_is_replaced_with_that_of_the_default_route(void **state)
 {
 	struct sw_error err;
 	char ip[64];
@@ -553,7 +553,7 @@ int main(void)
 		cmocka_unit_test(a_node_description_lists_each_routed_subnet_once),
 		cmocka_unit_test(a_node_description_has_at_most_256_routes),
 		cmocka_unit_test(a_host_with_both_cgroup_versions_is_described_as_hybrid),
-		cmocka_unit_test(the_default_route_supplies_the_address_if_the_old_one_is_gone),
+		cmocka_unit_test(a_lost_address_is_replaced_with_that_of_the_default_route),
 		cmocka_unit_test(the_egress_subnet_is_kept_while_it_is_free),
 		cmocka_unit_test(invalid_options_are_refused),
 		cmocka_unit_test(an_agent_applies_its_options_and_notifies_systemd_when_ready),

@@ -1,7 +1,7 @@
 // links: http
 /*
  * Tests the HTTP server with clients that use real sockets. In tests that freeze the clock,
- * advancing it by 0 ms just lets the server handle pending events.
+ * advancing the clock by 0 ms just lets the server handle pending events.
  */
 #include "base/buf.h"
 #include "base/listen.h"
@@ -98,9 +98,9 @@ static void request_on_end(struct http_request *r, void *arg)
  *   /stream   echoes the body as it arrives; with ?paused, starts paused
  *   /flood    sends a large body filled with zeros
  *
- * For any other path, the server echoes the second "q" parameter. If there is none, it echoes the
- * header named X or, failing that, the path itself. With ?header=VALUE, the response also gets an X
- * header with that value.
+ * For any other path, the server echoes the value of the second query parameter named "q". If there
+ * is none, it echoes the header named X or, failing that, the path itself. With ?header=VALUE, the
+ * response also gets an X header with that value.
  */
 static void server_on_request(struct http_request *r, void *arg)
 {
@@ -368,14 +368,14 @@ static void a_slow_reader_throttles_the_handler(void **state)
 		uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	assert_in_range(fixture.n_zeros_written, 1, LARGE_BODY_BYTES / 2);
 	read_response(fd);
-	/* The body is all zeros, so strlen gives the size of the headers. */
+	/* The body is all zero bytes, so strlen gives the size of the headers. */
 	assert_int_equal(fixture.received.len - strlen(fixture.received.data), LARGE_BODY_BYTES);
 	stop_server();
 }
 
 static void a_paused_handler_throttles_the_client(void **state)
 {
-	size_t sent = 0;
+	size_t n_bytes_sent = 0;
 	int fd;
 
 	(void)state;
@@ -391,14 +391,14 @@ static void a_paused_handler_throttles_the_client(void **state)
 	for (size_t i = 0; i < LARGE_BODY_BYTES / sizeof zeros; i++) {
 		ssize_t n = send(fd, zeros, sizeof zeros, MSG_DONTWAIT);
 
-		sent += n > 0 ? (size_t)n : 0;
+		n_bytes_sent += n > 0 ? (size_t)n : 0;
 		uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	}
-	assert_in_range(sent, 1, LARGE_BODY_BYTES / 2);
+	assert_in_range(n_bytes_sent, 1, LARGE_BODY_BYTES / 2);
 	shutdown(fd, SHUT_WR);
 	http_pause(fixture.last_request, false);
 	read_response(fd);
-	assert_int_equal(fixture.received.len - strlen(fixture.received.data), sent);
+	assert_int_equal(fixture.received.len - strlen(fixture.received.data), n_bytes_sent);
 	stop_server();
 }
 

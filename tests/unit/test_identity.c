@@ -125,7 +125,7 @@ static void a_certificate_must_name_a_node_and_a_cluster(void **state)
 static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";
-	/* The interface to advertise, its IP address, and the address to listen on. */
+	/* Each value ends in a newline, as it would after the files were edited by hand. */
 	const struct identity hand_edited = {
 		.advertise = "eth0\n", .address = "10.0.0.1\n", .listen = ":99\n"};
 	struct identity identity = {0};
@@ -183,7 +183,10 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 		assert_int_equal(sw_rename(saved_path, path, &err), 0);
 		assert_int_equal(chown(dir, (uid_t)-1, dir_gid), 0);
 		assert_int_equal(identity_load(dir, &identity, &err), 0);
-		/* The new certificate is used only if the new key has been written. */
+		/*
+		 * The new identity is loaded only if the failure was at cert.pem, after the new key
+		 * was written.
+		 */
 		assert_string_equal(identity.cert, certs[sw_streq(files[i], "cert.pem")]);
 		identity_fini(&identity);
 	}

@@ -1,8 +1,8 @@
 // links: front
 /*
  * Tests .dockerignore files, globs and path cleaning. The first three tests read their cases from
- * JSON files in SW_CASES_DIR, which is outside the repository. They are skipped if those
- * files are missing.
+ * JSON files in SW_CASES_DIR, which is outside the repository. Each of these tests is skipped if
+ * its file is missing.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -94,13 +94,14 @@ static void patterns_match_the_expected_paths(void **state)
  */
 static bool is_included_in_build_context(const struct bld_ignore *ignore, const char *path)
 {
-	sw_autofree char *copy = sw_strdup(path);
+	sw_autofree char *parent = sw_strdup(path);
 
-	for (char *s = strchr(copy, '/'); s != NULL; s = strchr(s + 1, '/')) {
-		*s = 0;
-		if (bld_ignore_is_excluded(ignore, copy) && !bld_ignore_may_reinclude(ignore, copy))
+	for (char *slash = strchr(parent, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+		*slash = 0;
+		if (bld_ignore_is_excluded(ignore, parent) &&
+		    !bld_ignore_may_reinclude(ignore, parent))
 			return false;
-		*s = '/';
+		*slash = '/';
 	}
 	return !bld_ignore_is_excluded(ignore, path) || sw_streq(path, "Dockerfile") ||
 	       sw_streq(path, ".dockerignore");
@@ -235,12 +236,12 @@ static void an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded(vo
 
 static void joining_with_an_absolute_path_returns_that_path(void **state)
 {
-	sw_autofree char *relative = bld_path_join("/a", "b"),
-			 *absolute = bld_path_join("/a", "/b");
+	sw_autofree char *joined_with_relative = bld_path_join("/a", "b"),
+			 *joined_with_absolute = bld_path_join("/a", "/b");
 
 	(void)state;
-	assert_string_equal(relative, "/a/b");
-	assert_string_equal(absolute, "/b");
+	assert_string_equal(joined_with_relative, "/a/b");
+	assert_string_equal(joined_with_absolute, "/b");
 }
 
 static void paths_are_cleaned(void **state)

@@ -86,18 +86,18 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 					    .digest = sw_strdup("")};
 	}
 	for (size_t k = n_images; k-- > 0;) {
-		const Pb__ImageChange *c = images[k];
+		const Pb__ImageChange *stored = images[k];
 		struct img_image *image;
 
-		if (c == NULL)
+		if (stored == NULL)
 			continue;
 		(*ret)[(*ret_n)++] = image = sw_new(struct img_image);
-		*image = (struct img_image){.id = sw_strdup(c->image_id),
-					    .digest = sw_strdup(c->digest),
-					    .size = c->size,
-					    .built_or_loaded = c->local};
-		for (size_t n = 0; n < c->n_names; n++)
-			image->names = sw_strv_add(image->names, c->names[n]);
+		*image = (struct img_image){.id = sw_strdup(stored->image_id),
+					    .digest = sw_strdup(stored->digest),
+					    .size = stored->size,
+					    .built_or_loaded = stored->local};
+		for (size_t i = 0; i < stored->n_names; i++)
+			image->names = sw_strv_add(image->names, stored->names[i]);
 	}
 	return 0;
 }
@@ -195,8 +195,8 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 		memcpy(large + sizeof large - 3, "end", 3);
 		return sink(ctx, large, sizeof large, err);
 	}
-	for (unsigned n = 0; rc == 0 && sw_streq(diff_id, "endless"); n++) {
-		SW_ASSERT(n < 100); /* the sink must block or fail before this many writes */
+	for (unsigned n_writes = 0; rc == 0 && sw_streq(diff_id, "endless"); n_writes++) {
+		SW_ASSERT(n_writes < 100); /* the sink must block or fail before this many writes */
 		rc = sink(ctx, "x", 1, err);
 	}
 	for (; rc == 0 && *diff_id != 0; diff_id += 2)

@@ -480,15 +480,15 @@ static void run_line(struct transcript *t, const char *line)
 	}
 	if ((rest = sw_skip_prefix(line, "steps ")) != NULL) {
 		sw_autofree char *text = expand_line(rest);
-		unsigned n = 0;
+		unsigned n_cached = 0;
 
 		build(text);
 		assert_null(strstr(sw_buf_str(&fixture.result), "\n! "));
 		for (const char *match = sw_buf_str(&fixture.result);
 		     (match = strstr(match, "(cached)")) != NULL; match++)
-			n++;
+			n_cached++;
 		sw_buf_reset(&fixture.result);
-		sw_buf_addf(&fixture.result, "%u cached", n);
+		sw_buf_addf(&fixture.result, "%u cached", n_cached);
 	} else if ((rest = sw_skip_prefix(line, "image ")) != NULL) {
 		show_image(rest);
 	} else {

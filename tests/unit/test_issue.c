@@ -70,7 +70,7 @@ static char **fake_get_manager_addresses(void *arg)
 	return NULL;
 }
 
-static int fixture_setup(void **state)
+static int setup_with_ca(void **state)
 {
 	struct ca_env env = {.get_manager_addresses = fake_get_manager_addresses};
 	struct ca_bootstrap bootstrap = {
@@ -102,7 +102,7 @@ static int fixture_setup(void **state)
 	return 0;
 }
 
-static int fixture_teardown(void **state)
+static int teardown_with_ca(void **state)
 {
 	sw_deferred_close(&authority.deferred_call);
 	teardown(state);
@@ -472,34 +472,34 @@ static void an_operator_whose_name_is_a_node_id_gets_no_node_certificate(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_token_decides_the_role, fixture_setup,
-						fixture_teardown),
+		cmocka_unit_test_setup_teardown(the_token_decides_the_role, setup_with_ca,
+						teardown_with_ca),
 		cmocka_unit_test_setup_teardown(a_node_too_old_for_the_cluster_level_cannot_join,
-						fixture_setup, fixture_teardown),
+						setup_with_ca, teardown_with_ca),
 		cmocka_unit_test_setup_teardown(
 			a_token_is_refused_if_it_is_wrong_empty_or_from_another_cluster,
-			fixture_setup, fixture_teardown),
+			setup_with_ca, teardown_with_ca),
 		cmocka_unit_test_setup_teardown(
-			a_renewed_certificate_has_the_stored_role_of_the_node, fixture_setup,
-			fixture_teardown),
-		cmocka_unit_test_setup_teardown(an_expired_certificate_is_renewed, fixture_setup,
-						fixture_teardown),
+			a_renewed_certificate_has_the_stored_role_of_the_node, setup_with_ca,
+			teardown_with_ca),
+		cmocka_unit_test_setup_teardown(an_expired_certificate_is_renewed, setup_with_ca,
+						teardown_with_ca),
 		cmocka_unit_test_setup_teardown(the_most_recently_issued_certificate_can_be_renewed,
-						fixture_setup, fixture_teardown),
+						setup_with_ca, teardown_with_ca),
 		cmocka_unit_test_setup_teardown(
-			an_expired_certificate_that_names_no_node_is_refused, fixture_setup,
-			fixture_teardown),
+			an_expired_certificate_that_names_no_node_is_refused, setup_with_ca,
+			teardown_with_ca),
 		cmocka_unit_test_setup_teardown(
-			expired_certificates_that_a_thief_might_hold_are_refused, fixture_setup,
-			fixture_teardown),
+			expired_certificates_that_a_thief_might_hold_are_refused, setup_with_ca,
+			teardown_with_ca),
 		cmocka_unit_test_setup_teardown(a_node_that_was_offline_is_recognized_by_its_key,
-						fixture_setup, fixture_teardown),
+						setup_with_ca, teardown_with_ca),
 		cmocka_unit_test_setup_teardown(
-			a_node_gets_a_valid_certificate_after_the_clock_jumps, fixture_setup,
-			fixture_teardown),
+			a_node_gets_a_valid_certificate_after_the_clock_jumps, setup_with_ca,
+			teardown_with_ca),
 		cmocka_unit_test_setup_teardown(
-			an_operator_whose_name_is_a_node_id_gets_no_node_certificate, fixture_setup,
-			fixture_teardown),
+			an_operator_whose_name_is_a_node_id_gets_no_node_certificate, setup_with_ca,
+			teardown_with_ca),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -75,8 +75,8 @@ static const struct {
 };
 
 /*
- * These are the two values to deploy for each key that can't use the default values from
- * value_by_type. "null" leaves the key out.
+ * Some keys can't use the default values from value_by_type. This table gives the two values to
+ * deploy for each such key. "null" leaves the key out.
  */
 static const struct {
 	const char *path, *first, *second;
@@ -508,7 +508,7 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 		assert_int_equal(load_stack_file(text, &results[i]), 0);
 		revisions[i].task = results[i].spec->services[0]->task;
 	}
-	/* Skip keys that do not change the task's spec, because only the managers use them. */
+	/* A key that does not change the task's spec is used only by the managers, so skip it. */
 	if (!msg_equal(&revisions[0].base, &revisions[1].base)) {
 		sw_autostrv char **first_bundle = bundle_describe(&revisions[0]),
 				 **second_bundle = bundle_describe(&revisions[1]);
@@ -559,7 +559,7 @@ static void every_type_has_a_description_for_use_in_error_messages(void **state)
 	assert_string_equal(schema_describe_type(TYPE_OBJECT_LIST), "a list");
 }
 
-/* `*arg` is a key's name. It is set to NULL if `k` has that name and the schema refuses `k`. */
+/* `arg` points to a name. Sets that name to NULL if `k` is a refused key with the same name. */
 static void clear_name_if_key_is_refused(void *arg, const char *path, const struct schema_key *k)
 {
 	const char **name = arg;

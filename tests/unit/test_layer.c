@@ -363,7 +363,7 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 	struct img_pack_result packed;
 	struct img_store *store;
 	struct sw_error err;
-	size_t n = 0;
+	size_t n = 0; /* counts exported bytes at first, and pruned steps at the end */
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
@@ -458,7 +458,8 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 	assert_int_equal(img_store_remove(store, "whole:1", &err), 0);
 	assert_false(img_store_has_layer(store, image_layer.diff_id));
 	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
-	assert_int_equal(img_store_prune(store, false, &n_removed, &freed_bytes, &err), 0);
+	assert_int_equal(img_store_prune(store, /* all */ false, &n_removed, &freed_bytes, &err),
+			 0);
 	assert_int_equal(n_removed, 1);
 	assert_false(img_store_has_layer(store, nameless_image_layer.diff_id));
 	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
@@ -468,7 +469,7 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 	assert_false(img_store_has_layer(store, build_layer.diff_id));
 	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
 	/* A full prune also removes the layer left by the interrupted pull. */
-	assert_int_equal(img_store_prune(store, true, &n_removed, &freed_bytes, &err), 0);
+	assert_int_equal(img_store_prune(store, /* all */ true, &n_removed, &freed_bytes, &err), 0);
 	assert_false(img_store_has_layer(store, partial_pull_layer.diff_id));
 	img_store_close(store);
 }
@@ -514,7 +515,7 @@ static void layers_and_images_in_use_are_not_removed(void **state)
 	img_store_hold_layer(store, held_layer.diff_id);
 	assert_int_equal(img_store_get_and_pin(store, "run:1", &image, &err), 0);
 
-	assert_int_equal(img_store_prune(store, true, &n_removed, &freed_bytes, &err), 0);
+	assert_int_equal(img_store_prune(store, /* all */ true, &n_removed, &freed_bytes, &err), 0);
 	assert_true(img_store_has_layer(store, held_layer.diff_id));
 	assert_true(img_store_has_layer(store, container_layer.diff_id));
 	assert_int_equal(img_store_remove(store, "run:1", &err), SW_EPRECOND);
@@ -524,7 +525,7 @@ static void layers_and_images_in_use_are_not_removed(void **state)
 	img_store_release_layer(store, held_layer.diff_id);
 	img_store_unpin(store, image->id);
 	img_image_free(image);
-	assert_int_equal(img_store_prune(store, true, &n_removed, &freed_bytes, &err), 0);
+	assert_int_equal(img_store_prune(store, /* all */ true, &n_removed, &freed_bytes, &err), 0);
 	assert_false(img_store_has_layer(store, held_layer.diff_id));
 	assert_false(img_store_has_layer(store, container_layer.diff_id));
 	img_store_close(store);

@@ -2,7 +2,7 @@
 /*
  * Tests levels, which are the version numbers of a cluster's stored state. A cluster runs at the
  * highest level that all of its nodes support. A `struct level_requirement` gives the lowest level
- * at which a field may be stored. If its `field` is NULL, the level applies to the whole message.
+ * at which a field may be stored. A requirement that names no field applies to the whole message.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -173,11 +173,11 @@ static void print_sandbox(const struct net_sandbox_spec *s)
 			    s->ports[i].published, s->ports[i].target, s->ports[i].protocol);
 }
 
-void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *s,
+void net_sandbox_create(struct host_networking *net, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
-	(void)n;
+	(void)net;
 	host.containers[s->task_id].on_join_done = done;
 	assert_ptr_equal(s->networks, ((struct task *)arg)->assignment->task->networks);
 	host.containers[s->task_id].has_sandbox = true;
@@ -185,20 +185,20 @@ void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec
 	print_sandbox(s);
 }
 
-const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *s)
+const char *net_sandbox_adopt(struct host_networking *net, const struct net_sandbox_spec *s)
 {
-	(void)n;
+	(void)net;
 	print_result(&host.containers[s->task_id], "keep");
 	print_sandbox(s);
 	return host.containers[s->task_id].has_sandbox ? "/ns" : NULL;
 }
 
-bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *net, uint64_t task_id, bool accepting,
 			       void (*applied)(void *arg), void *arg)
 {
 	struct rt_container *c = &host.containers[task_id];
 
-	(void)n;
+	(void)net;
 	if (host.has_published_port)
 		print_result(c, accepting ? "serving" : "not-serving");
 	c->on_routing_updated = applied;
@@ -206,9 +206,9 @@ bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool
 	return host.has_published_port;
 }
 
-void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 {
-	(void)n;
+	(void)net;
 	print_result(&host.containers[task_id], "leave");
 	host.containers[task_id].has_sandbox = false;
 }
@@ -217,15 +217,15 @@ void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
  * print_result derives the ID that it prints from a position in `host.containers`. To print a
  * network's ID, the next two functions use that ID as an index into the array.
  */
-void net_apply_view(struct host_networking *n, const Pb__NetworkView *v)
+void net_apply_view(struct host_networking *net, const Pb__NetworkView *v)
 {
-	(void)n;
+	(void)net;
 	print_result(&host.containers[v->network_id], "view");
 }
 
-void net_forget_network(struct host_networking *n, uint64_t network_id)
+void net_forget_network(struct host_networking *net, uint64_t network_id)
 {
-	(void)n;
+	(void)net;
 	print_result(&host.containers[network_id], "forget");
 }
 
@@ -432,13 +432,13 @@ unsigned rt_accept_queue_length(pid_t pid)
 
 static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 {
-	sw_automsg ProtobufCMessage *other_fields = msg_clone(&s->base);
+	sw_automsg ProtobufCMessage *status_details = msg_clone(&s->base);
 	sw_autofree char *state_text = sw_asprintf("=%s", task_state_info(s->state)->name);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	(void)arg;
-	msg_text_edit(other_fields, "-task_id -state -time_ms -pid");
-	msg_text_append(other_fields, &b);
+	msg_text_edit(status_details, "-task_id -state -time_ms -pid");
+	msg_text_append(status_details, &b);
 	print_result(&host.containers[s->task_id], state_text);
 	if (b.len > 0)
 		sw_buf_addf(&line_results, "(%s)", b.data);

@@ -2,7 +2,7 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 // wraps: vol_list vol_remove
 /*
- * Tests the agent's local RPC methods, which it serves on its Unix socket. This file covers the
+ * Tests the local RPC methods, which the agent serves on its Unix socket. This file covers the
  * methods that depend on other parts of the node, and simulates those parts. The test cases are the
  * transcripts in data/local: text files of commands and their expected output (see lib/script.h).
  */

@@ -31,18 +31,18 @@ static void write_lines(const char *path, int from, int to)
 
 	assert_non_null(f);
 	for (int n = from; n < to; n++) {
-		int s = n / LINES_PER_SECOND;
+		int seconds = n / LINES_PER_SECOND;
 
-		fprintf(f, "2026-12-17T10:%02d:%02d.%09dZ stdout F line %d\n", s / 60, s % 60,
-			n % LINES_PER_SECOND * 1000000, n);
+		fprintf(f, "2026-12-17T10:%02d:%02d.%09dZ stdout F line %d\n", seconds / 60,
+			seconds % 60, n % LINES_PER_SECOND * 1000000, n);
 	}
 	fclose(f);
 }
 
-/* Converts `s` seconds after the start of the log to Unix time in nanoseconds. */
-static int64_t log_time_ns(int s)
+/* Converts a time in seconds since the start of the log to Unix time in nanoseconds. */
+static int64_t log_time_ns(int seconds)
 {
-	return (1797501600ll + s) * 1000000000; /* 2026-12-17T10:00:00Z */
+	return (1797501600ll + seconds) * 1000000000; /* 2026-12-17T10:00:00Z */
 }
 
 /* Returns the number of bytes that this process has read. */

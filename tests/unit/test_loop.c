@@ -15,10 +15,10 @@
 enum { MAX_TIMER_CALLS = 100 };
 
 struct fixture {
-	struct sw_refcount refcount; /* waits for the two handles below to close */
+	struct sw_refcount refcount; /* counts the open handles: `timer` and `deferred_call` */
 	struct sw_timer timer;
 	struct sw_deferred deferred_call; /* runs at the end of a loop iteration */
-	unsigned n_calls;                 /* how often the callbacks have run */
+	unsigned n_calls;                 /* how many times the callbacks have run */
 	unsigned n_calls_before_deferred; /* `n_calls` when the deferred callback ran */
 };
 

@@ -84,7 +84,7 @@ static int fake_manager_main(const char *state_dir)
 	increment_counter(state_dir, "starts");
 	if (access(broken_path, F_OK) == 0)
 		return 1;
-	alarm(TIMEOUT_MS / 1000); /* in case the test ends without its teardown */
+	alarm(TIMEOUT_MS / 1000); /* kills this process if the test's teardown never runs */
 	for (;;)
 		if (sigwait(&sighup_set, &sig) == 0)
 			increment_counter(state_dir, "reloads");
@@ -92,7 +92,7 @@ static int fake_manager_main(const char *state_dir)
 
 /* ---- the agent ---- */
 
-/* The next three functions replace those in libc. This variable selects the one that fails. */
+/* The three functions below replace those in libc. `failing_call` selects which one fails. */
 static enum { NONE_FAILS, SETGROUPS, SETRESGID, SETRESUID } failing_call;
 
 int setgroups(size_t n, const gid_t *groups)

@@ -337,20 +337,20 @@ static void the_number_of_layers_is_limited(void **state)
 }
 
 /*
- * Repeated keys are refused because two parsers could read them differently, and would then see
+ * Duplicate keys are refused because two parsers could read them differently, and would then see
  * different images for the same digest.
  */
 static void a_document_is_one_object_of_limited_size_with_unique_keys(void **state)
 {
 	sw_autofree char *valid_text = make_document(DESCRIPTOR, "'size':1");
-	sw_autofree char *with_repeated_key = sw_asprintf("{\"size\":2,%s", valid_text + 1),
+	sw_autofree char *with_duplicate_key = sw_asprintf("{\"size\":2,%s", valid_text + 1),
 			 *wrapped_in_list = sw_asprintf("[%s]", valid_text),
 			 *padded = sw_asprintf("%*s", IMG_DOC_MAX_BYTES + 1, valid_text);
 	struct img_descriptor d = {0};
 
 	(void)state;
 	assert_int_equal(
-		img_descriptor_parse(with_repeated_key, strlen(with_repeated_key), &d, NULL),
+		img_descriptor_parse(with_duplicate_key, strlen(with_duplicate_key), &d, NULL),
 		SW_EINVAL);
 	assert_int_equal(img_descriptor_parse(wrapped_in_list, strlen(wrapped_in_list), &d, NULL),
 			 SW_EINVAL);

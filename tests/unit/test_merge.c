@@ -179,18 +179,18 @@ static const struct {
 };
 
 /*
- * Merges the two files. Returns 1 if the result differs from `merged`, and 0 otherwise.
+ * Merges the two files. Returns 1 if the result differs from `expected`, and 0 otherwise.
  * `version_line` is prepended to each file.
  */
 static unsigned merge_and_compare(const char *name, const char *version_line, const char *base,
-				  const char *override, const char *merged)
+				  const char *override, const char *expected)
 {
 	sw_autofree char *base_text = sw_asprintf("%s%s", version_line, base);
 	sw_autofree char *override_text = sw_asprintf("%s%s", version_line, override);
-	sw_autofree char *merged_text = sw_asprintf("%s%s", version_line, merged);
-	const char *inputs[] = {base_text, override_text}, *expected[] = {merged_text};
+	sw_autofree char *expected_text = sw_asprintf("%s%s", version_line, expected);
+	const char *inputs[] = {base_text, override_text}, *expected_files[] = {expected_text};
 	sw_autofree char *actual_json = load_merged(inputs, 2),
-			 *expected_json = load_merged(expected, 1);
+			 *expected_json = load_merged(expected_files, 1);
 
 	assert_true(*expected_json == '{'); /* JSON, not an error message */
 	if (sw_streq(actual_json, expected_json))

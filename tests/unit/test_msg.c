@@ -157,15 +157,15 @@ static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_automsg ProtobufCMessage *merged = NULL;
-		ProtobufCMessage *m[4];
+		ProtobufCMessage *messages[4];
 
 		for (int k = 0; k < 4; k++)
-			m[k] = msg_text_read(&pb__service_spec__descriptor, cases[i][k]);
-		merged = msg_merge(m[0], m[1], m[2]);
-		if (!msg_equal(merged, m[3]))
+			messages[k] = msg_text_read(&pb__service_spec__descriptor, cases[i][k]);
+		merged = msg_merge(messages[0], messages[1], messages[2]);
+		if (!msg_equal(merged, messages[3]))
 			fail_msg("case %zu: expected %s", i, cases[i][3]);
 		for (int k = 0; k < 4; k++)
-			msg_free(m[k]);
+			msg_free(messages[k]);
 	}
 }
 

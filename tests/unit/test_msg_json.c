@@ -15,7 +15,7 @@ static void *make_filled_message(const ProtobufCMessageDescriptor *d, int byte);
 
 static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
 {
-	const ProtobufCEnumDescriptor *e = f->descriptor;
+	const ProtobufCEnumDescriptor *enum_type = f->descriptor;
 
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE)
 		*(void **)p = make_filled_message(f->descriptor, byte);
@@ -24,7 +24,7 @@ static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
 	else if (f->type == PROTOBUF_C_TYPE_BYTES)
 		*(ProtobufCBinaryData *)p = (ProtobufCBinaryData){2, sw_memdup("\0\xff", 2)};
 	else if (f->type == PROTOBUF_C_TYPE_ENUM)
-		*(int *)p = e->values[e->n_values - 1].value;
+		*(int *)p = enum_type->values[enum_type->n_values - 1].value;
 	else
 		memset(p, byte, msg_field_type_size(f->type));
 }
@@ -73,8 +73,8 @@ static void every_message_of_the_api_survives_a_round_trip(void **state)
 	(void)state;
 	/* Each method has two message types: its request and its reply. */
 	for (unsigned i = 0; i < 2 * pb__control__descriptor.n_methods; i++) {
-		const ProtobufCMethodDescriptor *m = &pb__control__descriptor.methods[i / 2];
-		const ProtobufCMessageDescriptor *d = i % 2 == 0 ? m->input : m->output;
+		const ProtobufCMethodDescriptor *method = &pb__control__descriptor.methods[i / 2];
+		const ProtobufCMessageDescriptor *d = i % 2 == 0 ? method->input : method->output;
 
 		expect_round_trip(msg_new(d));
 		for (int byte = 0; byte <= 0xfe; byte += 0x7f)

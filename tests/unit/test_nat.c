@@ -197,8 +197,8 @@ static void containers_cannot_reach_the_agent_the_tunnels_or_loopback(void **sta
 }
 
 /*
- * dockerd's chains have the standard NAT priorities. If ours had the same priority, whichever chain
- * was created last would run first.
+ * dockerd's chains have the standard NAT priorities. If our chains had the same priorities,
+ * whichever chain was created last would run first.
  */
 static void our_nat_rules_precede_the_docker_rules(void **state)
 {
@@ -262,22 +262,22 @@ static void a_udp_flow_is_stale_if_the_current_rules_would_send_it_elsewhere(voi
 		{"10.0.0.1", "10.0.0.1", 54, false},
 		/* this port is published for TCP only */
 		{"10.0.0.1", "10.0.0.1", 8080, false},
-		/* from containers or the host to external addresses */
+		/* flows from containers or the host to external addresses */
 		{"9.9.9.9", "9.9.9.9", 53, false},
 		{"2001:db8::9", "2001:db8::9", 53, false},
 		{"2001:db8::7f00:1", "2001:db8::7f00:1", 53, false},
-		/* to a task */
+		/* flows to a task */
 		{"10.0.0.1", "172.18.0.5", 53, false},
 		{"fd77::1", "fd6e:86b3:4c05::ac12:5", 53, false},
 		{"10.0.0.1", "172.18.0.6", 53, true},
 		{"fd77::1", "fd6e:86b3:4c05::ac12:6", 53, true},
 		{"10.0.0.1", "172.18.0.5", 54, true},
-		/* to the gate */
+		/* flows to the gate */
 		{"10.0.0.1", "198.18.0.3", 514, false},
 		{"fd77::1", "fd6e:86b3:4c05::c612:3", 514, false},
 		{"10.0.0.1", "198.18.0.3", 515, true},
 		{"10.0.0.1", "198.18.0.4", 514, true},
-		/* translated by another program's rules */
+		/* a flow translated by another program's rules */
 		{"10.0.0.1", "192.168.5.5", 53, false},
 	};
 	const struct nat_host_port port = {
@@ -350,12 +350,14 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	    system("ip link set lo up && ip address add fd77::1 dev lo nodad") != 0)
 		skip();
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct sockaddr_in6 other_addr = {.sin6_family = AF_INET6, .sin6_port = htons(53)};
+		struct sockaddr_in6 occupied_addr = {.sin6_family = AF_INET6,
+						     .sin6_port = htons(53)};
 		sw_autoclose int fd = socket(AF_INET6, SOCK_DGRAM, 0);
 
-		assert_int_equal(inet_pton(AF_INET6, rows[i].address_in_use, &other_addr.sin6_addr),
-				 1);
-		assert_int_equal(bind(fd, (struct sockaddr *)&other_addr, sizeof other_addr), 0);
+		assert_int_equal(
+			inet_pton(AF_INET6, rows[i].address_in_use, &occupied_addr.sin6_addr), 1);
+		assert_int_equal(bind(fd, (struct sockaddr *)&occupied_addr, sizeof occupied_addr),
+				 0);
 		port.binding = make_binding(rows[i].address, rows[i].interface);
 		assert_int_equal(nat_probe_port(&port, rows[i].has_ipv6, &err),
 				 rows[i].expected_rc);
@@ -394,12 +396,13 @@ static void tables_are_listed_for_each_ip_version_in_use(void **state)
 }
 
 /*
- * A connection that the server closed first stays in TIME_WAIT for a minute, but that must not make
- * the port look busy.
+ * If the server closes a connection before the client does, the connection stays in TIME_WAIT for a
+ * minute. That must not make the port look busy.
  */
 static void a_port_is_free_once_its_socket_is_closed(void **state)
 {
-	struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	struct sockaddr_in server_addr = {.sin_family = AF_INET,
+					  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	struct nat_host_port udp, tcp;
 	int fd = bind_free_port(SOCK_DGRAM, &udp), client_fd, accepted_fd;
 	struct sw_error err;
@@ -413,9 +416,10 @@ static void a_port_is_free_once_its_socket_is_closed(void **state)
 	fd = bind_free_port(SOCK_STREAM, &tcp);
 	assert_int_equal(listen(fd, 1), 0);
 	assert_int_equal(nat_probe_port(&tcp, false, &err), SW_EEXIST);
-	to.sin_port = htons(tcp.published);
+	server_addr.sin_port = htons(tcp.published);
 	client_fd = socket(AF_INET, SOCK_STREAM, 0);
-	assert_int_equal(connect(client_fd, (struct sockaddr *)&to, sizeof to), 0);
+	assert_int_equal(connect(client_fd, (struct sockaddr *)&server_addr, sizeof server_addr),
+			 0);
 	accepted_fd = accept(fd, NULL, NULL);
 	close(accepted_fd);
 	assert_int_equal(read(client_fd, &c, 1), 0);

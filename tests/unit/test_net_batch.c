@@ -6,7 +6,7 @@
  * A "sandbox" is a task's network namespace, and the "gate" is the namespace that routes the
  * traffic for published ports. A "view" is what the managers have told this node about a network.
  * The abbreviation "lb" means load balancing. A "generation" is a version number of a set of rules.
- * Many tests set `closing` so that the code does not try to wake the event loop, which does not
+ * Many tests set `net.closing` so that the code does not try to wake the event loop, which does not
  * exist here.
  */
 #include "base/fs.h"
@@ -99,7 +99,7 @@ static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 		enum removal_kind kind;
 		bool waits;
 	} rows[] = {{VNI, REMOVAL_VNI, true},
-		    /* A network left by an earlier agent may have any VNI. */
+		    /* 0 means any VNI, as for a network left by an earlier agent. */
 		    {0, REMOVAL_VNI, true},
 		    {NETWORK_ID, REMOVAL_NETWORK, true},
 		    {VNI + 1, REMOVAL_VNI, false},
@@ -169,29 +169,30 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 					   {.network_id = NETWORK_ID}};
 	struct sandbox sandbox = {
 		.task_id = 1, .state = SANDBOX_READY, .networks = task_networks, .n_networks = 3};
-	struct network awaiting_view = {.view = view_new(NETWORK_ID + 1), .dirty = true};
+	struct network network_awaiting_view = {.view = view_new(NETWORK_ID + 1), .dirty = true};
 	const struct view *views[3];
 	struct fixture f;
 
 	(void)state;
 	fixture_init(&f);
-	ordered_map_set(&f.net.networks, ordered_map_id_key(NETWORK_ID + 1), &awaiting_view);
+	ordered_map_set(&f.net.networks, ordered_map_id_key(NETWORK_ID + 1),
+			&network_awaiting_view);
 	ordered_map_set(&f.net.sandboxes, ordered_map_id_key(1), &sandbox);
 	assert_int_equal(sandbox_get_views(&f.net, 1, views, 3), 1);
 	assert_ptr_equal(views[0], f.view_feed.view);
 	assert_int_equal(sandbox_get_views(&f.net, 2, views, 3), 0);
 	sandbox.n_networks = 1;
 	assert_false(sandbox_can_be_configured(&f.net, &sandbox));
-	assert_false(network_is_blocked_by_removal(&f.net, &awaiting_view));
+	assert_false(network_is_blocked_by_removal(&f.net, &network_awaiting_view));
 	assert_int_equal(gate_get_local_address(&f.net, 1), 0); /* the task has no egress */
 	batch_add_networks(&f.net, f.batch);
 	assert_int_equal(f.batch->n_networks, 1);
-	assert_true(awaiting_view.dirty);
-	awaiting_view.dirty = false;
+	assert_true(network_awaiting_view.dirty);
+	network_awaiting_view.dirty = false;
 	f.network.partly_applied_version = 1;
 	/* The network is still pending, because its sandboxes are not up to date yet. */
 	assert_int_equal(net_count_unapplied_networks(&f.net), 1);
-	view_free(awaiting_view.view);
+	view_free(network_awaiting_view.view);
 	ordered_map_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
@@ -418,7 +419,7 @@ static void feed_service(struct view_fixture *feed)
  * Simulates a batch that updates the sandbox's load-balancing rules and ends with `error_code` (0
  * for success). Returns whether the rules had to be written.
  */
-static bool update_lb_rules(struct fixture *f, struct sandbox *sandbox, int error_code)
+static bool simulate_lb_update(struct fixture *f, struct sandbox *sandbox, int error_code)
 {
 	struct sync_batch *batch = sync_batch_new("/run/x", "x");
 	bool rules_written;
@@ -454,14 +455,14 @@ static void lb_rules_are_rewritten_after_a_failure_or_an_external_change(void **
 	feed_service(&f.view_feed);
 	feed_task(&f.view_feed, 2, REMOTE_ADDR);
 	lb_refresh(f.network.lb, f.view_feed.view, 0);
-	assert_true(update_lb_rules(&f, &sandbox, SW_EIO));
+	assert_true(simulate_lb_update(&f, &sandbox, SW_EIO));
 	assert_true(f.network.sandbox_update_failed);
-	assert_true(update_lb_rules(&f, &sandbox, 0));
-	assert_false(update_lb_rules(&f, &sandbox, 0));
+	assert_true(simulate_lb_update(&f, &sandbox, 0));
+	assert_false(simulate_lb_update(&f, &sandbox, 0));
 	net_lb_handle_external_change(&f.net, &sandbox);
 	assert_true(f.net.dirty);
 	assert_int_equal(sandbox.nft_generation, 0);
-	assert_true(update_lb_rules(&f, &sandbox, 0));
+	assert_true(simulate_lb_update(&f, &sandbox, 0));
 	ordered_map_fini(&f.net.sandboxes);
 	lb_free(f.network.lb);
 	fixture_fini(&f);
@@ -646,7 +647,7 @@ static void the_gate_forwards_to_a_local_task_only_while_its_sandbox_is_ready(vo
 	sandbox_record_result(&f.net, &result);
 	assert_true(gate_service_is_accepting(f.net.gate, 1));
 
-	sandbox->state = SANDBOX_WAITING; /* in this state, it has no namespace to remove */
+	sandbox->state = SANDBOX_WAITING; /* a waiting sandbox has no namespace to remove */
 	net_sandbox_remove(&f.net, 3);
 	assert_false(gate_service_is_accepting(f.net.gate, 1));
 	sandbox_record_result(&f.net, &result); /* a late result is ignored */
@@ -661,7 +662,7 @@ static void increment_counter(void *arg)
 }
 
 /*
- * net_sandbox_set_accepting records that a task accepts connections. Its callback runs once the
+ * net_sandbox_set_accepting records that a task accepts connections. Its callback runs after the
  * gate has been updated.
  */
 static void a_gate_callback_waits_for_the_batch_that_contains_its_change(void **state)

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Tests that the agent periodically compares the kernel's network state with the desired state. It
- * must do so because other programs may change the interfaces and rules that the agent created.
+ * Tests that the agent periodically compares the kernel's network state with the desired state, in
+ * case other programs have changed the interfaces and rules that the agent created.
  */
 #include "base/fs.h"
 #include "base/mem.h"

@@ -353,7 +353,7 @@ static void do_open(char *args)
 {
 	const char *key = transcript_next_word(&args);
 	sw_autostrv char **words = sw_strv_split(args, ' ');
-	const struct net_options o = {
+	const struct net_options options = {
 		.run_dir = "/run",
 		.name_prefix = sw_streq(key, "prefix") ? args : "t",
 		.node_id = 1,
@@ -368,7 +368,7 @@ static void do_open(char *args)
 	};
 	struct sw_error err;
 
-	if (net_open(&fixture.loop, &o, &fixture.net, &err) != 0) {
+	if (net_open(&fixture.loop, &options, &fixture.net, &err) != 0) {
 		PRINT("%s\n", err.msg);
 		return;
 	}
@@ -536,8 +536,8 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 }
 
 /*
- * Implements the commands "create" and "keep". The latter adopts a sandbox from an earlier agent.
- * Both take these arguments:
+ * Implements two commands: "create" makes a new sandbox, and "keep" adopts one from an earlier
+ * agent. Both take these arguments:
  *
  *   ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]...
  */

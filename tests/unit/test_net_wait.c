@@ -65,7 +65,7 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
 	char dir[] = "/tmp/test-net-XXXXXX";
-	struct net_options o = {.name_prefix = "t", .underlay_address = 0x7f000001};
+	struct net_options options = {.name_prefix = "t", .underlay_address = 0x7f000001};
 	struct sw_error err;
 	struct host_networking *net;
 	uv_loop_t loop;
@@ -76,8 +76,8 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 	assert_int_equal(system("ip link set lo up"), 0);
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(uv_loop_init(&loop), 0);
-	o.run_dir = dir;
-	if (net_open(&loop, &o, &net, &err) != 0)
+	options.run_dir = dir;
+	if (net_open(&loop, &options, &net, &err) != 0)
 		fail_msg("%s", err.msg);
 	net_remove_leftovers(net);
 	network.network_id = 77;

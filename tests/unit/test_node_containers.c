@@ -220,7 +220,7 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 {
 	/*
-	 * After each request, the test emits these events. It increments the exit code before each
+	 * After each request, the test emits these events. The exit code is incremented before each
 	 * event, so the N in "done N" is the number of events that preceded the reply.
 	 */
 	static const enum task_event events[] = {TASK_EVENT_DIE, TASK_EVENT_START, TASK_EVENT_FAIL,

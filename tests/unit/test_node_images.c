@@ -50,7 +50,7 @@ static char file_content[300000]; /* the content of "a"; too large for one messa
 
 static struct {
 	uv_loop_t loop;
-	uv_timer_t timeout; /* restarted for each call */
+	uv_timer_t timeout_timer; /* restarted for each call */
 	char tmp_dir[40], socket_address[80];
 	const char *registry_address;
 	struct rpc_server *server;
@@ -115,14 +115,14 @@ static char *mask_varying_values(const char *s)
 			sw_buf_add_str(&b, "TIME");
 			s += strspn(s, "0123456789-:.TZ");
 		} else {
-			size_t n = 1;
+			size_t n_copied = 1;
 
 			for (size_t i = 0; i < SW_COUNT(numeric_fields); i++)
 				if (sw_skip_prefix(s, numeric_fields[i]) != NULL)
-					n = strlen(numeric_fields[i]);
-			sw_buf_add(&b, s, n);
-			s += n;
-			if (n > 1) {
+					n_copied = strlen(numeric_fields[i]);
+			sw_buf_add(&b, s, n_copied);
+			s += n_copied;
+			if (n_copied > 1) {
 				sw_buf_add_str(&b, "…");
 				s += strspn(s, "0123456789");
 			}
@@ -418,7 +418,7 @@ static void run_line(struct transcript *t, const char *line)
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_end = stream_on_end};
 	const struct rpc_channel_options o = {.address = fixture.socket_address};
-	sw_autofree char *name = NULL, *text = expand_placeholders(line), *masked = NULL;
+	sw_autofree char *method_name = NULL, *text = expand_placeholders(line), *masked = NULL;
 	struct rpc_channel *channel;
 	const char *call = sw_skip_prefix(text, "$ ");
 	const struct rpc_method *m;
@@ -438,13 +438,13 @@ static void run_line(struct transcript *t, const char *line)
 		return;
 	}
 	uv_update_time(&fixture.loop);
-	uv_timer_start(&fixture.timeout, call_on_timeout, TIMEOUT_MS, 0);
+	uv_timer_start(&fixture.timeout_timer, call_on_timeout, TIMEOUT_MS, 0);
 	channel = rpc_channel_new(&fixture.loop, &o);
-	name = sw_strndup(call, strcspn(call, " "));
-	m = find_method(name);
+	method_name = sw_strndup(call, strcspn(call, " "));
+	m = find_method(method_name);
 	fixture.call_ended = fixture.component_closed = false;
 	send_request(rpc_call(channel, m, TIMEOUT_MS / 2, &ops, &received_archive), m,
-		     call + strlen(name));
+		     call + strlen(method_name));
 	while (!fixture.call_ended)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, component_on_closed, NULL);
@@ -495,7 +495,7 @@ static int setup(void **state)
 	struct img_puller_options puller_options = {0};
 	struct peers_env peers_env = {.loop = &fixture.loop, .tls = &fixture.tls};
 	struct image_gc_env gc_env = {.loop = &fixture.loop};
-	sw_autofree char *store_dir = NULL, *volumes_dir = NULL, *volume_dir = NULL;
+	sw_autofree char *store_dir = NULL, *volumes_dir = NULL, *volume_data_dir = NULL;
 	static struct join_env join_env;
 	struct sw_error err;
 
@@ -505,7 +505,7 @@ static int setup(void **state)
 		exit(77); /* CTest counts this as skipped */
 	}
 	uv_loop_init(&fixture.loop);
-	uv_timer_init(&fixture.loop, &fixture.timeout);
+	uv_timer_init(&fixture.loop, &fixture.timeout_timer);
 	strcpy(fixture.tmp_dir, "/tmp/test_node_images.XXXXXX");
 	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
@@ -548,8 +548,8 @@ static int setup(void **state)
 	fixture.identity.managers = sw_strv_split("m:1 m:2", ' ');
 	join_env = (struct join_env){.loop = &fixture.loop, .identity = &fixture.identity};
 	assert_int_equal(vol_store_open(volumes_dir, &fixture.local_env.volumes, &err), 0);
-	volume_dir = sw_asprintf("%s/data/_data", volumes_dir);
-	assert_int_equal(sw_mkdir_p(volume_dir, 0755, &err), 0);
+	volume_data_dir = sw_asprintf("%s/data/_data", volumes_dir);
+	assert_int_equal(sw_mkdir_p(volume_data_dir, 0755, &err), 0);
 	fixture.images_env.peers = peers_new(&peers_env);
 	fixture.images_env.gc = image_gc_new(&gc_env);
 	puller_options.registries = fixture.registries;

@@ -23,7 +23,8 @@
 #include <sys/un.h>
 
 static struct identity identity = {.not_after_ms = 9000000};
-static struct host_networking *net = (struct host_networking *)&identity; /* never dereferenced */
+/* This pointer is never dereferenced. */
+static struct host_networking *fake_net = (struct host_networking *)&identity;
 static struct session *session;
 
 static void do_set_identity(char *args)
@@ -37,7 +38,7 @@ static void do_set_identity(char *args)
 static void do_set_leaving(char *args)
 {
 	identity.leaving = sw_streq(args, "on");
-	net = identity.leaving ? NULL : (struct host_networking *)&identity;
+	fake_net = identity.leaving ? NULL : (struct host_networking *)&identity;
 }
 
 /* ---- the session ---- */
@@ -114,9 +115,9 @@ int statvfs(const char *folder, struct statvfs *s)
 	return script_injected_error("statvfs", &(struct sw_error){0}) ?: strcmp(folder, "state");
 }
 
-unsigned net_count_unapplied_networks(const struct host_networking *n)
+unsigned net_count_unapplied_networks(const struct host_networking *net)
 {
-	(void)n;
+	(void)net;
 	return 4;
 }
 
@@ -189,7 +190,7 @@ static void do_start_metrics(char *args)
 					  .run_dir = "run",
 					  .identity = &identity,
 					  .session = session,
-					  .net = &net,
+					  .net = &fake_net,
 					  .stall_detector = &stall_detector});
 }
 
@@ -215,9 +216,9 @@ void rpc_tls_unref(struct rpc_tls *t)
 	(void)t;
 }
 
-const char *net_firewall_error(const struct host_networking *n)
+const char *net_firewall_error(const struct host_networking *net)
 {
-	(void)n;
+	(void)net;
 	return identity.cert != NULL ? "FORWARD drops" : "";
 }
 
@@ -250,7 +251,7 @@ static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m
 {
 	static const struct host_check_env env = {.loop = &script_loop,
 						  .identity = &identity,
-						  .net = &net,
+						  .net = &fake_net,
 						  .advertise_addr = "eth0",
 						  .listen_addr = ":99",
 						  .state_dir = "state",

@@ -110,14 +110,14 @@ const char *rt_container_id(const struct rt_container *c)
 
 void rt_read_usage(pid_t pid, struct rt_usage *ret)
 {
-	uint64_t n = (uint64_t)pid;
+	uint64_t base = (uint64_t)pid;
 
-	*ret = (struct rt_usage){.cpu_ns = n + 1,
-				 .memory_bytes = n + 2,
-				 .memory_limit_bytes = n + 3,
-				 .received_bytes = n + 4,
-				 .sent_bytes = n + 5,
-				 .n_processes = (uint32_t)n + 6,
+	*ret = (struct rt_usage){.cpu_ns = base + 1,
+				 .memory_bytes = base + 2,
+				 .memory_limit_bytes = base + 3,
+				 .received_bytes = base + 4,
+				 .sent_bytes = base + 5,
+				 .n_processes = (uint32_t)base + 6,
 				 .has_own_netns = true};
 }
 

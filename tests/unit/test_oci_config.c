@@ -152,11 +152,11 @@ static void a_container_is_confined_as_in_docker(void **state)
 		    " {\"allow\": true, \"type\": \"c\", \"major\": 136, \"access\": \"rwm\"}]");
 	expect_json(config, "linux.seccomp.defaultAction", "\"SCMP_ACT_ERRNO\"");
 	for (size_t i = 0; i < 3; i++) {
-		static const char *const sets[] = {"process.capabilities.bounding",
-						   "process.capabilities.effective",
-						   "process.capabilities.permitted"};
+		static const char *const cap_set_paths[] = {"process.capabilities.bounding",
+							    "process.capabilities.effective",
+							    "process.capabilities.permitted"};
 
-		expect_json(config, sets[i], docker_caps);
+		expect_json(config, cap_set_paths[i], docker_caps);
 	}
 	assert_null(json_at(config, "process.capabilities.ambient"));
 	/* The container must not inherit the agent's own OOM score adjustment of -900. */
@@ -573,10 +573,10 @@ static void a_block_device_keeps_its_attributes(void **state)
 
 static void setting_a_namespace_mode_to_host_shares_only_that_namespace(void **state)
 {
-	static const char *const names[] = {"\"pid\"", "\"ipc\"", "\"cgroup\""};
+	static const char *const namespace_types[] = {"\"pid\"", "\"ipc\"", "\"cgroup\""};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(names); i++) {
+	for (size_t i = 0; i < SW_COUNT(namespace_types); i++) {
 		struct fixture f;
 		char **modes[] = {&f.container.pid_mode, &f.container.ipc_mode,
 				  &f.container.cgroupns_mode};
@@ -587,8 +587,8 @@ static void setting_a_namespace_mode_to_host_shares_only_that_namespace(void **s
 		*modes[i] = (char *)"host";
 		config = make_config(&f);
 		text = json_dumps(json_at(config, "linux.namespaces"), 0);
-		for (size_t k = 0; k < SW_COUNT(names); k++)
-			assert_int_equal(strstr(text, names[k]) == NULL, k == i);
+		for (size_t k = 0; k < SW_COUNT(namespace_types); k++)
+			assert_int_equal(strstr(text, namespace_types[k]) == NULL, k == i);
 		json_decref(config);
 	}
 }

@@ -117,23 +117,23 @@ static void create_service(struct scenario_run *r, const json_t *service)
 
 static void update_image(struct scenario_run *r, const json_t *action)
 {
-	const json_t *config = json_object_get(action, "update");
-	const char *order = json_string_value(json_object_get(config, "order"));
+	const json_t *update_config = json_object_get(action, "update");
+	const char *order = json_string_value(json_object_get(update_config, "order"));
 	struct store_tx *tx;
 
 	begin_update(r->world, json_string_value(json_object_get(action, "image")),
-		     (uint64_t)json_integer_value(json_object_get(config, "parallelism")),
+		     (uint64_t)json_integer_value(json_object_get(update_config, "parallelism")),
 		     order != NULL && sw_streq(order, "start-first") ? PB__UPDATE_ORDER__START_FIRST
 								     : PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	edit_service(r->world, &tx)->spec->update->delay_ms =
-		(uint64_t)json_integer_value(json_object_get(config, "delay_ms"));
+		(uint64_t)json_integer_value(json_object_get(update_config, "delay_ms"));
 	assert_int_equal(commit(r->world, tx), 0);
 }
 
 /*
- * Adds a revision that differs from the current one only in placement. Such revisions form a
- * "family". `family_id` is the ID of the family's first revision.
+ * Adds a revision that differs from the current one only in placement. The two revisions therefore
+ * belong to the same "family". `family_id` is the ID of the family's first revision.
  */
 static void add_constraint(struct scenario_run *r)
 {
@@ -343,19 +343,19 @@ static void swarmkit_scenarios_have_the_same_outcome(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/sched/orchestrator.json", SW_CASES_DIR);
 	json_t *root = json_load_file(path, 0, NULL), *scenario, *step;
-	size_t i, k;
+	size_t scenario_index, step_index;
 
 	(void)state;
 	if (root == NULL)
 		skip_for_missing_path(path);
 	assert_true(json_array_size(json_object_get(root, "cases")) > 0);
-	json_array_foreach (json_object_get(root, "cases"), i, scenario) {
+	json_array_foreach (json_object_get(root, "cases"), scenario_index, scenario) {
 		struct scenario_run r = {.world = world_new()};
 		const char *name = json_string_value(json_object_get(scenario, "name"));
 
 		print_message("%s%s\n", name, is_deviation(name) ? " (differs on purpose)" : "");
 		create_service(&r, json_object_get(scenario, "service"));
-		json_array_foreach (json_object_get(scenario, "steps"), k, step) {
+		json_array_foreach (json_object_get(scenario, "steps"), step_index, step) {
 			r.step = step;
 			run_action(&r);
 			check_step(&r);

@@ -327,21 +327,21 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 {
 	struct fixture *f = *state;
 	uint64_t old_generation = lb_generation(f->lb), generation_after_drain;
-	struct flow_filter *flows = NULL;
+	struct flow_filter *filters = NULL;
 	size_t n = 0, cap = 0;
 
 	put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, false);
 	generation_after_drain = lb_generation(f->lb);
-	lb_collect_stale_flows(f->lb, old_generation, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, old_generation, &filters, &n, &cap);
 	assert_int_equal(n, 1);
-	assert_false(flows[0].all_protocols);
-	assert_int_equal(flows[0].backend, 0x0a00000a);
+	assert_false(filters[0].all_protocols);
+	assert_int_equal(filters[0].backend, 0x0a00000a);
 	n = 0;
 	remove_task(f, 1);
-	lb_collect_stale_flows(f->lb, generation_after_drain, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, generation_after_drain, &filters, &n, &cap);
 	assert_int_equal(n, 1);
-	assert_true(flows[0].all_protocols);
-	free(flows);
+	assert_true(filters[0].all_protocols);
+	free(filters);
 }
 
 /*
@@ -353,7 +353,7 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 	struct fixture *f = *state;
 	Pb__NodePeer node = PB__NODE_PEER__INIT;
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
-	struct flow_filter *flows = NULL;
+	struct flow_filter *filters = NULL;
 	size_t n = 0, cap = 0;
 	uint64_t old_generation;
 
@@ -370,16 +370,16 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 	node.down = true;
 	feed_peer(&f->view_feed, &node);
 	refresh_lb(f);
-	lb_collect_stale_flows(f->lb, old_generation, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, old_generation, &filters, &n, &cap);
 	assert_int_equal(n, 1);
-	assert_true(flows[0].all_protocols);
-	assert_int_equal(flows[0].backend, 0x0a00000d);
+	assert_true(filters[0].all_protocols);
+	assert_int_equal(filters[0].backend, 0x0a00000d);
 	old_generation = lb_generation(f->lb);
 	node.down = false;
 	feed_peer(&f->view_feed, &node);
 	refresh_lb(f);
 	assert_true(lb_generation(f->lb) > old_generation); /* the node gets connections again */
-	free(flows);
+	free(filters);
 }
 
 /*
@@ -390,7 +390,7 @@ static void stale_flows_are_recorded_once(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t old_generation = lb_generation(f->lb);
-	struct flow_filter *flows = NULL;
+	struct flow_filter *filters = NULL;
 	size_t n = 0, cap = 0;
 
 	for (int i = 0; i < 50; i++) {
@@ -398,13 +398,13 @@ static void stale_flows_are_recorded_once(void **state)
 		remove_task(f, 1);
 		put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, true);
 	}
-	lb_collect_stale_flows(f->lb, old_generation, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, old_generation, &filters, &n, &cap);
 	assert_int_equal(n, 2);
-	assert_true(flows[0].all_protocols != flows[1].all_protocols);
+	assert_true(filters[0].all_protocols != filters[1].all_protocols);
 	n = 0;
-	lb_collect_stale_flows(f->lb, lb_generation(f->lb), &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, lb_generation(f->lb), &filters, &n, &cap);
 	assert_int_equal(n, 0);
-	free(flows);
+	free(filters);
 }
 
 static void backends_are_sorted_by_address(void **state)
@@ -421,7 +421,7 @@ static void a_sandbox_gets_the_whole_table_if_the_history_it_needs_is_gone(void 
 	struct fixture *f = *state;
 	uint64_t old_generation = lb_generation(f->lb);
 	sw_autofree char *rules = NULL, *whole_table = NULL;
-	struct flow_filter *flows = NULL;
+	struct flow_filter *filters = NULL;
 	size_t n = 0, cap = 0;
 
 	remove_task(f, 1);
@@ -432,7 +432,7 @@ static void a_sandbox_gets_the_whole_table_if_the_history_it_needs_is_gone(void 
 	assert_string_equal(rules, whole_table);
 	assert_non_null(strstr(rules, "dnat to 10.0.0.11\n"));
 	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* and no second dnat rule */
-	lb_collect_stale_flows(f->lb, old_generation, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, old_generation, &filters, &n, &cap);
 	assert_int_equal(n, 0);
 }
 
@@ -517,8 +517,8 @@ static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 }
 
 /*
- * One node's small MTU lowers the MTU of all containers, unless that node is down or the result
- * would be below the minimum for IPv6.
+ * A single node with a small MTU lowers the MTU of all containers, unless that node is down or the
+ * lowered MTU would be below the minimum for IPv6.
  */
 static void the_overlay_mtu_ignores_tiny_mtus_and_nodes_that_are_down(void **state)
 {

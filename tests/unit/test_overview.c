@@ -321,7 +321,7 @@ static void the_headline_counts_tasks_or_problems(void **state)
 		if (n == 10)
 			assert_string_equal(fixture.reply->headline, "10 things need attention.");
 	}
-	/* When the list overflows, the problems at its start are kept. */
+	/* When there are too many problems, only the first 24 are kept. */
 	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
 	assert_string_equal(build_reply()->problems[23]->title, "s24 missed a run");
 }

@@ -100,7 +100,7 @@ static void the_words_before_the_command_name_are_counted(void **state)
 {
 	static const struct {
 		const char *line;
-		int count;
+		int n_words_before;
 	} rows[] = {
 		{"--context prod ps", 2}, {"--context=prod ps", 1}, {"--context", 1},
 		{"--help ps", 1},         {"-xcontext ps", 1},      {"-h -- ps", 1},
@@ -111,7 +111,7 @@ static void the_words_before_the_command_name_are_counted(void **state)
 		sw_autostrv char **argv = sw_strv_split(rows[i].line, ' ');
 
 		assert_int_equal(cli_count_args_before_command((int)sw_strv_len(argv), argv),
-				 rows[i].count);
+				 rows[i].n_words_before);
 	}
 }
 
@@ -149,7 +149,7 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 	(void)state;
 	for (const struct command *c = cli_commands; c->name != NULL; c++) {
 		sw_autostrv char **words = sw_strv_split(c->usage, ' ');
-		size_t min = 0, max = 0, bracket_depth = 0;
+		size_t usage_min_args = 0, usage_max_args = 0, bracket_depth = 0;
 
 		for (char **w = words; w != NULL && *w != NULL && !sw_streq(*w, "|"); w++) {
 			bool required = false;
@@ -161,12 +161,12 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 				required = required ||
 					   (bracket_depth == 0 && isalpha((unsigned char)*p));
 			}
-			min += required;
-			max++;
+			usage_min_args += required;
+			usage_max_args++;
 		}
 		if (strstr(c->usage, "...") != NULL)
-			max = c->max_args >= MANY_ARGS ? c->max_args : MANY_ARGS;
-		if (min != c->min_args || max != c->max_args) {
+			usage_max_args = c->max_args >= MANY_ARGS ? c->max_args : MANY_ARGS;
+		if (usage_min_args != c->min_args || usage_max_args != c->max_args) {
 			print_message("\"%s %s\" actually takes %zu to %zu arguments\n", c->name,
 				      c->usage, c->min_args, c->max_args);
 			n_mismatches++;

@@ -31,10 +31,10 @@ const char *cli_option_value(const struct cli *cli, const char *name)
 	return NULL;
 }
 
-int terminal_prompt(const char *prompt, bool secret, char **ret, struct sw_error *err)
+int terminal_prompt(const char *prompt, bool is_secret, char **ret, struct sw_error *err)
 {
 	(void)prompt, (void)err;
-	assert_true(secret);
+	assert_true(is_secret);
 	*ret = sw_strdup(*typed_answers++);
 	return 0;
 }

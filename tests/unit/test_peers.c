@@ -303,12 +303,12 @@ static void import_image(const char *tmp_dir, struct img_store *s)
 {
 	sw_autofree char *dir = sw_asprintf("%s/files", tmp_dir), *path = sw_asprintf("%s/a", dir);
 	sw_autoclose int fd = memfd_create("tar", MFD_CLOEXEC);
-	struct img_pack_result r;
+	struct img_pack_result packed;
 	struct sw_error err;
 
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(sw_write_file_nosync(path, "one", 3, 0644, &err), 0);
-	assert_int_equal(img_pack(dir, 0, NULL, write_to_fd, &fd, &r, &err), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, write_to_fd, &fd, &packed, &err), 0);
 	lseek(fd, 0, SEEK_SET);
 	assert_int_equal(img_import(s, fd, "app:1", &fixture.image_id, &err), 0);
 }

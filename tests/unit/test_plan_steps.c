@@ -316,9 +316,10 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	}
 	plan_object(object, &remaining, &outer, &inner);
 	/*
-	 * A second round is needed because the first does not assign an address to the host's end
-	 * of the veth pair. Every plan repeats the steps that add routes, rules and neighbours, so
-	 * those are not printed again. They are the only steps for which
+	 * The host's end of the veth pair gets its address only in this second round.
+	 *
+	 * Every plan repeats the steps that add routes, rules and neighbours, so those steps are
+	 * not printed again. We recognize them because they are the only steps for which
 	 * plan_invalidates_netns_state returns false.
 	 */
 	for (size_t i = 0; i < remaining.n_steps; i++) {

@@ -22,13 +22,13 @@
  * Starts a shell without waiting for it. The shell's descriptor `i` is a copy of fds[i], or
  * /dev/null if fds[i] is -1.
  */
-static pid_t spawn_script(const char *script, const int *fds, size_t n)
+static pid_t spawn_script(const char *script, const int *fds, size_t n_fds)
 {
 	char *argv[] = {(char *)"sh", (char *)"-c", (char *)script, NULL};
 	struct sw_error err;
 	pid_t pid;
 
-	assert_int_equal(sw_spawn(argv, fds, n, &pid, &err), 0);
+	assert_int_equal(sw_spawn(argv, fds, n_fds, &pid, &err), 0);
 	return pid;
 }
 

@@ -494,7 +494,7 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 	const struct seal_record_id id = {1, 2, 3}, other_ids[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
 	uint8_t plaintext[8] = {0}, sealed[3][sizeof plaintext + SEAL_OVERHEAD] = {0};
 	struct seal *seal, *reopened_seal, *other_seal;
-	const size_t n = sizeof sealed[0];
+	const size_t sealed_size = sizeof sealed[0];
 
 	(void)state;
 	assert_int_equal(seal_load_key("key", true, &seal, NULL), 0);
@@ -503,8 +503,8 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 	for (size_t i = 0; i < 3; i++)
 		seal_encrypt(i < 2 ? seal : reopened_seal, id, plaintext, sizeof plaintext,
 			     sealed[i]);
-	assert_memory_not_equal(sealed[0], sealed[1], n);
-	assert_memory_not_equal(sealed[0], sealed[2], n);
+	assert_memory_not_equal(sealed[0], sealed[1], sealed_size);
+	assert_memory_not_equal(sealed[0], sealed[2], sealed_size);
 	/*
 	 * The nonce begins at offset 2: 8 random bytes chosen by seal_load_key, then a 4-byte
 	 * counter.
@@ -512,14 +512,14 @@ static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 10, sealed[1] + 10, 4);
-	assert_true(seal_decrypt(reopened_seal, id, sealed[0], n, plaintext));
-	assert_false(seal_decrypt(other_seal, id, sealed[0], n, plaintext));
+	assert_true(seal_decrypt(reopened_seal, id, sealed[0], sealed_size, plaintext));
+	assert_false(seal_decrypt(other_seal, id, sealed[0], sealed_size, plaintext));
 	for (size_t i = 0; i < SW_COUNT(other_ids); i++)
-		assert_false(seal_decrypt(seal, other_ids[i], sealed[0], n, plaintext));
-	for (size_t i = 0; i < n; i++) {
+		assert_false(seal_decrypt(seal, other_ids[i], sealed[0], sealed_size, plaintext));
+	for (size_t i = 0; i < sealed_size; i++) {
 		assert_false(seal_decrypt(seal, id, sealed[0], i, plaintext));
 		sealed[0][i] ^= 1;
-		assert_false(seal_decrypt(seal, id, sealed[0], n, plaintext));
+		assert_false(seal_decrypt(seal, id, sealed[0], sealed_size, plaintext));
 		sealed[0][i] ^= 1;
 	}
 	seal_free(seal);
@@ -552,8 +552,8 @@ static void a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed(void 
 	assert_int_equal(snapshot_read(f, MIB - 1, buf, 2, NULL), 2);
 	assert_memory_equal(buf, "bc", 2);
 	/*
-	 * The file is read in chunks. A failure to load one chunk does not corrupt the chunk that
-	 * was loaded before.
+	 * The file is read in chunks. A failure to load one chunk does not corrupt the
+	 * previously loaded chunk.
 	 */
 	assert_int_equal(snapshot_read(f, 0, buf, 1, NULL), 1);
 	sw_autoclose int fd = open("snap-00000000000000000007", O_RDWR | O_CLOEXEC);
@@ -644,12 +644,12 @@ static const struct consensus_options options = {.transport.send = drop_frame,
 							 .on_fatal = fsm_on_fatal}};
 
 /* Runs the loop until the request is answered, checks the status, and resets *answer to PENDING. */
-static void expect_answer(int *answer, int status)
+static void expect_answer(int *answer, int expected_status)
 {
 	assert_int_equal(*answer, PENDING);
 	while (*answer == PENDING)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	assert_int_equal(*answer, status);
+	assert_int_equal(*answer, expected_status);
 	*answer = PENDING;
 }
 

@@ -116,9 +116,9 @@ static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state
 	add_running_task(tx, 11, 1);
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
-	for (int node_is_down = 0; node_is_down < 2; node_is_down++) {
+	for (int node_2_is_down = 0; node_2_is_down < 2; node_2_is_down++) {
 		tx = store_tx_new(w->store, wall_ms(w));
-		if (node_is_down)
+		if (node_2_is_down)
 			((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state =
 				PB__NODE_STATE__NODE_DOWN;
 		propagation_reset(propagation);
@@ -126,7 +126,7 @@ static void only_nodes_that_are_up_and_use_the_network_must_confirm(void **state
 		propagation_run(propagation, tx, 1, MAX_EDITS);
 		assert_int_equal(
 			((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable,
-			node_is_down);
+			node_2_is_down);
 		store_tx_free(tx);
 	}
 	propagation_free(propagation);

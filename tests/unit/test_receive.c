@@ -1,9 +1,9 @@
 // links: agent_image
 /*
  * Tests how the agent receives build contexts, using a simulated stream. A context is a set of
- * files that an image is built from, and a build may have several. The sender first sends one entry
- * (path, size and digest) per file, and the receiver then requests the files that it lacks. The
- * receiver does its disk work in background jobs.
+ * files that an image is built from. A build may have several contexts. The sender first sends one
+ * entry (path, size and digest) per file, and the receiver then requests the files that it lacks.
+ * The receiver does its disk work in background jobs.
  */
 #include "agent/image/receive.h"
 #include "base/digest.h"

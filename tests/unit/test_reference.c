@@ -113,8 +113,8 @@ static bool matches_rule(const char *test_name, const char *input, struct img_re
 }
 
 /*
- * Compares `actual` with the text that the test case expects for capture group `i`. One test case
- * has a Go expression there instead of a string, and is not compared.
+ * Compares `actual` with the text that the test case expects for capture group `i`. The comparison
+ * is skipped for the one case whose expected value is a Go expression rather than a string.
  */
 static void expect_submatch(const json_t *test_case, size_t i, const char *component,
 			    const char *actual)

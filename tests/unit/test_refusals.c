@@ -153,12 +153,12 @@ static void a_cluster_has_at_most_64_address_pools(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	for (size_t n = 64; n <= 65; n++) {
+	for (size_t n_pools = 64; n_pools <= 65; n_pools++) {
 		sw_automsg Pb__Cluster *updated = msg_clone(&store_cluster(w->store)->base);
 		Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
 
-		while (updated->n_address_pools < n) {
+		while (updated->n_address_pools < n_pools) {
 			sw_autofree char *pool =
 				sw_asprintf("100.%zu.0.0/16", updated->n_address_pools);
 
@@ -166,7 +166,7 @@ static void a_cluster_has_at_most_64_address_pools(void **state)
 		}
 		request.cluster = updated;
 		assert_int_equal(handle_request(w, ctl_tx_for_cluster_update, &request, &reply),
-				 n == 64 ? 0 : SW_EINVAL);
+				 n_pools == 64 ? 0 : SW_EINVAL);
 	}
 	world_free(w);
 }

@@ -1,8 +1,8 @@
 // links: rpc
 /*
- * Tests the limits that an RPC server places on its peers. A connection is anonymous until the peer
- * presents a certificate, and silent until the peer sends something. The clock moves only when a
- * test calls advance_clock().
+ * Tests the limits that an RPC server places on its peers. A connection is "anonymous" until the
+ * peer presents a certificate, and "silent" until the peer sends something. The clock moves only
+ * when a test calls advance_clock().
  *
  * The test fixture, `struct world`, and these helpers come from rpc_connections.h:
  * - RUN_UNTIL runs the event loop until a condition holds.
@@ -378,8 +378,8 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
 }
 
 /*
- * A peer that has a manager's certificate is marked as unconfirmed until it appears in the server's
- * copy of the cluster state.
+ * A peer with a manager's certificate is marked as unconfirmed until the server's copy of the
+ * cluster state lists that peer.
  */
 static void a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state(void **state)
 {

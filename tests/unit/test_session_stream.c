@@ -291,18 +291,18 @@ static void statuses_wait_for_room_in_the_queue_and_are_sent_in_batches(void **s
 static void new_assignments_contain_no_leftovers_from_earlier_ones(void **state)
 {
 	Pb__TaskAssignment task = PB__TASK_ASSIGNMENT__INIT, *tasks[] = {&task};
-	Pb__Assignments a = PB__ASSIGNMENTS__INIT;
+	Pb__Assignments assignments = PB__ASSIGNMENTS__INIT;
 
 	(void)state;
 	start_and_attach();
-	a.version = 1;
-	a.tasks = tasks;
+	assignments.version = 1;
+	assignments.tasks = tasks;
 	for (int i = 0; i < 2; i++) {
 		sw_autofree uint8_t *packed = NULL;
 		size_t size;
 
-		a.n_tasks = i == 0;
-		size = msg_pack(&a.base, &packed);
+		assignments.n_tasks = i == 0;
+		size = msg_pack(&assignments.base, &packed);
 		receive_from_manager((Pb__ManagerMessage){.assignments_part = {size, packed},
 							  .last_part = true});
 	}

@@ -305,8 +305,8 @@ static void unrelated_changes_preserve_the_unlock_key_and_webhook_delivery_progr
 	assert_string_not_equal(original->unlock_key, "");
 	assert_int_not_equal(original->webhooks[0]->delivered_index, 0);
 	/*
-	 * `level` is the version of the data format. `level_held` prevents it from being raised
-	 * automatically.
+	 * `level` is the version of the data format. If `level_held` is set, the level is not
+	 * raised automatically.
 	 */
 	assert_int_equal(edit_settings(w, "level_held: true"), 0);
 	assert_true(store_cluster(w->store)->level_held);
@@ -336,7 +336,7 @@ static void a_rotation_creates_a_new_ca_that_is_cross_signed_by_the_old_one(void
 		(ProtobufCBinaryData){strlen(old_key), (uint8_t *)sw_strdup(old_key)};
 	commit(w, tx);
 	store_tx_free(tx);
-	/* `cross_certs` holds each new CA certificate, cross-signed by its predecessor. */
+	/* `cross_certs` holds each new CA certificate, cross-signed by the previous CA. */
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(handle_request(w, ctl_tx_for_ca_rotate, NULL, &reply), 0);
 		const Pb__Cluster *c = store_cluster(w->store);

@@ -11,15 +11,15 @@
 #include "tests/unit/leader_fixture.h"
 
 /*
- * Gives node 1 enough memory for `n` tasks that reserve 100 bytes each. No task fits on the other
- * nodes.
+ * Gives node 1 enough memory for `n_tasks` tasks that reserve 100 bytes each. No task fits on the
+ * other nodes.
  */
-static void make_room_for_tasks(struct world *w, uint64_t n)
+static void make_room_for_tasks(struct world *w, uint64_t n_tasks)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		set_resources(tx, id, id == 1 ? 100 * n : 1, 0);
+		set_resources(tx, id, id == 1 ? 100 * n_tasks : 1, 0);
 	assert_int_equal(commit(w, tx), 0);
 }
 

@@ -193,10 +193,10 @@ static bool check_binary_size(const json_t *test_case)
 static bool check_printed_size(const json_t *test_case)
 {
 	double bytes = json_number_value(json_object_get(test_case, "input"));
-	size_t digits = strspn(string_field(test_case, "string"), "0123456789.");
+	size_t number_len = strspn(string_field(test_case, "string"), "0123456789.");
 	char out[32];
 
-	return bytes > 1.8e19 || digits > 4 ||
+	return bytes > 1.8e19 || number_len > 4 ||
 	       sw_streq(human_size((uint64_t)bytes, out), string_field(test_case, "string"));
 }
 
@@ -398,7 +398,7 @@ static bool mount_matches(const Pb__Mount *m, const json_t *expected)
 	       m->tmpfs_mode == (uint32_t)number_field(tmpfs, "Mode");
 }
 
-static bool mount_flag_matches(const Pb__Mount *m, const char *name, bool expected)
+static bool mount_bool_field_matches(const Pb__Mount *m, const char *name, bool expected)
 {
 	if (sw_streq(name, "ReadOnly"))
 		return m->read_only == expected;
@@ -415,15 +415,16 @@ static bool check_mount(const json_t *test_case)
 	     matches = parsed == expects_success(test_case);
 
 	if (parsed && matches && string_field(test_case, "field"))
-		matches = mount_flag_matches(m, string_field(test_case, "field"),
-					     json_is_true(json_object_get(test_case, "value")));
+		matches =
+			mount_bool_field_matches(m, string_field(test_case, "field"),
+						 json_is_true(json_object_get(test_case, "value")));
 	else if (parsed && matches)
 		matches = mount_matches(m, json_object_get(test_case, "mount"));
 	msg_free(m ? &m->base : NULL);
 	return matches;
 }
 
-static bool check_volume(const json_t *test_case)
+static bool check_short_mount(const json_t *test_case)
 {
 	const json_t *has_source = json_object_get(test_case, "has_source");
 	Pb__Mount *m = NULL;
@@ -496,7 +497,7 @@ static void mounts_are_parsed(void **state)
 {
 	(void)state;
 	run_cases("specs/mount.json", NULL, 34, check_mount);
-	run_cases("specs/volume-short.json", NULL, 34, check_volume);
+	run_cases("specs/volume-short.json", NULL, 34, check_short_mount);
 }
 
 /* ---- other values ---- */

@@ -63,9 +63,9 @@ static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 
 static void add_file(const char *name, const char *text, bool wrap_in_service)
 {
-	sw_autofree char *service_stack_text = sw_asprintf("services: {a: {image: i, %s}}", text);
+	sw_autofree char *wrapped_text = sw_asprintf("services: {a: {image: i, %s}}", text);
 
-	files = sw_strv_add(sw_strv_add(files, name), wrap_in_service ? service_stack_text : text);
+	files = sw_strv_add(sw_strv_add(files, name), wrap_in_service ? wrapped_text : text);
 }
 
 static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,

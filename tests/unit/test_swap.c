@@ -7,7 +7,7 @@
  *
  * Traffic for published ports goes through a network namespace called the gate.
  *
- * The put_* and feed_* helpers send updates to this node's view of the network.
+ * The put_* and feed_* functions send updates to this node's view of the network.
  * node_ingress_address returns a node's address in the ingress network. WEB and OTHER are service
  * IDs, and SELF is this node's ID. The last argument of put_task says whether the task is draining.
  * A draining task gets no new connections.
@@ -133,7 +133,7 @@ static void start_serving_at(const struct helper *h, struct in6_addr address, ui
 static void connect_repeatedly(int command_fd, int reply_fd)
 {
 	struct pollfd command_poll = {.fd = command_fd, .events = POLLIN};
-	/* A lost SYN counts as a failure, because the timeout expires before it is resent. */
+	/* The timeout expires before a SYN can be resent, so a lost SYN counts as a failure. */
 	struct timeval timeout = {.tv_usec = 900000};
 	struct sockaddr_in6 addr;
 	char byte;

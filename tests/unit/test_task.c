@@ -110,43 +110,43 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 /* ---- networks ---- */
 
-void net_sandbox_create(struct host_networking *n, const struct net_sandbox_spec *s,
+void net_sandbox_create(struct host_networking *net, const struct net_sandbox_spec *s,
 			void (*done)(void *arg, const char *netns, const struct sw_error *err),
 			void *arg)
 {
-	(void)n, (void)s;
+	(void)net, (void)s;
 	record_request("join");
 	fixture->join_done = done;
 	fixture->join_arg = arg;
 }
 
-bool net_sandbox_set_accepting(struct host_networking *n, uint64_t task_id, bool accepting,
+bool net_sandbox_set_accepting(struct host_networking *net, uint64_t task_id, bool accepting,
 			       void (*applied)(void *arg), void *arg)
 {
-	(void)n, (void)task_id, (void)accepting, (void)applied, (void)arg;
+	(void)net, (void)task_id, (void)accepting, (void)applied, (void)arg;
 	return false;
 }
 
-void net_sandbox_remove(struct host_networking *n, uint64_t task_id)
+void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 {
-	(void)n, (void)task_id;
+	(void)net, (void)task_id;
 	record_request("leave");
 }
 
-const char *net_sandbox_adopt(struct host_networking *n, const struct net_sandbox_spec *s)
+const char *net_sandbox_adopt(struct host_networking *net, const struct net_sandbox_spec *s)
 {
-	(void)n, (void)s;
+	(void)net, (void)s;
 	return NULL;
 }
 
-void net_apply_view(struct host_networking *n, const Pb__NetworkView *v)
+void net_apply_view(struct host_networking *net, const Pb__NetworkView *v)
 {
-	(void)n, (void)v;
+	(void)net, (void)v;
 }
 
-void net_forget_network(struct host_networking *n, uint64_t network_id)
+void net_forget_network(struct host_networking *net, uint64_t network_id)
 {
-	(void)n, (void)network_id;
+	(void)net, (void)network_id;
 }
 
 /* ---- containers ---- */
@@ -320,7 +320,7 @@ static void node_on_pulled(void *arg)
 struct desired_task {
 	uint64_t id;
 	uint32_t slot;
-	Pb__TaskState desired;
+	Pb__TaskState desired_state;
 };
 
 /*
@@ -328,7 +328,7 @@ struct desired_task {
  * marked as a snapshot (a complete list of assignments), like the first message that an agent gets
  * from a manager.
  */
-static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
+static void assign_tasks(const struct desired_task *desired_tasks, size_t n_tasks)
 {
 	Pb__SecretSpec secret_spec = PB__SECRET_SPEC__INIT;
 	Pb__Secret secret = PB__SECRET__INIT, *secrets[] = {&secret};
@@ -356,27 +356,27 @@ static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 	spec.restart = (Pb__RestartPolicy *)fixture->restart_policy;
 	revision.id = 9;
 	revision.task = &spec;
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_tasks; i++) {
 		pb__task__init(&stored_tasks[i]);
 		stored_tasks[i].id = desired_tasks[i].id;
 		stored_tasks[i].service_id = SERVICE_ID;
 		stored_tasks[i].revision_id = revision.id;
 		stored_tasks[i].slot = desired_tasks[i].slot;
-		stored_tasks[i].desired = desired_tasks[i].desired;
+		stored_tasks[i].desired = desired_tasks[i].desired_state;
 		pb__task_assignment__init(&assignments[i]);
 		assignments[i].task = &stored_tasks[i];
 		tasks[i] = &assignments[i];
 	}
 	message.tasks = tasks;
-	message.n_tasks = n;
+	message.n_tasks = n_tasks;
 	message.revisions = revisions;
 	message.n_revisions = 1;
 	tasks_apply_assignments(fixture->tasks, &message);
 }
 
-static void assign_task(uint64_t task_id, uint32_t slot, Pb__TaskState desired)
+static void assign_task(uint64_t task_id, uint32_t slot, Pb__TaskState desired_state)
 {
-	assign_tasks(&(struct desired_task){task_id, slot, desired}, 1);
+	assign_tasks(&(struct desired_task){task_id, slot, desired_state}, 1);
 }
 
 static void unassign(uint64_t task_id)
@@ -625,12 +625,12 @@ static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
+		Pb__RestartPolicy policy = PB__RESTART_POLICY__INIT;
 		struct rt_container *c;
 
 		setup(state);
-		p.condition = rows[i].condition;
-		fixture->restart_policy = &p;
+		policy.condition = rows[i].condition;
+		fixture->restart_policy = &policy;
 		c = run_task(5, 1);
 		if (rows[i].unhealthy)
 			c->task->health_error = sw_strdup("unhealthy: no answer");
@@ -648,14 +648,14 @@ static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
 static void a_container_that_exits_is_restarted_in_place(void **state)
 {
 	enum { DELAY_MS = 300 };
-	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
+	Pb__RestartPolicy policy = PB__RESTART_POLICY__INIT;
 	struct rt_container *c;
 	uint64_t exited_ms;
 
 	(void)state;
-	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	p.delay_ms = DELAY_MS;
-	fixture->restart_policy = &p;
+	policy._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
+	policy.delay_ms = DELAY_MS;
+	fixture->restart_policy = &policy;
 	c = run_task(5, 1);
 	/* Timers use the loop's clock, which may lag behind sw_mono_ms. */
 	uv_update_time(&fixture->loop);
@@ -681,13 +681,13 @@ static void a_container_that_exits_is_restarted_in_place(void **state)
 /* Secrets are not stored on disk, so a restarted agent has to get them from a manager. */
 static void an_in_place_restart_waits_for_the_secrets(void **state)
 {
-	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
+	Pb__RestartPolicy policy = PB__RESTART_POLICY__INIT;
 	struct rt_container *c;
 	struct sw_error err;
 
 	(void)state;
-	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	fixture->restart_policy = &p;
+	policy._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
+	fixture->restart_policy = &policy;
 	fixture->uses_secret = true;
 	c = run_task(5, 1);
 	fixture->tasks = tasks_new(&fixture->env); /* the agent restarts */
@@ -811,17 +811,17 @@ static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **st
 	}
 }
 
-/* The runtime refuses to remove a container until the callback of its failed reset has returned. */
+/* When a reset fails, the container cannot be removed until the reset's callback has returned. */
 static void a_container_that_could_not_be_restarted_is_removed(void **state)
 {
-	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
+	Pb__RestartPolicy policy = PB__RESTART_POLICY__INIT;
 	struct rt_container *c;
 	struct sw_error err;
 
 	(void)state;
 	(void)sw_fail(&err, SW_EIO, "a process will not exit");
-	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	fixture->restart_policy = &p;
+	policy._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
+	fixture->restart_policy = &policy;
 	c = run_task(5, 1);
 	exit_container(c, 3);
 	expect_requests("reset");
@@ -843,7 +843,8 @@ static void a_standalone_container_is_started_and_stopped_manually(void **state)
 	complete_request(c, NULL);
 	assert_string_equal(fixture->requests, "");
 	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), SW_EPRECOND);
-	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, false, &err), SW_EEXIST);
+	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, /* restart */ false, &err),
+			 SW_EEXIST);
 	assert_int_equal(tasks_start_container(fixture->tasks, 4, &err), SW_ENOTFOUND);
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), 0);
 	expect_requests("start");
@@ -851,13 +852,14 @@ static void a_standalone_container_is_started_and_stopped_manually(void **state)
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EEXIST);
 	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), 0);
 	assert_true(c->task->desired_running);
-	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, false, &err), 0);
+	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, /* restart */ false, &err),
+			 0);
 	expect_requests("kill stop");
 	exit_container(c, 0);
 	assert_null(tasks_get_created_or_running_container(fixture->tasks, 5, &err));
 	assert_false(c->task->desired_running);
-	/* The argument `true` asks for a restart after the stop. */
-	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, true, &err), 0);
+	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, /* restart */ true, &err),
+			 0);
 	expect_requests("reset");
 }
 

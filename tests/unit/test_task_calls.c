@@ -227,9 +227,9 @@ int connect(int fd, const struct sockaddr *to, socklen_t n)
 	return close(pair[1]);
 }
 
-const char *net_firewall_error(const struct host_networking *n)
+const char *net_firewall_error(const struct host_networking *net)
 {
-	(void)n;
+	(void)net;
 	return "forwarding is blocked";
 }
 

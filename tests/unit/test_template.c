@@ -203,17 +203,18 @@ static void each_error_includes_its_position(void **state)
 static void check_mode_validates_branches_that_are_not_taken(void **state)
 {
 	unsigned n_lookups = 0;
-	sw_autofree char *unknown_field =
+	sw_autofree char *unknown_field_result =
 		render_or_check("{{if false}}{{.Nope}}{{end}}", true, &n_lookups);
-	sw_autofree char *unknown_function =
+	sw_autofree char *unknown_function_result =
 		render_or_check("{{range split \"\" \"\"}}{{nope}}{{end}}", true, &n_lookups);
-	sw_autofree char *null_value =
+	sw_autofree char *null_value_result =
 		render_or_check("{{.Unknown.what.ever}}{{index .Unknown \"x\"}}", true, &n_lookups);
 
 	(void)state;
-	assert_string_equal(unknown_field, "template:1:15: can't evaluate field Nope");
-	assert_string_equal(unknown_function, "template:1:24: function \"nope\" not defined");
-	assert_null(strstr(null_value, "template:"));
+	assert_string_equal(unknown_field_result, "template:1:15: can't evaluate field Nope");
+	assert_string_equal(unknown_function_result,
+			    "template:1:24: function \"nope\" not defined");
+	assert_null(strstr(null_value_result, "template:"));
 	/* Only rendering can detect this error, because it depends on the value. */
 	assert_render_fails("{{.Unknown.what}}", "template:1:11: can't evaluate field what");
 }

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-enum { ROSTER_TIME_MS = 5000 };
+enum { ROSTER_TIME_MS = 5000 }; /* the timestamp of every roster from apply_roster */
 
 /*
  * Applies a roster with at most one manager and one revoked name. A higher index means a newer
@@ -51,7 +51,8 @@ static void removed_nodes_are_refused(void **state)
 	assert_int_equal(trust_admit_peer(t, &other_node, &err), 0);
 	assert_int_equal(other_node.role, RPC_ROLE_WORKER);
 	/*
-	 * Operators are always refused, because the agent can't tell which ones have been removed.
+	 * Operators may never call an agent directly, because it can't tell which operators have
+	 * been removed.
 	 */
 	assert_int_equal(trust_admit_peer(t, &operator_peer, &err), SW_EDENIED);
 	trust_free(t);

@@ -438,8 +438,8 @@ static void a_damaged_archive_causes_no_crash_and_truncation_is_detected(void **
 		(void)!unpack(&tarball, NULL, &result, &err);
 		tarball.data[i] ^= 0xff;
 	}
-	for (size_t n = 1; n < tarball.len; n += 7) {
-		struct tarball truncated = {tarball.data, n};
+	for (size_t truncated_len = 1; truncated_len < tarball.len; truncated_len += 7) {
+		struct tarball truncated = {tarball.data, truncated_len};
 
 		assert_int_not_equal(unpack(&truncated, NULL, &result, &err), 0);
 	}

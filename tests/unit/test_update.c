@@ -136,7 +136,7 @@ static void an_update_that_continues_past_failures_reports_them(void **state)
 
 /*
  * With the start-first order, an old task keeps running until its successor is running, even if
- * that is long after the update has ended.
+ * the successor starts long after the update has ended.
  */
 static void old_tasks_stop_once_their_successors_finally_run(void **state)
 {
@@ -277,7 +277,7 @@ static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **
 }
 
 /*
- * If no other node has room for a drained node's tasks, they keep running until the drain's
+ * If no other node has room for a drained node's tasks, the tasks keep running until the drain's
  * deadline. Then they are all stopped.
  */
 static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)

@@ -110,8 +110,8 @@ static void send_ended_task(const struct client_stream_ops *ops, void *arg,
 }
 
 /*
- * The first stream reports two tasks and then breaks. One or both tasks exit before the second
- * stream opens.
+ * The first stream reports two tasks and then breaks. Before the second stream opens, task 1 exits,
+ * and so does task 2 unless fake.task_remains is set.
  */
 int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 			  const struct client_stream_ops *ops, void *arg, struct sw_error *err)

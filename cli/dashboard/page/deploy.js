@@ -27,8 +27,8 @@ async function encodeFiles(files) {
 }
 
 /**
- * Returns the names that look like stack files, since not every YAML file is one. Shorter names come first, so that
- * compose.yml precedes compose.override.yml.
+ * Guesses from the file names which files are stack files. Shorter names come first, so that compose.yml precedes
+ * compose.override.yml.
  */
 function pickStackFiles(names) {
 	const yamlNames = names.filter(name => /\.ya?ml$/i.test(name));
@@ -46,8 +46,8 @@ function planTitle(plan, stack) {
 		: `This file changes ${stack}`;
 }
 
-function proposeDeploy(fileList) {
-	const files = new Map(fileList.map(file => [file.name, file])), stackFiles = pickStackFiles([...files.keys()]);
+function proposeDeploy(uploads) {
+	const files = new Map(uploads.map(file => [file.name, file])), stackFiles = pickStackFiles([...files.keys()]);
 	// In the cluster overview, each row is a service, and `heading.group` is the name of its stack.
 	const stacks = [...new Set(cluster.overview?.rows.map(row => row.heading.group))].filter(Boolean);
 	const nameInput = html('input', { list: 'stacks', spellcheck: 'false' });

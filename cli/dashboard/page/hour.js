@@ -64,11 +64,12 @@ function toMark(event, laterEvents, now) {
 	const name = stripPrefix(lane, event.name);
 	const cssClass = isFailure(event) ? 'failure' : 'neutral';
 	const mark = { lane, label: `${name} ${actionText(event)}`, cssClass, startMs: event.created_ms };
-	const endingActions = { down: ['ready'], drain: ['active', 'pause'], pause: ['active', 'drain'] }[event.action];
+	const periodEndActions =
+		{ down: ['ready'], drain: ['active', 'pause'], pause: ['active', 'drain'] }[event.action];
 
-	if (event.kind === 'node' && endingActions)
+	if (event.kind === 'node' && periodEndActions)
 		return { ...mark, endMs: laterEvents.find(({ action }) =>
-			action === 'remove' || endingActions.includes(action))?.created_ms ?? now };
+			action === 'remove' || periodEndActions.includes(action))?.created_ms ?? now };
 	if (event.kind !== 'service' || event.action !== 'update')
 		return mark;
 	if (isUpdatePause(event))

@@ -1,9 +1,8 @@
 // Lays out the columns of the board (the grid of services and nodes) for a given width.
 import { stripPrefix, sum } from './text.js';
 
-// LABEL_PX, NETWORKS_PX and UNPLACED_PX are the widths of the three fixed columns, which show the service names, the
-// vertical lines that represent networks, and the tasks that have no node. ROOMY_COLUMN_PX is the width that a node's
-// column needs in order to show a full name.
+// Three columns have a fixed width: service names (LABEL_PX), networks (NETWORKS_PX), and tasks that have no node
+// (UNPLACED_PX). A node's column must be at least ROOMY_COLUMN_PX wide to show a full name.
 const LABEL_PX = 300, NETWORKS_PX = 60, UNPLACED_PX = 36, CHARACTER_WIDTH_PX = 7, ROOMY_COLUMN_PX = 72;
 
 export const narrowScreen = matchMedia('(max-width: 760px)');

@@ -57,14 +57,15 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	const filterInput = html('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
 		oninput: applyFilter });
 	const followCheckbox = html('input', { type: 'checkbox', checked: true, onchange: showPendingLines });
-	const lines = html('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off', 'aria-label': 'Log lines' });
+	const logElement = html('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off',
+		'aria-label': 'Log lines' });
 	const notices = html('span.muted'), cliHint = html('div.align-right'), lineTimestamps = new WeakMap();
 	let streamController, pendingEntries = [], renderTimer;
 
 	const matchesFilter = line => line.textContent.toLowerCase().includes(filterInput.value.toLowerCase());
 
 	function applyFilter() {
-		for (const line of lines.children)
+		for (const line of logElement.children)
 			line.hidden = !matchesFilter(line);
 	}
 
@@ -73,25 +74,25 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 		const line = html('div', { classes: { failed: failingTaskIds.has(entry.task_id) } },
 			html('span.muted', formatTime(entry.time_ms)), html('span', entry.task), html('span.muted', entry.node),
 			html('span', renderAnsi(entry.line)));
-		let previous = lines.lastChild;
+		let previous = logElement.lastChild;
 
 		while (previous && lineTimestamps.get(previous) > entry.time_ms)
 			previous = previous.previousSibling;
 		lineTimestamps.set(line, entry.time_ms);
 		line.hidden = !matchesFilter(line);
-		previous ? previous.after(line) : lines.prepend(line);
+		previous ? previous.after(line) : logElement.prepend(line);
 	}
 
 	function showPendingLines() {
 		renderTimer = null;
 		if (!followCheckbox.checked)
 			return;
-		const isScrolledToEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 40;
+		const isScrolledToEnd = logElement.scrollHeight - logElement.scrollTop - logElement.clientHeight < 40;
 
 		pendingEntries.splice(0).forEach(insertLine);
-		[...lines.children].slice(0, -LINES_MAX).forEach(line => line.remove());
+		[...logElement.children].slice(0, -LINES_MAX).forEach(line => line.remove());
 		if (isScrolledToEnd)
-			lines.scrollTop = lines.scrollHeight;
+			logElement.scrollTop = logElement.scrollHeight;
 	}
 
 	function showNotice(text) {
@@ -116,7 +117,7 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 		streamController = new AbortController();
 		pendingEntries = [];
 		followCheckbox.checked = true;
-		setChildren(lines);
+		setChildren(logElement);
 		setChildren(notices);
 		setChildren(cliHint, copyableCommand(`swarmctl service logs -f ${shellQuote(ref || name)}`));
 		if (ref)
@@ -127,6 +128,6 @@ export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	signal.addEventListener('abort', () => streamController.abort());
 	setChildren(pane, html('div.console',
 		html('div.controls', filterInput, sourceSelect, html('label', followCheckbox, ' follow'), notices, cliHint),
-		lines));
+		logElement));
 	openStream();
 }

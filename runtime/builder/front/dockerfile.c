@@ -166,7 +166,7 @@ static int parse_directive(struct parser *p, const char *line)
 	const char *s = skip_spaces(line), *eq;
 	sw_autofree char *name = NULL, *value = NULL;
 	bool *seen = NULL;
-	size_t n;
+	size_t len;
 
 	if (p->directives_done)
 		return 0;
@@ -174,15 +174,15 @@ static int parse_directive(struct parser *p, const char *line)
 	if (*s != '#')
 		return 0;
 	s = skip_spaces(s + 1);
-	n = strspn(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789");
-	eq = skip_spaces(s + n);
-	if (n == 0 || *eq != '=')
+	len = strspn(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789");
+	eq = skip_spaces(s + len);
+	if (len == 0 || *eq != '=')
 		return 0;
-	name = sw_strndup(s, n);
+	name = sw_strndup(s, len);
 	value = sw_strdup(skip_spaces(eq + 1));
-	for (n = strlen(value); n > 0 && bld_is_space(value[n - 1]);)
-		value[--n] = 0;
-	if (n == 0)
+	for (len = strlen(value); len > 0 && bld_is_space(value[len - 1]);)
+		value[--len] = 0;
+	if (len == 0)
 		return 0;
 	seen = strcasecmp(name, "escape") == 0   ? &p->has_escape_directive
 	       : strcasecmp(name, "syntax") == 0 ? &p->has_syntax_directive
@@ -250,21 +250,21 @@ static bool may_have_heredoc(const struct bld_node *node)
 static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 {
 	struct sw_buf text = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
-	size_t name_len = strlen(h->name), n;
+	size_t name_len = strlen(h->name), raw_len;
 	const char *line;
 
-	while (read_raw_line(&p->reader, &line, &n)) {
+	while (read_raw_line(&p->reader, &line, &raw_len)) {
 		size_t len;
 
-		while (h->strip_tabs && n > 0 && *line == '\t')
-			line++, n--;
-		len = length_without_newline(line, n);
+		while (h->strip_tabs && raw_len > 0 && *line == '\t')
+			line++, raw_len--;
+		len = length_without_newline(line, raw_len);
 		if (len == name_len && memcmp(line, h->name, name_len) == 0) {
 			h->text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
 			sw_buf_fini(&text);
 			return 0;
 		}
-		sw_buf_add(&text, line, n);
+		sw_buf_add(&text, line, raw_len);
 	}
 	sw_buf_fini(&text);
 	return sw_fail(p->err, SW_EINVAL, "unterminated heredoc: missing the terminator \"%.100s\"",

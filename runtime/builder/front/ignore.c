@@ -34,9 +34,9 @@ static char *normalize_line(const char *text)
 	bool negated = *text == '!';
 	sw_autofree char *body = trimmed_copy(text + negated, strlen(text + negated));
 	sw_autofree char *clean = *body != 0 ? bld_path_clean(body) : sw_strdup("");
-	const char *s = clean[0] == '/' && clean[1] != 0 ? clean + 1 : clean;
+	const char *relative_path = clean[0] == '/' && clean[1] != 0 ? clean + 1 : clean;
 
-	return sw_asprintf("%s%s", negated ? "!" : "", s);
+	return sw_asprintf("%s%s", negated ? "!" : "", relative_path);
 }
 
 char **bld_ignore_parse(const char *text, size_t n)

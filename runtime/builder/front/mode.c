@@ -13,14 +13,14 @@ static mode_t user_class_mask(char c)
 }
 
 /* Parses the letters after an operator. Returns false for an unknown letter. */
-static bool parse_permissions(const char **s, struct bld_mode_op *op)
+static bool parse_permissions(const char **cursor, struct bld_mode_op *op)
 {
-	if (**s == 'u' || **s == 'g' || **s == 'o') {
-		op->copy_from = *(*s)++;
+	if (**cursor == 'u' || **cursor == 'g' || **cursor == 'o') {
+		op->copy_from = *(*cursor)++;
 		return true;
 	}
-	for (; **s != 0 && strchr(",=+-", **s) == NULL; (*s)++) {
-		switch (**s) {
+	for (; **cursor != 0 && strchr(",=+-", **cursor) == NULL; (*cursor)++) {
+		switch (**cursor) {
 		case 'r':
 			op->bits |= 0444;
 			break;
@@ -50,23 +50,23 @@ static bool parse_permissions(const char **s, struct bld_mode_op *op)
  * Parses a clause such as "go=rX" or "u+w-x". A clause lists classes of users (u, g, o, a), then
  * the operations that apply to them.
  */
-static bool parse_clause(const char **s, struct bld_mode *m)
+static bool parse_clause(const char **cursor, struct bld_mode *m)
 {
 	mode_t class_mask = 0;
 
-	for (mode_t mask; (mask = user_class_mask(**s)) != 0; (*s)++)
+	for (mode_t mask; (mask = user_class_mask(**cursor)) != 0; (*cursor)++)
 		class_mask |= mask;
-	if (**s == 0 || strchr("=+-", **s) == NULL)
+	if (**cursor == 0 || strchr("=+-", **cursor) == NULL)
 		return false;
-	while (**s != 0 && strchr("=+-", **s) != NULL) {
+	while (**cursor != 0 && strchr("=+-", **cursor) != NULL) {
 		struct bld_mode_op *op = &m->ops[m->n_ops];
 
 		if (m->n_ops == BLD_MODE_OPS_MAX)
 			return false;
 		m->n_ops++;
-		*op = (struct bld_mode_op){.symbol = *(*s)++,
+		*op = (struct bld_mode_op){.symbol = *(*cursor)++,
 					   .class_mask = class_mask != 0 ? class_mask : ALL_BITS};
-		if (!parse_permissions(s, op))
+		if (!parse_permissions(cursor, op))
 			return false;
 	}
 	return true;

@@ -97,14 +97,14 @@ const char *bld_instr_kind_name(enum bld_instr_kind k)
 
 /* ---- flags ---- */
 
-const char *bld_instr_nth_flag_value(const struct bld_instr *instr, enum bld_flag flag, size_t k)
+const char *bld_instr_nth_flag_value(const struct bld_instr *instr, enum bld_flag flag, size_t n)
 {
 	sw_autofree char *prefix = sw_asprintf("--%s=", flag_defs[flag].name);
 
 	for (char **f = instr->node->flags; f != NULL && *f != NULL; f++) {
 		const char *value = sw_skip_prefix(*f, prefix);
 
-		if (value != NULL && k-- == 0)
+		if (value != NULL && n-- == 0)
 			return value;
 	}
 	return NULL;

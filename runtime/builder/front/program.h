@@ -99,8 +99,8 @@ int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_progr
 int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret,
 			struct sw_error *err) SW_MUST_CHECK;
 
-/** The k-th value of a repeatable flag, counting from 0, or NULL if there are no more. */
-const char *bld_instr_nth_flag_value(const struct bld_instr *instr, enum bld_flag flag, size_t k);
+/** The nth value of a repeatable flag, counting from 0, or NULL if there are no more. */
+const char *bld_instr_nth_flag_value(const struct bld_instr *instr, enum bld_flag flag, size_t n);
 /** Whether a boolean flag was given and is true. */
 bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag);
 /** Returns the text of an ONBUILD instruction's trigger, with its heredocs. The caller frees it. */

@@ -107,13 +107,13 @@ static ssize_t match_at(struct matcher *m, size_t start, bool longest)
 		if (i == m->value->n_chars)
 			return end;
 		memset(m->next, 0, pattern_len + 1);
-		for (size_t k = 0; k < pattern_len; k++) {
-			uint32_t expected = m->pattern->chars[k];
+		for (size_t position = 0; position < pattern_len; position++) {
+			uint32_t expected = m->pattern->chars[position];
 
-			if (!m->current[k] ||
+			if (!m->current[position] ||
 			    (expected < ANY_STRING && expected != m->value->chars[i]))
 				continue;
-			add_position(m, m->next, expected == ANY_STRING ? k : k + 1);
+			add_position(m, m->next, expected == ANY_STRING ? position : position + 1);
 			can_continue = true;
 		}
 		m->n_steps += pattern_len + 1;

@@ -98,7 +98,7 @@ def conflicting_updates(name):
 def update_from_stale_version(name):
     """Updates a service from a stale version.
 
-    This must succeed, because the spec is unchanged. The newer versions only record the progress of a rollout.
+    This must succeed, because the newer versions have the same spec. They only record the progress of a rollout.
     """
     services = connect().services
     services.get(name).force_update()

@@ -20,7 +20,7 @@ mkdir -p /var/lib/dpkg /var/lib/swarm-lab
 mount --move /run/dpkg /var/lib/dpkg
 mount --bind /lib-modules /lib/modules # vm/init has mounted this kernel's modules at /lib-modules
 ln -s /proc/self/fd /dev/fd
-for i in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${i%:*}" "/dev/${i#*:}"; done
+for stream in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${stream%:*}" "/dev/${stream#*:}"; done
 ip link set lo up
 hostname machine
 # Print a heartbeat every 10 seconds, because vm.sh assumes that a silent VM has frozen. Before each heartbeat, look up
