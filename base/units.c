@@ -53,7 +53,7 @@ static const char *parse_duration_unit(const char *p, double *ret_ns)
 	return NULL;
 }
 
-bool unit_parse_duration(const char *s, int64_t *ret_ns)
+enum unit_duration_status unit_parse_duration_with_status(const char *s, int64_t *ret_ns)
 {
 	bool negative = *s == '-';
 	double total_ns = 0, value, ns_per_unit;
@@ -62,22 +62,28 @@ bool unit_parse_duration(const char *s, int64_t *ret_ns)
 		s++;
 	if (sw_streq(s, "0")) {
 		*ret_ns = 0;
-		return true;
+		return UNIT_DURATION_OK;
 	}
-	if (*s == 0)
-		return false;
-	while (*s) {
+	do {
 		s = parse_decimal(s, &value);
-		if (s)
-			s = parse_duration_unit(s, &ns_per_unit);
 		if (s == NULL)
-			return false;
+			return UNIT_DURATION_INVALID;
+		if (*s == 0 || *s == '.')
+			return UNIT_DURATION_MISSING_UNIT;
+		s = parse_duration_unit(s, &ns_per_unit);
+		if (s == NULL)
+			return UNIT_DURATION_UNKNOWN_UNIT;
 		total_ns += value * ns_per_unit;
 		if (total_ns > MAX_DOUBLE_IN_INT64)
-			return false;
-	}
+			return UNIT_DURATION_INVALID;
+	} while (*s != 0);
 	*ret_ns = (int64_t)llround(negative ? -total_ns : total_ns);
-	return true;
+	return UNIT_DURATION_OK;
+}
+
+bool unit_parse_duration(const char *s, int64_t *ret_ns)
+{
+	return unit_parse_duration_with_status(s, ret_ns) == UNIT_DURATION_OK;
 }
 
 /* Formats v / 10^decimals without trailing zeros, such as "1.5". Returns the length. */

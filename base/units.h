@@ -8,8 +8,17 @@
 #include <stddef.h>
 #include <stdint.h>
 
+enum unit_duration_status {
+	UNIT_DURATION_OK,
+	UNIT_DURATION_INVALID,
+	UNIT_DURATION_MISSING_UNIT,
+	UNIT_DURATION_UNKNOWN_UNIT,
+};
+
 /** Parses a duration in Go's syntax ("1h30m", "1.5s", "500ms", "0") into nanoseconds. */
 bool unit_parse_duration(const char *s, int64_t *ret_ns);
+/** Does the same as unit_parse_duration, but also says what is wrong with an invalid duration. */
+enum unit_duration_status unit_parse_duration_with_status(const char *s, int64_t *ret_ns);
 /** Formats a duration as Go does: "1m30s", "1.5ms", "0s". */
 void unit_format_duration(int64_t ns, char out[40]);
 /** Converts `ns` to whole milliseconds. A positive duration is never rounded down to 0. */

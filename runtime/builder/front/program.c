@@ -8,7 +8,9 @@
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "base/units.h"
 
+#include <ctype.h>
 #include <limits.h>
 #include <stdio.h>
 
@@ -211,44 +213,19 @@ static int check_volume_instr(struct bld_instr *instr, struct sw_error *err)
 
 int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err)
 {
-	static const struct {
-		const char *unit;
-		double ns;
-	} units[] = {{"ns", 1},   {"us", 1e3}, {"\xc2\xb5s", 1e3}, {"\xce\xbcs", 1e3},
-		     {"ms", 1e6}, {"s", 1e9},  {"m", 60e9},        {"h", 3600e9}};
-	const char *cursor = s;
-	double total_ns = 0;
+	static const char *const problems[] = {
+		[UNIT_DURATION_INVALID] = "invalid duration",
+		[UNIT_DURATION_MISSING_UNIT] = "missing unit in duration",
+		[UNIT_DURATION_UNKNOWN_UNIT] = "unknown unit in duration",
+	};
+	int64_t ns = 0;
+	enum unit_duration_status status = unit_parse_duration_with_status(s, &ns);
 
-	if (sw_streq(s, "0")) {
-		*ret_ns = 0;
-		return 0;
-	}
-	if (*s == 0)
-		return sw_fail(err, SW_EINVAL, "time: invalid duration \"\"");
-	while (*cursor != 0) {
-		size_t number_len = strspn(cursor, "0123456789."), k = 0, unit_len;
-		char *number_end;
-		double value = strtod(cursor, &number_end);
-
-		if (number_len == 0 || number_len > 18 || number_end < cursor + number_len)
-			return sw_fail(err, SW_EINVAL, "time: invalid duration \"%.40s\"", s);
-		cursor += number_len;
-		if (*cursor == 0)
-			return sw_fail(err, SW_EINVAL, "time: missing unit in duration \"%.40s\"",
-				       s);
-		unit_len = strcspn(cursor, "0123456789.");
-		while (k < SW_COUNT(units) && (strlen(units[k].unit) != unit_len ||
-					       strncmp(units[k].unit, cursor, unit_len) != 0))
-			k++;
-		if (k == SW_COUNT(units))
-			return sw_fail(err, SW_EINVAL, "time: unknown unit in duration \"%.40s\"",
-				       s);
-		total_ns += value * units[k].ns;
-		cursor += unit_len;
-	}
-	if (total_ns > 9e18) /* about INT64_MAX, Go's limit */
-		return sw_fail(err, SW_EINVAL, "time: invalid duration \"%.40s\"", s);
-	*ret_ns = (uint64_t)total_ns;
+	if (ns < 0)
+		status = UNIT_DURATION_INVALID;
+	if (status != UNIT_DURATION_OK)
+		return sw_fail(err, SW_EINVAL, "time: %s \"%.40s\"", problems[status], s);
+	*ret_ns = (uint64_t)ns;
 	return 0;
 }
 
@@ -344,39 +321,17 @@ int bld_heredoc_index(const struct bld_node *node, size_t arg_index)
 
 /* ---- instructions ---- */
 
-/* The edit distance between two words, ignoring case. */
-static int edit_distance(const char *a, const char *b)
-{
-	int row[32];
-	size_t n = strlen(b);
-
-	if (n >= SW_COUNT(row) || strlen(a) >= SW_COUNT(row))
-		return INT_MAX;
-	for (size_t j = 0; j <= n; j++)
-		row[j] = (int)j;
-	for (size_t i = 1; a[i - 1] != 0; i++) {
-		int diagonal = row[0];
-
-		row[0] = (int)i;
-		for (size_t j = 1; j <= n; j++) {
-			int up = row[j], best = up < row[j - 1] ? up : row[j - 1];
-			int substitution = diagonal + ((a[i - 1] | 0x20) != (b[j - 1] | 0x20));
-
-			row[j] = substitution < best + 1 ? substitution : best + 1;
-			diagonal = up;
-		}
-	}
-	return row[n];
-}
-
 static int fail_unknown_instruction(const char *name, struct sw_error *err)
 {
 	const char *best_name = NULL;
 	char suggestion[32] = "";
-	int best_distance = SUGGESTION_DISTANCE_LIMIT;
+	sw_autofree char *uppercase_name = sw_strdup(name);
+	unsigned best_distance = SUGGESTION_DISTANCE_LIMIT;
 
+	for (char *c = uppercase_name; *c != 0; c++)
+		*c = (char)toupper((unsigned char)*c);
 	for (int k = 0; k < BLD_INSTR_KIND_COUNT; k++) {
-		int distance = edit_distance(name, instr_defs[k].name);
+		unsigned distance = edit_distance(uppercase_name, instr_defs[k].name);
 
 		if (distance < best_distance) {
 			best_distance = distance;

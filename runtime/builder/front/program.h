@@ -118,5 +118,5 @@ int bld_heredoc_index(const struct bld_node *node, size_t arg_index);
  */
 int bld_stage_find(const struct bld_program *p, const char *name, size_t n_stages_to_search);
 
-/** Parses a duration in Go's syntax: "1m30s", "1.5h", "100ms". */
+/** Parses a non-negative duration such as "1m30s". The errors are worded as in Go. */
 int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err) SW_MUST_CHECK;
