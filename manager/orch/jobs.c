@@ -202,10 +202,15 @@ static void follow_schedule(struct service_view *v)
 	const Pb__Schedule *s = v->service->spec->schedule;
 	const Pb__JobStatus *job = v->service->job;
 	struct sw_cron cron;
+	struct sw_error err;
 	bool zone_known;
 	const struct sw_zone *zone = schedule_zone(v, &zone_known);
 
-	if (!zone_known || sw_cron_parse(s->cron, &cron, NULL) != 0) {
+	if (sw_cron_parse(s->cron, &cron, &err) != 0) {
+		set_job_message(v, err.msg);
+		return;
+	}
+	if (!zone_known) {
 		sw_autofree char *reason =
 			sw_asprintf("the leader does not know the time zone %s", s->timezone);
 
