@@ -24,7 +24,7 @@ static img_pull_done_fn pull_done_cb;
 static void (*sandbox_done_cb)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_task_id;
-static struct host_networking *net =
+static struct host_networking *networking =
 	(struct host_networking *)&env; /* a dummy that is never dereferenced */
 /*
  * The node reports its images to the managers. While `hold_reports` is set, such a report stays
@@ -217,7 +217,7 @@ static void do_hold_or_release_reports(char *args)
 /* Networking is available only while a node is in a cluster. */
 static void do_set_network(char *args)
 {
-	net = sw_streq(args, "on") ? (struct host_networking *)&env : NULL;
+	networking = sw_streq(args, "on") ? (struct host_networking *)&env : NULL;
 }
 
 static void do_set_disk_state(char *args)
@@ -280,7 +280,7 @@ int main(void)
 	env = (struct images_env){.loop = &script_loop,
 				  .state_dir = ".",
 				  .run_dir = "run",
-				  .net = &net,
+				  .net = &networking,
 				  .runtime = "crun",
 				  .shim = "shim",
 				  .cgroup_parent = "parent"};
