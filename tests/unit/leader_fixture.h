@@ -23,6 +23,7 @@
 #include <cmocka.h>
 
 enum { N_NODES = 3 };
+enum { ALL_NODES = 0, NO_NETWORK = 0 }; /* special values for a node ID and a network ID */
 
 struct world {
 	struct store *store;
@@ -350,4 +351,30 @@ static inline void begin_update(struct world *w, const char *image, uint64_t par
 	s->spec->update->monitor_ms = 500;
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	assert_int_equal(commit(w, tx), 0);
+}
+
+static inline const Pb__Task *first_task(struct world *w)
+{
+	struct store_iter it = {0};
+
+	return store_next_service_task(w->store, web_service_id(w), &it);
+}
+
+/*
+ * Commits passes until nothing is left to do. Meanwhile, the clock stands still and the agents send
+ * no reports.
+ */
+static inline void run_passes_until_idle(struct world *w)
+{
+	do {
+		struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
+
+		if (tx != NULL)
+			leader_finish_pass(w->leader, commit(w, tx));
+	} while (leader_has_work(w->leader));
+}
+
+static inline uint64_t ms_until_next_pass(const struct world *w)
+{
+	return leader_ms_until_next_pass(w->leader, wall_ms(w), w->now_ms);
 }

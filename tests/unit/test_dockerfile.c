@@ -1,8 +1,6 @@
 // links: front
 /*
- * Tests the Dockerfile front end: shell-style word expansion, parsing and build checks. BuildKit's
- * parser is our reference, and many cases come from BuildKit's tests. Those cases are read from the
- * folder given by the macro SW_CASES_DIR.
+ * Tests the Dockerfile parser, with BuildKit's parser as the reference.
  *
  * Parsing has two steps. The text becomes a bld_dockerfile, which has one node per instruction. The
  * nodes are then validated and grouped into the stages of a bld_program. ("bld" is short for
@@ -10,213 +8,10 @@
  */
 #include "base/buf.h"
 #include "base/fs.h"
-#include "base/mem.h"
-#include "base/str.h"
-#include "runtime/builder/front/check.h"
 #include "runtime/builder/front/program.h"
-#include "runtime/builder/front/shellpattern.h"
-#include "runtime/builder/front/shellword.h"
+#include "tests/unit/dockerfile_cases.h"
 
 #include <dirent.h>
-#include <jansson.h>
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
-#include "tests/unit/cases.h"
-
-static json_t *load_cases(const char *name)
-{
-	sw_autofree char *path = sw_asprintf("%s/dockerfile/%s", SW_CASES_DIR, name);
-	json_t *json = json_load_file(path, 0, NULL);
-
-	if (json == NULL)
-		skip_for_missing_path(path);
-	return json;
-}
-
-static const char *string_field(const json_t *test_case, const char *key)
-{
-	return json_string_value(json_object_get(test_case, key));
-}
-
-/* ---- word expansion ---- */
-
-/* Looks up a variable in `ctx`, a JSON array of "NAME=VALUE" strings. The last match wins. */
-static const char *get_env_var(void *ctx, const char *name)
-{
-	size_t i;
-	json_t *entry;
-	const char *found = NULL;
-
-	json_array_foreach ((json_t *)ctx, i, entry) {
-		const char *s = json_string_value(entry);
-		size_t name_len = strlen(name);
-
-		if (strncmp(s, name, name_len) == 0 && s[name_len] == '=')
-			found = s + name_len + 1;
-	}
-	return found;
-}
-
-static void run_word_cases(const char *file, bool split_words)
-{
-	json_t *json = load_cases(file), *test_case;
-	size_t i, k;
-
-	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
-		json_t *env = json_object_get(test_case, "env"),
-		       *expected = json_object_get(test_case, "words"), *item;
-		struct bld_shell_options shell = {.get_var = get_env_var, .ctx = env};
-		const char *input = string_field(test_case, "input");
-		bool expect_ok = sw_streq(string_field(test_case, "expect"), "ok");
-		struct sw_error err = {0};
-		sw_autofree char *word = NULL;
-		char **words = NULL;
-		int rc;
-
-		if (env == NULL)
-			shell.ctx = json_object_get(json, "env");
-		rc = split_words ? bld_shell_expand_words(&shell, input, &words, &err)
-				 : bld_shell_expand(&shell, input, &word, &err);
-		if ((rc == 0) != expect_ok)
-			fail_msg("%s: %s returned %d (%s)", file, input, rc, err.msg);
-		if (!expect_ok && string_field(test_case, "error_contains") != NULL)
-			assert_non_null(strstr(err.msg, string_field(test_case, "error_contains")));
-		if (expect_ok && !split_words && !sw_streq(word, string_field(test_case, "value")))
-			fail_msg("%s: %s expanded to \"%s\", not \"%s\"", file, input, word,
-				 string_field(test_case, "value"));
-		if (expect_ok && split_words) {
-			assert_int_equal(sw_strv_len(words), json_array_size(expected));
-			json_array_foreach (expected, k, item)
-				assert_string_equal(words[k], json_string_value(item));
-		}
-		sw_strv_free(words);
-	}
-	json_decref(json);
-}
-
-static void variables_in_words_are_expanded(void **state)
-{
-	(void)state;
-	run_word_cases("shell-envvar.json", /* split_words */ false);
-	run_word_cases("shell-modifiers.json", /* split_words */ false);
-}
-
-static void words_are_split(void **state)
-{
-	(void)state;
-	run_word_cases("shell-words.json", /* split_words */ true);
-}
-
-/* Returns `ctx` as the value of every variable. */
-static const char *get_same_value_for_any_var(void *ctx, const char *name)
-{
-	(void)name;
-	return ctx;
-}
-
-static void words_are_expanded_according_to_the_options(void **state)
-{
-	static const struct {
-		/* `result` is the expanded text, or the end of the error message. */
-		const char *text, *result;
-		struct bld_shell_options shell;
-	} rows[] = {
-		{"$u ${u} ${u/a/b} ${u//a/b}",
-		 "$u ${u} ${u/a/b} ${u//a/b}",
-		 {.keep_unset_vars = true}},
-		{"$z ${z} ${z/a/b}", "aa aa ba", {.keep_unset_vars = true}},
-		{"\"\\a\\$\\\"\"", "\\a\\$\\\"", {.keep_escapes = true}},
-		{"\"`$z\\$z\"", "$z\\aa", {.escape = '`'}},
-		{"${z#a}\\b", "ab", {0}},
-		{"<${u#a}${u/a/b}$é>", "<>", {0}},
-		{"${star#\\*}", "b*", {0}},
-		{"${wide#?} ${wide%?} ${wide/è/e} ${wide//?/.}", "अ€ éअ éअ€ ...", {0}},
-		{"${z//x*/y} ${z//a/}", "aa ", {0}},
-		{"${u?gone}", "u: gone", {0}},
-		{"${empty:?blank}", "empty: blank", {0}},
-		{"${empty:?}", "empty: is not allowed to be empty", {0}},
-		{"${z", "missing '}'", {0}},
-		{"${z:", "unsupported modifier (:) in substitution", {0}},
-		{"${z:/a/b}", "unsupported modifier (:/) in substitution", {0}},
-		{"'a", "matching single-quote", {0}},
-		{"\"a\\", "matching double-quote", {0}},
-	};
-	json_t *env = json_pack("[ssss]", "z=aa", "empty=", "star=*b*", "wide=éअ€");
-
-	(void)state;
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct bld_shell_options shell = rows[i].shell;
-		sw_autofree char *word = NULL;
-		struct sw_error err;
-
-		shell.get_var = get_env_var;
-		shell.ctx = env;
-		if (bld_shell_expand(&shell, rows[i].text, &word, &err) == 0)
-			assert_string_equal(word, rows[i].result);
-		else if (!sw_ends_with(err.msg, rows[i].result))
-			fail_msg("%s: %s", rows[i].text, err.msg);
-	}
-	json_decref(env);
-}
-
-static void any_whitespace_character_separates_words(void **state)
-{
-	const struct bld_shell_options shell = {0};
-	char **words;
-
-	(void)state;
-	assert_int_equal(bld_shell_expand_words(&shell, "a\tb\rc\bd $unset ", &words, NULL), 0);
-	assert_int_equal(sw_strv_len(words), 3);
-	assert_string_equal(words[2], "c\bd");
-	sw_strv_free(words);
-}
-
-static void the_cost_of_pattern_matching_is_bounded(void **state)
-{
-	sw_autofree char *value = sw_asprintf("%5000s", ""), *result = NULL;
-	sw_autofree char *pattern = sw_asprintf("x%s", value);
-
-	(void)state;
-	assert_int_equal(bld_pattern_trim(value, value, false, true, &result, NULL), SW_ETOOBIG);
-	assert_int_equal(bld_pattern_replace(value, "?", value, true, &result, NULL), SW_ETOOBIG);
-	assert_int_equal(bld_pattern_trim(value, pattern, false, true, &result, NULL), 0);
-	free(result);
-	assert_int_equal(bld_pattern_replace("\xc3z", "?", ".", true, &result, NULL), 0);
-	assert_string_equal(result, "..");
-}
-
-static void word_nesting_and_size_are_bounded(void **state)
-{
-	struct sw_buf b = SW_BUF_INIT(1 << 20);
-	struct sw_error err;
-	sw_autofree char *word = NULL;
-	struct bld_shell_options shell = {0};
-
-	(void)state;
-	for (int i = 0; i < 1000; i++)
-		sw_buf_add_str(&b, "${a:-");
-	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
-	sw_buf_reset(&b);
-	for (int i = 0; i <= BLD_WORD_MAX_DEPTH; i++)
-		sw_buf_add_str(&b, "${a}");
-	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), 0);
-	free(take_ptr(&word));
-	sw_buf_reset(&b);
-	sw_autofree char *long_value = sw_alloc(100001);
-	memset(long_value, 'x', 100000);
-	for (int i = 0; i < 100; i++)
-		sw_buf_add_str(&b, "$a");
-	shell.get_var = get_same_value_for_any_var;
-	shell.ctx = long_value;
-	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
-	/* Matching a pathological pattern must finish. The result does not matter. */
-	(void)!bld_shell_expand(&shell, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &word, &err);
-	sw_buf_fini(&b);
-}
 
 /* ---- the parser ---- */
 
@@ -757,8 +552,8 @@ static void durations_are_parsed_as_in_go(void **state)
 		    {"0", 0},
 		    {"1.5\xc2\xb5s", 1500},
 		    {"2\xce\xbcs", 2000}};
-	static const char *const invalid[] = {"1.2.3s", ".s", "",         "1",
-					      "1d",     "s",  "2600000h", "9999999999999999999ns"};
+	static const char *const invalid[] = {
+		"1.2.3s", ".s", "", "1", "1d", "s", "2600000h", "9999999999999999999ns", "-1s"};
 	uint64_t ns;
 
 	(void)state;
@@ -916,100 +711,6 @@ static void heredoc_text_and_options_are_parsed(void **state)
 			 SW_EINVAL);
 }
 
-/* ---- build checks ---- */
-
-static bool has_warning(const struct bld_warnings *warnings, const char *rule, int line)
-{
-	for (size_t i = 0; i < warnings->n_items; i++)
-		if (sw_streq(warnings->items[i].rule, rule) && warnings->items[i].pos.line == line)
-			return true;
-	return false;
-}
-
-static void collect_warnings(const char *text, struct bld_warnings *warnings)
-{
-	struct bld_dockerfile f;
-	struct bld_program p;
-	struct sw_error err;
-
-	assert_int_equal(bld_dockerfile_parse(text, strlen(text), &f, NULL, &err), 0);
-	assert_int_equal(bld_program_from_dockerfile(&f, &p, NULL, &err), 0);
-	bld_check_dockerfile(&f, &p, warnings);
-	bld_program_fini(&p);
-	bld_dockerfile_fini(&f);
-}
-
-static void each_build_check_warns_unless_it_is_skipped(void **state)
-{
-	static const struct {
-		const char *text, *rule;
-		int line;
-	} cases[] = {
-		{"FROM a AS Base\n", "StageNameCasing", 1},
-		{"FROM a AS A\n", "StageNameCasing", 1},
-		{"FROM a AS Z\n", "StageNameCasing", 1},
-		{"FROM a\nRUN x\naDD y z\n", "ConsistentInstructionCasing", 3},
-		{"FROM $TARGETOX\n", "UndefinedArgInFrom", 1},
-		{"FROM $TARGET\n", "UndefinedArgInFrom", 1},
-		{"FROM a\nARG PUBLICITY_TOKEN\n", "SecretsUsedInArgOrEnv", 2},
-		{"FROM a as b\n", "FromAsCasing", 1},
-		{"FROM a\nRUN x \\\n\n y\n", "NoEmptyContinuation", 2},
-		{"FROM a\nRUN x\nrun y\n", "ConsistentInstructionCasing", 3},
-		{"FROM a AS b\nFROM a AS b\n", "DuplicateStageName", 2},
-		{"FROM a AS scratch\n", "ReservedStageName", 1},
-		{"FROM a\nCMD x\n", "JSONArgsRecommended", 2},
-		{"FROM a\nMAINTAINER x\n", "MaintainerDeprecated", 2},
-		{"FROM a:$V\n", "UndefinedArgInFrom", 1},
-		{"FROM a\nWORKDIR x\n", "WorkdirRelativePath", 2},
-		{"FROM a\nCMD [\"a\"]\nCMD [\"b\"]\n", "MultipleInstructionsDisallowed", 2},
-		{"FROM a\nENV a b\n", "LegacyKeyValueFormat", 2},
-		{"FROM --platform=$TARGETPLATFORM a\n", "RedundantTargetPlatform", 1},
-		{"FROM --platform=linux/amd64 a\n", "FromPlatformFlagConstDisallowed", 1},
-		{"FROM a\nARG DB_PASSWORD\n", "SecretsUsedInArgOrEnv", 2},
-		{"FROM a\nEXPOSE 80/TCP\n", "ExposeProtoCasing", 2},
-		{"FROM a\nEXPOSE 127.0.0.1:80:80\n", "ExposeInvalidFormat", 2},
-	};
-
-	(void)state;
-	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		struct bld_warnings warnings = {0};
-		sw_autofree char *with_skip_directive =
-			sw_asprintf("# check=skip=%s\n%s", cases[i].rule, cases[i].text);
-
-		collect_warnings(cases[i].text, &warnings);
-		if (!has_warning(&warnings, cases[i].rule, cases[i].line))
-			fail_msg("no %s warning for %s", cases[i].rule, cases[i].text);
-		bld_warnings_fini(&warnings);
-		collect_warnings(with_skip_directive, &warnings);
-		if (has_warning(&warnings, cases[i].rule, cases[i].line + 1))
-			fail_msg("%s was reported although it is skipped", cases[i].rule);
-		bld_warnings_fini(&warnings);
-	}
-}
-
-static void clean_files_pass_the_checks_but_inconsistent_casing_does_not(void **state)
-{
-	struct bld_warnings warnings = {0};
-
-	(void)state;
-	collect_warnings("ARG V=1\nFROM a:${V} AS b\nENV PUBLIC_KEY=x\nWORKDIR /a\nWORKDIR b\n"
-			 "EXPOSE 80/tcp\nCMD [\"x\"]\n",
-			 &warnings);
-	collect_warnings("from $TARGETPLATFORM$TARGETOS$TARGETARCH$TARGETVARIANT$TARGETSTAGE\n"
-			 "from $BUILDPLATFORM$BUILDOS$BUILDARCH$BUILDVARIANT$\n",
-			 &warnings);
-	collect_warnings(
-		"# check=skipped=x; skip=StageNameCasing , FromAsCasing;skip=x\nFROM a as B\n",
-		&warnings);
-	assert_int_equal(warnings.n_items, 0);
-	collect_warnings("from a\nrun b\nRUN c\n", &warnings);
-	assert_true(sw_ends_with(warnings.items[0].text, "majority (lowercase)"));
-	bld_warnings_fini(&warnings);
-	collect_warnings("from a\nRUN c\n", &warnings);
-	assert_true(sw_ends_with(warnings.items[0].text, "majority (uppercase)"));
-	bld_warnings_fini(&warnings);
-}
-
 /* ---- parsing a single instruction ---- */
 
 static void an_env_value_begins_after_the_first_equals_sign(void **state)
@@ -1039,12 +740,6 @@ static void nested_onbuild_is_refused_regardless_of_case_and_flags(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(variables_in_words_are_expanded),
-		cmocka_unit_test(words_are_split),
-		cmocka_unit_test(words_are_expanded_according_to_the_options),
-		cmocka_unit_test(any_whitespace_character_separates_words),
-		cmocka_unit_test(the_cost_of_pattern_matching_is_bounded),
-		cmocka_unit_test(word_nesting_and_size_are_bounded),
 		cmocka_unit_test(the_parser_agrees_with_the_reference_dumps),
 		cmocka_unit_test(instructions_are_parsed_as_in_buildkit),
 		cmocka_unit_test(whole_dockerfiles_are_parsed_as_in_buildkit),
@@ -1058,8 +753,6 @@ int main(void)
 		cmocka_unit_test(the_caret_marks_the_column_if_the_line_exists),
 		cmocka_unit_test(a_heredoc_after_onbuild_belongs_to_the_trigger),
 		cmocka_unit_test(heredoc_text_and_options_are_parsed),
-		cmocka_unit_test(each_build_check_warns_unless_it_is_skipped),
-		cmocka_unit_test(clean_files_pass_the_checks_but_inconsistent_casing_does_not),
 		cmocka_unit_test(an_env_value_begins_after_the_first_equals_sign),
 		cmocka_unit_test(nested_onbuild_is_refused_regardless_of_case_and_flags),
 	};

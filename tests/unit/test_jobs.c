@@ -9,8 +9,6 @@
  */
 #include "tests/unit/leader_fixture.h"
 
-enum { ALL_NODES = 0, NO_NETWORK = 0 };
-
 static const Pb__Service *web_service(struct world *w)
 {
 	return store_service(w->store, web_service_id(w));
