@@ -42,8 +42,8 @@ void ordered_map_fini(struct ordered_map *m)
 }
 
 /*
- * Returns the index of the chunk in which `k` belongs: the last one whose lower bound is <= k, or
- * else 0.
+ * Returns the index of the chunk in which `k` belongs: the last one whose lower bound is <= k.
+ * Returns 0 if there is no such chunk.
  */
 static size_t find_chunk(const struct ordered_map *m, struct ordered_map_key k)
 {
@@ -192,7 +192,7 @@ struct ordered_map_iter ordered_map_seek(const struct ordered_map *m, struct ord
 }
 
 /* Whether the iterator still points just past the entry that it last returned. */
-static bool is_still_positioned(const struct ordered_map_iter *it)
+static bool position_is_still_valid(const struct ordered_map_iter *it)
 {
 	const struct chunk *chunk = it->chunk_index < it->map->n_chunks
 					    ? it->map->chunk_refs[it->chunk_index].chunk
@@ -206,7 +206,7 @@ void ordered_map_resume(struct ordered_map_iter *it)
 {
 	struct ordered_map_key key = it->key;
 
-	if (is_still_positioned(it))
+	if (position_is_still_valid(it))
 		return;
 	*it = ordered_map_seek(it->map, key);
 	it->key = key;

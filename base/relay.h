@@ -16,7 +16,7 @@ struct relay;
 
 struct relay_ops {
 	/**
-	 * Receives the bytes that were read. Return false if they can't be accepted yet: they are
+	 * Receives the bytes that were read. If this callback returns false, the same bytes are
 	 * offered again after relay_resume.
 	 */
 	bool (*on_data)(struct relay *r, const void *p, size_t n);

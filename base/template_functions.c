@@ -75,7 +75,7 @@ static char *value_text(const json_t *v)
 
 json_t *template_new_string(const char *s, size_t n)
 {
-	/* Secrets and configs, which templates can include, need not be valid UTF-8. */
+	/* Skip the UTF-8 check, because templates can include binary secrets and configs. */
 	json_t *v = json_stringn_nocheck(s, n);
 
 	return v != NULL ? v : json_string("");

@@ -87,15 +87,15 @@ bool unit_parse_duration(const char *s, int64_t *ret_ns)
 }
 
 /* Formats v / 10^decimals without trailing zeros, such as "1.5". Returns the length. */
-static size_t format_fraction(uint64_t v, int decimals, char *out, size_t n)
+static size_t format_fraction(uint64_t v, int decimals, char *out, size_t out_size)
 {
 	uint64_t scale = 1;
 	size_t len;
 
 	for (int i = 0; i < decimals; i++)
 		scale *= 10;
-	len = (size_t)snprintf(out, n, "%llu.%0*llu", (unsigned long long)(v / scale), decimals,
-			       (unsigned long long)(v % scale));
+	len = (size_t)snprintf(out, out_size, "%llu.%0*llu", (unsigned long long)(v / scale),
+			       decimals, (unsigned long long)(v % scale));
 	if (decimals == 0)
 		len -= 2; /* drops ".0" */
 	while (decimals > 0 && out[len - 1] == '0')
@@ -187,7 +187,7 @@ bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret)
  */
 bool unit_parse_nano_cpus(const char *s, int64_t *ret)
 {
-	int64_t v = 0;
+	int64_t nano_cpus = 0;
 	int decimals = -1; /* decimal places read so far; -1 until the decimal point */
 	bool negative = *s == '-', has_digit = false;
 
@@ -198,20 +198,20 @@ bool unit_parse_nano_cpus(const char *s, int64_t *ret)
 			decimals = 0;
 			continue;
 		}
-		if (!isdigit((unsigned char)*s) || v > INT64_MAX / 100)
+		if (!isdigit((unsigned char)*s) || nano_cpus > INT64_MAX / 100)
 			return false;
 		has_digit = true;
 		if (decimals >= 9 && *s != '0')
 			return false;
 		if (decimals < 9) {
-			v = v * 10 + (*s - '0');
+			nano_cpus = nano_cpus * 10 + (*s - '0');
 			decimals += decimals >= 0;
 		}
 	}
 	for (int i = decimals < 0 ? 0 : decimals; i < 9; i++)
-		if (__builtin_mul_overflow(v, 10, &v))
+		if (__builtin_mul_overflow(nano_cpus, 10, &nano_cpus))
 			return false;
-	*ret = negative ? -v : v;
+	*ret = negative ? -nano_cpus : nano_cpus;
 	return has_digit;
 }
 

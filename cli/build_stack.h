@@ -1,6 +1,6 @@
 /**
- * Handles `build:` in stack files. `stack deploy --build` builds the images, and pins them by
- * digest in the stack's spec.
+ * Handles `build:` in stack files. `stack deploy --build` builds the services' images, and pins
+ * them by digest in the stack's spec.
  */
 #pragma once
 

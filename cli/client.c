@@ -585,19 +585,19 @@ struct page_collector {
 	bool decode_failed;
 };
 
-bool object_list_add_page(struct object_list *o, size_t *cap,
+bool object_list_add_page(struct object_list *list, size_t *cap,
 			  const ProtobufCMessageDescriptor *descriptor, const Pb__ListReply *page)
 {
 	for (size_t i = 0; i < page->n_objects; i++) {
 		ProtobufCMessage *object =
 			msg_unpack(descriptor, page->objects[i].data, page->objects[i].len);
 
-		if (object == NULL || o->n_items >= MAX_LISTED_OBJECTS) {
+		if (object == NULL || list->n_items >= MAX_LISTED_OBJECTS) {
 			msg_free(object);
 			return false;
 		}
-		sw_grow(o->items, *cap, o->n_items + 1);
-		o->items[o->n_items++] = object;
+		sw_grow(list->items, *cap, list->n_items + 1);
+		list->items[list->n_items++] = object;
 	}
 	return true;
 }
@@ -611,12 +611,12 @@ static void collect_page(const ProtobufCMessage *m, void *arg)
 				      (const Pb__ListReply *)m);
 }
 
-void object_list_fini(struct object_list *o)
+void object_list_fini(struct object_list *list)
 {
-	for (size_t i = 0; i < o->n_items; i++)
-		msg_free(o->items[i]);
-	free(o->items);
-	*o = (struct object_list){0};
+	for (size_t i = 0; i < list->n_items; i++)
+		msg_free(list->items[i]);
+	free(list->items);
+	*list = (struct object_list){0};
 }
 
 int client_list(struct client *c, const Pb__ListRequest *request, struct object_list *ret,

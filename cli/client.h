@@ -99,12 +99,12 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct object_
  */
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
-void object_list_fini(struct object_list *o);
+void object_list_fini(struct object_list *list);
 /**
- * Appends the objects in one page of a listing to `o`, whose allocated capacity is *cap. Returns
+ * Appends the objects in `page` to `list`, whose allocated capacity is *cap. Returns
  * false if an object can't be decoded or the list grows too long.
  */
-bool object_list_add_page(struct object_list *o, size_t *cap,
+bool object_list_add_page(struct object_list *list, size_t *cap,
 			  const ProtobufCMessageDescriptor *descriptor, const Pb__ListReply *page);
 /** Returns the message descriptor for `kind`, or NULL if that kind is never listed. */
 const ProtobufCMessageDescriptor *client_descriptor_for_kind(Pb__Kind kind);

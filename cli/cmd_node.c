@@ -19,12 +19,11 @@ enum { UPDATE_RETRY_WINDOW_MS = 30000, DAY_MS = 24 * 3600 * 1000 };
 
 static const char *const state_names[] = {"Unknown", "Ready", "Down", "Disconnected"};
 static const char *const availability_names[] = {"Active", "Pause", "Drain"};
-/* The values of --availability. */
-static const char *const availability_values[] = {"active", "pause", "drain"};
+static const char *const availability_option_values[] = {"active", "pause", "drain"};
 
-static const char *enum_name(const char *const *names, size_t n, unsigned i)
+static const char *enum_name(const char *const *names, size_t n_names, unsigned value)
 {
-	return i < n ? names[i] : "Unknown";
+	return value < n_names ? names[value] : "Unknown";
 }
 
 static const char *manager_status(const Pb__ClusterReply *cluster, const Pb__Node *n)
@@ -42,14 +41,14 @@ static const char *manager_status(const Pb__ClusterReply *cluster, const Pb__Nod
 static uint64_t local_node_id(struct cli *cli)
 {
 	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
-	sw_automsg Pb__InfoReply *r = NULL;
+	sw_automsg Pb__InfoReply *reply = NULL;
 	struct client *c;
 	struct sw_error ignored_err;
 	uint64_t id = 0;
 
 	if (!cli_is_remote(cli) && cli_get_client(cli, &c, &ignored_err) == 0 &&
-	    client_call(c, METHOD_Info, &request.base, &r, &ignored_err) == 0)
-		id = r->node_id;
+	    client_call(c, METHOD_Info, &request.base, &reply, &ignored_err) == 0)
+		id = reply->node_id;
 	return id;
 }
 
@@ -193,10 +192,10 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 	if (role != NULL)
 		spec->role =
 			sw_streq(role, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	while (availability != NULL && availability_index < SW_COUNT(availability_values) &&
-	       !sw_streq(availability, availability_values[availability_index]))
+	while (availability != NULL && availability_index < SW_COUNT(availability_option_values) &&
+	       !sw_streq(availability, availability_option_values[availability_index]))
 		availability_index++;
-	if (availability_index == SW_COUNT(availability_values))
+	if (availability_index == SW_COUNT(availability_option_values))
 		return sw_fail(err, SW_EINVAL,
 			       "availability \"%s\": expected active, pause or drain",
 			       availability);
@@ -220,7 +219,7 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 static int update_node(struct cli *cli, const char *ref, const char *role, struct sw_error *err)
 {
 	Pb__NodeUpdateRequest request = PB__NODE_UPDATE_REQUEST__INIT;
-	sw_automsg Pb__IdReply *r = NULL;
+	sw_automsg Pb__IdReply *reply = NULL;
 	sw_automsg Pb__Node *n = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
@@ -231,7 +230,7 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 		request.ref = (char *)ref;
 		request.spec = n->spec;
 		request.version = n->version;
-		rc = client_call(c, METHOD_NodeUpdate, &request.base, &r, err);
+		rc = client_call(c, METHOD_NodeUpdate, &request.base, &reply, err);
 	}
 	return rc;
 }
@@ -279,11 +278,12 @@ static int warn_about_volumes_on_node(struct cli *cli, const char *ref, struct s
 		rc = cli_fetch_all(cli, PB__KIND__KIND_SERVICE, &services, err);
 	for (size_t i = 0; rc == 0 && i < volume_copies.n_items; i++) {
 		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)volume_copies.items[i];
-		bool is_used = false;
+		bool is_used_by_service = false;
 
 		for (size_t k = 0; k < copy->n_users; k++)
-			is_used |= cli_find_by_id(&services, copy->users[k]->service_id) != NULL;
-		if (is_used && copy->node_id == n->id)
+			is_used_by_service |=
+				cli_find_by_id(&services, copy->users[k]->service_id) != NULL;
+		if (is_used_by_service && copy->node_id == n->id)
 			cli_warn("%s has its data (volume %s) on this node, "
 				 "and will wait until the node is active again",
 				 copy->last_user, copy->name);
@@ -341,7 +341,7 @@ int cmd_node_demote(struct cli *cli, struct sw_error *err)
 int cmd_rebalance(struct cli *cli, struct sw_error *err)
 {
 	Pb__RebalanceRequest request = PB__REBALANCE_REQUEST__INIT;
-	Pb__RebalanceReply *r = NULL;
+	Pb__RebalanceReply *reply = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
@@ -349,21 +349,21 @@ int cmd_rebalance(struct cli *cli, struct sw_error *err)
 		request.service = cli->args[0];
 	request.dry_run = cli_flag_is_on(cli, "plan");
 	if (rc == 0)
-		rc = client_call(c, METHOD_Rebalance, &request.base, &r, err);
+		rc = client_call(c, METHOD_Rebalance, &request.base, &reply, err);
 	if (rc != 0)
 		return rc;
-	for (size_t i = 0; i < r->n_moves; i++)
-		printf("%s %s\n", request.dry_run ? "would move" : "moving", r->moves[i]);
-	if (r->n_moves == 0)
+	for (size_t i = 0; i < reply->n_moves; i++)
+		printf("%s %s\n", request.dry_run ? "would move" : "moving", reply->moves[i]);
+	if (reply->n_moves == 0)
 		printf("Nothing to move: tasks are spread evenly\n");
-	msg_free(&r->base);
+	msg_free(&reply->base);
 	return 0;
 }
 
 static int remove_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	Pb__NodeRemoveRequest request = PB__NODE_REMOVE_REQUEST__INIT;
-	sw_automsg Pb__IdReply *r = NULL;
+	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 
@@ -371,7 +371,7 @@ static int remove_node(struct cli *cli, size_t i, void *ctx, struct sw_error *er
 	request.ref = cli->args[i];
 	request.force = cli_flag_is_on(cli, "force");
 	if (rc == 0)
-		rc = client_call(c, METHOD_NodeRemove, &request.base, &r, err);
+		rc = client_call(c, METHOD_NodeRemove, &request.base, &reply, err);
 	if (rc == 0)
 		printf("%s\n", cli->args[i]);
 	return rc;

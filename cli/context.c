@@ -76,9 +76,10 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 			continue;
 		}
 		if (address != NULL && line_len > strlen("address ")) {
-			sw_autofree char *copy = sw_strndup(address, line_len - strlen("address "));
+			sw_autofree char *address_copy =
+				sw_strndup(address, line_len - strlen("address "));
 
-			c.addresses = sw_strv_add(c.addresses, copy);
+			c.addresses = sw_strv_add(c.addresses, address_copy);
 		}
 		p += line_len + (p[line_len] == '\n');
 	}

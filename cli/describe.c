@@ -222,8 +222,8 @@ json_t *describe_object(const ProtobufCMessage *m, bool include_unset)
 	return describe_message(m, 0, include_unset);
 }
 
-void add_field_to_json(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
-		       bool include_unset)
+void describe_add_field_if_missing(json_t *object, const ProtobufCMessage *m,
+				   const ProtobufCFieldDescriptor *f, bool include_unset)
 {
 	json_t *added = json_object();
 

@@ -18,5 +18,5 @@ json_t *describe_object(const ProtobufCMessage *m, bool include_unset);
  * Converts one field as describe_object would, and adds it to `object` unless `object` already has
  * a member with that name.
  */
-void add_field_to_json(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
-		       bool include_unset);
+void describe_add_field_if_missing(json_t *object, const ProtobufCMessage *m,
+				   const ProtobufCFieldDescriptor *f, bool include_unset);

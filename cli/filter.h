@@ -1,5 +1,5 @@
 /**
- * Applies `--filter key=value` to the rows of a list, which are JSON objects. Filters with
+ * Applies `--filter key=value` to the rows of a list. Each row is a JSON object. Filters with
  * different keys must all match. If several filters have the same key, only one of them has to
  * match. Label filters are the exception: they must all match.
  */

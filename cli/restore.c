@@ -44,17 +44,17 @@ static int start_connect(const char *address)
 }
 
 /* Returns the index of a manager that accepts a connection, or -1 if none does. */
-static int find_reachable_manager(char *const *managers, size_t n)
+static int find_reachable_manager(char *const *managers, size_t n_managers)
 {
 	struct pollfd fds[CLUSTER_MANAGERS_MAX];
 	int found = -1, n_pending = 0;
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_managers; i++) {
 		fds[i] = (struct pollfd){.fd = start_connect(managers[i]), .events = POLLOUT};
 		n_pending += fds[i].fd >= 0;
 	}
-	while (n_pending > 0 && found < 0 && poll(fds, n, CONNECT_TIMEOUT_MS) > 0) {
-		for (size_t i = 0; i < n; i++) {
+	while (n_pending > 0 && found < 0 && poll(fds, n_managers, CONNECT_TIMEOUT_MS) > 0) {
+		for (size_t i = 0; i < n_managers; i++) {
 			if (fds[i].fd < 0 || fds[i].revents == 0)
 				continue;
 			if ((fds[i].revents & (POLLERR | POLLHUP)) == 0)
@@ -63,7 +63,7 @@ static int find_reachable_manager(char *const *managers, size_t n)
 			n_pending--;
 		}
 	}
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_managers; i++)
 		sw_close_fd(&fds[i].fd);
 	return found;
 }
@@ -74,11 +74,11 @@ static int fail_if_original_cluster_is_up(const ProtobufCBinaryData *packed_boot
 {
 	sw_automsg Pb__ManagerBootstrap *bootstrap = msg_unpack(
 		&pb__manager_bootstrap__descriptor, packed_bootstrap->data, packed_bootstrap->len);
-	size_t n = bootstrap == NULL                              ? 0
-		   : bootstrap->n_managers < CLUSTER_MANAGERS_MAX ? bootstrap->n_managers
-								  : CLUSTER_MANAGERS_MAX;
+	size_t n_managers = bootstrap == NULL                              ? 0
+			    : bootstrap->n_managers < CLUSTER_MANAGERS_MAX ? bootstrap->n_managers
+									   : CLUSTER_MANAGERS_MAX;
 	int reachable_index =
-		bootstrap == NULL ? -1 : find_reachable_manager(bootstrap->managers, n);
+		bootstrap == NULL ? -1 : find_reachable_manager(bootstrap->managers, n_managers);
 
 	if (bootstrap != NULL && bootstrap->ca_key.len > 0)
 		explicit_bzero(bootstrap->ca_key.data, bootstrap->ca_key.len);

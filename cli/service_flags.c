@@ -117,9 +117,9 @@ static int apply_option(Pb__ServiceSpec *spec, const struct option_handler *hand
 }
 
 /*
- * Applies the -rm options if `is_rm_pass` is true, and all the others if it is false. The caller
- * applies the -rm options first, so `--env-rm A --env-add A=1` sets A regardless of the options'
- * order.
+ * Applies the options that end in -rm if `is_rm_pass` is true, and all the others if it is false.
+ * The caller applies the -rm options first, so `--env-rm A --env-add A=1` sets A regardless of the
+ * options' order.
  */
 static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool is_rm_pass,
 			 struct sw_error *err)

@@ -1,6 +1,6 @@
 /**
- * Each service option has a function that applies it to a spec. This header generates their
- * declarations from the option tables in service_flags.h. It is private to the service_*.c files.
+ * Each service option has a function that applies it to a spec. This header declares those
+ * functions, using the option tables in service_flags.h. Only the service_*.c files include it.
  */
 #pragma once
 

@@ -8,9 +8,9 @@
 #define DOCKER_CLI "docker -H unix:///run/swarm/docker.sock"
 
 /*
- * Docker's command names and our equivalents. The first matching row applies. If its `our_name` is
- * empty, the matched words are dropped. A row that maps a name to itself prevents a later, more
- * general row from changing that name.
+ * Docker's command names and our equivalents. The first matching row applies. If that row's
+ * `our_name` is empty, the matched words are dropped. A row that maps a name to itself prevents a
+ * later, more general row from changing that name.
  */
 static const struct {
 	const char *docker_name, *our_name;

@@ -1,8 +1,8 @@
 /*
- * Compares the managers' states. When a manager forwards agents' heartbeats to the leader, it
- * includes a digest of its state. The leader compares that digest with the one that it computed at
- * the same Raft index. If the digests differ, one of the two managers has applied the log
- * incorrectly, and the leader records an event to alert the operators.
+ * Compares the managers' states. Each manager sends a digest of its state when it forwards agents'
+ * heartbeats to the leader. The leader compares that digest with the one that it computed at the
+ * same Raft index. If the digests differ, one of the two managers has applied the log incorrectly,
+ * and the leader records an event to alert the operators.
  */
 #include "manager/internal.h"
 

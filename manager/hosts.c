@@ -78,12 +78,12 @@ static bool parse_agent_address(const Pb__NodeDescription *d, struct sockaddr_st
 
 static void probe_host(struct manager *m, uint64_t node_id)
 {
-	const Pb__Node *n = store_node(m->store, node_id);
+	const Pb__Node *node = store_node(m->store, node_id);
 	struct sockaddr_storage address;
 	struct probe *p;
 
-	if (n == NULL || n->description == NULL || n->description->peer_port == 0 ||
-	    is_being_probed(m, node_id) || !parse_agent_address(n->description, &address))
+	if (node == NULL || node->description == NULL || node->description->peer_port == 0 ||
+	    is_being_probed(m, node_id) || !parse_agent_address(node->description, &address))
 		return;
 	p = sw_new(struct probe);
 	p->manager = m;
@@ -102,11 +102,12 @@ static void probe_host(struct manager *m, uint64_t node_id)
 void hosts_probe_overdue_nodes(struct manager *m)
 {
 	uint64_t overdue_node_ids[OVERDUE_NODES_MAX];
-	size_t n = m->refcount.closing ? 0
-				       : leader_list_overdue_nodes(m->leader, overdue_node_ids,
-								   OVERDUE_NODES_MAX);
+	size_t n_overdue =
+		m->refcount.closing
+			? 0
+			: leader_list_overdue_nodes(m->leader, overdue_node_ids, OVERDUE_NODES_MAX);
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_overdue; i++)
 		probe_host(m, overdue_node_ids[i]);
 }
 

@@ -87,7 +87,8 @@ static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 }
 
 /**
- * Checks the authority and additional records, and reads the EDNS payload size from the OPT record.
+ * Checks the records in the "authority" and "additional" sections, and reads the EDNS payload size
+ * from the OPT record.
  */
 static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsigned n_records,
 			       struct dns_query *q)
@@ -155,14 +156,14 @@ bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_en
 }
 
 static size_t put_record_header(uint8_t *out, size_t offset, uint16_t type, uint32_t ttl,
-				size_t len)
+				size_t data_len)
 {
 	put16(out + offset, 0xc000 | DNS_HEADER_SIZE); /* refers to the name in the question */
 	put16(out + offset + 2, type);
 	put16(out + offset + 4, DNS_CLASS_IN);
 	put16(out + offset + 6, ttl >> 16);
 	put16(out + offset + 8, ttl);
-	put16(out + offset + 10, (uint32_t)len);
+	put16(out + offset + 10, (uint32_t)data_len);
 	return offset + RECORD_HEADER_SIZE;
 }
 
@@ -190,14 +191,14 @@ static size_t encode_name(const char *name, uint8_t out[WIRE_NAME_MAX])
 size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max_len)
 {
-	size_t offset = q->question_end, limit = max_len - (q->has_edns ? OPT_RECORD_SIZE : 0),
+	size_t offset = q->question_end, max_offset = max_len - (q->has_edns ? OPT_RECORD_SIZE : 0),
 	       n_records = 0, name_len;
 	uint8_t name[WIRE_NAME_MAX];
 	bool truncated = false;
 
 	memcpy(out, query, offset);
 	for (size_t i = 0; i < a->n_addresses && !truncated; i++) {
-		if (offset + RECORD_HEADER_SIZE + 4 > limit) {
+		if (offset + RECORD_HEADER_SIZE + 4 > max_offset) {
 			truncated = true;
 			break;
 		}
@@ -208,7 +209,7 @@ size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const s
 		n_records++;
 	}
 	name_len = a->ptr_name != NULL ? encode_name(a->ptr_name, name) : 0;
-	if (name_len > 0 && offset + RECORD_HEADER_SIZE + name_len <= limit) {
+	if (name_len > 0 && offset + RECORD_HEADER_SIZE + name_len <= max_offset) {
 		offset = put_record_header(out, offset, DNS_PTR, a->ttl, name_len);
 		memcpy(out + offset, name, name_len);
 		offset += name_len;

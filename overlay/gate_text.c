@@ -129,8 +129,8 @@ static const char static_chains[] =
 	"ct state related ct direction reply ct mark & 0x80000000 == 0 meta mark set 0\n"
 	"}\n"
 	/*
-	 * An untracked TCP packet that is not a SYN belongs to a connection that we have ended. It
-	 * is rejected rather than sent to a random task.
+	 * An untracked TCP packet that is not a SYN belongs to a connection that we have ended.
+	 * The packet is rejected rather than sent to a random task.
 	 */
 	"chain forward {\n"
 	"type filter hook forward priority filter; policy drop;\n"
@@ -224,8 +224,8 @@ static void append_removal(const struct gate *g, const struct gate_removal *remo
 }
 
 /**
- * Appends commands that recreate the tables, including everything that can't be changed in place.
- * Returns a hash of those commands.
+ * Appends commands that recreate the tables with only their fixed parts: the static chains, the
+ * empty maps and this node's addresses. Returns a hash of those commands.
  */
 static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 {
@@ -258,7 +258,8 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 /*
  * The format of a command that adds or flushes an empty chain. The chain's name contains the hash
  * returned by append_tables. When the agent takes over a gate from an earlier run, it begins by
- * flushing this chain, so the takeover fails if the existing tables differ from ours.
+ * flushing this chain. If the existing tables differ from ours, no chain has this name, and the
+ * takeover fails.
  */
 static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
 

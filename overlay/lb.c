@@ -132,19 +132,19 @@ static bool diff_backends(struct lb *lb, const struct service *s, const struct b
 			  size_t n_new)
 {
 	bool differs = s->n_backends != n_new;
-	size_t k = 0;
+	size_t i_new = 0;
 
-	for (size_t i = 0; i < s->n_backends; i++) {
-		const struct backend *old = &s->backends[i];
+	for (size_t i_old = 0; i_old < s->n_backends; i_old++) {
+		const struct backend *old = &s->backends[i_old];
 
-		while (k < n_new && new[k].address < old->address)
-			k++;
-		if (k == n_new || new[k].address != old->address)
+		while (i_new < n_new && new[i_new].address < old->address)
+			i_new++;
+		if (i_new == n_new || new[i_new].address != old->address)
 			record_stale_flow(lb, s->vip, old->address, /* all_protocols */ true);
-		else if (old->accepting && !new[k].accepting)
+		else if (old->accepting && !new[i_new].accepting)
 			record_stale_flow(lb, s->vip, old->address, /* all_protocols */ false);
-		differs = differs || k == n_new || new[k].address != old->address ||
-			  new[k].accepting != old->accepting;
+		differs = differs || i_new == n_new || new[i_new].address != old->address ||
+			  new[i_new].accepting != old->accepting;
 	}
 	return differs;
 }
@@ -189,18 +189,18 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 
 void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset)
 {
-	struct ordered_map_iter it = ordered_map_begin(&v->changed_services),
+	struct ordered_map_iter view_it = ordered_map_begin(&v->changed_services),
 				lb_services_it = ordered_map_begin(&lb->services);
 	bool changed = false;
 
-	while (!v->all_services_changed && ordered_map_next(&it) != NULL)
-		lb_refresh_service(lb, v, it.key.first, round_robin_offset);
+	while (!v->all_services_changed && ordered_map_next(&view_it) != NULL)
+		lb_refresh_service(lb, v, view_it.key.first, round_robin_offset);
 	if (v->all_services_changed) {
 		while (ordered_map_next(&lb_services_it) != NULL)
 			lb_refresh_service(lb, v, lb_services_it.key.first, round_robin_offset);
-		it = ordered_map_begin(&v->services);
-		while (ordered_map_next(&it) != NULL)
-			lb_refresh_service(lb, v, it.key.first, round_robin_offset);
+		view_it = ordered_map_begin(&v->services);
+		while (ordered_map_next(&view_it) != NULL)
+			lb_refresh_service(lb, v, view_it.key.first, round_robin_offset);
 	}
 	ordered_map_fini(&v->changed_services);
 	v->all_services_changed = false;

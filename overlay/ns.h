@@ -20,7 +20,7 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
  */
 int ns_create(const char *path, int original_ns_fd, bool enable_ipv6, int *ret_fd,
 	      struct sw_error *err) SW_MUST_CHECK;
-/** Unmounts and unlinks the namespace. It is not an error if there is none. */
+/** Unmounts the namespace at `path` and deletes the file. A missing namespace is not an error. */
 int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
 
 int ns_enter(int fd, struct sw_error *err) SW_MUST_CHECK;
@@ -45,8 +45,8 @@ void ns_switch_back(int original_ns_fd);
  * Turns the folder that holds the namespace mounts into a private mount point. This helps the shims
  * (the containers' parent processes), each of which has its own mount namespace. New mounts in the
  * folder are not propagated to running shims, and a shim needs only one call to remove all the
- * mounts that it inherited. This is only an optimization, so failures are ignored. A folder that is
- * not empty is left as it is.
+ * mounts that it inherited. This is only an optimization, so failures are ignored. This function
+ * does nothing unless the folder is empty.
  */
 void ns_isolate_folder(const char *folder);
 /** Undoes ns_isolate_folder: unmounts the folder and all mounts in it. Ignores failures. */

@@ -1,8 +1,8 @@
 /*
  * Sets up the gate's devices, settings and rules. The gate is the namespace that routes containers'
  * outbound traffic and the traffic to published ports. Its interfaces are gw0 (a bridge for the
- * containers), up0 (to the host) and vx (to other nodes' gates). This code runs on an applier, a
- * thread that configures the kernel.
+ * containers), up0 (to the host) and vx (to other nodes' gates). This code runs on an applier
+ * thread, which configures the kernel.
  */
 #include "base/cidr.h"
 #include "base/fs.h"
@@ -30,8 +30,8 @@ static void write_gate_settings(void)
 		{"/proc/sys/net/ipv4/fwmark_reflect", "1"},
 		/*
 		 * Only gw0 may answer ARP requests for the gateway's address. The gate adds more
-		 * bridges when gw0 is full. If one of them answered, it would receive the packets
-		 * but not forward them.
+		 * bridges when gw0 is full. If one of those bridges answered, it would receive the
+		 * packets but not forward them.
 		 */
 		{"/proc/sys/net/ipv4/conf/all/arp_ignore", "1"},
 		{"/proc/sys/net/ipv4/conf/all/rp_filter", "0"},
@@ -79,8 +79,9 @@ static void set_interface_sysctl(const char *family, const char *interface, cons
 }
 
 /**
- * With forwarding on, Linux ignores router advertisements unless accept_ra is 2, so the host would
- * lose its IPv6 address and route. We therefore first raise accept_ra to 2 wherever it is 1.
+ * When forwarding is enabled, Linux ignores router advertisements unless accept_ra is 2, so the
+ * host would lose its IPv6 address and route. We therefore first raise accept_ra to 2 wherever it
+ * is 1.
  */
 static void enable_ipv6_forwarding(void)
 {

@@ -158,8 +158,8 @@ static bool is_known_address(const struct view *v, uint32_t address)
 }
 
 /**
- * Marks a new address as pending (not yet reachable) until `version` has been applied. Call this
- * before adding the address to the view.
+ * Marks a new address as pending (not yet reachable) until the given `version` of the view has
+ * been applied to the kernel. Call this before adding the address to the view.
  */
 static void mark_address_pending(struct view *v, uint32_t address, uint64_t version)
 {
@@ -432,7 +432,7 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
-		 * Skip the endpoint if none of its names equals `name`; hashes can collide. The
+		 * Hashes can collide, so skip the endpoint if none of its names equals `name`. The
 		 * service's name and aliases count only if the service has no virtual IP.
 		 */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))

@@ -93,13 +93,13 @@ static void add_queued_acks(struct session *s, Pb__AgentMessage *m)
 	struct ordered_map_iter it = ordered_map_begin(&s->acks);
 
 	for (struct network_ack *ack; (ack = ordered_map_next(&it)) != NULL;) {
-		Pb__NetworkAck *a = sw_new(Pb__NetworkAck);
+		Pb__NetworkAck *ack_msg = sw_new(Pb__NetworkAck);
 
-		pb__network_ack__init(a);
-		a->network_id = it.key.first; /* the ID is the first part of the map's key */
-		a->version = ack->version;
-		msg_set_str(&a->error, ack->error);
-		msg_add(&m->acks, &m->n_acks, a);
+		pb__network_ack__init(ack_msg);
+		ack_msg->network_id = it.key.first; /* the ID is the first part of the map's key */
+		ack_msg->version = ack->version;
+		msg_set_str(&ack_msg->error, ack->error);
+		msg_add(&m->acks, &m->n_acks, ack_msg);
 	}
 }
 
@@ -283,7 +283,8 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		sw_backoff_reset(&s->backoff);
 		sw_info("attached", SW_STR("manager", s->manager_address));
 		s->env.on_attached(s->env.arg);
-		sw_deferred_schedule(&s->deferred_flush); /* send any changes since the hello */
+		/* Send the updates that were queued while the node was not attached. */
+		sw_deferred_schedule(&s->deferred_flush);
 	}
 	if (m->removed) {
 		s->env.on_removed(s->env.arg);

@@ -29,7 +29,7 @@ struct peer_request {
 	/* FETCH_LOCATION asks who has an image; FETCH_METADATA gets its config and manifest. */
 	enum { FETCH_LOCATION, FETCH_METADATA, FETCH_LAYER } kind;
 	struct peers *peers;
-	const char *peer; /* the other node's address */
+	const char *peer_address;
 	const char *name; /* image reference, image ID or layer digest, depending on `kind` */
 	/* The pull's cancellation flag. The thread sets this pointer to NULL to abandon a layer. */
 	const atomic_bool *cancel;
@@ -149,7 +149,7 @@ static int fetch_metadata(void *ctx, const char *peer, const char *image_id,
 {
 	struct peer_request req = {.kind = FETCH_METADATA,
 				   .peers = ctx,
-				   .peer = peer,
+				   .peer_address = peer,
 				   .name = image_id,
 				   .cancel = cancel};
 	int rc = submit_and_wait(&req, err);
@@ -201,7 +201,7 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 	struct peers *p = ctx;
 	struct peer_request req = {.kind = FETCH_LAYER,
 				   .peers = p,
-				   .peer = peer,
+				   .peer_address = peer,
 				   .name = diff_id,
 				   .cancel = cancel,
 				   .offset = (uint64_t)offset};
@@ -349,7 +349,7 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		Pb__PeerImageRequest message = PB__PEER_IMAGE_REQUEST__INIT;
 
 		message.image_id = (char *)req->name;
-		rpc_call_unary(channel_to(p, req->peer), &metadata_method, &message.base,
+		rpc_call_unary(channel_to(p, req->peer_address), &metadata_method, &message.base,
 			       PEERS_CALL_TIMEOUT_MS, request_on_reply, req);
 	} else {
 		Pb__PeerLayerRequest message = PB__PEER_LAYER_REQUEST__INIT;
@@ -359,7 +359,8 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		pthread_mutex_lock(&p->lock);
 		sw_list_append(&p->layer_requests, &req->link);
 		pthread_mutex_unlock(&p->lock);
-		req->stream = rpc_call(channel_to(p, req->peer), &layer_method, 0, &layer_ops, req);
+		req->stream = rpc_call(channel_to(p, req->peer_address), &layer_method, 0,
+				       &layer_ops, req);
 		(void)!rpc_stream_send(req->stream, &message.base);
 		rpc_stream_half_close(req->stream);
 	}

@@ -18,7 +18,10 @@ int records_create_dir(const char *dir, struct sw_error *err)
 	return sw_mkdir_p(dir, 0700, err);
 }
 
-/* Task records need no fsync, because the containers would not survive a power failure either. */
+/*
+ * Task records need no fsync. A power failure may lose them, but it also ends the containers that
+ * they describe.
+ */
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err)
 {

@@ -11,13 +11,13 @@
  * Parses a numeric user or group ID; "" means 0. User and group names are refused, because they
  * can't be resolved without the image. `kind` is "secret" or "config", for the error message.
  */
-static int parse_owner_id(const char *kind, const char *s, uint32_t *ret, struct sw_error *err)
+static int parse_owner_id(const char *kind, const char *text, uint32_t *ret, struct sw_error *err)
 {
 	uint64_t id = 0;
 
-	if (s[0] != 0 && !sw_parse_u64(s, UINT32_MAX, &id))
+	if (text[0] != 0 && !sw_parse_u64(text, UINT32_MAX, &id))
 		return sw_fail(err, SW_EINVAL, "%s owner \"%s\" is not a numeric user or group ID",
-			       kind, s);
+			       kind, text);
 	*ret = (uint32_t)id;
 	return 0;
 }

@@ -17,12 +17,12 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-/* Restarting or stopping a task can take milliseconds, so a timer callback handles only a few. */
+/* A timer callback restarts or stops at most this many tasks, since each can take milliseconds. */
 enum { DUE_BATCH_MAX = 16 };
 
 /*
- * A task may have to wait for a permit, because only a few containers are created at a time. It may
- * also have to wait until the previous task in its slot (replica number) has stopped.
+ * Only a few containers are created at a time, so a task may have to wait for a permit to start. A
+ * task may also have to wait until the previous task in its slot (replica number) has stopped.
  */
 struct tasks {
 	struct tasks_env env;
@@ -39,7 +39,7 @@ struct tasks {
 	struct ordered_map networks;        /* network ID -> Pb__Network */
 	struct sw_timer due_timer;          /* fires at the earliest next_due_ms of any task */
 	struct sw_timer stall_timer;        /* checks for tasks that are stuck in a step */
-	struct probes *probes;
+	struct probes *probes;              /* runs the tasks' health checks */
 	void (*on_all_removed)(void *);
 	void *all_removed_arg;
 };
@@ -134,7 +134,7 @@ void tasks_release_permit(struct tasks *tasks, struct task *t)
 		sw_deferred_schedule(&tasks->deferred_wakeup);
 }
 
-/* Also stores the result in t->awaits_slot, so that the task is woken when the slot is free. */
+/* The result is also stored in t->awaits_slot, so that the task is woken when the slot is free. */
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
 {
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
@@ -396,8 +396,8 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	if (t->revision == NULL)
 		t->revision = msg_clone_of(Pb__Revision, revision);
 	/*
-	 * Record that the task must stop. Then, even if the agent crashes, the task is not started
-	 * again, and its replacement still waits for it to stop.
+	 * Record on disk that the task must stop. That way, even if the agent crashes, the task is
+	 * not started again, and its replacement still waits for it to stop.
 	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
 	    task->desired > PB__TASK_STATE__TASK_RUNNING)

@@ -15,9 +15,9 @@
 #include <stdio.h>
 
 /*
- * This declaration defines four tables. Each entry names a key and its schema section, which is the
- * kind of mapping that contains the key. A key in `absolute_paths` has its value printed as an
- * absolute path. A key in `sizes_as_strings` has its value printed as a byte count in quotes.
+ * The four tables below list keys that get special treatment. Each entry names a section of the
+ * schema and a key in that section. Values are printed as absolute paths for the keys in
+ * `absolute_paths`, and as quoted byte counts for the keys in `sizes_as_strings`.
  */
 static const struct {
 	const char *section, *key;

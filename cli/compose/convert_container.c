@@ -52,21 +52,21 @@ static const struct {
 
 static void copy_verbatim_values(Pb__ContainerSpec *out, const struct yaml_node *service)
 {
-	char *base = (char *)out;
+	char *spec_bytes = (char *)out;
 
 	for (size_t i = 0; i < SW_COUNT(text_keys); i++) {
 		const char *text = yaml_get_text(service, text_keys[i].key);
 
 		if (text)
-			msg_set_str((char **)(void *)(base + text_keys[i].offset), text);
+			msg_set_str((char **)(void *)(spec_bytes + text_keys[i].offset), text);
 	}
 	for (size_t i = 0; i < SW_COUNT(bool_keys); i++)
-		*(protobuf_c_boolean *)(void *)(base + bool_keys[i].offset) =
+		*(protobuf_c_boolean *)(void *)(spec_bytes + bool_keys[i].offset) =
 			convert_bool(service, bool_keys[i].key);
 	for (size_t i = 0; i < SW_COUNT(list_keys); i++)
 		convert_strings(service, list_keys[i].key,
-				(char ***)(void *)(base + list_keys[i].offset),
-				(size_t *)(void *)(base + list_keys[i].count_offset));
+				(char ***)(void *)(spec_bytes + list_keys[i].offset),
+				(size_t *)(void *)(spec_bytes + list_keys[i].count_offset));
 }
 
 static int compare_strings(const void *a, const void *b)
@@ -226,11 +226,11 @@ static void convert_pull_policy(struct converter *c, Pb__ContainerSpec *out,
 {
 	static const char *const policies[] = {"missing", "always", "never", "if_not_present",
 					       NULL};
-	int i = convert_enum(c, service, "pull_policy", policies, path);
+	int policy_index = convert_enum(c, service, "pull_policy", policies, path);
 
 	/* "if_not_present" (index 3) is an alias of "missing". */
 	if (yaml_get_text(service, "pull_policy"))
-		msg_set_str(&out->pull_policy, policies[i == 3 ? 0 : i]);
+		msg_set_str(&out->pull_policy, policies[policy_index == 3 ? 0 : policy_index]);
 }
 
 void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct yaml_node *service,

@@ -198,16 +198,17 @@ static void convert_all_of_kind(struct converter *c, const char *kind,
 {
 	const struct yaml_node *map = yaml_get(c->root, kind);
 	struct compose_path kind_path = {NULL, kind, 0};
-	struct sw_strmap sorted = {0};
+	struct sw_strmap objects_by_key = {0};
 
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n_children; i++)
-		sw_strmap_set(&sorted, map->pairs[i].key->text, map->pairs[i].value);
-	for (size_t i = 0; i < sorted.n_entries; i++) {
-		struct compose_path key_path = {&kind_path, sorted.entries[i].key, 0};
+		sw_strmap_set(&objects_by_key, map->pairs[i].key->text, map->pairs[i].value);
+	for (size_t i = 0; i < objects_by_key.n_entries; i++) {
+		struct compose_path key_path = {&kind_path, objects_by_key.entries[i].key, 0};
 
-		convert_object(c, sorted.entries[i].key, sorted.entries[i].value, &key_path);
+		convert_object(c, objects_by_key.entries[i].key, objects_by_key.entries[i].value,
+			       &key_path);
 	}
-	sw_strmap_fini(&sorted, NULL);
+	sw_strmap_fini(&objects_by_key, NULL);
 }
 
 void convert_top_level_objects(struct converter *c)

@@ -82,7 +82,7 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 			parser->pos++;
 			escape = strchr(escapes, *parser->pos);
 			if (*parser->pos == '$')
-				sw_buf_add_str(&b, "$$"); /* expanded to a literal $ below */
+				sw_buf_add_str(&b, "$$"); /* expand_variables turns this into $ */
 			else
 				sw_buf_add_char(&b, escape != NULL && (escape - escapes) % 2 == 0
 							    ? escape[1]

@@ -46,11 +46,11 @@ static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node
 		diag_report(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
 		return copy;
 	}
-	for (char **unset = e->env->unset_names ? *e->env->unset_names : NULL;
-	     unset && unset[new_name_index]; new_name_index++)
+	for (char **unset_names = e->env->unset_names ? *e->env->unset_names : NULL;
+	     unset_names && unset_names[new_name_index]; new_name_index++)
 		diag_report(e->diag, DIAG_WARNING, n, path,
 			    "the \"%.60s\" variable is not set: defaulting to a blank string",
-			    unset[new_name_index]);
+			    unset_names[new_name_index]);
 	copy->len = strlen(text);
 	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;
@@ -161,7 +161,7 @@ static struct yaml_node *copy_node(struct expansion *e, const struct yaml_node *
 		copy = copy_seq(e, n, path);
 	else
 		copy = copy_map(e, n, path);
-	*e->n_values += yaml_node_value_count(copy);
+	*e->n_values += yaml_node_weight(copy);
 	e->depth--;
 	return copy;
 }

@@ -116,7 +116,7 @@ static struct yaml_node *find_definition(struct compose_loader *l,
 
 static size_t count_values_in_tree(const struct yaml_node *n)
 {
-	size_t sum = yaml_node_value_count(n);
+	size_t sum = yaml_node_weight(n);
 
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
 		sum += count_values_in_tree(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);

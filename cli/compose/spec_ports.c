@@ -117,7 +117,7 @@ int spec_parse_short_ports(const char *s, Pb__PortConfig ***ports, size_t *n_por
 	if (colon) {
 		*colon = 0;
 		published_text = text;
-		ip = strrchr(text, ':'); /* for now, `ip` points to the colon after the address */
+		ip = strrchr(text, ':'); /* at first, `ip` points to the colon after the address */
 		if (ip) {
 			*ip = 0;
 			published_text = ip + 1;

@@ -34,14 +34,14 @@ void yaml_pool_free(struct yaml_pool *p)
 	free(p);
 }
 
-void *yaml_pool_alloc(struct yaml_pool *p, size_t n)
+void *yaml_pool_alloc(struct yaml_pool *p, size_t n_bytes)
 {
 	struct chunk *c = p->head;
 	void *block;
 
-	n = (n + 15) & ~(size_t)15;
-	if (c == NULL || c->size - c->used < n) {
-		size_t size = n > CHUNK_BYTES ? n : CHUNK_BYTES;
+	n_bytes = (n_bytes + 15) & ~(size_t)15;
+	if (c == NULL || c->size - c->used < n_bytes) {
+		size_t size = n_bytes > CHUNK_BYTES ? n_bytes : CHUNK_BYTES;
 
 		c = sw_alloc(sizeof *c + size);
 		c->size = size;
@@ -49,7 +49,7 @@ void *yaml_pool_alloc(struct yaml_pool *p, size_t n)
 		p->head = c;
 	}
 	block = c->data + c->used;
-	c->used += n;
+	c->used += n_bytes;
 	return block;
 }
 
@@ -185,7 +185,7 @@ const char *yaml_kind_name(const struct yaml_node *n)
 	return yaml_is_null(n) ? "nothing" : "a single value";
 }
 
-size_t yaml_node_value_count(const struct yaml_node *n)
+size_t yaml_node_weight(const struct yaml_node *n)
 {
 	return 1 + n->len / 64; /* a long string counts as several values towards YAML_VALUES_MAX */
 }

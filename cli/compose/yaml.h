@@ -13,7 +13,7 @@ enum {
 	YAML_FILE_NODES_MAX = 100000, /* nodes in one file, before aliases are expanded */
 	/*
 	 * The maximum number of values in all files combined, including the copies made by aliases,
-	 * `<<` and `extends`. See yaml_node_value_count.
+	 * `<<` and `extends`. See yaml_node_weight.
 	 */
 	YAML_VALUES_MAX = 1000000,
 	YAML_MAP_KEYS_MAX = 10000, /* keys in one mapping */
@@ -26,7 +26,7 @@ struct yaml_pool;
 struct yaml_pool *yaml_pool_new(void);
 void yaml_pool_free(struct yaml_pool *p);
 /** Returns zeroed, aligned memory. */
-void *yaml_pool_alloc(struct yaml_pool *p, size_t n);
+void *yaml_pool_alloc(struct yaml_pool *p, size_t n_bytes);
 char *yaml_pool_strndup(struct yaml_pool *p, const char *s, size_t n);
 
 enum yaml_kind { YAML_SCALAR, YAML_SEQ, YAML_MAP };
@@ -39,7 +39,7 @@ struct yaml_pair {
 struct yaml_node {
 	enum yaml_kind kind;
 	uint16_t file;         /* the source file's number, from diag_add_source */
-	bool quoted;           /* also set for block scalars, and if variables were expanded */
+	bool quoted;           /* the scalar was quoted, written as a block, or interpolated */
 	bool is_being_parsed;  /* if set, an alias to this node would form a cycle */
 	bool had_errors;       /* an invalid child was removed; suppresses "missing key" errors */
 	bool print_unquoted;   /* scalar: a number or boolean, printed without quotes */
@@ -96,4 +96,4 @@ const char *yaml_kind_name(const struct yaml_node *n);
  * Returns how much the node counts towards YAML_VALUES_MAX, not including its children. Most nodes
  * count as one value, but a long string counts as several.
  */
-size_t yaml_node_value_count(const struct yaml_node *n);
+size_t yaml_node_weight(const struct yaml_node *n);

@@ -36,7 +36,7 @@ struct dashboard_config {
 /** Starts the server, with a copy of `config`. Returns NULL if the port is unavailable. */
 struct dashboard *dashboard_start(const struct dashboard_config *config, struct sw_error *err);
 /**
- * Returns the URL of the page, which the caller frees. The URL includes the access key, a random
+ * Returns the page's URL, which the caller frees. The URL includes the access key, a random
  * secret that the page must present to the server.
  */
 char *dashboard_url(const struct dashboard *d);

@@ -1,6 +1,6 @@
 /*
- * The dashboard's HTTP server. It serves the page's files and upgrades requests for /socket to a
- * WebSocket. The WebSocket requires the access key, a random secret in the page's URL. The files
+ * The dashboard's HTTP server. It serves the page's files, and accepts WebSocket connections at
+ * /socket. The WebSocket requires the access key, a random secret in the page's URL. The files
  * contain no secrets, so they can be fetched without the key.
  */
 #include "base/digest.h"

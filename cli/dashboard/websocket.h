@@ -11,7 +11,7 @@
 struct websocket;
 
 /**
- * Both callbacks are called synchronously, from the functions below. on_text may call
+ * Both callbacks are called synchronously, from the websocket_* functions. on_text may call
  * websocket_send and websocket_close, but not websocket_free.
  */
 struct websocket_ops {

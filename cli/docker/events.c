@@ -100,27 +100,28 @@ static void flush_events(struct request *r)
 		reply_end(r, NULL);
 }
 
-static void handle_event(struct request *r, const Pb__Event *e)
+static void handle_event(struct request *r, const Pb__Event *event)
 {
 	struct events_state *state = r->state;
-	sw_autojson json_t *event = docker_event_json(e);
+	sw_autojson json_t *json = docker_event_json(event);
 
-	if (e->id != 0 && e->id <= state->last_event_id && state->replaying)
+	if (event->id != 0 && event->id <= state->last_event_id && state->replaying)
 		return;
-	if (e->id > state->last_event_id) {
-		state->last_event_id = e->id;
-		state->resume_from_ms = e->created_ms;
+	if (event->id > state->last_event_id) {
+		state->last_event_id = event->id;
+		state->resume_from_ms = event->created_ms;
 	}
-	if (event == NULL || e->created_ms < state->since_ms ||
-	    (state->until_ms != 0 && e->created_ms > state->until_ms) || !matches_filters(r, event))
+	if (json == NULL || event->created_ms < state->since_ms ||
+	    (state->until_ms != 0 && event->created_ms > state->until_ms) ||
+	    !matches_filters(r, json))
 		return;
 	if (r->reply_format != REPLY_NOT_STARTED)
-		reply_line(r, take_ptr(&event));
+		reply_line(r, take_ptr(&json));
 	else
 		ordered_map_set(&state->buffered_events,
-				ordered_map_pair_key((uint64_t)e->created_ms,
+				ordered_map_pair_key((uint64_t)event->created_ms,
 						     ordered_map_count(&state->buffered_events)),
-				take_ptr(&event));
+				take_ptr(&json));
 }
 
 static void events_on_message(struct request *r, const ProtobufCMessage *m)

@@ -32,7 +32,7 @@ static json_t *cpu_stats(const struct sample *s)
 	json_t *per_cpu = json_array();
 
 	/*
-	 * Older clients take the length of this list as the number of processors. We only know the
+	 * Older clients use the length of this list as the number of processors. We only know the
 	 * total CPU time, so we divide it evenly among the processors.
 	 */
 	for (json_int_t i = 0; i < n_cpus; i++)

@@ -294,8 +294,8 @@ json_t *map_to_json(const struct map *map, const void *message,
 	/* Extensions are our own fields, which Docker lacks. They have no row in the map. */
 	for (unsigned i = 0; json_context->include_extensions && i < m->descriptor->n_fields; i++)
 		if (!has_row(map, m->descriptor->fields[i].name))
-			add_field_to_json(j, m, &m->descriptor->fields[i],
-					  json_context->include_unset);
+			describe_add_field_if_missing(j, m, &m->descriptor->fields[i],
+						      json_context->include_unset);
 	return j;
 }
 

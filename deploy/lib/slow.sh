@@ -8,7 +8,7 @@
 # slow NODE MS: delays each packet by MS milliseconds in each direction. If MS is 0, the delay is removed.
 slow() {
 	local node=$1 ms=$2 dir=$run_dir/$1/slow side
-	check_node "$node"
+	require_node "$node"
 	[[ $ms =~ ^[0-9]{1,5}$ ]] || die "slow $node $ms: expected a number of milliseconds"
 	remove_delay "$node"
 	[ "$ms" -gt 0 ] || return 0

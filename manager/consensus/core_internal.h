@@ -49,8 +49,8 @@ enum change_step {
 	STEP_SUBMIT,           /* waiting to submit the new configuration */
 	STEP_AWAIT_APPLY,      /* waiting for that configuration to be applied */
 	STEP_CATCH_UP,         /* waiting for the new member to catch up with the log */
-	STEP_SUBMIT_PROMOTION, /* waiting to submit the configuration that makes it a voter */
-	STEP_AWAIT_PROMOTION,  /* waiting for that configuration to be applied */
+	STEP_SUBMIT_PROMOTION, /* waiting to submit the new member's promotion to voter */
+	STEP_AWAIT_PROMOTION,  /* waiting for the promotion to be applied */
 };
 
 /** The membership change in progress (members.c). */
@@ -77,7 +77,7 @@ struct consensus_core {
 	uint64_t term, vote;   /* as on disk */
 	uint64_t commit_index; /* the highest so far; libraft's own value may decrease */
 	uint64_t applied_index;
-	/* the configurations up to this index have been reported to libraft as applied */
+	/* libraft has been told that all configurations up to this index are applied */
 	uint64_t reported_conf_index;
 	uint64_t durable_index; /* the last index reported to libraft as durable */
 	/* the current snapshot; its index is 0 if there is none */
@@ -108,7 +108,8 @@ struct consensus_core {
 	size_t bytes_since_snapshot;   /* size of the entries applied since the last snapshot */
 	size_t new_snapshot_log_bytes; /* how many of those bytes `new_snapshot` covers */
 	size_t last_snapshot_size;     /* size of the last snapshot that this process took */
-	uint64_t n_entries_to_keep; /* how many entries covered by `new_snapshot` stay in the log */
+	/* the number of entries that stay in the log even though `new_snapshot` covers them */
+	uint64_t n_entries_to_keep;
 	struct consensus_snapshot_meta new_snapshot; /* the snapshot being taken or committed */
 
 	/*

@@ -1,7 +1,7 @@
 /*
  * Keeps the most recent generations (deployed versions) of each stack, for rollbacks. A generation
- * stores the IDs of its secrets and configs, not their data, so those objects are kept as long as a
- * generation refers to them (manager/orch/stacks.c).
+ * stores the IDs of its secrets and configs, not their data. The secrets and configs are therefore
+ * kept while a generation refers to them (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 

@@ -12,7 +12,7 @@ struct control {
 	struct store_watcher store_watcher;
 	struct sw_refcount refcount;             /* delays freeing this struct */
 	struct sw_deferred deferred_write_retry; /* retries the waiting writes */
-	/* Rejects a waiting write just before its deadline, so that the caller learns why. */
+	/* Rejects a waiting write just before its deadline, to tell the caller what blocked it. */
 	struct sw_timer write_deadline_timer;
 	/* Writes that are waiting for the state to change, or for other writes to finish. */
 	struct sw_list waiting_writes;
@@ -36,9 +36,9 @@ struct ctl_write_method {
 	const struct rpc_method *method;
 	/**
 	 * If `build` returns 0, `tx` is proposed to Raft. An empty `tx` is skipped, and the reply
-	 * is sent at once. After SW_EUNAVAIL, `build` is called again whenever the state changes,
-	 * until the RPC's deadline. Any other error is sent to the client. `reply` is a zeroed
-	 * message of the method's reply type.
+	 * is sent at once. If `build` returns SW_EUNAVAIL, it is called again whenever the state
+	 * changes, until the RPC's deadline. Any other error is sent to the client. `reply` is a
+	 * zeroed message of the method's reply type.
 	 */
 	int (*build)(struct control *c, struct store_tx *tx, const ProtobufCMessage *request,
 		     ProtobufCMessage *reply, struct sw_error *err);
@@ -68,7 +68,7 @@ void ctl_logs_close(struct control *c);
 bool ctl_write_is_exclusive(const struct store_tx *tx);
 
 /* disk_space.c */
-/** Refuses a write that enlarges the state if at least half of the managers have a full disk. */
+/** If at least half of the managers have a full disk, refuses writes that enlarge the state. */
 int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 			 struct sw_error *err) SW_MUST_CHECK;
 
@@ -104,8 +104,9 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 /* ask_nodes.c */
 /**
  * A request that is sent to several nodes' agents in parallel. The answers that arrive within
- * `timeout_ms` are combined in `reply`. ask_nodes.c sends and frees `reply`, and then calls free()
- * on this struct. An enclosing struct must therefore have the ctl_fanout as its first member.
+ * `timeout_ms` are combined in `reply`. ask_nodes.c sends `reply` to the caller and frees it. It
+ * then calls free() on this struct, so an enclosing struct must have the ctl_fanout as its first
+ * member.
  */
 struct ctl_fanout {
 	const struct rpc_method *method; /* the method to call on the agents */
@@ -160,8 +161,8 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* objects.c: volumes */
 /** Returns SW_EPRECOND if a service mounts the volume with this name. */
-int ctl_check_volume_unmounted(const struct control *c, const char *volume,
-			       struct sw_error *err) SW_MUST_CHECK;
+int ctl_check_volume_unused(const struct control *c, const char *volume,
+			    struct sw_error *err) SW_MUST_CHECK;
 
 /* read.c, recover.c and backup.c */
 void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -202,7 +203,7 @@ int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,
  * for a new service. Ports that `tx` removes from other services count as free.
  */
 int ctl_check_ports_available(const struct control *c, const struct store_tx *tx,
-			      uint64_t service_id, const Pb__ServiceSpec *s,
+			      uint64_t service_id, const Pb__ServiceSpec *spec,
 			      struct sw_error *err) SW_MUST_CHECK;
 int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err) SW_MUST_CHECK;
 
@@ -304,7 +305,7 @@ void ctl_warn_if_volume_left_behind(const struct control *c, const struct store_
 				    uint64_t service_id, char ***warnings, size_t *n_warnings);
 int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *new_spec,
 			     struct sw_error *err) SW_MUST_CHECK;
-/** Updates the services that use a secret or config, so that they use its new version, `id`. */
+/** Switches services from the older versions of a secret or config to the new object `id`. */
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id);
 /**

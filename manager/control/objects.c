@@ -1,6 +1,6 @@
 /*
- * Creates and removes individual networks and volumes. This file also contains helpers for all
- * kinds of objects. A retired object is one that will be removed as soon as nothing uses it.
+ * Creates and removes individual networks and volumes. This file also contains helpers that work
+ * for any kind of object. A retired object is one that will be removed as soon as nothing uses it.
  */
 #include "manager/control/internal.h"
 
@@ -161,7 +161,7 @@ static bool mounts_volume(const Pb__Revision *r, const char *name)
 	return false;
 }
 
-int ctl_check_volume_unmounted(const struct control *c, const char *volume, struct sw_error *err)
+int ctl_check_volume_unused(const struct control *c, const char *volume, struct sw_error *err)
 {
 	struct store_iter it = {0};
 
@@ -207,7 +207,7 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 
 /*
  * Selects the copies that `volume forget` removes: those on unavailable nodes. While such a copy
- * exists, tasks that need the volume wait for the node to return.
+ * exists, tasks that need the volume must wait for the node to return.
  */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {
@@ -226,7 +226,7 @@ int ctl_tx_for_volume_remove(struct control *c, struct store_tx *tx, const Proto
 	const char *name = rc == 0 ? store_object_name(PB__KIND__KIND_VOLUME, object) : ref;
 
 	if (rc == 0 || rc == SW_ENOTFOUND) {
-		int in_use_rc = ctl_check_volume_unmounted(c, name, err);
+		int in_use_rc = ctl_check_volume_unused(c, name, err);
 
 		if (in_use_rc != 0)
 			return in_use_rc;

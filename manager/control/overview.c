@@ -1,8 +1,8 @@
 /*
  * Implements the Overview method, which streams one summary of the cluster's state per second (see
- * manager/overview/overview.h). The callers are dashboards, called "readers" here. Any manager can
- * serve this call. Nothing is computed or stored while there are no readers. If a reader is slow,
- * some summaries are skipped, so that the reader's queue does not grow.
+ * manager/overview/overview.h). A "reader" is a dashboard that has called this method. Any manager
+ * can serve the call. Nothing is computed or stored while there are no readers. If a reader is
+ * slow, some summaries are skipped, so that the reader's queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -101,11 +101,11 @@ static size_t reader_list_managers(const struct reader *r,
 {
 	const struct control_env *env = &r->control->env;
 	size_t n = env->list_managers(env->arg, out, CLUSTER_MANAGERS_MAX);
-	bool is_follower = false;
+	bool self_is_follower = false;
 
 	for (size_t i = 0; i < n; i++)
-		is_follower |= out[i].leader && out[i].node_id != env->self_node_id;
-	for (size_t i = 0; is_follower && i < n; i++) {
+		self_is_follower |= out[i].leader && out[i].node_id != env->self_node_id;
+	for (size_t i = 0; self_is_follower && i < n; i++) {
 		out[i].reachable = true;
 		for (size_t k = 0;
 		     r->leader_reply != NULL && k < r->leader_reply->n_unreachable_ids; k++)
@@ -118,11 +118,11 @@ static size_t reader_list_managers(const struct reader *r,
 static void reader_send_summary(struct reader *r, Pb__OverviewReply *owned_summary)
 {
 	sw_automsg Pb__OverviewReply *changes = msg_clone(&owned_summary->base),
-				     *previous = r->last_summary;
+				     *previous_summary = r->last_summary;
 
 	r->last_summary = owned_summary;
-	if (previous != NULL)
-		overview_drop_unchanged(changes, previous);
+	if (previous_summary != NULL)
+		overview_drop_unchanged(changes, previous_summary);
 	changes->read_only = rpc_stream_peer(r->stream)->role == RPC_ROLE_VIEWER;
 	if (!rpc_stream_send(r->stream, &changes->base) || r->send_once)
 		reader_finish(r, NULL);

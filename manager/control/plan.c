@@ -35,7 +35,7 @@ static void add_change(void *arg, const char *line)
 
 /*
  * A revision is one version of a service's task spec. Revisions that differ only in placement or
- * pull policy form a family. This function returns the family's ID.
+ * pull policy form a family. This function returns the ID of the given revision's family.
  */
 static uint64_t family_id_of(const struct store_tx *tx, uint64_t revision_id)
 {
@@ -45,17 +45,17 @@ static uint64_t family_id_of(const struct store_tx *tx, uint64_t revision_id)
 }
 
 /*
- * A task is replaced unless the new revision is in the same family and the task's node still meets
- * the constraints.
+ * A task is replaced unless its revision is in the same family as the new revision, and its node
+ * still meets the constraints.
  */
 static bool would_be_replaced(const struct store_tx *tx, const Pb__Service *edited,
 			      const Pb__Task *t)
 {
-	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
+	const Pb__Node *node = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
 
 	if (family_id_of(tx, t->revision_id) != family_id_of(tx, edited->revision_id))
 		return true;
-	return n != NULL && !sched_task_may_stay_on_node(edited->spec->task, n);
+	return node != NULL && !sched_task_may_stay_on_node(edited->spec->task, node);
 }
 
 static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Service *edited)

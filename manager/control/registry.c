@@ -13,28 +13,28 @@
 enum { MAX_HOST_LEN = 255 };
 enum { MAX_AUTH_LEN = 16 * 1024 }; /* some cloud registries issue long tokens */
 
-static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
+static int check_registry_spec(const Pb__RegistrySpec *spec, struct sw_error *err)
 {
 	sw_autofree char *decoded = NULL;
 	size_t len;
 
-	if (s == NULL)
+	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
-	len = strspn(s->name,
+	len = strspn(spec->name,
 		     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]_");
-	if (len == 0 || len > MAX_HOST_LEN || s->name[len] != 0)
+	if (len == 0 || len > MAX_HOST_LEN || spec->name[len] != 0)
 		return sw_fail(err, SW_EINVAL, "registry \"%.80s\": expected HOST or HOST:PORT",
-			       s->name);
-	if (strlen(s->auth) > MAX_AUTH_LEN)
+			       spec->name);
+	if (strlen(spec->auth) > MAX_AUTH_LEN)
 		return sw_fail(
 			err, SW_EINVAL,
 			"the credentials for registry %s are too long (%zu bytes; the limit is %d)",
-			s->name, strlen(s->auth), MAX_AUTH_LEN);
-	decoded = sw_unbase64(s->auth, &len);
+			spec->name, strlen(spec->auth), MAX_AUTH_LEN);
+	decoded = sw_unbase64(spec->auth, &len);
 	if (decoded == NULL || memchr(decoded, ':', len) == NULL || decoded[0] == ':')
 		return sw_fail(err, SW_EINVAL,
 			       "the credentials for registry %s are not USER:PASSWORD in base64",
-			       s->name);
+			       spec->name);
 	explicit_bzero(decoded, len);
 	return 0;
 }
@@ -46,7 +46,7 @@ int ctl_tx_for_registry_set(struct control *c, struct store_tx *tx, const Protob
 	const Pb__Registry *old;
 	Pb__Registry *registry;
 	uint64_t id;
-	int rc = check_registry(spec, err);
+	int rc = check_registry_spec(spec, err);
 
 	if (rc != 0)
 		return rc;

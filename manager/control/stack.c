@@ -351,50 +351,50 @@ static void prune_stack(struct deployment *d)
 
 static int apply_objects(struct deployment *d, struct sw_error *err)
 {
-	const Pb__StackSpec *s = d->spec;
+	const Pb__StackSpec *spec = d->spec;
 	int rc = check_external_objects(d, err);
 
 	if (rc == 0)
-		rc = check_dependencies(s, err);
+		rc = check_dependencies(spec, err);
 	if (rc == 0)
-		rc = allocator_check_conflicts(s->services, s->n_services, err);
-	for (size_t i = 0; rc == 0 && i < s->n_networks; i++)
-		rc = apply_network(d, s->networks[i], err);
-	for (size_t i = 0; rc == 0 && i < s->n_secrets; i++)
-		rc = apply_secret_or_config(d, PB__KIND__KIND_SECRET, &s->secrets[i]->base, err);
-	for (size_t i = 0; rc == 0 && i < s->n_configs; i++)
-		rc = apply_secret_or_config(d, PB__KIND__KIND_CONFIG, &s->configs[i]->base, err);
-	for (size_t i = 0; rc == 0 && i < s->n_volumes; i++)
-		rc = apply_volume(d, s->volumes[i]);
-	for (size_t i = 0; rc == 0 && i < s->n_services; i++)
-		rc = apply_service(d, s->services[i], err);
+		rc = allocator_check_conflicts(spec->services, spec->n_services, err);
+	for (size_t i = 0; rc == 0 && i < spec->n_networks; i++)
+		rc = apply_network(d, spec->networks[i], err);
+	for (size_t i = 0; rc == 0 && i < spec->n_secrets; i++)
+		rc = apply_secret_or_config(d, PB__KIND__KIND_SECRET, &spec->secrets[i]->base, err);
+	for (size_t i = 0; rc == 0 && i < spec->n_configs; i++)
+		rc = apply_secret_or_config(d, PB__KIND__KIND_CONFIG, &spec->configs[i]->base, err);
+	for (size_t i = 0; rc == 0 && i < spec->n_volumes; i++)
+		rc = apply_volume(d, spec->volumes[i]);
+	for (size_t i = 0; rc == 0 && i < spec->n_services; i++)
+		rc = apply_service(d, spec->services[i], err);
 	/* Services of other stacks may use the replaced secrets and configs too. */
 	for (size_t i = 0; rc == 0 && i < d->n_replacements; i++)
 		ctl_update_dependent_services(d->control, d->tx, d->replacements[i].kind,
 					      d->replacements[i].id);
 	if (rc == 0 && d->prune)
 		prune_stack(d);
-	for (size_t i = 0; rc == 0 && i < s->n_services; i++)
-		rc = check_service_ports_are_free(d, s->services[i], err);
+	for (size_t i = 0; rc == 0 && i < spec->n_services; i++)
+		rc = check_service_ports_are_free(d, spec->services[i], err);
 	return rc;
 }
 
 /* Creates or updates the stack object itself, and saves the new generation. */
 static void put_stack(struct deployment *d, const Pb__Stack *old)
 {
-	Pb__Stack *s;
+	Pb__Stack *stack;
 
 	if (old == NULL) {
-		s = sw_new(Pb__Stack);
-		pb__stack__init(s);
-		s->id = d->stack_id;
-		msg_set_str(&s->name, d->spec->name);
-		store_tx_create(d->tx, PB__KIND__KIND_STACK, s);
+		stack = sw_new(Pb__Stack);
+		pb__stack__init(stack);
+		stack->id = d->stack_id;
+		msg_set_str(&stack->name, d->spec->name);
+		store_tx_create(d->tx, PB__KIND__KIND_STACK, stack);
 	} else {
-		s = store_tx_edit(d->tx, PB__KIND__KIND_STACK, old->id);
+		stack = store_tx_edit(d->tx, PB__KIND__KIND_STACK, old->id);
 	}
-	d->reply->generation = ++s->generation;
-	ctl_save_generation(d->control, d->tx, d->stack_id, s->generation, d->spec);
+	d->reply->generation = ++stack->generation;
+	ctl_save_generation(d->control, d->tx, d->stack_id, stack->generation, d->spec);
 }
 
 static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,

@@ -96,7 +96,7 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	/* `r->remove` lists the volumes to be removed. */
 	for (size_t i = 0; i < r->n_remove; i++)
-		if (ctl_check_volume_unmounted(c, r->remove[i], &err) != 0) {
+		if (ctl_check_volume_unused(c, r->remove[i], &err) != 0) {
 			rpc_stream_finish(s, &err);
 			return;
 		}

@@ -246,11 +246,12 @@ static int check_templates(const Pb__ServiceSpec *s, struct sw_error *err)
 }
 
 int ctl_check_ports_available(const struct control *c, const struct store_tx *tx,
-			      uint64_t service_id, const Pb__ServiceSpec *s, struct sw_error *err)
+			      uint64_t service_id, const Pb__ServiceSpec *spec,
+			      struct sw_error *err)
 {
-	if (allocator_check_ports(leader_get_allocator(c->env.leader), tx, service_id, s->ports,
-				  s->n_ports, err) != 0)
-		return sw_wrap(err, "service %s", s->name);
+	if (allocator_check_ports(leader_get_allocator(c->env.leader), tx, service_id, spec->ports,
+				  spec->n_ports, err) != 0)
+		return sw_wrap(err, "service %s", spec->name);
 	return 0;
 }
 

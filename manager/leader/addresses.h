@@ -14,5 +14,8 @@ struct addresses *addresses_new(const struct store *s);
 void addresses_free(struct addresses *a);
 /** Call this when a node has been added, changed or removed. */
 void addresses_invalidate(struct addresses *a);
-/** Returns the ID of another node that owns the address that `node_id` reports, or 0 if none. */
+/**
+ * If the address that `node_id` reports belongs to another node, returns the owner's ID. Otherwise
+ * returns 0.
+ */
 uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id);

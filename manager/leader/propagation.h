@@ -1,7 +1,7 @@
 /**
- * Makes a task wait until the nodes know that it has started or is about to stop. The nodes learn
- * this from their network views. A view is the list of one network's endpoints. Each task waits
- * twice: once before it counts as reachable, and again before it may be stopped.
+ * Makes each task wait twice. The task counts as reachable only after the nodes know that it has
+ * started, and it may be stopped only after they know that it is about to stop. The nodes learn
+ * this from their network views. A view is the list of one network's endpoints.
  *
  * In the views, a task's endpoint starts accepting connections at the log entry that marks the task
  * as running, and starts draining at the entry that asks the task to stop. Each node applies its
@@ -13,8 +13,8 @@
  * then is its agent told to stop it. Nodes that are down don't count, and nothing waits longer than
  * PROPAGATION_TIMEOUT_MS.
  *
- * The waits are derived from the store, so a new leader takes them over, but restarts their
- * timeouts. This module does no I/O.
+ * The waits are derived from the store, so a new leader can take them over. Their timeouts then
+ * start again. This module does no I/O.
  */
 #pragma once
 

@@ -23,7 +23,8 @@ struct orch {
 	uint64_t sweep_cursor;             /* services up to this ID have been checked */
 	struct ordered_map timers;         /* (wall-clock ms, service): scheduled checks */
 	struct ordered_map dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
-	struct ordered_map dependents; /* (hash of a dependency's name, service waiting for it) */
+	/* (hash of a service's name, ID of a service that is waiting for the named one) */
+	struct ordered_map dependents;
 	orch_find_time_zone_fn find_time_zone;
 	void *time_zone_arg;
 };
@@ -84,8 +85,8 @@ Pb__Service *service_view_edit_service(struct service_view *v);
  */
 bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t);
 /**
- * Whether the task must leave its node: the task is marked as moving, or the node is drained or
- * excluded by the placement constraints.
+ * Whether the task must leave its node: the task is marked as moving, the node is drained, or the
+ * placement constraints exclude the node.
  */
 bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t);
 /** Whether the task's node is drained, or is excluded by the placement constraints. */
@@ -150,8 +151,8 @@ void job_stop_tasks_of_run(struct service_view *v, uint64_t run_number, Pb__Task
 
 /* slot.c */
 /**
- * Sets the desired state to SHUTDOWN for the slot's tasks that are dead or on a lost node. Marks
- * the tasks of removed nodes as ORPHANED.
+ * Finds the slot's tasks that are dead or whose node is no longer available, and sets their desired
+ * state to SHUTDOWN. Marks the tasks of removed nodes as ORPHANED.
  */
 void slot_retire_dead_tasks(struct service_view *v, const struct slot *s);
 /**
@@ -160,7 +161,7 @@ void slot_retire_dead_tasks(struct service_view *v, const struct slot *s);
  */
 void slot_start_task_when_due(struct service_view *v, const Pb__Task *t);
 /**
- * Replaces the slot's dead task, starts a prepared one, and stops duplicates. Call it only for
+ * Replaces the slot's dead task, starts a prepared task, and stops duplicates. Call it only for
  * slots that the service should keep.
  */
 void slot_reconcile(struct service_view *v, const struct slot *s);

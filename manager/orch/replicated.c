@@ -1,5 +1,5 @@
 /*
- * Creates and removes slots until a replicated service has one for each replica. A slot is a
+ * Creates and removes slots until a replicated service has one slot per replica. A slot is a
  * numbered position that successive tasks fill.
  */
 #include "manager/orch/internal.h"

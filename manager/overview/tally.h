@@ -5,8 +5,8 @@
  *
  * Tasks are counted by class (enum tally_class). A task's class depends only on the task itself, so
  * a change to a service or a node never reclassifies tasks. The caller assigns each node to a
- * column. Tasks are not counted until their node has a column, so the caller can spread the initial
- * count over several steps.
+ * column. Tasks are not counted until their node has a column. This lets the caller do the initial
+ * count a few nodes at a time.
  */
 #pragma once
 
@@ -17,7 +17,7 @@ enum tally_class {
 	TALLY_STARTING,
 	TALLY_WAITING,  /* the scheduler has found no node */
 	TALLY_DEGRADED, /* unhealthy, or between two restarts */
-	TALLY_STANDBY,  /* waiting for its restart delay to end or its predecessor to stop */
+	TALLY_STANDBY,  /* waiting out a restart delay, or waiting for its predecessor to stop */
 	TALLY_STOPPING, /* told to stop; includes tasks whose node is down */
 	TALLY_ENDED,
 	TALLY_N_CLASSES,

@@ -59,7 +59,10 @@ static void verdict_add_troubled_task(struct service_verdict *v, const struct ta
 	if (class == TALLY_ENDED && !failure_matters(tally, v->service, task))
 		return;
 	if (class == TALLY_RUNNING) {
-		/* The task has crashed often. It must run for a while to count as recovered. */
+		/*
+		 * A running task is troubled only if it has crashed often. It must stay up for a
+		 * while to count as recovered.
+		 */
 		persistent = now_ms - task_up_since_ms(task) < STEADY_STATE_MS;
 	} else {
 		persistent =

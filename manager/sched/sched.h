@@ -73,8 +73,8 @@ bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_
 void sched_record_volume_locations(struct store_tx *tx, const Pb__Task *t);
 
 /**
- * Returns a warning for the operator if the service's constraints exclude the node that holds its
- * data, in which case the service will start with an empty volume elsewhere. Returns NULL if no
+ * Returns a warning for the operator if the service's constraints exclude the node that holds the
+ * service's data. The service will then start elsewhere with an empty volume. Returns NULL if no
  * data is left behind. The caller frees the result.
  */
 char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *tx,

@@ -16,7 +16,7 @@
 
 struct store_snapshot {
 	struct store_item **items; /* the snapshot holds a reference to each */
-	size_t n_items, n_packed;
+	size_t n_items, n_items_packed;
 	Pb__SnapshotHeader header;
 	uint8_t *frame_buf; /* the frame that is being copied to the caller's buffer */
 	size_t frame_len, frame_offset;
@@ -70,9 +70,9 @@ static bool pack_next_frame(struct store_snapshot *snap)
 		pack_frame(snap, &snap->header.base);
 		return true;
 	}
-	if (snap->n_packed == snap->n_items)
+	if (snap->n_items_packed == snap->n_items)
 		return false;
-	item = snap->items[snap->n_packed++];
+	item = snap->items[snap->n_items_packed++];
 	row.kind = item->kind;
 	row.id = item->object->id;
 	row.expected_version = item->object->version;
@@ -111,19 +111,20 @@ void store_snapshot_end(struct store_snapshot *snap)
 	free(snap);
 }
 
-static bool read_frame(const uint8_t **p, const uint8_t *end, const uint8_t **ret, size_t *ret_n)
+static bool read_frame(const uint8_t **cursor, const uint8_t *end, const uint8_t **ret_frame,
+		       size_t *ret_len)
 {
 	uint32_t len;
 
-	if (end - *p < 4)
+	if (end - *cursor < 4)
 		return false;
-	memcpy(&len, *p, 4);
+	memcpy(&len, *cursor, 4);
 	len = le32toh(len);
-	if ((size_t)(end - *p) - 4 < len)
+	if ((size_t)(end - *cursor) - 4 < len)
 		return false;
-	*ret = *p + 4;
-	*ret_n = len;
-	*p += 4 + (size_t)len;
+	*ret_frame = *cursor + 4;
+	*ret_len = len;
+	*cursor += 4 + (size_t)len;
 	return true;
 }
 

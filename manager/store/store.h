@@ -95,8 +95,8 @@ void store_set_supported_level(struct store *s, uint32_t level);
 
 /* ---- changes and snapshots ---- */
 /**
- * These add and remove a watcher. The caller owns the watcher, which must stay valid until
- * store_unwatch. Neither function may be called from a watcher's callback.
+ * These functions add and remove a watcher. The caller owns the watcher, which must stay valid
+ * until store_unwatch. Neither function may be called from a watcher's callback.
  */
 void store_watch(struct store *s, struct store_watcher *w);
 void store_unwatch(struct store *s, struct store_watcher *w);
@@ -119,8 +119,8 @@ int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err
 /** Takes a snapshot of the current state. Objects are referenced rather than copied. */
 struct store_snapshot *store_snapshot_begin(struct store *s);
 /**
- * Fills `buf` and returns the number of bytes, or 0 at the end. May run on another thread while the
- * store changes.
+ * Copies the next part of the snapshot into `buf`. Returns the number of bytes copied, or 0 at the
+ * end. May run on another thread while the store changes.
  */
 size_t store_snapshot_read(struct store_snapshot *snap, uint8_t *buf, size_t cap);
 /** Frees the snapshot. Call it on the store's thread. */
@@ -170,14 +170,14 @@ const struct store_object *store_next_after(const struct store *s, Pb__Kind kind
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,
 					     struct store_iter *it);
 /**
- * These iterate over the tasks of a service or a node, in ID order. Node ID 0 selects the unplaced
- * tasks.
+ * These functions iterate over the tasks of a service or a node, in ID order. Node ID 0 selects the
+ * unplaced tasks.
  */
 const Pb__Task *store_next_service_task(const struct store *s, uint64_t service_id,
 					struct store_iter *it);
 const Pb__Task *store_next_node_task(const struct store *s, uint64_t node_id,
 				     struct store_iter *it);
-/** These iterate over the revisions of a service and the services of a stack. */
+/** These functions iterate over the revisions of a service and the services of a stack. */
 const Pb__Revision *store_next_revision(const struct store *s, uint64_t service_id,
 					struct store_iter *it);
 const Pb__Service *store_next_stack_service(const struct store *s, uint64_t stack_id,

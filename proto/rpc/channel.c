@@ -26,7 +26,7 @@ enum {
 struct rpc_channel {
 	struct reactor
 		reactor; /* runs callbacks and flushes output at the end of a loop iteration */
-	struct sw_refcount refcount; /* counts open handles; the channel is freed at zero */
+	struct sw_refcount refcount; /* the channel is freed when its last handle has closed */
 	struct rpc_channel_options options;
 	char *address;
 	struct sw_list conns, waiting; /* `waiting` holds the calls that have no connection yet */

@@ -145,8 +145,8 @@ static void conn_on_written(uv_write_t *uv, int status)
 static void flush_bio(struct conn *c)
 {
 	char *p;
-	long pending = BIO_get_mem_data(c->out, &p);
-	size_t n = pending > 0 ? (size_t)pending : 0;
+	long n_pending_bytes = BIO_get_mem_data(c->out, &p);
+	size_t n = n_pending_bytes > 0 ? (size_t)n_pending_bytes : 0;
 	struct pending_write *w;
 	uv_buf_t buf;
 	int rc;

@@ -8,7 +8,8 @@
  * - WAITING: a client's stream has no connection yet, or a server has not examined the request yet.
  * - CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
  * - ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
- * - NOTIFIED: on_end was called. The stream is freed at once, or when rpc_stream_finish is called.
+ * - NOTIFIED: on_end was called, and the stream is freed. If a server's handler has no on_end
+ *   callback, the stream is kept until the handler calls rpc_stream_finish.
  *
  * A server's stream goes straight from WAITING to CLOSED if it is refused before
  * stream_deliver_events has run for it.
@@ -620,8 +621,8 @@ static void notify_end(struct rpc_stream *s)
 			     (ops == NULL || ops->on_end == NULL);
 
 	/*
-	 * A handler that has already finished the call gets a success status, even if the
-	 * client disconnected before receiving the status.
+	 * If the handler has already finished the call, on_end reports success, even if the client
+	 * disconnected before receiving the response.
 	 */
 	bool ended_normally = s->server_side && s->owner_done && s->outgoing != DIRECTION_OPEN;
 

@@ -103,7 +103,7 @@ const char *step_history_timestamp(const struct step *s)
 }
 
 /*
- * A hold on a layer prevents the image store from removing it. This function records the layer,
+ * The image store does not remove a layer that has a hold on it. This function records the layer,
  * so that the hold can be released when the build ends.
  */
 static void record_held_layer(struct build *b, const char *diff_id)

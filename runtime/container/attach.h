@@ -16,6 +16,6 @@ int rt_attach_open_input(const struct rt_container *c);
  */
 int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool close_input,
 		     struct sw_error *err) SW_MUST_CHECK;
-/** Sets the size of the container's terminal. Returns SW_EPRECOND if it has none. */
+/** Sets the size of the container's terminal. Returns SW_EPRECOND if there is no terminal. */
 int rt_attach_resize_terminal(const struct rt_container *c, unsigned rows, unsigned columns,
 			      struct sw_error *err) SW_MUST_CHECK;

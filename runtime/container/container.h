@@ -172,7 +172,7 @@ const char *rt_log_path(const struct rt_container *c);
 const char *rt_image_id(const struct rt_container *c);
 /**
  * The container's health check, merged from its spec and its image, or NULL if it has none. The
- * result is valid as long as `c` is.
+ * result stays valid until `c` is freed.
  */
 const struct rt_health_config *rt_health_config_of(const struct rt_container *c);
 const char *rt_label(const struct rt_container *c, const char *key); /* NULL if it is not set */

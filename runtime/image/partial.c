@@ -1,7 +1,4 @@
-/*
- * Keeps incomplete downloads in "part files" (parts for short), so that the downloads can be
- * resumed.
- */
+/* Keeps incomplete downloads in "part files", so that the downloads can be resumed. */
 #include "runtime/image/partial.h"
 
 #include "base/fs.h"
@@ -21,8 +18,8 @@ enum {
 	BLOCK_BYTES = 256 << 10
 };
 /*
- * A part may use at most a quarter of the free disk space, or an eighth if the download's size is
- * unknown.
+ * A part file may use at most a quarter of the free disk space, or an eighth if the download's size
+ * is unknown.
  */
 enum { FREE_SPACE_DIVISOR_KNOWN_SIZE = 4, FREE_SPACE_DIVISOR_UNKNOWN_SIZE = 8 };
 
@@ -58,7 +55,7 @@ struct img_partial *img_partial_open(const char *store_dir, const char *digest, 
 	if (hex == NULL || size < SAVED_BLOB_MIN_BYTES || sw_mkdir_p(dir, 0700, &ignored) < 0)
 		return NULL;
 	fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-	/* The previous holder of the lock may have removed the file. */
+	/* st_nlink is 0 if the previous holder of the lock has deleted the file. */
 	if (fd < 0 || flock(fd, LOCK_EX | LOCK_NB) < 0 || fstat(fd, &st) < 0 || st.st_nlink == 0)
 		return NULL;
 	if (st.st_size > size && ftruncate(fd, st.st_size = 0) < 0)

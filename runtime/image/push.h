@@ -14,9 +14,9 @@ struct img_push_options {
 
 /**
  * Pushes the local image `name`. The name also specifies the destination repository. A layer is
- * skipped if that repository already has it. If another repository on the same registry has it, the
- * layer is linked ("mounted") from there instead of being uploaded. *ret_digest is the pushed
- * manifest's digest; the caller frees it.
+ * skipped if that repository already has it. If the layer is in another repository on the same
+ * registry, it is linked ("mounted") from there instead of being uploaded. *ret_digest is the
+ * pushed manifest's digest; the caller frees it.
  */
 int img_push(struct img_store *s, const char *name, const struct img_push_options *options,
 	     char **ret_digest, struct sw_error *err) SW_MUST_CHECK;

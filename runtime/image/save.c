@@ -84,7 +84,7 @@ static char *digest_of(const char *text)
 	return sw_asprintf("sha256:%s", sw_sha256_hex(text, strlen(text), hex));
 }
 
-/* The archive's layers are uncompressed, so the image's original manifest can't be used. */
+/* The image's original manifest can't be reused, because the archive's layers are uncompressed. */
 static char *build_manifest(const struct img_image *image, size_t config_len, json_t *layers)
 {
 	json_t *m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:O}", "schemaVersion", 2, "mediaType",
@@ -146,7 +146,10 @@ static void add_docker_entry(struct archive_writer *writer, const struct img_ima
 					"Layers", layer_paths));
 }
 
-/* As in Docker, a request by name saves only that name, and a request by ID saves all names. */
+/*
+ * As in Docker, an image that is requested by name is saved under that name only. An image that is
+ * requested by ID is saved under all its names.
+ */
 static void keep_only_requested_name(struct img_image *image, const char *ref)
 {
 	struct img_ref parsed = {0};

@@ -4,7 +4,8 @@
  * rebuilt byte for byte from the split file and the unpacked files. A layer is thus stored only
  * once, yet can still be sent as an archive.
  *
- * The file is one zstd stream of records, each with a type letter, a varint `size` and a payload:
+ * A split file is one zstd stream of records. Each record has a type letter, a varint `size` and a
+ * payload:
  *	R  `size` raw bytes of the archive
  *	F  a file's path (varint length, then bytes); stands for the `size` bytes in that file
  *	X  no payload; marks an archive that can't be rebuilt (duplicate names, sparse files)

@@ -27,9 +27,9 @@ int main(int argc, char **argv)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	signal(SIGPIPE, SIG_IGN);
 	/*
-	 * File names must pass through unchanged, but libarchive alters non-ASCII names in the C
-	 * locale. The locale must be set before the chroot, or the C library would look for locales
-	 * in the new root.
+	 * File names must pass through unchanged, but libarchive alters non-ASCII names if the
+	 * locale is "C". The locale must be set before the chroot, or the C library would look for
+	 * locales in the new root.
 	 */
 	(void)setlocale(LC_CTYPE, "C.UTF-8");
 	if (argc == 5 && sw_streq(argv[1], "unpack"))

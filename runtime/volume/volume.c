@@ -127,8 +127,9 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 			 *requested_options = join_options(options);
 	sw_autofree char *data_dir = sw_asprintf("%s/_data", dir);
 	/*
-	 * Check for the options file first. If it exists, _data may be a mount from an unresponsive
-	 * file server, and checking for _data would hang. (The mkdir below does not hang.)
+	 * Check for the options file first. If it exists, data_dir may be mounted from an
+	 * unresponsive file server, and checking for data_dir would hang. (The mkdir below does
+	 * not hang.)
 	 */
 	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
 	int rc = vol_options_check(options, err);
@@ -511,9 +512,9 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 
 /* ---- anonymous volumes ---- */
 
-char *vol_anonymous_name(const char *container_id, size_t i)
+char *vol_anonymous_name(const char *container_id, size_t mount_index)
 {
-	return sw_asprintf("anon-%s-%zu", container_id, i);
+	return sw_asprintf("anon-%s-%zu", container_id, mount_index);
 }
 
 char *vol_container_id_from_anonymous_name(const char *name)

@@ -32,9 +32,9 @@ static int commit(struct bench *b, struct store_tx *tx, uint64_t *total_apply_us
 {
 	struct sw_error err = {0};
 	uint8_t *entry;
-	size_t n = store_tx_pack(tx, &entry);
+	size_t entry_size = store_tx_pack(tx, &entry);
 	uint64_t start_us = sw_mono_us();
-	int rc = store_apply(b->store, ++b->log_index, entry, n, &err);
+	int rc = store_apply(b->store, ++b->log_index, entry, entry_size, &err);
 
 	if (total_apply_us != NULL)
 		*total_apply_us += sw_mono_us() - start_us;

@@ -1,8 +1,8 @@
 // links: compose
 /*
  * Fuzzes the stack file loader. The input has up to four parts, separated by form feeds: a stack
- * file, two more files that it may include or extend, and a .env file. Loading must terminate,
- * either with a complete result or with an error message.
+ * file, two more files for use with `include` or `extends`, and a .env file. Loading must
+ * terminate, either with a complete result or with an error message.
  */
 #include "base/assert.h"
 #include "base/error.h"

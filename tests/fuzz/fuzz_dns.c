@@ -48,7 +48,8 @@ static struct view *sample_view(void)
 	return v;
 }
 
-static void check_answer(const uint8_t *p, size_t n, const struct dns_query *query)
+static void check_answer(const uint8_t *query_bytes, size_t query_len,
+			 const struct dns_query *query)
 {
 	const struct view *v = sample_view();
 	struct dns_answer answer = {.ttl = ZONE_TTL_SECONDS};
@@ -58,15 +59,15 @@ static void check_answer(const uint8_t *p, size_t n, const struct dns_query *que
 	size_t max_len = query->udp_size < sizeof out ? query->udp_size : sizeof out, len;
 
 	sw_rand_init(&rng, 1);
-	SW_ASSERT(query->question_end <= n && strlen(query->name) < DNS_NAME_SIZE);
+	SW_ASSERT(query->question_end <= query_len && strlen(query->name) < DNS_NAME_SIZE);
 	if (zone_lookup(&v, 1, query, &rng, &result) != ZONE_ANSWER)
 		return;
 	answer.addresses = result.addresses;
 	answer.n_addresses = result.n_addresses;
 	answer.ptr_name = result.ptr_name[0] != 0 ? result.ptr_name : NULL;
-	len = dns_write_answer(p, query, &answer, out, max_len);
+	len = dns_write_answer(query_bytes, query, &answer, out, max_len);
 	SW_ASSERT(len <= max_len && len >= query->question_end);
-	SW_ASSERT(memcmp(out, p, 2) == 0); /* the query's ID */
+	SW_ASSERT(memcmp(out, query_bytes, 2) == 0); /* the query's ID */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)

@@ -12,7 +12,10 @@
 
 #include <string.h>
 
-/* A valid request body. It uses single quotes for readability; sample_body replaces them. */
+/*
+ * A valid request body. It uses single quotes for readability; sample_body turns them into double
+ * quotes.
+ */
 static const char sample_json[] =
 	"{'Name':'a','Labels':{'a':'b'},'Data':'eA==','IPAM':{'Config':[{'Subnet':'s'}]},"
 	"'Networks':[{'Target':'n'}],"

@@ -1,7 +1,7 @@
 // links: front
 /*
- * Fuzzes .dockerignore patterns. The input is the file's text, a zero byte, and a path to match.
- * Matching must always terminate.
+ * Fuzzes .dockerignore patterns. The input is the text of a .dockerignore file, a zero byte, and a
+ * path to match. Matching must always terminate.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -88,8 +88,8 @@ static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const ui
 		conn_receive(c, call_opening, sizeof call_opening - 1);
 	read_size = (size_t)(p[0] & 0x7f) * 4 + 1;
 	/*
-	 * After each read, reactor_run does the RPC layer's pending work. It is used instead of
-	 * running the event loop, which could free `c`.
+	 * After each read, reactor_run does the RPC layer's pending work. We don't run the event
+	 * loop here, because that could free `c`.
 	 */
 	for (size_t offset = 1; offset < n && !c->dead; offset += read_size) {
 		conn_receive(c, p + offset, n - offset < read_size ? n - offset : read_size);

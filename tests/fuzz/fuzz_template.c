@@ -10,11 +10,12 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
-static const ProtobufCBinaryData *stub_get_content(void *arg, const Pb__FileRef *ref, bool secret)
+static const ProtobufCBinaryData *stub_get_content(void *arg, const Pb__FileRef *ref,
+						   bool is_secret)
 {
 	(void)arg;
 	(void)ref;
-	(void)secret;
+	(void)is_secret;
 	return NULL;
 }
 

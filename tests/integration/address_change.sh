@@ -59,7 +59,7 @@ check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 15 all_nodes_are_ready
 
 echo "== a worker moves, and then the leader changes"
-# A manager may still have a session with the worker at its old address. The new leader must not restore that address.
+# A manager may still have a session that uses the worker's old address. The new leader must not restore that address.
 # The worker picks its manager at random, so the test is repeated several times.
 for octet in 34 35 36 37; do
 	move_without_reboot n4 $octet

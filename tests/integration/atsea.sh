@@ -1,6 +1,7 @@
 #!/bin/bash
 # Deploys the unmodified docker-stack.yml of AtSea, Docker's sample shop, on 1 manager and 2 workers.
-# The test does not pull the original images. It builds stand-ins from atsea/ on one node, with `swarmctl image build`.
+# The test does not pull the original images. It builds stand-ins with `swarmctl image build` on one node.
+# Their Dockerfiles are in atsea/.
 set -uo pipefail
 LAB=${LAB:-atsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -142,9 +143,9 @@ check "the gateway does not run, because no node meets its constraint" has_runni
 check "swarmctl explain names the missing node label" output_matches "pcidss" ctl n1 explain atsea_payment_gateway
 check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
 check "the gateway runs" within 30 has_running_tasks n1 atsea_payment_gateway 1
-check "it runs on the labelled worker" output_is n2 nodes_of_service atsea_payment_gateway
+check "the gateway runs on the labelled worker" output_is n2 nodes_of_service atsea_payment_gateway
 token_digest=$(sha256sum <"$work_dir/token" | cut -c 1-16)
-check "the gateway has its secret, and the application can reach it" \
+check "the application can reach the gateway, and the gateway has its secret" \
 	within 20 output_matches "token $token_digest" fetch_page n1 '?pay'
 fetch_gateway_from_n3() { # the gateway is on n2, so this request goes from one node to another
 	on_node n3 nsenter --net="$(task_netns n3 atsea_appserver)" curl -s -m 3 "http://$gateway_ip:8080/"

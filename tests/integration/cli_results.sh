@@ -3,7 +3,8 @@
 # The variable RUNS (default: 60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
 LAB=${LAB:-results}
-# Before swarmctl reports success, it watches new tasks for a while (the monitoring period). Most tests skip that wait.
+# Before swarmctl reports success, it watches new tasks for a while (the monitoring period). Most tests skip that wait,
+# but this one does not.
 SWARM_MONITOR= # use the default period
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 fails_with() { # PATTERN COMMAND...: expects the command to fail with matching output

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Simulates another program that changes the agent's nftables rules, network links and sysctls. The agent must restore
-# its rules on the host quickly, because every firewall reload removes them. It must repair everything else within half
-# a minute.
+# its rules on the host quickly, because every firewall reload removes them. The agent must repair everything else
+# within half a minute.
 set -uo pipefail
 LAB=${LAB:-drift}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

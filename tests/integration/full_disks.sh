@@ -1,7 +1,7 @@
 #!/bin/bash
 # In this test, containers fill the disks of three managers. When only one disk is full, the other nodes must work as
-# usual. When all disks are full, it must still be possible to remove services, and error messages must name a
-# node whose disk is full and the task that filled it.
+# usual. When all disks are full, it must still be possible to remove services, and error messages must name both a node
+# with a full disk and the task that filled that disk.
 # Set MANAGERS=1 to test a single node.
 set -uo pipefail
 LAB=${LAB:-fulldisk}

@@ -25,7 +25,7 @@ touch_in_container() {
 }
 has_container() { [ -n "$(node_and_pid "$1")" ]; }
 exit_status_of() { "$@" >"$work_dir/output" 2>&1; echo $?; }
-# count_addresses SERVICE CLIENT: prints how many addresses tasks.SERVICE resolves to in a task of the service CLIENT
+# count_addresses SERVICE CLIENT: looks up the name tasks.SERVICE from a task of CLIENT, and counts the addresses
 count_addresses() {
 	local location
 	location=$(node_and_pid "$2")

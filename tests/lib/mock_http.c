@@ -217,7 +217,7 @@ void http_hijack(struct http_request *r, const char *protocol, const char *type)
 }
 
 /*
- * A WebSocket frame's header and payload arrive in separate calls. Headers are not printed. A
+ * A WebSocket frame's header and payload arrive in separate calls. Frame headers are not printed. A
  * payload is either JSON or a close code.
  */
 bool http_write(struct http_request *r, const void *p, size_t n)

@@ -1,7 +1,7 @@
 /**
- * A sandbox for transcripts (test scripts; see lib/transcript.h) that use real files and processes.
- * The sandbox consists of private mount, PID and cgroup namespaces. Each transcript starts in an
- * empty working directory on a tmpfs.
+ * A sandbox for transcripts that use real files and processes. A transcript is a test script (see
+ * lib/transcript.h). The sandbox consists of private mount, PID and cgroup namespaces. Each
+ * transcript starts in an empty working directory on a tmpfs.
  *
  * A line that starts with "$ " is a shell command. It can call functions from the helpers.sh file
  * next to the transcript. In commands and results, {NAME} stands for the SHA-256 hash of the file

@@ -7,9 +7,9 @@
  *
  * Invariants: a task's state never moves backwards, a task that has ended does not run again, a
  * task that was told to stop is not started, and a task does not start while another in its slot is
- * being stopped. After the calm phase, a period without faults, each slot must have one running
- * task, with nothing else left on the host. Nothing at all may remain once the node has left its
- * cluster.
+ * being stopped. The run ends with a calm phase, which has no faults. Each slot must then have one
+ * running task, with nothing else left on the host. Nothing at all may remain once the node has
+ * left its cluster.
  */
 #include "base/digest.h"
 #include "base/id.h"
@@ -38,7 +38,7 @@ struct managed_task { /* the managers' record of a task */
 	uint64_t id;
 	uint32_t slot;
 	const char *image;
-	Pb__TaskState desired, last_sent_desired; /* the latter is 0 until the task is sent */
+	Pb__TaskState desired, last_sent_desired; /* last_sent_desired is 0 if never sent */
 	Pb__TaskState highest_state;              /* the highest state ever reported */
 	Pb__TaskState last_state; /* the last state reported since the agent started */
 	bool awaits_restart;      /* the agent is going to restart the container */
@@ -263,8 +263,8 @@ static void step_managers(struct world *w)
 
 static void run_for(struct world *w, uint64_t duration_ms)
 {
-	for (uint64_t end = w->sim.now_ms + duration_ms;
-	     w->sim.now_ms < end && w->failure[0] == 0;) {
+	for (uint64_t end_ms = w->sim.now_ms + duration_ms;
+	     w->sim.now_ms < end_ms && w->failure[0] == 0;) {
 		bool agent_is_dead = w->host.tasks == NULL;
 		uint64_t next_event_ms = agent_is_dead && w->restart_at_ms < w->next_step_ms
 						 ? w->restart_at_ms

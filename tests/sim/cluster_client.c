@@ -9,8 +9,8 @@
 #include <string.h>
 
 /*
- * Records the outcome of creating a service. Callers that don't need the outcome pass a dummy
- * expected_service as `arg`.
+ * If the write creates a service, records the outcome in the expected_service `arg`. For other
+ * writes, callers pass a dummy expected_service.
  */
 void client_on_write_done(void *arg, int rc)
 {
@@ -150,14 +150,14 @@ static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec 
 static void add_dedicated_network(struct store_tx *tx, const struct expected_service *s,
 				  Pb__ServiceSpec *spec, uint64_t network_id)
 {
-	Pb__Network *n = sw_new(Pb__Network);
+	Pb__Network *network = sw_new(Pb__Network);
 
-	pb__network__init(n);
-	n->id = network_id;
-	n->spec = sw_new(Pb__NetworkSpec);
-	pb__network_spec__init(n->spec);
-	msg_set_str(&n->spec->name, s->name);
-	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
+	pb__network__init(network);
+	network->id = network_id;
+	network->spec = sw_new(Pb__NetworkSpec);
+	pb__network_spec__init(network->spec);
+	msg_set_str(&network->spec->name, s->name);
+	store_tx_create(tx, PB__KIND__KIND_NETWORK, network);
 	msg_set_str(&spec->task->networks[0]->name, s->name);
 }
 
@@ -277,13 +277,13 @@ static void randomize_availability(struct world *w, struct manager *leader)
 	uint64_t node_id = w->agents[sw_rand_below(&w->sim.rand, N_AGENTS)].node_id;
 	static struct expected_service unused_expectation;
 	struct store_tx *tx;
-	Pb__Node *n;
+	Pb__Node *node;
 
 	if (store_node(leader->store, node_id) == NULL)
 		return;
 	tx = store_tx_new(leader->store, sw_wall_ms());
-	n = store_tx_edit(tx, PB__KIND__KIND_NODE, node_id);
-	n->spec->availability =
+	node = store_tx_edit(tx, PB__KIND__KIND_NODE, node_id);
+	node->spec->availability =
 		sim_chance(&w->sim, 60) ? PB__AVAILABILITY__ACTIVE : PB__AVAILABILITY__DRAIN;
 	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
@@ -293,15 +293,15 @@ static void randomize_availability(struct world *w, struct manager *leader)
 static void create_network(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	Pb__Network *n = sw_new(Pb__Network);
+	Pb__Network *network = sw_new(Pb__Network);
 	static struct expected_service unused_expectation;
 
-	pb__network__init(n);
-	n->id = sw_id_new(&w->sim.rand);
-	n->spec = sw_new(Pb__NetworkSpec);
-	pb__network_spec__init(n->spec);
-	n->spec->name = sw_asprintf("more%llu", (unsigned long long)++w->n_extra_networks);
-	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
+	pb__network__init(network);
+	network->id = sw_id_new(&w->sim.rand);
+	network->spec = sw_new(Pb__NetworkSpec);
+	pb__network_spec__init(network->spec);
+	network->spec->name = sw_asprintf("more%llu", (unsigned long long)++w->n_extra_networks);
+	store_tx_create(tx, PB__KIND__KIND_NETWORK, network);
 	client_propose(leader, tx, client_on_write_done, &unused_expectation);
 	store_tx_free(tx);
 }

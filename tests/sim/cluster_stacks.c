@@ -1,8 +1,8 @@
 /*
- * A stack is deployed, rolled back, removed and recreated while hosts fail. It has two services, a
- * secret and a published port. A deploy is described by two numbers: the image version and the
- * secret's value. Both are random numbers between 1 and N_VALUES, so some deploys are identical.
- * The image version also determines which service publishes the port.
+ * Simulates an operator who deploys, rolls back, removes and recreates a stack while hosts fail.
+ * The stack has two services, a secret and a published port. A deploy is described by two numbers:
+ * the image version and the secret's value. Both are random numbers between 1 and N_VALUES, so some
+ * deploys are identical. The image version also determines which service publishes the port.
  *
  * Each version of the stack's spec is stored as a "generation". These invariants are checked:
  * - A generation never changes.
@@ -64,10 +64,10 @@ static uint64_t current_fingerprint(const struct store *store, uint64_t stack_id
 {
 	struct store_iter it = {0};
 	uint64_t common_fingerprint = 0;
-	size_t n = 0;
+	size_t n_services = 0;
 
 	for (const Pb__Service *s; (s = store_next_stack_service(store, stack_id, &it)) != NULL;
-	     n++) {
+	     n_services++) {
 		const Pb__Revision *r = store_revision(store, s->revision_id);
 		const Pb__ContainerSpec *c = r != NULL ? r->task->container : NULL;
 		uint64_t fingerprint =
@@ -77,11 +77,11 @@ static uint64_t current_fingerprint(const struct store *store, uint64_t stack_id
 						   secret_value_of(store_secret(
 							   store, c->secrets[0]->object_id)));
 
-		if (n > 0 && fingerprint != common_fingerprint)
+		if (n_services > 0 && fingerprint != common_fingerprint)
 			return 0;
 		common_fingerprint = fingerprint;
 	}
-	return n == N_SERVICES ? common_fingerprint : 0;
+	return n_services == N_SERVICES ? common_fingerprint : 0;
 }
 
 static struct ordered_map_key generation_key(const Pb__StackGeneration *g)
@@ -104,12 +104,12 @@ static void check_secrets_exist(struct manager *m, const Pb__StackGeneration *g)
 static size_t check_and_count_generations(struct manager *m, uint64_t stack_id)
 {
 	struct store_iter it = {0};
-	size_t n = 0;
+	size_t n_generations = 0;
 
 	for (const Pb__StackGeneration *g;
-	     (g = store_next_generation(m->store, stack_id, &it)) != NULL; n++)
+	     (g = store_next_generation(m->store, stack_id, &it)) != NULL; n_generations++)
 		check_secrets_exist(m, g);
-	return n;
+	return n_generations;
 }
 
 static void check_generation_unchanged(struct manager *m, const Pb__StackGeneration *g)
@@ -122,7 +122,7 @@ static void check_generation_unchanged(struct manager *m, const Pb__StackGenerat
 							generation_key(g)),
 		  current = (uintptr_t)make_fingerprint(image_version, secret_value);
 
-	/* A snapshot restores rows in any order, so the secret may not exist yet. */
+	/* A snapshot's objects are restored in any order, so the secret may not exist yet. */
 	if (secret_value == 0)
 		return;
 	if (previous != 0 && previous != current)
@@ -145,10 +145,10 @@ void stacks_check_change(struct manager *m, const struct store_change *c)
 void stacks_check_store(struct manager *m)
 {
 	const Pb__Stack *s = find_stack(m->store);
-	size_t n = s != NULL ? check_and_count_generations(m, s->id) : 0;
+	size_t n_generations = s != NULL ? check_and_count_generations(m, s->id) : 0;
 
-	if (n > MAX_KEPT_GENERATIONS)
-		world_fail(m->world, "more than ten generations are kept", s->id, n);
+	if (n_generations > MAX_KEPT_GENERATIONS)
+		world_fail(m->world, "more than ten generations are kept", s->id, n_generations);
 }
 
 bool is_secret_used_by_revision_or_generation(const struct store *store, uint64_t secret_id)

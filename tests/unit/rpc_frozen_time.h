@@ -4,7 +4,7 @@
 #include "tests/unit/loop_time.h"
 #include "tests/unit/rpc_fixture.h"
 
-/* Runs the loop of the fixture `w` until the condition holds. */
+/* Runs the fixture's loop until the condition holds. The caller's fixture must be named `w`. */
 #define RUN_UNTIL(condition) LOOP_UNTIL(&w->loop, condition)
 
 static inline int setup_frozen_clock(void **state)

@@ -164,7 +164,7 @@ static bool wait_for_call(void)
 }
 
 /* Increments *arg if `h` is a listener with SO_REUSEADDR or a connection with TCP_NODELAY. */
-static void count_if_socket_option_set(uv_handle_t *h, void *arg)
+static void count_if_socket_option_is_set(uv_handle_t *h, void *arg)
 {
 	int fd, is_listener, is_set;
 	socklen_t option_len = sizeof is_set;
@@ -183,7 +183,7 @@ static bool check_socket_options(void)
 {
 	unsigned n_sockets_with_option = 0;
 
-	uv_walk(&fixture.loop, count_if_socket_option_set, &n_sockets_with_option);
+	uv_walk(&fixture.loop, count_if_socket_option_is_set, &n_sockets_with_option);
 	assert_int_equal(n_sockets_with_option, 3); /* two listeners and a connection */
 	return true;
 }

@@ -129,10 +129,11 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 					 "command.\n"));
 }
 
-static void only_tables_are_aligned_and_a_long_final_cell_does_not_widen_its_column(void **state)
+static void only_the_table_format_aligns_columns(void **state)
 {
 	static const char *const rows[][2] = {
 		{"{{.Name}}\t{{.Name}}", "web\tweb\n"},
+		/* A long cell at the end of a line does not widen its column. */
 		{"table {{.Name}}\tx\na last cell that is long",
 		 "NAME      x\na last cell that is long\nweb       x\na last cell that is long\n"},
 		{"table {{.Name}}\t{{\"x\"}}", "NAME      x\nweb       x\n"},
@@ -326,8 +327,7 @@ int main(void)
 		cmocka_unit_test(a_command_group_name_cannot_be_abbreviated),
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
 		cmocka_unit_test(the_help_ends_with_the_exit_statuses_and_a_hint),
-		cmocka_unit_test(
-			only_tables_are_aligned_and_a_long_final_cell_does_not_widen_its_column),
+		cmocka_unit_test(only_the_table_format_aligns_columns),
 		cmocka_unit_test(a_port_with_an_unknown_protocol_is_still_shown),
 		cmocka_unit_test(a_job_counts_only_its_own_completed_tasks),
 		cmocka_unit_test(a_generated_name_uses_at_most_40_characters_of_the_image_name),

@@ -1,8 +1,8 @@
 // links: compose
 // with: lib/docker_api.c
 /*
- * Loads the stack files in SW_CASES_DIR (see cases.h), and compares two things with Docker's CLI:
- * what `stack config` prints, and which objects a deployment would create.
+ * Loads the stack files in SW_CASES_DIR (see cases.h), and checks that we agree with Docker's CLI
+ * on what `stack config` prints and on which objects a deployment would create.
  *
  * The table `deviations` lists the cases that differ on purpose, and says why. The test fails if
  * one of those cases no longer differs.
@@ -390,8 +390,9 @@ static void normalize_docker_objects(json_t *objects)
 				     ?: "",
 			     "vip"))
 			json_object_del(endpoint, "Mode");
-		for (size_t n = 0; n < SW_COUNT(file_ref_keys); n++)
-			json_array_foreach (json_object_get(container, file_ref_keys[n]), k, item)
+		for (size_t key_index = 0; key_index < SW_COUNT(file_ref_keys); key_index++)
+			json_array_foreach (json_object_get(container, file_ref_keys[key_index]), k,
+					    item)
 				normalize_file_ref(item);
 		json_array_foreach (json_object_get(endpoint, "Ports"), k, item)
 			normalize_port(item);
@@ -822,10 +823,10 @@ static void run_file_case(struct tally *t, const char *suite, const char *path,
 	struct sw_error err;
 	struct case_input in = {NULL, folder, json_object_get(test_case, "env"),
 				sw_streq(suite, "atsea") ? suite : NULL};
-	size_t n;
+	size_t text_len;
 
 	assert_non_null(test_case);
-	assert_int_equal(sw_read_file(path, 1 << 20, &text, &n, &err), 0);
+	assert_int_equal(sw_read_file(path, 1 << 20, &text, &text_len, &err), 0);
 	texts = json_is_object(json_object_get(test_case, "files"))
 			? json_deep_copy(json_object_get(test_case, "files"))
 			: json_object();
@@ -842,12 +843,12 @@ static void real_world_files_load_as_expected(void **state)
 	sw_autofree char *dir = sw_asprintf("%s/compose/wild", SW_CASES_DIR);
 	struct dirent **names;
 	struct tally t = {0};
-	int n = scandir(dir, &names, NULL, alphasort);
+	int n_names = scandir(dir, &names, NULL, alphasort);
 
 	(void)state;
-	if (n < 0)
+	if (n_names < 0)
 		skip_for_missing_path(dir);
-	for (int i = 0; i < n; i++) {
+	for (int i = 0; i < n_names; i++) {
 		const char *suffix = strstr(names[i]->d_name, ".expect.json");
 
 		if (suffix) {

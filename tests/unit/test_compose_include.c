@@ -104,7 +104,7 @@ static void the_including_file_takes_precedence(void **state)
 	compose_result_fini(&r);
 }
 
-/* Merging the file twice would duplicate list entries that have no identifying key. */
+/* If d.yml were merged twice, its placement preference would be duplicated. */
 static void a_file_that_is_included_twice_counts_once(void **state)
 {
 	static const char *const files[] = {
@@ -128,7 +128,7 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 
 /* ---- extends ---- */
 
-static void an_extended_file_uses_its_own_folder_but_not_its_own_dotenv(void **state)
+static void a_base_file_for_extends_uses_its_own_folder_but_not_its_own_dotenv(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -291,17 +291,17 @@ static void every_error_includes_its_position_and_reason(void **state)
 }
 
 /*
- * Loads a.yml, which contains `top_text`, along with a chain of `n` files: 0.yml, 1.yml and so on.
- * Each file in the chain contains `chain_text`, with "#" replaced by the number of the next file.
- * Loading must fail with diagnostics that contain `message`.
+ * Loads a.yml, which contains `top_text`, along with a chain of `n_files` files: 0.yml, 1.yml and
+ * so on. Each file in the chain contains `chain_text`, with "#" replaced by the number of the next
+ * file. Loading must fail with diagnostics that contain `message`.
  */
-static void expect_chain_refused(const char *top_text, const char *chain_text, int n,
+static void expect_chain_refused(const char *top_text, const char *chain_text, int n_files,
 				 const char *message)
 {
 	struct compose_result r;
 	char **files = sw_strv_add(sw_strv_add(NULL, "a.yml"), top_text);
 
-	for (int i = 0; i < n; i++) {
+	for (int i = 0; i < n_files; i++) {
 		sw_autofree char *name = sw_asprintf("%d.yml", i);
 		struct sw_buf text = SW_BUF_INIT(4096);
 
@@ -313,7 +313,7 @@ static void expect_chain_refused(const char *top_text, const char *chain_text, i
 		files = sw_strv_add(sw_strv_add(files, name), sw_buf_str(&text));
 		sw_buf_fini(&text);
 	}
-	sw_autofree char *last_name = sw_asprintf("%d.yml", n);
+	sw_autofree char *last_name = sw_asprintf("%d.yml", n_files);
 
 	files = sw_strv_add(sw_strv_add(files, last_name), "services: {}");
 	if (fixture_load(&(struct fixture){.files = (const char *const *)files}, "a.yml", NULL,
@@ -324,7 +324,7 @@ static void expect_chain_refused(const char *top_text, const char *chain_text, i
 	sw_strv_free(files);
 }
 
-/* Returns `head` followed by `n` copies of `line_fmt`, in which %d is the number of the copy. */
+/* Returns `head` followed by `n` copies of `line_fmt`, with %d replaced by 0, 1, 2 and so on. */
 static char *repeat_line(const char *head, const char *line_fmt, int n)
 {
 	struct sw_buf b = SW_BUF_INIT(YAML_BYTES_MAX);
@@ -381,7 +381,7 @@ static void at_most_1000_files_are_read(void **state)
 }
 
 /* Three services extend a faulty service in b.yml, but the error is reported only once. */
-static void an_extended_file_is_loaded_only_once(void **state)
+static void a_base_file_for_extends_is_loaded_only_once(void **state)
 {
 	sw_autofree char *text =
 		repeat_line("services:\n  a: {extends: {file: b.yml, service: b}}\n"
@@ -436,13 +436,14 @@ int main(void)
 		cmocka_unit_test(an_included_project_has_its_own_folder_and_variables),
 		cmocka_unit_test(the_including_file_takes_precedence),
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
-		cmocka_unit_test(an_extended_file_uses_its_own_folder_but_not_its_own_dotenv),
+		cmocka_unit_test(
+			a_base_file_for_extends_uses_its_own_folder_but_not_its_own_dotenv),
 		cmocka_unit_test(a_service_from_an_included_file_can_be_extended),
 		cmocka_unit_test(services_in_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_error_includes_its_position_and_reason),
 		cmocka_unit_test(yaml_aliases_count_towards_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
-		cmocka_unit_test(an_extended_file_is_loaded_only_once),
+		cmocka_unit_test(a_base_file_for_extends_is_loaded_only_once),
 		cmocka_unit_test(runaway_includes_and_extends_are_refused),
 	};
 

@@ -479,7 +479,7 @@ static void a_digest_depends_on_names_modes_contents_and_link_targets(void **sta
 	}
 }
 
-/* The digest of a symlink would not reflect changes to the file that it points to. */
+/* A symlink's digest would stay the same even if the target file changed. */
 static void a_path_to_or_through_a_symlink_has_no_digest(void **state)
 {
 	static const struct {

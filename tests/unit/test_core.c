@@ -380,7 +380,7 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 }
 
 /* Advances the clock while members 2 and 3 answer. */
-static void advance_with_two_followers(uint64_t ms)
+static void advance_clock_with_acks_from_2_and_3(uint64_t ms)
 {
 	for (uint64_t end_ms = fixture.now_ms + ms; fixture.now_ms < end_ms;) {
 		advance_clock_with_acks(2, 20);
@@ -401,14 +401,14 @@ static void two_dead_voters_can_be_removed_one_after_the_other(void **state)
 	become_leader_with_votes(2, 3);
 	last_index = consensus_core_last_index(fixture.core);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 5), 0);
-	advance_with_two_followers(100);
+	advance_clock_with_acks_from_2_and_3(100);
 	assert_int_equal(consensus_core_applied_index(fixture.core), last_index + 1);
 	/* A live voter cannot be removed while another voter is dead. */
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 3), 0);
-	advance_with_two_followers(11000);
+	advance_clock_with_acks_from_2_and_3(11000);
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 4), 0);
-	advance_with_two_followers(100);
+	advance_clock_with_acks_from_2_and_3(100);
 	assert_int_equal(consensus_core_applied_index(fixture.core), last_index + 2);
 }
 

@@ -1,8 +1,8 @@
 // links: consensus
 /*
  * Tests snapshots in a single consensus core, which is the Raft logic of one member without disk or
- * network I/O. Each test stands in for the other members, and exchanges Raft messages (frames) with
- * the core.
+ * network I/O. Each test plays the part of the other members, and exchanges Raft messages (frames)
+ * with the core.
  *
  * A string such as "VVs" gives the roles of members 1, 2 and 3: "V" is a voter, and "s" is a
  * standby (a member without a vote). See core_roles.h for the helpers and their arguments.

@@ -110,7 +110,8 @@ static void the_next_tick_is_computed(void **state)
 		{"30 9 * * mon-fri", "2024-06-07 10:00:00", "2024-06-10 09:30:00"},
 		{"0 0 * * 7", "2024-06-07 10:00:00", "2024-06-09 00:00:00"},
 		/*
-		 * If both day fields are restricted, either may match. 13 June 2024 is a Thursday.
+		 * If both day fields are restricted, a day needs to match only one of them.
+		 * 13 June 2024 is a Thursday.
 		 */
 		{"0 0 13 * fri", "2024-06-12 00:00:00", "2024-06-13 00:00:00"},
 		{"0 0 13 * fri", "2024-06-13 00:00:00", "2024-06-14 00:00:00"},
@@ -164,7 +165,7 @@ static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 	t = sw_cron_next(&twice_daily, zone, parse_utc("2024-03-30 12:00:00"));
 	assert_true(t == parse_utc("2024-03-31 01:00:00"));
 	assert_true(sw_cron_next(&twice_daily, zone, t) == parse_utc("2024-04-01 00:00:00"));
-	/* A tick in the repeated hour occurs only the first time around. */
+	/* A tick in the repeated hour occurs once, before the clocks go back. */
 	t = sw_cron_next(&daily, zone, parse_utc("2024-10-26 12:00:00"));
 	assert_true(t == parse_utc("2024-10-27 00:30:00"));
 	assert_true(sw_cron_next(&daily, zone, t) == parse_utc("2024-10-28 01:30:00"));

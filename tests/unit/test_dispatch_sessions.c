@@ -148,7 +148,7 @@ static void answer_report(int rc)
 	run_loop_once();
 }
 
-/* Creates or edits an object, or removes it if no text is given. */
+/* Creates or edits an object. If `text` is NULL, removes the object. */
 static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 {
 	struct store_tx *tx = store_tx_new(fixture.store, 1);
@@ -272,7 +272,7 @@ static void no_snapshot_is_sent_until_the_leader_knows_of_the_new_agent(void **s
 }
 
 /* The agent has seen index 5, while the manager's store is at index 4. */
-static void an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up(void **state)
+static void a_lagging_manager_serves_an_agent_only_after_catching_up(void **state)
 {
 	(void)state;
 	open_session(agent3);
@@ -342,7 +342,7 @@ static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **sta
 	assert_non_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
-	agent1->end_code = STILL_OPEN; /* ending the old session overwrote this field */
+	agent1->end_code = STILL_OPEN; /* open_session ended the old session on this stream */
 	send_as_agent(agent1, "hello { last_version: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
@@ -597,9 +597,9 @@ static void a_description_is_resent_after_a_failure(void **state)
 }
 
 /*
- * The agent has moved to another manager, where it has reported two changes: it has a new address,
- * and task 1 is restarting. The agent's old session on this manager must not overwrite either
- * change.
+ * The agent has moved to another manager and reported two changes there: the node has a new
+ * address, and task 1 is restarting. The agent's old session on this manager must not overwrite
+ * either change.
  */
 static void a_stale_session_does_not_overwrite_newer_data(void **state)
 {
@@ -733,9 +733,9 @@ static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **st
 }
 
 /*
- * A network's version is a store index. A node's applied index is the oldest version among its
- * out-of-date networks. If all of its networks are up to date, the store's current index is used
- * instead.
+ * A network's version is a store index. A node's applied index is the lowest acked version among
+ * the node's out-of-date networks. If no network is out of date, the store's
+ * current index is used instead.
  */
 static void the_applied_index_of_a_node_is_its_oldest_network_version(void **state)
 {
@@ -865,8 +865,7 @@ int main(void)
 			no_snapshot_is_sent_until_the_leader_knows_of_the_new_agent, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up, setup,
-			teardown),
+			a_lagging_manager_serves_an_agent_only_after_catching_up, setup, teardown),
 		cmocka_unit_test_setup_teardown(every_agent_learns_of_all_managers_and_revocations,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_removed_worker_is_notified_at_once, setup,

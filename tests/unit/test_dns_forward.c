@@ -42,9 +42,9 @@ static size_t stub_get_views(void *arg, uint64_t task_id, const struct view **re
 	return 0;
 }
 
-static void refcount_on_zero(struct sw_refcount *c)
+static void refcount_on_zero(struct sw_refcount *refcount)
 {
-	(void)c;
+	(void)refcount;
 }
 
 /* Returns a UDP socket for port 53 of the address: bound if `is_server`, otherwise connected. */
@@ -60,8 +60,8 @@ static int open_udp(const char *address, bool is_server)
 }
 
 /*
- * If a query is waiting, sends a forged answer with the wrong ID, and then the real answer with the
- * given response code.
+ * If a query is waiting, sends two answers: first a forged one that has the wrong ID, and then the
+ * real one, whose response code is `rcode`.
  */
 static void answer_query(int fd, uint8_t rcode)
 {
@@ -80,10 +80,10 @@ static void answer_query(int fd, uint8_t rcode)
 }
 
 /*
- * A container has egress if it may reach hosts outside the cluster.
+ * A container has egress if it is allowed to reach hosts outside the cluster.
  *
- * `container_servers` lists the container's own upstream servers. The first has a closed port, the
- * second never answers, and the third works.
+ * `container_servers` lists the container's own upstream servers. Nothing listens at the first
+ * address, the second server never answers, and the third works.
  */
 static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 {

@@ -62,17 +62,17 @@ static struct docker_socket *open_sockets(void)
 }
 
 /*
- * Starts a process that listens on the first `n` sockets. Each socket gets a hard link, which
- * stands in for a bind mount into a container.
+ * Starts a process that listens on the first `n_sockets` sockets. Each socket gets a hard link,
+ * which stands in for a container's bind mount.
  */
-static pid_t start_listener(int n)
+static pid_t start_listener(int n_sockets)
 {
 	pid_t pid = fork();
 
 	if (pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
 		closefrom(3);
-		for (int i = 0, fd; i < n; i++)
+		for (int i = 0, fd; i < n_sockets; i++)
 			if (sw_listen_unix(socket_paths[i], 0660, &fd, NULL) != 0 ||
 			    link(socket_paths[i], i == 0 ? "/run/a" : "/run/b") != 0)
 				_exit(1);

@@ -206,17 +206,17 @@ static const struct {
 
 static void make_random_change(struct fixture *f)
 {
-	size_t total_weight = 0, random_weight;
+	size_t total_weight = 0, roll;
 
 	for (size_t i = 0; i < SW_COUNT(changes); i++)
 		total_weight += changes[i].weight;
-	random_weight = random_below(f, total_weight);
+	roll = random_below(f, total_weight);
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
-		if (random_weight < changes[i].weight) {
+		if (roll < changes[i].weight) {
 			changes[i].change(f);
 			return;
 		}
-		random_weight -= changes[i].weight;
+		roll -= changes[i].weight;
 	}
 }
 

@@ -314,7 +314,8 @@ static void end_transcript(void)
 	mock_calls_reset();
 	/*
 	 * Every transcript generates the same sequence of IDs, so the list of execs must be
-	 * emptied. Only exec.c can free the entries, so they are moved to another list.
+	 * emptied. Only exec.c can free the entries, so this function moves them to another list
+	 * instead.
 	 */
 	sw_list_each_safe (link, &dockerd.execs) {
 		sw_list_remove(link);

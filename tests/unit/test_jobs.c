@@ -16,9 +16,9 @@ static const Pb__Service *web_service(struct world *w)
 
 static const Pb__JobRun *last_run(struct world *w)
 {
-	const Pb__JobStatus *j = web_service(w)->job;
+	const Pb__JobStatus *job = web_service(w)->job;
 
-	return j != NULL && j->n_history > 0 ? j->history[j->n_history - 1] : NULL;
+	return job != NULL && job->n_history > 0 ? job->history[job->n_history - 1] : NULL;
 }
 
 /*

@@ -64,7 +64,7 @@ static struct log_reader *open_log(int64_t since_ns, int64_t tail, bool follow)
 	return log_reader_open(shared_log_path, &o);
 }
 
-/* Returns the number that the next line contains, or -1 if there is none. */
+/* Returns the number in the next line, or -1 if there are no more lines. */
 static int next_line_number(struct log_reader *r)
 {
 	struct log_record line;
@@ -323,19 +323,20 @@ static void a_line_with_a_damaged_prefix_fails_to_parse(void **state)
 	static const char valid[] = "1970-01-02T00:00:01.000000005Z stderr P x";
 	static const size_t offsets_to_damage[] = {0,  4,  5,  8,  10, 11, 14, 17,
 						   19, 20, 30, 31, 36, 37, 39};
-	struct log_record r;
+	struct log_record record;
 
 	(void)state;
-	assert_true(log_parse_line(valid, strlen(valid), &r));
-	assert_int_equal(r.time_ns, 86401000000005);
-	assert_true(r.stream == LOG_STDERR && r.partial && r.len == 1 && *r.text == 'x');
-	assert_true(log_parse_line(valid, strlen(valid) - 1, &r));
-	assert_false(log_parse_line(valid, strlen(valid) - 2, &r));
+	assert_true(log_parse_line(valid, strlen(valid), &record));
+	assert_int_equal(record.time_ns, 86401000000005);
+	assert_true(record.stream == LOG_STDERR && record.partial && record.len == 1 &&
+		    *record.text == 'x');
+	assert_true(log_parse_line(valid, strlen(valid) - 1, &record));
+	assert_false(log_parse_line(valid, strlen(valid) - 2, &record));
 	for (size_t i = 0; i < SW_COUNT(offsets_to_damage); i++) {
 		sw_autofree char *line = strdup(valid);
 
 		line[offsets_to_damage[i]] = '?';
-		assert_false(log_parse_line(line, strlen(line), &r));
+		assert_false(log_parse_line(line, strlen(line), &record));
 	}
 }
 

@@ -13,20 +13,20 @@
 
 static void *make_filled_message(const ProtobufCMessageDescriptor *d, int byte);
 
-static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
+static void fill_value(const ProtobufCFieldDescriptor *f, void *value, int byte)
 {
 	const ProtobufCEnumDescriptor *enum_type = f->descriptor;
 
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-		*(void **)p = make_filled_message(f->descriptor, byte);
+		*(void **)value = make_filled_message(f->descriptor, byte);
 	else if (f->type == PROTOBUF_C_TYPE_STRING)
-		*(char **)p = sw_strdup("\"ü\n");
+		*(char **)value = sw_strdup("\"ü\n");
 	else if (f->type == PROTOBUF_C_TYPE_BYTES)
-		*(ProtobufCBinaryData *)p = (ProtobufCBinaryData){2, sw_memdup("\0\xff", 2)};
+		*(ProtobufCBinaryData *)value = (ProtobufCBinaryData){2, sw_memdup("\0\xff", 2)};
 	else if (f->type == PROTOBUF_C_TYPE_ENUM)
-		*(int *)p = enum_type->values[enum_type->n_values - 1].value;
+		*(int *)value = enum_type->values[enum_type->n_values - 1].value;
 	else
-		memset(p, byte, msg_field_type_size(f->type));
+		memset(value, byte, msg_field_type_size(f->type));
 }
 
 /*

@@ -150,13 +150,13 @@ static void make_task(struct fixture *f, uint64_t network_id)
 /** Opens a socket inside the most recently created task. */
 static int socket_in_last_task(const struct fixture *f, int type)
 {
-	int original_ns_fd = ns_open_current(), ns, fd;
+	int original_ns_fd = ns_open_current(), task_ns_fd, fd;
 
-	assert_int_equal(ns_open(f->netns_paths[f->n_tasks - 1], &ns, NULL), 0);
-	assert_int_equal(ns_enter(ns, NULL), 0);
+	assert_int_equal(ns_open(f->netns_paths[f->n_tasks - 1], &task_ns_fd, NULL), 0);
+	assert_int_equal(ns_enter(task_ns_fd, NULL), 0);
 	fd = socket(AF_INET, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 	ns_switch_back(original_ns_fd);
-	close(ns);
+	close(task_ns_fd);
 	close(original_ns_fd);
 	return fd;
 }

@@ -6,7 +6,7 @@
  * transcript lists commands and their expected results. The commands are:
  *
  *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
- *   drop NAME          removes a file from the current archive
+ *   drop NAME          removes a file from the current archive (see below)
  *   be STATE           sets the node's state: WORKER, MANAGER, LOCKED, LEAVING or STOPPED
  *   cache ID           creates a small cache folder, as RUN --mount=type=cache does
  *   pin ID, unpin ID   marks an image as in use by a container, or removes that mark
@@ -65,7 +65,7 @@ static struct {
 	struct img_registry_config registries;
 	char **digests; /* in the order in which they first appeared */
 	struct sw_buf archive, result;
-	bool call_ended, component_closed;
+	bool call_ended, close_finished;
 } fixture;
 
 /* ---- placeholders for values that vary ---- */
@@ -301,10 +301,10 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	fixture.call_ended = true;
 }
 
-static void component_on_closed(void *arg)
+static void mark_close_finished(void *arg)
 {
 	(void)arg;
-	fixture.component_closed = true;
+	fixture.close_finished = true;
 }
 
 static void call_on_timeout(uv_timer_t *t)
@@ -442,13 +442,13 @@ static void run_line(struct transcript *t, const char *line)
 	channel = rpc_channel_new(&fixture.loop, &o);
 	method_name = sw_strndup(call, strcspn(call, " "));
 	m = find_method(method_name);
-	fixture.call_ended = fixture.component_closed = false;
+	fixture.call_ended = fixture.close_finished = false;
 	send_request(rpc_call(channel, m, TIMEOUT_MS / 2, &ops, &received_archive), m,
 		     call + strlen(method_name));
 	while (!fixture.call_ended)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	rpc_channel_close(channel, component_on_closed, NULL);
-	while (!fixture.component_closed)
+	rpc_channel_close(channel, mark_close_finished, NULL);
+	while (!fixture.close_finished)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	masked = mask_varying_values(sw_buf_str(&fixture.result));
 	transcript_add_result(t, "", masked);
@@ -569,13 +569,13 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	fixture.component_closed = false;
-	rpc_server_close(fixture.server, 0, component_on_closed, NULL);
-	while (!fixture.component_closed)
+	fixture.close_finished = false;
+	rpc_server_close(fixture.server, 0, mark_close_finished, NULL);
+	while (!fixture.close_finished)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	fixture.component_closed = false;
-	img_puller_close(fixture.images_env.puller, component_on_closed, NULL);
-	while (!fixture.component_closed)
+	fixture.close_finished = false;
+	img_puller_close(fixture.images_env.puller, mark_close_finished, NULL);
+	while (!fixture.close_finished)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	registry_stop();
 	/* The store stays open, as in the agent, because the garbage collector may be using it. */

@@ -84,7 +84,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 	 * certificate, c = certificate, k = key, o = another key, t = truncated certificate.
 	 */
 	static const struct {
-		const char *parts;
+		const char *letters;
 		int rc;
 	} rows[] = {{"kraec", 0},       {"arckc", 0},        {"arcko", 0},
 		    {"arckt", 0},       {"rck", SW_EINVAL},  {"erck", SW_EINVAL},
@@ -110,7 +110,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 16);
 		struct context c = {0};
 
-		for (const char *p = rows[i].parts; *p != 0; p++)
+		for (const char *p = rows[i].letters; *p != 0; p++)
 			sw_buf_add_str(&b, parts[(int)*p]);
 		assert_int_equal(context_parse(sw_buf_str(&b), &c, &err), rows[i].rc);
 		if (rows[i].rc == 0)

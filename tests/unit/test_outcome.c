@@ -107,8 +107,8 @@ static void the_monitor_period_comes_from_the_spec_unless_it_is_overridden(void 
 }
 
 /*
- * When a job is changed, its latest run belongs to the old revision until the leader starts a new
- * run.
+ * After a job is changed, the leader takes a moment to start a new run. Until then, the latest run
+ * is one that used the old revision.
  */
 static void an_old_run_does_not_decide_the_outcome_of_a_changed_job(void **state)
 {
@@ -207,8 +207,8 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	fixture_fini(&f);
 }
 
-#define NO_RESTARTS "spec { task { restart { condition: RESTART_NONE } } } "
-#define FAILED_TASK "state: TASK_FAILED desired: TASK_SHUTDOWN "
+#define NEVER_RESTART "spec { task { restart { condition: RESTART_NONE } } } "
+#define FAILED_TASK   "state: TASK_FAILED desired: TASK_SHUTDOWN "
 #define JOB(state)                                                                             \
 	"spec { mode: REPLICATED_JOB } job { history { number: 2 revision_id: r state: " state \
 	" } "                                                                                  \
@@ -216,8 +216,8 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 
 /*
  * Each row starts with a service whose two tasks have been running for a long time, and then edits
- * the service and the tasks. In an edit, "-field" clears a field, and the time 1000000 (START_MS)
- * means "just now".
+ * the service and the tasks. In an edit, "-field" clears a field. The time 1000000 (START_MS) means
+ * "just now".
  */
 static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 {
@@ -245,14 +245,14 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{FAILED, 2, "update { state: ROLLBACK_PAUSED }"},
 		{FAILED, 2, "update { state: ROLLBACK_COMPLETED }"},
 		{WAITING, 1, "spec { task { restart { } } }", {FAILED_TASK}},
-		{FAILED, 1, NO_RESTARTS, {FAILED_TASK}},
-		{WAITING, 1, NO_RESTARTS, {FAILED_TASK "revision_id: old"}},
-		{WAITING, 1, NO_RESTARTS, {FAILED_TASK "service_id: other"}},
-		{WAITING, 1, NO_RESTARTS "spec { replicas: 3 }", {FAILED_TASK}},
-		{CONVERGED, 1, NO_RESTARTS "spec { replicas: 1 }", {FAILED_TASK}},
+		{FAILED, 1, NEVER_RESTART, {FAILED_TASK}},
+		{WAITING, 1, NEVER_RESTART, {FAILED_TASK "revision_id: old"}},
+		{WAITING, 1, NEVER_RESTART, {FAILED_TASK "service_id: other"}},
+		{WAITING, 1, NEVER_RESTART "spec { replicas: 3 }", {FAILED_TASK}},
+		{CONVERGED, 1, NEVER_RESTART "spec { replicas: 1 }", {FAILED_TASK}},
 		{WAITING,
 		 0,
-		 NO_RESTARTS "spec { replicas: 1 }",
+		 NEVER_RESTART "spec { replicas: 1 }",
 		 {FAILED_TASK, "state: TASK_READY"}},
 		{FAILED, 1, "", {"restarts: 9 restarting: true"}},
 		{WAITING, 1, "", {"restarts: 9 restarting: true revision_id: old"}},
@@ -272,13 +272,13 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{FAILED, 0, JOB("JOB_FAILED")},
 		{WAITING, 3, JOB("JOB_ACTIVE deleted_tasks: 3 completed: 9")},
 		{WAITING, 0, JOB("JOB_ACTIVE"), {"job_run: 2 restarts: 9 restarting: true"}},
-		{WAITING, 0, JOB("JOB_ACTIVE") NO_RESTARTS, {FAILED_TASK, FAILED_TASK}},
+		{WAITING, 0, JOB("JOB_ACTIVE") NEVER_RESTART, {FAILED_TASK, FAILED_TASK}},
 		{WAITING,
 		 0,
-		 NO_RESTARTS "spec { mode: GLOBAL -replicas }",
+		 NEVER_RESTART "spec { mode: GLOBAL -replicas }",
 		 {FAILED_TASK, FAILED_TASK}},
-		{WAITING, 1, NO_RESTARTS "update { state: UPDATE_RUNNING }", {FAILED_TASK}},
-		{WAITING, 2, NO_RESTARTS, {"-reachable"}},
+		{WAITING, 1, NEVER_RESTART "update { state: UPDATE_RUNNING }", {FAILED_TASK}},
+		{WAITING, 2, NEVER_RESTART, {"-reachable"}},
 		{WAITING, 1, "", {"restarts: 9 restarting: true service_id: other"}},
 		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", FAILED_TASK}},
 		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", "service_id: other"}},

@@ -328,18 +328,18 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 	struct fixture *f = *state;
 	uint64_t old_generation = lb_generation(f->lb), generation_after_drain;
 	struct flow_filter *filters = NULL;
-	size_t n = 0, cap = 0;
+	size_t n_filters = 0, cap_filters = 0;
 
 	put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, false);
 	generation_after_drain = lb_generation(f->lb);
-	lb_collect_stale_flows(f->lb, old_generation, &filters, &n, &cap);
-	assert_int_equal(n, 1);
+	lb_collect_stale_flows(f->lb, old_generation, &filters, &n_filters, &cap_filters);
+	assert_int_equal(n_filters, 1);
 	assert_false(filters[0].all_protocols);
 	assert_int_equal(filters[0].backend, 0x0a00000a);
-	n = 0;
+	n_filters = 0;
 	remove_task(f, 1);
-	lb_collect_stale_flows(f->lb, generation_after_drain, &filters, &n, &cap);
-	assert_int_equal(n, 1);
+	lb_collect_stale_flows(f->lb, generation_after_drain, &filters, &n_filters, &cap_filters);
+	assert_int_equal(n_filters, 1);
 	assert_true(filters[0].all_protocols);
 	free(filters);
 }
@@ -354,7 +354,7 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 	Pb__NodePeer node = PB__NODE_PEER__INIT;
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 	struct flow_filter *filters = NULL;
-	size_t n = 0, cap = 0;
+	size_t n_filters = 0, cap_filters = 0;
 	uint64_t old_generation;
 
 	node.node_id = e.node_id = 8;
@@ -370,8 +370,8 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 	node.down = true;
 	feed_peer(&f->view_feed, &node);
 	refresh_lb(f);
-	lb_collect_stale_flows(f->lb, old_generation, &filters, &n, &cap);
-	assert_int_equal(n, 1);
+	lb_collect_stale_flows(f->lb, old_generation, &filters, &n_filters, &cap_filters);
+	assert_int_equal(n_filters, 1);
 	assert_true(filters[0].all_protocols);
 	assert_int_equal(filters[0].backend, 0x0a00000d);
 	old_generation = lb_generation(f->lb);
@@ -391,19 +391,19 @@ static void stale_flows_are_recorded_once(void **state)
 	struct fixture *f = *state;
 	uint64_t old_generation = lb_generation(f->lb);
 	struct flow_filter *filters = NULL;
-	size_t n = 0, cap = 0;
+	size_t n_filters = 0, cap_filters = 0;
 
 	for (int i = 0; i < 50; i++) {
 		put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, false);
 		remove_task(f, 1);
 		put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, true);
 	}
-	lb_collect_stale_flows(f->lb, old_generation, &filters, &n, &cap);
-	assert_int_equal(n, 2);
+	lb_collect_stale_flows(f->lb, old_generation, &filters, &n_filters, &cap_filters);
+	assert_int_equal(n_filters, 2);
 	assert_true(filters[0].all_protocols != filters[1].all_protocols);
-	n = 0;
-	lb_collect_stale_flows(f->lb, lb_generation(f->lb), &filters, &n, &cap);
-	assert_int_equal(n, 0);
+	n_filters = 0;
+	lb_collect_stale_flows(f->lb, lb_generation(f->lb), &filters, &n_filters, &cap_filters);
+	assert_int_equal(n_filters, 0);
 	free(filters);
 }
 
@@ -422,7 +422,7 @@ static void a_sandbox_gets_the_whole_table_if_the_history_it_needs_is_gone(void 
 	uint64_t old_generation = lb_generation(f->lb);
 	sw_autofree char *rules = NULL, *whole_table = NULL;
 	struct flow_filter *filters = NULL;
-	size_t n = 0, cap = 0;
+	size_t n_filters = 0, cap_filters = 0;
 
 	remove_task(f, 1);
 	lb_trim_history(f->lb, lb_generation(f->lb));
@@ -432,8 +432,8 @@ static void a_sandbox_gets_the_whole_table_if_the_history_it_needs_is_gone(void 
 	assert_string_equal(rules, whole_table);
 	assert_non_null(strstr(rules, "dnat to 10.0.0.11\n"));
 	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* and no second dnat rule */
-	lb_collect_stale_flows(f->lb, old_generation, &filters, &n, &cap);
-	assert_int_equal(n, 0);
+	lb_collect_stale_flows(f->lb, old_generation, &filters, &n_filters, &cap_filters);
+	assert_int_equal(n_filters, 0);
 }
 
 static void a_service_is_removed_only_once(void **state)

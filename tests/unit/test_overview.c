@@ -246,7 +246,7 @@ static void a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_tas
 	assert_string_equal(cells_text(), "1:r 2:f");
 }
 
-static void a_service_being_removed_counts_only_running_tasks_as_desired(void **state)
+static void only_running_tasks_count_as_desired_while_a_service_is_being_removed(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING");
@@ -487,9 +487,8 @@ static void an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored(
 static void the_requested_number_of_rows_is_limited(void **state)
 {
 	/*
-	 * The requested maximum is clamped to the range 8-60, and 0 means 60. There are too many
-	 * services to fit, so they are folded, and the folds use half of the allowed rows. In each
-	 * case, the 120 services divide evenly among those rows.
+	 * The requested maximum is clamped to the range 8-60, and 0 means 60. The 120 services in
+	 * this test never fit, so they are folded. The number of folds is half the maximum.
 	 */
 	static const struct {
 		uint32_t requested, expected;
@@ -740,7 +739,7 @@ int main(void)
 		TEST(a_paused_update_shows_the_tasks_of_both_revisions),
 		TEST(only_a_pending_task_with_a_message_counts_as_waiting),
 		TEST(a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task),
-		TEST(a_service_being_removed_counts_only_running_tasks_as_desired),
+		TEST(only_running_tasks_count_as_desired_while_a_service_is_being_removed),
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
 		TEST(a_row_shows_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),

@@ -50,7 +50,7 @@ static void exec_does_not_parse_the_options_of_the_command_it_runs(void **state)
 	free_cli(&cli);
 }
 
-static void options_can_be_repeated_and_invalid_lines_are_refused(void **state)
+static void options_can_be_repeated_and_invalid_command_lines_are_refused(void **state)
 {
 	struct cli cli;
 	struct sw_error err;
@@ -227,7 +227,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(exec_does_not_parse_the_options_of_the_command_it_runs),
-		cmocka_unit_test(options_can_be_repeated_and_invalid_lines_are_refused),
+		cmocka_unit_test(options_can_be_repeated_and_invalid_command_lines_are_refused),
 		cmocka_unit_test(options_may_follow_an_argument),
 		cmocka_unit_test(global_options_are_parsed_even_if_there_is_no_command),
 		cmocka_unit_test(the_words_before_the_command_name_are_counted),

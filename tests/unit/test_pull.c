@@ -52,7 +52,9 @@ static struct {
 	} nodes[MAX_NODES];
 	size_t n_nodes;
 	atomic_bool stalled; /* a node's call is hanging */
-	/* The nodes that the puller has blamed for corrupt data. "?" is an unknown sender. */
+	/*
+	 * The nodes that the puller has blamed for corrupt data. "?" stands for an unknown sender.
+	 */
 	struct sw_buf blamed_nodes;
 } fixture;
 
@@ -342,8 +344,8 @@ static void pull_on_cancelled(struct img_pull *p, const char *id, const struct s
 	++*(unsigned *)ctx;
 }
 
-static int find_image_hangs_until_cancelled(void *ctx, const char *name, const atomic_bool *cancel,
-					    struct img_location *ret, struct sw_error *err)
+static int fake_find_image_that_hangs(void *ctx, const char *name, const atomic_bool *cancel,
+				      struct img_location *ret, struct sw_error *err)
 {
 	(void)name, (void)ret;
 	atomic_fetch_add((atomic_uint *)ctx, 1);
@@ -355,7 +357,7 @@ static int find_image_hangs_until_cancelled(void *ctx, const char *name, const a
 static void only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls(void **state)
 {
 	atomic_uint n_started = 0;
-	const struct img_peer_ops peer_ops = {.find = find_image_hangs_until_cancelled,
+	const struct img_peer_ops peer_ops = {.find = fake_find_image_that_hangs,
 					      .ctx = &n_started};
 	struct img_puller *puller;
 	unsigned n_cancelled = 0;
@@ -658,7 +660,7 @@ static void the_registry_is_asked_first_unless_the_image_was_built_in_the_cluste
 	registry_stop();
 }
 
-static void the_error_of_a_failed_layer_is_not_hidden_by_cancelled_layers(void **state)
+static void a_pull_reports_the_failed_layer_rather_than_the_cancelled_ones(void **state)
 {
 	(void)state;
 	free(fixture.config);
@@ -692,7 +694,7 @@ int main(void)
 		TEST(a_layer_that_is_corrupt_on_every_node_is_reported),
 		TEST(the_manifest_and_configuration_from_a_node_must_match_their_digests),
 		TEST(the_registry_is_asked_first_unless_the_image_was_built_in_the_cluster),
-		TEST(the_error_of_a_failed_layer_is_not_hidden_by_cancelled_layers),
+		TEST(a_pull_reports_the_failed_layer_rather_than_the_cancelled_ones),
 	};
 
 	alarm(300); /* kills this program if a polling loop never finishes */

@@ -67,7 +67,7 @@ static int try_syscalls(const char *bpf_base64, bool is_chroot_allowed)
 		return 9;
 	/*
 	 * The filter must refuse the namespace flags with EPERM. CLONE_THREAD without CLONE_SIGHAND
-	 * is invalid, so any call that the filter allows still fails, but with EINVAL.
+	 * is invalid, so even if the filter allows a call, the kernel rejects it with EINVAL.
 	 */
 	for (long flag = CLONE_NEWNS; flag <= CLONE_NEWNET; flag <<= 1)
 		if (syscall(SYS_clone, flag | CLONE_THREAD, 0L, 0L, 0L, 0L) != -1 ||
@@ -209,8 +209,8 @@ static bool default_profile_mentions(const char *cap, const char *word)
 static void dangerous_syscalls_require_the_matching_capability(void **state)
 {
 	/*
-	 * Each row has a capability and the calls that it allows. If the capability is NULL, the
-	 * test checks only that the calls are refused by default.
+	 * Each row has a capability and the system calls that need that capability. If the
+	 * capability is NULL, the test checks only that the calls are refused by default.
 	 */
 	static const char *const rows[][2] = {
 		{"CAP_DAC_READ_SEARCH", "open_by_handle_at"},

@@ -4,8 +4,8 @@
  * client and the clock are simulated.
  *
  * The command watches the service with ID 5. A watch stream starts with a snapshot of the existing
- * objects, and then sends changes. A service has converged once its tasks have been running for the
- * monitor period (5 s by default) or are healthy.
+ * objects, and then sends changes. A service has converged once its tasks are healthy or have been
+ * running for the monitor period (5 s by default).
  */
 #include "base/backoff.h"
 #include "cli/client.h"
@@ -29,10 +29,10 @@
 enum { MINUTE_MS = 60 * 1000 };
 
 /*
- * One event of a scripted watch stream. PUT and DELETE send a change to `object`, and SYNC
- * completes a snapshot. TICK advances the clock, and INTERRUPT simulates Ctrl-C. BREAK disconnects
- * the stream once, whereas OUTAGE also makes every reconnection fail. After END, the clock keeps
- * advancing until the command stops waiting.
+ * One event of a scripted watch stream. PUT and DELETE report that `object` was stored or removed.
+ * SYNC completes a snapshot. TICK advances the clock, and INTERRUPT simulates Ctrl-C. BREAK
+ * disconnects the stream once, whereas OUTAGE also makes every reconnection fail. After END, the
+ * clock keeps advancing until the command stops waiting.
  */
 struct step {
 	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;

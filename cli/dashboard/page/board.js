@@ -249,7 +249,7 @@ const breadcrumbs = () => cluster.expandedGroups.length > 0 && html('nav.breadcr
 
 function rebuild() {
 	const { overview } = cluster, lines = networkLines();
-	const startsStack = ({ heading }, i) =>
+	const isFirstRowOfStack = ({ heading }, i) =>
 		heading.group && heading.name !== heading.group &&
 			heading.group !== overview.rows[i - 1]?.heading.group;
 
@@ -259,7 +259,7 @@ function rebuild() {
 	meterRows = RESOURCES.map(newMeterRow);
 	const body = html('div', { role: 'rowgroup' },
 		overview.rows.map((row, i) => [
-			startsStack(row, i) && stackHeading(row, networkSegments(lines, i - 0.5, [])),
+			isFirstRowOfStack(row, i) && stackHeading(row, networkSegments(lines, i - 0.5, [])),
 			rowViews[i].element,
 		]),
 		meterRows.map(meter => meter.element));

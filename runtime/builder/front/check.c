@@ -24,7 +24,7 @@ struct checker {
  * Returns the value of `key` in a directive such as "# check=skip=A,B;error=true", or NULL if the
  * key is absent. The caller frees the result.
  */
-static char *get_directive_value(const struct bld_dockerfile *f, const char *key)
+static char *get_check_directive_value(const struct bld_dockerfile *f, const char *key)
 {
 	char **parts = f->check_directive != NULL ? sw_strv_split(f->check_directive, ';') : NULL,
 	     *found = NULL;
@@ -44,14 +44,14 @@ static char *get_directive_value(const struct bld_dockerfile *f, const char *key
 
 bool bld_warnings_are_errors(const struct bld_dockerfile *f)
 {
-	sw_autofree char *value = get_directive_value(f, "error");
+	sw_autofree char *value = get_check_directive_value(f, "error");
 
 	return value != NULL && sw_streq(value, "true");
 }
 
 bool bld_rule_is_skipped(const struct bld_dockerfile *f, const char *rule)
 {
-	sw_autofree char *value = get_directive_value(f, "skip");
+	sw_autofree char *value = get_check_directive_value(f, "skip");
 	char **names = value != NULL ? sw_strv_split(value, ',') : NULL;
 	bool is_skipped = false;
 

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """clients.py NAME [ARG...]: runs the function NAME, a client of the Docker API at $DOCKER_HOST.
 
-A function either tests docker-py itself, or imitates the program that it is named after. Debian does not package
+Each client either tests docker-py itself, or imitates the program that it is named after. Debian does not package
 those programs, so each imitation makes the same calls and reads the same fields as the real program.
 """
 import io
@@ -40,7 +40,7 @@ def visualizer():
 
 
 def traefik():
-    """Prints the virtual address and the task addresses of each service that has Traefik enabled."""
+    """Imitates Traefik. Prints the virtual address and the task addresses of each service that has Traefik enabled."""
     api = connect("1.24").api
     assert float(api.version()["ApiVersion"]) >= 1.29
     networks = {n["Id"]: n["Name"] for n in api.networks(filters={"scope": "swarm"})}
@@ -86,7 +86,7 @@ def high_level_classes():
 
 
 def conflicting_updates(name):
-    """Updates a service twice from the same version, and prints the second update's error."""
+    """Sends two updates that are based on the same version of a service, and prints the second update's error."""
     first, second = (connect().services.get(name) for _ in range(2))
     first.update(labels={"writer": "first"})
     try:
@@ -96,7 +96,7 @@ def conflicting_updates(name):
 
 
 def update_from_stale_version(name):
-    """Updates a service from a stale version.
+    """Sends an update that is based on a stale version of a service.
 
     This must succeed, because the newer versions have the same spec. They only record the progress of a rollout.
     """
