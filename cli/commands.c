@@ -5,10 +5,11 @@
 #define NO_LIMIT SIZE_MAX
 
 /* Options that several commands share. Columns: name, letter, placeholder, help. */
-#define FILTER                                                                                  \
-	{                                                                                       \
-		"filter", 'f', "KEY=VALUE", "Filter output, such as name=web (can be repeated)" \
+#define FILTER_SUCH_AS(example)                                                                    \
+	{                                                                                          \
+		"filter", 'f', "KEY=VALUE", "Filter output, such as " example " (can be repeated)" \
 	}
+#define FILTER FILTER_SUCH_AS("name=web")
 #define FORMAT                                                                              \
 	{                                                                                   \
 		"format", 0, "FORMAT", "Format output as table, json or with a Go template" \
@@ -34,13 +35,13 @@
 	{                                                      \
 		"quiet", 'q', NULL, "Suppress progress output" \
 	}
-#define NO_TRUNC                                                       \
-	{                                                              \
-		"no-trunc", 0, NULL, "Do not shorten IDs and messages" \
+#define NO_TRUNC                                              \
+	{                                                     \
+		"no-trunc", 0, NULL, "Do not truncate output" \
 	}
-#define NO_RESOLVE                                                 \
-	{                                                          \
-		"no-resolve", 0, NULL, "Show IDs instead of names" \
+#define NO_RESOLVE                                               \
+	{                                                        \
+		"no-resolve", 0, NULL, "Do not map IDs to names" \
 	}
 #define DETACH                                                                            \
 	{                                                                                 \
@@ -65,9 +66,7 @@
 	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver (only golang is supported)"})
 
 #define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC)
-/* Objects without an ID do not need --no-trunc. */
-#define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY)
-#define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC, NO_RESOLVE)
+#define PS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC, NO_RESOLVE)
 
 #define SKIP_CHECK                                     \
 	{                                              \
@@ -160,7 +159,8 @@ static const struct cli_option node_update_options[] = {
 	{"availability", 0, "STATE", "Availability of the node: active, pause or drain"},
 	{"drain-deadline", 0, "DURATION",
 	 "When draining, stop any tasks that remain after this time (default 10m)"},
-	{"force", 0, NULL, "Stop all tasks at once, ignoring each service's update order"},
+	{"force", 0, NULL,
+	 "When draining, stop all tasks at once, ignoring each service's update order"},
 	{"wait", 0, NULL, "Wait until the node has no tasks left"},
 	{"timeout", 0, "DURATION", "Stop waiting after this time (default 15m)"},
 	QUIET_NO_PROGRESS,
@@ -421,7 +421,7 @@ const struct command cli_commands[] = {
 	 OPTIONS({"rotate", 0, NULL, "Rotate the unlock key"},
 		 {"quiet", 'q', NULL, "Only display the key"}),
 	 cmd_unlock_key, 0, 0, false},
-	{"ca", "[OPTIONS]", "Display the root CA",
+	{"ca", "[OPTIONS]", "Display or rotate the root CA",
 	 OPTIONS({"rotate", 0, NULL, "Replace the CA (same as \"swarmctl ca rotate\")"}, DETACH,
 		 TIMEOUT, QUIET_NO_PROGRESS),
 	 cmd_ca, 0, 0, false},
@@ -479,7 +479,9 @@ const struct command cli_commands[] = {
 		 QUIET_NO_PROGRESS),
 	 cmd_stack_rollback, 1, 2, false},
 	{"stack history", "[OPTIONS] STACK", "List the generations (deployed versions) of a stack",
-	 LS_OPTIONS_NO_ID, cmd_stack_history, 1, 1, false},
+	 OPTIONS(FILTER_SUCH_AS("id=3"), FORMAT,
+		 {"quiet", 'q', NULL, "Only display generation numbers"}),
+	 cmd_stack_history, 1, 1, false},
 	{"stack run", "[OPTIONS] SERVICE [COMMAND] [ARG...]",
 	 "Run a one-off command with a service's image and settings",
 	 OPTIONS({"env", 'e', "NAME=VALUE", "Set an environment variable (can be repeated)"},
@@ -568,8 +570,9 @@ const struct command cli_commands[] = {
 	 false},
 	{"volume create", "[OPTIONS] VOLUME", "Create a volume", volume_create_options,
 	 cmd_object_create, 1, 1, false},
-	{"volume ls", "[OPTIONS]", "List volumes and the nodes that have them", LS_OPTIONS_NO_ID,
-	 cmd_volume_ls, 0, 0, false},
+	{"volume ls", "[OPTIONS]", "List volumes and the nodes that have them",
+	 OPTIONS(FILTER, FORMAT, {"quiet", 'q', NULL, "Only display volume names"}), cmd_volume_ls,
+	 0, 0, false},
 	{"volume inspect", "[OPTIONS] VOLUME...",
 	 "Display detailed information on one or more volumes", OPTIONS(INSPECT_FORMAT),
 	 cmd_volume_inspect, 1, NO_LIMIT, false},
@@ -584,8 +587,9 @@ const struct command cli_commands[] = {
 	{"task inspect", "[OPTIONS] TASK...", "Display detailed information on one or more tasks",
 	 OPTIONS(INSPECT_FORMAT), cmd_inspect, 1, NO_LIMIT, false},
 
-	{"image ls", "[OPTIONS] [REPOSITORY[:TAG]]", "List the images on this host", LS_OPTIONS,
-	 cmd_image_ls, 0, 1, false},
+	{"image ls", "[OPTIONS] [REPOSITORY[:TAG]]", "List the images on this host",
+	 OPTIONS(FILTER_SUCH_AS("dangling=true"), FORMAT, QUIET_IDS_ONLY, NO_TRUNC), cmd_image_ls,
+	 0, 1, false},
 	{"image build", "[OPTIONS] CONTEXT|-", "Build an image from a Dockerfile", build_options,
 	 cmd_image_build, 1, 1, false},
 	{"image push", "[OPTIONS] IMAGE", "Upload an image to a registry",
@@ -622,7 +626,7 @@ const struct command cli_commands[] = {
 	{"exec", "[OPTIONS] TASK COMMAND [ARG...]",
 	 "Execute a command in a running task, on any node", exec_options, cmd_exec, 2, NO_LIMIT,
 	 true},
-	{"cp", "[OPTIONS] TASK:PATH PATH|- | PATH|- TASK:PATH",
+	{"cp", "[OPTIONS] [TASK:]SRC_PATH [TASK:]DEST_PATH",
 	 "Copy files between a task and this host (use - to stream a tar archive)",
 	 OPTIONS({"archive", 'a', NULL, "Preserve owner and group (requires root)"},
 		 {"follow-link", 'L', NULL, "Follow a symbolic link in the source path"}),

@@ -46,7 +46,8 @@
 	X("replicas-max-per-node", "N", max_per_node, "Maximum number of tasks per node")        \
 	X("restart-condition", "CONDITION", restart_condition,                                   \
 	  "When to restart a task: none, on-failure or any (default)")                           \
-	X("restart-delay", "DURATION", restart_delay, "Delay between restart attempts")          \
+	X("restart-delay", "DURATION", restart_delay,                                            \
+	  "Delay between restart attempts (default: back off from 1s to 5m)")                    \
 	X("restart-max-attempts", "N", restart_max_attempts,                                     \
 	  "Maximum number of restarts before giving up")                                         \
 	X("restart-window", "DURATION", restart_window,                                          \
@@ -62,7 +63,7 @@
 	X("rollback-order", "ORDER", rollback_order,                                             \
 	  "Rollback order: start-first or stop-first (default)")                                 \
 	X("rollback-parallelism", "N", rollback_parallelism,                                     \
-	  "Maximum number of tasks rolled back at once (0 for all)")                             \
+	  "Maximum number of tasks rolled back at once (default 1, 0 for all)")                  \
 	X("rollback-progress-deadline", "DURATION", rollback_progress_deadline,                  \
 	  "Maximum time for each new task to start (default 10m)")                               \
 	X("schedule", "CRON", schedule, "Cron expression for when to run the job")               \
@@ -81,7 +82,7 @@
 	X("update-order", "ORDER", update_order,                                                 \
 	  "Update order: start-first or stop-first (default)")                                   \
 	X("update-parallelism", "N", update_parallelism,                                         \
-	  "Maximum number of tasks updated at once (0 for all)")                                 \
+	  "Maximum number of tasks updated at once (default 1, 0 for all)")                      \
 	X("update-progress-deadline", "DURATION", update_progress_deadline,                      \
 	  "Maximum time for each new task to start (default 10m)")
 
