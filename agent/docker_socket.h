@@ -13,8 +13,8 @@
 #include "proto/types.pb-c.h"
 
 /**
- * A single instance lasts for the life of the program. It keeps a pointer to the agent's options,
- * which must stay valid.
+ * The agent has one docker_socket object, which is never freed. The object keeps a pointer to the
+ * agent's options, so they must stay valid.
  */
 struct docker_socket;
 

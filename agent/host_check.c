@@ -84,7 +84,8 @@ static void host_check_on_first_reply(const ProtobufCMessage *reply, const struc
 						 ? "refuses connections"
 						 : "does not answer");
 	else if (((const Pb__RootReply *)reply)->now_ms != 0)
-		probe->clock_ahead_ms = ((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
+		probe->clock_ahead_of_ours_ms =
+			((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
 	if (reply != NULL) {
 		request.padding = (ProtobufCBinaryData){sizeof padding, padding};
 		rpc_call_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,

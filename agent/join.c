@@ -348,7 +348,7 @@ static void request_token(struct enrollment *enrollment);
 static void init_on_token(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
 	struct enrollment *enrollment = arg;
-	Pb__InitReply r = PB__INIT_REPLY__INIT;
+	Pb__InitReply init_reply = PB__INIT_REPLY__INIT;
 	struct sw_error err;
 
 	drop_channel(enrollment);
@@ -365,10 +365,10 @@ static void init_on_token(const ProtobufCMessage *reply, const struct sw_error *
 		return;
 	}
 	sw_autofree char *own_address = sw_asprintf("%s:%u", enrollment->address, enrollment->port);
-	r.node_id = enrollment->node_id;
-	r.worker_token = ((const Pb__JoinTokenReply *)reply)->token;
-	r.address = own_address;
-	enrollment_finish(enrollment, &r.base, NULL);
+	init_reply.node_id = enrollment->node_id;
+	init_reply.worker_token = ((const Pb__JoinTokenReply *)reply)->token;
+	init_reply.address = own_address;
+	enrollment_finish(enrollment, &init_reply.base, NULL);
 }
 
 /* Asks the new manager for the worker join token. An answer also shows that the manager is up. */
@@ -412,7 +412,7 @@ void init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__In
 
 /* ---- join ---- */
 
-static void contact_current_manager(struct enrollment *enrollment);
+static void request_root_certs(struct enrollment *enrollment);
 
 static void handle_failed_attempt(struct enrollment *enrollment, const struct sw_error *reason)
 {
@@ -424,7 +424,7 @@ static void handle_failed_attempt(struct enrollment *enrollment, const struct sw
 	if (sw_code_is_retryable(reason->code) &&
 	    enrollment->managers[++enrollment->manager_index] != NULL &&
 	    enrollment->stream != NULL) {
-		contact_current_manager(enrollment);
+		request_root_certs(enrollment);
 		return;
 	}
 	err = *reason;
@@ -522,7 +522,7 @@ static void join_on_root_certs(const ProtobufCMessage *reply, const struct sw_er
 	request_certificate(enrollment);
 }
 
-static void contact_current_manager(struct enrollment *enrollment)
+static void request_root_certs(struct enrollment *enrollment)
 {
 	Pb__RootRequest request = PB__ROOT_REQUEST__INIT;
 	struct sw_error err;
@@ -569,5 +569,5 @@ void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__Jo
 	enrollment->token = sw_strdup(r->token);
 	for (size_t i = 0; i < r->n_managers; i++)
 		enrollment->managers = manager_list_add(enrollment->managers, r->managers[i]);
-	contact_current_manager(enrollment);
+	request_root_certs(enrollment);
 }

@@ -47,7 +47,7 @@ static void local_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m,
 
 static void local_on_rejoin(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__RejoinRequest *r = (const Pb__RejoinRequest *)m;
+	const Pb__RejoinRequest *request = (const Pb__RejoinRequest *)m;
 	const struct local_env *env = arg;
 	Pb__RejoinReply reply = PB__REJOIN_REPLY__INIT;
 	char **managers = NULL;
@@ -58,8 +58,8 @@ static void local_on_rejoin(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		fail_call(s, SW_EPRECOND, "this node is not in a cluster: use swarmctl join");
 		return;
 	}
-	for (size_t i = 0; i < r->n_managers; i++)
-		managers = manager_list_add(managers, r->managers[i]);
+	for (size_t i = 0; i < request->n_managers; i++)
+		managers = manager_list_add(managers, request->managers[i]);
 	rc = env->rejoin(env->arg, managers, &err);
 	sw_strv_free(managers);
 	if (rc != 0)

@@ -24,7 +24,7 @@ struct local_env {
 	int (*rejoin)(void *arg, char *const *managers, struct sw_error *err);
 	/**
 	 * Unlocks and starts the node. A wrong key is not an error; it just leaves the node locked.
-	 * After an error, the program must exit.
+	 * After an error, the agent must exit.
 	 */
 	int (*unlock)(void *arg, const char *key, struct sw_error *err);
 	/**

@@ -209,7 +209,7 @@ int main(int argc, char **argv)
 	struct sw_error err = {0};
 	int notify_fd;
 
-	/* Threads that mostly wait don't need separate malloc arenas. */
+	/* The agent's threads mostly wait, so they don't need separate malloc arenas. */
 	mallopt(M_ARENA_MAX, 1);
 	raise_file_limit();
 	if (sw_options_parse("swarm-agentd", option_table, argc, argv, &err) != 0) {

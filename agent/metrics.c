@@ -16,7 +16,7 @@ enum {
 	MAX_HEADER_BYTES = 8192,
 	MAX_REPLY_BYTES = 16 << 20
 };
-enum { CALL_TIMEOUT_MS = 5000, LISTEN_RETRY_MS = 10000 };
+enum { CALL_TIMEOUT_MS = 5000, LISTEN_RETRY_DELAY_MS = 10000 };
 /* /healthz fails once this node has been detached (not connected to a manager) for this long. */
 enum { DETACHED_GRACE_MS = 30000 };
 
@@ -204,7 +204,7 @@ static void metrics_try_listen(struct sw_timer *t)
 	if (!m->listen_failure_logged)
 		sw_warn("can't serve metrics: check metrics-addr in agent.conf", SW_ERR(&err));
 	m->listen_failure_logged = true;
-	sw_timer_set(&m->listen_retry_timer, LISTEN_RETRY_MS);
+	sw_timer_set(&m->listen_retry_timer, LISTEN_RETRY_DELAY_MS);
 }
 
 struct metrics *metrics_new(const struct metrics_env *env)

@@ -1,6 +1,6 @@
 /**
- * Serves /metrics and /healthz over HTTP. Both cover this node's agent and, on a manager node, the
- * manager too (docs/operate/monitoring.md).
+ * Serves /metrics and /healthz over HTTP. Both endpoints report on this node's agent. On a manager
+ * node, they also report on the manager (docs/operate/monitoring.md).
  */
 #pragma once
 

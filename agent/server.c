@@ -46,7 +46,7 @@ static const struct rpc_method task_methods[] = {
 	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, exec_on_call},
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
 	 &pb__forward_reply__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL,
-	 RPC_NOT_ROUTED, forward_on_call},
+	 RPC_NOT_ROUTED, port_forward_on_call},
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
 	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED, copy_on_call},
 	{0},
@@ -79,7 +79,7 @@ static int admit_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 	const struct server *s = arg;
 
 	/*
-	 * After the node has left, peers may not call anything. TLS still trusts the former
+	 * Once the node has left, it refuses every call from a peer. TLS still trusts the former
 	 * cluster's root certificate, but we no longer know which certificates were revoked.
 	 */
 	if (s->has_left) {

@@ -17,7 +17,7 @@ void sw_warn_if_on_loop_thread(const char *function);
 /** Records whether this thread runs an event loop. Returns the previous value. */
 bool sw_set_loop_thread_flag(bool is_loop_thread);
 
-/** The cleanup function of SW_ALLOW_BLOCKING: restores the value that the macro changed. */
+/** The cleanup function of SW_ALLOW_BLOCKING: restores the flag that the macro cleared. */
 static inline void sw_restore_loop_thread_flag(const bool *previous)
 {
 	(void)sw_set_loop_thread_flag(*previous);

@@ -181,21 +181,21 @@ int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 	for (char *s = copy + (*copy != 0);; s++) {
 		if (*s != '/' && *s != 0)
 			continue;
-		char saved = *s;
+		char saved_char = *s;
 
 		*s = 0;
-		if (mkdir(copy, saved == 0 ? mode : 0755) < 0 && errno != EEXIST)
+		if (mkdir(copy, saved_char == 0 ? mode : 0755) < 0 && errno != EEXIST)
 			return sw_fail_sys(err, errno, "create folder %s", copy);
-		*s = saved;
-		if (saved == 0)
+		*s = saved_char;
+		if (saved_char == 0)
 			return 0;
 	}
 }
 
 /*
  * A container can nest folders tens of thousands of levels deep. Folders deeper than
- * REMOVE_DEPTH_MAX are moved to the top of the tree and removed from there, so that neither the
- * number of open descriptors nor the stack grows with the depth.
+ * REMOVE_DEPTH_MAX are moved to the top of the tree and removed from there. This limits both the
+ * recursion depth and the number of open descriptors.
  */
 enum { REMOVE_DEPTH_MAX = 32 };
 

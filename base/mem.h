@@ -70,7 +70,7 @@ static inline void sw_close_fd(int *fd)
  */
 #define sw_auto(type) __attribute__((cleanup(type##_fini)))
 
-/** Returns *pp, and sets it to NULL. */
+/** Sets *pp to NULL, and returns its previous value. */
 #define take_ptr(pp)                          \
 	({                                    \
 		__typeof__(*(pp)) _p = *(pp); \
@@ -78,7 +78,7 @@ static inline void sw_close_fd(int *fd)
 		_p;                           \
 	})
 
-/** Returns *fd, and sets it to -1. */
+/** Sets *fd to -1, and returns its previous value. */
 static inline int take_fd(int *fd)
 {
 	int taken = *fd;

@@ -72,7 +72,5 @@ static inline struct ordered_map_iter ordered_map_begin(const struct ordered_map
 void ordered_map_resume(struct ordered_map_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *ordered_map_next(struct ordered_map_iter *it);
-/**
- * Like ordered_map_next, but returns NULL unless the next key begins with `first`.
- */
+/** Like ordered_map_next, but returns NULL unless the next key's first part equals `first`. */
 void *ordered_map_next_with_prefix(struct ordered_map_iter *it, uint64_t first);

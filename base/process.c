@@ -54,7 +54,7 @@ static int spawn_with_fds(char *const *argv, const int *fds, size_t n_fds, short
 	SW_ASSERT(n_fds <= SW_SPAWN_MAX_FDS);
 	/*
 	 * The descriptors are first duplicated to high numbers, so that no dup2 in the child
-	 * overwrites the source of a later one.
+	 * overwrites a descriptor that a later dup2 still needs.
 	 */
 	for (size_t i = 0; i < n_fds && rc == 0; i++)
 		if (fds[i] >= 0 &&

@@ -35,7 +35,7 @@ struct assignees {
 /* The state of one evaluation. */
 struct eval {
 	const char *begin, *p; /* the template's text, and the current position in it */
-	const struct template_options *options; /* NULL unless rendering is strict */
+	const struct template_options *options; /* set only by template_render_strict */
 	struct sw_buf *out;
 	struct sw_error *err;
 	unsigned depth;
@@ -163,7 +163,7 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 		return 0;
 	/*
 	 * When the template is only being checked, we can't tell which branches will be taken, so
-	 * the value is unknown from here on.
+	 * the variable's value is unknown from here on.
 	 */
 	value = is_check_only(e) ? json_null() : json_incref(value);
 	json_decref(v->value);
@@ -295,7 +295,7 @@ static int eval_parentheses(struct eval *e, const json_t *dot, json_t **ret)
 	if (*e->p != ')')
 		return fail_at(e, "unclosed left paren");
 	e->p++;
-	/* In check-only mode, `v` is not the real value, so any field is accepted. */
+	/* In check-only mode, `v` is only a placeholder, so any field name is accepted. */
 	return eval_field_path(e, is_check_only(e) && *e->p == '.' ? json_null() : v, ret);
 }
 

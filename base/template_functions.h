@@ -1,4 +1,7 @@
-/** Template values and built-in functions. Only the template module includes this header. */
+/**
+ * Declares the built-in functions of templates, and helpers for the values that templates use. Only
+ * the template module includes this header.
+ */
 #pragma once
 
 #include "base/buf.h"

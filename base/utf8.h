@@ -20,7 +20,7 @@ int sw_utf8_check(const char *text, const char *description, struct sw_error *er
 int sw_utf8_check_args(char *const *args, size_t n, const char *description,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks an environment variable, "NAME=VALUE". The message includes the name, provided that the
- * name itself is valid.
+ * Checks an environment variable, "NAME=VALUE". The error message includes NAME, unless NAME
+ * itself is not valid UTF-8.
  */
 int sw_utf8_check_variable(const char *env_entry, struct sw_error *err) SW_MUST_CHECK;

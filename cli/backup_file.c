@@ -110,9 +110,9 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupHeade
 static int decrypt_chunks(struct backup *b, struct passphrase_key *key, const uint8_t *p,
 			  const uint8_t *end, const char *path, struct sw_error *err)
 {
-	bool first = true;
+	bool is_first_chunk = true;
 
-	for (uint64_t i = 0; p != end || first; i++, first = false) {
+	for (uint64_t i = 0; p != end || is_first_chunk; i++, is_first_chunk = false) {
 		size_t chunk_size;
 		const uint8_t *chunk = read_block(&p, end, &chunk_size);
 

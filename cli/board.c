@@ -110,7 +110,7 @@ static bool has_line(const char *text, const char *line, size_t n)
 	return false;
 }
 
-void board_add_changed_lines(struct sw_buf *b, const char *old_text, const char *new_text)
+void board_append_changed_lines(struct sw_buf *b, const char *old_text, const char *new_text)
 {
 	for (const char *end; (end = strchr(new_text, '\n')) != NULL; new_text = end + 1)
 		if (!has_line(old_text, new_text, (size_t)(end - new_text)))

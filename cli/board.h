@@ -33,7 +33,7 @@ void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n
  * Appends the lines of `new_text` that are not in `old_text`. Both texts come from
  * board_format_plain.
  */
-void board_add_changed_lines(struct sw_buf *b, const char *old_text, const char *new_text);
+void board_append_changed_lines(struct sw_buf *b, const char *old_text, const char *new_text);
 /**
  * Appends at most `height` lines of at most `width` columns, each ended by a line feed. A `height`
  * below 2 counts as 2, and a `width` below 10 as 10.

@@ -73,15 +73,15 @@ void build_request_fini(struct build_request *b)
 
 static Pb__BuildContext *add_context(struct build_request *b, const char *name)
 {
-	size_t n = b->start->n_contexts;
+	size_t index = b->start->n_contexts;
 	Pb__BuildContext *c = sw_new(Pb__BuildContext);
 
 	pb__build_context__init(c);
 	msg_set_str(&c->name, name);
-	b->start->contexts = sw_realloc(b->start->contexts, sizeof c * (n + 1));
-	b->start->contexts[n] = c;
-	b->files = sw_realloc(b->files, sizeof *b->files * (n + 1));
-	b->files[n] = (struct build_context_files){0};
+	b->start->contexts = sw_realloc(b->start->contexts, sizeof c * (index + 1));
+	b->start->contexts[index] = c;
+	b->files = sw_realloc(b->files, sizeof *b->files * (index + 1));
+	b->files[index] = (struct build_context_files){0};
 	b->start->n_contexts++;
 	return c;
 }
@@ -337,15 +337,15 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
  */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {
-	size_t n = 0;
+	size_t n_kept = 0;
 
 	for (size_t k = 0; k < image->n_names; k++) {
 		if (is_requested_tag(s, image->names[k]))
-			image->names[n++] = image->names[k];
+			image->names[n_kept++] = image->names[k];
 		else
 			free(image->names[k]);
 	}
-	image->n_names = n;
+	image->n_names = n_kept;
 }
 
 /*

@@ -23,7 +23,7 @@ struct build_context_files {
 	size_t n_items, cap;
 	uint64_t total_size; /* total size of the regular files */
 	size_t n_skipped;    /* number of sockets, pipes and devices, which can't be sent */
-	char *first_skipped; /* the path of the first of them, or NULL */
+	char *first_skipped; /* the path of the first skipped file, or NULL */
 };
 
 /**

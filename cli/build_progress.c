@@ -26,19 +26,19 @@ struct step {
 };
 
 struct build_progress {
-	bool live, quiet; /* see build_progress_new */
+	bool redraw_in_place, quiet; /* with `quiet`, only warnings are shown */
 	struct step *steps;
 	size_t n_steps, cap_steps;
 	int n_drawn_lines; /* the height of the previous drawing, which the next one overwrites */
 	uint64_t started_ms, last_drawn_ms; /* monotonic times */
-	struct sw_buf warnings; /* if `live` is set, these are printed when the build ends */
+	struct sw_buf warnings; /* with `redraw_in_place`, these are printed at the end */
 };
 
-struct build_progress *build_progress_new(bool live, bool quiet)
+struct build_progress *build_progress_new(bool redraw_in_place, bool quiet)
 {
 	struct build_progress *p = sw_new(struct build_progress);
 
-	p->live = live && !quiet;
+	p->redraw_in_place = redraw_in_place && !quiet;
 	p->quiet = quiet;
 	p->started_ms = sw_mono_ms();
 	p->warnings = (struct sw_buf)SW_BUF_INIT(1 << 20);
@@ -172,7 +172,7 @@ void build_progress_on_event(struct build_progress *p, const Pb__BuildStepEvent 
 {
 	struct step *step;
 
-	if (!p->live) {
+	if (!p->redraw_in_place) {
 		print_plain(p, event);
 		return;
 	}
@@ -203,7 +203,7 @@ void build_progress_on_event(struct build_progress *p, const Pb__BuildStepEvent 
 
 void build_progress_tick(struct build_progress *p)
 {
-	if (p->live && sw_mono_ms() - p->last_drawn_ms >= REDRAW_INTERVAL_MS)
+	if (p->redraw_in_place && sw_mono_ms() - p->last_drawn_ms >= REDRAW_INTERVAL_MS)
 		draw_progress(p);
 }
 
@@ -211,7 +211,7 @@ void build_progress_end(struct build_progress *p)
 {
 	if (p == NULL)
 		return;
-	if (p->live) {
+	if (p->redraw_in_place) {
 		draw_progress(p);
 		fputs(sw_buf_str(&p->warnings), stderr);
 	}

@@ -8,10 +8,10 @@
 struct build_progress;
 
 /**
- * Progress is printed to standard error. If `live` is set, the display is redrawn in place. If
- * `quiet` is set, only warnings are shown.
+ * Progress is printed to standard error, as plain lines unless `redraw_in_place` is set. If `quiet`
+ * is set, only warnings are shown.
  */
-struct build_progress *build_progress_new(bool live, bool quiet);
+struct build_progress *build_progress_new(bool redraw_in_place, bool quiet);
 /** Reports an event from one step of the build, such as its start or a line of output. */
 void build_progress_on_event(struct build_progress *p, const Pb__BuildStepEvent *event);
 /**

@@ -35,7 +35,7 @@ struct client {
 	struct context context; /* loaded only if `is_remote` is set */
 	bool is_remote;         /* a context is in use, so the managers are reached over TLS */
 	struct rpc_tls *tls;
-	struct rpc_channel *manager, *agent; /* channels to a manager and to this host's agent */
+	struct rpc_channel *manager_channel, *agent_channel;
 	/* The call in progress. */
 	struct rpc_channel *call_channel;
 	struct rpc_stream *stream;
@@ -43,7 +43,7 @@ struct client {
 	void *arg;
 	bool finished;  /* the call has ended */
 	bool cancelled; /* client_cancel_call was called */
-	/* `interrupted`: a signal arrived. `half_closed`: we have finished sending. */
+	/* The call is `interrupted` by a signal, and `half_closed` once we finish sending. */
 	bool interrupted, half_closed;
 	struct sw_error status;
 	uv_timer_t tick_timer, slow_call_timer;
@@ -78,10 +78,10 @@ void client_free(struct client *c)
 {
 	if (c == NULL)
 		return;
-	if (c->manager != NULL)
-		rpc_channel_close(c->manager, NULL, NULL);
-	if (c->agent != NULL)
-		rpc_channel_close(c->agent, NULL, NULL);
+	if (c->manager_channel != NULL)
+		rpc_channel_close(c->manager_channel, NULL, NULL);
+	if (c->agent_channel != NULL)
+		rpc_channel_close(c->agent_channel, NULL, NULL);
 	uv_run(&c->loop, UV_RUN_DEFAULT);
 	uv_loop_close(&c->loop);
 	if (c->tls != NULL)
@@ -140,13 +140,13 @@ static int connect_agent(struct client *c, struct sw_error *err)
 	sw_autofree char *path = sw_asprintf("%s/agent.sock", c->run_dir);
 	int rc;
 
-	if (c->agent != NULL)
+	if (c->agent_channel != NULL)
 		return 0;
 	if (c->is_remote)
 		return sw_fail(err, SW_EPRECOND,
 			       "this command acts on a single host: "
 			       "run it on that host, without a remote context");
-	rc = open_unix_channel(c, path, true /* fail_fast */, &c->agent, err);
+	rc = open_unix_channel(c, path, true /* fail_fast */, &c->agent_channel, err);
 	if (rc == 0)
 		return 0;
 	if (err->sys_errno == EACCES)
@@ -205,7 +205,7 @@ static int connect_local_manager(struct client *c, struct sw_error *err)
 	uint64_t deadline_ms = sw_mono_ms() + MANAGER_START_TIMEOUT_MS;
 	bool may_be_starting;
 
-	while (open_unix_channel(c, path, false /* fail_fast */, &c->manager, err) != 0) {
+	while (open_unix_channel(c, path, false /* fail_fast */, &c->manager_channel, err) != 0) {
 		if (err->sys_errno == EACCES)
 			return sw_fail(err, SW_EDENIED,
 				       "%s: permission denied; run this command as root", path);
@@ -414,7 +414,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 
 		/* Even an error reply shows that the manager is up. */
 		if (rc == 0 || (rc != SW_EUNAVAIL && rc != SW_ETIMEOUT && rc != SW_EIO)) {
-			c->manager = ch;
+			c->manager_channel = ch;
 			return 0;
 		}
 		if (first_err.code == 0)
@@ -428,7 +428,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 
 static int connect_manager(struct client *c, struct sw_error *err)
 {
-	if (c->manager != NULL)
+	if (c->manager_channel != NULL)
 		return 0;
 	return c->is_remote ? connect_remote_manager(c, err) : connect_local_manager(c, err);
 }
@@ -438,7 +438,7 @@ int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t
 {
 	int rc = connect_manager(c, err);
 
-	*ret = c->manager;
+	*ret = c->manager_channel;
 	*ret_loop = &c->loop;
 	return rc;
 }
@@ -496,7 +496,7 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 {
 	struct sw_error ignored_err;
 
-	if (!client_may_retry(m, err) || c->manager == NULL || c->interrupted)
+	if (!client_may_retry(m, err) || c->manager_channel == NULL || c->interrupted)
 		return false;
 	if (retry->deadline_ms == 0)
 		*retry = (struct retry){.deadline_ms = sw_mono_ms() + RETRY_WINDOW_MS,
@@ -505,13 +505,13 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 		return false;
 	client_backoff_sleep(&retry->backoff);
 	if (c->is_remote) {
-		struct rpc_channel *old_channel = c->manager;
+		struct rpc_channel *old_channel = c->manager_channel;
 
-		c->manager = NULL;
+		c->manager_channel = NULL;
 		if (connect_remote_manager(c, &ignored_err) == 0)
 			rpc_channel_close(old_channel, NULL, NULL);
 		else
-			c->manager = old_channel;
+			c->manager_channel = old_channel;
 	}
 	return true;
 }
@@ -523,7 +523,8 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 	int rc = to_manager ? connect_manager(c, err) : connect_agent(c, err);
 
 	return rc != 0 ? rc
-		       : run_call(c, to_manager ? c->manager : c->agent, m, request, ops, arg, err);
+		       : run_call(c, to_manager ? c->manager_channel : c->agent_channel, m, request,
+				  ops, arg, err);
 }
 
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
@@ -648,21 +649,21 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct object_
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, struct sw_error *err)
 {
 	Pb__ListRequest request = PB__LIST_REQUEST__INIT;
-	struct object_list o = {0};
+	struct object_list matches = {0};
 	int rc;
 
 	if (ref[0] == 0)
 		return sw_fail(err, SW_EINVAL, "a name must not be empty");
 	request.kind = kind;
 	request.ref = (char *)ref;
-	rc = client_list(c, &request, &o, err);
-	if (rc == 0 && o.n_items != 1)
+	rc = client_list(c, &request, &matches, err);
+	if (rc == 0 && matches.n_items != 1)
 		rc = sw_fail(err, SW_ENOTFOUND, "not found: %s", ref);
 	if (rc == 0) {
-		*(ProtobufCMessage **)ret = o.items[0];
-		o.items[0] = NULL;
-		o.n_items = 0;
+		*(ProtobufCMessage **)ret = matches.items[0];
+		matches.items[0] = NULL;
+		matches.n_items = 0;
 	}
-	object_list_fini(&o);
+	object_list_fini(&matches);
 	return rc;
 }

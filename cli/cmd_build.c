@@ -25,10 +25,10 @@ enum { SECRET_BYTES_MAX = 500 << 10 };
 /* ---- build options ---- */
 
 /*
- * Reads --build-arg, --tag and --label. A build argument without "=" takes its value from the
+ * Reads --tag, --label and --build-arg. A build argument without "=" takes its value from the
  * environment.
  */
-static void read_args_tags_and_labels(struct cli *cli, Pb__BuildStart *s)
+static void read_tags_labels_and_build_args(struct cli *cli, Pb__BuildStart *s)
 {
 	const char *option;
 
@@ -261,7 +261,7 @@ static int read_build_options(struct cli *cli, struct build_request *b, struct s
 			       progress);
 	if (cli_flag_is_on(cli, "push") && cli_option_nth_value(cli, "tag", 0) == NULL)
 		return sw_fail(err, SW_EINVAL, "--push requires --tag");
-	read_args_tags_and_labels(cli, s);
+	read_tags_labels_and_build_args(cli, s);
 	msg_set_str(&s->target,
 		    cli_option_value(cli, "target") != NULL ? cli_option_value(cli, "target") : "");
 	msg_set_str(&s->network, cli_option_value(cli, "network") != NULL

@@ -27,8 +27,8 @@ static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_erro
 
 struct rotation_result {
 	size_t n_rotated, n_nodes;
-	struct sw_buf down_nodes;      /* names of nodes that are down and have old certificates */
-	struct sw_buf stale_operators; /* names of operators whose certificates no longer work */
+	struct sw_buf down_node_names;      /* nodes that are down and have old certificates */
+	struct sw_buf stale_operator_names; /* operators whose certificates no longer work */
 };
 
 static void append_name(struct sw_buf *list, const char *s)
@@ -56,41 +56,41 @@ static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 		if (node->ca_number == cluster->ca_number)
 			ret->n_rotated++;
 		else if (node->state != PB__NODE_STATE__NODE_READY)
-			append_name(&ret->down_nodes, node->description != NULL
-							      ? node->description->hostname
-							      : sw_id_format(node->id).text);
+			append_name(&ret->down_node_names, node->description != NULL
+								   ? node->description->hostname
+								   : sw_id_format(node->id).text);
 	}
 	for (size_t i = 0; rc == 0 && i < operators.n_items; i++)
 		if (((const Pb__Operator *)operators.items[i])->ca_number != cluster->ca_number)
-			append_name(&ret->stale_operators,
+			append_name(&ret->stale_operator_names,
 				    ((const Pb__Operator *)operators.items[i])->name);
 	return rc;
 }
 
 static int print_rotation_result(struct cli *cli, const Pb__Cluster *cluster, struct sw_error *err)
 {
-	struct rotation_result result = {.down_nodes = SW_BUF_INIT(1 << 20),
-					 .stale_operators = SW_BUF_INIT(1 << 20)};
+	struct rotation_result result = {.down_node_names = SW_BUF_INIT(1 << 20),
+					 .stale_operator_names = SW_BUF_INIT(1 << 20)};
 	int rc = read_rotation_result(cli, cluster, &result, err);
 
 	if (rc == 0) {
 		printf("Successfully rotated the root CA: "
 		       "%zu of %zu nodes have new certificates.\n",
 		       result.n_rotated, result.n_nodes);
-		if (result.down_nodes.len > 0)
+		if (result.down_node_names.len > 0)
 			printf("These nodes are down, "
 			       "and will get new certificates when they return: %s\n",
-			       sw_buf_str(&result.down_nodes));
+			       sw_buf_str(&result.down_node_names));
 		/* A context is the file that holds an operator's certificate and key. */
-		if (result.stale_operators.len > 0)
+		if (result.stale_operator_names.len > 0)
 			printf("The contexts of these operators no longer work: %s\n"
 			       "Issue new contexts with: swarmctl operator issue NAME\n",
-			       sw_buf_str(&result.stale_operators));
+			       sw_buf_str(&result.stale_operator_names));
 		printf("The join tokens have changed (see swarmctl join-token). Make a new backup: "
 		       "nodes will not trust a cluster restored from an older backup.\n");
 	}
-	sw_buf_fini(&result.down_nodes);
-	sw_buf_fini(&result.stale_operators);
+	sw_buf_fini(&result.down_node_names);
+	sw_buf_fini(&result.stale_operator_names);
 	return rc;
 }
 
@@ -126,7 +126,7 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 
 /*
  * Renews the certificate in the user's context file, because a rotation invalidates every
- * operator's certificate. We can still ask for a new one, since open connections stay usable for a
+ * operator's certificate. The request can still be sent, since open connections stay usable for a
  * short time after the rotation.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)

@@ -53,11 +53,11 @@ static char *option_or_empty(struct cli *cli, const char *name)
 static int read_network_options(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
 {
 	/* --subnet-size is our name for Docker's --default-addr-pool-mask-length. */
-	const char *size_option = cli_option_value(cli, "subnet-size") != NULL
-					  ? "subnet-size"
-					  : "default-addr-pool-mask-length";
+	const char *subnet_size_option = cli_option_value(cli, "subnet-size") != NULL
+						 ? "subnet-size"
+						 : "default-addr-pool-mask-length";
 	const char *pool;
-	int rc = read_number_option(cli, size_option, 30, &request->subnet_size, err);
+	int rc = read_number_option(cli, subnet_size_option, 30, &request->subnet_size, err);
 
 	for (size_t i = 0; (pool = cli_option_nth_value(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request->address_pools, &request->n_address_pools, pool);

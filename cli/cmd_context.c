@@ -74,9 +74,9 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 	sw_autofree char *name = name_for_import(cli);
 	struct context parsed = {0};
 	char *text = NULL;
-	size_t n;
+	size_t text_len;
 	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_CONTEXT_BYTES, &text,
-			      &n, err);
+			      &text_len, err);
 
 	if (rc == 0 && sw_streq(name, "-"))
 		rc = sw_fail(err, SW_EINVAL,

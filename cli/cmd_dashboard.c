@@ -49,7 +49,7 @@ static int resolve_stack_images(void *arg, const struct compose_result *stack,
  * Makes a test call, so that connection problems appear in the terminal before the URL is printed.
  * Sets *ret_loop to the client's event loop.
  */
-static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *err)
+static int check_connection(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *err)
 {
 	sw_automsg Pb__QuorumReply *reply = NULL;
 	Pb__Empty request = PB__EMPTY__INIT;
@@ -80,7 +80,7 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "--port %s: expected a number up to 65535",
 			       cli_option_value(cli, "port"));
 	config.port = (unsigned)port;
-	if (check_access(cli, &config.loop, err) != 0 ||
+	if (check_connection(cli, &config.loop, err) != 0 ||
 	    (d = dashboard_start(&config, err)) == NULL)
 		return err->code;
 	url = dashboard_url(d);

@@ -93,7 +93,7 @@ static int print_row(const struct event_watcher *watcher, json_t *row, const Pb_
 		     struct sw_error *err)
 {
 	const char *format = cli_option_value(watcher->cli, "format");
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_MAX_BYTES);
+	sw_auto(sw_buf) struct sw_buf line = SW_BUF_INIT(LINE_MAX_BYTES);
 	int rc = 0;
 
 	if (format == NULL) {
@@ -107,8 +107,8 @@ static int print_row(const struct event_watcher *watcher, json_t *row, const Pb_
 	} else if (sw_streq(format, "json")) {
 		json_dumpf(row, stdout, JSON_COMPACT);
 		putchar('\n');
-	} else if ((rc = template_render(format, row, &b, err)) == 0) {
-		printf("%s\n", sw_buf_str(&b));
+	} else if ((rc = template_render(format, row, &line, err)) == 0) {
+		printf("%s\n", sw_buf_str(&line));
 	}
 	fflush(stdout);
 	return rc;

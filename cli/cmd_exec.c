@@ -1,6 +1,6 @@
 /*
  * exec: runs a command in a task, forwards standard input to it, and prints its output. With -t,
- * the command gets a terminal; with -i as well, the local terminal is put in raw mode. swarmctl
+ * the command gets a terminal. With both -t and -i, the local terminal is put in raw mode. swarmctl
  * exits with the command's status.
  */
 #include "cli/cmd.h"

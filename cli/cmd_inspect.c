@@ -16,7 +16,7 @@ enum { OUTPUT_BYTES_MAX = 256 << 20 };
 
 /*
  * Two JSON forms of an object. The compact form omits unset fields, and is shown by default. The
- * full form includes them, so that templates can refer to them.
+ * full form includes those fields, so that templates can refer to them.
  */
 struct json_forms {
 	json_t *compact, *full;

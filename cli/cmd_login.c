@@ -54,9 +54,9 @@ static void wipe_and_free(char *s)
 }
 
 /*
- * Asks the agent to check the credentials with the registry. Only a rejection is an error. Other
- * failures are ignored, because this host may have no agent, and the registry may be reachable from
- * other nodes even if it is not reachable from here.
+ * Asks the agent to check the credentials with the registry. Fails only if the registry rejects
+ * them. Other errors are ignored, because this host may have no agent, or the registry may be
+ * reachable only from other nodes.
  */
 static int verify_credentials(struct cli *cli, char *registry, char *encoded_credentials,
 			      bool *ret_verified, struct sw_error *err)

@@ -56,12 +56,12 @@ static const struct object_kind kinds[] = {
 
 static const struct object_kind *command_kind(const struct cli *cli)
 {
-	const char *words = cli->command->name;
-	size_t n = strcspn(words, " ");
+	const char *command_name = cli->command->name;
+	size_t n = strcspn(command_name, " ");
 
 	for (size_t i = 0; i < SW_COUNT(kinds); i++)
 		if (strlen(kinds[i].command_word) == n &&
-		    strncmp(kinds[i].command_word, words, n) == 0)
+		    strncmp(kinds[i].command_word, command_name, n) == 0)
 			return &kinds[i];
 	return NULL;
 }
@@ -71,7 +71,7 @@ static const struct object_kind *command_kind(const struct cli *cli)
 static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *object)
 {
 	/*
-	 * All kinds of objects begin with the same ID and timestamp fields, so those fields can be
+	 * Every kind of object begins with the same ID and timestamp fields, so those fields can be
 	 * read through `as_network` even if the object is not a network.
 	 */
 	const Pb__Network *as_network = (const Pb__Network *)object;

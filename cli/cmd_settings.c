@@ -142,7 +142,7 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
  */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 {
-	/* If there is no old webhook, this is the index that the new one is about to get. */
+	/* If there is no old webhook, old_index will be the index of the new one. */
 	size_t old_index = cluster_find_webhook(c, url);
 	Pb__Webhook *w = sw_new(Pb__Webhook);
 
@@ -274,8 +274,8 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 }
 
 /*
- * Describes the cluster. "OlderNodes" lists the nodes that run an older release. They prevent the
- * cluster's level from being raised.
+ * Describes the cluster. "OlderNodes" lists the nodes that run an older release. These nodes
+ * prevent the cluster's level from being raised.
  */
 static json_t *describe_cluster(const Pb__ClusterReply *r, bool include_unset)
 {

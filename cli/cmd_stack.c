@@ -375,7 +375,7 @@ int cmd_stack_services(struct cli *cli, struct sw_error *err)
 
 static int remove_stack(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
-	uint64_t *ids = ctx;
+	uint64_t *stack_ids = ctx;
 	const char *ref = cli->args[i];
 	Pb__Ref request = PB__REF__INIT;
 	Pb__StackRemoveReply *r = NULL;
@@ -396,7 +396,7 @@ static int remove_stack(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 		print_names("Removing", r->removed, r->n_removed);
 		fflush(stdout);
 		msg_free(&r->base);
-		ids[i] = s->id;
+		stack_ids[i] = s->id;
 	}
 	msg_free(s != NULL ? &s->base : NULL);
 	return rc;
@@ -404,16 +404,16 @@ static int remove_stack(struct cli *cli, size_t i, void *ctx, struct sw_error *e
 
 static int await_stack_removal(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
-	const uint64_t *ids = ctx;
+	const uint64_t *stack_ids = ctx;
 
-	if (ids[i] == 0 || cli_flag_is_on(cli, "detach"))
+	if (stack_ids[i] == 0 || cli_flag_is_on(cli, "detach"))
 		return 0;
-	return wait_until_removed(cli, PB__KIND__KIND_STACK, ids[i], cli->args[i], err);
+	return wait_until_removed(cli, PB__KIND__KIND_STACK, stack_ids[i], cli->args[i], err);
 }
 
 int cmd_stack_rm(struct cli *cli, struct sw_error *err)
 {
-	sw_autofree uint64_t *ids = sw_new_n(uint64_t, cli->n_args);
+	sw_autofree uint64_t *stack_ids = sw_new_n(uint64_t, cli->n_args);
 
-	return cli_for_each_arg_in_parallel(cli, remove_stack, await_stack_removal, ids, err);
+	return cli_for_each_arg_in_parallel(cli, remove_stack, await_stack_removal, stack_ids, err);
 }

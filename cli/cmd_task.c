@@ -67,9 +67,9 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 }
 
 /*
- * Returns the text for the ERROR column: the task's message in quotes, or "". A task that has a
- * health status or is waiting to be restarted always shows its message. Any other task shows its
- * message unless the task has shut down or is running as intended.
+ * Returns the text for the ERROR column: the task's message in quotes, or "". The message is
+ * normally hidden if the task has shut down or is running as intended. It is always shown if the
+ * task has a health status or is waiting to be restarted.
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {

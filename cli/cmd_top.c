@@ -53,13 +53,13 @@ static double compute_cpu_percent(const Pb__UsageReply *previous_reading, const 
 
 /*
  * `ref` may be the name of a task, service, stack or node, or a prefix of a task's ID. Task names
- * have the form [STACK_]SERVICE.SLOT, and n->node is the node's name.
+ * have the form [STACK_]SERVICE.SLOT.
  */
 static bool matches_task(const char *ref, const Pb__NodeUsage *n, const Pb__TaskUsage *t)
 {
 	const char *name_after_ref = sw_skip_prefix(t->name, ref);
 
-	return sw_streq(n->node, ref) || sw_streq(t->name, ref) ||
+	return sw_streq(n->node /* the node's name */, ref) || sw_streq(t->name, ref) ||
 	       sw_skip_prefix(sw_id_format(t->task_id).text, ref) != NULL ||
 	       (name_after_ref != NULL &&
 		(*name_after_ref == '_' || name_after_ref == strchr(t->name, '.')));
@@ -118,15 +118,17 @@ static int compare_rows(const void *a, const void *b, void *arg)
 
 static json_t *row_to_json(const struct cli *cli, const struct row *row)
 {
-	uint64_t limit = row->task->memory_limit != 0 ? row->task->memory_limit : row->node->memory;
+	uint64_t memory_limit =
+		row->task->memory_limit != 0 ? row->task->memory_limit : row->node->memory;
 	char id[16], used_text[32], limit_text[32], received[32], sent[32];
 	sw_autofree char *cpu =
 		row->cpu_percent < 0 ? sw_strdup("--") : sw_asprintf("%.2f%%", row->cpu_percent);
 	sw_autofree char *memory =
 		sw_asprintf("%s / %s", human_binary_size(row->task->memory, used_text),
-			    human_binary_size(limit, limit_text));
+			    human_binary_size(memory_limit, limit_text));
 	sw_autofree char *memory_percent = sw_asprintf(
-		"%.2f%%", limit != 0 ? 100.0 * (double)row->task->memory / (double)limit : 0.0);
+		"%.2f%%",
+		memory_limit != 0 ? 100.0 * (double)row->task->memory / (double)memory_limit : 0.0);
 	sw_autofree char *net =
 		row->task->own_network
 			? sw_asprintf("%s / %s", human_size(row->task->bytes_received, received),

@@ -54,7 +54,10 @@ static int send_volumes_request(struct cli *cli, char **to_remove, Pb__UsageRepl
 	request.n_remove = sw_strv_len(to_remove);
 	if (rc == 0)
 		rc = client_call(c, METHOD_Volumes, &request.base, ret, err);
-	/* Report the nodes that failed. Each error is a phrase such as "is down". */
+	/*
+	 * Report the nodes that could not list their volumes. Each error is a phrase such as
+	 * "is down".
+	 */
 	for (size_t i = 0; rc == 0 && i < (*ret)->n_nodes; i++)
 		if (*(*ret)->nodes[i]->error != 0)
 			fprintf(stderr, "node %s %s\n", (*ret)->nodes[i]->node,
@@ -280,7 +283,8 @@ static int first_removal_error(const Pb__UsageReply *r, struct sw_error *err)
 	return 0;
 }
 
-static int remove_volume(struct cli *cli, size_t arg_index, void *listing, struct sw_error *err)
+static int remove_volume(struct cli *cli, size_t arg_index, void *volume_listing,
+			 struct sw_error *err)
 {
 	char *name = cli->args[arg_index], *names[] = {name, NULL};
 	sw_automsg Pb__UsageReply *removal_reply = NULL;
@@ -288,7 +292,7 @@ static int remove_volume(struct cli *cli, size_t arg_index, void *listing, struc
 	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
 	bool found_on_node = false;
-	int rc = fail_if_in_use(listing, name, &found_on_node, err);
+	int rc = fail_if_in_use(volume_listing, name, &found_on_node, err);
 
 	request.ref = name;
 	if (rc == 0)
@@ -323,24 +327,24 @@ static bool is_any_volume_being_released(const struct cli *cli, const Pb__UsageR
 }
 
 /*
- * Waits for the volumes to be released, and then removes them. The wait is needed because
- * `stack rm` returns as soon as the tasks have stopped. Their volumes remain in use until the nodes
- * remove the containers a moment later.
+ * Waits for the volumes to be released, and then removes them. The wait matters right after
+ * `stack rm`, which returns as soon as the tasks have stopped. The volumes remain in use until the
+ * nodes remove the containers a moment later.
  */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {
 	uint64_t deadline_ms = sw_mono_ms() + RELEASE_TIMEOUT_MS;
 	struct sw_backoff backoff = {.first_ms = 20, .max_ms = 1000};
-	sw_automsg Pb__UsageReply *listing = NULL;
+	sw_automsg Pb__UsageReply *volume_listing = NULL;
 	int rc;
 
-	while ((rc = send_volumes_request(cli, NULL, &listing, err)) == 0 &&
-	       is_any_volume_being_released(cli, listing) && sw_mono_ms() < deadline_ms) {
-		msg_free(&take_ptr(&listing)->base);
+	while ((rc = send_volumes_request(cli, NULL, &volume_listing, err)) == 0 &&
+	       is_any_volume_being_released(cli, volume_listing) && sw_mono_ms() < deadline_ms) {
+		msg_free(&take_ptr(&volume_listing)->base);
 		client_backoff_sleep(&backoff);
 	}
 	if (rc == 0)
-		rc = cli_for_each_arg(cli, remove_volume, listing, err);
+		rc = cli_for_each_arg(cli, remove_volume, volume_listing, err);
 	return rc;
 }
 
@@ -349,13 +353,13 @@ int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 /* Removes only anonymous volumes, because a service may need a named volume again later. */
 int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 {
-	sw_automsg Pb__UsageReply *listing = NULL, *removal_reply = NULL;
+	sw_automsg Pb__UsageReply *volume_listing = NULL, *removal_reply = NULL;
 	struct sw_strmap volumes = {0};
 	char **unused_names = NULL;
-	int rc = send_volumes_request(cli, NULL, &listing, err);
+	int rc = send_volumes_request(cli, NULL, &volume_listing, err);
 
 	if (rc == 0)
-		collect_volumes(&volumes, listing);
+		collect_volumes(&volumes, volume_listing);
 	for (size_t i = 0; i < volumes.n_entries; i++)
 		if (sw_skip_prefix(volumes.entries[i].key, "anon-") != NULL &&
 		    ((struct volume *)volumes.entries[i].value)->tasks == NULL)

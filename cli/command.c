@@ -156,11 +156,11 @@ static int show_help_or_reject_command(int argc, char **argv)
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
 	const char *advice = synonyms_advice_for_unsupported_command(argc, argv);
 	struct sw_error err;
-	int n_words;
+	int n_command_words;
 
 	if (argc == 0 || argv[0][0] == '-' || sw_streq(argv[0], "help")) {
 		const struct command *c =
-			argc > 1 ? cli_find_command(argc - 1, argv + 1, &n_words) : NULL;
+			argc > 1 ? cli_find_command(argc - 1, argv + 1, &n_command_words) : NULL;
 
 		if (c != NULL || argc < 2 || !cli_append_group_help(argv[1], &out))
 			cli_append_help(c, &out);
@@ -191,7 +191,7 @@ int cli_main(int argc, char **argv)
 	struct sw_error err = {0};
 	struct cli cli = {0};
 	sw_autostrv char **args = NULL;
-	int n_leading_args, n_words, rc;
+	int n_leading_args, n_command_words, rc;
 	const struct command *command;
 
 	argc--;
@@ -215,12 +215,12 @@ int cli_main(int argc, char **argv)
 	/* Translate Docker's command names, such as "swarm init", to ours. */
 	args = synonyms_translate_command(argc - n_leading_args, argv + n_leading_args);
 	argc = (int)sw_strv_len(args);
-	command = cli_find_command(argc, args, &n_words);
+	command = cli_find_command(argc, args, &n_command_words);
 	if (command == NULL) {
 		cli_fini(&cli);
 		return show_help_or_reject_command(argc, args);
 	}
-	if (cli_parse(&cli, command, argc - n_words, args + n_words, &err) != 0) {
+	if (cli_parse(&cli, command, argc - n_command_words, args + n_command_words, &err) != 0) {
 		cli_fini(&cli);
 		return report_usage_error(&err, command);
 	}

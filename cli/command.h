@@ -88,7 +88,7 @@ const char *cli_option_nth_value(const struct cli *cli, const char *name, size_t
 void cli_print_error(const struct cli *cli, const struct sw_error *err);
 /** Prints a warning to standard error. */
 void cli_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-/** Redirects this thread's warnings to `stream`, or back to standard error if it is NULL. */
+/** Redirects this thread's warnings to `stream`. NULL restores standard error. */
 void cli_redirect_warnings(FILE *stream);
 /**
  * Returns the name of the context selected by --context, SWARM_CONTEXT or `context use`. A context

@@ -61,8 +61,8 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix,
 }
 
 /*
- * Whether `a` is a better choice than `b`. The first choice is a task that is running and is meant
- * to keep running. Ties go to the lower slot, and then to the newer task.
+ * Whether `a` is a better choice than `b`. A task wins if it is running and is meant to keep
+ * running. Ties go to the lower slot, and then to the newer task.
  */
 static bool is_preferred(const Pb__Task *a, const Pb__Task *b)
 {

@@ -46,8 +46,8 @@ static char *format_option(const struct cli_option *o)
 }
 
 /*
- * Returns the width of the widest formatted option, or `width` if that is greater. `option` is the
- * first element of an array.
+ * Returns the width of the widest formatted option in the array that starts at `option`, or `width`
+ * if that is greater.
  */
 static size_t max_option_width(const struct cli_option *option, size_t width)
 {
@@ -176,9 +176,9 @@ static void complete_options(const struct cli_option *option, const char *prefix
 }
 
 /*
- * Matches the arguments against the words of the command's name. The last argument need only be a
- * prefix of its word; the others must match exactly. On a match, copies the completed word to
- * `word` and returns true.
+ * Matches the arguments against the words of the command's name. The last argument may be an
+ * unfinished word; the others must match exactly. On a match, copies the completed word to `word`
+ * and returns true.
  */
 static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
 {

@@ -15,8 +15,8 @@ enum {
 };
 
 /*
- * Counts the tasks of the job's last run. For a job, tally.n_running is the number of completed
- * tasks, including those that have since been deleted (run->deleted_tasks).
+ * Counts the tasks of the job's most recent run. For a job, tally.n_running is the number of
+ * completed tasks, including those that have since been deleted (run->deleted_tasks).
  */
 static struct outcome_tally count_job_tasks(const struct observed_state *observed,
 					    const Pb__Service *s)
@@ -54,7 +54,7 @@ static int64_t monitor_period_ms(const struct observed_state *observed, const Pb
 		       : DEFAULT_MONITOR_MS;
 }
 
-static bool is_up(const Pb__Task *t)
+static bool task_is_up(const Pb__Task *t)
 {
 	return t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 }
@@ -68,7 +68,7 @@ static bool has_proved_stable(const struct observed_state *observed, const Pb__S
 	struct ordered_map_iter it = ordered_map_begin(&observed->tasks);
 
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
-		if (t->service_id == s->id && t->revision_id == s->revision_id && is_up(t) &&
+		if (t->service_id == s->id && t->revision_id == s->revision_id && task_is_up(t) &&
 		    observed->watch_start_ms - task_up_since_ms(t) >=
 			    monitor_period_ms(observed, s))
 			return true;
@@ -106,8 +106,8 @@ struct outcome_tally outcome_count_tasks(const struct observed_state *observed,
 		    (is_updating && t->revision_id != s->revision_id))
 			continue;
 		tally.n_desired += service_is_global(s);
-		tally.n_running += is_up(t);
-		tally.n_ready += is_up(t) && t->reachable &&
+		tally.n_running += task_is_up(t);
+		tally.n_ready += task_is_up(t) && t->reachable &&
 				 (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
 				  observed->now_ms - task_up_since_ms(t) >= monitor_ms);
 	}
@@ -168,7 +168,7 @@ const Pb__Task *outcome_find_crashing_task(const struct observed_state *observed
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id &&
 		    t->desired <= PB__TASK_STATE__TASK_RUNNING && task_is_crash_looping(t) &&
-		    (!is_up(t) || observed->now_ms - task_up_since_ms(t) < monitor_ms))
+		    (!task_is_up(t) || observed->now_ms - task_up_since_ms(t) < monitor_ms))
 			return t;
 	return NULL;
 }

@@ -10,9 +10,9 @@
 #include "proto/msg.h"
 
 /*
- * With Docker Compose, a bind mount refers to a folder on the local host. In a cluster, it refers
- * to a folder on whichever node runs the task. The list `relative_bind_mount_positions` says where
- * the stack file declares bind mounts with a relative source path.
+ * With Docker Compose, a bind mount refers to a folder on the local host. In a cluster, the mount
+ * refers to a folder on whichever node runs the task. The list `relative_bind_mount_positions` says
+ * where the stack file declares bind mounts with a relative source path.
  */
 static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded_stack,
 				     struct sw_error *err)

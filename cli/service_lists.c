@@ -23,9 +23,10 @@ static bool string_matches(const char *existing, const char *value)
 /* Compares only the variables' names, so "A" and "A=x" both match "A=1". */
 static bool env_name_matches(const char *existing, const char *value)
 {
-	size_t n = strcspn(value, "=");
+	size_t name_len = strcspn(value, "=");
 
-	return strncmp(existing, value, n) == 0 && (existing[n] == '=' || existing[n] == 0);
+	return strncmp(existing, value, name_len) == 0 &&
+	       (existing[name_len] == '=' || existing[name_len] == 0);
 }
 
 /* A host name may have several NAME:ADDRESS entries. A bare NAME matches all of them. */
@@ -75,10 +76,10 @@ static void upsert_string(char ***list, size_t *n, const char *value, match_fn m
 #define RM(name)  int flag_rm_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
 /*
- * For a list of strings, RM_STRING defines only the RM function, and STRING_LIST defines both the
- * ADD and RM functions.
+ * STRING_LIST defines the ADD and RM functions for a list of strings. STRING_LIST_RM_ONLY is for
+ * lists whose ADD function is written by hand.
  */
-#define RM_STRING(name, parent, field, matches)                                               \
+#define STRING_LIST_RM_ONLY(name, parent, field, matches)                                     \
 	RM(name)                                                                              \
 	{                                                                                     \
 		return remove_string(s->parent->field, &s->parent->n_##field, value, matches, \
@@ -91,14 +92,14 @@ static void upsert_string(char ***list, size_t *n, const char *value, match_fn m
 		upsert_string(&s->parent->field, &s->parent->n_##field, value, matches); \
 		return 0;                                                                \
 	}                                                                                \
-	RM_STRING(name, parent, field, matches)
+	STRING_LIST_RM_ONLY(name, parent, field, matches)
 
-RM_STRING(dns, task->container, dns, string_matches)
+STRING_LIST_RM_ONLY(dns, task->container, dns, string_matches)
 STRING_LIST(dns_option, task->container, dns_options, string_matches)
 STRING_LIST(dns_search, task->container, dns_search, string_matches)
-RM_STRING(env, task->container, env, env_name_matches)
+STRING_LIST_RM_ONLY(env, task->container, env, env_name_matches)
 STRING_LIST(group, task->container, group_add, string_matches)
-RM_STRING(host, task->container, extra_hosts, host_matches)
+STRING_LIST_RM_ONLY(host, task->container, extra_hosts, host_matches)
 
 static bool is_ip_address(const char *s)
 {

@@ -10,7 +10,7 @@
 
 #include <ctype.h>
 
-enum { MAX_OUTPUT_BYTES = 64 << 20, MAX_COLUMNS = 32, MIN_WIDTH = 10, PADDING = 3 };
+enum { MAX_OUTPUT_BYTES = 64 << 20, MAX_COLUMNS = 32, MIN_COLUMN_WIDTH = 10, COLUMN_PADDING = 3 };
 
 /* Counts UTF-8 code points, which approximates the display width well enough for this output. */
 static size_t text_width(const char *s, size_t n)
@@ -39,9 +39,9 @@ static void align_columns(const char *text, struct sw_buf *out)
 			size_t cell_len = strcspn(p, "\t\n");
 
 			if (p[cell_len] == '\t' && column < MAX_COLUMNS) {
-				size_t width = text_width(p, cell_len) + PADDING;
+				size_t width = text_width(p, cell_len) + COLUMN_PADDING;
 
-				width = width < MIN_WIDTH ? MIN_WIDTH : width;
+				width = width < MIN_COLUMN_WIDTH ? MIN_COLUMN_WIDTH : width;
 				widths[column] = width > widths[column] ? width : widths[column];
 			}
 			p += cell_len + (p[cell_len] == '\t');

@@ -40,12 +40,12 @@ struct wait {
 	 */
 	Pb__Kind removal_kind;
 	uint64_t removal_id;
-	uint64_t deadline_ms;             /* on the monotonic clock */
-	struct observed_state observed;   /* the latest known services and tasks */
-	int64_t clock_offset_ms;          /* the managers' clock minus ours */
-	bool still_exists;                /* the object being removed still exists */
-	bool paused, rolled_back, failed; /* each is set if at least one service is in that state */
-	bool snapshot_complete;           /* the whole snapshot has arrived */
+	uint64_t deadline_ms;           /* on the monotonic clock */
+	struct observed_state observed; /* the latest known services and tasks */
+	int64_t clock_offset_ms;        /* the managers' clock minus ours */
+	bool still_exists;              /* the object being removed still exists */
+	bool any_service_paused, any_service_rolled_back, any_service_failed;
+	bool snapshot_complete; /* the whole snapshot has arrived */
 	bool needs_redraw;
 	bool done, timed_out, interrupted;
 	bool stdout_is_terminal, quiet;
@@ -95,13 +95,13 @@ static void evaluate_services(struct wait *w)
 	if (!w->snapshot_complete || w->removal_id != 0)
 		return;
 	w->observed.now_ms = sw_wall_ms() + w->clock_offset_ms;
-	w->failed = w->paused = w->rolled_back = false;
+	w->any_service_failed = w->any_service_paused = w->any_service_rolled_back = false;
 	for (const Pb__Service *s; (s = ordered_map_next(&it)) != NULL;) {
 		all_finished &= outcome_has_converged(&w->observed, s) ||
 				outcome_has_failed(&w->observed, s);
-		w->failed |= outcome_has_failed(&w->observed, s);
-		w->paused |= service_update_is_paused(s);
-		w->rolled_back |= outcome_was_rolled_back(&w->observed, s);
+		w->any_service_failed |= outcome_has_failed(&w->observed, s);
+		w->any_service_paused |= service_update_is_paused(s);
+		w->any_service_rolled_back |= outcome_was_rolled_back(&w->observed, s);
 	}
 	w->done = all_finished;
 }
@@ -156,8 +156,8 @@ static void print_changes(struct wait *w, const struct board_row *rows, size_t n
 				      changes = SW_BUF_INIT(1 << 20);
 
 	board_format_plain(&current, rows, n);
-	board_add_changed_lines(&changes, w->last_printed != NULL ? w->last_printed : "",
-				sw_buf_str(&current));
+	board_append_changed_lines(&changes, w->last_printed != NULL ? w->last_printed : "",
+				   sw_buf_str(&current));
 	fputs(sw_buf_str(&changes), stdout);
 	free(w->last_printed);
 	w->last_printed = sw_strdup(sw_buf_str(&current));
@@ -237,8 +237,8 @@ static void print_log_tails(struct wait *w)
 		struct sw_error ignored;
 
 		/*
-		 * Prefer the task with the most recent problem, unless it has a health check or has
-		 * never run. `running_ms` is 0 until a task first runs.
+		 * Show the task with the most recent problem. If that task has a health check or
+		 * has never run (`running_ms` is 0), show a task that is in a crash loop instead.
 		 */
 		if (problem_task != NULL && problem_task->running_ms != 0 &&
 		    problem_task->health == PB__TASK_HEALTH__HEALTH_NONE)
@@ -381,15 +381,15 @@ static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 /* Converts an unsuccessful wait into an error, and sets the matching exit status. */
 static int fail_not_converged(struct wait *w, struct sw_error *err)
 {
-	if (w->paused) {
+	if (w->any_service_paused) {
 		w->cli->exit_status = EXIT_PAUSED;
 		return sw_fail(err, SW_EPRECOND, "update paused");
 	}
-	if (w->rolled_back) {
+	if (w->any_service_rolled_back) {
 		w->cli->exit_status = EXIT_ROLLED_BACK;
 		return sw_fail(err, SW_EPRECOND, "the update was rolled back");
 	}
-	if (w->failed)
+	if (w->any_service_failed)
 		return sw_fail(err, SW_EPRECOND,
 			       "the service did not converge: its tasks keep failing");
 	return sw_fail(err, SW_ETIMEOUT,
@@ -416,7 +416,7 @@ int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id
 		fprintf(stderr, "Interrupted. The change continues in the background; "
 				"check its progress with: swarmctl service ls\n");
 		cli->exit_status = EXIT_INTERRUPTED;
-	} else if (rc == 0 && (w.timed_out || w.failed)) {
+	} else if (rc == 0 && (w.timed_out || w.any_service_failed)) {
 		print_why_not_converged(&w);
 		print_log_tails(&w);
 		rc = fail_not_converged(&w, err);

@@ -20,15 +20,15 @@ enum { DEFAULT_TIMEOUT_MS = 15 * 60 * 1000, TICK_MS = 200 };
 
 /*
  * The state of the wait. It is kept up to date by a watch: a stream from a manager that delivers a
- * snapshot of the node's tasks, followed by their changes.
+ * snapshot of the node's tasks, and then each change to those tasks.
  */
 struct drain_wait {
 	struct cli *cli;
 	struct client *client;
 	struct ordered_map tasks; /* Pb__Task messages, keyed by ID */
 	uint64_t deadline_ms;
-	size_t printed_count;   /* the most recently printed task count */
-	bool snapshot_complete; /* the whole snapshot has arrived */
+	size_t last_printed_count; /* the most recently printed task count */
+	bool snapshot_complete;    /* the whole snapshot has arrived */
 	bool done, timed_out, interrupted;
 };
 
@@ -58,11 +58,11 @@ static void drain_on_message(const ProtobufCMessage *m, void *arg)
 		msg_free(task != NULL ? ordered_map_set(&d->tasks, key, task)
 				      : ordered_map_remove(&d->tasks, key));
 	remaining = count_remaining_tasks(d);
-	if (d->snapshot_complete && remaining != d->printed_count &&
+	if (d->snapshot_complete && remaining != d->last_printed_count &&
 	    !cli_flag_is_on(d->cli, "quiet")) {
 		printf("%zu task%s left\n", remaining, remaining == 1 ? "" : "s");
 		fflush(stdout);
-		d->printed_count = remaining;
+		d->last_printed_count = remaining;
 	}
 	if (d->snapshot_complete && remaining == 0) {
 		d->done = true;
@@ -133,7 +133,7 @@ int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *e
 {
 	Pb__Kind kind = PB__KIND__KIND_TASK;
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct drain_wait d = {.cli = cli, .printed_count = SIZE_MAX};
+	struct drain_wait d = {.cli = cli, .last_printed_count = SIZE_MAX};
 	Pb__Node *node = NULL;
 	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);

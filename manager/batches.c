@@ -8,8 +8,8 @@
 #include "base/clock.h"
 
 /*
- * Reports carry the nodes' heartbeats, and only one batch is in flight at a time, so this timeout
- * must be well below the time after which a silent node is marked as down
+ * Only one batch is in flight at a time, so a stuck batch delays the nodes' heartbeats. This
+ * timeout must therefore be well below the time after which a silent node is marked as down
  * (manager/leader/liveness.h).
  */
 enum { BATCH_TIMEOUT_MS = 1500 };
@@ -32,7 +32,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 	if (leader_has_work(m->leader))
 		sw_deferred_schedule(&m->next_pass);
 	else if (leader_has_delayed_reports(m->leader))
-		manager_schedule_next_pass(m);
+		manager_set_pass_timer(m);
 }
 
 /* Handles the Status call, which delivers another manager's batch to the leader. */
@@ -109,7 +109,7 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 	struct sw_error err = {0};
 	const struct member_link *leader_link = links_find_leader(m, &err);
 	struct pending_batch *p = sw_new(struct pending_batch);
-	Pb__StatusBatch with_digest = *batch;
+	Pb__StatusBatch outgoing_batch = *batch;
 
 	*p = (struct pending_batch){m, cb, cb_arg};
 	if (m->is_leader)
@@ -120,8 +120,8 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 		return;
 	}
 	m->pending_batch = p;
-	with_digest.index = store_applied_index(m->store);
-	with_digest.digest = store_digest(m->store);
-	rpc_call_unary(leader_link->channel, &raft_methods[RAFT_STATUS], &with_digest.base,
+	outgoing_batch.index = store_applied_index(m->store);
+	outgoing_batch.digest = store_digest(m->store);
+	rpc_call_unary(leader_link->channel, &raft_methods[RAFT_STATUS], &outgoing_batch.base,
 		       BATCH_TIMEOUT_MS, batch_on_reply, p);
 }

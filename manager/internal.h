@@ -109,7 +109,7 @@ void manager_propose(void *arg, const struct store_tx *tx,
 		     void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);
 int64_t manager_wall_ms(void *arg);
 /** Sets the timer for the leader's next pass. */
-void manager_schedule_next_pass(struct manager *m);
+void manager_set_pass_timer(struct manager *m);
 /** Passes the error to options.on_fatal, which should end the process. */
 void manager_fatal(struct manager *m, const struct sw_error *reason);
 
@@ -122,8 +122,8 @@ int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the Raft log's key file, if the agent has turned autolock on. */
 void manager_encrypt_raft_key(struct manager *m);
 /**
- * Reloads the certificate if it has expired. If the one on disk has expired too, tries to extend
- * its validity. Also calls manager_encrypt_raft_key, and schedules itself to run again in a
+ * Reloads the certificate in use if it has expired. If the one on disk has expired too, tries to
+ * extend its validity. Also calls manager_encrypt_raft_key, and schedules itself to run again in a
  * minute.
  */
 void certificate_maintain(struct manager *m);
@@ -200,8 +200,8 @@ void hosts_cancel_probes(struct manager *m);
 /** Handles Raft.Status, in which another manager forwards a batch of agents' reports. */
 void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
- * Abandons the batch that is in flight to the former leader, because the call may hang and delay
- * the nodes' heartbeats.
+ * Abandons the batch that is in flight to the former leader, because that call could hang and so
+ * delay the nodes' heartbeats.
  */
 void batches_on_leader_changed(struct manager *m);
 /** Sends a batch to the leader. On success, cb gets the last Raft index that the leader applied. */

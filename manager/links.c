@@ -1,7 +1,7 @@
 /*
- * Maintains a link to every other manager (member) in the Raft group. A link has two channels. One
- * carries Raft frames and agents' reports. The other carries calls that are forwarded to the
- * leader.
+ * Maintains a link to each of the other managers, which are the members of the Raft group. A link
+ * has two channels. One carries Raft frames and agents' reports. The other carries calls that are
+ * forwarded to the leader.
  *
  * We use the address that a member last announced, unless a later Raft configuration lists a
  * different one. Announcements are needed when all addresses change at once, because members must
@@ -196,24 +196,24 @@ static void apply_configured_address(struct manager *m, const struct consensus_m
 void links_update(struct manager *m)
 {
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
-	size_t n = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
+	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
 	uint64_t conf_index = consensus_configuration_index(m->consensus);
 	sw_auto(ordered_map) struct ordered_map obsolete = {0};
 	struct ordered_map_iter it = ordered_map_begin(&m->links);
 
 	for (struct member_link *l; (l = ordered_map_next(&it)) != NULL;)
 		ordered_map_set(&obsolete, it.key, l);
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < n_members; i++) {
 		ordered_map_remove(&obsolete, ordered_map_id_key(members[i].raft_id));
 		if (members[i].raft_id != m->raft_id)
 			apply_configured_address(m, &members[i], conf_index);
 	}
 	/*
-	 * If this manager has just joined, it has no configuration yet (n is 0), and keeps its
-	 * links to the managers that have sent it frames.
+	 * If this manager has just joined, it has no configuration yet (n_members is 0), and keeps
+	 * its links to the managers that have sent it frames.
 	 */
 	it = ordered_map_begin(&obsolete);
-	for (struct member_link *l; n > 0 && (l = ordered_map_next(&it)) != NULL;)
+	for (struct member_link *l; n_members > 0 && (l = ordered_map_next(&it)) != NULL;)
 		link_remove(l);
 }
 
@@ -292,10 +292,10 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 }
 
 /*
- * If the caller is not a manager, ends the stream and returns true. A manager may be demoted while
- * it is disconnected. It then keeps asking for votes until it receives SW_EREVOKED, which means
- * "you are no longer a member". Only the leader sends that code, because a follower's state may
- * predate the caller's promotion.
+ * If the caller is not a manager, ends the stream and returns true. A manager that was demoted
+ * while disconnected keeps asking for votes until it receives SW_EREVOKED, which means "you are no
+ * longer a member". Only the leader sends that code, because a follower's state may predate the
+ * caller's promotion.
  */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 {

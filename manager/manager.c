@@ -21,12 +21,12 @@
 #include <unistd.h>
 
 enum { MAX_PEM_BYTES = 64 * 1024, MAX_APPLY_ERRORS = 4096, SERVER_CLOSE_GRACE_MS = 1000 };
-/* If there is no leader for this long, the agents back off and are slow to reconnect. */
+/* After this long without a leader, agents have backed off and need more time to reconnect. */
 enum { LONG_LEADERLESS_MS = 5000 };
 
 /* ---- deferred callbacks ---- */
 
-static void callback_runner_on_run(struct sw_deferred *deferred)
+static void run_deferred_callbacks(struct sw_deferred *deferred)
 {
 	struct manager *m = container_of(deferred, struct manager, callback_runner);
 
@@ -145,7 +145,7 @@ static void schedule_pass_if_needed(struct manager *m)
 		sw_deferred_schedule(&m->next_pass);
 }
 
-void manager_schedule_next_pass(struct manager *m)
+void manager_set_pass_timer(struct manager *m)
 {
 	uint64_t delay_ms = leader_ms_until_next_pass(m->leader, sw_wall_ms(), sw_mono_ms());
 
@@ -165,7 +165,7 @@ static void manager_on_pass_finished(void *arg, int rc, const struct sw_error *e
 		sw_warn("can't commit the leader's pass", SW_ERR(err));
 	leader_finish_pass(m->leader, rc);
 	schedule_pass_if_needed(m);
-	manager_schedule_next_pass(m);
+	manager_set_pass_timer(m);
 }
 
 static void run_pass(struct manager *m)
@@ -179,7 +179,7 @@ static void run_pass(struct manager *m)
 		       SW_ID("object", leader_last_rule_violation(m->leader)->id));
 	if (tx == NULL) {
 		schedule_pass_if_needed(m);
-		manager_schedule_next_pass(m);
+		manager_set_pass_timer(m);
 		return;
 	}
 	manager_propose(m, tx, manager_on_pass_finished, m);
@@ -321,7 +321,10 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 
 	if (is_leader != m->is_leader)
 		sw_info(is_leader ? "leading" : "following", SW_ID("leader", leader_id));
-	/* On a new leader, this runs with `leader_id` set before `is_leader` becomes true. */
+	/*
+	 * A new leader learns `leader_id` first; `is_leader` becomes true in a later call. That
+	 * call needs to know whether the leaderless period was long, so record it now.
+	 */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->had_long_leaderless_period =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
@@ -474,8 +477,8 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 		rc = create_raft_group(m, raft_dir, err);
 	if (rc == 0 && m->bootstrap->term != 0) { /* restored from a backup */
 		/*
-		 * The backup is deleted before the bootstrap file; otherwise a crash could leave
-		 * the backup behind.
+		 * Delete the backup first. If the bootstrap file were deleted first, a crash
+		 * between the two steps would leave the backup on disk forever.
 		 */
 		recovery_delete_backup(m);
 		discard_bootstrap_data(m);
@@ -624,7 +627,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->leader = leader_new(m->store, sw_rand_new_seed());
 	leader_set_time_zone_source(m->leader, zone_cache_get, m);
 	sw_deferred_init(&m->next_pass, loop, &m->refcount, manager_on_pass_due);
-	sw_deferred_init(&m->callback_runner, loop, &m->refcount, callback_runner_on_run);
+	sw_deferred_init(&m->callback_runner, loop, &m->refcount, run_deferred_callbacks);
 	sw_deferred_init(&m->deferred_members_update, loop, &m->refcount,
 			 manager_on_members_update);
 	sw_timer_init(&m->pass_timer, loop, &m->refcount, manager_on_pass_timer);
@@ -683,7 +686,7 @@ static void consensus_on_closed(void *arg)
 {
 	struct manager *m = arg;
 
-	callback_runner_on_run(&m->callback_runner);
+	run_deferred_callbacks(&m->callback_runner);
 	store_unwatch(m->store, &m->watcher);
 	sw_deferred_close(&m->next_pass);
 	sw_deferred_close(&m->callback_runner);

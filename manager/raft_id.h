@@ -2,8 +2,8 @@
  * Stores a manager's Raft ID next to its Raft log. A manager that is removed from the Raft group
  * retires its ID, and starts again with a new ID and an empty log.
  *
- * When a node is demoted, its agent deletes the manager's state folder, which contains the ID. The
- * ID must still be retired, because the node may be promoted again before the folder is deleted.
+ * When a node is demoted, its agent deletes the manager's state folder, which contains the ID. Even
+ * so, the ID must be retired, because the node may be promoted again before the folder is deleted.
  */
 #pragma once
 

@@ -83,16 +83,16 @@ static void add_own_node(const struct manager *m, struct store_tx *tx)
 }
 
 /*
- * Adjusts the recovered state: the other managers become workers. If one of them reconnects, it is
- * denied manager access and learns its new role.
+ * Adjusts the recovered state: the other managers become workers. If a former manager reconnects,
+ * it is denied manager access and learns its new role.
  */
 static void recovery_on_new_raft_group(void *arg, uint64_t index)
 {
 	struct recovery *r = arg;
 	struct store_tx *tx = store_tx_new(r->store, sw_wall_ms());
-	sw_autofree uint8_t *bytes = NULL;
+	sw_autofree uint8_t *packed_tx = NULL;
 	struct store_iter it = {0};
-	size_t n;
+	size_t packed_len;
 
 	for (const struct store_object *object;
 	     (object = store_next(r->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
@@ -127,8 +127,8 @@ static void recovery_on_new_raft_group(void *arg, uint64_t index)
 		   &(struct event){"cluster", "recover", 0, "",
 				   "the cluster was recovered without its other managers"});
 	events_record_changes(tx, &r->manager->rand);
-	n = store_tx_pack(tx, &bytes);
-	SW_ASSERT(store_apply(r->store, index, bytes, n, NULL) == 0);
+	packed_len = store_tx_pack(tx, &packed_tx);
+	SW_ASSERT(store_apply(r->store, index, packed_tx, packed_len, NULL) == 0);
 	store_tx_free(tx);
 }
 
@@ -204,8 +204,8 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	if (rc == 0)
 		sw_info("cluster recovered: this node is now the only manager");
 	/*
-	 * Agents get extra time to reconnect after a long period without a leader, so pretend that
-	 * the leader was lost long ago.
+	 * Pretend that the leader was lost long ago. After a long outage, agents are given extra
+	 * time to reconnect.
 	 */
 	m->leaderless_since_ms = 1;
 	return rc;

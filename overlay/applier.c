@@ -9,7 +9,7 @@
  * descriptors that a library opened in an applier.
  *
  * Each applier is connected to the loop by a socket, which carries pointers to batches in both
- * directions. Descriptors that the applier opens for the loop are sent the same way (SCM_RIGHTS).
+ * directions. The socket also carries descriptors that the applier opens for the loop (SCM_RIGHTS).
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -69,8 +69,8 @@ static struct sync_batch *acquire_barrier(struct sync_batch *batch)
 #ifdef __SANITIZE_THREAD__
 /*
  * The thread sanitizer assumes that a descriptor number refers to the same file in every
- * thread. That assumption causes false reports for the calls listed below, which only create and
- * close descriptors and access no shared memory.
+ * thread. That assumption causes false reports for the calls listed below. These calls only create
+ * or close descriptors; they access no shared memory.
  */
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)

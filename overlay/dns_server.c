@@ -19,10 +19,10 @@
 enum {
 	UPSTREAMS_MAX = 3,
 	UPSTREAM_TIMEOUT_MS = 4000,
-	DEFER_MAX_MS = 3000,  /* must be under five seconds, after which clients retry */
+	DEFER_MAX_MS = 3000,  /* must be under five seconds, because clients retry after that */
 	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries, summed over all sandboxes */
 	BUSY_THRESHOLD = 8,   /* a sandbox with at least this many queries in flight is busy */
-	NETWORKS_MAX = 64,
+	NETWORKS_PER_SANDBOX_MAX = 64,
 	UDP_ANSWER_MAX_BYTES = 4096,
 	RESOLV_CONF_MAX_BYTES = 64 << 10
 };
@@ -349,7 +349,7 @@ static void deferred_query_free(struct deferred_query *deferred)
 static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			 const struct sockaddr *from, uint64_t deadline_ms)
 {
-	const struct view *views[NETWORKS_MAX];
+	const struct view *views[NETWORKS_PER_SANDBOX_MAX];
 	struct zone_result result;
 	struct dns_answer answer = {.ttl = ZONE_TTL_SECONDS};
 	struct dns_query q;
@@ -365,7 +365,7 @@ static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 		return;
 	}
 	n_views = sandbox->server->get_views(sandbox->server->arg, sandbox->task_id, views,
-					     NETWORKS_MAX);
+					     NETWORKS_PER_SANDBOX_MAX);
 	switch (zone_lookup(views, n_views, &q, &sandbox->server->rand, &result)) {
 	case ZONE_FORWARD:
 		forward_query(sandbox, query, len, &q, from);

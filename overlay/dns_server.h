@@ -1,8 +1,8 @@
 /**
  * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). Each network
  * has a view, which lists its services and tasks. The resolver looks up names in the views of the
- * sandbox's networks. It forwards all other queries to upstream servers, through sockets in the
- * host's network namespace. It runs entirely on the event loop's thread.
+ * sandbox's networks. It forwards queries for all other names to upstream servers, through sockets
+ * in the host's network namespace. It runs entirely on the event loop's thread.
  *
  * A query for a name inside the cluster is deferred until at least one of the name's addresses is
  * reachable, but for a few seconds at most.
@@ -15,7 +15,7 @@
 struct dns_server;
 struct dns_sandbox;
 
-/** Stores the views of the task's networks in `ret` and returns how many there are. */
+/** Stores the views of the task's networks in `ret`, and returns the number of views. */
 typedef size_t dns_get_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 
 /**

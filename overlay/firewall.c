@@ -72,13 +72,13 @@ bool firewall_next_table(const struct firewall *f, size_t *cursor, struct firewa
 {
 	for (; *cursor < f->n_chains; ++*cursor) {
 		const struct chain *c = &f->chains[*cursor];
-		bool seen = false;
+		bool table_seen = false;
 
-		for (size_t i = 0; i < *cursor && !seen; i++)
-			seen = f->chains[i].has_forward_hook &&
-			       sw_streq(f->chains[i].table, c->table) &&
-			       sw_streq(f->chains[i].family, c->family);
-		if (!c->has_forward_hook || seen)
+		for (size_t i = 0; i < *cursor && !table_seen; i++)
+			table_seen = f->chains[i].has_forward_hook &&
+				     sw_streq(f->chains[i].table, c->table) &&
+				     sw_streq(f->chains[i].family, c->family);
+		if (!c->has_forward_hook || table_seen)
 			continue;
 		*ret = (struct firewall_table){.name = c->table};
 		snprintf(ret->family, sizeof ret->family, "%s", c->family);
@@ -168,7 +168,8 @@ static bool find_jump_position(const struct firewall *f, const struct chain *c,
  * Whether the rule accepts packets, or passes them to a chain that might accept them. A jump to a
  * built-in target such as LOG does not count.
  */
-static bool accepts_or_jumps(const struct firewall *f, const struct chain *c, const struct rule *r)
+static bool accepts_or_jumps_to_chain(const struct firewall *f, const struct chain *c,
+				      const struct rule *r)
 {
 	return r->verdict == VERDICT_ACCEPT ||
 	       (r->target != NULL && find_chain(f, c->family, c->table, r->target) != NULL);
@@ -189,7 +190,7 @@ static bool other_rules_accept_gate_traffic(const struct firewall *f, const stru
 			continue;
 		for (size_t k = 0; k < other->n_rules; k++)
 			if (sw_streq(other->rules[k].in_interface, config->interface_to_gate) &&
-			    accepts_or_jumps(f, other, &other->rules[k]))
+			    accepts_or_jumps_to_chain(f, other, &other->rules[k]))
 				return true;
 	}
 	return false;
@@ -218,7 +219,7 @@ char *firewall_chain_name(const char *interface_prefix)
 	return sw_asprintf("swarm-%s", interface_prefix);
 }
 
-/* Lists other programs' container bridges, such as docker0, among the host's interfaces. */
+/* Lists the host interfaces that are other programs' container bridges, such as docker0. */
 char **firewall_foreign_bridges(const struct netns_state *host)
 {
 	char **names = NULL;

@@ -19,7 +19,7 @@ enum verdict {
 
 struct rule {
 	enum verdict verdict;
-	/* the interfaces that the rule matches; "" = any */
+	/* The interfaces that the rule matches. An empty name matches any interface. */
 	char in_interface[IF_NAMESIZE], out_interface[IF_NAMESIZE];
 	bool has_other_matches; /* conditions other than the interfaces */
 	char *target;           /* the chain that the rule jumps to, or NULL */

@@ -140,8 +140,8 @@ static int compare_peers(const void *a, const void *b)
 }
 
 /**
- * Called for a node that is down or removed. Marks the connections to and from that node as stale,
- * so that clients get a prompt reset.
+ * Called for a node that is down or removed. Records the connections to and from that node as
+ * stale, so that clients get a prompt reset.
  */
 static void record_stale_node_flows(struct gate *g, uint32_t node_number)
 {
@@ -166,7 +166,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 	struct ordered_map_iter it = ordered_map_begin(&v->peers);
 	struct remote_endpoint *peers =
 		sw_new_n(struct remote_endpoint, ordered_map_count(&v->peers) + 1);
-	size_t n = 0;
+	size_t n_peers = 0;
 	bool unchanged;
 	uint32_t self_number = self != NULL ? self->number : 0;
 
@@ -178,15 +178,16 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 			record_stale_node_flows(g, p->number);
 		else
 			ordered_map_remove(&g->down_nodes, ordered_map_id_key(p->number));
-		peers[n++] = (struct remote_endpoint){node_ingress_address(p->number), p->address};
+		peers[n_peers++] =
+			(struct remote_endpoint){node_ingress_address(p->number), p->address};
 	}
-	qsort(peers, n, sizeof *peers, compare_peers);
-	unchanged = g->node_number == self_number && n == g->n_peers &&
-		    (n == 0 || memcmp(peers, g->peers, n * sizeof *peers) == 0);
+	qsort(peers, n_peers, sizeof *peers, compare_peers);
+	unchanged = g->node_number == self_number && n_peers == g->n_peers &&
+		    (n_peers == 0 || memcmp(peers, g->peers, n_peers * sizeof *peers) == 0);
 	for (size_t i = 0, k = 0; i < g->n_peers && !unchanged; i++) {
-		while (k < n && peers[k].address < g->peers[i].address)
+		while (k < n_peers && peers[k].address < g->peers[i].address)
 			k++;
-		if (k < n && peers[k].address == g->peers[i].address)
+		if (k < n_peers && peers[k].address == g->peers[i].address)
 			continue;
 		record_stale_node_flows(g, gate_peer_node_number(&g->peers[i]));
 		record_node_or_port_removal(
@@ -197,7 +198,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		g->rebuild_generation = g->generation + 1;
 	free(g->peers);
 	g->peers = peers;
-	g->n_peers = n;
+	g->n_peers = n_peers;
 	g->node_number = self_number;
 	return !unchanged;
 }
@@ -278,9 +279,9 @@ static bool publishes_udp(const struct gate_service *s)
 
 /**
  * Records the connections that a change to a service makes stale. When a task or node stops getting
- * new connections, its existing UDP flows must be ended, or they would keep sending to it. This
- * step is skipped for services without UDP ports, because finding the flows requires a scan of all
- * of the host's connections.
+ * new connections, its existing UDP flows must be ended, or their packets would keep going there.
+ * This step is skipped for services without UDP ports, because finding the flows requires a scan of
+ * all of the host's connections.
  */
 static void record_stale_service_flows(struct gate *g, const struct gate_service *old,
 				       const struct gate_service *new)

@@ -82,7 +82,7 @@ void gate_collect_stale_flows(const struct gate *g, uint64_t since_generation,
 			      struct flow_filter **filters, size_t *n, size_t *cap);
 /**
  * Discards the records of stale connections and of removed nodes and ports, up to and including
- * `generation`. Call it once the gate has reached that generation and the stale connections have
+ * `generation`. Call this after the gate has reached that generation and the stale connections have
  * been terminated.
  */
 void gate_trim_history(struct gate *g, uint64_t generation);
@@ -100,7 +100,7 @@ struct ingress_port {
 bool gate_service_is_accepting(const struct gate *g, uint64_t service_id);
 /**
  * Stores the sorted ports of all open services in *ret, which the caller frees, and returns how
- * many there are. `include_closed` adds the ports of closed services; the agent sets it while it
- * does not yet know which tasks exist.
+ * many there are. `include_closed` adds the ports of closed services. The agent sets this flag
+ * until it knows which tasks exist.
  */
 size_t gate_ports(const struct gate *g, bool include_closed, struct ingress_port **ret);

@@ -67,7 +67,7 @@ static void append_host_port_rule(const struct nat_host_port *p, enum addr_famil
  */
 static const struct binding_kind {
 	const char *set_name;
-	bool has_interface, has_address; /* what the binding restricts the port to */
+	bool has_interface, has_address; /* what the port is bound to */
 } binding_kinds[] = {
 	{"ports", false, false},  /* not bound */
 	{"bound", false, true},   /* bound to an address */
@@ -95,13 +95,13 @@ static void append_set_element(const struct ingress_port *port, const struct bin
 }
 
 static void append_set_elements(const char *name_prefix, const struct ingress_port *ingress_ports,
-				size_t n, enum addr_family f, struct sw_buf *out)
+				size_t n_ingress_ports, enum addr_family f, struct sw_buf *out)
 {
 	for (const struct binding_kind *kind = binding_kinds;
 	     kind < binding_kinds + SW_COUNT(binding_kinds); kind++) {
 		bool is_first = true;
 
-		for (size_t i = 0; i < n; i++) {
+		for (size_t i = 0; i < n_ingress_ports; i++) {
 			if (!has_binding_kind(&ingress_ports[i], kind, f))
 				continue;
 			if (is_first)
@@ -412,10 +412,10 @@ int nat_list_rules(struct nft_ctx *ctx, const char *name_prefix, bool with_ipv6,
 	for (size_t f = ADDR_IPV4; f <= (with_ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++) {
 		sw_autofree char *command =
 			sw_asprintf("list table %s %s_net\n", families[f].name, name_prefix);
-		sw_autofree char *table = NULL, *previous = take_ptr(&listing);
+		sw_autofree char *table = NULL, *earlier_tables = take_ptr(&listing);
 
 		rc = nftables_run(ctx, command, &table, err);
-		listing = sw_asprintf("%s%s", previous, rc == 0 ? table : "");
+		listing = sw_asprintf("%s%s", earlier_tables, rc == 0 ? table : "");
 	}
 	if (rc == 0)
 		*ret = take_ptr(&listing);

@@ -28,8 +28,8 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
 			    struct sw_buf *out);
 /**
  * Replaces all published ports in one atomic change. `host_ports` are published on this host only.
- * `ingress_ports` are published on every node, and are forwarded to the gate (our routing
- * namespace).
+ * `ingress_ports` are published on every node, and are forwarded to the gate (the network
+ * namespace that routes our containers' traffic).
  */
 void nat_append_port_rules(const char *name_prefix, const struct host_net_config *host,
 			   const struct nat_host_port *host_ports, size_t n_host_ports,
@@ -41,7 +41,7 @@ void nat_append_foreign_subnets(const char *name_prefix, const struct netns_stat
 /** Removes the table for the given address family, if it exists. */
 void nat_append_table_removal(const char *name_prefix, enum addr_family family, struct sw_buf *out);
 struct nft_ctx;
-/** Returns the rules as nftables prints them. The caller frees *ret. */
+/** Returns the agent's rules as nftables prints them. The caller frees *ret. */
 int nat_list_rules(struct nft_ctx *ctx, const char *name_prefix, bool with_ipv6, char **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 

@@ -107,7 +107,7 @@ bool net_is_removing(const struct host_networking *net, uint64_t id, enum remova
 
 /*
  * VNI 0 stands for a network left by an earlier run of the agent. That network's real VNI is not
- * known, so its removal conflicts with every overlay network.
+ * known, so every overlay network must wait until the removal has finished.
  */
 bool network_is_blocked_by_removal(const struct host_networking *net, const struct network *network)
 {
@@ -352,8 +352,8 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 }
 
 /*
- * Sandboxes that were waiting for this batch's removals are still marked dirty, so the next batch
- * includes them.
+ * Records a finished cleanup batch. A sandbox that had to wait for one of the batch's removals is
+ * still marked dirty, so the next batch includes that sandbox.
  */
 static void net_on_cleanup_done(void *arg, struct sync_batch *batch)
 {

@@ -123,9 +123,9 @@ void net_sandbox_create(struct host_networking *net, const struct net_sandbox_sp
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this when a task starts or stops accepting connections. The next view will report the same
- * change, but that would be too late: other nodes may get the view first, and start forwarding
- * connections to the new task.
+ * Call this as soon as a task starts or stops accepting connections. This node can't wait to learn
+ * of the change from the next view, because other nodes may get that view first and start
+ * forwarding connections to a task that has just started.
  *
  * Returns true if the rules for published ports have yet to be updated. In that case `on_updated`
  * (which may be NULL) is called after the update, provided that the sandbox still exists. A later

@@ -16,7 +16,7 @@
  */
 enum { SANDBOXES_PER_BATCH_MAX = 16 };
 
-static int compare_peer_addresses(const void *a, const void *b)
+static int compare_endpoint_addresses(const void *a, const void *b)
 {
 	uint32_t x = ((const struct remote_endpoint *)a)->address;
 	uint32_t y = ((const struct remote_endpoint *)b)->address;
@@ -68,7 +68,7 @@ static void add_network(const struct host_networking *net, const struct view *v,
 				(struct remote_endpoint){e->address, node_address};
 	}
 	qsort(item->desired.peers, item->desired.n_peers, sizeof *item->desired.peers,
-	      compare_peer_addresses);
+	      compare_endpoint_addresses);
 	for (size_t i = 0; i < item->desired.n_peers; i++)
 		if (n_unique == 0 ||
 		    item->desired.peers[n_unique - 1].address != item->desired.peers[i].address)
@@ -92,9 +92,9 @@ void batch_add_networks(struct host_networking *net, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The exception is the ingress network. Once this node has a node number (and thus
-		 * an ingress address), that network needs rules for published ports, so net_gate.c
-		 * reports the result after those rules have been applied.
+		 * The exception is the ingress network, if this node has a node number (and thus an
+		 * ingress address). In that case, the rules for published ports must be applied
+		 * first, and net_gate.c then reports the result.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||

@@ -1,9 +1,9 @@
 /*
- * The gate is the network namespace that routes traffic for published ports. The managers send a
- * description of the ingress network, called a view, and this file keeps the gate in sync with it.
- * Changes are collected in a batch, which another thread applies to the kernel.
+ * The gate is the network namespace that routes traffic for published ports. This file keeps the
+ * gate in sync with the view (the managers' description) of the ingress network. Changes are
+ * collected in a batch, which another thread applies to the kernel.
  *
- * The lists of ports and nodes are saved on tmpfs. Without them, an agent that restarted while no
+ * The lists of ports and nodes are saved on tmpfs. Otherwise, an agent that restarted while no
  * manager was reachable would delete the rules for all published ports.
  */
 #include "base/fs.h"
@@ -23,7 +23,7 @@ static struct network *find_ingress(const struct host_networking *net)
 
 /*
  * Returns the address of the task's sandbox (its network namespace) in the gate's subnet, or 0.
- * The sandbox's `egress_offset` is its position in that subnet. The gateway is at position 1.
+ * `egress_offset` counts from the start of the subnet, which is one below the gateway's address.
  */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {

@@ -93,7 +93,7 @@ struct host_networking {
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
 	uint64_t low_mtu_node_id;    /* a node whose MTU is too small to use, or 0 */
-	struct host_net_config host; /* without peers; each batch adds those */
+	struct host_net_config host; /* each batch adds the other nodes to its copy */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
@@ -137,8 +137,8 @@ struct host_networking {
 	struct sw_rand rand;
 	uint64_t batch_started_ms; /* monotonic time at which the last batch began */
 	/*
-	 * A full update covers all sandboxes. While new sandboxes are waiting, the next full
-	 * update does not start before this monotonic time.
+	 * A full update covers all sandboxes. As long as there are new sandboxes to create, the
+	 * next full update does not start before this monotonic time.
 	 */
 	uint64_t next_full_update_ms;
 	bool needs_host_check;  /* the next batch must also check the gate and host rules */
@@ -204,7 +204,7 @@ void gate_record_result(struct host_networking *net, const struct sync_batch *ba
 /** Loads or creates this host's key, or records why the host can't encrypt. */
 void wireguard_init_key(struct host_networking *net);
 void batch_add_wireguard(const struct host_networking *net, struct sync_batch *batch);
-/** Returns the node number that the view gives for this node, or 0 if it is not known. */
+/** Returns this node's number in the view, or 0 if the number is not known. */
 uint32_t net_own_node_number(const struct host_networking *net, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */

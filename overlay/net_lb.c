@@ -75,8 +75,8 @@ void net_lb_record_results(struct host_networking *net, struct sync_batch *batch
 		struct sandbox *sandbox = sandbox_get(net, result->task_id);
 
 		/*
-		 * Skip a sandbox that was removed while the batch ran. If it has been requested
-		 * again since then, it is in SANDBOX_WAITING.
+		 * Skip a sandbox that was removed while the batch ran. A sandbox in
+		 * SANDBOX_WAITING was removed too, and has since been requested again.
 		 */
 		if (sandbox == NULL || sandbox->state == SANDBOX_WAITING)
 			continue;

@@ -39,9 +39,9 @@ void net_update_cluster_mtu(struct host_networking *net, const struct view *ingr
 }
 
 /*
- * The underlay's MTU may change, and the node's address may move to another interface, so both are
- * checked periodically. While no interface has the address, the MTU is left unchanged, since the
- * node is disconnected anyway.
+ * Runs periodically, because the underlay's MTU may change, and the node's address may move to
+ * another interface. If no interface has the address, the MTU is left unchanged, since the node is
+ * disconnected anyway.
  */
 void net_check_underlay(struct host_networking *net, bool rescan_interfaces)
 {

@@ -15,7 +15,7 @@
 
 #include <stdio.h>
 
-enum { VIEW_WAIT_MS = 30000 };
+enum { VIEW_WAIT_TIMEOUT_MS = 30000 };
 /* An egress offset is an address's position in the egress subnet. The gateway has offset 1. */
 enum { EGRESS_OFFSET_MIN = 2, EGRESS_OFFSET_MAX = 60000 };
 
@@ -95,17 +95,17 @@ static int allocate_egress_offset(struct host_networking *net, uint32_t *ret, st
 	/* The subnet's last addresses are reserved for the link between the host and the gate. */
 	uint32_t max_offset = net->host.prefix_len >= 17 ? (1u << (32 - net->host.prefix_len)) - 6
 							 : EGRESS_OFFSET_MAX;
-	uint32_t main_bridge_max =
+	uint32_t main_bridge_max_offset =
 		max_offset < PLAN_SANDBOXES_PER_BRIDGE ? max_offset : PLAN_SANDBOXES_PER_BRIDGE - 1;
 	uint32_t offset = net->last_egress_offset;
 
-	for (uint32_t i = EGRESS_OFFSET_MIN; i <= main_bridge_max + max_offset; i++) {
-		if (i <= main_bridge_max)
-			offset = offset < EGRESS_OFFSET_MIN || offset >= main_bridge_max
+	for (uint32_t i = EGRESS_OFFSET_MIN; i <= main_bridge_max_offset + max_offset; i++) {
+		if (i <= main_bridge_max_offset)
+			offset = offset < EGRESS_OFFSET_MIN || offset >= main_bridge_max_offset
 					 ? EGRESS_OFFSET_MIN
 					 : offset + 1;
 		else
-			offset = i - main_bridge_max + 1;
+			offset = i - main_bridge_max_offset + 1;
 		if (offset > max_offset ||
 		    ordered_map_has(&net->used_egress_offsets, ordered_map_id_key(offset)))
 			continue;
@@ -181,7 +181,7 @@ void net_sandbox_create(struct host_networking *net, const struct net_sandbox_sp
 	sandbox->path = sandbox_path(net, sandbox->task_id, sandbox->egress_offset);
 	sandbox->state = SANDBOX_WAITING;
 	sandbox->dirty = true;
-	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
+	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_TIMEOUT_MS;
 	ordered_map_set(&net->sandboxes, ordered_map_id_key(sandbox->task_id), sandbox);
 	net_schedule_batch(net);
 }
@@ -267,7 +267,7 @@ const char *net_sandbox_adopt(struct host_networking *net, const struct net_sand
 	    spec->has_egress != (sandbox->egress_offset != 0))
 		return NULL;
 	sandbox_copy_spec(sandbox, spec);
-	/* Keep the sandbox's networks from being removed as leftovers before their views arrive. */
+	/* The sandbox's networks must not be removed as leftovers before their views arrive. */
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		struct network *network = network_get(net, sandbox->networks[i].network_id);
 

@@ -15,11 +15,11 @@
 
 enum { NSFS_FILESYSTEM_TYPE = 0x6e736673 }; /* NSFS_MAGIC in linux/magic.h */
 
-#define OWN_NAMESPACE_PATH "/proc/thread-self/ns/net"
+#define CURRENT_NAMESPACE_PATH "/proc/thread-self/ns/net"
 
 int ns_open_current(void)
 {
-	return open(OWN_NAMESPACE_PATH, O_RDONLY | O_CLOEXEC);
+	return open(CURRENT_NAMESPACE_PATH, O_RDONLY | O_CLOEXEC);
 }
 
 int ns_enter(int fd, struct sw_error *err)
@@ -125,7 +125,7 @@ int ns_create(const char *path, int original_ns_fd, bool enable_ipv6, int *ret_f
 		rc = sw_fail_sys(err, errno, "create a network namespace");
 	} else {
 		configure_ipv6(enable_ipv6);
-		if (mount(OWN_NAMESPACE_PATH, path, NULL, MS_BIND, NULL) < 0)
+		if (mount(CURRENT_NAMESPACE_PATH, path, NULL, MS_BIND, NULL) < 0)
 			rc = sw_fail_sys(err, errno, "mount a network namespace at %s", path);
 		ns_switch_back(original_ns_fd);
 	}

@@ -38,7 +38,7 @@ bool plan_invalidates_netns_state(const struct plan *p)
 	return false;
 }
 
-/* Error messages put the interface's name after the returned text. */
+/* The text may end in a preposition, because error messages append the interface's name. */
 const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {
@@ -96,8 +96,8 @@ const struct kernel_link *netns_state_find_link(const struct netns_state *s, con
 
 /*
  * A foreign bridge is one that another program, such as Docker, has created for its containers. A
- * bridge is not foreign if one of its ports may lead to other hosts, or if its subnet contains the
- * default gateway.
+ * bridge is not foreign if its subnet contains the default gateway, or if one of its ports may be a
+ * physical interface (LINK_KIND_OTHER).
  */
 bool link_is_foreign_bridge(const struct netns_state *s, int index)
 {
@@ -300,13 +300,13 @@ static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers,
 }
 
 void plan_fdb_changes(const struct remote_endpoint *peers, size_t n_peers, const char *device,
-		      const struct netns_state *actual, bool device_kept, struct plan *p)
+		      const struct netns_state *actual, bool vxlan_device_kept, struct plan *p)
 {
 	struct kernel_fdb_entry *fdb = sw_memdup(actual->fdb, actual->n_fdb * sizeof *fdb);
 
 	if (actual->n_fdb > 0)
 		qsort(fdb, actual->n_fdb, sizeof *fdb, compare_fdb_macs);
-	diff_sorted_fdb(peers, n_peers, device, fdb, device_kept ? actual->n_fdb : 0, p);
+	diff_sorted_fdb(peers, n_peers, device, fdb, vxlan_device_kept ? actual->n_fdb : 0, p);
 	free(fdb);
 }
 
@@ -336,17 +336,17 @@ void plan_net_changes(const struct desired_network_state *desired, const struct 
 		      struct plan *p)
 {
 	struct kernel_neigh *neighs;
-	bool device_kept;
+	bool vxlan_device_kept;
 
 	diff_bridge(desired, actual, p);
-	device_kept = diff_vxlan(desired, actual, p);
+	vxlan_device_kept = diff_vxlan(desired, actual, p);
 	if (!desired->has_vxlan)
 		return;
-	plan_fdb_changes(desired->peers, desired->n_peers, "vxlan0", actual, device_kept, p);
+	plan_fdb_changes(desired->peers, desired->n_peers, "vxlan0", actual, vxlan_device_kept, p);
 	neighs = sw_memdup(actual->neighs, actual->n_neighs * sizeof *neighs);
 	if (actual->n_neighs > 0)
 		qsort(neighs, actual->n_neighs, sizeof *neighs, compare_neigh_addresses);
-	diff_sorted_neighs(desired, neighs, device_kept ? actual->n_neighs : 0, p);
+	diff_sorted_neighs(desired, neighs, vxlan_device_kept ? actual->n_neighs : 0, p);
 	free(neighs);
 }
 

@@ -259,11 +259,11 @@ struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side 
 void plan_ensure_addr(struct plan *p, enum plan_side side, const struct netns_state *actual,
 		      int index, uint32_t address, uint8_t prefix_len, bool with_ipv6);
 /**
- * Plans the forwarding entries of a VXLAN device. `device_kept` is false if the device is being
- * recreated.
+ * Plans the forwarding entries of a VXLAN device. `vxlan_device_kept` is false if the device is
+ * being recreated.
  */
 void plan_fdb_changes(const struct remote_endpoint *peers, size_t n_peers, const char *device,
-		      const struct netns_state *actual, bool device_kept, struct plan *p);
+		      const struct netns_state *actual, bool vxlan_device_kept, struct plan *p);
 
 /**
  * Plans the steps within the gate (plan_gate.c). Routes and rules are always included, even if they

@@ -30,7 +30,7 @@
 
 /*
  * Each node has an ingress address (its address in the ingress network) and a mesh address (the
- * address of its vx). Both lie in 198.18.0.0/15, which is reserved for benchmarking networks (RFC
+ * address of its vx). Both lie in 198.18.0.0/15, which is reserved for network benchmarks (RFC
  * 2544), so no LAN uses it.
  */
 enum { INGRESS_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
@@ -50,7 +50,7 @@ uint32_t node_mesh_address(uint32_t node_number)
 	return (uint32_t)MESH_SUBNET | node_number;
 }
 
-static uint32_t last_subnet_address(const struct host_net_config *h)
+static uint32_t last_address_in_subnet(const struct host_net_config *h)
 {
 	return h->gateway | ~(UINT32_MAX << (32 - h->prefix_len));
 }
@@ -58,12 +58,12 @@ static uint32_t last_subnet_address(const struct host_net_config *h)
 /* The uplink is the veth pair that connects the gate (up0) to the host. */
 uint32_t uplink_host_address(const struct host_net_config *h)
 {
-	return last_subnet_address(h) - 2;
+	return last_address_in_subnet(h) - 2;
 }
 
 uint32_t uplink_gate_address(const struct host_net_config *h)
 {
-	return last_subnet_address(h) - 1;
+	return last_address_in_subnet(h) - 1;
 }
 
 static void diff_gate_bridge(const struct host_net_config *h, const struct netns_state *actual,
@@ -213,8 +213,10 @@ static void diff_branches(const struct host_net_config *h, const struct netns_st
 
 /**
  * Adds a routing rule that keeps sandboxes from reaching each other directly through their egress
- * interfaces. They can communicate only over a shared network or through a published port. ICMP
- * errors that carry an fwmark are not blocked, because the fwmark rule has a higher priority.
+ * interfaces. They can communicate only over a shared network or through a published port.
+ *
+ * The rule does not block packets that carry an fwmark, such as some ICMP errors. Those packets
+ * match the rule from add_mesh_route first.
  */
 static void add_isolation_rule(const struct host_net_config *h, struct plan *p)
 {
@@ -243,9 +245,8 @@ void plan_gate_changes(const struct host_net_config *h, const struct netns_state
 	if (h->node_number == 0)
 		return;
 	/*
-	 * The gate gets its own mesh address, distinct from the node's ingress address. ICMP
-	 * errors that originate here need this unique source address, because the gate's other
-	 * addresses are the same on every node.
+	 * Assign the mesh address to vx. The gate needs it as a unique source address for ICMP
+	 * errors, because the gate's other addresses are the same on every node.
 	 */
 	plan_ensure_addr(p, PLAN_OUTER_NETNS, vxlan_kept ? actual : &empty_state,
 			 PLAN_GATE_VXLAN_INDEX, node_mesh_address(h->node_number), 32, h->has_ipv6);

@@ -12,7 +12,12 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 10000, POLL_MS = 50, STDERR_BYTES_MAX = 200, OUTPUT_BYTES_MAX = 16 << 20 };
+enum {
+	TIMEOUT_MS = 10000,
+	POLL_INTERVAL_MS = 50,
+	STDERR_BYTES_MAX = 200,
+	OUTPUT_BYTES_MAX = 16 << 20
+};
 
 /* Waits for the program, but not for its children. Kills the program if it times out. */
 static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_error *err)
@@ -28,7 +33,7 @@ static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_e
 			(void)sw_child_wait(pid);
 			return sw_fail(err, SW_ETIMEOUT, "%s did not finish in time", name);
 		}
-		(void)poll(&(struct pollfd){.fd = pidfd, .events = POLLIN}, 1, POLL_MS);
+		(void)poll(&(struct pollfd){.fd = pidfd, .events = POLLIN}, 1, POLL_INTERVAL_MS);
 	}
 	if (status == 0)
 		return 0;

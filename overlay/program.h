@@ -8,8 +8,8 @@
 
 /**
  * `input` becomes the program's standard input. If `ret_output` is not NULL, the program's output
- * is stored there, and the caller frees it. If the program fails, `err` includes what it wrote to
- * stderr. A program that takes more than ten seconds is killed.
+ * is stored there, and the caller frees it. If the program fails, its stderr output is included in
+ * `err`. A program that takes more than ten seconds is killed.
  */
 int program_run(char *const *argv, const char *input, char **ret_output,
 		struct sw_error *err) SW_MUST_CHECK;

@@ -606,8 +606,9 @@ static void read_default_route(struct netns_state *state, struct nlmsghdr *h)
 }
 
 /*
- * Reads entries only for our VXLAN devices. Each network's namespace has one such device. So does
- * the "gate", the namespace that routes outbound traffic and traffic to published ports.
+ * Reads a neighbour or forwarding entry, but only for our VXLAN devices. Each network's namespace
+ * has one such device. So does the "gate", the namespace that routes outbound traffic and traffic
+ * to published ports.
  */
 static void read_neigh(struct netns_state *state, struct nlmsghdr *h)
 {

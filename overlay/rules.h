@@ -18,6 +18,6 @@ uint32_t rules_read_nft_generation(int fd);
 /**
  * iptables-legacy has no generation counter, so this function returns a value that changes when
  * iptables-legacy rules are added or removed. Call it only if the thread's namespace already has
- * such rules, because the query would otherwise create the legacy tables.
+ * such rules, because the query creates the legacy tables if they don't exist.
  */
 uint32_t rules_iptables_fingerprint(void);

@@ -5,9 +5,9 @@
  * it, and hands it back with the results filled in. The appliers are the only threads that switch
  * to other network namespaces.
  *
- * A sandbox is a container's network namespace. The gate is the namespace that routes published
- * ports and outbound traffic (egress). An `nft_generation` is the kernel's count of the nftables
- * changes in one namespace.
+ * A sandbox is a container's network namespace. The gate is the namespace that routes outbound
+ * traffic (egress) and traffic to published ports. An `nft_generation` is the kernel's count of the
+ * nftables changes in one namespace.
  *
  * There are two appliers. The main applier creates and updates namespaces, and the cleanup applier
  * removes them. The kernel needs tens of milliseconds to remove an interface, and that wait must
@@ -38,7 +38,7 @@ struct sync_sandbox {
 	bool is_new;             /* the sandbox is new, so check that its host ports are free */
 	bool needs_resolver;     /* open a socket for its DNS resolver */
 	int resolver_fd;         /* result: the resolver's socket, or -1 */
-	uint32_t nft_generation; /* the generation after our last update; 0 = unknown */
+	uint32_t nft_generation; /* as of our last update; 0 = unknown */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };

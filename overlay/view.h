@@ -1,8 +1,8 @@
 /**
  * Holds this node's view of one network: the network's settings and all of its endpoints. The view
- * is built from the snapshots and deltas that the managers send, and is indexed by name. An
- * endpoint is a task's address in the network, and a peer is a node that uses the network. This
- * module does no I/O.
+ * is built from the snapshots and deltas that the managers send. An endpoint is a task's address in
+ * the network, and a peer is a node that uses the network. Endpoints and services can be looked up
+ * by name. This module does no I/O.
  */
 #pragma once
 
@@ -43,7 +43,7 @@ void view_free(struct view *v);
 bool view_remove_endpoint(struct view *v, uint64_t task_id);
 /** Merges a snapshot or a delta. Ignores an outdated delta and returns false. */
 bool view_merge(struct view *v, const Pb__NetworkView *update);
-/** Records that this version has been applied to the kernel. */
+/** Records that `version` of the view has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
 /** An address counts as reachable unless it is still waiting to be applied to the kernel. */
 bool view_address_is_reachable(const struct view *v, uint32_t address);
@@ -61,11 +61,11 @@ bool view_is_encrypted(const struct view *v);
  */
 uint32_t view_overlay_mtu(uint32_t underlay_mtu);
 /**
- * Returns the smallest underlay MTU in the cluster. `own_mtu` is this node's MTU; the others are
- * taken from the peers of the ingress network, which all nodes use. Ignores nodes that are down,
- * and nodes whose MTU is too small for IPv6 within VXLAN, because adopting such an MTU would
- * disable IPv6 in all containers of the cluster. `ret_ignored_node_id` receives the ID of a node
- * whose MTU is too small, or 0.
+ * Returns the smallest underlay MTU in the cluster. `own_mtu` is this node's MTU. The other nodes'
+ * MTUs come from the view of the ingress network, which all nodes use. Nodes that are down are
+ * ignored. So are nodes whose MTU is too small for IPv6 within VXLAN, because adopting such an MTU
+ * would disable IPv6 in all containers of the cluster. `ret_ignored_node_id` receives the ID of a
+ * node whose MTU is too small, or 0.
  */
 uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
 			   uint64_t *ret_ignored_node_id);

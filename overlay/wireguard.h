@@ -32,7 +32,7 @@ uint32_t wireguard_address(uint32_t node_number);
 /** Whether the text has the format of a WireGuard key. */
 bool wireguard_is_valid_key(const char *s);
 
-/** Reads the key that an earlier run stored under run_dir, or creates one. */
+/** Reads the key that is stored under `run_dir`, or creates one if there is none. */
 int wireguard_load_key(const char *run_dir, struct wireguard_key *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Deletes the stored key. */

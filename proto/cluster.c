@@ -52,14 +52,14 @@ size_t cluster_find_webhook(const Pb__Cluster *c, const char *url)
 
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b)
 {
-	Pb__Cluster copy;
+	Pb__Cluster copy_of_a;
 
 	if (a == NULL || b == NULL)
 		return false;
-	copy = *a;
-	copy.version = b->version;
-	copy.updated_ms = b->updated_ms;
-	copy.webhooks = b->webhooks;
-	copy.n_webhooks = b->n_webhooks;
-	return msg_equal(&copy.base, &b->base);
+	copy_of_a = *a;
+	copy_of_a.version = b->version;
+	copy_of_a.updated_ms = b->updated_ms;
+	copy_of_a.webhooks = b->webhooks;
+	copy_of_a.n_webhooks = b->n_webhooks;
+	return msg_equal(&copy_of_a.base, &b->base);
 }

@@ -28,8 +28,8 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
 /** Returns the index of the webhook with this URL, or c->n_webhooks if there is none. */
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
 /**
- * Whether `a` and `b` are equal, ignoring the webhooks and each object's version and update time.
- * Those fields change whenever the delivery of an event to a webhook is recorded. Returns false if
- * either argument is NULL.
+ * Whether `a` and `b` are equal apart from the fields `webhooks`, `version` and `updated_ms`. Those
+ * fields change whenever a delivery to a webhook is recorded. Returns false if either argument is
+ * NULL.
  */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

@@ -34,7 +34,7 @@ static inline bool container_is_up(const Pb__Container *c)
 int container_compare_newest_first(const void *a, const void *b);
 
 /**
- * Returns a name such as "web.1.TASK", or the name of a standalone container (one created by
+ * Returns a name such as "web.1.TASK_ID", or the name of a standalone container (one created by
  * `docker run`). The caller frees the result.
  */
 char *container_name(const Pb__Container *c);

@@ -83,9 +83,9 @@ static int expand_env(const struct expansion *e, Pb__ContainerSpec *c)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < c->n_env; i++) {
-		sw_autofree char *variable = sw_strndup(c->env[i], strcspn(c->env[i], "="));
+		sw_autofree char *name = sw_strndup(c->env[i], strcspn(c->env[i], "="));
 
-		rc = expand_in_place(e, &c->env[i], "environment variable ", variable);
+		rc = expand_in_place(e, &c->env[i], "environment variable ", name);
 	}
 	return rc;
 }

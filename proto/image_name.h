@@ -33,7 +33,7 @@ bool image_is_pinned(const char *image);
 char *image_display_name(const char *image);
 /** Whether `a` and `b` refer to the same repository and tag, ignoring digests. */
 bool image_equal_ignoring_digest(const char *a, const char *b);
-/** Whether a shell pattern matches the name, with or without its tag and digest. */
+/** Whether a shell pattern matches the name. The pattern may leave out the tag and digest. */
 bool image_matches(const char *image, const char *pattern);
 /**
  * Returns the host in a registry's URL; the scheme is optional. For Docker Hub and for an empty

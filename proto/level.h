@@ -2,11 +2,10 @@
  * A cluster's level is the version of its data format, and determines what the managers may store.
  * Levels are numbered like releases, for example 0.2. Every node must support the cluster's level.
  *
- * During an upgrade, nodes that run different releases must work together. Data that an older
- * manager would not understand is not stored until all nodes support it. Each incompatible change
- * therefore has a row in level.c that names the release in which the change was introduced. The
- * cluster's level never decreases, and only the leader raises it (manager/leader/upgrade.h). This
- * module does no I/O.
+ * During an upgrade, nodes that run different releases must work together. A new kind of data is
+ * stored only after all nodes support it. Each incompatible change therefore has a row in level.c
+ * that names the release in which the change was introduced. The cluster's level never decreases,
+ * and only the leader raises it (manager/leader/upgrade.h). This module does no I/O.
  */
 #pragma once
 

@@ -7,10 +7,10 @@
 #include <string.h>
 
 /*
- * Whether the mount is a volume whose content exists on one node only. A volume does not count if
- * its name contains a node placeholder such as {{.Node.ID}}, because the name then refers to a
- * different volume on each node. A volume that is marked as a cache does not count either, because
- * tasks can do without its content.
+ * Whether the mount is a volume whose content exists on one node only. We exclude a volume whose
+ * name contains a node placeholder such as {{.Node.ID}}, because such a name refers to a different
+ * volume on each node. We also exclude a volume that is marked as a cache, because tasks can do
+ * without its content.
  */
 static bool is_local_volume(const Pb__Mount *m)
 {

@@ -13,7 +13,8 @@
  * type `bytes`, only the length is shown. Either message may be NULL.
  *
  * IDs (fixed64 fields) are never shown. A list may therefore look the same but refer to different
- * objects, such as a new version of a secret. Its line then says "same entries, new content".
+ * objects, such as a new version of a secret. Such a list is reported as "same entries, new
+ * content".
  */
 void msg_diff(const ProtobufCMessageDescriptor *descriptor, const ProtobufCMessage *a,
 	      const ProtobufCMessage *b, size_t max_lines,

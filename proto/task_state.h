@@ -50,8 +50,8 @@ static inline bool task_is_crash_looping(const Pb__Task *t)
 }
 
 /**
- * Whether the task reserves resources on its node. This is true once the task has a node and until
- * it ends, whatever its desired state.
+ * Whether the task reserves resources on its node. This is true from the time the task is placed on
+ * a node until the task ends, whatever its desired state.
  */
 static inline bool task_holds_resources(const Pb__Task *t)
 {

@@ -29,9 +29,12 @@ void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void probe_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-/* Called by operators, through a manager. Programs on this host may also call exec and copy. */
+/*
+ * Called by operators, through a manager. Programs on this host may also call exec_on_call and
+ * copy_on_call.
+ */
 void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void port_forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* Called only by programs on this host. */

@@ -6,7 +6,7 @@
  *
  * At most one chunk of data is buffered: if the stream is full, we stop reading the command's
  * output, and if the command stops reading its input, we pause the stream. When the caller
- * disconnects, the command gets SIGHUP and then SIGKILL. A detached command keeps running instead.
+ * disconnects, the command gets SIGHUP and then SIGKILL, unless it is detached.
  */
 #include "agent/call/stdio.h"
 
@@ -44,7 +44,7 @@ struct exec {
 	char reason[400];         /* storage for exit_reply.reason */
 };
 
-/* Closes the call once both the caller and the process are gone. */
+/* Closes the call once the caller has gone and the command is no longer running. */
 static void exec_maybe_close(struct exec *e)
 {
 	if (e->call.stream != NULL || e->process != NULL || e->call.refcount.closing)

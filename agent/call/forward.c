@@ -254,7 +254,7 @@ static void forward_on_stream_end(struct rpc_stream *s, const struct sw_error *s
 	close_if_idle(f);
 }
 
-void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void port_forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_message = forward_on_message,
 						  .on_half_close = forward_on_half_close,

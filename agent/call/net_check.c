@@ -77,11 +77,11 @@ static Pb__ProbeReply *new_reply(size_t n_results)
 static uint64_t probe_time_limit_ms(const struct rpc_stream *s, uint64_t now_ms)
 {
 	uint64_t call_deadline_ms = rpc_stream_deadline(s),
-		 now_plus_margin_ms = now_ms + REPLY_MARGIN_MS;
+		 earliest_reply_ms = now_ms + REPLY_MARGIN_MS;
 
-	if (call_deadline_ms == 0 || call_deadline_ms > now_plus_margin_ms + MAX_DURATION_MS)
+	if (call_deadline_ms == 0 || call_deadline_ms > earliest_reply_ms + MAX_DURATION_MS)
 		return MAX_DURATION_MS;
-	return call_deadline_ms > now_plus_margin_ms ? call_deadline_ms - now_plus_margin_ms : 0;
+	return call_deadline_ms > earliest_reply_ms ? call_deadline_ms - earliest_reply_ms : 0;
 }
 
 void probe_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -39,6 +39,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 /** Updates the key files to match the cluster's autolock setting, now or as soon as possible. */
 void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting);
 /**
- * Discards the setting and the decrypted disk key. Call this after the node has left its cluster.
+ * Discards the autolock setting and the decrypted disk key. Call this after the node has left its
+ * cluster.
  */
 void autolock_discard_secrets(struct autolock *a);

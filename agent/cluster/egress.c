@@ -59,22 +59,22 @@ struct egress_route *egress_read_routes(size_t *ret_n)
 }
 
 /**
- * Returns the first route that overlaps the subnet. `gateway_interface` carries the containers'
- * outbound traffic. If `via_gateway` is set, only routes through that interface are considered;
- * otherwise, only routes through other interfaces are considered.
+ * Returns the first route that overlaps the subnet. `egress_interface` carries the containers'
+ * outbound traffic. If `via_egress_interface` is set, only routes through that interface are
+ * considered; otherwise, only routes through other interfaces are considered.
  */
 static const struct egress_route *
 find_overlapping_route(const struct egress_route *routes, size_t n_routes, uint32_t address,
-		       unsigned prefix_len, const char *gateway_interface, bool via_gateway)
+		       unsigned prefix_len, const char *egress_interface, bool via_egress_interface)
 {
 	for (size_t i = 0; i < n_routes; i++)
-		if (sw_streq(routes[i].interface, gateway_interface) == via_gateway &&
+		if (sw_streq(routes[i].interface, egress_interface) == via_egress_interface &&
 		    cidr_overlaps(routes[i].address, routes[i].prefix_len, address, prefix_len))
 			return &routes[i];
 	return NULL;
 }
 
-void egress_choose_subnet(const char *previous, const char *gateway_interface,
+void egress_choose_subnet(const char *previous, const char *egress_interface,
 			  const struct egress_route *routes, size_t n_routes,
 			  char ret[EGRESS_CIDR_SIZE])
 {
@@ -83,9 +83,9 @@ void egress_choose_subnet(const char *previous, const char *gateway_interface,
 
 	/* Keep the previous subnet if containers already use it, or if it is still free. */
 	if (previous != NULL && cidr_parse(previous, &address, &prefix_len, NULL) == 0 &&
-	    (find_overlapping_route(routes, n_routes, address, prefix_len, gateway_interface,
+	    (find_overlapping_route(routes, n_routes, address, prefix_len, egress_interface,
 				    true) != NULL ||
-	     find_overlapping_route(routes, n_routes, address, prefix_len, gateway_interface,
+	     find_overlapping_route(routes, n_routes, address, prefix_len, egress_interface,
 				    false) == NULL)) {
 		snprintf(ret, EGRESS_CIDR_SIZE, "%s", previous);
 		return;
@@ -98,7 +98,7 @@ void egress_choose_subnet(const char *previous, const char *gateway_interface,
 			address = (uint32_t)candidate_ranges[i].first_octet << 24 | second_octet
 											    << 16;
 			if (find_overlapping_route(routes, n_routes, address, SUBNET_PREFIX_LEN,
-						   gateway_interface, false) == NULL)
+						   egress_interface, false) == NULL)
 				return;
 		}
 	/*
@@ -109,7 +109,7 @@ void egress_choose_subnet(const char *previous, const char *gateway_interface,
 		 candidate_ranges[0].second_octet_min, SUBNET_PREFIX_LEN);
 }
 
-int egress_choose_and_save_subnet(const char *dir, const char *gateway_interface,
+int egress_choose_and_save_subnet(const char *dir, const char *egress_interface,
 				  char ret[EGRESS_CIDR_SIZE], struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/egress", dir), *previous = NULL;
@@ -119,7 +119,7 @@ int egress_choose_and_save_subnet(const char *dir, const char *gateway_interface
 	/* The file does not exist on the first run. */
 	(void)!sw_read_file(path, EGRESS_CIDR_SIZE - 1, &previous, NULL, NULL);
 	routes = egress_read_routes(&n_routes);
-	egress_choose_subnet(previous, gateway_interface, routes, n_routes, ret);
+	egress_choose_subnet(previous, egress_interface, routes, n_routes, ret);
 	if (previous != NULL && sw_streq(ret, previous))
 		return 0;
 	if (previous != NULL)

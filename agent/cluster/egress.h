@@ -24,9 +24,9 @@ struct egress_route *egress_read_routes(size_t *ret_n);
 /**
  * Chooses the egress subnet. Keeps the `previous` subnet if it is still free, or if our containers
  * already use it. Otherwise, or if `previous` is NULL, chooses the first free subnet. A subnet
- * counts as used by our containers if it is routed through `gateway_interface`. Does no I/O.
+ * counts as used by our containers if it is routed through `egress_interface`. Does no I/O.
  */
-void egress_choose_subnet(const char *previous, const char *gateway_interface,
+void egress_choose_subnet(const char *previous, const char *egress_interface,
 			  const struct egress_route *routes, size_t n_routes,
 			  char ret[EGRESS_CIDR_SIZE]);
 
@@ -34,5 +34,5 @@ void egress_choose_subnet(const char *previous, const char *gateway_interface,
  * Calls egress_choose_subnet with this host's routes and the previous subnet, which is read from a
  * file in `dir`. Saves the result in the same file.
  */
-int egress_choose_and_save_subnet(const char *dir, const char *gateway_interface,
+int egress_choose_and_save_subnet(const char *dir, const char *egress_interface,
 				  char ret[EGRESS_CIDR_SIZE], struct sw_error *err) SW_MUST_CHECK;

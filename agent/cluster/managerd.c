@@ -126,8 +126,8 @@ static void handle_exit(struct managerd *m)
 		if (sw_mono_ms() - m->started_at_ms > STABLE_UPTIME_MS)
 			sw_backoff_reset(&m->backoff);
 		/*
-		 * Status 126 means that switching to the manager's user failed, and 127 that exec
-		 * failed.
+		 * Status 126 means that the child could not switch to the manager's user. Status
+		 * 127 means that exec failed.
 		 */
 		sw_warn("manager exited, restarting it", SW_INT("status", m->exit_status));
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));

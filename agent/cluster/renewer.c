@@ -224,7 +224,7 @@ static bool cert_is_signed_by_old_root(const struct renewer *r)
 
 /*
  * Whether the certificate is expired or untrusted. Such a certificate can't be used for TLS, so it
- * is sent inside the renewal request, which is signed with the certificate's key.
+ * is sent inside the renewal request instead. The request is signed with the certificate's key.
  */
 static bool cert_is_unusable(const struct renewer *r)
 {
@@ -356,8 +356,9 @@ static void renewer_on_timer(struct sw_timer *t)
 }
 
 /*
- * Acts on new roots after a random delay, to spread the load: all nodes learn of a root rotation at
- * the same time, and each new certificate adds an entry to the managers' Raft log.
+ * Records the root certificates. Any resulting renewal starts after a random delay, to spread the
+ * load: all nodes learn of a root rotation at the same time, and each new certificate adds an entry
+ * to the managers' Raft log.
  */
 void renewer_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
 {

@@ -6,7 +6,7 @@
  * rotation. Managers accept such a certificate only for renewal, so the node must renew it before
  * doing anything else.
  *
- * A single instance lasts for the life of the program.
+ * The agent has one renewer, which is never freed.
  */
 #pragma once
 

@@ -25,14 +25,14 @@ struct restarter {
 	struct managerd *managerd;
 	struct sw_timer timer;
 	uint64_t last_reply_at_ms; /* when the leader last replied, or when we began asking */
-	char reason[80];           /* why the restart was last postponed */
+	char last_reason[80];      /* why the restart was last postponed */
 };
 
 static void postpone_restart(struct restarter *r, const char *reason)
 {
-	if (!sw_streq(r->reason, reason))
+	if (!sw_streq(r->last_reason, reason))
 		sw_info("manager restart postponed", SW_STR("reason", reason));
-	snprintf(r->reason, sizeof r->reason, "%s", reason);
+	snprintf(r->last_reason, sizeof r->last_reason, "%s", reason);
 	sw_timer_set(&r->timer, RETRY_INTERVAL_MS);
 }
 

@@ -4,7 +4,7 @@
  * there is no leader for a minute, the manager restarts without permission, because the new release
  * may fix whatever is preventing an election.
  *
- * A single instance lasts for the life of the program.
+ * The agent has one restarter, which is never freed.
  */
 #pragma once
 

@@ -4,8 +4,8 @@
  * breaks, another manager is tried after a back-off. The session is "attached" from the manager's
  * first answer until the stream ends, and "detached" otherwise.
  *
- * A single instance lasts for the life of the program. Callbacks are called from the event loop,
- * except that session_start may also call `describe_node` directly.
+ * The agent has one session object, which is never freed. Callbacks are called from the event
+ * loop, except that session_start may also call `describe_node` directly.
  */
 #pragma once
 
@@ -39,7 +39,7 @@ struct session_env {
 	void (*on_assignments)(void *arg, const Pb__Assignments *assignments);
 	/**
 	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
-	 * is the autolock setting as of the same moment as the roster. `autolock` may be NULL.
+	 * holds the autolock setting that arrived with the roster, or is NULL.
 	 */
 	void (*on_roster)(void *arg, const Pb__Roster *roster, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */

@@ -28,7 +28,7 @@ enum { MAX_FILE_BYTES = 4 << 20, VXLAN_PORT = 4789, TCP_STATE_LISTEN = 10 };
 
 /* ---- ports ---- */
 
-/** Searches a file such as /proc/net/tcp for a socket on the port. Returns its inode, or 0. */
+/** Finds a socket on the port in a file such as /proc/net/tcp. Returns the socket's inode, or 0. */
 static uint64_t find_socket_inode(const char *path, unsigned port, bool listening_only)
 {
 	sw_autofree char *text = NULL;
@@ -178,8 +178,8 @@ static void read_address(const struct host_query *query, struct host_facts *fact
 	unsigned port;
 
 	/*
-	 * An address from DHCP may change. Check for this only if the user gave a literal IP
-	 * address, because an interface name stays valid after such a change.
+	 * An address from DHCP may change. That matters only if the user gave a literal IP address,
+	 * because an interface name stays valid when its address changes.
 	 */
 	if (host_address_parse(advertise, MANAGER_PORT, host, &port, &err) != 0)
 		facts->address_error = sw_strdup(err.msg);
@@ -239,7 +239,7 @@ static void find_missing_controllers(struct host_facts *facts)
 				sw_strv_add(facts->missing_controllers, names[i]);
 }
 
-static int test_overlayfs_mount(const char *dir, struct sw_error *err)
+static int try_overlayfs_mount(const char *dir, struct sw_error *err)
 {
 	static const char *const folders[] = {"lower", "upper", "work", "merged"};
 	sw_autofree char *options =
@@ -274,7 +274,7 @@ static void check_disk(const char *state_dir, struct host_facts *facts)
 	facts->free_bytes = statvfs(state_dir, &fs) == 0 ? (uint64_t)fs.f_bavail * fs.f_frsize : 0;
 	if (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0)
 		return;
-	if (test_overlayfs_mount(dir, &err) < 0) {
+	if (try_overlayfs_mount(dir, &err) < 0) {
 		if (sw_read_file("/proc/filesystems", MAX_FILE_BYTES, &filesystems, NULL, NULL) ==
 			    0 &&
 		    strstr(filesystems, "\toverlay\n") == NULL)

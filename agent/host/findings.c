@@ -154,7 +154,7 @@ static void check_clock(const struct host_facts *facts, const struct checklist_i
 {
 	for (size_t i = 0; i < facts->n_managers; i++) {
 		const struct host_manager_probe *manager = &facts->managers[i];
-		int64_t skew_s = llabs(manager->clock_ahead_ms) / 1000;
+		int64_t skew_s = llabs(manager->clock_ahead_of_ours_ms) / 1000;
 
 		if (manager->error != NULL || skew_s < CLOCK_SKEW_WARNING_S)
 			continue;
@@ -164,7 +164,7 @@ static void check_clock(const struct host_facts *facts, const struct checklist_i
 			    "this host's clock is %" PRId64
 			    " s %s that of the manager at %s; synchronise "
 			    "both clocks, for example with chrony",
-			    skew_s, manager->clock_ahead_ms > 0 ? "behind" : "ahead of",
+			    skew_s, manager->clock_ahead_of_ours_ms > 0 ? "behind" : "ahead of",
 			    manager->address);
 	}
 	if (facts->clock_unsynchronised)
@@ -218,7 +218,7 @@ static void check_manager_access(const struct host_facts *facts, const struct ch
  */
 static const char *find_conflicting_pool(const struct host_facts *facts, uint32_t address)
 {
-	uint32_t pool;
+	uint32_t pool_address;
 	unsigned prefix_len;
 
 	for (size_t i = 0; i < facts->n_routes; i++)
@@ -226,8 +226,8 @@ static const char *find_conflicting_pool(const struct host_facts *facts, uint32_
 				  32))
 			return NULL;
 	for (char *const *p = facts->pools; p != NULL && *p != NULL; p++)
-		if (cidr_parse(*p, &pool, &prefix_len, NULL) == 0 &&
-		    cidr_overlaps(pool, prefix_len, address, 32))
+		if (cidr_parse(*p, &pool_address, &prefix_len, NULL) == 0 &&
+		    cidr_overlaps(pool_address, prefix_len, address, 32))
 			return *p;
 	return NULL;
 }
@@ -284,10 +284,10 @@ void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret
 	}
 	for (const struct checklist_item *item = checklist; item < checklist + SW_COUNT(checklist);
 	     item++) {
-		size_t n_before = ret->n_findings;
+		size_t n_findings_before = ret->n_findings;
 
 		item->evaluate(facts, item, ret);
-		if (ret->n_findings == n_before)
+		if (ret->n_findings == n_findings_before)
 			add_finding(ret, item, PB__HOST_VERDICT__HOST_OK, "%s", "");
 	}
 }

@@ -48,7 +48,7 @@ struct queued_event { /* a progress event from the builder, or a chunk of the ex
 /* A request from one of the build's threads to the loop. */
 struct loop_request {
 	enum { REQUEST_IMAGE, REQUEST_NETWORK } kind;
-	const char *name; /* the image to pull */
+	const char *image_name; /* the image to pull */
 	bool done;
 	struct sw_error err;
 	struct loop_request *next;
@@ -64,7 +64,7 @@ struct build_call {
 	size_t n_contexts;
 	bool building;
 	char *dockerfile_name, *dockerfile_text;
-	size_t dockerfile_size;
+	size_t dockerfile_len;
 	uint64_t started_at_ms;
 
 	uv_async_t wakeup;
@@ -78,7 +78,7 @@ struct build_call {
 	struct loop_request *requests;
 	bool thread_finished, thread_joined;
 	char *image_id;
-	Pb__ImageSummary *image;
+	Pb__ImageSummary *image_summary;
 	struct sw_error err;
 
 	/* The sandbox is the network namespace in which the build's steps run. */
@@ -155,7 +155,7 @@ static int provide_image(void *ctx, const char *name, bool force_pull, struct im
 			 struct sw_error *err)
 {
 	struct build_call *call = ctx;
-	struct loop_request r = {.kind = REQUEST_IMAGE, .name = name};
+	struct loop_request r = {.kind = REQUEST_IMAGE, .image_name = name};
 	int rc;
 
 	if (!force_pull && img_store_get(call->env->store, name, ret, err) == 0)
@@ -240,7 +240,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 	     **labels = copy_to_strv(start->labels, start->n_labels);
 	struct bld_options options = {.dockerfile_name = call->dockerfile_name,
 				      .dockerfile_text = call->dockerfile_text,
-				      .dockerfile_len = call->dockerfile_size,
+				      .dockerfile_len = call->dockerfile_len,
 				      .target = start->target,
 				      .build_args = args,
 				      .labels = labels,
@@ -301,7 +301,7 @@ static void *build_thread(void *ctx)
 	if (rc == 0)
 		rc = export_image(call, &err);
 	if (rc == 0)
-		call->image = images_get_summary(call->env->store, call->image_id);
+		call->image_summary = images_get_summary(call->env->store, call->image_id);
 	/* Freeing a context deletes a tree of files, which is too slow to do on the loop. */
 	for (size_t i = 0; i < call->n_contexts; i++) {
 		bld_context_free(call->contexts[i]);
@@ -332,7 +332,7 @@ static void free_build_call(struct build_call *call)
 	free(call->dockerfile_name);
 	free(call->dockerfile_text);
 	free(call->image_id);
-	msg_free(call->image != NULL ? &call->image->base : NULL);
+	msg_free(call->image_summary != NULL ? &call->image_summary->base : NULL);
 	free(call->netns_path);
 	n_builds--;
 	free(call);
@@ -441,8 +441,8 @@ static void handle_loop_requests(struct build_call *call)
 		requests = r->next;
 		if (r->kind == REQUEST_NETWORK)
 			ensure_sandbox(call, r);
-		else if (img_pull(call->env->puller, r->name,
-				  find_registry_auth(call->start_message, r->name),
+		else if (img_pull(call->env->puller, r->image_name,
+				  find_registry_auth(call->start_message, r->image_name),
 				  build_on_image_pulled, r, &r->err) != 0)
 			complete_request(r);
 	}
@@ -503,8 +503,8 @@ static void send_image_summary(struct build_call *call)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 
-	m.image = call->image;
-	if (call->image != NULL)
+	m.image = call->image_summary;
+	if (call->image_summary != NULL)
 		(void)!rpc_stream_send(call->stream, &m.base);
 }
 
@@ -562,11 +562,11 @@ static int load_dockerfile(struct build_call *call, struct sw_error *err)
 		call->dockerfile_text = sw_alloc(start->dockerfile_text.len + 1);
 		memcpy(call->dockerfile_text, start->dockerfile_text.data,
 		       start->dockerfile_text.len);
-		call->dockerfile_size = start->dockerfile_text.len;
+		call->dockerfile_len = start->dockerfile_text.len;
 		return 0;
 	}
 	rc = bld_context_read_file(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX_BYTES,
-				   &call->dockerfile_text, &call->dockerfile_size, err);
+				   &call->dockerfile_text, &call->dockerfile_len, err);
 	return rc < 0 ? sw_wrap(err, "Dockerfile") : 0;
 }
 

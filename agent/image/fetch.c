@@ -1,6 +1,6 @@
 /*
  * Handles two RPCs on the agent's socket: one pulls an image, and the other loads images from an
- * archive. This file uses "fetch" for either operation.
+ * archive. In this file, a "fetch" is either a pull or a load.
  */
 #include "agent/image/images.h"
 

@@ -1,7 +1,7 @@
 /**
  * Frees disk space: removes build caches and unused images when the disk gets full.
  *
- * The work is done on a separate thread. A single instance lasts for the life of the program.
+ * The work is done on a separate thread. The agent has one image_gc, which is never freed.
  */
 #pragma once
 

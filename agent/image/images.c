@@ -163,7 +163,7 @@ static void remove_one_image(struct answer_job *job)
 	}
 	r = sw_new(Pb__ImageRemoveReply);
 	pb__image_remove_reply__init(r);
-	if (!is_id_prefix(ref, image->id)) /* then `ref` is a name */
+	if (!is_id_prefix(ref, image->id)) /* `ref` is a name, not an ID */
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
 	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);

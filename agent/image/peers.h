@@ -2,7 +2,7 @@
  * Shares images between nodes: reports this node's images to the managers, fetches images from
  * other nodes, and serves images to them.
  *
- * A single instance lasts for the life of the program.
+ * The agent has one `struct peers`, which is never freed.
  */
 #pragma once
 
@@ -28,7 +28,7 @@ const struct img_peer_ops *peers_get_puller_ops(const struct peers *p);
  */
 void peers_schedule_full_report(struct peers *p);
 /**
- * Calls `cb` when all current images have been reported to the managers, or when the report has
+ * Reports this node's images to the managers, and calls `cb` when the report has succeeded or
  * failed. If the managers are already up to date, `cb` is called immediately. After a successful
  * report, any node can find the images.
  */

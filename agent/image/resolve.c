@@ -44,11 +44,11 @@ static int resolve_digest(void *arg, img_sink sink, void *ctx, const atomic_bool
 
 static bool send_digest(struct rpc_stream *s, const void *p, size_t n)
 {
-	Pb__ResolveReply r = PB__RESOLVE_REPLY__INIT;
+	Pb__ResolveReply reply = PB__RESOLVE_REPLY__INIT;
 	sw_autofree char *digest = sw_strndup(p, n);
 
-	r.digest = digest;
-	return rpc_stream_send(s, &r.base);
+	reply.digest = digest;
+	return rpc_stream_send(s, &reply.base);
 }
 
 static void registry_query_free(void *arg)
@@ -93,10 +93,10 @@ static int try_login(void *arg, img_sink sink, void *ctx, const atomic_bool *can
 
 static void send_login_accepted(struct rpc_stream *s, void *arg)
 {
-	Pb__Empty r = PB__EMPTY__INIT;
+	Pb__Empty reply = PB__EMPTY__INIT;
 
 	(void)arg;
-	(void)!rpc_stream_send(s, &r.base);
+	(void)!rpc_stream_send(s, &reply.base);
 }
 
 void registry_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -26,8 +26,8 @@ static Pb__ContainerState container_state_of(const struct task *t)
 	if (t->step >= STEP_STARTING && t->step <= STEP_STOPPING)
 		return PB__CONTAINER_STATE__CONTAINER_RUNNING;
 	if (t->step >= STEP_ENDED)
-		return t->removed ? PB__CONTAINER_STATE__CONTAINER_REMOVING
-				  : PB__CONTAINER_STATE__CONTAINER_EXITED;
+		return t->unassigned ? PB__CONTAINER_STATE__CONTAINER_REMOVING
+				     : PB__CONTAINER_STATE__CONTAINER_EXITED;
 	if (t->started_wall_ms == 0 && t->status.restarts == 0)
 		return PB__CONTAINER_STATE__CONTAINER_CREATED;
 	return task_must_stay_stopped(t) ? PB__CONTAINER_STATE__CONTAINER_EXITED
@@ -103,7 +103,7 @@ static void set_desired_running(struct task *t, bool running)
 {
 	if (!task_is_standalone(t))
 		return;
-	t->desired_running = running;
+	t->should_run = running;
 	tasks_save_record(t->tasks, t);
 	if (t->step != STEP_AWAITING_RESTART)
 		return;

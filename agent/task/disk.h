@@ -1,6 +1,6 @@
 /**
- * Watches the disk that holds this node's state. When the disk is full, the monitor searches for
- * the task or volume that filled it.
+ * The disk monitor watches the disk that holds this node's state. When the disk is full, the
+ * monitor searches for the task or volume that filled it.
  *
  * The search runs on its own thread; the callback runs on the event loop. There is only one
  * `struct disk_monitor`, which is never freed.

@@ -2,7 +2,7 @@
  * Finds this host's OCI runtime. If the runtime is missing, the search is repeated every few
  * seconds, in case it is installed later.
  *
- * A single instance lasts for the life of the program.
+ * The agent has one oci_finder, which is never freed.
  */
 #pragma once
 
@@ -11,9 +11,9 @@
 struct oci_finder;
 
 /**
- * Searches for the runtime once, and blocks until that search is done. `on_found` is called on the
- * event loop if a later search finds the runtime. `program` is the name or path of the runtime's
- * executable. The string is not copied, so it must stay valid.
+ * Runs the first search, and blocks until it is done. If that search fails but a later one finds
+ * the runtime, `on_found` is called on the event loop. `program` is the name or path of the
+ * runtime's executable. The string is not copied, so it must stay valid.
  */
 struct oci_finder *oci_finder_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg),
 				  void *arg);

@@ -1,8 +1,7 @@
 /*
  * Runs health check probes at the times that health.c computes. All containers share one schedule
- * and one timer, so no container needs a process of its own between probes. At most
- * CONCURRENT_PROBES_MAX probes run in parallel, so that hung probes don't fill the host with
- * processes. Probes beyond that limit are delayed, but never skipped.
+ * and one timer. At most CONCURRENT_PROBES_MAX probes run in parallel, so that hung probes don't
+ * fill the host with processes. Probes beyond that limit are delayed, but never skipped.
  */
 #include "agent/task/task.h"
 
@@ -64,8 +63,8 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 {
 	enum health_state previous_state = t->health.state;
 	bool success = r->code == 0 && !r->timed_out, was_failing = t->probe_failing;
-	bool counts_toward_limit = health_record_probe(&t->health, t->health_check, success,
-						       t->probe_at_ms, sw_mono_ms());
+	bool counts_toward_retries = health_record_probe(&t->health, t->health_check, success,
+							 t->probe_at_ms, sw_mono_ms());
 	sw_autofree char *failure_text = success ? sw_strdup("") : format_failure(t, r);
 
 	/* An unhealthy standalone container is not stopped and may recover, so keep probing. */
@@ -79,7 +78,8 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	 */
 	t->probe_failing = !success;
 	if (t->health.state != previous_state || (success && was_failing) ||
-	    (!success && (!was_failing || (counts_toward_limit && t->health.failing_streak == 1))))
+	    (!success &&
+	     (!was_failing || (counts_toward_retries && t->health.failing_streak == 1))))
 		task_report_health(t, failure_text);
 }
 

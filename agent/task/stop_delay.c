@@ -2,8 +2,10 @@
 
 /*
  * Returns how long the task has gone without a new connection. `n_accepted` is the number of
- * connections so far. A late poll means that the host is busy and may be delaying connections too,
- * so each poll adds at most two poll intervals to the idle time.
+ * connections so far.
+ *
+ * A late poll adds no more than two poll intervals to the idle time, because a host that is busy
+ * enough to delay a poll may be delaying connections too.
  */
 static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
 {
@@ -11,7 +13,9 @@ static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uin
 
 	if (n_accepted != d->n_accepted)
 		return 0;
-	return d->idle_ms + (gap_ms < 2 * STOP_DELAY_POLL_MS ? gap_ms : 2 * STOP_DELAY_POLL_MS);
+	return d->idle_ms + (gap_ms < 2 * STOP_DELAY_POLL_INTERVAL_MS
+				     ? gap_ms
+				     : 2 * STOP_DELAY_POLL_INTERVAL_MS);
 }
 
 bool stop_delay_needs_accept_queue_length(const struct stop_delay *d, uint64_t now_ms,
@@ -32,6 +36,6 @@ bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
 	    (accept_queue_length == 0 && d->idle_ms >= STOP_DELAY_IDLE_MS))
 		d->next_poll_ms = 0;
 	else
-		d->next_poll_ms = now_ms + STOP_DELAY_POLL_MS;
+		d->next_poll_ms = now_ms + STOP_DELAY_POLL_INTERVAL_MS;
 	return d->next_poll_ms == 0;
 }

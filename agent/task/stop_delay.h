@@ -16,8 +16,8 @@
 
 enum {
 	STOP_DELAY_MAX_MS = 1000,
-	STOP_DELAY_IDLE_MS = 50, /* required time without a new connection */
-	STOP_DELAY_POLL_MS = 10,
+	STOP_DELAY_IDLE_MS = 50, /* how long the task must go without a new connection */
+	STOP_DELAY_POLL_INTERVAL_MS = 10,
 };
 
 /** A zeroed struct means that no poll has run yet. Times are monotonic. */

@@ -136,7 +136,7 @@ bool task_check_for_stall(struct task *t)
 
 bool task_should_stop(const struct task *t)
 {
-	return t->removed || t->assignment->task->desired > PB__TASK_STATE__TASK_RUNNING;
+	return t->unassigned || t->assignment->task->desired > PB__TASK_STATE__TASK_RUNNING;
 }
 
 static void leave_networks(struct task *t)
@@ -636,7 +636,7 @@ static bool keep_exited_standalone_container(struct task *t)
 		return false;
 	t->step = STEP_AWAITING_RESTART;
 	t->restart_at_ms = UINT64_MAX;
-	t->desired_running = false;
+	t->should_run = false;
 	t->status.restarting = true; /* the state stays RUNNING, but the container is down */
 	tasks_save_record(t->tasks, t);
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "exited");
@@ -815,7 +815,7 @@ static void advance_shutdown(struct task *t)
 		t->step = STEP_ENDED;
 		t->status.restarting = false;
 		leave_networks(t);
-		if (t->removed)
+		if (t->unassigned)
 			begin_cleanup(t);
 		else
 			report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, "");
@@ -828,7 +828,7 @@ static void advance_shutdown(struct task *t)
 		report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, "");
 		begin_cleanup(t);
 	}
-	if (t->step == STEP_REMOVED && t->removed)
+	if (t->step == STEP_REMOVED && t->unassigned)
 		tasks_delete_task(t->tasks, t);
 }
 

@@ -45,10 +45,10 @@ struct task {
 	char *netns;
 	bool holds_sandbox;    /* its sandbox (network namespace) exists or is being created */
 	bool has_egress;       /* it may reach addresses outside its networks */
-	bool removed;          /* it is no longer assigned to this node, and must be cleaned up */
+	bool unassigned;       /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
 	bool stopped_manually; /* tasks_stop_container was called since the task started */
-	bool desired_running;  /* for `docker run` containers: the user wants it to be running */
+	bool should_run;       /* for `docker run` containers: the user wants it to run */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* it is waiting for another task of the same replica to stop */
 	/*
@@ -125,7 +125,7 @@ static inline bool task_is_standalone(const struct task *t)
  */
 static inline bool task_must_stay_stopped(const struct task *t)
 {
-	return task_is_standalone(t) && !t->desired_running;
+	return task_is_standalone(t) && !t->should_run;
 }
 
 static inline void task_emit_event(const struct task *t, enum task_event event)

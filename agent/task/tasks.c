@@ -184,7 +184,7 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 	record.assignment = t->assignment;
 	record.revision = t->revision;
 	record.egress = t->has_egress;
-	record.should_run = t->desired_running;
+	record.should_run = t->should_run;
 	record.restarts = t->status.restarts;
 	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
 	record.started_ms = t->started_wall_ms;
@@ -239,7 +239,7 @@ static void restore_task_from_record(void *arg, Pb__TaskRecord *owned_record)
 	t->assignment = owned_record->assignment;
 	t->revision = owned_record->revision;
 	t->has_egress = owned_record->egress;
-	t->desired_running = owned_record->should_run;
+	t->should_run = owned_record->should_run;
 	t->started_wall_ms = owned_record->started_ms;
 	owned_record->assignment = NULL;
 	owned_record->revision = NULL;
@@ -407,7 +407,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 
 static void mark_removed(struct task *t, struct ordered_map *changed_tasks)
 {
-	t->removed = true;
+	t->unassigned = true;
 	ordered_map_set(changed_tasks, ordered_map_id_key(t->id), t);
 }
 

@@ -87,8 +87,8 @@ void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg);
 size_t tasks_count(const struct tasks *tasks);
 size_t tasks_count_running(const struct tasks *tasks);
 /**
- * Whether the task has ended. Also returns true for an unknown task, and for a standalone container
- * (one that belongs to no service) that is stopped.
+ * Whether the task has ended. Also returns true for an unknown task, and for a stopped standalone
+ * container. Standalone containers are the ones that `docker run` creates.
  */
 bool tasks_is_task_finished(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */

@@ -132,8 +132,8 @@ static struct yaml_node *check_command(struct schema_checker *c, struct yaml_nod
 }
 
 /*
- * Checks the value in a key-value pair, such as a label. Like Docker, it reformats numbers (1.50
- * becomes "1.5"), but leaves text, booleans and nulls unchanged.
+ * Checks the value in a key-value pair, such as a label. As in Docker, numbers are reformatted
+ * (1.50 becomes "1.5"), but text, booleans and nulls are left unchanged.
  */
 static bool check_pair_value(struct schema_checker *c, struct yaml_node *n,
 			     const struct compose_path *path)
@@ -151,7 +151,7 @@ static bool check_pair_value(struct schema_checker *c, struct yaml_node *n,
 
 /*
  * Under some keys, such as `environment` and `labels`, a name may be listed without a value.
- * Returns true if the missing value stays null, to be filled in from the environment later, and
+ * Returns true if the missing value stays null until it is filled in from the environment. Returns
  * false if it becomes "".
  */
 static bool missing_value_stays_null(const struct schema_key *k)

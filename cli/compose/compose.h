@@ -54,7 +54,7 @@ struct compose_options {
 	bool build_images;        /* --build: parse the `build:` sections in full */
 	/* Do not create a StackSpec, and do not read the data of configs and secrets. */
 	bool skip_stack_spec;
-	/* The format of compose_result.config, the merged file that `stack config` prints. */
+	/* The format of the merged file (compose_result.config) that `stack config` prints. */
 	enum { COMPOSE_NO_CONFIG, COMPOSE_YAML, COMPOSE_JSON } config_format;
 };
 
@@ -99,7 +99,7 @@ struct compose_result {
 int compose_load(const struct compose_options *options, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
 /**
- * Finds the object named at the start of `message`, an error from a manager. Returns the position
- * of its definition, or NULL if the stack has no such object.
+ * Takes an error message from a manager, and finds the object that is named at its start. Returns
+ * the position of the object's definition, or NULL if the stack has no such object.
  */
 const char *compose_position_for_error(const struct compose_result *r, const char *message);

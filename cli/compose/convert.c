@@ -37,7 +37,7 @@ uint64_t convert_duration_ms(const struct yaml_node *map, const char *key)
 	return s && unit_parse_duration(s, &ns) ? unit_ns_to_ms(ns) : 0;
 }
 
-uint64_t convert_bytes(const struct yaml_node *map, const char *key)
+uint64_t convert_byte_size(const struct yaml_node *map, const char *key)
 {
 	const char *s = yaml_get_text(map, key);
 	int64_t bytes = 0;
@@ -144,7 +144,7 @@ char *object_full_name(struct converter *c, const struct yaml_node *object, cons
 					  : sw_asprintf("%s_%s", c->stack_name, key);
 }
 
-static int compare_by_name(const void *pa, const void *pb)
+static int compare_services_by_name(const void *pa, const void *pb)
 {
 	Pb__ServiceSpec *const *a = pa, *const *b = pb;
 
@@ -192,7 +192,7 @@ Pb__StackSpec *convert_stack(struct compose_loader *l, const char *name,
 	/* Sort the services by name, so that reordering the file does not change the stack. */
 	if (c.spec->n_services > 1)
 		qsort(c.spec->services, c.spec->n_services, sizeof *c.spec->services,
-		      compare_by_name);
+		      compare_services_by_name);
 	convert_top_level_objects(&c);
 	sw_strmap_fini(&c.used_networks, NULL);
 	sw_strmap_fini(&c.used_volumes, NULL);

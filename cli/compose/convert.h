@@ -9,8 +9,7 @@
 
 /** The state of one conversion. */
 struct converter {
-	struct compose_loader
-		*loader; /* the loader's state, including its options and diagnostics */
+	struct compose_loader *loader; /* holds the options and diagnostics */
 	const char *stack_name;
 	const struct yaml_node *root;
 	Pb__StackSpec *spec;
@@ -37,7 +36,7 @@ void *new_message_from_defaults(const void *defaults);
 int64_t convert_int(const struct yaml_node *map, const char *key, int64_t fallback);
 bool convert_bool(const struct yaml_node *map, const char *key);
 uint64_t convert_duration_ms(const struct yaml_node *map, const char *key);
-uint64_t convert_bytes(const struct yaml_node *map, const char *key);
+uint64_t convert_byte_size(const struct yaml_node *map, const char *key);
 void convert_key_values(const struct yaml_node *map, const char *key, Pb__KeyValue ***pairs,
 			size_t *n);
 void convert_strings(const struct yaml_node *map, const char *key, char ***strings, size_t *n);

@@ -257,7 +257,7 @@ void convert_container(struct converter *c, Pb__ContainerSpec *out, const struct
 		out->_init_case = PB__CONTAINER_SPEC___INIT_INIT;
 		out->init = convert_bool(service, "init");
 	}
-	out->shm_size = convert_bytes(service, "shm_size");
+	out->shm_size = convert_byte_size(service, "shm_size");
 	if (oom_score_adj < -1000 || oom_score_adj > 1000)
 		converter_report_error(c, yaml_get(service, "oom_score_adj"), path, "oom_score_adj",
 				       "must be from -1000 to 1000, not %lld",

@@ -19,8 +19,8 @@ static const char *const restart_conditions[] = {"any", "on-failure", "none", "a
 static const char *const endpoint_modes[] = {"vip", "dnsrr", NULL};
 
 /*
- * Whether the service should run only once. As in `docker compose up`, a service runs once by
- * default if another service waits for it to complete.
+ * Whether the service should run only once. As in `docker compose up`, that is the default for a
+ * service if another service waits for it to complete.
  */
 static bool runs_once(const struct converter *c, const struct yaml_node *service,
 		      const char *service_key)
@@ -257,13 +257,13 @@ static void convert_resources(struct converter *c, Pb__TaskSpec *out,
 
 	if (limits) {
 		ensure_resources(&out->limits)->nano_cpus = convert_cpus(c, limits, &limits_path);
-		out->limits->memory = convert_bytes(limits, "memory");
+		out->limits->memory = convert_byte_size(limits, "memory");
 		out->limits->pids = convert_uint(c, limits, "pids", 0, INT64_MAX, &limits_path);
 	}
 	if (reservations) {
 		ensure_resources(&out->reservations)->nano_cpus =
 			convert_cpus(c, reservations, &reservations_path);
-		out->reservations->memory = convert_bytes(reservations, "memory");
+		out->reservations->memory = convert_byte_size(reservations, "memory");
 		convert_generic_resources(c, out->reservations, reservations, &reservations_path);
 	}
 	if (yaml_get(service, "cpus"))
@@ -277,10 +277,11 @@ static void convert_resources(struct converter *c, Pb__TaskSpec *out,
 				   yaml_get_text(limits, "pids"), "limits.pids",
 				   &ensure_resources(&out->limits)->pids, deploy_path->parent);
 	if (yaml_get(service, "mem_reservation"))
-		set_resource_field(
-			c, service, "mem_reservation", convert_bytes(service, "mem_reservation"),
-			yaml_get_text(reservations, "memory"), "reservations.memory",
-			&ensure_resources(&out->reservations)->memory, deploy_path->parent);
+		set_resource_field(c, service, "mem_reservation",
+				   convert_byte_size(service, "mem_reservation"),
+				   yaml_get_text(reservations, "memory"), "reservations.memory",
+				   &ensure_resources(&out->reservations)->memory,
+				   deploy_path->parent);
 }
 
 static Pb__RestartPolicy *convert_restart_policy(struct converter *c,

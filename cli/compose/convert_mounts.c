@@ -68,7 +68,7 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 	m->no_copy = convert_bool(volume, "nocopy");
 	msg_set_str(&m->subpath, subpath ? subpath : "");
 	convert_key_values(volume, "labels", &m->labels, &m->n_labels);
-	m->tmpfs_size = convert_bytes(tmpfs, "size");
+	m->tmpfs_size = convert_byte_size(tmpfs, "size");
 	m->tmpfs_mode = (uint32_t)convert_uint(c, tmpfs, "mode", 0, 07777, path);
 }
 

@@ -207,7 +207,7 @@ static void append_excerpt(struct sw_buf *b, const struct source *s, uint32_t li
 	struct sw_buf caret_indent = SW_BUF_INIT(1024);
 	const char *text;
 	size_t len = 0;
-	uint32_t column = 1;
+	uint32_t current_col = 1;
 
 	text = find_line(s, line, &len);
 	if (text == NULL || len == 0 || len > EXCERPT_BYTES_MAX)
@@ -219,7 +219,7 @@ static void append_excerpt(struct sw_buf *b, const struct source *s, uint32_t li
 			((unsigned char)text[i] < 32 && text[i] != '\t') || text[i] == 127;
 
 		sw_buf_add_char(b, is_control ? '?' : text[i]);
-		if (!is_utf8_continuation && column++ < col)
+		if (!is_utf8_continuation && current_col++ < col)
 			sw_buf_add_char(&caret_indent, text[i] == '\t' ? '\t' : ' ');
 	}
 	sw_buf_addf(b, "\n      | %s^\n", sw_buf_str(&caret_indent));

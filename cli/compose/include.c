@@ -9,8 +9,8 @@
 
 /*
  * Creates the scope (folder and variables) of an included project. The folder is
- * `project_directory` if given, and otherwise the folder of the project's first file. The including
- * file's variables take precedence over the project's own.
+ * `project_directory` if given, and otherwise the folder of the project's first file. Variables
+ * from the including file take precedence over those of the included project.
  */
 static struct scope *create_project_scope(struct compose_loader *l,
 					  const struct yaml_node *include_entry,

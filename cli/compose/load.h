@@ -42,19 +42,19 @@ struct compose_loader {
 	size_t n_values;              /* number of YAML values so far, in all files */
 	size_t n_comparisons;         /* number of values compared while merging */
 	size_t bytes_read;            /* total size of the files read */
-	/* where bind mounts with a relative source are declared */
+	/* the file position of each bind mount whose source is a relative path */
 	char **relative_bind_mount_positions;
 	/*
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
 	 * instead of Compose's.
 	 */
 	bool uses_stack_deploy_rules;
-	bool has_chosen_rules; /* true once the first file has been parsed */
+	bool has_chosen_rules; /* true once the field above has been decided */
 };
 
 /**
- * Reads a file through options->read, or else from disk ("-" is standard input). The caller frees
- * *ret.
+ * Reads a file through options->read if that is set, or else from disk ("-" is standard input). The
+ * caller frees *ret.
  */
 int loader_read_file(struct compose_loader *l, const char *path, size_t max_bytes, char **ret,
 		     size_t *ret_len, struct sw_error *err) SW_MUST_CHECK;

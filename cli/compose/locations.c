@@ -31,14 +31,14 @@ void loader_collect_object_positions(struct compose_loader *l, const char *stack
 				     const struct yaml_node *root, struct compose_result *ret)
 {
 	struct converter c = {.loader = l, .stack_name = stack_name};
-	size_t n = 0;
+	size_t n_objects = 0;
 
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
 		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
-		n += map && map->kind == YAML_MAP ? map->n_children : 0;
+		n_objects += map && map->kind == YAML_MAP ? map->n_children : 0;
 	}
-	ret->object_positions = sw_new_n(struct compose_object_position, n + 1);
+	ret->object_positions = sw_new_n(struct compose_object_position, n_objects + 1);
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
 		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
@@ -62,12 +62,12 @@ const char *compose_position_for_error(const struct compose_result *r, const cha
 	size_t longest_match = 0;
 
 	for (size_t i = 0; i < r->n_object_positions; i++) {
-		size_t n = strlen(r->object_positions[i].kind_and_name);
+		size_t prefix_len = strlen(r->object_positions[i].kind_and_name);
 		const char *rest = sw_skip_prefix(message, r->object_positions[i].kind_and_name);
 
-		if (rest && (*rest == ':' || *rest == ' ') && n > longest_match) {
+		if (rest && (*rest == ':' || *rest == ' ') && prefix_len > longest_match) {
 			position = r->object_positions[i].position;
-			longest_match = n;
+			longest_match = prefix_len;
 		}
 	}
 	return position;

@@ -14,8 +14,8 @@ struct yaml_node;
 struct scope {
 	struct compose_loader *loader;
 	/*
-	 * The enclosing scope, or NULL. Its variables, and those in the process's environment, take
-	 * precedence over `vars`.
+	 * The enclosing scope, or NULL. Variables from the enclosing scope and from the process's
+	 * environment take precedence over `vars`.
 	 */
 	const struct scope *outer;
 	char *dir;                  /* the base folder, as an absolute path */

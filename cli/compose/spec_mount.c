@@ -160,12 +160,12 @@ static int parse_bool_option(const char *key, const char *value, protobuf_c_bool
 static void add_key_value(Pb__KeyValue ***kv, size_t *n, const char *text)
 {
 	sw_autofree char *key = sw_strdup(text);
-	char *eq = strchr(key, '=');
+	char *equals_sign = strchr(key, '=');
 
-	if (eq)
-		*eq = 0;
+	if (equals_sign)
+		*equals_sign = 0;
 	if (*key)
-		msg_kv_set(kv, n, key, eq ? eq + 1 : "");
+		msg_kv_set(kv, n, key, equals_sign ? equals_sign + 1 : "");
 }
 
 static int parse_mount_type(Pb__Mount *m, const char *value, struct sw_error *err)

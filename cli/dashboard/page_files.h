@@ -1,4 +1,7 @@
-/** The fonts and the files in page/. cmake/embed.cmake compiles them into the program. */
+/**
+ * The dashboard's static files: the contents of the "page" folder, plus the fonts. They are
+ * compiled into the program by cmake/embed.cmake.
+ */
 #pragma once
 
 struct embedded_file {

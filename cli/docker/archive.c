@@ -1,5 +1,5 @@
 /*
- * Handles the requests of `docker cp`, which copies files to and from a container as a tar archive.
+ * Handles requests from `docker cp`, which copies files to and from a container as a tar archive.
  *
  * A handler's first call to await_rpc starts the RPC and returns NULL. When the answer
  * arrives, the handler runs again from the top, and this time await_rpc returns the answer (see
@@ -24,7 +24,7 @@ static json_int_t to_go_file_mode(unsigned mode)
 	return mode & 0777;
 }
 
-/* The container, and the RPC that copies files to or from it. */
+/* Describes an RPC that copies files to or from a container. */
 struct copy_call {
 	struct found_container container;
 	enum cli_method method;

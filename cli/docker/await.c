@@ -17,8 +17,8 @@ enum {
 };
 
 /*
- * Untrusted clients connect to a separate, read-only socket. The total size of their cached answers
- * is limited. Otherwise, each of their connections could keep a list of all tasks in memory.
+ * Limits the total size of the answers that are cached for the read-only socket. Its clients are
+ * untrusted, and without this limit each connection could keep a list of all tasks in memory.
  */
 enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
 

@@ -1,6 +1,6 @@
 /*
  * Handles POST /build as Docker's classic builder does. The client sends the build context as a tar
- * archive, and reads progress messages, one per line.
+ * archive. The response is a stream of progress messages, one per line.
  *
  * Each build has its own thread. The thread runs the helper program swarm-tar to unpack the archive
  * into a folder, and then builds the image in the same way as `swarmctl image build`. The event

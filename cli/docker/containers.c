@@ -95,8 +95,8 @@ static void find_remote_container(struct request *r, struct found_container *ret
 	const Pb__Service *s =
 		await_object(r, PB__KIND__KIND_SERVICE, sw_id_format(t->service_id).text);
 
-	ret->remote.revision = (Pb__Revision *)await_object(r, PB__KIND__KIND_REVISION,
-							    sw_id_format(t->revision_id).text);
+	ret->remote_info.revision = (Pb__Revision *)await_object(r, PB__KIND__KIND_REVISION,
+								 sw_id_format(t->revision_id).text);
 	r->json_context.networks = await_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (!request_can_continue(r) || t->node_id == 0 || !service_is_visible(s))
 		return;
@@ -107,12 +107,12 @@ static void find_remote_container(struct request *r, struct found_container *ret
 	ret->status.exit_code = t->exit_code;
 	ret->status.restarts = t->restarts;
 	ret->status.health = t->health;
-	ret->remote.assignment = &ret->assignment;
-	ret->remote.status = &ret->status;
-	ret->remote.state = state_from_task(t);
-	ret->remote.started_ms = t->running_ms;
-	ret->remote.finished_ms = task_has_ended(t) ? t->state_ms : 0;
-	ret->info = &ret->remote;
+	ret->remote_info.assignment = &ret->assignment;
+	ret->remote_info.status = &ret->status;
+	ret->remote_info.state = state_from_task(t);
+	ret->remote_info.started_ms = t->running_ms;
+	ret->remote_info.finished_ms = task_has_ended(t) ? t->state_ms : 0;
+	ret->info = &ret->remote_info;
 }
 
 bool find_container(struct request *r, struct found_container *ret)
@@ -121,7 +121,7 @@ bool find_container(struct request *r, struct found_container *ret)
 
 	*ret = (struct found_container){.location = PB__TASK_LOCATION__INIT,
 					.is_local = reply != NULL,
-					.remote = PB__CONTAINER__INIT,
+					.remote_info = PB__CONTAINER__INIT,
 					.assignment = PB__TASK_ASSIGNMENT__INIT,
 					.status = PB__TASK_STATUS__INIT};
 	if (reply != NULL && reply->n_containers == 1)

@@ -265,7 +265,7 @@ void exec_start(struct request *r)
 /* ---- attach ---- */
 
 /*
- * The client starts the container as soon as it gets our headers. To avoid missing any output, we
+ * As soon as the client gets our headers, it starts the container. To avoid missing any output, we
  * send the headers only after the agent's first message has arrived. r->state points to a boolean
  * that is true if the container has a terminal.
  */

@@ -18,7 +18,7 @@ const Pb__Service *find_service(struct request *r, const char *ref);
 
 /* ---- containers.c ---- */
 
-/** The result of find_container. Don't copy this struct, because `info` may point to `remote`. */
+/** The result of find_container. Don't copy this struct: `info` may point to `remote_info`. */
 struct found_container {
 	const Pb__Container *info;
 	Pb__TaskLocation location;
@@ -27,7 +27,7 @@ struct found_container {
 	 * If the container is on another node, the members below are filled in from the managers'
 	 * data.
 	 */
-	Pb__Container remote;
+	Pb__Container remote_info;
 	Pb__TaskAssignment assignment;
 	Pb__TaskStatus status;
 };

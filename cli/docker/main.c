@@ -120,7 +120,7 @@ static void listener_on_connection_count_changed(unsigned n, void *arg)
 	sw_timer_set(&l->program->malloc_trim_timer, MALLOC_TRIM_DELAY_MS);
 }
 
-/* Starts serving inherited socket number `i`. Socket 1 is the read-only one. */
+/* Starts serving one of the inherited sockets. `i` is 1 for the read-only socket, otherwise 0. */
 static int listener_open(struct program *p, int i, struct sw_error *err)
 {
 	const struct http_server_options options = {
@@ -148,7 +148,7 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	return 0;
 }
 
-/* Opens a channel to the manager or the agent. While the other end restarts, RPCs wait. */
+/* Opens a channel to the manager or the agent. If that daemon is restarting, RPCs wait for it. */
 static struct rpc_channel *open_channel(struct program *p, const char *socket_name)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s/%s", p->dockerd.run_dir, socket_name);
@@ -193,8 +193,8 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 }
 
 /*
- * The agent is protected from the OOM killer, and this process inherits that protection. We give it
- * up, because this process should be killed before any container when memory runs out.
+ * The agent is protected from the OOM killer, and this process inherits that protection. We drop
+ * the protection, so that this process is killed before any container when memory runs out.
  */
 static void drop_oom_protection(void)
 {

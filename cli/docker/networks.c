@@ -12,20 +12,21 @@
 /* Returns the networks as a JSON object keyed by name. */
 static json_t *networks_by_name(struct request *r)
 {
-	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host_info = await_host_info(r, false /* with_description */);
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
-	const Pb__ContainersReply *page;
+	const Pb__ContainersReply *reply;
 	struct object_list list = {0};
 	json_t *networks;
 
-	if (host == NULL)
+	if (host_info == NULL)
 		return NULL;
 	req.after_id = UINT64_MAX; /* skips all containers; only the networks are needed */
-	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
+	if (host_info->in_cluster && host_info->role == PB__NODE_ROLE__MANAGER)
 		list = await_list(r, PB__KIND__KIND_NETWORK, 0);
-	else if ((page = await_rpc(r, METHOD_Containers, &req)) != NULL)
-		list = (struct object_list){(ProtobufCMessage **)page->networks, page->n_networks};
-	networks = docker_predefined_networks(host->in_cluster);
+	else if ((reply = await_rpc(r, METHOD_Containers, &req)) != NULL)
+		list = (struct object_list){(ProtobufCMessage **)reply->networks,
+					    reply->n_networks};
+	networks = docker_predefined_networks(host_info->in_cluster);
 	for (size_t i = 0; i < list.n_items; i++) {
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 

@@ -10,7 +10,7 @@
 enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
 /*
  * Limits on the number of values for one filter key. They are needed because every value is
- * compared with every object, and all other clients wait in the meantime.
+ * compared with every object, and all other clients have to wait for those comparisons.
  */
 enum { VALUES_PER_KEY_MAX = 2000, PATTERNS_PER_KEY_MAX = 32 };
 
@@ -143,10 +143,12 @@ bool filters_match_labels(const json_t *filters, const char *key, const json_t *
 	const char *label;
 
 	for (size_t i = 0; (label = filters_value(filters, key, i)) != NULL; i++) {
-		size_t key_len = strcspn(label, "=");
-		const char *value = json_string_value(json_object_getn(labels, label, key_len));
+		size_t label_key_len = strcspn(label, "=");
+		const char *value =
+			json_string_value(json_object_getn(labels, label, label_key_len));
 
-		if (value == NULL || (label[key_len] != 0 && !sw_streq(value, label + key_len + 1)))
+		if (value == NULL ||
+		    (label[label_key_len] != 0 && !sw_streq(value, label + label_key_len + 1)))
 			return false;
 	}
 	return true;

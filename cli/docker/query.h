@@ -50,7 +50,7 @@ bool filters_match_object(const json_t *filters, const struct query_filter *know
 
 /** Parses a boolean as Docker does; NULL is false. */
 bool query_parse_flag(const char *text);
-/** Parses seconds since 1970, such as "1700000000.5". NULL and "" give 0. */
+/** Converts seconds since 1970, such as "1700000000.5", to milliseconds. NULL and "" give 0. */
 bool query_parse_time(const char *text, int64_t *ret_ms);
 /**
  * Decodes a header that contains JSON in base64url. Returns NULL if the header is NULL or invalid.

@@ -178,7 +178,7 @@ void reply_end(struct request *r, const struct sw_error *status)
 /* ---- lists ---- */
 
 struct list_writer {
-	size_t n_items, next_index, n_written;
+	size_t n_items, next_index, n_items_written;
 	json_t *(*make_item)(struct request *r, size_t i, const void *arg);
 	max_align_t arg[];
 };
@@ -194,7 +194,8 @@ static void list_write_batch(struct request *r)
 
 		if (j == NULL || !passes_request_filters(r, j))
 			continue;
-		text = encode_json(take_ptr(&j), r->read_only, l->n_written++ > 0 ? "," : "", "");
+		text = encode_json(take_ptr(&j), r->read_only, l->n_items_written++ > 0 ? "," : "",
+				   "");
 		reply_bytes(r, text, strlen(text));
 	}
 	if (l->next_index == l->n_items) {

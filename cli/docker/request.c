@@ -155,19 +155,19 @@ void stream_send(struct request *r, const void *message)
  */
 static void require_manager(struct request *r)
 {
-	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host_info = await_host_info(r, false /* with_description */);
 
-	if (host == NULL)
+	if (host_info == NULL)
 		return;
-	if (host->locked)
+	if (host_info->locked)
 		sw_fail(&r->err, SW_EUNAVAIL,
 			"Swarm is encrypted and needs to be unlocked before it can be used. "
 			"Please use \"docker swarm unlock\" to unlock it.");
-	else if (!host->in_cluster)
+	else if (!host_info->in_cluster)
 		sw_fail(&r->err, SW_EUNAVAIL,
 			"This node is not a swarm manager. Use \"docker swarm init\" "
 			"or \"docker swarm join\" to connect this node to swarm and try again.");
-	else if (host->role != PB__NODE_ROLE__MANAGER)
+	else if (host_info->role != PB__NODE_ROLE__MANAGER)
 		sw_fail(&r->err, SW_EUNAVAIL,
 			"This node is not a swarm manager. "
 			"Worker nodes can't be used to view or modify cluster state. Please run "

@@ -14,9 +14,9 @@
  *
  * For this to work, a handler must make the same calls in the same order on every run. Apart from
  * these calls, it must have no side effects before its last await_* call. While a request is
- * waiting, and after it has failed, every await_* call returns NULL, so a single check after
- * several calls is enough. In those states, reply_json, reply_empty and reply_list do nothing. To
- * report an error, a handler sets r->err.
+ * waiting, and after it has failed, every await_* call returns NULL, and reply_json, reply_empty
+ * and reply_list do nothing. A single check after several calls is therefore enough. To report an
+ * error, a handler sets r->err.
  */
 #pragma once
 

@@ -21,14 +21,14 @@
  */
 static void report_create_error(struct request *r, const char *reason)
 {
-	bool is_not_found =
+	bool is_executable_missing =
 		strstr(reason, "executable file") != NULL && strstr(reason, "not found") != NULL;
 	bool is_denied = strstr(reason, "Permission denied") != NULL;
 
 	sw_fail(&r->err, SW_EPRECOND, "%s%s",
-		is_not_found ? "executable file not found: "
-		: is_denied  ? "permission denied: "
-			     : "",
+		is_executable_missing ? "executable file not found: "
+		: is_denied           ? "permission denied: "
+				      : "",
 		reason);
 }
 
@@ -228,8 +228,9 @@ static void act_unless_stopped_or_gone(struct request *r, const Pb__Container *c
 }
 
 /*
- * Removes a standalone container, and waits until its name, ports and volumes are free. Its service
- * is removed first, so that the container goes away even if this process crashes.
+ * Removes a standalone container, and waits until its name, ports and volumes are free. The
+ * container's service is removed first, so that the container goes away even if this process
+ * crashes.
  */
 static void remove_standalone(struct request *r, const Pb__Container *c)
 {

@@ -67,7 +67,7 @@ static int compare_by_service(const void *a, const void *b)
 /* Counts the service's tasks. `tasks` must be sorted by service ID. */
 static json_t *service_status_json(const Pb__Service *s, const struct object_list *tasks)
 {
-	uint64_t n_running, n_desired, n_completed = 0, n_total;
+	uint64_t n_running, n_desired, n_completed = 0, n_to_complete;
 	struct object_list service_tasks = {0};
 	size_t first = 0;
 
@@ -85,7 +85,7 @@ static json_t *service_status_json(const Pb__Service *s, const struct object_lis
 	     service_tasks.n_items++)
 		service_tasks.items = tasks->items + first;
 	cli_count_tasks(s, &service_tasks, &n_running, &n_desired);
-	cli_count_completed_tasks(s, &service_tasks, &n_completed, &n_total);
+	cli_count_completed_tasks(s, &service_tasks, &n_completed, &n_to_complete);
 	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)n_running, "DesiredTasks",
 			 (json_int_t)n_desired, "CompletedTasks", (json_int_t)n_completed);
 }
@@ -206,9 +206,9 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
  */
 static uint64_t revision_family_id(const struct request *r, uint64_t revision_id)
 {
-	const Pb__Revision *found = cli_find_by_id(&r->json_context.revisions, revision_id);
+	const Pb__Revision *revision = cli_find_by_id(&r->json_context.revisions, revision_id);
 
-	return found != NULL && found->family_id != 0 ? found->family_id : revision_id;
+	return revision != NULL && revision->family_id != 0 ? revision->family_id : revision_id;
 }
 
 static json_t *make_task_item(struct request *r, size_t i, const void *arg)
@@ -230,7 +230,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 		       ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id_format(t->id).text)
 		       : sw_asprintf("%s.%s.%s", s->spec->name, sw_id_format(t->node_id).text,
 				     sw_id_format(t->id).text);
-	/* If `lists` holds only one service, it is known to match the `service` filter. */
+	/* If `lists` holds only one service, that service already matches the `service` filter. */
 	if (!passes_common_filters(r, s, t->id, name) ||
 	    (lists->services.n_items > 1 &&
 	     !matches_ref_filter(r, "service", s->id, s->spec->name)) ||

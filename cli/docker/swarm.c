@@ -70,11 +70,12 @@ void swarm_unlock(struct request *r)
 }
 
 /*
- * Applies Docker's `spec` to the settings in `stored`. The handler's most recent await_* call must
- * be the one that returned `stored`, because this function discards that answer after a conflict.
+ * Applies Docker's `spec` to the settings in `stored`.
  *
  * The update fails with a conflict if the managers have changed the cluster object in the meantime.
- * This function then frees `stored` and makes the handler run again, to reread the settings.
+ * This function then discards the latest answer and makes the handler run again, to reread the
+ * settings. `stored` must therefore come from the handler's most recent await_* call, and is freed
+ * after a conflict.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -128,8 +129,8 @@ void swarm_update(struct request *r)
 }
 
 /*
- * Clients send Docker's default listen address unless the user chose another. Clearing the default
- * lets the agent pick a different port if a Docker daemon is already using port 2377.
+ * Clients send Docker's default listen address unless the user chose another. We treat the default
+ * as unset, so that the agent can pick a different port if a Docker daemon is already using 2377.
  */
 static void clear_default_listen_address(char **listen)
 {

@@ -136,7 +136,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 {
 	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
 	const char *name = json_text_at_path(volume, "Name");
-	const Pb__VolumeUsage *result;
+	const Pb__VolumeUsage *local_volume;
 
 	if (host == NULL)
 		return;
@@ -145,9 +145,9 @@ static void remove_volume(struct request *r, const json_t *volume)
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		remove_from_cluster(r, name, host->node_id);
 	/* Passing the name to await_local_volumes removes this node's copy. */
-	result = find_volume_usage(await_local_volumes(r, name), name);
-	if (result != NULL && !result->removed)
-		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, result->error);
+	local_volume = find_volume_usage(await_local_volumes(r, name), name);
+	if (local_volume != NULL && !local_volume->removed)
+		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, local_volume->error);
 }
 
 void volumes_remove(struct request *r)

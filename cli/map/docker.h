@@ -91,7 +91,7 @@ json_t *docker_image_json(const char *inspect_json);
 /** `image` is the result of docker_image_json, or NULL. */
 json_t *docker_container_json(const Pb__Container *c, const json_t *image,
 			      const struct docker_json_context *json_context);
-/** The short form, for lists. */
+/** Returns the short form of a container, which is used in container lists. */
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
 				 const struct docker_json_context *json_context);
 

@@ -44,11 +44,11 @@ static json_t *get_member(const json_t *j, const char *name, size_t name_len)
 
 json_t *json_at_path(const json_t *j, const char *path)
 {
-	size_t n = strcspn(path, ".");
-	json_t *value = get_member(j, path, n);
+	size_t name_len = strcspn(path, ".");
+	json_t *value = get_member(j, path, name_len);
 
-	if (path[n] != 0)
-		return json_at_path(value, path + n + 1);
+	if (path[name_len] != 0)
+		return json_at_path(value, path + name_len + 1);
 	return json_is_null(value) ? NULL : value;
 }
 
@@ -83,13 +83,15 @@ static int wrong_type_error(const json_t *found, json_type expected, struct sw_e
 /* Checks that each parent in `path` is either an object or absent. */
 static int check_parents(const json_t *j, const char *path, struct sw_error *err)
 {
-	size_t n = strcspn(path, ".");
+	size_t name_len = strcspn(path, ".");
 
 	if (j == NULL || json_is_null(j))
 		return 0;
 	if (!json_is_object(j))
 		return wrong_type_error(j, JSON_OBJECT, err);
-	return path[n] != 0 ? check_parents(get_member(j, path, n), path + n + 1, err) : 0;
+	return path[name_len] != 0
+		       ? check_parents(get_member(j, path, name_len), path + name_len + 1, err)
+		       : 0;
 }
 
 int check_type_at_path(const json_t *j, const char *path, json_type type, struct sw_error *err)
@@ -103,15 +105,15 @@ int check_type_at_path(const json_t *j, const char *path, json_type type, struct
 
 void set_json_at_path(json_t *j, const char *path, json_t *owned_value)
 {
-	size_t n = strcspn(path, ".");
+	size_t name_len = strcspn(path, ".");
 
-	if (path[n] == 0) {
+	if (path[name_len] == 0) {
 		json_object_set_new_nocheck(j, path, owned_value);
 		return;
 	}
-	if (!json_is_object(json_object_getn(j, path, n)))
-		json_object_setn_new_nocheck(j, path, n, json_object());
-	set_json_at_path(json_object_getn(j, path, n), path + n + 1, owned_value);
+	if (!json_is_object(json_object_getn(j, path, name_len)))
+		json_object_setn_new_nocheck(j, path, name_len, json_object());
+	set_json_at_path(json_object_getn(j, path, name_len), path + name_len + 1, owned_value);
 }
 
 void set_json_text_at_path(json_t *j, const char *path, const char *text)
@@ -502,11 +504,11 @@ int map_merge_from_json(const struct map *map, const json_t *j, const void *stor
 	const ProtobufCMessageDescriptor *d = ((const ProtobufCMessage *)stored)->descriptor;
 	sw_autojson json_t *stored_json =
 		map_to_json(map, stored, &(struct docker_json_context){0});
-	sw_automsg ProtobufCMessage *shown_to_client = msg_new(d), *sent = msg_new(d);
-	int rc = map_from_json(map, j, sent, err);
+	sw_automsg ProtobufCMessage *shown_to_client = msg_new(d), *sent_by_client = msg_new(d);
+	int rc = map_from_json(map, j, sent_by_client, err);
 
 	if (rc == 0)
 		rc = map_from_json(map, stored_json, shown_to_client, err);
-	*(void **)ret = rc == 0 ? msg_merge(stored, shown_to_client, sent) : NULL;
+	*(void **)ret = rc == 0 ? msg_merge(stored, shown_to_client, sent_by_client) : NULL;
 	return rc;
 }

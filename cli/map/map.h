@@ -15,7 +15,7 @@
 #include "cli/map/docker.h"
 
 enum map_flag {
-	MAP_ALWAYS_WRITE = 1, /* written even if it is zero or empty */
+	MAP_ALWAYS_WRITE = 1, /* the field is written even if it is zero or empty */
 	MAP_KEEP_EMPTY = 2,   /* an empty JSON object is read as an empty message, not as absent */
 	MAP_IGNORE_NONPOSITIVE = 4, /* a number below 1 is read as if it were absent */
 	MAP_OUTPUT_ONLY = 8,        /* written, but ignored in requests */

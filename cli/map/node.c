@@ -11,7 +11,7 @@
 #include "cli/map/map.h"
 #include "proto/enum_names.h"
 
-/* Docker uses Go's architecture names in /version, and the kernel's elsewhere. */
+/* Docker uses Go's architecture names in /version, and the kernel's names elsewhere. */
 static const char *kernel_arch(const char *arch)
 {
 	return sw_streq(arch, "amd64") ? "x86_64" : sw_streq(arch, "arm64") ? "aarch64" : arch;

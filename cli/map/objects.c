@@ -39,7 +39,7 @@ static int read_network_spec(const json_t *j, void *message, struct sw_error *er
 	if (s->ingress)
 		return sw_fail(err, SW_EUNSUPP,
 			       "the ingress network is built in and does not need to be created");
-	if (*s->driver == 0) /* use Docker's default, not ours (overlay) */
+	if (*s->driver == 0) /* our default is overlay, but Docker's is bridge */
 		msg_set_str(&s->driver, "bridge");
 	return 0;
 }
@@ -321,7 +321,7 @@ void docker_redact(json_t *j)
 	for (size_t i = 0; i < json_array_size(j); i++)
 		docker_redact(json_array_get(j, i));
 	json_object_foreach (j, key, value) {
-		if (strcasecmp(key, "Env") == 0) /* images vary in how they capitalize it */
+		if (strcasecmp(key, "Env") == 0) /* images vary in how they capitalize the key */
 			redact_environment(value);
 		else if (sw_streq(key, "Options") && json_object_get(j, "IPAM") == NULL)
 			redact_options(value);

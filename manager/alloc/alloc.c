@@ -170,18 +170,18 @@ void allocator_on_change(struct allocator *a, const struct store_change *c)
 
 void allocator_rebuild(struct allocator *a)
 {
-	static const Pb__Kind ordered_kinds[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SERVICE,
+	static const Pb__Kind kinds_to_load[] = {PB__KIND__KIND_NETWORK, PB__KIND__KIND_SERVICE,
 						 PB__KIND__KIND_TASK, PB__KIND__KIND_NODE};
 
 	allocator_clear(a);
 	a->next_node_number = 1;
-	for (size_t i = 0; i < SW_COUNT(ordered_kinds); i++) {
+	for (size_t i = 0; i < SW_COUNT(kinds_to_load); i++) {
 		struct store_iter it = {0};
 
 		for (const struct store_object *object;
-		     (object = store_next(a->store, ordered_kinds[i], &it)) != NULL;) {
+		     (object = store_next(a->store, kinds_to_load[i], &it)) != NULL;) {
 			struct store_change c = {
-				.kind = ordered_kinds[i], .id = object->id, .new = object};
+				.kind = kinds_to_load[i], .id = object->id, .new = object};
 
 			allocator_on_change(a, &c);
 		}
@@ -247,7 +247,7 @@ static void allocate_node_number(struct allocator *a, struct store_tx *tx, uint6
 	if (current == NULL || current->number != 0)
 		return;
 	/*
-	 * Tries each number from 1 to NODE_NUMBER_MAX, starting at next_node_number and wrapping
+	 * Try each number from 1 to NODE_NUMBER_MAX, starting at next_node_number and wrapping
 	 * around.
 	 */
 	for (uint32_t k = 1; k <= NODE_NUMBER_MAX; k++) {

@@ -174,8 +174,8 @@ static void mark_ports(struct allocator *a, uint64_t service_id, Pb__PortConfig 
 }
 
 /*
- * Whether the service's spec still requests this assigned port. If a request leaves the published
- * port unspecified, the target ports are compared instead.
+ * Whether the service's spec still requests this assigned port. An entry in the spec that has no
+ * published port is matched by its target port.
  */
 static bool still_requests_port(const Pb__Service *s, const Pb__PortConfig *assigned)
 {
@@ -331,8 +331,8 @@ static void allocate_vips(struct allocator *a, Pb__Service *s)
 }
 
 /*
- * Whether a virtual IP can be assigned or released now. Without this check, every allocator_run
- * would rewrite a service that can't get a virtual IP.
+ * Whether a virtual IP can be assigned or released now. Without this check, a service that can't
+ * get a virtual IP would be rewritten by every call to allocator_run.
  */
 static bool can_update_vips(struct allocator *a, const Pb__Service *s)
 {
@@ -389,8 +389,8 @@ static bool is_removal_committed(const struct allocator *a, const Pb__Service *s
 }
 
 /*
- * Refuses an ingress port that another service publishes in host mode. If it were allowed, the port
- * would lead to different services on different nodes.
+ * Refuses an ingress port that another service publishes in host mode. Otherwise the port would
+ * lead to different services on different nodes.
  */
 static int check_host_mode_ports(const struct allocator *a, const struct store_tx *tx,
 				 uint64_t service_id, const Pb__PortConfig *p, struct sw_error *err)

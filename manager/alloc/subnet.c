@@ -114,7 +114,7 @@ int subnet_choose(const struct allocator *a, const struct store_tx *tx, uint32_t
 		  unsigned *ret_prefix_len, struct sw_error *err)
 {
 	const Pb__Cluster *c = store_cluster(a->store);
-	/* Docker's "subnet size" is a prefix length. */
+	/* Despite its name, which comes from Docker, subnet_size is a prefix length. */
 	unsigned subnet_prefix_len =
 		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 
@@ -268,7 +268,7 @@ void address_map_set_used(struct address_map *map, uint32_t address, bool used)
 	map->used[i / 64] |= 1ULL << (i % 64);
 	/*
 	 * next_offset is updated here, rather than in address_map_allocate_any, so that it is also
-	 * up to date on Raft followers. They never allocate, but may become the leader.
+	 * up to date on Raft followers. A follower never allocates, but it may become the leader.
 	 */
 	map->next_offset = i + 1;
 }

@@ -369,8 +369,8 @@ static void handle_events(struct consensus *c)
 
 /*
  * Moves the pending proposals (or, if `move_proposals` is false, the pending readers) to
- * `in_flight`, which stays sorted by index. Proposals get consecutive indexes from `index` on;
- * readers all get `index`. If `rc` is an error, the requests fail with that error instead.
+ * `in_flight`, which stays sorted by index. Proposals get consecutive indexes, starting at `index`.
+ * Readers all get `index`. If `rc` is an error, the requests fail with that error instead.
  */
 static void move_pending(struct consensus *c, bool move_proposals, uint64_t index, uint64_t term,
 			 int rc)
@@ -580,7 +580,7 @@ static int open_core(struct consensus *c, struct sw_error *err)
 	return rc;
 }
 
-static void async_on_closed(uv_handle_t *h)
+static void disk_signal_on_closed(uv_handle_t *h)
 {
 	struct consensus *c = container_of((uv_async_t *)h, struct consensus, disk_signal);
 
@@ -610,7 +610,7 @@ static void teardown(struct consensus *c)
 	seal_free(c->seal);
 	sw_timer_close(&c->timer);
 	sw_deferred_close(&c->next_turn);
-	uv_close((uv_handle_t *)&c->disk_signal, async_on_closed);
+	uv_close((uv_handle_t *)&c->disk_signal, disk_signal_on_closed);
 	sw_refcount_call_when_zero(&c->refcount, consensus_on_closed);
 }
 
@@ -652,9 +652,9 @@ void consensus_close(struct consensus *c, void (*cb)(void *), void *arg)
 
 /* ---- requests and queries ---- */
 
-static struct consensus_event *event_push(struct consensus *c, enum event_kind kind,
-					  uint64_t raft_id, const char *address, const uint8_t *p,
-					  size_t n)
+static struct consensus_event *queue_event(struct consensus *c, enum event_kind kind,
+					   uint64_t raft_id, const char *address, const uint8_t *p,
+					   size_t n)
 {
 	struct consensus_event *e = sw_alloc(sizeof *e + n);
 
@@ -679,22 +679,22 @@ void consensus_receive(struct consensus *c, uint64_t sender_id, const char *addr
 	    n > CONSENSUS_MAX_FRAME_BYTES + CONSENSUS_MAX_CONF_BYTES ||
 	    c->inbound_bytes + n > MAX_INBOUND_BYTES)
 		return;
-	event_push(c, EV_FRAME, sender_id, address, p, n);
+	queue_event(c, EV_FRAME, sender_id, address, p, n);
 }
 
 void consensus_on_peer_lost(struct consensus *c, uint64_t raft_id)
 {
 	if (!c->closing && !c->had_fatal_error)
-		event_push(c, EV_PEER_LOST, raft_id, NULL, NULL, 0);
+		queue_event(c, EV_PEER_LOST, raft_id, NULL, NULL, 0);
 }
 
 void consensus_on_membership_revoked(struct consensus *c)
 {
 	if (!c->closing && !c->had_fatal_error)
-		event_push(c, EV_MEMBERSHIP_REVOKED, 0, NULL, NULL, 0);
+		queue_event(c, EV_MEMBERSHIP_REVOKED, 0, NULL, NULL, 0);
 }
 
-static void request_push(struct consensus *c, struct consensus_entry *e, done_cb cb, void *arg)
+static void queue_request(struct consensus *c, struct consensus_entry *e, done_cb cb, void *arg)
 {
 	struct consensus_request *req = sw_new(struct consensus_request);
 
@@ -717,7 +717,7 @@ void consensus_propose(struct consensus *c, const uint8_t *p, size_t n, done_cb 
 	else if (c->n_unanswered >= MAX_UNANSWERED_REQUESTS)
 		refuse_request(c, cb, arg, SW_EUNAVAIL);
 	else
-		request_push(c, consensus_entry_new(0, CONSENSUS_COMMAND, p, n), cb, arg);
+		queue_request(c, consensus_entry_new(0, CONSENSUS_COMMAND, p, n), cb, arg);
 }
 
 void consensus_barrier(struct consensus *c, done_cb cb, void *arg)
@@ -725,11 +725,11 @@ void consensus_barrier(struct consensus *c, done_cb cb, void *arg)
 	if (c->n_unanswered >= MAX_UNANSWERED_REQUESTS)
 		refuse_request(c, cb, arg, SW_EUNAVAIL);
 	else
-		request_push(c, NULL, cb, arg);
+		queue_request(c, NULL, cb, arg);
 }
 
-static void membership_change_push(struct consensus *c, enum event_kind kind, uint64_t raft_id,
-				   const char *address, done_cb cb, void *arg)
+static void queue_membership_change(struct consensus *c, enum event_kind kind, uint64_t raft_id,
+				    const char *address, done_cb cb, void *arg)
 {
 	struct consensus_event *e;
 
@@ -737,7 +737,7 @@ static void membership_change_push(struct consensus *c, enum event_kind kind, ui
 		refuse_request(c, cb, arg, SW_ENOTLEADER);
 		return;
 	}
-	e = event_push(c, kind, raft_id, address, NULL, 0);
+	e = queue_event(c, kind, raft_id, address, NULL, 0);
 	e->cb = cb;
 	e->arg = arg;
 }
@@ -745,18 +745,18 @@ static void membership_change_push(struct consensus *c, enum event_kind kind, ui
 void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *address, done_cb cb,
 			  void *arg)
 {
-	membership_change_push(c, EV_ADD_MEMBER, raft_id, address, cb, arg);
+	queue_membership_change(c, EV_ADD_MEMBER, raft_id, address, cb, arg);
 }
 
 void consensus_remove_member(struct consensus *c, uint64_t raft_id, done_cb cb, void *arg)
 {
-	membership_change_push(c, EV_REMOVE_MEMBER, raft_id, NULL, cb, arg);
+	queue_membership_change(c, EV_REMOVE_MEMBER, raft_id, NULL, cb, arg);
 }
 
 void consensus_transfer_leadership(struct consensus *c)
 {
 	if (!c->closing && !c->had_fatal_error)
-		event_push(c, EV_TRANSFER_LEADERSHIP, 0, NULL, NULL, 0);
+		queue_event(c, EV_TRANSFER_LEADERSHIP, 0, NULL, NULL, 0);
 }
 
 bool consensus_is_leader(const struct consensus *c)

@@ -33,15 +33,15 @@ struct consensus_member {
 
 /**
  * The replicated state machine. All of its functions except `snapshot_next` are called on the
- * loop's thread. They may be called during consensus_open, consensus_bootstrap_from_state and
- * consensus_recover, but never from inside any other function in this header.
+ * loop's thread. Of the functions in this header, only consensus_open,
+ * consensus_bootstrap_from_state and consensus_recover call the state machine directly.
  */
 struct consensus_fsm {
 	/** Applies the committed entry `index`. Must not fail. */
 	void (*apply)(void *arg, uint64_t index, const uint8_t *data, size_t n);
 	/**
-	 * Begins a snapshot as of the last applied index. A worker thread then calls
-	 * `snapshot_next` with the returned handle until `snapshot_next` returns 0.
+	 * Begins a snapshot as of the last applied index. A worker thread then passes the returned
+	 * handle to `snapshot_next` repeatedly, until it gets 0 bytes.
 	 */
 	void *(*snapshot_begin)(void *arg);
 	size_t (*snapshot_next)(void *snapshot, uint8_t *buf, size_t cap);
@@ -90,9 +90,9 @@ struct consensus_options {
 int consensus_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates the first member of a new group from another group's state. `index` and `term` identify
- * the last entry that the state includes. Fails if the folder already exists. `on_new_group` works
- * as in consensus_recover.
+ * Creates the first member of a new group, starting with another group's state. `index` and `term`
+ * identify the last entry that the state includes. Fails if the folder already exists.
+ * `on_new_group` works as in consensus_recover.
  */
 int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char *address,
 				   uint64_t index, uint64_t term, const struct consensus_fsm *fsm,
@@ -188,9 +188,9 @@ size_t consensus_members(const struct consensus *c, struct consensus_member *out
 uint64_t consensus_configuration_index(const struct consensus *c);
 /**
  * Adds the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
- * member is already a voter, only its address is changed. Only the leader can add or remove
- * members, and only one at a time: the call fails with SW_EPRECOND if another change is in
- * progress. `cb` works as in consensus_propose.
+ * member is already a voter, only its address is changed. Only the leader can change the
+ * membership, and only by one member at a time: the call fails with SW_EPRECOND if another change
+ * is in progress. `cb` works as in consensus_propose.
  */
 void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *address,
 			  void (*cb)(void *arg, int status, uint64_t index), void *arg);

@@ -311,7 +311,7 @@ static void maybe_snapshot(struct consensus_core *c)
 	consensus_snapshot_meta_copy(&c->new_snapshot, &c->applied_conf);
 	c->new_snapshot.index = c->applied_index;
 	c->new_snapshot.term = memlog_term(&c->log, c->applied_index);
-	c->new_snapshot_log_bytes = c->bytes_since_snapshot;
+	c->entry_bytes_in_new_snapshot = c->bytes_since_snapshot;
 	c->taking_snapshot = true;
 	c->io.snapshot_take(c->io.arg, &c->new_snapshot);
 }
@@ -496,7 +496,7 @@ void consensus_core_snapshot_taken(struct consensus_core *c, uint64_t now, bool 
 		c->n_entries_to_keep = memlog_count_within_limits(&c->log, c->new_snapshot.index,
 								  c->options.snapshot_keep_entries,
 								  c->options.snapshot_keep_bytes);
-		c->bytes_since_snapshot -= c->new_snapshot_log_bytes;
+		c->bytes_since_snapshot -= c->entry_bytes_in_new_snapshot;
 		c->last_snapshot_size = size;
 		c->committing_snapshot = true;
 		c->io.snapshot_commit(c->io.arg, core_queue_disk_op(c, OP_COMMIT_SNAPSHOT, 0),
@@ -601,7 +601,7 @@ static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, 
 		m.request_vote_result.features = f->vote_result.features;
 		break;
 	case CONSENSUS_FRAME_TIMEOUT_NOW:
-		/* S5: a sole voter must not be re-elected this way (see start_raft). */
+		/* S5: a sole voter must not be re-elected by TimeoutNow (see start_raft). */
 		if (core_is_sole_voter(c) && guard_enabled(c, GUARD_S5_SOLE_VOTER_NEW_TERM))
 			return;
 		m.type = RAFT_TIMEOUT_NOW;
@@ -617,7 +617,7 @@ static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, 
 	core_step(c, &ev);
 }
 
-/* Records that we have just heard from the sender. A new sender reuses the oldest slot. */
+/* Records that we have just heard from the sender. A new sender replaces the oldest contact. */
 static void record_contact(struct consensus_core *c, uint64_t sender_id)
 {
 	size_t slot = 0;
@@ -655,10 +655,11 @@ static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, cons
 }
 
 /*
- * Whether we are known to have been in a committed configuration. If we never were, a removal
- * notice does not apply to us: the leader may have failed while adding us, and we will be added
- * again. Being a voter also proves membership, because a member is promoted only after its addition
- * is committed.
+ * Whether we are known to have been in a committed configuration. Being a voter counts as proof,
+ * because a member is promoted only after its addition is committed.
+ *
+ * A removal notice applies only to a former member. We can also get one while we are still joining,
+ * if a leader failed before it had committed our addition. In that case we will be added again.
  */
 static bool was_member(const struct consensus_core *c)
 {
@@ -739,10 +740,10 @@ static int submit_entries(struct consensus_core *c, struct consensus_entry **ent
 	}
 	ev.submit.entries = raft_entries;
 	ev.submit.n = (unsigned)n;
-	c->n_submitted = n;
-	c->submitted = entries;
+	c->n_being_submitted = n;
+	c->being_submitted = entries;
 	rc = core_step(c, &ev);
-	c->n_submitted = 0;
+	c->n_being_submitted = 0;
 	free(raft_entries);
 	if (rc != 0)
 		return rc == RAFT_CANTCHANGE ? SW_EPRECOND : SW_ENOTLEADER;

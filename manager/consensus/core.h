@@ -5,9 +5,9 @@
  * through `struct consensus_io`. consensus.c runs a single core, and tests/sim runs many at once on
  * a simulated clock.
  *
- * The functions in struct consensus_io must not call back into the core. The code that runs the
- * core (its owner) reports their results later. After each call into the core, use
- * consensus_core_next_tick to find out when consensus_core_tick is next due.
+ * The code that runs the core is called the owner. The functions in struct consensus_io must not
+ * call back into the core; the owner reports their results later. After each call into the core,
+ * use consensus_core_next_tick to find out when consensus_core_tick is next due.
  */
 #pragma once
 
@@ -77,9 +77,9 @@ struct consensus_io {
 	bool (*set_term)(void *arg, uint64_t term, uint64_t vote);
 
 	/*
-	 * The next three functions add an operation to the disk queue, a single FIFO. `seq` numbers
-	 * the operations. The owner passes the `seq` of the latest durable operation to
-	 * consensus_core_mark_durable.
+	 * The next three functions add an operation to the disk queue, a single FIFO. `seq` is the
+	 * operation's sequence number. The owner passes the `seq` of the latest durable operation
+	 * to consensus_core_mark_durable.
 	 */
 	/**
 	 * Deletes the entries from `from_index` onward, then appends `entries`. The array belongs

@@ -105,9 +105,9 @@ struct consensus_core {
 	bool installing_snapshot;           /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool taking_snapshot, committing_snapshot;
-	size_t bytes_since_snapshot;   /* size of the entries applied since the last snapshot */
-	size_t new_snapshot_log_bytes; /* how many of those bytes `new_snapshot` covers */
-	size_t last_snapshot_size;     /* size of the last snapshot that this process took */
+	size_t bytes_since_snapshot; /* size of the entries applied since the last snapshot */
+	size_t entry_bytes_in_new_snapshot; /* how many of those bytes `new_snapshot` covers */
+	size_t last_snapshot_size;          /* size of the last snapshot that this process took */
 	/* the number of entries that stay in the log even though `new_snapshot` covers them */
 	uint64_t n_entries_to_keep;
 	struct consensus_snapshot_meta new_snapshot; /* the snapshot being taken or committed */
@@ -129,9 +129,9 @@ struct consensus_core {
 	/* what was last reported to consensus_io.on_leader_changed */
 	bool notified_is_leader;
 	uint64_t notified_leader_id;
-	uint64_t barrier_index; /* index of the barrier (our term's first entry), or 0 */
-	uint64_t n_submitted;   /* number of entries being submitted to libraft, or 0 */
-	struct consensus_entry **submitted;
+	uint64_t barrier_index;     /* index of the barrier (our term's first entry), or 0 */
+	uint64_t n_being_submitted; /* number of entries being submitted to libraft, or 0 */
+	struct consensus_entry **being_submitted;
 	const struct consensus_frame *current_append_frame; /* the AppendEntries being handled */
 
 	uint64_t next_heartbeat_ms;
@@ -236,7 +236,7 @@ void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
 			      const struct consensus_frame *f);
 void snapshot_transfer_tick(struct consensus_core *c);
 /** The time at which snapshot_transfer_tick is next due, or UINT64_MAX. */
-uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c);
+uint64_t snapshot_transfer_next_tick_at_ms(const struct consensus_core *c);
 void snapshot_transfer_stop_all(struct consensus_core *c);
 /**
  * Returns the index of the peer's lost snapshot, or 0 if there is none. A snapshot is lost if it

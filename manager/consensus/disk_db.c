@@ -252,11 +252,11 @@ static int put_entry(struct disk_db *d, uint64_t index, const struct consensus_e
 		     struct sw_error *err)
 {
 	struct seal_record_id record_id = {RECORD_ENTRY, index, e->term * 4 + e->type};
-	size_t n = seal_to_buffer(d, record_id, e->data, e->len);
+	size_t sealed_len = seal_to_buffer(d, record_id, e->data, e->len);
 
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 1, (sqlite3_int64)index);
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 2, (sqlite3_int64)(e->term * 4 + e->type));
-	sqlite3_bind_blob(d->queries[Q_INSERT_ENTRY], 3, d->sealed, (int)n, SQLITE_STATIC);
+	sqlite3_bind_blob(d->queries[Q_INSERT_ENTRY], 3, d->sealed, (int)sealed_len, SQLITE_STATIC);
 	return run_query(d, Q_INSERT_ENTRY, err);
 }
 
@@ -266,25 +266,25 @@ static int delete_entries(struct disk_db *d, int query, uint64_t index, struct s
 	return run_query(d, query, err);
 }
 
-/* Feeds a received snapshot to snapshot_write. `p` and `n` describe the remaining bytes. */
+/* Feeds a received snapshot to snapshot_write. */
 struct byte_reader {
-	const uint8_t *p;
-	size_t n;
+	const uint8_t *next;
+	size_t bytes_left;
 };
 
 static size_t read_bytes(void *arg, uint8_t *buf, size_t cap)
 {
 	struct byte_reader *r = arg;
-	size_t n = r->n < cap ? r->n : cap;
+	size_t n = r->bytes_left < cap ? r->bytes_left : cap;
 
 	if (n > 0)
-		memcpy(buf, r->p, n);
-	r->p += n;
-	r->n -= n;
+		memcpy(buf, r->next, n);
+	r->next += n;
+	r->bytes_left -= n;
 	return n;
 }
 
-static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_error *err)
+static int apply_job(struct disk_db *d, const struct disk_job *j, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -325,7 +325,7 @@ int disk_db_write_batch(struct disk_db *d, struct disk_job *first, struct sw_err
 	if (rc != 0)
 		return rc;
 	for (struct disk_job *j = first; j != NULL && rc == 0; j = j->next)
-		rc = write_job(d, j, err);
+		rc = apply_job(d, j, err);
 	if (rc != 0) {
 		sqlite3_exec(d->db, "ROLLBACK", NULL, NULL, NULL);
 		return rc;
@@ -527,13 +527,13 @@ static int load_state_row(struct disk_db *d, int kind, uint8_t **ret, size_t *re
 	sqlite3_bind_int(s, 1, kind);
 	step_rc = sqlite3_step(s);
 	if (step_rc == SQLITE_ROW) {
-		const uint8_t *p = sqlite3_column_blob(s, 0);
-		size_t n = (size_t)sqlite3_column_bytes(s, 0);
-		uint8_t *plain = sw_alloc(n + 1);
+		const uint8_t *sealed = sqlite3_column_blob(s, 0);
+		size_t sealed_len = (size_t)sqlite3_column_bytes(s, 0);
+		uint8_t *plain = sw_alloc(sealed_len + 1);
 
-		if (n < SEAL_OVERHEAD ||
-		    !seal_decrypt(d->seal, (struct seal_record_id){(uint64_t)kind, 0, 0}, p, n,
-				  plain)) {
+		if (sealed_len < SEAL_OVERHEAD ||
+		    !seal_decrypt(d->seal, (struct seal_record_id){(uint64_t)kind, 0, 0}, sealed,
+				  sealed_len, plain)) {
 			free(plain);
 			rc = sw_fail(err, SW_ECORRUPT,
 				     "%s/raft.db is damaged, or %s/key is the wrong key: restore "
@@ -541,7 +541,7 @@ static int load_state_row(struct disk_db *d, int kind, uint8_t **ret, size_t *re
 				     d->dir, d->dir);
 		} else {
 			*ret = plain;
-			*ret_n = n - SEAL_OVERHEAD;
+			*ret_n = sealed_len - SEAL_OVERHEAD;
 		}
 	} else if (step_rc != SQLITE_DONE) {
 		rc = fail_with_db_error(d, err, "reading the state");
@@ -576,8 +576,8 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct consensus_disk_
 {
 	uint64_t index = (uint64_t)sqlite3_column_int64(s, 0);
 	uint64_t term_and_type = (uint64_t)sqlite3_column_int64(s, 1);
-	const uint8_t *p = sqlite3_column_blob(s, 2);
-	size_t n = (size_t)sqlite3_column_bytes(s, 2);
+	const uint8_t *sealed = sqlite3_column_blob(s, 2);
+	size_t sealed_len = (size_t)sqlite3_column_bytes(s, 2);
 	struct seal_record_id record_id = {RECORD_ENTRY, index, term_and_type};
 	struct consensus_entry *e;
 
@@ -589,16 +589,16 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct consensus_disk_
 			       d->dir,
 			       (unsigned long long)(state->first_index + state->n_entries - 1),
 			       (unsigned long long)index);
-	if (n < SEAL_OVERHEAD || n > CONSENSUS_MAX_ENTRY_BYTES + SEAL_OVERHEAD)
+	if (sealed_len < SEAL_OVERHEAD || sealed_len > CONSENSUS_MAX_ENTRY_BYTES + SEAL_OVERHEAD)
 		return sw_fail(err, SW_ECORRUPT,
 			       "entry %llu in %s/raft.db is damaged: " REJOIN_ADVICE,
 			       (unsigned long long)index, d->dir);
-	e = sw_alloc(sizeof *e + n - SEAL_OVERHEAD);
+	e = sw_alloc(sizeof *e + sealed_len - SEAL_OVERHEAD);
 	e->refs = 1;
 	e->term = term_and_type / 4;
 	e->type = (uint8_t)(term_and_type % 4);
-	e->len = (uint32_t)(n - SEAL_OVERHEAD);
-	if (e->type == 0 || !seal_decrypt(d->seal, record_id, p, n, e->data) ||
+	e->len = (uint32_t)(sealed_len - SEAL_OVERHEAD);
+	if (e->type == 0 || !seal_decrypt(d->seal, record_id, sealed, sealed_len, e->data) ||
 	    (e->type == CONSENSUS_CONF_CHANGE && !consensus_conf_is_valid(e->data, e->len))) {
 		consensus_entry_unref(e);
 		return sw_fail(err, SW_ECORRUPT,

@@ -57,9 +57,9 @@ bool guard_trim_append_entries(struct consensus_core *c, struct consensus_frame 
 }
 
 /*
- * S3: returns how many of these entries may be passed to libraft in one batch. libraft assumes that
- * a configuration change has the index of the batch's first entry, so a change must come first in
- * its batch.
+ * S3: returns how many of these entries may be passed to libraft in one batch. A configuration
+ * change must start a new batch, because libraft assumes that the change has the index of the
+ * batch's first entry.
  */
 uint32_t guard_max_batch_length(const struct consensus_core *c,
 				const struct consensus_frame_entry *entries, uint32_t n)
@@ -73,9 +73,9 @@ uint32_t guard_max_batch_length(const struct consensus_core *c,
 }
 
 /*
- * S4: when the entries from `from_index` onward are deleted, pending disk writes must not report
- * them as written. libraft tracks written entries by index alone, so it would acknowledge their
- * replacements before those are durable.
+ * S4: the entries from `from_index` onward are being deleted, so pending disk writes must not
+ * report those entries as written. libraft tracks written entries by index alone, and would
+ * otherwise acknowledge new entries at the same indexes before the new entries are on disk.
  */
 void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index)
 {
@@ -113,8 +113,8 @@ void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_
 }
 
 /*
- * S13: if a follower rejects entries that are known to match, the rejection must be late or a
- * duplicate, so it is rewritten as a success.
+ * S13: if a follower rejects entries that it is known to hold already, the rejection must be late
+ * or a duplicate. We rewrite such a rejection as a success.
  */
 void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
 				   struct consensus_frame *f)

@@ -71,7 +71,7 @@ static int write_chunks(int fd, struct seal *seal, uint64_t index,
 	for (uint64_t chunk_number = 0; rc == 0 && !is_last; chunk_number++) {
 		size_t n = fill_chunk(read_data, arg, plain);
 
-		/* A full chunk is never the last: an empty one follows it if necessary. */
+		/* If the data ends with a full chunk, an empty chunk is added to mark the end. */
 		is_last = n < CHUNK_BYTES;
 		seal_encrypt(seal, chunk_record_id(index, chunk_number, is_last), plain, n, sealed);
 		rc = sw_write_all(fd, sealed, n + SEAL_OVERHEAD);
@@ -259,8 +259,8 @@ void snapshot_remove_older_than(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * This also removes old unfinished (.tmp) files. Newer ones must be kept, because
-		 * another thread may still be writing them.
+		 * This also removes unfinished (.tmp) files below `index`. The other .tmp files
+		 * must be kept, because another thread may still be writing them.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);
 		if (index_in_name < index)

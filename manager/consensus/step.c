@@ -26,7 +26,7 @@ static void send_append(struct consensus_core *c, const struct raft_message *m)
 		request->n_entries > 0 ? sw_new_n(struct consensus_frame_entry, request->n_entries)
 				       : NULL;
 
-	/* S12: if an entry reduces two voters to one, it is not sent until it is on our disk. */
+	/* S12: an entry that reduces two voters to one is sent only after we have written it. */
 	if (c->delayed_send_index != 0 && last_index >= c->delayed_send_index)
 		last_index = prev_index >= c->delayed_send_index ? prev_index
 								 : c->delayed_send_index - 1;
@@ -125,13 +125,13 @@ static void hold_entries(struct consensus_core *c, struct raft_update *u)
 	for (unsigned i = 0; i < n; i++) {
 		const struct raft_entry *e = &u->entries.batch[i];
 
-		if (c->n_submitted > 0)
-			c->held_entries[i] = consensus_entry_ref(c->submitted[i]);
+		if (c->n_being_submitted > 0)
+			c->held_entries[i] = consensus_entry_ref(c->being_submitted[i]);
 		else
 			c->held_entries[i] = consensus_entry_new(e->term, (uint8_t)e->type,
 								 e->buf.base, e->buf.len);
 	}
-	if (c->n_submitted == 0)
+	if (c->n_being_submitted == 0)
 		raft_free(u->entries.batch[0].batch); /* allocated by receive_append or libraft */
 }
 
@@ -147,7 +147,7 @@ static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t inde
 	struct raft_configuration conf;
 	unsigned n_old_voters = 0, n_new_voters;
 
-	if (e->type != CONSENSUS_CONF_CHANGE || c->n_submitted == 0 ||
+	if (e->type != CONSENSUS_CONF_CHANGE || c->n_being_submitted == 0 ||
 	    !guard_enabled(c, GUARD_S12_TWO_VOTER_DELAY))
 		return;
 	if (!core_decode_conf(e->data, e->len, &conf))
@@ -184,12 +184,12 @@ static void append_held_entries(struct consensus_core *c, uint64_t from_index)
 	memlog_truncate_from(&c->log, from_index);
 	SW_ASSERT(from_index == memlog_last_index(&c->log) + 1);
 	if (c->delayed_send_index != 0 && from_index <= c->delayed_send_index &&
-	    c->n_submitted == 0)
+	    c->n_being_submitted == 0)
 		c->delayed_send_index = 0;
 	for (size_t i = 0; i < c->n_held_entries; i++) {
 		memlog_append(&c->log, c->held_entries[i]);
 		delay_if_voter_count_changes(c, from_index + i, c->held_entries[i]);
-		if (c->held_entries[i]->type == CONSENSUS_BARRIER && c->n_submitted == 0 &&
+		if (c->held_entries[i]->type == CONSENSUS_BARRIER && c->n_being_submitted == 0 &&
 		    c->current_append_frame == NULL && raft_state(&c->raft) == RAFT_LEADER)
 			c->barrier_index = from_index + i;
 	}
@@ -228,14 +228,14 @@ static void install_snapshot(struct consensus_core *c)
 /* Handles the gain or loss of leadership, if there was one. */
 static void handle_leadership_change(struct consensus_core *c)
 {
-	bool is_leader = raft_state(&c->raft) == RAFT_LEADER;
+	bool is_elected_now = raft_state(&c->raft) == RAFT_LEADER;
 	uint64_t index;
 
-	if (is_leader == c->is_elected)
+	if (is_elected_now == c->is_elected)
 		return;
-	c->is_elected = is_leader;
+	c->is_elected = is_elected_now;
 	c->failover_due_ms = 0;
-	if (!is_leader) {
+	if (!is_elected_now) {
 		c->barrier_index = 0;
 		c->delayed_send_index = 0;
 		snapshot_transfer_stop_all(c);
@@ -285,7 +285,7 @@ static void apply_update(struct consensus_core *c)
 		c->commit_index = raft_commit_index(&c->raft);
 		announce_commit(c);
 	}
-	c->n_submitted = 0;
+	c->n_being_submitted = 0;
 	c->current_append_frame = NULL;
 	handle_leadership_change(c);
 }

@@ -126,8 +126,8 @@ static void tick_failover(struct consensus_core *c)
 
 /*
  * A leader steps down if it does not hear from a majority within an election timeout. A leader that
- * is starved of CPU time sends nothing and so gets no replies. Its timeout is therefore extended by
- * the time that it lost.
+ * is starved of CPU time sends nothing and so gets no replies. The lost time is therefore added to
+ * its timeout.
  */
 static void extend_step_down_deadline(struct consensus_core *c)
 {
@@ -196,7 +196,7 @@ uint64_t consensus_core_next_tick(const struct consensus_core *c)
 		earliest_ms = c->delayed_write_deadline_ms;
 	if (is_excluded(c) && c->next_removal_check_ms < earliest_ms)
 		earliest_ms = c->next_removal_check_ms;
-	due_ms = snapshot_transfer_next_tick_ms(c);
+	due_ms = snapshot_transfer_next_tick_at_ms(c);
 	earliest_ms = due_ms < earliest_ms ? due_ms : earliest_ms;
 	due_ms = members_next_tick_ms(c);
 	return due_ms < earliest_ms ? due_ms : earliest_ms;

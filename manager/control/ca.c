@@ -48,7 +48,7 @@ static char *prepend_cross_cert(const char *cross_cert, const ProtobufCBinaryDat
 }
 
 /*
- * Returns the next ready node whose certificate was signed by a former CA, or NULL. Each CA has a
+ * Returns the next node that is up and has a certificate from a former CA, or NULL. Each CA has a
  * `ca_number`, which increases with every rotation.
  */
 static const Pb__Node *next_node_with_old_cert(const struct store *s, const Pb__Cluster *c,

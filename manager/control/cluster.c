@@ -1,7 +1,8 @@
 /*
  * Implements the ClusterUpdate and UnlockKeyGet methods, which deal with the cluster's settings.
- * One of those settings is the level: the version of the data format that the cluster uses. Each
- * ctl_tx_for_METHOD function builds the transaction for its method.
+ * Each ctl_tx_for_METHOD function builds the transaction for its method.
+ *
+ * The cluster's "level" is the version of the data format that the cluster uses.
  */
 #include "manager/control/internal.h"
 

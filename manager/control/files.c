@@ -91,7 +91,7 @@ static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 	s->spec = msg_clone(spec);
 }
 
-/* Creates the file named in the spec. If it already exists, updates or replaces it instead. */
+/* Creates the file named in the spec. If the file already exists, relabels or replaces it. */
 enum ctl_put_result ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
 					     const ProtobufCMessage *spec, uint64_t stack_id,
 					     uint64_t *ret_id)

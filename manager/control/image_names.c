@@ -16,7 +16,7 @@ struct assignment {
 
 /* A batch of assignments, which are applied together. */
 struct image_name_batch {
-	struct ordered_map assignments; /* (hash, serial) -> struct assignment */
+	struct ordered_map assignments; /* (name hash, serial) -> struct assignment */
 	uint64_t last_serial;           /* distinguishes names with the same hash */
 };
 
@@ -64,8 +64,8 @@ void image_name_batch_add(struct image_name_batch *batch, const char *name, uint
 
 /*
  * Decides whether an image keeps `name`, which it currently has. The image loses the name only if
- * the batch assigns it to another image and `keep_existing` is false. If the name is kept, any
- * assignment of it is marked to be skipped.
+ * the batch assigns it to another image and `keep_existing` is false. If the image keeps the name,
+ * this function sets `skip` in the batch's assignment for that name, if there is one.
  */
 static bool decide_whether_to_keep_name(const struct image_name_batch *batch, const char *name,
 					uint64_t image_id, bool keep_existing)

@@ -166,41 +166,41 @@ static void apply_image_change(struct store_tx *tx, const Pb__ImageChange *chang
 int ctl_tx_for_image_name(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			  ProtobufCMessage *reply, struct sw_error *err)
 {
-	const Pb__ImageNameRequest *r = (const Pb__ImageNameRequest *)m;
-	uint64_t id = image_row_id(r->image_id);
+	const Pb__ImageNameRequest *request = (const Pb__ImageNameRequest *)m;
+	uint64_t id = image_row_id(request->image_id);
 	const Pb__Image *image = id != 0 ? store_tx_get(tx, PB__KIND__KIND_IMAGE, id) : NULL;
 	struct image_name_batch *batch;
 
 	(void)c;
-	if (r->n_names > NAMES_PER_IMAGE_MAX)
+	if (request->n_names > NAMES_PER_IMAGE_MAX)
 		return sw_fail(err, SW_ETOOBIG,
-			       "too many names for one image (%zu): the limit is %d", r->n_names,
-			       NAMES_PER_IMAGE_MAX);
-	if (image == NULL || !sw_streq(image->image_id, r->image_id))
-		return sw_fail(err, SW_ENOTFOUND, "no node has image %.80s", r->image_id);
-	if (strlen(r->digest) > NAME_LEN_MAX)
+			       "too many names for one image (%zu): the limit is %d",
+			       request->n_names, NAMES_PER_IMAGE_MAX);
+	if (image == NULL || !sw_streq(image->image_id, request->image_id))
+		return sw_fail(err, SW_ENOTFOUND, "no node has image %.80s", request->image_id);
+	if (strlen(request->digest) > NAME_LEN_MAX)
 		return sw_fail(err, SW_ETOOBIG, "the digest of image %.19s is too long",
-			       r->image_id);
-	if (should_replace_digest(image, r->digest, /* trusted */ true))
-		set_digest(store_tx_edit(tx, PB__KIND__KIND_IMAGE, id), r->digest,
+			       request->image_id);
+	if (should_replace_digest(image, request->digest, /* trusted */ true))
+		set_digest(store_tx_edit(tx, PB__KIND__KIND_IMAGE, id), request->digest,
 			   /* trusted */ true);
 	((Pb__IdReply *)reply)->id = id;
 	batch = image_name_batch_new();
-	for (size_t i = 0; i < r->n_names; i++)
-		image_name_batch_add(batch, r->names[i], id);
+	for (size_t i = 0; i < request->n_names; i++)
+		image_name_batch_add(batch, request->names[i], id);
 	image_name_batch_apply(batch, tx, /* keep_existing */ false);
 	image_name_batch_free(batch);
 	return 0;
 }
 
-static int check_report(const Pb__ImageReport *r, struct sw_error *err)
+static int check_report(const Pb__ImageReport *report, struct sw_error *err)
 {
-	if (r->n_images > REPORTED_IMAGES_MAX)
+	if (report->n_images > REPORTED_IMAGES_MAX)
 		return sw_fail(err, SW_ETOOBIG,
-			       "too many images in one report (%zu): the limit is %d", r->n_images,
-			       REPORTED_IMAGES_MAX);
-	for (size_t i = 0; i < r->n_images; i++) {
-		const Pb__ImageChange *change = r->images[i];
+			       "too many images in one report (%zu): the limit is %d",
+			       report->n_images, REPORTED_IMAGES_MAX);
+	for (size_t i = 0; i < report->n_images; i++) {
+		const Pb__ImageChange *change = report->images[i];
 
 		if (image_row_id(change->image_id) == 0)
 			return sw_fail(err, SW_EINVAL, "\"%.80s\" is not an image ID",
@@ -223,21 +223,21 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
  * A full report lists all of the node's images. If it omits an image, this function removes the
  * node from that image's row. Returns how many images are still recorded for the node.
  */
-static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *r)
+static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *report)
 {
 	struct store_iter it = {0};
 	sw_auto(ordered_map) struct ordered_map reported = {0}; /* a set: the values are unused */
 	size_t n_images_left = 0;
 
-	for (size_t i = 0; i < r->n_images; i++)
-		ordered_map_set(&reported, ordered_map_id_key(image_row_id(r->images[i]->image_id)),
-				tx);
+	for (size_t i = 0; i < report->n_images; i++)
+		ordered_map_set(&reported,
+				ordered_map_id_key(image_row_id(report->images[i]->image_id)), tx);
 	for (const struct store_object *object;
 	     (object = store_next(store_tx_get_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
-		if (!is_on_node((const Pb__Image *)object, r->node_id))
+		if (!is_on_node((const Pb__Image *)object, report->node_id))
 			continue;
-		if (r->full && !ordered_map_has(&reported, ordered_map_id_key(object->id)))
-			remove_node_from_image(tx, (const Pb__Image *)object, r->node_id);
+		if (report->full && !ordered_map_has(&reported, ordered_map_id_key(object->id)))
+			remove_node_from_image(tx, (const Pb__Image *)object, report->node_id);
 		else
 			n_images_left++;
 	}
@@ -249,12 +249,12 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
  * such a report comes from a node that has just started, and the name may have been reassigned
  * while the node was down.
  */
-static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
+static void apply_names(struct store_tx *tx, const Pb__ImageReport *report)
 {
 	struct image_name_batch *batch = image_name_batch_new();
 
-	for (size_t i = 0; i < r->n_images; i++) {
-		const Pb__ImageChange *change = r->images[i];
+	for (size_t i = 0; i < report->n_images; i++) {
+		const Pb__ImageChange *change = report->images[i];
 		uint64_t id = image_row_id(change->image_id);
 		const Pb__Image *image = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
 
@@ -263,15 +263,15 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 		     j++)
 			image_name_batch_add(batch, change->names[j], id);
 	}
-	image_name_batch_apply(batch, tx, /* keep_existing */ r->full);
+	image_name_batch_apply(batch, tx, /* keep_existing */ report->full);
 	image_name_batch_free(batch);
 }
 
 int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
-	const Pb__ImageReport *r = (const Pb__ImageReport *)m;
-	int rc = check_report(r, err);
+	const Pb__ImageReport *report = (const Pb__ImageReport *)m;
+	int rc = check_report(report, err);
 	bool trusted;
 
 	(void)c;
@@ -279,16 +279,16 @@ int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const Protob
 	if (rc != 0)
 		return rc;
 	/* Reports from a node that has been removed are ignored. */
-	if (store_tx_get(tx, PB__KIND__KIND_NODE, r->node_id) == NULL)
+	if (store_tx_get(tx, PB__KIND__KIND_NODE, report->node_id) == NULL)
 		return 0;
-	if (reconcile_node_images(tx, r) > IMAGES_PER_NODE_MAX)
+	if (reconcile_node_images(tx, report) > IMAGES_PER_NODE_MAX)
 		return sw_fail(err, SW_EFULL, "this node has exceeded the limit of %d images",
 			       IMAGES_PER_NODE_MAX);
-	trusted = is_trusted_node(tx, r->node_id);
-	for (size_t i = 0; i < r->n_images; i++)
-		apply_image_change(tx, r->images[i], r->node_id, trusted);
+	trusted = is_trusted_node(tx, report->node_id);
+	for (size_t i = 0; i < report->n_images; i++)
+		apply_image_change(tx, report->images[i], report->node_id, trusted);
 	if (trusted)
-		apply_names(tx, r);
+		apply_names(tx, report);
 	return 0;
 }
 
@@ -352,7 +352,7 @@ const Pb__Image *ctl_find_image(const struct store *s, const char *name)
 	return NULL;
 }
 
-static void add_peer(struct control *c, Pb__ImageFindReply *r, uint64_t node_id)
+static void add_peer(struct control *c, Pb__ImageFindReply *reply, uint64_t node_id)
 {
 	const Pb__Node *n = store_node(c->env.store, node_id);
 	Pb__ImagePeer *p;
@@ -367,7 +367,7 @@ static void add_peer(struct control *c, Pb__ImageFindReply *r, uint64_t node_id)
 		 n->description->peer_port);
 	p->node_id = node_id;
 	msg_set_str(&p->address, address);
-	msg_add(&r->peers, &r->n_peers, p);
+	msg_add(&reply->peers, &reply->n_peers, p);
 }
 
 static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -376,20 +376,20 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
 	const Pb__Image *image =
 		ctl_find_image(c->env.store, ((const Pb__ImageFindRequest *)m)->name);
-	Pb__ImageFindReply *r = sw_new(Pb__ImageFindReply);
+	Pb__ImageFindReply *reply = sw_new(Pb__ImageFindReply);
 
-	pb__image_find_reply__init(r);
+	pb__image_find_reply__init(reply);
 	if (image != NULL) {
-		msg_set_str(&r->image_id, image->image_id);
-		msg_set_str(&r->digest, image->digest);
-		r->local = image->local;
+		msg_set_str(&reply->image_id, image->image_id);
+		msg_set_str(&reply->digest, image->digest);
+		reply->local = image->local;
 	}
-	for (size_t i = 0; image != NULL && i < image->n_nodes && r->n_peers < PEERS_PER_REPLY_MAX;
-	     i++)
+	for (size_t i = 0;
+	     image != NULL && i < image->n_nodes && reply->n_peers < PEERS_PER_REPLY_MAX; i++)
 		if (image->nodes[i] != caller_id)
-			add_peer(c, r, image->nodes[i]);
-	rpc_stream_reply(s, &r->base);
-	msg_free(&r->base);
+			add_peer(c, reply, image->nodes[i]);
+	rpc_stream_reply(s, &reply->base);
+	msg_free(&reply->base);
 }
 
 static bool node_has_task_using_image(const struct store *s, uint64_t node_id,
@@ -398,9 +398,10 @@ static bool node_has_task_using_image(const struct store *s, uint64_t node_id,
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_node_task(s, node_id, &it)) != NULL;) {
-		const Pb__Revision *r = store_revision(s, t->revision_id);
-		const char *name =
-			r != NULL && r->task->container != NULL ? r->task->container->image : "";
+		const Pb__Revision *revision = store_revision(s, t->revision_id);
+		const char *name = revision != NULL && revision->task->container != NULL
+					   ? revision->task->container->image
+					   : "";
 		sw_autofree char *full_name = image_full_name(name);
 
 		if (matches_name(image, name) || matches_name(image, full_name))
@@ -429,11 +430,11 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ImageAccessRequest *request = (const Pb__ImageAccessRequest *)m;
-	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
+	Pb__ImageAccessReply reply = PB__IMAGE_ACCESS_REPLY__INIT;
 
-	r.allowed = ctl_may_fetch_image(((struct control *)arg)->env.store, request->node_id,
-					request->image_id);
-	rpc_stream_reply(s, &r.base);
+	reply.allowed = ctl_may_fetch_image(((struct control *)arg)->env.store, request->node_id,
+					    request->image_id);
+	rpc_stream_reply(s, &reply.base);
 }
 
 /*
@@ -461,7 +462,7 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 {
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
-	Pb__ImageKeepReply r = PB__IMAGE_KEEP_REPLY__INIT;
+	Pb__ImageKeepReply reply = PB__IMAGE_KEEP_REPLY__INIT;
 	struct sw_strmap needed = {0}, deletable = {0}; /* sets: the values are unused */
 	struct store_iter it = {0};
 
@@ -479,15 +480,15 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 	     (object = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
 		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)object, caller_id))
 			sw_strmap_set(&deletable, ((const Pb__Image *)object)->image_id, c);
-	r.images = sw_new_n(char *, needed.n_entries + 1);
-	for (; r.n_images < needed.n_entries; r.n_images++)
-		r.images[r.n_images] = needed.entries[r.n_images].key;
-	r.deletable = sw_new_n(char *, deletable.n_entries + 1);
-	for (; r.n_deletable < deletable.n_entries; r.n_deletable++)
-		r.deletable[r.n_deletable] = deletable.entries[r.n_deletable].key;
-	rpc_stream_reply(s, &r.base);
-	free(r.images);
-	free(r.deletable);
+	reply.images = sw_new_n(char *, needed.n_entries + 1);
+	for (; reply.n_images < needed.n_entries; reply.n_images++)
+		reply.images[reply.n_images] = needed.entries[reply.n_images].key;
+	reply.deletable = sw_new_n(char *, deletable.n_entries + 1);
+	for (; reply.n_deletable < deletable.n_entries; reply.n_deletable++)
+		reply.deletable[reply.n_deletable] = deletable.entries[reply.n_deletable].key;
+	rpc_stream_reply(s, &reply.base);
+	free(reply.images);
+	free(reply.deletable);
 	sw_strmap_fini(&needed, NULL);
 	sw_strmap_fini(&deletable, NULL);
 }
@@ -577,17 +578,17 @@ void ctl_close_agent_channels(struct control *c)
  */
 static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__BuildRequest *r = (const Pb__BuildRequest *)m;
+	const Pb__BuildRequest *request = (const Pb__BuildRequest *)m;
 	struct control *c = arg;
 	const Pb__Node *n = NULL;
 	struct sw_error err;
 
 	if (c->refcount.closing)
 		sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
-	else if (r->part_case != PB__BUILD_REQUEST__PART_START)
+	else if (request->part_case != PB__BUILD_REQUEST__PART_START)
 		sw_fail(&err, SW_EINVAL, "a build must begin with a start message");
 	else
-		n = choose_build_node(c, r->start->node, &err);
+		n = choose_build_node(c, request->start->node, &err);
 	if (n != NULL) {
 		rpc_forward(s, ctl_get_or_open_channel(c, n), m);
 		return;

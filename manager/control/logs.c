@@ -221,7 +221,7 @@ static void reader_finish(struct log_reader *r, const struct sw_error *err)
 	reader_free(r);
 }
 
-/* If `until_end` is set, the reader stops following the logs once the tasks have ended. */
+/* Whether the reader keeps following the logs even after the tasks have ended. */
 static bool follows_forever(const struct log_reader *r)
 {
 	return r->request->follow && !r->request->until_end;

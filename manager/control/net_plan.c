@@ -44,7 +44,7 @@ static void plan_add_node(struct net_check_plan *p, const Pb__Node *n)
 }
 
 /* Forms a ring of the nodes that are up: the last node's successor is the first node. */
-static void link_nodes(struct net_check_plan *p)
+static void link_nodes_into_ring(struct net_check_plan *p)
 {
 	size_t n_nodes = p->reply->n_nodes, last_index = n_nodes, next_index = n_nodes;
 
@@ -106,7 +106,7 @@ static bool is_ephemeral_host_port(const struct candidate *c)
 	return c->port->published == 0 && c->port->mode != PB__PUBLISH_MODE__PUBLISH_INGRESS;
 }
 
-static bool is_unassigned(const struct candidate *c)
+static bool has_no_port_number(const struct candidate *c)
 {
 	return c->port->published == 0;
 }
@@ -144,7 +144,7 @@ static const struct skip_reason {
 	{lacks_expected_task, "no running task", true},
 	{has_no_running_task, "no running task, and none is desired", false},
 	{is_ephemeral_host_port, "not probed: each task has its own port (see service ps)", false},
-	{is_unassigned, "not probed: no port has been assigned yet", true},
+	{has_no_port_number, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP probes are not supported", false},
 	{is_bound_to_interface, "not probed: it is published on one interface only", false},
 	{is_ipv6_only, "not probed: it is published on IPv6 addresses only", false},
@@ -223,7 +223,7 @@ static void scan_tasks(struct net_check_plan *p, struct candidate *c)
 {
 	const Pb__ServiceSpec *spec = c->service->spec;
 	struct store_iter it = {0};
-	bool any_desired = false;
+	bool has_desired_task = false;
 
 	memset(p->has_task, 0, sizeof *p->has_task * p->reply->n_nodes);
 	for (const Pb__Task *t;
@@ -232,7 +232,7 @@ static void scan_tasks(struct net_check_plan *p, struct candidate *c)
 
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
-		any_desired = true;
+		has_desired_task = true;
 		if (index == p->reply->n_nodes || !is_up(p->nodes[index]) || t->restarting ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING)
 			continue;
@@ -241,7 +241,7 @@ static void scan_tasks(struct net_check_plan *p, struct candidate *c)
 	}
 	c->should_have_task = spec->mode == PB__SERVICE_MODE__REPLICATED
 				      ? spec->replicas > 0
-				      : spec->mode == PB__SERVICE_MODE__GLOBAL && any_desired;
+				      : spec->mode == PB__SERVICE_MODE__GLOBAL && has_desired_task;
 }
 
 static void plan_add_service(struct net_check_plan *p, const Pb__Service *s)
@@ -303,7 +303,7 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	for (const struct store_object *object;
 	     (object = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		plan_add_node(&p, (const Pb__Node *)object);
-	link_nodes(&p);
+	link_nodes_into_ring(&p);
 	if (r->n_services > 0)
 		rc = plan_add_named_services(c, &p, r, err);
 	else

@@ -90,8 +90,8 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 
 /*
  * A VolumeCopy record says that a node has data for a volume. This function deletes the records of
- * a node that is being removed, so that tasks stop waiting for the node's data. It fails if a
- * service still uses any of the volumes, unless `force` is set.
+ * a node that is being removed, so that tasks stop waiting for the node's data. Unless `force` is
+ * set, the function fails if a service still uses any of the volumes.
  */
 static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *node,
 				bool force, struct sw_error *err)

@@ -30,8 +30,8 @@ static void convert_to_one_off(Pb__ServiceSpec *s)
 
 /*
  * Derives a one-off task's spec from a service's spec. The task runs alongside the service, with
- * the service's secrets, configs and networks, but without the service's ports. The new spec's name
- * ends with the last six characters of `id`, so that it is unique.
+ * the service's secrets, configs and networks, but without the service's ports. The last six
+ * characters of `id` are appended to the new spec's name, to make the name unique.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)

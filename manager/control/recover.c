@@ -42,15 +42,15 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	Pb__QuorumReply r = PB__QUORUM_REPLY__INIT;
 	Pb__ManagerStatus managers[CLUSTER_MANAGERS_MAX];
 	char *lost_names[CLUSTER_MANAGERS_MAX];
-	uint64_t unreachable[CLUSTER_MANAGERS_MAX];
+	uint64_t unreachable_ids[CLUSTER_MANAGERS_MAX];
 	const struct control *c = arg;
 
 	(void)m;
-	r.unreachable_ids = unreachable;
+	r.unreachable_ids = unreachable_ids;
 	for (size_t i = 0, n = c->env.list_managers(c->env.arg, managers, CLUSTER_MANAGERS_MAX);
 	     i < n; i++)
 		if (!managers[i].reachable && rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
-			unreachable[r.n_unreachable_ids++] = managers[i].raft_id;
+			unreachable_ids[r.n_unreachable_ids++] = managers[i].raft_id;
 	r.lost_managers = lost_names;
 	r.n_lost_managers = find_lost_managers(arg, managers, lost_names);
 	rpc_stream_reply(s, &r.base);

@@ -46,9 +46,9 @@ struct lookup {
 
 /*
  * Returns the digest by which all nodes identify the image's content. This is normally the digest
- * of its manifest. The image ID is used instead if the image was loaded without a manifest. It is
- * also used when the digest was reported only by a worker, since a hostile worker could report the
- * digest of a different image.
+ * of its manifest. The image ID is used instead if the image was loaded without a manifest, or if
+ * only a worker has reported the digest. A hostile worker could report the digest of a different
+ * image.
  */
 static const char *digest_of(const Pb__Image *image)
 {
@@ -100,15 +100,15 @@ static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)
  * Fills in the result for one image. `digest` is the registry's answer; if it is NULL, `status`
  * says why. When the image can be pinned despite a problem, result->error holds a warning.
  */
-static void set_result(struct resolve_call *r, size_t index, const char *digest,
+static void set_result(struct resolve_call *call, size_t index, const char *digest,
 		       const struct sw_error *status)
 {
-	const char *name = r->request->images[index]->name;
+	const char *name = call->request->images[index]->name;
 	sw_autofree char *full_name = image_full_name(name), *pinned_name = NULL,
 			 *repo_digest = NULL;
-	const Pb__Image *known_image = ctl_find_image(r->control->env.store, full_name),
+	const Pb__Image *known_image = ctl_find_image(call->control->env.store, full_name),
 			*pinned_image;
-	Pb__ResolvedImage *result = r->reply->images[index];
+	Pb__ResolvedImage *result = call->reply->images[index];
 
 	if (image_is_pinned(name)) {
 		digest = strchr(name, '@') + 1;
@@ -134,64 +134,64 @@ static void set_result(struct resolve_call *r, size_t index, const char *digest,
 	msg_set_str(&result->pinned_name, pinned_name);
 	repo_digest = sw_asprintf("%.*s@%s", (int)(strrchr(full_name, ':') - full_name), full_name,
 				  digest);
-	pinned_image = ctl_find_image(r->control->env.store, repo_digest);
+	pinned_image = ctl_find_image(call->control->env.store, repo_digest);
 	if (pinned_image != NULL)
 		add_digests(result, pinned_image);
 }
 
-static void start_lookups_or_reply(struct resolve_call *r);
+static void start_lookups_or_reply(struct resolve_call *call);
 
 static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	struct lookup *l = arg;
-	struct resolve_call *r = l->call;
-	sw_autofree char *host = image_registry_host(r->request->images[l->index]->name);
+	struct resolve_call *call = l->call;
+	sw_autofree char *host = image_registry_host(call->request->images[l->index]->name);
 	const char *digest = status->code == 0 ? ((const Pb__ResolveReply *)m)->digest : NULL;
 	struct sw_error reason = *status;
 
 	if (status->code == SW_ETIMEOUT)
 		sw_fail(&reason, SW_ETIMEOUT, "registry %s did not answer in time", host);
 	if (status->code == SW_ETIMEOUT || status->code == SW_EUNAVAIL)
-		sw_strmap_set(&r->unresponsive_hosts, host, r);
-	set_result(r, l->index, digest != NULL && *digest != 0 ? digest : NULL, &reason);
+		sw_strmap_set(&call->unresponsive_hosts, host, call);
+	set_result(call, l->index, digest != NULL && *digest != 0 ? digest : NULL, &reason);
 	free(l);
-	r->n_pending--;
-	start_lookups_or_reply(r);
+	call->n_pending--;
+	start_lookups_or_reply(call);
 }
 
-static void resolve_image(struct resolve_call *r, size_t index)
+static void resolve_image(struct resolve_call *call, size_t index)
 {
-	const Pb__ImageToResolve *image = r->request->images[index];
+	const Pb__ImageToResolve *image = call->request->images[index];
 	sw_autofree char *host = image_registry_host(image->name),
 			 *full_name = image_full_name(image->name);
-	const Pb__Image *known_image = ctl_find_image(r->control->env.store, full_name);
+	const Pb__Image *known_image = ctl_find_image(call->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;
-	struct sw_error err = {0}, node_problem; /* node_problem.msg reads like "is down" */
+	struct sw_error err = {0}, node_problem; /* a problem such as "is down" */
 	struct lookup *l;
 
 	if (image_is_pinned(image->name)) {
-		set_result(r, index, NULL, &err);
+		set_result(call, index, NULL, &err);
 		return;
 	}
 	/*
 	 * The agent on this node contacts the registry for us. A registry that has already failed
 	 * to answer is not asked again.
 	 */
-	if (sw_strmap_get(&r->unresponsive_hosts, host) != NULL)
+	if (sw_strmap_get(&call->unresponsive_hosts, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
-	else if ((channel = control_get_agent_channel(r->control, r->control->env.self_node_id,
-						      &node_problem)) == NULL)
+	else if ((channel = control_get_agent_channel(
+			  call->control, call->control->env.self_node_id, &node_problem)) == NULL)
 		sw_fail(&err, node_problem.code, "the manager's own node %s", node_problem.msg);
 	if (channel == NULL) {
-		set_result(r, index, NULL, &err);
+		set_result(call, index, NULL, &err);
 		return;
 	}
 	l = sw_new(struct lookup);
-	*l = (struct lookup){r, index};
+	*l = (struct lookup){call, index};
 	request.name = image->name;
-	request.auth = (char *)credentials_for(r->control, image);
-	r->n_pending++;
+	request.auth = (char *)credentials_for(call->control, image);
+	call->n_pending++;
 	rpc_call_unary(channel, &resolve_method, &request.base,
 		       known_image != NULL && known_image->local &&
 				       !was_pushed(known_image, full_name)
@@ -200,22 +200,22 @@ static void resolve_image(struct resolve_call *r, size_t index)
 		       resolve_on_reply, l);
 }
 
-static void start_lookups_or_reply(struct resolve_call *r)
+static void start_lookups_or_reply(struct resolve_call *call)
 {
-	struct sw_refcount *refcount = &r->control->refcount;
+	struct sw_refcount *refcount = &call->control->refcount;
 
-	while (r->next_index < r->request->n_images && r->n_pending < LOOKUPS_MAX)
-		resolve_image(r, r->next_index++);
-	if (r->n_pending > 0)
+	while (call->next_index < call->request->n_images && call->n_pending < LOOKUPS_MAX)
+		resolve_image(call, call->next_index++);
+	if (call->n_pending > 0)
 		return;
-	if (r->stream != NULL) {
-		rpc_stream_set_ops(r->stream, NULL, NULL);
-		rpc_stream_reply(r->stream, &r->reply->base);
+	if (call->stream != NULL) {
+		rpc_stream_set_ops(call->stream, NULL, NULL);
+		rpc_stream_reply(call->stream, &call->reply->base);
 	}
-	sw_strmap_fini(&r->unresponsive_hosts, NULL);
-	msg_free(&r->request->base);
-	msg_free(&r->reply->base);
-	free(r);
+	sw_strmap_fini(&call->unresponsive_hosts, NULL);
+	msg_free(&call->request->base);
+	msg_free(&call->reply->base);
+	free(call);
 	sw_refcount_release(refcount);
 }
 
@@ -230,7 +230,7 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 {
 	static const struct rpc_stream_ops ops = {.on_end = resolve_on_end};
 	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
-	struct resolve_call *r;
+	struct resolve_call *call;
 	struct sw_error err;
 
 	if (request->n_images > IMAGES_MAX) {
@@ -239,19 +239,19 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	r = sw_new(struct resolve_call);
-	r->control = arg;
-	r->stream = s;
-	r->request = msg_clone_of(Pb__ImageResolveRequest, request);
-	r->reply = sw_new(Pb__ImageResolveReply);
-	pb__image_resolve_reply__init(r->reply);
+	call = sw_new(struct resolve_call);
+	call->control = arg;
+	call->stream = s;
+	call->request = msg_clone_of(Pb__ImageResolveRequest, request);
+	call->reply = sw_new(Pb__ImageResolveReply);
+	pb__image_resolve_reply__init(call->reply);
 	for (size_t i = 0; i < request->n_images; i++) {
 		Pb__ResolvedImage *result = sw_new(Pb__ResolvedImage);
 
 		pb__resolved_image__init(result);
-		msg_add(&r->reply->images, &r->reply->n_images, result);
+		msg_add(&call->reply->images, &call->reply->n_images, result);
 	}
-	sw_refcount_acquire(&r->control->refcount);
-	rpc_stream_set_ops(s, &ops, r);
-	start_lookups_or_reply(r);
+	sw_refcount_acquire(&call->control->refcount);
+	rpc_stream_set_ops(s, &ops, call);
+	start_lookups_or_reply(call);
 }

@@ -205,8 +205,8 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
 
 /*
  * Saves the current spec as the rollback target. If an update is already running, the existing
- * target is kept instead, and only its replica count is copied from `new_spec`. Either way, s->spec
- * is consumed, so the caller must replace it.
+ * target is kept instead, but gets the replica count of `new_spec`. Either way, s->spec is
+ * consumed, so the caller must replace it.
  */
 static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *new_spec)
 {
@@ -286,9 +286,10 @@ static const Pb__Revision *find_revision_to_reuse(const struct store_tx *tx, con
 static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 			 Pb__ServiceSpec *owned_spec)
 {
-	const Pb__Revision *current = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
-	enum rollout rollout = required_rollout(current, owned_spec);
-	const Pb__Revision *reused = find_revision_to_reuse(tx, s, owned_spec);
+	const Pb__Revision *current_revision =
+		store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
+	enum rollout rollout = required_rollout(current_revision, owned_spec);
+	const Pb__Revision *reused_revision = find_revision_to_reuse(tx, s, owned_spec);
 
 	if (s->job != NULL && !same_schedule(s->spec, owned_spec))
 		s->job->next_ms = 0; /* to be recomputed from the new schedule */
@@ -299,10 +300,11 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 		resume_or_clear_update(s, store_tx_now(tx));
 		return;
 	}
-	s->revision_id = reused != NULL
-				 ? reused->id
-				 : new_revision(c, tx, s->id, owned_spec,
-						rollout == ROLLOUT_PLACEMENT ? current : NULL);
+	s->revision_id =
+		reused_revision != NULL
+			? reused_revision->id
+			: new_revision(c, tx, s->id, owned_spec,
+				       rollout == ROLLOUT_PLACEMENT ? current_revision : NULL);
 	if (is_job(owned_spec))
 		return; /* the job's next run uses the new revision */
 	if (s->update == NULL) {
@@ -351,7 +353,7 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ow
 	*ret_change = CTL_SERVICE_UPDATED;
 }
 
-/* Makes the references with this name point to object `id`, and returns how many were changed. */
+/* Points every reference named `name` at object `id`. Returns how many references were changed. */
 static size_t retarget_refs(Pb__FileRef **refs, size_t n, const char *name, uint64_t id)
 {
 	size_t n_changed = 0;

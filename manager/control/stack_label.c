@@ -4,8 +4,8 @@
  * object, and is removed along with the last.
  *
  * ctl_find_or_create_stack and ctl_remove_stack_if_empty edit the record even if nothing in it
- * changes. Concurrent writes to a stack therefore conflict and are retried, which prevents an
- * object from joining a stack that another write has just found empty.
+ * changes. Concurrent writes to a stack therefore conflict and are retried. As a result, an object
+ * can't join a stack that another write has just found empty.
  */
 #include "manager/control/internal.h"
 

@@ -34,14 +34,14 @@ struct node_query {
 static ProtobufCMessage *build_node_request(struct ctl_fanout *fanout, size_t index,
 					    const Pb__Node *n)
 {
-	Pb__UsageReply *r = (Pb__UsageReply *)fanout->reply;
-	Pb__NodeUsage *u = sw_new(Pb__NodeUsage);
+	Pb__UsageReply *reply = (Pb__UsageReply *)fanout->reply;
+	Pb__NodeUsage *entry = sw_new(Pb__NodeUsage);
 
 	(void)index;
-	pb__node_usage__init(u);
-	u->node_id = n->id;
-	msg_set_str(&u->node, n->description != NULL ? n->description->hostname : "?");
-	msg_add(&r->nodes, &r->n_nodes, u);
+	pb__node_usage__init(entry);
+	entry->node_id = n->id;
+	msg_set_str(&entry->node, n->description != NULL ? n->description->hostname : "?");
+	msg_add(&reply->nodes, &reply->n_nodes, entry);
 	return msg_clone(container_of(fanout, struct node_query, fanout)->request);
 }
 
@@ -90,16 +90,16 @@ void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const Pb__VolumesRequest *r = (const Pb__VolumesRequest *)m;
+	const Pb__VolumesRequest *request = (const Pb__VolumesRequest *)m;
 	struct control *c = arg;
 	struct sw_error err;
 
-	/* `r->remove` lists the volumes to be removed. */
-	for (size_t i = 0; i < r->n_remove; i++)
-		if (ctl_check_volume_unused(c, r->remove[i], &err) != 0) {
+	/* `request->remove` lists the volumes to be removed. */
+	for (size_t i = 0; i < request->n_remove; i++)
+		if (ctl_check_volume_unused(c, request->remove[i], &err) != 0) {
 			rpc_stream_finish(s, &err);
 			return;
 		}
 	query_nodes(c, s, &volumes_method, m,
-		    r->n_remove > 0 ? REMOVE_TIMEOUT_MS : QUERY_TIMEOUT_MS);
+		    request->n_remove > 0 ? REMOVE_TIMEOUT_MS : QUERY_TIMEOUT_MS);
 }

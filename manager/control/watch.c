@@ -5,7 +5,8 @@
  *
  * A client may ask for an initial snapshot. The snapshot is sent in pages, as fast as the client
  * consumes them. Meanwhile, changes are sent only for the objects that the snapshot has already
- * covered, so the client has a consistent state when the SYNC event marks the end of the snapshot.
+ * covered. A SYNC event marks the end of the snapshot; at that point, the client's state is
+ * consistent.
  */
 #include "manager/control/internal.h"
 
@@ -147,9 +148,9 @@ static void send_snapshot_page(struct watch *w)
 {
 	const struct store *store = w->control->env.store;
 
-	for (int n = 0; n < PAGE_MAX_OBJECTS && w->cursor_kind < STORE_KIND_COUNT &&
-			rpc_stream_queued_bytes(w->stream) < PAGE_MAX_BYTES;
-	     n++) {
+	for (int n_visited = 0; n_visited < PAGE_MAX_OBJECTS && w->cursor_kind < STORE_KIND_COUNT &&
+				rpc_stream_queued_bytes(w->stream) < PAGE_MAX_BYTES;
+	     n_visited++) {
 		const struct store_object *object =
 			is_kind_watched(w->request, w->cursor_kind)
 				? store_next_after(store, w->cursor_kind, w->cursor_id)

@@ -15,8 +15,8 @@
 #include "proto/msg.h"
 
 enum {
-	MAX_ATTEMPTS = 20,       /* how many times a write is attempted if it keeps conflicting */
-	DEADLINE_CHECK_MS = 250, /* how often the deadlines of waiting writes are checked */
+	MAX_ATTEMPTS = 20, /* how many times a write is attempted if it keeps conflicting */
+	DEADLINE_CHECK_INTERVAL_MS = 250, /* applies to the deadlines of waiting writes */
 	/*
 	 * How long before its deadline a waiting write fails. Failing early gives the caller the
 	 * reason for the wait, rather than a bare timeout.
@@ -97,7 +97,7 @@ static void op_wait(struct write_op *op, const struct sw_error *reason)
 	if (!sw_list_is_linked(&op->link))
 		sw_list_append(&op->control->waiting_writes, &op->link);
 	if (!sw_timer_is_set(&op->control->write_deadline_timer))
-		sw_timer_set(&op->control->write_deadline_timer, DEADLINE_CHECK_MS);
+		sw_timer_set(&op->control->write_deadline_timer, DEADLINE_CHECK_INTERVAL_MS);
 }
 
 static bool is_near_deadline(const struct write_op *op)
@@ -122,7 +122,7 @@ static void writes_on_deadline_timer(struct sw_timer *t)
 		op_finish(op, &err);
 	}
 	if (!sw_list_is_empty(&c->waiting_writes))
-		sw_timer_set(t, DEADLINE_CHECK_MS);
+		sw_timer_set(t, DEADLINE_CHECK_INTERVAL_MS);
 }
 
 static void op_attempt(struct write_op *op)
@@ -146,7 +146,7 @@ static void op_attempt(struct write_op *op)
 	if (rc == 0)
 		rc = op->write_method->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
-		rc = store_tx_check_level(tx, &err); /* level = version of the data format */
+		rc = store_tx_check_format_level(tx, &err);
 	is_exclusive = rc == 0 && ctl_write_is_exclusive(tx);
 	if (is_exclusive)
 		c->exclusive_write = op;
@@ -170,7 +170,7 @@ static void op_attempt(struct write_op *op)
 	store_tx_free(tx);
 }
 
-static void op_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void op_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct write_op *op = arg;
 
@@ -181,7 +181,7 @@ static void op_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 		op_free(op);
 }
 
-static const struct rpc_stream_ops op_stream_ops = {.on_end = op_on_end};
+static const struct rpc_stream_ops op_stream_ops = {.on_end = op_on_stream_end};
 
 void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
 		     const struct ctl_write_method *w)

@@ -1,6 +1,6 @@
 /*
  * Keeps a session for each attached agent, and builds the messages that tell the agent which tasks
- * to run (assigner.h). Anything that has yet to be sent to the agent is called dirty. The network
+ * to run (assigner.h). An item is "dirty" if it has yet to be sent to the agent. The network
  * views, which tell a node what it needs to know about each network, are built in views.c.
  */
 #include "manager/dispatch/assigner_internal.h"
@@ -36,7 +36,7 @@ static void session_free(struct agent_session *s)
 	struct ordered_map_iter it = ordered_map_begin(&s->networks);
 
 	for (struct session_network *net; (net = ordered_map_next(&it)) != NULL;) {
-		ordered_map_remove(&s->owner->network_users,
+		ordered_map_remove(&s->owner->sessions_by_network,
 				   ordered_map_pair_key(it.key.first, s->node_id));
 		session_network_free(net);
 	}
@@ -68,7 +68,7 @@ void session_ref_network(struct agent_session *s, uint64_t network_id)
 		net = sw_new(struct session_network);
 		net->needs_full_view = true;
 		ordered_map_set(&s->networks, ordered_map_id_key(network_id), net);
-		ordered_map_set(&s->owner->network_users,
+		ordered_map_set(&s->owner->sessions_by_network,
 				ordered_map_pair_key(network_id, s->node_id), s);
 		ordered_map_remove(&s->networks_to_remove, ordered_map_id_key(network_id));
 		session_wake(s);
@@ -83,7 +83,8 @@ void session_unref_network(struct agent_session *s, uint64_t network_id)
 	if (net == NULL || --net->n_tasks > 0)
 		return;
 	ordered_map_remove(&s->networks, ordered_map_id_key(network_id));
-	ordered_map_remove(&s->owner->network_users, ordered_map_pair_key(network_id, s->node_id));
+	ordered_map_remove(&s->owner->sessions_by_network,
+			   ordered_map_pair_key(network_id, s->node_id));
 	ordered_map_set(&s->networks_to_remove, ordered_map_id_key(network_id), s);
 	session_network_free(net);
 }
@@ -137,9 +138,10 @@ bool assigner_is_attached(const struct assigner *a, uint64_t node_id)
 	return session_of(a, node_id) != NULL;
 }
 
-uint64_t assigner_next_node(const struct assigner *a, uint64_t after)
+uint64_t assigner_next_node(const struct assigner *a, uint64_t after_id)
 {
-	struct ordered_map_iter it = ordered_map_seek(&a->sessions, ordered_map_pair_key(after, 1));
+	struct ordered_map_iter it =
+		ordered_map_seek(&a->sessions, ordered_map_pair_key(after_id, 1));
 	const struct agent_session *s = ordered_map_next(&it);
 
 	return s != NULL ? s->node_id : 0;
@@ -295,7 +297,7 @@ void assigner_free(struct assigner *a)
 	for (uint64_t node_id; (node_id = assigner_next_node(a, 0)) != 0;)
 		assigner_detach(a, node_id);
 	ordered_map_fini(&a->sessions);
-	ordered_map_fini(&a->network_users);
+	ordered_map_fini(&a->sessions_by_network);
 	views_fini(a);
 	free(a);
 }

@@ -57,10 +57,10 @@ bool assigner_is_waiting_to_catch_up(const struct assigner *a, uint64_t node_id)
 void assigner_detach(struct assigner *a, uint64_t node_id);
 bool assigner_is_attached(const struct assigner *a, uint64_t node_id);
 /**
- * Iterates over the attached nodes in order of ID. Returns the first ID above `after`, or 0 at the
- * end.
+ * Iterates over the attached nodes in order of ID. Returns the first ID above `after_id`, or 0 at
+ * the end.
  */
-uint64_t assigner_next_node(const struct assigner *a, uint64_t after);
+uint64_t assigner_next_node(const struct assigner *a, uint64_t after_id);
 
 /**
  * Returns the next message, or NULL if there is nothing to send. The caller frees the message with
@@ -70,7 +70,7 @@ uint64_t assigner_next_node(const struct assigner *a, uint64_t after);
  */
 Pb__Assignments *assigner_next_message(struct assigner *a, uint64_t node_id);
 
-/** Records that the node has applied this version of the network's view to its kernel. */
+/** Records that the node's kernel now uses the given version of the network's view. */
 void assigner_ack_network_view(struct assigner *a, uint64_t node_id, uint64_t network_id,
 			       uint64_t version);
 /**

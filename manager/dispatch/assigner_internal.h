@@ -48,11 +48,11 @@ struct agent_session {
 struct assigner {
 	struct store *store;
 	struct store_watcher watcher;
-	struct ordered_map sessions;      /* (node, 0) -> struct agent_session */
-	struct ordered_map network_users; /* (network, node) -> the session that uses the network */
+	struct ordered_map sessions;            /* (node, 0) -> struct agent_session */
+	struct ordered_map sessions_by_network; /* (network ID, node ID) -> the node's session */
 	/*
-	 * (network, task): the network's members, which are the tasks that have an address or a
-	 * published port on it and have not ended
+	 * (network, task): the network's members. A task is a member if it has not ended and has an
+	 * address or a published port on the network.
 	 */
 	struct ordered_map members;
 	/* (network, service): services with a virtual IP or a published port */

@@ -30,7 +30,7 @@ enum {
  */
 enum { EMPTY_REPORT_INTERVAL_MS = 5000 };
 /*
- * A message of assignments that exceeds this size is split into parts, so that other messages can
+ * An Assignments message that exceeds this size is split into parts, so that other messages can
  * be sent between the parts.
  */
 enum { PART_BYTES = 1 << 20 };
@@ -190,8 +190,8 @@ static void send_part(struct session_stream *s)
 
 /*
  * Sends one message at a time: changes that happen while a message is queued are merged into the
- * next one. We ask to be called again when the queue empties, because the assigner does not call
- * dispatcher_on_wake again until assigner_next_message has returned NULL.
+ * next one. The assigner stops waking us until we have taken all of its messages, so we ask the
+ * stream to call us again when its queue is empty.
  */
 static void send_assignments(struct session_stream *s)
 {
@@ -274,7 +274,7 @@ static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget
 {
 	Pb__NodeReport *r = sw_new(Pb__NodeReport);
 	struct ordered_map_iter it = ordered_map_begin(&s->statuses);
-	bool complete = true;
+	bool everything_fits = true;
 
 	pb__node_report__init(r);
 	r->node_id = s->node_id;
@@ -286,17 +286,17 @@ static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget
 	if (s->heard_from_agent && s->description != NULL && !is_description_stored(s))
 		s->description_sent = false;
 	if (!s->description_sent && s->description != NULL) {
-		complete = spend_budget(budget, &s->description->base);
-		if (complete)
+		everything_fits = spend_budget(budget, &s->description->base);
+		if (everything_fits)
 			r->description = msg_clone_of(Pb__NodeDescription, s->description);
-		s->description_sent = complete;
+		s->description_sent = everything_fits;
 	}
 	for (struct status_entry *entry;
 	     s->has_unsent_data && (entry = ordered_map_next(&it)) != NULL;) {
 		if (entry->sent)
 			continue;
 		if (!spend_budget(budget, &entry->status->base)) {
-			complete = false;
+			everything_fits = false;
 			break;
 		}
 		entry->sent = true;
@@ -304,7 +304,7 @@ static Pb__NodeReport *build_node_report(struct session_stream *s, struct budget
 	}
 	s->in_report = true;
 	s->heartbeat_pending = s->heard_from_agent = false;
-	s->has_unsent_data = !complete;
+	s->has_unsent_data = !everything_fits;
 	return r;
 }
 

@@ -10,7 +10,7 @@
 enum {
 	AGENT_MESSAGE_MAX = 2 << 20,  /* in bytes: enough for a thousand statuses */
 	AGENT_STATUS_TEXT_MAX = 1024, /* in bytes; "service ps" shows this text */
-	/* in bytes; small, because a node's description is rewritten whenever the node changes */
+	/* In bytes. The limit is low because every change to a node rewrites its description. */
 	AGENT_DESCRIPTION_MAX = 64 * 1024,
 };
 

@@ -4,7 +4,7 @@
  * peers are the nodes that take part in the network.
  *
  * The ingress network is special in two ways: every session uses it, and its members are the tasks
- * of the services that publish a port on every node.
+ * that have an ingress port (a port that is published on every node).
  */
 #include "manager/dispatch/assigner_internal.h"
 
@@ -47,7 +47,7 @@ enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_di
 static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id)
 {
 	struct ordered_map_iter it =
-		ordered_map_seek(&a->network_users, ordered_map_pair_key(network_id, 0));
+		ordered_map_seek(&a->sessions_by_network, ordered_map_pair_key(network_id, 0));
 
 	for (struct agent_session *s;
 	     (s = ordered_map_next_with_prefix(&it, network_id)) != NULL;) {
@@ -66,7 +66,7 @@ static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind k
 void views_on_network_changed(struct assigner *a, uint64_t id)
 {
 	struct ordered_map_iter it =
-		ordered_map_seek(&a->network_users, ordered_map_pair_key(id, 0));
+		ordered_map_seek(&a->sessions_by_network, ordered_map_pair_key(id, 0));
 
 	for (struct agent_session *s; (s = ordered_map_next_with_prefix(&it, id)) != NULL;) {
 		struct session_network *net = ordered_map_get(&s->networks, ordered_map_id_key(id));

@@ -5,7 +5,8 @@
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
  * orchestrators, the allocator and the scheduler, in that order. These steps share one transaction,
  * so a single Raft entry creates a new service's tasks, gives them addresses and places them on
- * nodes. A pass also releases draining tasks: it lets them stop once no node sends them traffic.
+ * nodes. A pass also releases draining tasks: it lets them stop after all nodes have stopped
+ * sending them traffic.
  *
  * Only one pass is in flight at a time, so each sees the outcome of the previous one. Other writes
  * to the store continue meanwhile, and a pass that conflicts with them is simply computed again.
@@ -63,9 +64,9 @@ void leader_record_applied_index(struct leader *l, uint64_t node_id, uint64_t in
 void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d);
 
 /**
- * Computes a pass and returns its transaction. The caller proposes it, and reports the outcome to
- * leader_finish_pass. Returns NULL if there is nothing to propose. In that case, call this function
- * again if leader_has_work is still true.
+ * Computes a pass and returns its transaction. The caller proposes the transaction, and reports the
+ * outcome to leader_finish_pass. Returns NULL if there is nothing to propose. In that case, call
+ * this function again if leader_has_work is still true.
  */
 struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**

@@ -11,7 +11,7 @@
 struct contact {
 	/* when the node was last heard from, in listening time */
 	uint64_t last_heard_ms;
-	/* when its host last refused a connection, in listening time; reset to 0 by a heartbeat */
+	/* when the node last refused a connection, in listening time; a heartbeat resets it to 0 */
 	uint64_t refused_at_ms;
 	/*
 	 * Whether this leader has heard from the node. If not, last_heard_ms is the time at which
@@ -25,7 +25,7 @@ struct liveness {
 	struct ordered_map contacts;    /* node ID -> struct contact */
 	uint64_t mono_ms;               /* the time given to the last liveness_set_time */
 	uint64_t heartbeat_interval_ms; /* as of `mono_ms` */
-	/* in listening time; until then, nodes that have not been heard from count as alive */
+	/* until this listening time, nodes that have not been heard from count as alive */
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms; /* the listening time as of `mono_ms` */
 	/*
@@ -173,12 +173,10 @@ static uint64_t grace_ms(const struct liveness *l)
  */
 static uint64_t agent_restart_deadline(const struct liveness *l, const struct contact *c)
 {
-	uint64_t latest_deadline = c->last_heard_ms + LIVENESS_AGENT_RESTART_MS;
+	uint64_t hard_deadline = c->last_heard_ms + LIVENESS_AGENT_RESTART_MS;
 	uint64_t grace_end = c->refused_at_ms + grace_ms(l);
 
-	return c->refused_at_ms == 0         ? 0
-	       : grace_end < latest_deadline ? grace_end
-					     : latest_deadline;
+	return c->refused_at_ms == 0 ? 0 : grace_end < hard_deadline ? grace_end : hard_deadline;
 }
 
 /*

@@ -2,9 +2,9 @@
  * Tracks which nodes are alive. A node is alive if it has been heard from within the grace period.
  *
  * The grace period is measured in "listening time", a clock that stops while the leader's process
- * or host is paused and can't receive heartbeats. After a change of leader, nodes can reconnect
- * only as fast as the managers accept them. The new leader therefore gives the missing nodes more
- * time while other nodes are still reconnecting.
+ * or host is paused, because a paused leader can't receive heartbeats. After a change of leader,
+ * nodes can reconnect only as fast as the managers accept them. The new leader therefore gives the
+ * missing nodes more time while other nodes are still reconnecting.
  *
  * If a host refuses connections to its agent's port, the host is up and its containers are still
  * running; only the agent is gone, because it is being upgraded or was killed. The agent gets
@@ -20,7 +20,7 @@ struct liveness;
 
 enum {
 	LIVENESS_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
-	/* a longer gap between liveness_set_time calls counts as a pause */
+	/* if liveness_set_time is not called for longer than this, the leader counts as paused */
 	LIVENESS_MAX_TICK_INTERVAL_MS = 500,
 	/* how long a new leader waits for nodes while others are still reconnecting */
 	LIVENESS_NEW_LEADER_WAIT_MS = 60000,
@@ -54,7 +54,7 @@ void liveness_record_heartbeat(struct liveness *l, uint64_t node_id);
 size_t liveness_list_overdue_nodes(const struct liveness *l, uint64_t *ret, size_t max);
 /** Records that the node's host refused a connection to its agent. */
 void liveness_record_connection_refused(struct liveness *l, uint64_t node_id);
-/** Whether a refusal has been recorded since the node's last heartbeat. */
+/** Whether the node's host has refused a connection since the node's last heartbeat. */
 bool liveness_host_refuses_connections(const struct liveness *l, uint64_t node_id);
 void liveness_forget_node(struct liveness *l, uint64_t node_id);
 

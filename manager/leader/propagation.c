@@ -253,8 +253,8 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 }
 
 /*
- * If a task that `tx` edits need not wait, its wait is ended in the same transaction. This saves a
- * Raft entry.
+ * Looks at the tasks that `tx` has changed, and ends each wait that can be skipped. Doing this in
+ * the same transaction saves a Raft entry.
  */
 static void end_skippable_waits(struct store_tx *tx)
 {

@@ -1,8 +1,8 @@
 /**
  * Holds the agents' reports that are not in the store yet: the latest status of each task, and the
- * latest description of each node. The leader writes them in its next pass (a round of decisions
- * that produces one transaction). An agent sends each report to this leader only once, so the
- * report is kept until that pass is committed.
+ * latest description of each node. The leader stores the reports in its next pass (a round of
+ * decisions that produces one transaction). A report is kept here until that pass is committed,
+ * because an agent never sends the same report to this leader twice.
  */
 #pragma once
 

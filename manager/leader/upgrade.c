@@ -34,7 +34,7 @@ static uint32_t attainable_level(const struct store_tx *tx, const Pb__Cluster *c
 	return lowest_node_level > level_of_cluster(c) ? lowest_node_level : 0;
 }
 
-void upgrade_raise_format_level_when_due(struct store_tx *tx)
+void upgrade_raise_level_when_due(struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(store_tx_get_store(tx));
 	uint32_t next_level = c != NULL ? attainable_level(tx, c) : 0;

@@ -17,7 +17,7 @@
  * Starts the wait once all nodes support a higher level, and raises the cluster's level when the
  * wait is over.
  */
-void upgrade_raise_format_level_when_due(struct store_tx *tx);
+void upgrade_raise_level_when_due(struct store_tx *tx);
 /**
  * The wall-clock time in ms at which the wait ends, or INT64_MAX if there is no wait or an operator
  * has put the upgrade on hold.

@@ -5,7 +5,7 @@
 
 enum {
 	PAYLOAD_MAX_EVENTS = 100,      /* may be exceeded to keep a Raft entry's events together */
-	PAYLOAD_MAX_TEXT_BYTES = 2000, /* in the text summary; this is Discord's limit */
+	PAYLOAD_MAX_TEXT_BYTES = 2000, /* Discord's limit for the payload's text summary */
 };
 
 /**

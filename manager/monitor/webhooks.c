@@ -13,14 +13,14 @@
 enum { BATCH_DELAY_MS = 2000, MAX_RETRY_DELAY_MS = 60000, POST_TIMEOUT_S = 30 };
 
 /*
- * A sender delivers one webhook's events in HTTP POST requests ("posts"). Sender i handles
- * webhook i in the Cluster object's list.
+ * A sender delivers one webhook's events in HTTP POST requests ("posts"). Senders are matched
+ * by position with the webhooks in the Cluster object.
  */
 struct sender {
 	struct webhooks *owner;
 	struct sw_timer timer;
 	struct sw_backoff backoff;
-	bool busy;    /* a post is being sent or recorded */
+	bool busy;    /* a post is being sent, or its delivery is being recorded */
 	bool failing; /* the last post failed */
 	/* The members below describe the latest post. While `job` runs, its thread owns them. */
 	struct sw_job job;

@@ -1,7 +1,7 @@
 /*
  * Rebalancing moves tasks from the fullest nodes to the emptiest ones, until the nodes' loads
  * differ by at most one task. A task that is marked as `moving` is replaced as if its node were
- * being drained, except that its successor starts first. Automatic rebalancing runs only if the
+ * being drained, except that the new task starts first. Automatic rebalancing runs only if the
  * service's spec enables it, and moves only one task at a time.
  */
 #include "manager/orch/internal.h"
@@ -85,12 +85,12 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
 /*
  * Chooses the youngest task that has run long enough, because older tasks have built up more state
  * that a move would lose. A task has run long enough if it started no later than `latest_start_ms`.
- * For each task that is still too young, *ret_due_ms is lowered to the time when it will be old
- * enough.
+ * For each task that is still too young, *ret_retry_at_ms is lowered to the time when that task
+ * will be old enough.
  */
 static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node_id,
 				   int64_t latest_start_ms, const uint64_t *chosen, size_t n_chosen,
-				   int64_t *ret_due_ms, int64_t min_uptime_ms)
+				   int64_t *ret_retry_at_ms, int64_t min_uptime_ms)
 {
 	const Pb__Task *best = NULL;
 	struct store_iter it = {0};
@@ -101,9 +101,9 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 			continue;
 		/* `running_ms` is the time at which the task first ran. */
 		if (t->running_ms > latest_start_ms) {
-			*ret_due_ms = t->running_ms + min_uptime_ms < *ret_due_ms
-					      ? t->running_ms + min_uptime_ms
-					      : *ret_due_ms;
+			*ret_retry_at_ms = t->running_ms + min_uptime_ms < *ret_retry_at_ms
+						   ? t->running_ms + min_uptime_ms
+						   : *ret_retry_at_ms;
 			continue;
 		}
 		if (best == NULL || t->created_ms > best->created_ms ||
@@ -115,7 +115,7 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       const Pb__Service *svc, int64_t now_ms, int64_t min_uptime_ms,
-		       uint64_t *ret_task_ids, size_t max_moves, int64_t *ret_due_ms)
+		       uint64_t *ret_task_ids, size_t max_moves, int64_t *ret_retry_at_ms)
 {
 	const Pb__Revision *r = store_revision(s, svc->revision_id);
 	struct load_table table = {0};
@@ -135,7 +135,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		if (fullest == NULL || emptiest == NULL || fullest->n_tasks < emptiest->n_tasks + 2)
 			break;
 		t = choose_task(s, svc, fullest->node_id, now_ms - min_uptime_ms, ret_task_ids, n,
-				ret_due_ms, min_uptime_ms);
+				ret_retry_at_ms, min_uptime_ms);
 		if (t == NULL)
 			break;
 		ret_task_ids[n++] = t->id;
@@ -149,24 +149,24 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 void rebalancer_reconcile(struct service_view *v)
 {
 	uint64_t task_id;
-	int64_t due_ms = INT64_MAX;
+	int64_t retry_at_ms = INT64_MAX;
 
 	if (v->service->spec->rebalance != PB__REBALANCE__REBALANCE_ON_JOIN)
 		return;
 	/*
-	 * Moves are planned from the committed state, one at a time, so none is planned while a
-	 * task is moving or starting.
+	 * Only one task moves at a time, and the planner sees only the committed state. So wait
+	 * until no task is moving or starting.
 	 */
 	for (size_t i = 0; i < v->n_tasks; i++)
 		if (task_counts_as_replica(v->tasks[i]) &&
 		    (v->tasks[i]->moving || v->tasks[i]->state < PB__TASK_STATE__TASK_RUNNING))
 			return;
 	if (orch_plan_moves(v->orch->store, &v->orch->placement, v->service, v->now_ms,
-			    MIN_UPTIME_MS, &task_id, 1, &due_ms) == 1) {
+			    MIN_UPTIME_MS, &task_id, 1, &retry_at_ms) == 1) {
 		const Pb__Task *t = store_tx_get(v->tx, PB__KIND__KIND_TASK, task_id);
 
 		if (t != NULL && task_counts_as_replica(t))
 			service_view_edit_task(v, t)->moving = true;
 	}
-	service_view_wake_at(v, due_ms);
+	service_view_wake_at(v, retry_at_ms);
 }

@@ -1,7 +1,7 @@
 /*
  * Reconciles a global service. Such a service has one slot on each node where it is allowed to run.
- * A slot is keyed by the node's ID, and holds a task and that task's predecessors. A struct
- * service_view holds the service and its slots.
+ * A slot is keyed by the node's ID, and holds a task and that task's predecessors. The service and
+ * its slots are kept in a `struct service_view`.
  */
 #include "manager/orch/internal.h"
 

@@ -188,11 +188,12 @@ const Pb__Task *slot_live_task(const struct service_view *v, const struct slot *
 
 /* restart.c */
 /**
- * Whether the task `dead` gets a successor. If so, sets the successor's earliest start time and
- * attempt number. `dead` must be the newest task of its revision in the slot.
+ * Whether `dead_task` gets a successor. If so, sets the successor's earliest start time and
+ * attempt number. `dead_task` must be the newest task of its revision in the slot.
  */
-bool restart_is_needed(const struct service_view *v, const struct slot *s, const Pb__Task *dead,
-		       int64_t *ret_not_before_ms, uint32_t *ret_attempt);
+bool restart_is_needed(const struct service_view *v, const struct slot *s,
+		       const Pb__Task *dead_task, int64_t *ret_not_before_ms,
+		       uint32_t *ret_attempt);
 
 /* update.c */
 /**

@@ -165,8 +165,8 @@ static void remove_service(struct service_view *v)
 	struct store_iter it = {0};
 
 	/*
-	 * As in reaper.c, revisions outlive the last task by one pass. When a task is removed, its
-	 * revision is still needed to look up the resources that the task held.
+	 * As in reaper.c, revisions are removed one pass later than the last task. When a task is
+	 * removed, its revision is still needed to look up the resources that the task held.
 	 */
 	if (!reaper_remove_all_tasks(v) || had_tasks)
 		return;
@@ -267,8 +267,9 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *rng, uint64_t
 		stack_reconcile(&v, it.key.first);
 	}
 	continue_sweep(o);
-	for (unsigned n = 0; n < MAX_SERVICES_PER_PASS && store_tx_change_count(tx) < max_changes;
-	     n++) {
+	for (unsigned n_checked = 0;
+	     n_checked < MAX_SERVICES_PER_PASS && store_tx_change_count(tx) < max_changes;
+	     n_checked++) {
 		struct ordered_map_iter it = ordered_map_begin(&o->dirty_services);
 
 		if (ordered_map_next(&it) == NULL)

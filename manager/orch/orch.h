@@ -39,13 +39,13 @@ struct orch_placement {
 /**
  * Plans how to spread a replicated service evenly over the nodes. Selects up to `max_moves` running
  * tasks to move, and writes their IDs to `ret_task_ids`. A task is not moved until it has run for
- * `min_uptime_ms`. If a task is still too young, *ret_due_ms is lowered to the time at which it
- * will be old enough. Returns the number of tasks selected. Selects nothing if the service is
+ * `min_uptime_ms`. If a task is still too young, *ret_retry_at_ms is lowered to the time at which
+ * it will be old enough. Returns the number of tasks selected. Selects nothing if the service is
  * bin-packed, has placement preferences, or stores data on its nodes.
  */
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       const Pb__Service *svc, int64_t now_ms, int64_t min_uptime_ms,
-		       uint64_t *ret_task_ids, size_t max_moves, int64_t *ret_due_ms);
+		       uint64_t *ret_task_ids, size_t max_moves, int64_t *ret_retry_at_ms);
 
 struct orch *orch_new(struct store *s, const struct orch_placement *p);
 void orch_free(struct orch *o);

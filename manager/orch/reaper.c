@@ -31,7 +31,7 @@ static int64_t history_limit_per_slot(const struct service_view *v)
 
 /*
  * Whether the task has ended, was never assigned, or is on a node that is down or no longer exists.
- * If the node comes back, it sees that the task is no longer assigned to it, and cleans up.
+ * A node that comes back will find the task missing from its assignments, and will clean it up.
  */
 static bool can_remove(const struct service_view *v, const Pb__Task *t)
 {

@@ -29,15 +29,16 @@ static bool condition_allows_restart(const Pb__RestartPolicy *p, const Pb__Task 
 
 /* How many times the slot's task has been restarted within the policy's window. */
 static uint64_t attempts_so_far(const struct service_view *v, const struct slot *s,
-				const Pb__RestartPolicy *p, const Pb__Task *dead)
+				const Pb__RestartPolicy *p, const Pb__Task *dead_task)
 {
 	uint64_t n = 0;
 
 	/* `attempt` counts replacements by new tasks; `restarts` counts restarts in place. */
 	if (p->window_ms == 0)
-		return (uint64_t)dead->attempt + dead->restarts;
+		return (uint64_t)dead_task->attempt + dead_task->restarts;
 	for (size_t i = 0; i < s->n_tasks; i++)
-		n += s->tasks[i]->revision_id == dead->revision_id && s->tasks[i]->attempt > 0 &&
+		n += s->tasks[i]->revision_id == dead_task->revision_id &&
+		     s->tasks[i]->attempt > 0 &&
 		     s->tasks[i]->created_ms > v->now_ms - (int64_t)p->window_ms;
 	return n;
 }
@@ -60,11 +61,11 @@ static int64_t lifetime_ms(const Pb__Task *t)
 }
 
 /*
- * Returns how many times to double the delay. Going back from the slot's newest task, it counts the
- * consecutive tasks that lived for less than STABLE_LIFETIME_MS. Each such failure after the first
- * doubles the delay.
+ * Returns how many times to double the delay. We go back from the slot's newest task, and count the
+ * consecutive tasks that lived for less than STABLE_LIFETIME_MS. Each of these tasks except the
+ * first doubles the delay.
  */
-static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead)
+static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead_task)
 {
 	uint32_t n = 0;
 	bool is_only_dead_task = true;
@@ -72,9 +73,9 @@ static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead
 	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (t->revision_id != dead->revision_id || !task_has_ended(t))
+		if (t->revision_id != dead_task->revision_id || !task_has_ended(t))
 			continue;
-		is_only_dead_task = is_only_dead_task && t == dead;
+		is_only_dead_task = is_only_dead_task && t == dead_task;
 		if (lifetime_ms(t) >= STABLE_LIFETIME_MS)
 			break;
 		n++;
@@ -83,36 +84,39 @@ static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead
 	 * Older tasks may have been removed from the history, so the dead task's attempt number may
 	 * be higher than the number of failures counted above.
 	 */
-	if ((n > 1 || (n == 1 && is_only_dead_task)) && dead->attempt > n)
-		n = dead->attempt + 1;
+	if ((n > 1 || (n == 1 && is_only_dead_task)) && dead_task->attempt > n)
+		n = dead_task->attempt + 1;
 	return n > 0 ? n - 1 : 0;
 }
 
-bool restart_is_needed(const struct service_view *v, const struct slot *s, const Pb__Task *dead,
-		       int64_t *ret_not_before_ms, uint32_t *ret_attempt)
+bool restart_is_needed(const struct service_view *v, const struct slot *s,
+		       const Pb__Task *dead_task, int64_t *ret_not_before_ms, uint32_t *ret_attempt)
 {
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
 					     ? v->revision->task->restart
 					     : NULL;
 	/* The restart of a lost task is neither counted nor delayed. */
-	bool lost = !task_has_ended(dead) || dead->state == PB__TASK_STATE__TASK_ORPHANED ||
-		    dead->state == PB__TASK_STATE__TASK_SHUTDOWN;
-	bool ran_long_enough = lifetime_ms(dead) >= STABLE_LIFETIME_MS;
+	bool lost = !task_has_ended(dead_task) ||
+		    dead_task->state == PB__TASK_STATE__TASK_ORPHANED ||
+		    dead_task->state == PB__TASK_STATE__TASK_SHUTDOWN;
+	bool ran_long_enough = lifetime_ms(dead_task) >= STABLE_LIFETIME_MS;
 
-	if (!condition_allows_restart(p, dead, lost))
+	if (!condition_allows_restart(p, dead_task, lost))
 		return false;
 	if (!lost && p != NULL && p->max_attempts > 0 &&
-	    attempts_so_far(v, s, p, dead) >= p->max_attempts)
+	    attempts_so_far(v, s, p, dead_task) >= p->max_attempts)
 		return false;
 	/*
 	 * If the task ran long enough, the attempt number starts again at 1, unless the policy
 	 * limits the number of attempts.
 	 */
-	*ret_attempt = lost                                                     ? dead->attempt
-		       : ran_long_enough && (p == NULL || p->max_attempts == 0) ? 1
-										: dead->attempt + 1;
-	*ret_not_before_ms = lost ? 0
-				  : dead->state_ms + (int64_t)restart_delay_ms(
-							     p, count_delay_doublings(s, dead));
+	*ret_attempt = lost ? dead_task->attempt
+		       : ran_long_enough && (p == NULL || p->max_attempts == 0)
+			       ? 1
+			       : dead_task->attempt + 1;
+	*ret_not_before_ms =
+		lost ? 0
+		     : dead_task->state_ms +
+				(int64_t)restart_delay_ms(p, count_delay_doublings(s, dead_task));
 	return true;
 }

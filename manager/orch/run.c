@@ -68,14 +68,14 @@ static const Pb__Task *find_live(const struct service_view *v, const struct slot
 }
 
 /*
- * Stops all tasks in the slot except `completed`. The slot can still have a live task if
- * `completed` was replaced while its node was unreachable, and then completed anyway.
+ * Stops all tasks in the slot except `completed_task`. A slot can have both a completed task and a
+ * live one: a task on an unreachable node may be replaced, and then complete anyway.
  */
 static void stop_other_tasks(struct service_view *v, const struct slot *s,
-			     const Pb__Task *completed)
+			     const Pb__Task *completed_task)
 {
 	for (size_t i = 0; i < s->n_tasks; i++)
-		if (s->tasks[i] != completed && task_counts_as_replica(s->tasks[i]))
+		if (s->tasks[i] != completed_task && task_counts_as_replica(s->tasks[i]))
 			service_view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
 }
 
@@ -165,21 +165,21 @@ static void add_slots(struct service_view *v, const struct run_view *rv, const P
 static void remove_surplus_slots(struct service_view *v, const struct run_view *rv,
 				 const Pb__JobRun *run, const struct slot_counts *tally)
 {
-	uint64_t remaining = run->total > tally->completed ? run->total - tally->completed : 0;
-	uint64_t excess = tally->live > remaining ? tally->live - remaining : 0;
+	uint64_t n_still_needed = run->total > tally->completed ? run->total - tally->completed : 0;
+	uint64_t n_surplus = tally->live > n_still_needed ? tally->live - n_still_needed : 0;
 
-	for (size_t i = rv->n_slots; i-- > 0 && excess > 0;) {
+	for (size_t i = rv->n_slots; i-- > 0 && n_surplus > 0;) {
 		const Pb__Task *live = find_live(v, &rv->slots[i]);
 
 		if (live == NULL || live->state >= PB__TASK_STATE__TASK_STARTING)
 			continue;
 		service_view_stop_task(v, live, PB__TASK_STATE__TASK_REMOVE);
-		excess--;
+		n_surplus--;
 	}
 }
 
 /*
- * Gives each eligible node a task of the global job, unless it already has one. This includes nodes
+ * Creates a task of the global job on each eligible node that has none yet. This includes nodes
  * that join during the run. The run does not wait for nodes that leave.
  */
 static void add_node_slots(struct service_view *v, const struct run_view *rv,

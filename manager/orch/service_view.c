@@ -152,8 +152,8 @@ bool service_view_is_node_lost(const struct service_view *v, const Pb__Task *t)
 
 /*
  * Whether the node is being drained, or is excluded by the task's placement constraints. A task
- * keeps its old revision if an update changes only the placement. So if a task's revision is in the
- * same family as the service's current revision, the current revision's constraints apply.
+ * keeps its old revision if an update changes only the placement, but the new constraints still
+ * apply to it. So a task in the current family is checked against the current revision.
  */
 static bool is_node_drained_or_excluded(const struct service_view *v, const Pb__Task *t,
 					const Pb__Node *n)
@@ -179,8 +179,8 @@ bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t
 }
 
 /*
- * A task that must move counts as live only if it is running. If it has not started yet, it can be
- * replaced at no cost.
+ * A task that must move counts as live only if it is running. A task that has not started yet can
+ * be replaced at no cost.
  */
 bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t)
 {

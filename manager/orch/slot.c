@@ -4,10 +4,12 @@
  *
  *	dead …  [stopping]  [old revision]  [current revision]
  *
- * A revision is a version of the service's task spec. A task is "current" if it uses the service's
- * current revision and is allowed to stay on its node. Any other task is "outdated", and update.c
- * decides when to replace it. A slot should have one live, current task. Revisions that differ only
- * in placement or pull policy form a family, and are treated as one revision here.
+ * A revision is a version of the service's task spec. Revisions that differ only in placement or
+ * pull policy form a "family". This file treats a family as a single revision.
+ *
+ * A task is "current" if it uses the service's current revision and is allowed to stay on its node.
+ * Any other task is "outdated", and update.c decides when to replace it. The goal is for each slot
+ * to have one live, current task.
  */
 #include "manager/orch/internal.h"
 

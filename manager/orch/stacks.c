@@ -1,5 +1,5 @@
 /*
- * Removes a stack's objects once nothing uses them. When a stack is removed, its services go first,
+ * Removes a stack's objects once nothing uses them. A stack is removed in this order: its services,
  * then its networks, secrets and configs, and finally the stack itself. Volumes stay until they are
  * removed explicitly. A network stays as long as a service of another stack uses it.
  *

@@ -1,7 +1,7 @@
 /*
- * Rolls out a new revision, which is a version of a service's task spec. Also moves tasks off nodes
- * where they are no longer allowed. In both cases tasks are replaced, as many at a time as the
- * update settings allow.
+ * Performs rolling updates, and moves tasks off nodes where they are no longer allowed. In both
+ * cases tasks are replaced, as many at a time as the update settings allow. Each version of a
+ * service's task spec is called a revision.
  *
  * A "current" task has the new revision and is allowed on its node. Any other task is "outdated",
  * or "old" for short. Revisions that differ only in placement or pull policy form a family, and are
@@ -43,7 +43,7 @@ static bool is_rolling_back(const Pb__Service *s)
 				     s->update->state == PB__UPDATE_STATE__ROLLBACK_PAUSED);
 }
 
-/* Without an update_config, one task is updated at a time, as in Docker. */
+/* If the spec has no update settings, one task is updated at a time, as in Docker. */
 const Pb__UpdateConfig *effective_update_config(const Pb__Service *s)
 {
 	static const Pb__UpdateConfig one_at_a_time = {
@@ -219,7 +219,8 @@ static bool is_on_draining_node(const struct service_view *v, const Pb__Task *t)
  *
  * If the new task can't be placed:
  * - an old task on a draining node keeps running;
- * - with stop-first, any other old task stops, because it may be in the way;
+ * - with stop-first, any other old task stops, because it may hold resources that the new task
+ *   needs;
  * - with start-first, any other old task stops only if the constraints exclude its node.
  */
 static bool should_stop_old(const struct service_view *v, const struct slot *s, const Pb__Task *old,

@@ -120,7 +120,7 @@ static void count_revision_tasks(struct reply_builder *b, const struct service_v
 	     (counts = ordered_map_next_with_prefix(&it, revision->id)) != NULL;) {
 		/*
 		 * `it.key.second` is the column's key. For a column with a single node, the key is
-		 * that node's ID. For any other column, the lookup returns NULL.
+		 * that node's ID. For any other column, store_node returns NULL.
 		 */
 		const Pb__Node *n = store_node(b->overview->store, it.key.second);
 		bool down = n != NULL && node_is_down(n);

@@ -189,7 +189,8 @@ static void arrange_nodes(struct overview *o, const struct ordered_map *nodes_wi
 
 /*
  * Tells the tally which column each node is in. If a node moves to another column, its tasks are
- * recounted. Stops early and returns false after recounting more than `max_recounts` tasks.
+ * recounted. If more than `max_recounts` tasks have been recounted, this function stops early and
+ * returns false.
  */
 static bool assign_columns(struct overview *o, size_t max_recounts)
 {
@@ -241,8 +242,8 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 }
 
 /*
- * Removes and frees the unchanged rows or columns in `current`, and returns how many are left. Rows
- * and columns rarely move, so each is compared only with the one at the same position in
+ * Removes and frees the unchanged rows or columns in `current`, and returns the array's new length.
+ * Rows and columns rarely move, so each is compared only with the one at the same position in
  * `previous`.
  */
 static size_t drop_unchanged_lines(ProtobufCMessage **current, size_t n_current,

@@ -19,7 +19,7 @@ enum {
 	PROBLEMS_MAX = 24,
 	NAMES_MAX = 5,              /* the most node names that one problem lists */
 	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
-	CLOSEST_FIT_TTL_MS = 10000, /* how long a waiting task's closest fit is cached */
+	CLOSEST_FIT_TTL_MS = 10000, /* how long describe_closest_fit caches a result */
 	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
 };
 
@@ -49,8 +49,8 @@ static const char *task_is_or_tasks_are(uint64_t n)
 
 /*
  * Inserts a new problem after all problems that are at least as urgent, and takes ownership of
- * `title`. The list has one spare entry beyond PROBLEMS_MAX, so that the caller can always fill in
- * the new problem, even if it is dropped later.
+ * `title`. The list has one spare entry beyond PROBLEMS_MAX, so the caller always gets a problem to
+ * fill in. A problem that ends up in the spare entry is dropped later.
  */
 static Pb__Problem *insert_problem(struct reply_builder *b, Pb__ProblemKind kind, int64_t since_ms,
 				   char *title)
@@ -198,7 +198,7 @@ static const char *describe_closest_fit(struct reply_builder *b, const Pb__Task 
 			return cache[i].text;
 	/*
 	 * Skip a task that is waiting for an address or for the node that holds its volumes,
-	 * because its own message is more specific.
+	 * because the task's status message is more specific.
 	 */
 	if (free_entry == NULL || b->context->sched == NULL || t->node_id != 0 ||
 	    sw_skip_prefix(t->message, "no suitable node") == NULL)

@@ -26,8 +26,8 @@
 /* ---- recording where the data is ---- */
 
 /*
- * A VolumeCopy records that a volume exists on one node, and which slots use it there. This
- * function returns the ID (never 0) of that record.
+ * A VolumeCopy is the record of one volume on one node. Its "users" are the slots that use the
+ * volume there. This function returns the record's ID, which is never 0.
  */
 static uint64_t volume_copy_id(const char *name, uint64_t node_id)
 {
@@ -366,10 +366,10 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 }
 
 /* Describes the node's problem, as in "has been down since 2026-12-17 14:02 UTC". */
-static char *describe_node_problem(const struct node_info *n, int filter_index)
+static char *describe_node_problem(const struct node_info *n, int failed_filter_index)
 {
 	struct sw_date d = sw_date_from_unix(n->node->state_ms / 1000);
-	const char *reason = sched_filters[filter_index].reason;
+	const char *reason = sched_filters[failed_filter_index].reason;
 
 	if (n->node->state != PB__NODE_STATE__NODE_READY)
 		return sw_asprintf("has been down since %04lld-%02d-%02d %02d:%02d UTC",
@@ -384,10 +384,10 @@ static char *describe_node_problem(const struct node_info *n, int filter_index)
 }
 
 char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_node *h,
-				       int filter_index)
+				       int failed_filter_index)
 {
 	const struct node_info *n = node_info_get(s, h->node_id);
-	sw_autofree char *problem = describe_node_problem(n, filter_index);
+	sw_autofree char *problem = describe_node_problem(n, failed_filter_index);
 
 	return sw_asprintf("its data (volume %s) is on %s, which %s. To start with an empty volume "
 			   "elsewhere: swarmctl volume forget %s",

@@ -1,7 +1,7 @@
 /*
  * The scheduler's state: the nodes, and the tasks to place. Private to sched/. A pass is one call
  * to sched_run. A revision is a version of a service's task spec. A family is a set of revisions
- * that differ only in placement or pull policy.
+ * that differ only in their placement or in their pull policy.
  */
 #pragma once
 
@@ -149,18 +149,18 @@ bool sched_find_home_node(const struct sched *s, const struct store_tx *tx,
 bool sched_must_colocate(const struct sched *s, const struct store_tx *tx,
 			 const struct task_group *g, const Pb__Task *t);
 /**
- * Explains why the task is waiting for its home node, which sched_filters[filter_index] has
- * refused. The caller frees the result.
+ * Explains why the task is waiting for its home node. `failed_filter_index` identifies the
+ * filter that refused the node. The caller frees the result.
  */
 char *sched_explain_wait_for_home_node(const struct sched *s, const struct home_node *h,
-				       int filter_index);
+				       int failed_filter_index);
 /** Picks the node's generic resources (such as GPUs) that the task will use (claims.c). */
 void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
 				   Pb__Task *t);
 /**
- * Chooses and reserves a free port on the node for each of the revision's host-mode ports that does
- * not specify a published port.
+ * The revision's host-mode ports may leave the published port unspecified. This function chooses
+ * and reserves a free port on the node for each one that does.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**

@@ -6,8 +6,8 @@
  * node in the emptiest branch.
  *
  * During a pass (one call to sched_run), each task's resources are reserved tentatively. These
- * reservations are undone at the end of the pass. The real ones are made when the committed
- * transaction is applied.
+ * reservations are undone at the end of the pass. The lasting reservations are made when the
+ * committed transaction is applied.
  */
 #include "manager/sched/internal.h"
 
@@ -140,7 +140,7 @@ static void tree_add(struct branch *root, const struct task_group *g, const stru
 		b->n_family_tasks += r->n_family_tasks;
 		b->n_available++;
 	}
-	/* The heap's capacity doubles, so the heap is full when heap_len is 0 or a power of two. */
+	/* The heap grows by doubling, so it is full when heap_len is 0 or a power of two. */
 	if ((b->heap_len & (b->heap_len - 1)) == 0)
 		b->heap =
 			sw_realloc(b->heap, (b->heap_len ? b->heap_len * 2 : 1) * sizeof *b->heap);
@@ -273,8 +273,8 @@ static void place_on_node(struct pass *p, const struct task_group *g, uint64_t t
 
 /*
  * Leaves the task waiting, because a filter has refused the node that holds the task's data (its
- * home node). `unavailable_node_id` is stored in the task's `home_node_id`. Pass the home node's ID
- * if the availability filter refused the node, and 0 otherwise.
+ * home node). `unavailable_node_id` is the home node's ID if that filter was the availability
+ * filter, and 0 otherwise. The task records it in `home_node_id`.
  */
 static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unavailable_node_id,
 			       const char *reason)
@@ -285,7 +285,7 @@ static void wait_for_home_node(struct pass *p, const Pb__Task *t, uint64_t unava
 	set_wait_reason(p, t->id, reason);
 }
 
-/* Tasks of global services have a node from the start, so only the filters apply. */
+/* A global service's task has a node from the start. That node only has to pass the filters. */
 static void place_preassigned(struct pass *p, const struct task_group *g, const Pb__Task *t)
 {
 	struct node_info *n = node_info_get(p->sched, t->node_id);

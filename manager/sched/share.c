@@ -1,6 +1,6 @@
 /*
- * Computes how full a node is, based on its tasks' reservations. The measure is the dominant share:
- * the reserved fraction of whichever resource is most heavily reserved.
+ * Computes how full a node is, based on its tasks' reservations. A resource's share is the fraction
+ * of its capacity that is reserved. The largest share, called the dominant share, is the result.
  */
 #include "manager/sched/internal.h"
 

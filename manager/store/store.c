@@ -112,8 +112,8 @@ static struct ordered_map_key name_key(const struct store_item *item)
 }
 
 /*
- * Adds the object to the digest and to every index except by_id. If `add` is false, removes it
- * instead.
+ * Adds the object to the store's digest and to every index except by_id. If `add` is false, removes
+ * it from them instead.
  */
 static void update_indexes(struct store *s, struct store_item *item, bool add)
 {

@@ -188,7 +188,7 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 }
 
 /* The cluster's level is the version of the data format that all nodes support. */
-int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
+int store_tx_check_format_level(const struct store_tx *tx, struct sw_error *err)
 {
 	uint32_t level = level_of_cluster(store_cluster(tx->store));
 	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
@@ -222,7 +222,7 @@ size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 	Pb__Row *rows = sw_new_n(Pb__Row, n_rows);
 	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
 
-	SW_ASSERT(store_tx_check_level(tx, NULL) == 0);
+	SW_ASSERT(store_tx_check_format_level(tx, NULL) == 0);
 	command.level = level_of_cluster(store_cluster(tx->store));
 	command.rows = sw_new_n(Pb__Row *, n_rows);
 	command.n_rows = n_rows;

@@ -1,6 +1,6 @@
 /**
- * A transaction: edits on top of the committed state, packed into one command for Raft. The command
- * has one row for each object that is created, edited or removed.
+ * A transaction is a set of edits on top of the committed state. It is packed into one command for
+ * Raft. The command has one row for each object that is created, edited or removed.
  *
  * Reads through the transaction see its own edits. The store does not change until the command is
  * applied; then either all rows take effect or none do (store_apply).
@@ -55,9 +55,9 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
  * A cluster's level is the version of its data format (see proto/level.h). Returns SW_EPRECOND if
  * any part of the transaction needs a higher level.
  */
-int store_tx_check_level(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
+int store_tx_check_format_level(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Packs the transaction into a command, and returns the command's length. The caller frees *ret.
- * The transaction must pass store_tx_check_level.
+ * The transaction must pass store_tx_check_format_level.
  */
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret);

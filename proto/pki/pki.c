@@ -128,10 +128,10 @@ void pki_free_secret(char *secret)
 static bool is_p256(const EVP_PKEY *pkey)
 {
 	char group[32] = "";
-	size_t n;
+	size_t group_len;
 
 	return EVP_PKEY_get_base_id(pkey) == EVP_PKEY_EC &&
-	       EVP_PKEY_get_group_name(pkey, group, sizeof group, &n) == 1 &&
+	       EVP_PKEY_get_group_name(pkey, group, sizeof group, &group_len) == 1 &&
 	       sw_streq(group, "prime256v1");
 }
 
@@ -579,11 +579,12 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
 {
 	auto_x509 *x509 = read_cert(ca_cert, err);
 	uint8_t sha256[SW_SHA256_SIZE];
-	unsigned n = 0;
+	unsigned digest_len = 0;
 
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (X509_digest(x509, EVP_sha256(), sha256, &n) != 1 || n != sizeof sha256)
+	if (X509_digest(x509, EVP_sha256(), sha256, &digest_len) != 1 ||
+	    digest_len != sizeof sha256)
 		return pki_openssl_error(err, SW_EINTERNAL, "cannot hash the root certificate");
 	pki_digest_to_base36(sha256, ret_digest);
 	return 0;

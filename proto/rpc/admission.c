@@ -1,11 +1,11 @@
 /*
  * Decides which peers may connect to a server, and which role each peer has.
  *
- * A connection is anonymous until it has presented a certificate. Anybody can open anonymous
- * connections, so their number is limited. When the limit is reached, the oldest anonymous
- * connection that has sent nothing is evicted. If there is no such connection, the oldest anonymous
- * one is evicted. An old anonymous connection is unlikely to be legitimate, because a handshake
- * takes only milliseconds.
+ * A connection is anonymous until its peer has presented a certificate. Anybody can open anonymous
+ * connections, so their number is limited. When the limit is reached, the server evicts the oldest
+ * one whose peer has sent nothing. If every peer has sent something, it evicts the oldest of all.
+ * An old anonymous connection is unlikely to be legitimate, because a handshake takes only
+ * milliseconds.
  *
  * A certificate records the role that its owner had at the time of signing. The current role is
  * determined by the server's `admit_peer` callback, which is called when a connection begins, and
@@ -18,9 +18,9 @@
 
 enum {
 	/* A thousand nodes may reconnect at once after a manager restarts. */
-	ANONYMOUS_MAX = 1024,
+	ANONYMOUS_CONNS_MAX = 1024,
 	/* Several nodes can share an address, and a laptop can run many commands in parallel. */
-	ANONYMOUS_PER_ADDRESS_MAX = 64,
+	ANONYMOUS_CONNS_PER_HOST_MAX = 64,
 	/* A stolen key must not be able to exhaust the server's connections. */
 	CONNECTIONS_PER_PEER_MAX = 128,
 };
@@ -40,7 +40,7 @@ static bool is_same_host(const struct conn *a, const struct conn *b)
 	       memcmp(a->address, b->address, host_len) == 0;
 }
 
-/* The older connection is evicted first, unless it has sent data and the newer one has not. */
+/* The older connection is evicted first, unless we have received data only on the older one. */
 static bool should_evict_older_first(const struct conn *older, const struct conn *newer)
 {
 	return !older->has_received_data || newer->has_received_data;
@@ -64,10 +64,11 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 			same_host_victim = other;
 		n_same_host++;
 	}
-	if (n_same_host < ANONYMOUS_PER_ADDRESS_MAX && s->n_anonymous_conns < ANONYMOUS_MAX)
+	if (n_same_host < ANONYMOUS_CONNS_PER_HOST_MAX &&
+	    s->n_anonymous_conns < ANONYMOUS_CONNS_MAX)
 		return;
 	sw_fail(&err, SW_EFULL, "too many connections without a certificate");
-	conn_fail(n_same_host >= ANONYMOUS_PER_ADDRESS_MAX ? same_host_victim : victim, &err);
+	conn_fail(n_same_host >= ANONYMOUS_CONNS_PER_HOST_MAX ? same_host_victim : victim, &err);
 }
 
 void admission_add_anonymous_conn(struct conn *c)

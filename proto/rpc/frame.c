@@ -45,7 +45,7 @@ bool frame_append_packed(struct sw_buf *out, const void *p, size_t n)
  * are needed, or a negative error code.
  */
 int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const void **ret_payload,
-	       size_t *ret_n, struct sw_error *err)
+	       size_t *ret_len, struct sw_error *err)
 {
 	size_t available = in->len - *offset, n;
 	const uint8_t *p;
@@ -62,7 +62,7 @@ int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const 
 	if (available - RPC_FRAME_PREFIX_BYTES < n)
 		return 0;
 	*ret_payload = p + RPC_FRAME_PREFIX_BYTES;
-	*ret_n = n;
+	*ret_len = n;
 	*offset += RPC_FRAME_PREFIX_BYTES + n;
 	return 1;
 }

@@ -119,8 +119,8 @@ static int h2_on_data(nghttp2_session *h2, uint8_t flags, int32_t id, const uint
 
 	(void)flags, (void)arg;
 	/*
-	 * A slow or paused stream must not hold up the others: the connection's window is
-	 * replenished at once, but a stream's window only after its messages have been handled.
+	 * We replenish the connection's window at once, so that a slow or paused stream does not
+	 * hold up the others. A stream's own window is replenished after its messages are handled.
 	 */
 	nghttp2_session_consume_connection(h2, n);
 	if (s != NULL)
@@ -184,8 +184,8 @@ int h2_start(struct conn *c)
 	nghttp2_option_set_max_continuations(options, 8);
 	/*
 	 * nghttp2's default limit on stream resets (a burst of 1000, then 33 per second) is meant
-	 * for anonymous clients. Cancelled calls are normal here, and hitting the limit would end
-	 * the whole connection.
+	 * for anonymous clients. Authenticated peers get a higher limit, because they often cancel
+	 * calls, and hitting the limit would end the whole connection.
 	 */
 	if (c->peer.role != RPC_ROLE_NONE)
 		nghttp2_option_set_stream_reset_rate_limit(options, 10000, 1000);

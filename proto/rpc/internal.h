@@ -265,8 +265,8 @@ struct rpc_stream {
 	bool owner_done;    /* the owner has finished or cancelled the call */
 	bool headers_sent;  /* used only by servers */
 	bool send_deferred; /* the send queue ran empty, so nghttp2 is waiting to be resumed */
-	bool paused;
-	bool queue_full;        /* call on_writable when the queue has room */
+	bool paused;        /* incoming messages are held back (rpc_stream_pause) */
+	bool queue_full;    /* call on_writable when the queue has room */
 	bool notify_when_empty; /* call on_writable when the queue is empty */
 	bool fail_fast;         /* client: fail if an attempt to connect fails */
 	bool got_trailers;      /* client: the server has reported a status */
@@ -275,8 +275,7 @@ struct rpc_stream {
 	struct sw_error *status;           /* how the call ended; NULL = OK */
 	struct sw_error *trailer_status;   /* server: what to put in the trailers; NULL = OK */
 	uint64_t deadline_ms, deadline_id; /* the stream's key in reactor->deadlines */
-	/* size limits for a single message */
-	size_t max_outgoing_bytes, max_incoming_bytes;
+	size_t max_outgoing_message_bytes, max_incoming_message_bytes;
 
 	/* Request and response headers. */
 	size_t headers_size;
@@ -334,7 +333,7 @@ bool frame_append_packed(struct sw_buf *out, const void *p, size_t n);
  * are needed, or a negative code if the message is refused.
  */
 int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const void **ret_payload,
-	       size_t *ret_n, struct sw_error *err);
+	       size_t *ret_len, struct sw_error *err);
 
 /* ---- status.c ---- */
 

@@ -151,13 +151,13 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 	s->close_cb = cb;
 	s->close_arg = arg;
 	rpc_server_set_serving(s, false);
-	sw_list_each (l, &s->listeners)
-		listener_close(sw_list_entry(l, struct listener, link));
-	sw_list_each_safe (l, &s->conns)
-		conn_drain(sw_list_entry(l, struct conn, link));
+	sw_list_each (entry, &s->listeners)
+		listener_close(sw_list_entry(entry, struct listener, link));
+	sw_list_each_safe (entry, &s->conns)
+		conn_drain(sw_list_entry(entry, struct conn, link));
 	/* End the health service's Watch calls, which would otherwise keep connections open. */
-	sw_list_each_safe (l, &s->health_watchers)
-		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, health_watch_link), NULL);
+	sw_list_each_safe (entry, &s->health_watchers)
+		rpc_stream_finish(sw_list_entry(entry, struct rpc_stream, health_watch_link), NULL);
 	forwarding_abort_waiting_calls(s);
 	sw_timer_set(&s->shutdown_grace_timer, grace_ms);
 	sw_refcount_call_when_zero(&s->refcount, server_on_closed);
@@ -457,8 +457,8 @@ void server_accept_call(struct rpc_stream *s)
 	}
 	s->method = entry->method;
 	if (s->method->max_request_bytes != 0 &&
-	    s->method->max_request_bytes < s->max_incoming_bytes)
-		s->max_incoming_bytes = s->method->max_request_bytes;
+	    s->method->max_request_bytes < s->max_incoming_message_bytes)
+		s->max_incoming_message_bytes = s->method->max_request_bytes;
 	if (route_to_leader(s))
 		return;
 	if (s->method->kind == RPC_CLIENT_STREAM || s->method->kind == RPC_BIDI)

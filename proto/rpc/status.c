@@ -15,19 +15,19 @@
 char *grpc_message_encode(const char *msg)
 {
 	static const char hex[] = "0123456789ABCDEF";
-	size_t n = strlen(msg), len = 0;
-	char *out = sw_alloc(3 * n + 1);
+	size_t msg_len = strlen(msg), out_len = 0;
+	char *out = sw_alloc(3 * msg_len + 1);
 
-	for (size_t i = 0; i < n; i++) {
+	for (size_t i = 0; i < msg_len; i++) {
 		unsigned char c = (unsigned char)msg[i];
 
 		if (c >= 0x20 && c <= 0x7e && c != '%') {
-			out[len++] = (char)c;
+			out[out_len++] = (char)c;
 			continue;
 		}
-		out[len++] = '%';
-		out[len++] = hex[c >> 4];
-		out[len++] = hex[c & 15];
+		out[out_len++] = '%';
+		out[out_len++] = hex[c >> 4];
+		out[out_len++] = hex[c & 15];
 	}
 	return out;
 }
@@ -39,16 +39,16 @@ char *grpc_message_encode(const char *msg)
 char *grpc_message_decode(const char *p, size_t n)
 {
 	char *out = sw_alloc(n + 1);
-	size_t len = 0;
+	size_t out_len = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		char c;
 
 		if (p[i] == '%' && i + 2 < n && sw_unhex(p + i + 1, 1, &c) && c != 0) {
-			out[len++] = c;
+			out[out_len++] = c;
 			i += 2;
 		} else if (p[i] != 0) {
-			out[len++] = p[i];
+			out[out_len++] = p[i];
 		}
 	}
 	return out;

@@ -40,7 +40,7 @@ struct rpc_stream *stream_new(struct reactor *reactor, size_t max_message_bytes)
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
 	s->reactor = reactor;
-	s->max_outgoing_bytes = s->max_incoming_bytes = max_message_bytes;
+	s->max_outgoing_message_bytes = s->max_incoming_message_bytes = max_message_bytes;
 	s->in.max = max_message_bytes + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW_BYTES;
 	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_PREFIX_BYTES + max_message_bytes);
 	s->grpc_status = -1;
@@ -298,7 +298,7 @@ static void schedule_send_or_fail(struct rpc_stream *s, bool was_queued)
 		return;
 	}
 	sw_fail(&err, SW_ETOOBIG, "the message exceeds the limit of %zu bytes",
-		s->max_outgoing_bytes);
+		s->max_outgoing_message_bytes);
 	fail_call(s, &err);
 }
 
@@ -320,7 +320,8 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		return true;
 	if (!check_queue_space(s))
 		return false;
-	schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_outgoing_bytes &&
+	schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <=
+						 s->max_outgoing_message_bytes &&
 					 frame_append_message(&s->out, m));
 	return true;
 }
@@ -331,7 +332,8 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n)
 		return true;
 	if (!check_queue_space(s))
 		return false;
-	schedule_send_or_fail(s, n <= s->max_outgoing_bytes && frame_append_packed(&s->out, p, n));
+	schedule_send_or_fail(s, n <= s->max_outgoing_message_bytes &&
+					 frame_append_packed(&s->out, p, n));
 	return true;
 }
 
@@ -339,7 +341,8 @@ void stream_send_ignoring_queue_limit(struct rpc_stream *s, const void *p, size_
 {
 	if (!stream_can_send(s))
 		return;
-	schedule_send_or_fail(s, n <= s->max_outgoing_bytes && frame_append_packed(&s->out, p, n));
+	schedule_send_or_fail(s, n <= s->max_outgoing_message_bytes &&
+					 frame_append_packed(&s->out, p, n));
 	if (rpc_stream_queued_bytes(s) >= RPC_QUEUE_BYTES)
 		s->queue_full = true;
 }
@@ -409,7 +412,7 @@ void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (stream_can_send(s))
 		schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <=
-							 s->max_outgoing_bytes &&
+							 s->max_outgoing_message_bytes &&
 						 frame_append_message(&s->out, m));
 	rpc_stream_finish(s, NULL);
 }
@@ -538,7 +541,7 @@ static void deliver_messages(struct rpc_stream *s)
 	int rc;
 
 	while (wants_input(s) && !s->paused) {
-		rc = frame_next(&s->in, &offset, s->max_incoming_bytes, &p, &n, &err);
+		rc = frame_next(&s->in, &offset, s->max_incoming_message_bytes, &p, &n, &err);
 		if (rc == 0)
 			break;
 		if (rc < 0) {

@@ -3,8 +3,8 @@
  *
  * The peer's certificate is checked during the handshake, in OpenSSL's verify callback, so that a
  * rejected peer gets a TLS alert rather than a silent close. Session tickets are disabled, because
- * a resumed session would skip the check for revoked peers. This costs little, since reconnects are
- * rare.
+ * a resumed session would skip the check for revoked peers. Reconnects are rare, so the extra full
+ * handshakes cost little.
  */
 #include "base/assert.h"
 #include "base/id.h"

@@ -24,7 +24,7 @@
 #include <sys/stat.h>
 
 enum {
-	KEEP_RECENT_S = 600, /* a file is not pruned for this long after its last use */
+	PRUNE_MIN_AGE_S = 600, /* only files that have been unused for this long are pruned */
 	SENDFILE_MAX_BYTES = 64 << 20,
 };
 
@@ -42,8 +42,8 @@ struct bld_context {
 	char *pool_dir;
 	struct entry *entries; /* sorted by path once the context is finalized */
 	size_t n_entries, cap_entries;
-	size_t path_bytes;      /* including link targets */
-	uint32_t *sorted_index; /* maps the client's index to the index in `entries` */
+	size_t path_bytes;                /* including link targets */
+	uint32_t *client_to_sorted_index; /* client's index -> index in `entries` */
 
 	/* The file that is being received: */
 	int fd; /* -1 if there is none */
@@ -95,7 +95,7 @@ void bld_context_free(struct bld_context *c)
 	atomic_fetch_sub(&total_path_bytes, c->path_bytes);
 	free(c->tree_dir);
 	free(c->entries);
-	free(c->sorted_index);
+	free(c->client_to_sorted_index);
 	free(c->pool_dir);
 	pthread_mutex_destroy(&c->lock);
 	free(c);
@@ -167,9 +167,9 @@ int bld_context_finalize(struct bld_context *c, struct sw_error *err)
 {
 	if (c->n_entries > 1)
 		qsort(c->entries, c->n_entries, sizeof *c->entries, compare_paths);
-	c->sorted_index = sw_new_n(uint32_t, c->n_entries + 1);
+	c->client_to_sorted_index = sw_new_n(uint32_t, c->n_entries + 1);
 	for (size_t i = 0; i < c->n_entries; i++) {
-		c->sorted_index[c->entries[i].client_index] = (uint32_t)i;
+		c->client_to_sorted_index[c->entries[i].client_index] = (uint32_t)i;
 		if (i > 0 && sw_streq(c->entries[i - 1].path, c->entries[i].path))
 			return sw_fail(err, SW_EINVAL, "context: %.200s is listed twice",
 				       c->entries[i].path);
@@ -211,7 +211,7 @@ static bool touch_if_in_pool(const struct bld_context *c, const struct entry *e)
 
 	if (stat(path, &st) < 0 || (uint64_t)st.st_size != e->size)
 		return false;
-	return st.st_mtime > sw_wall_ms() / 1000 - KEEP_RECENT_S / 2 ||
+	return st.st_mtime > sw_wall_ms() / 1000 - PRUNE_MIN_AGE_S / 2 ||
 	       utimensat(AT_FDCWD, path, NULL, 0) == 0;
 }
 
@@ -250,7 +250,7 @@ size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t 
 
 static int begin_receiving(struct bld_context *c, uint32_t index, struct sw_error *err)
 {
-	sw_autofree char *path = pool_path(c, &c->entries[c->sorted_index[index]]),
+	sw_autofree char *path = pool_path(c, &c->entries[c->client_to_sorted_index[index]]),
 			 *dir = sw_strdup(path);
 	int rc;
 
@@ -294,10 +294,10 @@ int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p
 	const struct entry *e;
 	int rc = 0;
 
-	if (index >= c->n_entries || c->sorted_index == NULL ||
-	    !S_ISREG(c->entries[c->sorted_index[index]].mode))
+	if (index >= c->n_entries || c->client_to_sorted_index == NULL ||
+	    !S_ISREG(c->entries[c->client_to_sorted_index[index]].mode))
 		return sw_fail(err, SW_EINVAL, "context: there is no file with index %u", index);
-	e = &c->entries[c->sorted_index[index]];
+	e = &c->entries[c->client_to_sorted_index[index]];
 	if (c->fd >= 0 && c->receiving_index != index)
 		return sw_fail(err, SW_EINVAL, "context: the parts of two files are interleaved");
 	if (c->fd < 0)
@@ -628,7 +628,7 @@ int bld_context_prune_pool(const char *pool_dir, uint64_t keep_bytes, struct sw_
 	struct pool_file *files = NULL;
 	size_t n_files = 0, cap = 0;
 	uint64_t total_bytes = 0;
-	int64_t cutoff_s = sw_wall_ms() / 1000 - KEEP_RECENT_S;
+	int64_t cutoff_s = sw_wall_ms() / 1000 - PRUNE_MIN_AGE_S;
 	int rc = 0;
 
 	list_pool(pool_dir, &files, &n_files, &cap, 0);

@@ -2,8 +2,8 @@
  * Holds a build's context (the files that the client sends) on the node that runs the build. A
  * context is a list of entries (files, folders and symbolic links), with a digest for each file.
  * The files' contents are stored in a folder called the pool. The pool is kept between builds, so
- * the client sends only the missing files. The context's folder tree is created on disk only
- * when a Dockerfile instruction needs it, so a fully cached build never creates the tree.
+ * the client sends only the files that the pool lacks. The context's folder tree is created on disk
+ * only when a Dockerfile instruction needs it, so a fully cached build never creates the tree.
  *
  * Paths come from another machine, so they are checked: they must be normalized, relative and free
  * of "..". The contexts in this process share a quota of BLD_CONTEXT_ENTRIES_MAX entries and

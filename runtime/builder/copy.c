@@ -1,7 +1,7 @@
 /*
- * Copies, finds and hashes the files that a Dockerfile's COPY or ADD instruction names. A folder
- * may contain untrusted symbolic links, so it is traversed by file descriptor rather than by path,
- * and its links are never followed.
+ * Copies, finds and hashes the files that a Dockerfile's COPY or ADD instruction names. Folders
+ * may contain untrusted symbolic links, so we traverse folders by file descriptor rather than by
+ * path, and never follow the links that we find.
  */
 #include "runtime/builder/copy.h"
 
@@ -336,8 +336,8 @@ static int open_parent(const struct bld_copy_options *o, const char *path, int *
 
 	*ret_name = sw_strdup(slash[1] != 0 ? slash + 1 : ".");
 	*slash = 0;
-	rc = bld_root_mkdir(o->to, clean_path, o->set_owner ? o->uid : 0, o->set_owner ? o->gid : 0,
-			    ret_fd, err);
+	rc = bld_root_mkdir_p(o->to, clean_path, o->set_owner ? o->uid : 0,
+			      o->set_owner ? o->gid : 0, ret_fd, err);
 	if (rc < 0)
 		free(take_ptr(ret_name));
 	return rc;
@@ -421,7 +421,7 @@ int bld_copy_path(const struct bld_copy_options *options, const char *source, co
 			rc = sw_fail_sys(err, errno, "create %s", dest);
 		return rc == 0 ? set_metadata(o, to_dir_fd, name, &st, err) : rc;
 	}
-	rc = bld_root_mkdir(o->to, dest, uid, gid, &to_dir_fd, err);
+	rc = bld_root_mkdir_p(o->to, dest, uid, gid, &to_dir_fd, err);
 	return rc == 0 ? copy_folder_contents(o, in, to_dir_fd, "", 0, err) : rc;
 }
 

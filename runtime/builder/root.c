@@ -35,8 +35,8 @@ bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret)
 	return fd >= 0 && fstat(fd, ret) == 0;
 }
 
-int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
-		   struct sw_error *err)
+int bld_root_mkdir_p(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
+		     struct sw_error *err)
 {
 	sw_autofree char *prefix = sw_strdup(path);
 	sw_autoclose int parent_fd = bld_root_openat(r, "/", O_PATH | O_DIRECTORY);

@@ -51,7 +51,7 @@ bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret)
  * Creates a folder and its parents if they are missing, with mode 0755 and the owner uid:gid.
  * Stores an O_PATH descriptor of the folder in *ret_fd.
  */
-int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
-		   struct sw_error *err) SW_MUST_CHECK;
+int bld_root_mkdir_p(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
+		     struct sw_error *err) SW_MUST_CHECK;
 /** Returns the text of a file, or "" if the file can't be read. The caller frees the result. */
 char *bld_root_read_text(const struct bld_root *r, const char *path);

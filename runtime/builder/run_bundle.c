@@ -23,8 +23,8 @@ static int write_bundle_file(const struct run *r, const char *name, const char *
 }
 
 /*
- * If the command is a heredoc with a #! line, writes it to a file and mounts that file at the path
- * that BuildKit uses.
+ * If the command is a heredoc with a #! line, writes the heredoc to a file and mounts that file at
+ * the path that BuildKit uses.
  */
 static int write_script(struct run *r, const struct bld_root *root)
 {

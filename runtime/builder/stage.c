@@ -1,7 +1,7 @@
 /*
  * Runs each stage of a Dockerfile (a FROM line and the instructions after it) on a separate thread.
- * The thread loads the stage's base image and then executes each instruction as one step. In
- * struct build, `program` holds the parsed stages, and `host` gives access to the node's images.
+ * The thread loads the stage's base image and then executes each instruction as one step. The
+ * parsed stages are in build->program, and build->host gives access to the node's images.
  */
 #include "runtime/builder/stage.h"
 
@@ -128,7 +128,7 @@ int stage_wait(struct build *b, size_t index, struct sw_error *err)
 }
 
 /* Starts a stage without waiting. If no thread can be created, stage_wait tries again. */
-static void start_thread(struct build *b, size_t index)
+static void start_stage_thread(struct build *b, size_t index)
 {
 	struct stage *stage = &b->stages[index];
 
@@ -285,13 +285,13 @@ static int execute_instr(struct step *s)
 static void warn_about_unset_variables(struct step *s)
 {
 	for (char **name = s->image->unset_vars; name != NULL && *name != NULL; name++) {
-		sw_autofree char *with_colon = sw_asprintf("${%s:", *name),
-				 *with_minus = sw_asprintf("${%s-", *name);
-		sw_autofree char *with_plus = sw_asprintf("${%s+", *name);
+		sw_autofree char *colon_form = sw_asprintf("${%s:", *name),
+				 *minus_form = sw_asprintf("${%s-", *name);
+		sw_autofree char *plus_form = sw_asprintf("${%s+", *name);
 
-		if (strstr(s->instr->node->original, with_colon) == NULL &&
-		    strstr(s->instr->node->original, with_minus) == NULL &&
-		    strstr(s->instr->node->original, with_plus) == NULL)
+		if (strstr(s->instr->node->original, colon_form) == NULL &&
+		    strstr(s->instr->node->original, minus_form) == NULL &&
+		    strstr(s->instr->node->original, plus_form) == NULL)
 			step_warn(s, "UndefinedVar", "Usage of undefined variable '$%s'", *name);
 	}
 	sw_strv_free(take_ptr(&s->image->unset_vars));
@@ -438,7 +438,7 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 				start_needed_stages(b, (size_t)dependency_index, seen);
 		}
 	}
-	start_thread(b, index);
+	start_stage_thread(b, index);
 }
 
 void stage_start(struct build *b, size_t index)

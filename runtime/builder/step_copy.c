@@ -26,7 +26,7 @@ enum {
 
 /* A parsed ADD or COPY instruction. */
 struct copy_instr {
-	struct source from_tree; /* the context, stage or image that the files come from */
+	struct source source_tree; /* the context, stage or image that the files come from */
 	char **patterns; /* the source paths, with variables expanded; NULL if there are none */
 	char *dest;      /* absolute; a trailing slash is kept */
 	char *owner;     /* "user:group", or NULL to keep the owner */
@@ -45,7 +45,7 @@ struct copy_instr {
 
 static void copy_instr_fini(struct copy_instr *c)
 {
-	source_fini(&c->from_tree);
+	source_fini(&c->source_tree);
 	sw_strv_free(c->patterns);
 	sw_strv_free(c->heredocs);
 	sw_strv_free(c->urls);
@@ -196,7 +196,7 @@ static int parse_instruction(struct step *s, struct copy_instr *c)
 		s->instr->kind == BLD_ADD && (s->instr->flag_values[BLD_FLAG_UNPACK] == NULL ||
 					      bld_instr_flag_is_true(s->instr, BLD_FLAG_UNPACK));
 	if (rc == 0)
-		rc = source_find(s, from_name, &c->from_tree);
+		rc = source_find(s, from_name, &c->source_tree);
 	return rc;
 }
 
@@ -234,8 +234,8 @@ static int verify_checksum(struct step *s, const struct download *download, cons
 }
 
 /*
- * Downloads the URLs of an ADD instruction. Their content is part of the cache key, so they are
- * downloaded even if the step turns out to be cached.
+ * Downloads the files that an ADD instruction names by URL. Their content is part of the cache key,
+ * so they are downloaded even if the step turns out to be cached.
  */
 static int fetch_urls(struct step *s, struct copy_instr *c)
 {
@@ -313,7 +313,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 	if (n <= 0 || !is_archive(header, (size_t)n))
 		return 0;
 	dest_existed = bld_root_stat(options->to, dest, &st);
-	rc = bld_root_mkdir(options->to, dest, 0, 0, &dest_fd, s->err);
+	rc = bld_root_mkdir_p(options->to, dest, 0, 0, &dest_fd, s->err);
 	if (rc < 0)
 		return rc;
 	/* Pass the destination as a path: img_unpack_fd's child process can't use dest_fd. */
@@ -357,7 +357,7 @@ static int copy_matched_path(struct step *s, struct copy_instr *c,
 {
 	sw_autofree char *dest =
 		c->keep_parents ? dest_with_parents(pattern, match, c->dest) : sw_strdup(c->dest);
-	int rc = c->unpack_archives && c->from_tree.context != NULL
+	int rc = c->unpack_archives && c->source_tree.context != NULL
 			 ? unpack_if_archive(s, options, match, dest)
 			 : 0;
 
@@ -407,7 +407,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 					   .set_owner = c->owner != NULL,
 					   .mode = c->mode,
 					   .max_mtime = s->build->options->source_date_epoch,
-					   .context_for_mtimes = c->from_tree.context,
+					   .context_for_mtimes = c->source_tree.context,
 					   .exclude = c->exclude,
 					   .cancel = s->build->host->cancel};
 	int rc = 0;
@@ -415,7 +415,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 	if (c->owner != NULL)
 		rc = resolve_owner(s, root, c->owner, &options.uid, &options.gid);
 	if (rc == 0 && c->patterns != NULL)
-		rc = source_open(s, &c->from_tree, /* writable */ false, &from);
+		rc = source_open(s, &c->source_tree, /* writable */ false, &from);
 	if (rc == 0)
 		rc = copy_all_matches(s, c, &options);
 	for (char **heredoc = c->heredocs; rc == 0 && heredoc != NULL && *heredoc != NULL;
@@ -447,7 +447,7 @@ static int fill_cache_key(struct step *s, struct copy_instr *c)
 	     pattern++) {
 		char hex[65] = "";
 
-		rc = source_compute_digest(s, &c->from_tree, *pattern, c->exclude, hex);
+		rc = source_compute_digest(s, &c->source_tree, *pattern, c->exclude, hex);
 		step_cache_key_add(s, "source", *pattern);
 		step_cache_key_add(s, "content", hex);
 	}
@@ -492,7 +492,7 @@ static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 	if (*user != 0)
 		rc = resolve_owner(s, root, user, &uid, &gid);
 	if (rc == 0)
-		rc = bld_root_mkdir(root, arg, uid, gid, &fd, s->err);
+		rc = bld_root_mkdir_p(root, arg, uid, gid, &fd, s->err);
 	if (fd >= 0)
 		close(fd);
 	return rc;

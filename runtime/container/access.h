@@ -18,7 +18,7 @@ int rt_container_open_netns(const struct rt_container *c, int *ret_fd,
 /**
  * Reads a small regular file below `root_fd`, a descriptor from rt_container_open_root. Returns ""
  * if the file can't be read. The caller frees the result. Files on a network file system are not
- * read, because the event loop would block for as long as the file server is down.
+ * read, because an unresponsive file server would block the event loop.
  */
 char *rt_container_read_file(const struct rt_container *c, int root_fd, const char *path);
 

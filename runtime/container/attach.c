@@ -28,7 +28,7 @@ int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool 
 		     struct sw_error *err)
 {
 	sw_autoclose int dir_fd = open(c->dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	sw_autoclose int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+	sw_autoclose int socket_fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	const int pipes[] = {out_fd, err_fd};
 	char request = close_input ? ATTACH_CLOSE_INPUT : ATTACH_KEEP_INPUT;
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
@@ -51,7 +51,7 @@ int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool 
 		 dir_fd);
 	memcpy(CMSG_DATA(&control.h), pipes, sizeof pipes);
 	if (fcntl(out_fd, F_SETFL, O_NONBLOCK) < 0 || fcntl(err_fd, F_SETFL, O_NONBLOCK) < 0 ||
-	    sendmsg(fd, &message, 0) < 0)
+	    sendmsg(socket_fd, &message, 0) < 0)
 		return sw_fail_sys(err, errno, "attach to container %s", c->record.id);
 	return 0;
 }

@@ -13,7 +13,7 @@
 static const struct {
 	const char *name;
 	bool is_default; /* whether Docker's default set includes it */
-} all_caps[] = {
+} known_caps[] = {
 	{"CHOWN", true},
 	{"DAC_OVERRIDE", true},
 	{"DAC_READ_SEARCH", false},
@@ -57,7 +57,7 @@ static const struct {
 	{"CHECKPOINT_RESTORE", false},
 };
 
-/* Enables or disables the named capabilities in `cap_set`, which is indexed like `all_caps`. */
+/* Enables or disables the named capabilities in `cap_set`, which is indexed like `known_caps`. */
 static int update_cap_set(char *const *names, size_t n, bool enable, bool *cap_set,
 			  struct sw_error *err)
 {
@@ -65,8 +65,8 @@ static int update_cap_set(char *const *names, size_t n, bool enable, bool *cap_s
 		const char *name = strncasecmp(names[i], "CAP_", 4) == 0 ? names[i] + 4 : names[i];
 		bool is_all = strcasecmp(name, "ALL") == 0, is_known = is_all;
 
-		for (size_t c = 0; c < SW_COUNT(all_caps); c++) {
-			if (!is_all && strcasecmp(name, all_caps[c].name) != 0)
+		for (size_t c = 0; c < SW_COUNT(known_caps); c++) {
+			if (!is_all && strcasecmp(name, known_caps[c].name) != 0)
 				continue;
 			cap_set[c] = enable;
 			is_known = true;
@@ -90,13 +90,13 @@ static int check_host_has_caps(char *const *cap_add, size_t n_add, uint64_t host
 			       struct sw_error *err)
 {
 	for (size_t i = 0; i < n_add; i++) {
-		bool cap_set[SW_COUNT(all_caps)] = {false};
+		bool cap_set[SW_COUNT(known_caps)] = {false};
 		int rc = update_cap_set(&cap_add[i], 1, true, cap_set, err);
 
 		if (rc < 0)
 			return rc;
-		for (size_t c = 0; !includes_keyword_all(&cap_add[i], 1) && c < SW_COUNT(all_caps);
-		     c++)
+		for (size_t c = 0;
+		     !includes_keyword_all(&cap_add[i], 1) && c < SW_COUNT(known_caps); c++)
 			if (cap_set[c] && (host_caps >> c & 1) == 0)
 				return sw_fail(err, SW_EUNSUPP,
 					       "capability %s is not available on this host",
@@ -109,7 +109,7 @@ uint64_t rt_host_caps(void)
 {
 	uint64_t mask = 0;
 
-	for (size_t c = 0; c < SW_COUNT(all_caps); c++)
+	for (size_t c = 0; c < SW_COUNT(known_caps); c++)
 		if (prctl(PR_CAPBSET_READ, c, 0, 0, 0) == 1)
 			mask |= (uint64_t)1 << c;
 	return mask;
@@ -118,14 +118,14 @@ uint64_t rt_host_caps(void)
 int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, size_t n_drop,
 		    bool privileged, uint64_t host_caps, json_t **ret, struct sw_error *err)
 {
-	bool cap_set[SW_COUNT(all_caps)];
+	bool cap_set[SW_COUNT(known_caps)];
 	json_t *list;
 	int rc = check_host_has_caps(cap_add, n_add, host_caps, err);
 
 	if (rc < 0)
 		return rc;
-	for (size_t c = 0; c < SW_COUNT(all_caps); c++)
-		cap_set[c] = all_caps[c].is_default || privileged;
+	for (size_t c = 0; c < SW_COUNT(known_caps); c++)
+		cap_set[c] = known_caps[c].is_default || privileged;
 	/* As in Docker, cap_add wins over cap_drop, except that "add ALL, drop X" drops X. */
 	if (includes_keyword_all(cap_add, n_add) && !includes_keyword_all(cap_drop, n_drop)) {
 		rc = update_cap_set(cap_add, n_add, true, cap_set, err);
@@ -139,12 +139,12 @@ int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, s
 	if (rc < 0)
 		return rc;
 	list = json_array();
-	for (size_t c = 0; c < SW_COUNT(all_caps); c++) {
+	for (size_t c = 0; c < SW_COUNT(known_caps); c++) {
 		char name[40];
 
 		if (!cap_set[c] || (host_caps >> c & 1) == 0)
 			continue;
-		snprintf(name, sizeof name, "CAP_%s", all_caps[c].name);
+		snprintf(name, sizeof name, "CAP_%s", known_caps[c].name);
 		json_array_append_new(list, json_string(name));
 	}
 	*ret = list;

@@ -41,7 +41,7 @@ const char *rt_state_name(enum rt_state s)
 /*
  * A container's processes can outlive its shim if the shim was killed, or if the container shares
  * the host's PID namespace. In a shared namespace, the kernel does not kill the container's other
- * processes when its first process exits.
+ * processes when its main process exits.
  */
 bool rt_kill_leftover_processes(const struct rt_container *c, int pid_fd)
 {
@@ -107,7 +107,7 @@ static void watch_shim(struct rt_container *c)
 	(void)!sw_child_watch(&c->shim, c->rt->loop, &c->refcount, pid, shim_on_end);
 }
 
-static void track_first_process(struct rt_container *c, pid_t pid)
+static void track_main_process(struct rt_container *c, pid_t pid)
 {
 	c->pid = pid;
 	c->pid_fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
@@ -143,7 +143,7 @@ static void finish_create(struct rt_op *op)
 	watch_shim(c);
 	if (op->rc == 0) {
 		c->state = RT_CREATED;
-		track_first_process(c, op->pid);
+		track_main_process(c, op->pid);
 		return;
 	}
 	c->state = RT_EXITED;
@@ -228,7 +228,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	if (spec->task->container == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: the task has no container spec",
 			       spec->id);
-	/* The caller must choose a network namespace; the host's must never be the default. */
+	/* Require a network namespace, so that no container gets the host's by default. */
 	if (spec->netns == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: no network namespace was given",
 			       spec->id);
@@ -427,7 +427,7 @@ static void take_over_container(struct rt *rt, const char *id)
 		return;
 	}
 	watch_shim(c);
-	track_first_process(c, rt_read_pid_file(c->dir, "pid"));
+	track_main_process(c, rt_read_pid_file(c->dir, "pid"));
 	c->state = c->pid > 0 && rt_command_has_started(c->pid) ? RT_RUNNING : RT_CREATED;
 }
 

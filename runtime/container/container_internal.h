@@ -57,7 +57,7 @@ struct rt_container {
 	pid_t pid;            /* the PID of its main process */
 	int pid_fd;           /* a pidfd for that process, or -1 */
 	int lock_fd;          /* a lock that is taken during creation and inherited by the shim */
-	struct sw_child shim; /* the parent of its main process */
+	struct sw_child shim; /* the parent of the container's main process */
 	struct sw_timer stop_timer;  /* sends SIGKILL, or polls for leftover processes */
 	struct sw_refcount refcount; /* frees the container once the handles above are closed */
 	bool is_killing_leftovers;   /* the shim has exited, but processes are still alive */

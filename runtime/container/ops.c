@@ -128,7 +128,7 @@ static int create_container(struct rt_op *op)
 					     .seccomp_cache = rt->seccomp_cache};
 	int rc = img_store_get_and_pin(rt->images, op->spec.image, &op->image, &op->err);
 
-	/* We run an in-memory copy of the OCI runtime, so refresh the copy after an upgrade. */
+	/* If the OCI runtime has been upgraded, our in-memory copy of it must be replaced. */
 	if (rt->runtime_copy != NULL)
 		rt_sealed_copy_refresh(rt->runtime_copy);
 	if (rc == 0) {
@@ -177,10 +177,10 @@ static void wait_for_shim(const struct rt_op *op)
 }
 
 /*
- * Kills the processes left over from the container's last run, and removes its runtime state and
- * mounts. Files are left alone.
+ * Kills the processes left over from the container's previous run, and removes its runtime state
+ * and mounts. Files are left alone.
  */
-static int clean_up_last_run(struct rt_op *op)
+static int clean_up_previous_run(struct rt_op *op)
 {
 	struct rt_container *c = op->container;
 	sw_autofree char *root_mount_point = rt_container_path(c, "merged");
@@ -227,10 +227,10 @@ static int reset_container(struct rt_op *op)
  * A removal is rarely urgent, so it yields the processor to containers that are starting or
  * stopping. Only this job's thread, and the OCI runtime that it starts, run at the lower priority.
  */
-static int clean_up_last_run_at_low_priority(struct rt_op *op)
+static int clean_up_previous_run_at_low_priority(struct rt_op *op)
 {
 	(void)!nice(REMOVAL_NICENESS);
-	return clean_up_last_run(op);
+	return clean_up_previous_run(op);
 }
 
 static int remove_container(struct rt_op *op)
@@ -257,10 +257,10 @@ static const struct stage {
 	[RT_OP_CREATE] = {{RT_QUEUE_FILE_SYSTEM, mount_volumes, "mounting its volumes"},
 			  {RT_QUEUE_RUNTIME, create_container, "creating container"}},
 	[RT_OP_START] = {{RT_QUEUE_RUNTIME, start_container, "starting container"}},
-	[RT_OP_RESET] = {{RT_QUEUE_RUNTIME, clean_up_last_run,
+	[RT_OP_RESET] = {{RT_QUEUE_RUNTIME, clean_up_previous_run,
 			  "stopping processes left from the previous run"},
 			 {RT_QUEUE_FILE_SYSTEM, reset_container, "unmounting its volumes"}},
-	[RT_OP_REMOVE] = {{RT_QUEUE_RUNTIME, clean_up_last_run_at_low_priority,
+	[RT_OP_REMOVE] = {{RT_QUEUE_RUNTIME, clean_up_previous_run_at_low_priority,
 			   "stopping processes left from the previous run"},
 			  {RT_QUEUE_FILE_SYSTEM, remove_container, "removing its files"}},
 };

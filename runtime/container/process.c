@@ -341,7 +341,7 @@ static int listen_on_console_socket(struct rt_process *p, struct sw_error *err)
 static bool signal_process(const struct rt_process *p, int sig)
 {
 	sw_autofree char *path = NULL, *stat = NULL;
-	const char *name_end;
+	const char *comm_end;
 	pid_t pid = rt_read_pid_file(p->dir, "pid");
 	sw_autoclose int fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
 	struct sw_error ignored_err;
@@ -352,8 +352,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 	path = sw_asprintf("/proc/%d/stat", (int)pid);
 	if (sw_read_file(path, 4096, &stat, NULL, &ignored_err) < 0)
 		return false;
-	name_end = strrchr(stat, ')');
-	if (name_end == NULL || sscanf(name_end, ") %*c %ld %ld", &ppid, &pgid) != 2 ||
+	comm_end = strrchr(stat, ')');
+	if (comm_end == NULL || sscanf(comm_end, ") %*c %ld %ld", &ppid, &pgid) != 2 ||
 	    ppid != p->exec_command.pid)
 		return false;
 	/*
@@ -400,8 +400,8 @@ void rt_kill_exec_processes(struct rt *rt)
 }
 
 /*
- * Whether the process is in one of our containers. If it isn't, its PID has been reused, and it
- * must not be killed.
+ * Whether the process is in one of our containers. If not, the PID has been reused by an unrelated
+ * process, which must not be killed.
  */
 static bool is_in_container(const struct rt *rt, pid_t pid)
 {

@@ -199,8 +199,8 @@ static int write_secrets_and_configs(const struct rt_bundle_args *args, struct b
 }
 
 /*
- * Copies the image's own files at `target` into a new volume, through a temporary mount of the
- * container's root.
+ * Fills a new volume with the files that the image has at `target`. The files are read through a
+ * temporary mount of the container's root.
  */
 static int populate_volume(const struct rt_bundle_args *args, const char *overlay_options,
 			   const char *volume_path, const char *target, struct sw_error *err)

@@ -13,7 +13,7 @@
 struct rt_bundle_args {
 	const struct rt_spec *spec;
 	const char *dir;         /* the container's folder; created if it is missing */
-	const char *secrets_dir; /* on tmpfs; holds secrets and configs; created if needed */
+	const char *secrets_dir; /* tmpfs folder for secrets and configs; created if needed */
 	const char *shim, *cgroup_parent; /* `shim` is the path of the swarm-shim helper program */
 	struct img_store *images;
 	struct vol_store *volumes;

@@ -88,13 +88,14 @@ static bool parse_comparison(const char *name, enum scmp_compare *ret)
 /* Profiles use names like "SCMP_ARCH_X86_64", but libseccomp expects "x86_64". */
 static bool add_arch(scmp_filter_ctx ctx, const char *name)
 {
-	const char *rest = name != NULL ? sw_skip_prefix(name, "SCMP_ARCH_") : NULL;
+	const char *short_name = name != NULL ? sw_skip_prefix(name, "SCMP_ARCH_") : NULL;
 	char lowercase_name[ARCH_NAME_MAX] = "";
 	uint32_t arch_token;
 	int rc;
 
-	for (size_t i = 0; rest != NULL && rest[i] != 0 && i + 1 < sizeof lowercase_name; i++)
-		lowercase_name[i] = (char)tolower((unsigned char)rest[i]);
+	for (size_t i = 0;
+	     short_name != NULL && short_name[i] != 0 && i + 1 < sizeof lowercase_name; i++)
+		lowercase_name[i] = (char)tolower((unsigned char)short_name[i]);
 	arch_token = seccomp_arch_resolve_name(lowercase_name);
 	rc = arch_token != 0 ? seccomp_arch_add(ctx, arch_token) : -EINVAL;
 	return rc == 0 || rc == -EEXIST;

@@ -40,19 +40,19 @@ static uint64_t read_number(const char *dir, const char *name)
 
 uint64_t rt_usage_parse_field(const char *text, const char *key)
 {
-	size_t n = strlen(key);
+	size_t key_len = strlen(key);
 
 	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
 		line += *line == '\n';
-		if (strncmp(line, key, n) == 0 && line[n] == ' ')
-			return strtoull(line + n + 1, NULL, 10);
+		if (strncmp(line, key, key_len) == 0 && line[key_len] == ' ')
+			return strtoull(line + key_len + 1, NULL, 10);
 	}
 	return 0;
 }
 
 /*
  * /proc/net/dev has two header lines, then a line per interface: its name, eight receive counters
- * and eight transmit counters. Each group begins with the byte count.
+ * and eight transmit counters. In each group of eight, the first is the byte count.
  */
 void rt_usage_parse_net_dev(const char *text, uint64_t *ret_received_bytes,
 			    uint64_t *ret_sent_bytes)

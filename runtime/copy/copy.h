@@ -33,9 +33,9 @@ char *copy_get_top_level_name(const char *path);
  * only a folder's contents, they go into `dest`, which is created if necessary. If `keep_owners` is
  * set, the owners recorded in the stream are kept; otherwise files belong to the caller.
  *
- * `source` is the path that the stream's sender was asked for. It determines the name of the copy
- * inside `dest`, and whether a whole folder or only its contents are copied. If `source` is NULL,
- * the sender is trusted, and the names in the stream are used instead.
+ * `source` is the path that the caller requested from the stream's sender. It determines the name
+ * of the copy inside `dest`, and whether a whole folder or only its contents are copied. If
+ * `source` is NULL, the sender is trusted, and the names in the stream are used instead.
  */
 int copy_from_tar(int fd, const char *source, const char *dest, bool keep_owners,
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -121,7 +121,7 @@ static int copy_entry(struct packer *packer, struct archive_entry *e, struct sw_
 		return 0; /* tar can't represent sockets */
 	archive_entry_set_pathname(e, name);
 	archive_entry_sparse_clear(e);
-	/* Additional hard links to a file are stored as links to its first entry. */
+	/* If a file has several names, the later ones are stored as hard links to the first. */
 	archive_entry_linkify(packer->hard_links, &e, &unused_entry);
 	has_content = archive_entry_filetype(e) == AE_IFREG && archive_entry_hardlink(e) == NULL;
 	if (archive_write_header(packer->tar_writer, e) < ARCHIVE_WARN)

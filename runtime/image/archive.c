@@ -211,8 +211,8 @@ static int load_manifest(struct loader *loader, const char *digest, const char *
 
 /*
  * Loads the image that `d` refers to. `d` describes either a manifest or the index of a
- * multi-platform image. In an index, the entry for this machine's platform must be a manifest, not
- * another index.
+ * multi-platform image. In the second case, the entry for this machine's platform must be a
+ * manifest, not another index.
  */
 static int load_index_entry(struct loader *loader, const struct img_descriptor *d, const char *name,
 			    struct sw_error *err)

@@ -37,9 +37,9 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Offers the client certificates in TLS handshakes. Call this with a new `ctx` for each connection.
- * As in Docker, the connection presents the first client certificate (in order of file name) whose
- * CA the registry accepts. If there is no such certificate, the handshake continues without
- * one. `c` must outlive `ctx`.
+ * Sets up `ctx` to offer the client certificates in TLS handshakes. Call this with a new `ctx` for
+ * each connection. As in Docker, the connection presents the first client certificate (in order of
+ * file name) whose CA the registry accepts. If there is no such certificate, the handshake
+ * continues without one. `c` must outlive `ctx`.
  */
 void img_certs_offer_client_certs(const struct img_certs *c, SSL_CTX *ctx);

@@ -30,10 +30,10 @@ static json_t *key_value_json(char *const *list)
 	json_t *object = json_object();
 
 	for (size_t i = 0; list != NULL && list[i] != NULL; i++) {
-		const char *eq = strchrnul(list[i], '=');
-		sw_autofree char *key = sw_strndup(list[i], (size_t)(eq - list[i]));
+		const char *key_end = strchrnul(list[i], '=');
+		sw_autofree char *key = sw_strndup(list[i], (size_t)(key_end - list[i]));
 
-		json_object_set_new(object, key, json_string(*eq == '=' ? eq + 1 : ""));
+		json_object_set_new(object, key, json_string(*key_end == '=' ? key_end + 1 : ""));
 	}
 	return object;
 }

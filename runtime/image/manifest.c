@@ -28,7 +28,7 @@ static void json_decref_on_cleanup(json_t **doc)
 	json_decref(*doc);
 }
 
-#define autojson __attribute__((cleanup(json_decref_on_cleanup))) json_t
+#define auto_json_t __attribute__((cleanup(json_decref_on_cleanup))) json_t
 
 static int parse_doc(const struct parse_ctx *c, const void *text, size_t len, json_t **ret)
 {
@@ -367,7 +367,7 @@ int img_descriptor_parse(const void *text, size_t len, struct img_descriptor *re
 			 struct sw_error *err)
 {
 	struct parse_ctx c = {"descriptor", err};
-	autojson *doc = NULL;
+	auto_json_t *doc = NULL;
 	int rc = parse_doc(&c, text, len, &doc);
 
 	return rc < 0 ? rc : parse_descriptor(&c, doc, "descriptor", ret);
@@ -377,7 +377,7 @@ int img_index_parse(const void *text, size_t len, struct img_index *ret, struct 
 {
 	struct parse_ctx c = {"image index", err};
 	struct img_index index = {0};
-	autojson *doc = NULL;
+	auto_json_t *doc = NULL;
 	int rc = parse_doc(&c, text, len, &doc);
 
 	if (rc == 0)
@@ -397,7 +397,7 @@ int img_manifest_parse(const void *text, size_t len, struct img_manifest *ret, s
 {
 	struct parse_ctx c = {"image manifest", err};
 	struct img_manifest m = {0};
-	autojson *doc = NULL;
+	auto_json_t *doc = NULL;
 	int rc = parse_doc(&c, text, len, &doc);
 
 	if (rc == 0)
@@ -503,7 +503,7 @@ int img_config_parse(const void *text, size_t len, struct img_config *ret, struc
 {
 	struct parse_ctx c = {"image config", err};
 	struct img_config config = {0};
-	autojson *doc = NULL;
+	auto_json_t *doc = NULL;
 	int rc = parse_doc(&c, text, len, &doc);
 
 	if (rc == 0)
@@ -529,7 +529,7 @@ int img_config_parse(const void *text, size_t len, struct img_config *ret, struc
 int img_check_oci_layout(const void *text, size_t len, struct sw_error *err)
 {
 	struct parse_ctx c = {"oci-layout", err};
-	autojson *doc = NULL;
+	auto_json_t *doc = NULL;
 	sw_autofree char *version = NULL;
 	int rc = parse_doc(&c, text, len, &doc);
 
@@ -543,7 +543,7 @@ int img_check_oci_layout(const void *text, size_t len, struct sw_error *err)
 bool img_is_index(const char *media_type, const void *text, size_t len)
 {
 	struct parse_ctx c = {"image", NULL};
-	autojson *doc = NULL;
+	auto_json_t *doc = NULL;
 	const char *declared_type;
 
 	if (media_type != NULL && (sw_skip_prefix(media_type, IMG_MEDIA_TYPE_OCI_INDEX) != NULL ||

@@ -63,7 +63,7 @@ bool img_pull_find_peers(struct img_pull *pull)
 
 /*
  * Makes one attempt to add the layer to the store. The callback `stream_layer` feeds the layer's
- * bytes to the unpacker. The bytes must match `digest`, unless that is NULL. After decompression,
+ * bytes to the unpacker. If `digest` is not NULL, the bytes must match it. After decompression,
  * they must match `diff_id`.
  */
 static int unpack_and_store(struct img_pull *pull, const char *diff_id, const char *digest,
@@ -254,9 +254,9 @@ static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_u
 }
 
 /*
- * Fetches the layer from the peers that have the image. If `may_retry` is set (because there is no
- * other source), unavailable peers are retried. The retry limits are reset whenever the download
- * makes progress.
+ * Fetches the layer from the peers that have the image. Callers that have no other source set
+ * `may_retry`, so that unavailable peers are retried. The retry limits are reset whenever the
+ * download makes progress.
  */
 static int fetch_from_peers(struct img_pull *pull, size_t layer_index, bool may_retry,
 			    struct sw_error *err)
@@ -313,9 +313,9 @@ static int fetch_from_registry(struct img_pull *pull, struct img_registry *regis
 }
 
 /*
- * Waits for `wait_ms`, and meanwhile polls for peers that now have the image. Returns true if one
- * of them supplied the layer. If *peer_err shows that fetching from peers has already failed, this
- * function only waits.
+ * Waits for `wait_ms`, and meanwhile polls for peers that have obtained the image. Returns true if
+ * one of them supplied the layer. If *peer_err shows that fetching from peers has already failed,
+ * this function only waits.
  */
 static bool wait_and_poll_peers(struct img_pull *pull, size_t layer_index, int64_t wait_ms,
 				struct sw_error *peer_err)

@@ -20,8 +20,8 @@
 
 enum {
 	ATTEMPTS_MAX = 5,
-	RETRY_AFTER_MAX_S = 60,      /* the longest Retry-After delay that we wait for */
-	RETRY_AFTER_SHORT_MAX_S = 5, /* the limit that applies if refuse_long_waits is set */
+	RETRY_AFTER_MAX_S = 60, /* the longest Retry-After delay that we wait for */
+	SHORT_WAIT_MAX_S = 5,   /* the limit that applies if refuse_long_waits is set */
 };
 
 #define ACCEPT_MANIFESTS                                                     \
@@ -232,8 +232,8 @@ static int configure_certs(struct img_registry *r, const char *url, struct sw_er
 }
 
 /*
- * Fills in `err` for a transport error. For a certificate error, the code prevents retries and the
- * message tells the user where to install certificates.
+ * Fills in `err` for a transport error. A certificate error is reported as SW_EAUTH, which is not
+ * retried, and its message tells the user where to install certificates.
  */
 static int fail_with_transport_error(const struct registry_call *c, const char *message,
 				     struct sw_error *err)
@@ -276,9 +276,10 @@ static int send_request(struct registry_call *c, const char *auth_header, const 
 	if (accept != NULL)
 		headers = lib->slist_append(headers, accept);
 	if (c->request_body != NULL || c->method != NULL) {
-		sw_autofree char *type = sw_asprintf(
-			"Content-Type: %s",
-			c->content_type != NULL ? c->content_type : "application/octet-stream");
+		sw_autofree char *type =
+			sw_asprintf("Content-Type: %s", c->request_content_type != NULL
+								? c->request_content_type
+								: "application/octet-stream");
 
 		headers = lib->slist_append(headers, type);
 		headers = lib->slist_append(headers, "Expect:"); /* don't wait for 100 Continue */
@@ -523,7 +524,7 @@ static int fetch_with_retry(struct registry_call *c, const char *kind, const cha
 		if (!retry)
 			return rc;
 		if (c->retry_after_s > RETRY_AFTER_MAX_S || attempt == ATTEMPTS_MAX ||
-		    (c->retry_after_s > RETRY_AFTER_SHORT_MAX_S && r->refuse_long_waits))
+		    (c->retry_after_s > SHORT_WAIT_MAX_S && r->refuse_long_waits))
 			return c->retry_after_s > 0 ? report_retry_after(r, c->retry_after_s, err)
 						    : rc;
 		img_sleep(c->retry_after_s > 0 ? (uint64_t)c->retry_after_s * 1000

@@ -30,8 +30,8 @@ struct img_registry_config { /* all configured registries */
 struct img_registry;
 
 /**
- * Creates a client for the repository in `ref`. `registries` and the optional `cancel` flag must
- * outlive the client. `auth`, unless it is NULL, overrides the credentials in `registries`.
+ * Creates a client for the repository in `ref`. Both `registries` and the optional `cancel` flag
+ * must outlive the client. If `auth` is not NULL, it overrides the credentials in `registries`.
  */
 struct img_registry *img_registry_new(const struct img_ref *ref,
 				      const struct img_registry_config *registries,

@@ -41,7 +41,7 @@ struct registry_call {
 	const char *method;       /* NULL means GET */
 	const void *request_body; /* NULL if there is none */
 	size_t request_body_len;
-	const char *content_type;  /* Content-Type of the request */
+	const char *request_content_type;
 	const char *content_range; /* Content-Range of the request, or NULL */
 	char *location;            /* Location header of the response */
 	char *uploaded_range;      /* Range header of the response to an upload */

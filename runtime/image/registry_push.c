@@ -2,7 +2,7 @@
  * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
  * ("mount") it from another repository. Only the registry itself (the "origin") is contacted, never
  * a mirror. Each HTTP request, or "call", is retried after a temporary failure, within the limits
- * in retry.h. Those limits are reset for each call and for each chunk of a blob.
+ * in retry.h. Those limits apply separately to each call and to each chunk of a blob.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -266,7 +266,7 @@ int img_registry_upload_manifest(struct img_registry *r, const char *tag_or_dige
 				  .method = "PUT",
 				  .request_body = p,
 				  .request_body_len = n,
-				  .content_type = media_type,
+				  .request_content_type = media_type,
 				  .response_body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	unsigned n_retries;
 	int rc = call_with_retry(&c, path, &n_retries, err);

@@ -92,8 +92,8 @@ struct img_split {
 	enum parse_state state;
 	unsigned char header[BLOCK_BYTES];
 	size_t header_len;          /* bytes of `header` received so far */
-	uint64_t remaining;         /* bytes left in the current payload or padding */
-	uint64_t padding;           /* bytes of padding after the current payload */
+	uint64_t remaining_bytes;   /* left in the current payload or padding */
+	uint64_t padding_bytes;     /* the padding after the current payload */
 	char metadata_type;         /* the tar type of the METADATA payload, such as 'x' or 'L' */
 	struct sw_buf metadata;     /* the bytes of that payload received so far */
 	char *next_path;            /* overrides the path of the next entry, unless NULL */
@@ -258,8 +258,8 @@ static void end_metadata(struct img_split *s)
 
 static void begin_payload(struct img_split *s, enum parse_state state, uint64_t size)
 {
-	s->remaining = size;
-	s->padding = (BLOCK_BYTES - size % BLOCK_BYTES) % BLOCK_BYTES;
+	s->remaining_bytes = size;
+	s->padding_bytes = (BLOCK_BYTES - size % BLOCK_BYTES) % BLOCK_BYTES;
 	s->state = size > 0 ? state : HEADER;
 	if (size == 0 && state == METADATA)
 		end_metadata(s);
@@ -308,9 +308,9 @@ static void handle_header(struct img_split *s)
 		handle_file(s, size);
 	} else {
 		/*
-		 * In images, only regular files have a payload. The size of a device, folder or
-		 * FIFO (types 3 to 6) is ignored. A hard link (1), a symbolic link (2) or an entry
-		 * of an unknown type is unsupported if its size is not 0.
+		 * In images, only regular files have a payload. We ignore the size field of
+		 * devices, folders and FIFOs (types 3 to 6). Hard links (1), symbolic links (2) and
+		 * unknown types must have size 0, or else the archive can't be rebuilt.
 		 */
 		if (size != 0 && strchr("23456", type) == NULL)
 			s->cannot_rebuild = true;
@@ -328,8 +328,8 @@ static void end_payload(struct img_split *s)
 {
 	if (s->state == METADATA)
 		end_metadata(s);
-	if (s->state != PADDING && s->padding > 0) {
-		s->remaining = s->padding;
+	if (s->state != PADDING && s->padding_bytes > 0) {
+		s->remaining_bytes = s->padding_bytes;
 		s->state = PADDING;
 	} else {
 		s->state = HEADER;
@@ -353,13 +353,13 @@ void img_split_add(struct img_split *s, const void *p, size_t n)
 				handle_header(s);
 			}
 		} else {
-			chunk_len = s->remaining < n ? (size_t)s->remaining : n;
+			chunk_len = s->remaining_bytes < n ? (size_t)s->remaining_bytes : n;
 			if (s->state != FILE_PAYLOAD)
 				put_raw(s, cursor, chunk_len);
 			if (s->state == METADATA)
 				sw_buf_add(&s->metadata, cursor, chunk_len);
-			s->remaining -= chunk_len;
-			if (s->remaining == 0)
+			s->remaining_bytes -= chunk_len;
+			if (s->remaining_bytes == 0)
 				end_payload(s);
 		}
 		cursor += chunk_len;

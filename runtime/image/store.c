@@ -182,8 +182,8 @@ void img_store_close(struct img_store *s)
 }
 
 /*
- * Returns the form in which a name is stored: a full reference that ends in the digest if there is
- * one, and in the tag otherwise.
+ * Returns the form in which a name is stored: a full reference. The reference ends with the digest
+ * if the name has one, and with the tag otherwise.
  */
 static int normalize_name(const char *name, char **ret, struct sw_error *err)
 {
@@ -333,8 +333,8 @@ static bool is_in_use(struct img_store *s, const struct sw_strmap *counts, const
 }
 
 /*
- * The folder's ctime shows when the layer was added: renaming the folder into place sets the ctime,
- * which then stays the same as long as the layer is unused.
+ * The folder's ctime shows when the layer was added. The ctime is set when the folder is renamed
+ * into place, and does not change while the layer is unused.
  */
 static bool was_added_before(const char *path, int64_t before_ms)
 {
@@ -466,7 +466,7 @@ static int prune_leftovers_locked(struct img_store *s, int64_t before_ms, char *
 	return trash_unused_layers(s, before_ms, &no_layers_to_keep, trash, err);
 }
 
-int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
+int img_store_prune(struct img_store *s, bool all, size_t *ret_n_removed, uint64_t *ret_bytes,
 		    struct sw_error *err)
 {
 	struct img_image **images = NULL;
@@ -496,7 +496,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 		img_image_free(images[i]);
 	free(images);
 	if (rc == 0) {
-		*ret_n = n_removed;
+		*ret_n_removed = n_removed;
 		*ret_bytes = freed_bytes;
 	}
 	return rc;
@@ -757,7 +757,7 @@ int img_store_cache_step(struct img_store *s, const char *key, const char *diff_
 }
 
 int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-				 size_t *ret_n, struct sw_error *err)
+				 size_t *ret_n_evicted, struct sw_error *err)
 {
 	struct sw_strmap already_unused = {0};
 	char **trash = NULL;
@@ -767,7 +767,7 @@ int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_
 	img_release_reserved_space(s->dir);
 	rc = collect_unused_layers(s, &already_unused, err);
 	if (rc == 0)
-		rc = img_db_prune_steps(s->db, before_ms, keep_bytes, ret_n, err);
+		rc = img_db_prune_steps(s->db, before_ms, keep_bytes, ret_n_evicted, err);
 	if (rc == 0)
 		rc = trash_unused_layers(s, INT64_MAX, &already_unused, &trash, err);
 	sw_strmap_fini(&already_unused, NULL);

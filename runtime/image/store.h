@@ -66,11 +66,11 @@ int img_store_tag(struct img_store *s, const char *id, const char *name,
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the unused images that have no name. Also removes the leftovers of unfinished pulls and
- * builds once they are a day old. With `all`, removes every unused image and all leftovers. Returns
- * the number of removed images in *ret_n, and the size of the removed layers in *ret_bytes.
+ * Removes the unpinned images that have no name. Also removes the leftovers of unfinished pulls and
+ * builds once they are a day old. With `all`, removes every unpinned image and all leftovers.
+ * *ret_n_removed counts the removed images, and *ret_bytes is the size of the removed layers.
  */
-int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
+int img_store_prune(struct img_store *s, bool all, size_t *ret_n_removed, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
 
 /** How long the leftovers of an unfinished pull or build are kept. */
@@ -168,8 +168,7 @@ int img_store_cache_step(struct img_store *s, const char *key, const char *diff_
 			 struct sw_error *err) SW_MUST_CHECK;
 /**
  * Evicts the steps that have not been used since `before_ms`. Then evicts the least recently used
- * steps until the remaining steps' layers take up at most `keep_bytes`. *ret_n is the number of
- * evicted steps.
+ * steps until the remaining steps' layers take up at most `keep_bytes`.
  */
 int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-				 size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+				 size_t *ret_n_evicted, struct sw_error *err) SW_MUST_CHECK;

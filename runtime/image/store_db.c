@@ -103,7 +103,7 @@ static const char *column_text(sqlite3_stmt *stmt, int col)
 	return s != NULL ? s : "";
 }
 
-/* Runs a statement that returns no rows, and frees it. */
+/* Runs and then frees a statement that returns no rows. */
 static int run_statement(struct img_db *db, sqlite3_stmt *stmt, struct sw_error *err)
 {
 	int status = stmt != NULL ? sqlite3_step(stmt) : SQLITE_ERROR;

@@ -13,8 +13,8 @@ int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_
 void img_db_close(struct img_db *db);
 /**
  * Removes folders in `layers_dir` that have no row. If the host has rebooted (`boot_id` differs
- * from the stored value), recent layers may be incomplete. In that case, this function first drops
- * the cached build steps whose layers were never synced to disk. Then it drops all unused layers.
+ * from the stored value), recent layers may be incomplete. In that case, this function also drops
+ * the cached build steps whose layers were never synced to disk, and then all unused layers.
  */
 int img_db_recover_from_crash(struct img_db *db, const char *layers_dir, const char *boot_id,
 			      struct sw_error *err) SW_MUST_CHECK;

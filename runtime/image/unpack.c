@@ -182,7 +182,7 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 	if (mode == TAR_MODE_LAYER) {
 		sw_autofree char *path = sw_asprintf("%s.split", dir);
 
-		unlink(path); /* left by an earlier attempt */
+		unlink(path); /* an earlier attempt may have left this file behind */
 		rc = img_split_new(path, &u->split_writer, err);
 	}
 	if (rc == 0)
@@ -201,7 +201,7 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 
 int img_unpack_feed(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
-	/* If the archive is not compressed, both hashes are equal, so only one is computed. */
+	/* If the archive is not compressed, the hashes are equal, so only one is computed. */
 	if (!img_inflate_is_uncompressed(u->decompressor))
 		sw_sha256_add(u->compressed_hash, p, n);
 	u->compressed_bytes += n;

@@ -50,7 +50,7 @@ bool log_parse_line(const char *line, size_t n, struct log_record *ret)
 	struct tm tm = {0};
 	unsigned ns;
 
-	/* "2026-11-23T23:05:05.123456789Z stdout F " and the text */
+	/* A line looks like this: "2026-11-23T23:05:05.123456789Z stdout F some text". */
 	if (n < TIMESTAMP_LEN + 10 || line[TIMESTAMP_LEN] != ' ' ||
 	    line[TIMESTAMP_LEN + 7] != ' ' || line[TIMESTAMP_LEN + 9] != ' ')
 		return false;
@@ -154,8 +154,8 @@ static bool is_record_too_old(struct log_reader *r, char *chunk, off_t offset,
 }
 
 /*
- * Finds the offset of the first record at or after `since_ns`, by binary search. The result may be
- * slightly too early; any records that are too old are skipped while reading.
+ * Uses binary search to find the offset of the first record that is no older than `since_ns`. The
+ * offset may be slightly too low; any records that are too old are skipped while reading.
  */
 static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
 {

@@ -40,7 +40,7 @@ enum log_result {
 	LOG_AGAIN,  /* no record yet, but there may be more to read; call again */
 };
 
-/** Returns an enum log_result or an error. Each call reads a limited part of the log. */
+/** Returns an enum log_result or an error. One call reads only a limited number of bytes. */
 int log_reader_next(struct log_reader *r, struct log_record *ret, struct sw_error *err);
 
 /**

@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 /* Prints the error, and returns the exit code that a shell would use for it. */
-static int report_exec_error(const char *name, const char *reason)
+static int report_exec_error(const char *program, const char *reason)
 {
-	(void)!write(2, name, strlen(name));
+	(void)!write(2, program, strlen(program));
 	(void)!write(2, ": ", 2);
 	(void)!write(2, reason, strlen(reason));
 	(void)!write(2, "\n", 1);

@@ -185,8 +185,9 @@ static void parse_arguments(struct shim *s, char **argv)
 /*
  * Unmounts the network namespaces of all other containers from the shim's mount namespace. The
  * runtime copies and reads the mount table several times, so without this, each running container
- * would slow down the start of the next. `path` is this container's own network namespace. Its
- * folder must be a mount point, as the agent normally arranges; otherwise nothing is unmounted.
+ * would slow down the start of the next. `path` is this container's own network namespace. Nothing
+ * is unmounted unless the folder that holds `path` is a mount point. The agent normally makes it
+ * one.
  */
 static int unmount_other_netns(const char *path)
 {
@@ -412,25 +413,26 @@ static bool reap_children(struct shim *s)
 static void event_loop(struct shim *s)
 {
 	enum { SIGNALS, STDOUT, STDERR, CONSOLE, ATTACH, FULL_PIPE, N_FDS }; /* indexes in `fds` */
-	int late_reads = 0;
+	int n_late_reads = 0;
 
 	for (;;) {
 		/* A slow client blocks the container's output, as in a pipeline. */
-		int full_pipe = s->container_exited ? -1 : attach_server_find_full_pipe(&s->attach);
+		int full_pipe_fd =
+			s->container_exited ? -1 : attach_server_find_full_pipe(&s->attach);
 		struct pollfd fds[N_FDS] = {
 			{.fd = s->signal_fd, .events = POLLIN},
-			{.fd = full_pipe < 0 ? s->out.fd : -1, .events = POLLIN},
-			{.fd = full_pipe < 0 ? s->err.fd : -1, .events = POLLIN},
+			{.fd = full_pipe_fd < 0 ? s->out.fd : -1, .events = POLLIN},
+			{.fd = full_pipe_fd < 0 ? s->err.fd : -1, .events = POLLIN},
 			{.fd = s->console_listener, .events = POLLIN},
 			{.fd = s->attach.socket, .events = POLLIN},
-			{.fd = full_pipe, .events = POLLOUT}};
+			{.fd = full_pipe_fd, .events = POLLOUT}};
 		int timeout_ms = -1, n_ready;
 
 		if (s->container_exited) {
 			long long remaining_ms = s->drain_deadline_ms - now_ms(CLOCK_MONOTONIC);
 
 			if ((s->out.fd < 0 && s->err.fd < 0) ||
-			    (remaining_ms <= 0 && ++late_reads > LATE_READS_MAX))
+			    (remaining_ms <= 0 && ++n_late_reads > LATE_READS_MAX))
 				return;
 			timeout_ms = remaining_ms > 0 ? (int)remaining_ms : 0;
 		}

@@ -5,7 +5,7 @@
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below. It is converted
  * to an overlayfs whiteout, which is a character device with the number 0:0. ".wh..wh..opq" hides
- * all of its folder's contents in the layers below, so the folder is marked as opaque.
+ * everything that the layers below have in its folder, so the folder is marked as opaque.
  */
 #include "runtime/tar/tar.h"
 

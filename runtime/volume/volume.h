@@ -1,6 +1,6 @@
 /**
  * Manages this node's volumes. A volume's files are in the folder `dir`/NAME/_data, where `dir` is
- * the folder passed to vol_store_open. The functions may block, and are thread-safe.
+ * the folder passed to vol_store_open. All functions are thread-safe, and most may block.
  */
 #pragma once
 

@@ -110,7 +110,7 @@ static void announce_task(uint64_t task_id)
 
 static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
 {
-	static double reported_cpu_ms;
+	static double cpu_ms_at_last_report;
 	double total_cpu_ms = cpu_ms();
 
 	(void)arg;
@@ -120,8 +120,8 @@ static void sandbox_on_created(void *arg, const char *netns, const struct sw_err
 	}
 	if (++n_created % SANDBOXES_PER_REPORT == 0) {
 		printf("%5u sandboxes: %.2f ms of processor time each\n", n_created,
-		       (total_cpu_ms - reported_cpu_ms) / SANDBOXES_PER_REPORT);
-		reported_cpu_ms = total_cpu_ms;
+		       (total_cpu_ms - cpu_ms_at_last_report) / SANDBOXES_PER_REPORT);
+		cpu_ms_at_last_report = total_cpu_ms;
 	}
 	if (sandboxes_share_network)
 		announce_task(n_created);

@@ -23,7 +23,7 @@ median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 format_rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
 # Prints the total memory use of several processes, counting shared pages once. Dirty pages are counted for every
-# process. For each mapped file, clean pages are counted only for the process that has the most of them.
+# process. For each mapped file, clean pages are counted only for the process with the most such pages.
 combined_memory() { # PID...
 	local p
 	for p; do sed "s/^/$p /" "/proc/$p/smaps"; done | awk '
@@ -104,22 +104,22 @@ for n in 1 10 100; do
 done
 
 print_stack_file 100 net >"$work_dir/s.yml"
-pss_before=$(pss_kib /proc/"$(cat "$run_dir/n1/agent.pid")"/smaps_rollup)
+pss_before_kib=$(pss_kib /proc/"$(cat "$run_dir/n1/agent.pid")"/smaps_rollup)
 ctl n1 stack deploy -q -c "$work_dir/s.yml" s >/dev/null
-pss_after=$(pss_kib /proc/"$(cat "$run_dir/n1/agent.pid")"/smaps_rollup)
+pss_after_kib=$(pss_kib /proc/"$(cat "$run_dir/n1/agent.pid")"/smaps_rollup)
 n_containers=$(count_containers n1)
-shim_pss=$(for p in /proc/[0-9]*; do
+shim_pss_kib=$(for p in /proc/[0-9]*; do
 	[ "$(cat "$p/comm" 2>/dev/null)" = swarm-shim ] && cat "$p/smaps_rollup"
 done 2>/dev/null | awk '/^Pss:/ { s += $2; n++ } END { if (n) printf "%.2f", s / n }')
-print_row "memory per container: swarm-shim (PSS)" "$shim_pss KiB" "shim + agent <= 307 KiB; Docker: 4800 KiB"
+print_row "memory per container: swarm-shim (PSS)" "$shim_pss_kib KiB" "shim + agent <= 307 KiB; Docker: 4800 KiB"
 print_row "memory per container: agent, $n_containers containers" \
-	"$(((pss_after - pss_before) / (n_containers > 0 ? n_containers : 1))) KiB"
+	"$(((pss_after_kib - pss_before_kib) / (n_containers > 0 ? n_containers : 1))) KiB"
 cpu_ms() { awk '{ ns += $1 } END { printf "%d", ns / 1e6 }' "/proc/$1"/task/*/schedstat; } # PID
 agent_pid=$(cat "$run_dir/n1/agent.pid") manager_pid=$(cat "$run_dir/n1/run/manager.pid")
-cpu_before=$(($(cpu_ms "$agent_pid") + $(cpu_ms "$manager_pid")))
+cpu_before_ms=$(($(cpu_ms "$agent_pid") + $(cpu_ms "$manager_pid")))
 sleep 10
 print_row "idle CPU of manager + agent, $n_containers containers, 10 s" \
-	"$(awk -v t=$(($(cpu_ms "$agent_pid") + $(cpu_ms "$manager_pid") - cpu_before)) \
+	"$(awk -v t=$(($(cpu_ms "$agent_pid") + $(cpu_ms "$manager_pid") - cpu_before_ms)) \
 		'BEGIN { printf "%.2f %%", t / 100 }')" \
 	"<= 1 % with 1,000 containers"
 

@@ -51,11 +51,12 @@ trap 'stop_docker; clean_up' EXIT
 
 "$repo_dir/deploy/install-deps" build run lab peer ||
 	{ echo "skipped: the required packages can't be installed"; exit 77; }
-# storefront is a sample application with a multi-stage build. Its base images are "node", "cc" and "small".
+# storefront is a sample application with a multi-stage build.
+# Its base images are "node" (Node.js), "cc" (a C compiler) and "small".
 prepare_base_image_contexts "$work_dir" || exit 1
-mkdir -p "$work_dir/cc-root" "$work_dir/node-root" "$work_dir/three-layers"
+mkdir -p "$work_dir/cc-root" "$work_dir/nodejs-root" "$work_dir/three-layers"
 tar -C "$work_dir/cc-root" -xf "$repo_dir/build/lab-bases/cc.tar"
-tar -C "$work_dir/node-root" -xf "$repo_dir/build/lab-bases/node.tar"
+tar -C "$work_dir/nodejs-root" -xf "$repo_dir/build/lab-bases/node.tar"
 tar -C "$work_dir/cc-root" -cf "$work_dir/three-layers/1.tar" usr/lib/gcc
 tar -C "$work_dir/cc-root" -cf "$work_dir/three-layers/2.tar" --exclude=./usr/lib/gcc usr/lib/x86_64-linux-gnu
 tar -C "$work_dir/cc-root" -cf "$work_dir/three-layers/3.tar" usr/include
@@ -120,13 +121,13 @@ measure "three-stage build (npm, gcc), cold" "<= 1000 ms" prune_cache swarm_buil
 measure "  one line of the front end changed" "<= 600 ms" change_source swarm_build
 measure "  nothing changed" "<= 100 ms" no_setup swarm_build
 bare_build() { # runs the commands of the npm and gcc stages directly, in parallel
-	{ chroot "$work_dir/node-root" sh -c 'cd /app && npm install --no-audit --no-fund && npm run build'; } &
+	{ chroot "$work_dir/nodejs-root" sh -c 'cd /app && npm install --no-audit --no-fund && npm run build'; } &
 	{ chroot "$work_dir/cc-root" sh -c 'cd /app && make --version && make'; } &
 	wait $(jobs -p | tail -n 2)
 }
 reset_bare_build() {
-	rm -rf "$work_dir/node-root/app" "$work_dir/cc-root/app"
-	cp -a "$app/react-app" "$work_dir/node-root/app" && cp -a "$app" "$work_dir/cc-root/app"
+	rm -rf "$work_dir/nodejs-root/app" "$work_dir/cc-root/app"
+	cp -a "$app/react-app" "$work_dir/nodejs-root/app" && cp -a "$app" "$work_dir/cc-root/app"
 }
 measure "  bare: the build's commands in a chroot" "" reset_bare_build bare_build
 for base in node cc small; do run_docker build -q --network none -t $base "$work_dir/$base" >/dev/null 2>&1; done

@@ -1,6 +1,6 @@
 // links: store
 /*
- * Fuzzes the managers' store. The input is applied as a Raft log entry, and then restored as a
+ * Fuzzes the managers' store. Each input is used twice: first as a Raft log entry, and then as a
  * snapshot. An entry that is refused must leave the store unchanged.
  */
 #include "base/assert.h"

@@ -33,7 +33,7 @@ enum {
 	MAGIC_OFFSET = 257,
 };
 
-/* Flags in the first input byte of an entry. */
+/* The first input byte of an entry holds the entry's type and two flags. */
 enum { TYPE_MASK = 0x1f, LARGE_FILE = 0x20, CORRUPT_HEADER = 0x40 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
@@ -80,19 +80,19 @@ static void set_checksum(uint8_t *header)
 static size_t add_entry(struct input *in, uint8_t *header)
 {
 	static const char types[] = "0012345567gxLKSA0V"; /* common types appear more than once */
-	uint8_t flags = next_byte(in);
+	uint8_t type_and_flags = next_byte(in);
 	size_t size;
 
 	memset(header, 0, BLOCK_BYTES);
 	read_name(in, header);
-	header[TYPE_OFFSET] = (uint8_t)types[(flags & TYPE_MASK) % (sizeof types - 1)];
+	header[TYPE_OFFSET] = (uint8_t)types[(type_and_flags & TYPE_MASK) % (sizeof types - 1)];
 	if (header[TYPE_OFFSET] == '1' || header[TYPE_OFFSET] == '2') /* a hard or symbolic link */
 		read_name(in, header + LINK_OFFSET);
-	size = (size_t)next_byte(in) * ((flags & LARGE_FILE) != 0 ? 97 : 1);
+	size = (size_t)next_byte(in) * ((type_and_flags & LARGE_FILE) != 0 ? 97 : 1);
 	snprintf((char *)header + MODE_OFFSET, 8, "%07o", 0644);
 	snprintf((char *)header + SIZE_OFFSET, 12, "%011zo", size);
 	memcpy(header + MAGIC_OFFSET, "ustar\00000", 8);
-	if ((flags & CORRUPT_HEADER) != 0)
+	if ((type_and_flags & CORRUPT_HEADER) != 0)
 		for (uint8_t offset = next_byte(in), k = 0; k < 4; k++)
 			header[(offset * 2 + k) % BLOCK_BYTES] = next_byte(in);
 	set_checksum(header);

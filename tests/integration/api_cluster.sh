@@ -72,7 +72,7 @@ check "swarmctl deploys a stack" ctl n1 stack deploy -d -c "$work_dir/stack.yml"
 check "Swarm Visualizer's calls work while tasks are starting" output_matches '^4 ' python_client visualizer
 check "the stack's web service runs" within 120 has_running_tasks n1 shop_web 2
 check "its data service runs" within 120 has_running_tasks n1 shop_data 1
-# Run these checks with /usr/bin/docker. If $DOCKER or the PATH selects another docker CLI, run them with both.
+# Run these checks with /usr/bin/docker. If $DOCKER or the PATH selects another docker CLI, repeat them with that one.
 selected_docker=$docker
 for docker in $(printf '%s\n' /usr/bin/docker "$selected_docker" | uniq); do
 	echo "-- $(docker_cli --version)"

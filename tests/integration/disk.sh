@@ -74,15 +74,15 @@ check "no partial result is kept" within 10 has_no_partial_files
 echo "== build cache folders"
 find_cached_file() { ls -d "$image_dir"/cache/*/x; } # prints the path of the file x in a cache folder
 cached_file_is_gone() { ! find_cached_file; }
-prune_says() { output_matches "$1" ctl n2 image prune --build-cache; }
+prune_output_matches() { output_matches "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work_dir/slow.log" 2>&1 &
 build_pid=$!
 check "a running build uses a cache folder" within 20 find_cached_file
-check "a prune does not remove the folder" prune_says 'and 0 cache folders'
+check "a prune does not remove the folder" prune_output_matches 'and 0 cache folders'
 check "the folder still exists" find_cached_file
 touch "$(dirname "$(find_cached_file)")/go" # lets the build finish
 check "the build completes" wait $build_pid
-check "now a prune removes the folder" prune_says 'and 1 cache folder$'
+check "now a prune removes the folder" prune_output_matches 'and 1 cache folder$'
 check "the folder is gone" cached_file_is_gone
 check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
 check "the build leaves no partial copy" within 10 has_no_partial_files

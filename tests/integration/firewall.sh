@@ -169,13 +169,15 @@ echo "== ufw and firewalld"
 on_node n2 nft delete table inet filter
 our_interface=$(on_node n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
 port_is_reachable() { output_matches "^web $outside_ip " query_from_outside tcp 192.168.77.2 9000; }
-n2_is_reachable() { node_is n2 ready && output_matches "^web $outside_ip " query_from_outside tcp 192.168.77.1 9000; }
+other_nodes_reach_n2() { # n1 must forward the query to the task on n2
+	node_is n2 ready && output_matches "^web $outside_ip " query_from_outside tcp 192.168.77.1 9000
+}
 if unpack_firewalls && mount_firewall_files n2; then
 	check "the documented ufw rules are applied" run_documented_commands 'ufw allow'
 	check "ufw is enabled" in_firewall_ns ufw --force enable
 	check "ufw denies routed traffic" output_matches 'deny \(routed\)' in_firewall_ns ufw status verbose
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
-	check "the other nodes reach n2" within 5 n2_is_reachable
+	check "the other nodes reach n2" within 5 other_nodes_reach_n2
 	check "ufw is reloaded" in_firewall_ns ufw reload
 	check "traffic still passes" within 5 traffic_passes n2
 	check "the documented ufw command closes a port" run_documented_commands 'ufw route deny'
@@ -207,7 +209,7 @@ if unpack_firewalls && mount_firewall_files n2; then
 	check "firewalld starts" within 20 in_firewall_ns firewall-cmd --state
 	check "the documented firewalld rules are applied" run_documented_commands 'firewall-cmd'
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
-	check "the other nodes reach n2" within 5 n2_is_reachable
+	check "the other nodes reach n2" within 5 other_nodes_reach_n2
 	check "our rule is in firewalld's table" within 5 output_matches 'swarm-' on_node n2 nft list table inet firewalld
 	check "our interface is added to the trusted zone" \
 		in_firewall_ns firewall-cmd --zone=trusted --add-interface="$our_interface"

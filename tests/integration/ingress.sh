@@ -412,7 +412,7 @@ check "net check probes the other nodes" \
 	within 5 fails_with '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
 echo >&"${LONG_LIVED[1]}"
 read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
-check "a connection to a dead node is reset (got: $line)" test "$line" = ConnectionResetError
+check "a connection to a task on a dead node is reset (got: $line)" test "$line" = ConnectionResetError
 "$lab_script" heal
 check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
 check "the task on n2 runs again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"

@@ -9,7 +9,7 @@ LAB=${LAB:-failures}
 port_answers_on() { # NODE: succeeds if the published port answers on that node
 	nsenter --net="/run/netns/swl-$LAB" curl -s -m 3 "http://192.168.77.${1#n}:8080/" | grep -q nginx
 }
-count_updated_tasks() { # prints how many running tasks of the web service are not listed in $work_dir/old
+count_updated_tasks() { # prints how many of the web service's running tasks did not exist before the update
 	ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | while read -r task; do
 		ctl n1 task inspect "$task" 2>/dev/null | grep -q '"State": "running"' && echo "$task"
 	done | sort | comm -23 - "$work_dir/old" | wc -l

@@ -38,7 +38,7 @@ clean_up() {
 }
 trap clean_up EXIT
 
-start_lab() { # NODES MANAGERS [OPTION...]: starts the lab with that many nodes, of which MANAGERS are managers
+start_lab() { # NODES MANAGERS [OPTION...]: starts a lab of NODES nodes, including MANAGERS managers
 	echo "== starting the lab (nodes: $1, managers: $2)"
 	"$lab_script" up --nodes "$1" --managers "$2" "${@:3}" ||
 		{ echo "FAIL the lab did not start"; has_failed=1; exit 1; }
@@ -130,7 +130,7 @@ on_node() { "$lab_script" exec "$@"; } # NODE COMMAND...: runs the command in th
 count_running() { # NODE SERVICE: asks the node how many of the service's tasks are running in the cluster
 	ctl "$1" service ps "$2" --filter desired-state=running --format '{{.CurrentState}}' 2>/dev/null | grep -ci '^running'
 }
-has_running_tasks() { # NODE SERVICE COUNT: succeeds if that many tasks are running
+has_running_tasks() { # NODE SERVICE COUNT: succeeds if exactly COUNT tasks are running
 	output_is "$3" count_running "$1" "$2"
 }
 # `current_leader`, `node_state` and `node_is` query n1 by default. An optional last argument selects another node.

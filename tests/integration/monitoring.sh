@@ -15,7 +15,7 @@ wait_for_metric() { within 120 metrics_have_line "$1"; } # LINE: waits until a l
 # events_posted_to PATH: prints the events that webhook.py has received at /PATH
 events_posted_to() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work_dir/$1" | sort -u; }
 # make_secret NODE NAME: creates the secret unless it exists. The function must be safe to retry: on a busy host, a
-# leader election may interrupt a write, whose outcome is then unknown.
+# leader election may interrupt a write and leave its outcome unknown.
 make_secret() { ctl "$1" secret inspect "$2" || ctl "$1" secret create "$2" "$0"; }
 # Checks the leader's metrics with promtool. Some of our gauges have names that end in _total, because we took the names
 # from Docker. promtool would reject them, so the suffix is stripped first.
@@ -54,7 +54,7 @@ check "other hosts can't read the metrics" not on_node n1 curl -s -m 30 http://1
 echo "== webhooks"
 nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/webhook.py" 8000 "$work_dir" 2>/dev/null &
 background_pids+=($!)
-# The receiver, webhook.py, records POSTs to /NAME in the file $work_dir/NAME. They fail if that file is missing.
+# The receiver, webhook.py, records POSTs to /NAME in the file $work_dir/NAME. A POST fails if its file is missing.
 touch "$work_dir/all"
 check "a webhook URL that is not HTTP is refused" \
 	within 60 output_matches "expected an http" ctl n1 update --webhook-add file:///etc/passwd

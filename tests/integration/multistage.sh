@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds and deploys the application in storefront/, which is modeled on Docker's AtSea sample app. One stage builds a
 # front end with npm, another compiles a server, and a third copies both into a small image. The base images are made
-# from Debian packages. The test stops its cluster's registry, so that nothing can be pulled from it.
+# from Debian packages. The test stops its cluster's registry, to show that no registry is needed.
 set -uo pipefail
 LAB=${LAB:-stages}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Services are changed while a node is cut off from the cluster. Soon after the node reconnects, its DNS records and
-# virtual addresses match the managers' state. If the node was marked as down in the meantime, it gets new tasks.
+# Changes a service while a node is cut off from the cluster. Soon after the node reconnects, its DNS records and
+# virtual addresses must match the managers' state. If the node was marked as down meanwhile, it must get new tasks.
 # CUTS lists how long the node is cut off in each round, in seconds (for example, CUTS="5 60").
 set -uo pipefail
 LAB=${LAB:-cutoff}

@@ -95,7 +95,7 @@ static void exec_on_terminal(int fd, void *ctx)
  * Runs the shell script RT_EXEC in the container, and then kills the container. If RT_EXEC_PLAIN is
  * set, RT_EXEC names a program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY
  * provides a terminal. If RT_EXEC_STOP is set, the script is stopped as soon as it prints anything.
- * A script that handles signals must therefore install its handlers before it prints.
+ * This lets the script install its signal handlers first.
  */
 static void exec_in_container(struct rt_container *c)
 {

@@ -5,7 +5,7 @@ set -eu
 [ -n "${RT_UNSHARED:-}" ] || RT_UNSHARED=1 exec unshare --mount "$0" "$@"
 bin=$(readlink -f "$1")
 work=$(mktemp -d)
-export RT_CGROUP=/swarm-rt-$$ # unique to this run, since another may be in progress
+export RT_CGROUP=/swarm-rt-$$ # unique to this run, since several runs may overlap
 registry_pid= mounted_hugetlb=
 cleanup() {
 	[ -z "$registry_pid" ] || kill "$registry_pid" 2>/dev/null || true

@@ -291,8 +291,8 @@ printf '\0\0\0\0\0' >"$work_dir/empty_request" # a message without fields
 printf '\0\0\0\0\06\012\04none' >"$work_dir/image_request" # a request for the image "none"
 # call_method CERT_OWNER METHOD REQUEST_FILE [HEADER...]: calls n1's agent from n2 with CERT_OWNER's certificate, and
 # prints the gRPC status. 7 (PERMISSION_DENIED) means that the caller was rejected; 3 (INVALID_ARGUMENT) and 5
-# (NOT_FOUND) mean that it was accepted. curl exits with 92 if the answer arrives before the request is complete, so
-# that case is retried.
+# (NOT_FOUND) mean that the caller was accepted. The call is retried if curl exits with 92, which happens when the
+# answer arrives before the request is complete.
 call_method() {
 	local cert_owner=$1 method=$2 request_file=$3 headers=() try rc
 	shift 3

@@ -32,10 +32,10 @@ job_progress() {
 	ctl n1 service ls --format '{{.Name}} {{.Replicas}}' | awk -v job="$1" '$1 == job { print $2, $3, $4 }'
 }
 tasks_replaced_by() { # ARGS...: runs swarmctl, and prints the shop_web tasks that it replaced, plus any error
-	local before
-	before=$(task_ids shop_web)
+	local ids_before
+	ids_before=$(task_ids shop_web)
 	ctl n1 "$@" >"$work_dir/output" 2>&1 || cat "$work_dir/output"
-	diff <(echo "$before") <(task_ids shop_web)
+	diff <(echo "$ids_before") <(task_ids shop_web)
 }
 exit_status_of() { # COMMAND...: prints its exit status
 	"$@" >"$work_dir/output" 2>&1
@@ -89,9 +89,9 @@ ctl n1 service rm contended >/dev/null
 
 echo "== a service without a name"
 check "a service is created" ctl n1 service create -q -d busybox sleep 100000
-name=$(ctl n1 service ls --format '{{.Name}}' | grep '^busybox_')
-check "it is named after its image" grep -qE '^busybox_[0-9a-z]{6}$' <<<"$name"
-ctl n1 service rm "$name" >/dev/null
+generated_name=$(ctl n1 service ls --format '{{.Name}}' | grep '^busybox_')
+check "it is named after its image" grep -qE '^busybox_[0-9a-z]{6}$' <<<"$generated_name"
+ctl n1 service rm "$generated_name" >/dev/null
 
 echo "== a broken image"
 web_tasks=$(task_ids shop_web)
@@ -188,7 +188,7 @@ other_node=n1
 [ "$old_leader" = n1 ] && other_node=n2
 check "the job stays on schedule under a new leader" \
 	within 20 has_run_at_least "$other_node" $((run_count + 4))
-check "it never runs twice for the same scheduled time" \
+check "the job never runs twice for the same scheduled time" \
 	test "$run_count" -le $((EPOCHSECONDS / 2 - (job_created_at - 1) / 2))
 check "the tasks of old runs are deleted" sh -c "[ \$('$lab_script' ctl $other_node service ps tick -q | wc -l) -le 6 ]"
 ctl "$other_node" service rm tick >/dev/null

@@ -51,7 +51,7 @@ old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # folde
 check "a service runs on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the cluster starts at level 0.1" output_is 0.1 cluster_level
 touch "$work_dir/load"
-for n in 1 4; do # 20 requests a second to the current leader and to a worker, until $work_dir/load is removed
+for n in 1 4; do # sends 20 requests a second to the current leader and to a worker, until $work_dir/load is removed
 	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 20 1800 192.168.77.$n 8080 "$work_dir/load" >"$work_dir/load.$n" 2>&1 &
 	background_pids+=($!)
 	eval "load_pid_$n=$!"

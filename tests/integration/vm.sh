@@ -10,7 +10,7 @@ cache_dir=$repo_dir/build/lab-vm
 virtiofsd=/usr/lib/qemu/virtiofsd
 PATH=$PATH:/usr/sbin:/sbin
 
-# Downloads the kernel package that linux-image-cloud-amd64 depends on. If this fails, the test is skipped.
+# Downloads the kernel package that linux-image-cloud-amd64 depends on. The test is skipped if the download fails.
 download_kernel() {
 	local package
 	flock "$repo_dir/deploy/packages.list" apt-get -qq update || return 1
@@ -51,9 +51,9 @@ watch_console() {
 	touch "$work_dir/frozen"
 	kill -9 "$(cat "$work_dir/qemu.pid")"
 }
-# The machine has one processor, because it sometimes froze with two. It still needs maxcpus=2: otherwise, QEMU omits
-# the memory barriers that virtiofsd relies on. The kernel does not recognize SWARM_BIN on its command line, so it
-# passes the setting to init as an environment variable.
+# Boots the machine with only one processor, because it sometimes froze with two. Without maxcpus=2, however, QEMU would
+# omit the memory barriers that virtiofsd relies on.
+# SWARM_BIN reaches init as an environment variable, like any NAME=VALUE parameter that the kernel does not recognize.
 run_machine() {
 	local socket=$work_dir/files.${#background_pids[@]}
 	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work_dir/virtiofsd.log" 2>&1 &

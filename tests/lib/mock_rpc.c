@@ -455,7 +455,7 @@ void mock_rpc_disconnect(char *args)
 }
 
 /*
- * `args` is an address. Every channel with that address comes up, unless it refuses the peer.
+ * `args` is an address. Each channel to that address comes up if it admits the peer.
  * Use mock_rpc_set_caller beforehand to set the peer's identity.
  */
 void mock_rpc_complete_handshake(char *args)

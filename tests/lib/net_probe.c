@@ -107,21 +107,21 @@ void probe_run_shell(char *args)
 
 /* ---- interfaces ---- */
 
-/* Describes the interface `l`. `s` holds the interfaces and addresses of its namespace. */
-static char *format_interface(const struct netns_state *s, const struct kernel_link *l)
+/* Describes one interface. `netns` is the state of the namespace that contains it. */
+static char *format_interface(const struct netns_state *netns, const struct kernel_link *l)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	sw_buf_addf(&b, "%s mtu %u%s%s", l->name, l->mtu, l->up ? "" : " down",
 		    l->isolated ? " isolated" : "");
-	for (size_t i = 0; i < s->n_links; i++)
-		if (s->links[i].index == l->master)
-			sw_buf_addf(&b, " on %s", s->links[i].name);
+	for (size_t i = 0; i < netns->n_links; i++)
+		if (netns->links[i].index == l->master)
+			sw_buf_addf(&b, " on %s", netns->links[i].name);
 	if (l->kind == LINK_KIND_VXLAN)
 		sw_buf_addf(&b, " vni %u from %s:%u", l->vni,
 			    addr_format(ADDR_IPV4, l->local_address).text, l->port);
-	for (size_t i = 0; i < s->n_addrs; i++) {
-		const struct kernel_addr *a = &s->addrs[i];
+	for (size_t i = 0; i < netns->n_addrs; i++) {
+		const struct kernel_addr *a = &netns->addrs[i];
 
 		if (a->index == l->index)
 			sw_buf_addf(&b, " %s/%u%s", addr_format(a->family, a->address).text,

@@ -248,20 +248,20 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 /* Returns false if sending failed, or if the response was cut off on purpose. */
 static bool send_response(int fd, const struct request *r, const struct sw_buf *out)
 {
-	size_t n = out->len;
+	size_t n_to_send = out->len;
 	bool is_cut_off = false;
 
 	pthread_mutex_lock(&registry.lock);
 	if (registry.cut_off_after_bytes > 0 && sw_streq(r->method, "GET") &&
 	    strstr(r->path, "/blobs/") != NULL &&
 	    (int64_t)out->len > registry.cut_off_after_bytes) {
-		n = (size_t)registry.cut_off_after_bytes;
+		n_to_send = (size_t)registry.cut_off_after_bytes;
 		registry.cut_off_after_bytes = 0;
 		is_cut_off = true;
 	}
 	pthread_mutex_unlock(&registry.lock);
-	for (size_t offset = 0; offset < n;) {
-		ssize_t sent = send(fd, out->data + offset, n - offset, MSG_NOSIGNAL);
+	for (size_t offset = 0; offset < n_to_send;) {
+		ssize_t sent = send(fd, out->data + offset, n_to_send - offset, MSG_NOSIGNAL);
 
 		if (sent <= 0)
 			return false;

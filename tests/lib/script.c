@@ -1,6 +1,6 @@
 /*
  * Drives parts of the agent with transcripts (test scripts; see script.h). Each line of a
- * transcript holds one or more commands. Their output is recorded as that line's results.
+ * transcript holds one or more commands. Whatever they print is recorded below that line.
  */
 #include "tests/lib/script.h"
 
@@ -33,7 +33,7 @@ static pthread_mutex_t results_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), background_results = SW_BUF_INIT(MAX_TEXT);
 static struct rpc_stream streams[MAX_STREAMS], *latest_stream = streams;
 static bool stream_is_full, ignore_threads;
-static unsigned n_async_handles_when_idle; /* the count when no thread is working */
+static unsigned n_async_handles_when_idle; /* the handle count when no thread is working */
 static unsigned n_refused_sends;
 static uint64_t call_deadline_ms; /* for incoming calls; measured on the frozen clock */
 static struct unary_call {

@@ -1,5 +1,5 @@
 /**
- * Drives parts of the agent with transcripts (test scripts; see transcript.h). script.c replaces
+ * Uses transcripts (test scripts; see transcript.h) to drive parts of the agent. script.c replaces
  * proto/rpc and the clocks: the transcript acts as the other end of every call, and only the "wait"
  * command advances the clock. After each command, the event loop runs until it is idle and all
  * background jobs have ended.

@@ -49,13 +49,13 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 		struct sw_buf command = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 		do {
-			size_t n = strcspn(text, "\n");
+			size_t line_len = strcspn(text, "\n");
 
 			if (command.len == 0 || is_multiline) {
-				sw_buf_addf(&t.out, "%.*s\n", (int)n, text);
-				sw_buf_add(&command, text, n);
+				sw_buf_addf(&t.out, "%.*s\n", (int)line_len, text);
+				sw_buf_add(&command, text, line_len);
 			}
-			text += n + (text[n] == '\n');
+			text += line_len + (text[line_len] == '\n');
 		} while (sw_skip_prefix(text, INDENT) != NULL);
 		if (command.len > 0 && *sw_buf_str(&command) != '#')
 			ops->run(&t, sw_buf_str(&command));
@@ -70,7 +70,7 @@ static void show_difference(const char *path, const char *actual)
 	sw_autofree char *command = sw_asprintf("diff -U2 '%s' %s", path, actual_path);
 	int fd = mkstemp(actual_path);
 
-	/* Replace the template at the end of the command with the name that mkstemp chose. */
+	/* Replace the XXXXXX path at the end of the command with the name that mkstemp chose. */
 	memcpy(command + strlen(command) - strlen(actual_path), actual_path, strlen(actual_path));
 	(void)sw_write_all(fd, actual, strlen(actual));
 	close(fd);

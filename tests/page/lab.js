@@ -212,19 +212,19 @@ async function testHostileText(page) {
 			ctl('node', 'update', '--label-rm', 'zone', node);
 	});
 	await step('markup and bidi overrides in a hostname are shown as plain text', async () => {
-		const rename = (node, name) => {
+		const setHostname = (node, name) => {
 			lab('kill', node, 'agent');
 			lab('exec', node, 'sh', '-c', 'printf %s "$0" >/proc/sys/kernel/hostname', name);
 			lab('start', node);
 		};
 
 		await page.keyboard.press('Escape');
-		rename('n3', `\u202e${MARKUP}`);
+		setHostname('n3', `\u202e${MARKUP}`);
 		await page.click('.node[aria-label*="onerror"]');
 		await page.waitForVisible('body', `<U+202E>${MARKUP}`);
 		await assertHarmless();
 		await screenshotAndCheckAccessibility(page, 'hostile-node');
-		rename('n3', 'n3');
+		setHostname('n3', 'n3');
 		await page.waitForVisible('.node[aria-label^=n3]');
 		await page.keyboard.press('Escape');
 	});

@@ -71,7 +71,7 @@ struct manager {
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
 	uint64_t epoch;        /* a new number each time it becomes leader; 0 if it never has */
 	bool is_leader, was_leader; /* `was_leader` is the value of `is_leader` at the last tick */
-	uint32_t max_supported_level; /* the newest level that its release supports */
+	uint32_t max_supported_level; /* the newest data format that its software supports */
 	size_t n_writes;              /* operators' writes in progress */
 	bool has_exclusive_write;     /* one of those writes must run alone */
 };
@@ -80,11 +80,11 @@ struct agent {
 	struct world *world;
 	struct host host;
 	uint64_t node_id; /* IDs start at 1 */
-	/* the ID that it will get if its pending join request succeeds, or 0 */
+	/* the ID that the node will get if its pending join request succeeds, or 0 */
 	uint64_t next_node_id;
-	uint32_t max_supported_level; /* the newest level that its release supports */
+	uint32_t max_supported_level; /* the newest data format that its software supports */
 	int manager_index;            /* the manager it is attached to, or -1 */
-	/* the leader's `epoch` when this agent last sent all task statuses, or 0 */
+	/* the `epoch` of the last leader to which this agent sent all task statuses, or 0 */
 	uint64_t statuses_sent_epoch;
 	uint64_t next_attach_ms, next_report_ms;
 	uint64_t restart_at_ms; /* when it restarts after a kill */
@@ -107,7 +107,7 @@ struct expected_service { /* what operators expect of a service after their ackn
 	bool creation_acked, removal_acked;
 	bool outcome_unknown;   /* a write may or may not have been applied */
 	bool had_failing_image; /* it had a failing image when the calm phase began */
-	uint64_t min_running;   /* the fewest running tasks allowed in the calm phase */
+	uint64_t min_healthy;   /* the fewest healthy tasks allowed in the calm phase */
 	uint64_t tasks_digest;  /* a saved hash of its live tasks, to detect replacements */
 	bool task_failed; /* the simulator has made one of its tasks crash or turn unhealthy */
 };
@@ -150,7 +150,7 @@ struct world {
 	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first digest seen at each log index */
 	uint64_t max_applied_index;                 /* the highest index applied by any manager */
 	uint64_t n_stop_checks, n_reachability_checks; /* for the run's summary */
-	uint64_t last_epoch;
+	uint64_t last_epoch;                           /* the newest leader's `epoch` */
 	bool may_downgrade; /* hosts may be downgraded, so the level must not rise */
 	bool faults_ended;  /* faults and random requests have ended */
 	bool calm;          /* the cluster has recovered, and the calm phase has begun */

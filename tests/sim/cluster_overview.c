@@ -18,8 +18,8 @@ const Pb__OverviewRequest sim_overview_request = {
 };
 
 /*
- * Whether the reply shows as many running tasks as the store has. The reply counts each running
- * task as either `running` or `updated`.
+ * Whether the reply shows as many running tasks as the store has. The reply counts a running task
+ * under `updated` if it runs the new version during an update, and under `running` otherwise.
  */
 static bool running_count_is_correct(const Pb__OverviewReply *reply, const struct store *s)
 {

@@ -1,6 +1,6 @@
 /*
  * Runs the last two phases of a simulation, after fault injection has ended. The first phase heals
- * the cluster. In the second, the calm phase, no host fails, so updates and drains must stay within
+ * the cluster. The second is the calm phase: no host fails, so updates and drains must stay within
  * each service's budget. The budget is the number of the service's tasks that may be down at once.
  *
  * client_on_write_done records a write's outcome in a `struct expected_service`. This file does not
@@ -12,7 +12,7 @@
 
 #include <string.h>
 
-static uint64_t required_running_tasks(const Pb__Service *s)
+static uint64_t required_healthy_tasks(const Pb__Service *s)
 {
 	const Pb__UpdateConfig *u = s->spec->update;
 	uint64_t budget = u == NULL ? 1 : u->parallelism == 0 ? s->spec->replicas : u->parallelism;
@@ -36,11 +36,11 @@ static void run_and_check_budgets(struct world *w, uint64_t duration_ms)
 			const Pb__Service *s = store_service(leader->store, w->services[i].id);
 
 			if (s != NULL && !s->removing && !w->services[i].had_failing_image &&
-			    n_healthy[i] < w->services[i].min_running)
+			    n_healthy[i] < w->services[i].min_healthy)
 				world_fail(
 					w,
 					"the number of healthy tasks is below the required minimum",
-					n_healthy[i], w->services[i].min_running);
+					n_healthy[i], w->services[i].min_healthy);
 		}
 	}
 }
@@ -61,8 +61,8 @@ static void update_all_services(struct world *w, const char *image)
 		if (s == NULL || s->removing)
 			continue;
 		begin_update(leader, tx, s->id, image != NULL ? image : random_image(w));
-		w->services[i].min_running =
-			required_running_tasks(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id));
+		w->services[i].min_healthy =
+			required_healthy_tasks(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id));
 	}
 	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
@@ -130,7 +130,7 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 /*
  * Makes one container of each service fail. Depending on the service's restart policy, either the
  * agent restarts the container or the managers replace the task. All other tasks must keep running.
- * A task may restart only while no node sends it connections (see check_task_may_start).
+ * A task may restart only while no node routes traffic to it (see check_task_may_start).
  */
 static void fail_one_task_per_service(struct world *w, bool make_unhealthy, uint64_t duration_ms)
 {
@@ -141,7 +141,7 @@ static void fail_one_task_per_service(struct world *w, bool make_unhealthy, uint
 
 		if (s == NULL || s->removing)
 			continue;
-		w->services[i].min_running = s->spec->replicas > 0 ? s->spec->replicas - 1 : 0;
+		w->services[i].min_healthy = s->spec->replicas > 0 ? s->spec->replicas - 1 : 0;
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 		w->services[i].task_failed = fail_one_task(w, leader->store, s->id, make_unhealthy);
 	}
@@ -170,7 +170,7 @@ static void restart_agents(struct world *w)
 	for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
 
-		w->services[i].min_running = s != NULL ? s->spec->replicas : 0;
+		w->services[i].min_healthy = s != NULL ? s->spec->replicas : 0;
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, w->services[i].id);
 	}
 	for (int i = 0; i < N_AGENTS; i++)
@@ -188,7 +188,7 @@ static void restart_agents(struct world *w)
 
 /*
  * Writes new content for a secret or config. Only the services that use it may replace their tasks,
- * and they must stay within their budgets.
+ * and each service must stay within its budget.
  */
 static void rewrite_and_check_secret_or_config(struct world *w)
 {
@@ -200,7 +200,7 @@ static void rewrite_and_check_secret_or_config(struct world *w)
 
 		if (s == NULL)
 			continue;
-		w->services[i].min_running = required_running_tasks(s);
+		w->services[i].min_healthy = required_healthy_tasks(s);
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 	}
 	if (leader != NULL)
@@ -262,7 +262,7 @@ static void drain_two_nodes(struct world *w)
 			->spec->availability = PB__AVAILABILITY__DRAIN;
 	for (size_t i = 0; i < w->n_services; i++)
 		if (store_service(leader->store, w->services[i].id) != NULL)
-			w->services[i].min_running = required_running_tasks(
+			w->services[i].min_healthy = required_healthy_tasks(
 				store_service(leader->store, w->services[i].id));
 	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);

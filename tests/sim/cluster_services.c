@@ -87,7 +87,7 @@ void create_special_services(struct world *w, struct store_tx *tx, struct contro
 void change_registry_credentials(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct expected_service unused_callback_arg;
+	static struct expected_service ignored_outcome;
 	Pb__Registry *r;
 	char auth[24];
 
@@ -104,7 +104,7 @@ void change_registry_credentials(struct world *w, struct manager *leader)
 	}
 	snprintf(auth, sizeof auth, "%llu", (unsigned long long)++w->n_credential_changes);
 	msg_set_str(&r->spec->auth, auth);
-	client_propose(leader, tx, client_on_write_done, &unused_callback_arg);
+	client_propose(leader, tx, client_on_write_done, &ignored_outcome);
 	store_tx_free(tx);
 }
 

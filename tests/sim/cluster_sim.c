@@ -1,6 +1,6 @@
 /*
  * Simulates whole clusters in virtual time. Each run is determined by its seed. Managers run the
- * real code for Raft, the store, the leader's loop and task assignment. Their network is
+ * real code for Raft, the store, the leader's loop and task assignment. The managers' network is
  * unreliable, and their disks lose unsynced data. Agents run the real task code on hosts where any
  * operation can fail. cluster.h lists the simulator's source files.
  *
@@ -27,8 +27,7 @@ void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b)
 			 (unsigned long long)w->sim.now_ms);
 }
 
-/* Causes or repairs one random fault. */
-static void inject_fault(struct world *w)
+static void cause_or_repair_random_fault(struct world *w)
 {
 	struct manager *m = &w->managers[sw_rand_below(&w->sim.rand, N_MANAGERS)];
 	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, N_AGENTS)];
@@ -92,7 +91,7 @@ void world_run(struct world *w, uint64_t duration_ms, bool inject_faults)
 		client_tick(w);
 		upgrades_tick(w, inject_faults);
 		if (inject_faults && sw_rand_below(&w->sim.rand, 300) == 0)
-			inject_fault(w);
+			cause_or_repair_random_fault(w);
 	}
 }
 

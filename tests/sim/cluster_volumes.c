@@ -40,7 +40,7 @@ uint64_t create_stateful_service(struct store_tx *tx, struct control *c)
 /*
  * Returns the node that holds the data of `t`'s slot. That is the node of the slot's newest task,
  * ignoring tasks that never started. Returns 0 if there is no such task, or if its node was
- * removed. Tasks are compared by creation time, because reports may arrive out of order.
+ * removed. Tasks are compared by creation time, because status reports may arrive out of order.
  */
 static uint64_t find_node_with_slot_data(const struct store *s, const Pb__Task *t)
 {

@@ -49,8 +49,8 @@ struct cluster {
 	struct sim sim;
 	struct sim_net net;
 	struct node nodes[SIM_MAX_HOSTS];
-	int n_nodes;              /* nodes created so far, including removed ones */
-	bool has_dynamic_members; /* members join and leave */
+	int n_nodes;                 /* nodes created so far, including removed ones */
+	bool has_membership_changes; /* members join and leave */
 	uint32_t disabled_guards;
 	char failure[600];
 	uint64_t state_digests[MAX_COMPARED_INDEX]; /* the first state digest seen at each index */
@@ -279,7 +279,7 @@ static void request_member_change(struct cluster *cluster)
 
 /*
  * Tells the other members that their connections to member `host_number` broke, which can make them
- * start an election early. That member may in fact still be up.
+ * start an election early. The disconnected member may in fact still be up.
  */
 static void break_connections(struct cluster *cluster, int host_number)
 {
@@ -346,10 +346,10 @@ static void run_for(struct cluster *cluster, uint64_t duration_ms, bool inject_f
 			propose_random_entry(cluster);
 		if (inject_faults && sw_rand_below(&cluster->sim.rand, 400) == 0)
 			inject_fault(cluster);
-		if (cluster->has_dynamic_members && inject_faults &&
+		if (cluster->has_membership_changes && inject_faults &&
 		    sw_rand_below(&cluster->sim.rand, 600) == 0)
 			plan_member_change(cluster);
-		if (cluster->has_dynamic_members && sim_chance(&cluster->sim, 5))
+		if (cluster->has_membership_changes && sim_chance(&cluster->sim, 5))
 			request_member_change(cluster);
 	}
 }
@@ -375,7 +375,7 @@ static void heal(struct cluster *cluster)
 				       (uint64_t)i, applied_before);
 }
 
-/* Whatever membership changes have happened, a new member must still be able to join. */
+/* A new member must still be able to join, no matter how the membership has changed. */
 static void check_new_node_can_join(struct cluster *cluster)
 {
 	boot_new_node(cluster);
@@ -403,7 +403,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	sim_init(&cluster->sim, seed);
 	n_members = group_sizes[sw_rand_below(&cluster->sim.rand, 4)];
 	cluster->disabled_guards = options->disabled_guards;
-	cluster->has_dynamic_members = strncmp(options->mode, "members", 7) == 0;
+	cluster->has_membership_changes = strncmp(options->mode, "members", 7) == 0;
 	cluster->net = (struct sim_net){.sim = &cluster->sim,
 					.loss_percent = 8,
 					.duplicate_percent = 8,
@@ -422,7 +422,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	run_for(cluster, FAULT_PHASE_MS, true);
 	if (cluster->failure[0] == 0)
 		heal(cluster);
-	if (cluster->failure[0] == 0 && cluster->has_dynamic_members)
+	if (cluster->failure[0] == 0 && cluster->has_membership_changes)
 		check_new_node_can_join(cluster);
 	passed = cluster->failure[0] == 0;
 	printf("seed %llu %s: %s, %llu entries\n", (unsigned long long)seed, options->mode,

@@ -32,7 +32,7 @@ struct host_ops {
 	void (*on_start)(void *arg, uint64_t task_id);
 	/** Called when the agent stops a healthy program. */
 	void (*on_stop)(void *arg, uint64_t task_id);
-	/** Called when the agent applies a view, which describes the state of one network. */
+	/** Called when the agent applies a network view (the desired state of one network). */
 	void (*on_network_view)(void *arg, const Pb__NetworkView *v);
 	void (*on_forget_network)(void *arg, uint64_t network_id);
 	void (*on_violation)(void *arg, const char *message, uint64_t task_id);

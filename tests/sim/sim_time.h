@@ -17,7 +17,7 @@ struct sim {
 	struct sw_rand rand;
 	struct sim_event *heap;
 	size_t n_events, heap_capacity;
-	uint64_t next_sequence;
+	uint64_t next_sequence; /* a counter that orders events due at the same time */
 };
 
 void sim_init(struct sim *s, uint64_t seed);

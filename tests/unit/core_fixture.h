@@ -21,7 +21,7 @@
 enum { MAX_SENT_FRAMES = 512, MAX_RAFT_CONF_SIZE = 16 + 12 * CONSENSUS_MAX_MEMBERS };
 
 struct sent_frame {
-	uint64_t to;
+	uint64_t to; /* the recipient's Raft ID */
 	uint8_t *data;
 	size_t len;
 	char address[16];
@@ -169,12 +169,12 @@ static int fake_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, s
 	return 0;
 }
 
-static void fake_on_leader_changed(void *arg, bool is_leader, uint64_t leader)
+static void fake_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
 	(void)arg;
 	fixture.n_leader_changed_calls++;
 	fixture.is_leader = is_leader;
-	fixture.leader_id = leader;
+	fixture.leader_id = leader_id;
 }
 
 static void fake_on_members_changed(void *arg)

@@ -83,7 +83,8 @@ static inline void put_service(struct view_fixture *fixture, uint64_t service_id
 }
 
 /**
- * Gives the published port to the service `owner_id`, updating both WEB and OTHER in one message.
+ * Gives the published port to `owner_id`, which is WEB or OTHER. A single message updates both
+ * services.
  */
 static inline void give_port_to_service(struct view_fixture *fixture, Pb__Protocol protocol,
 					uint64_t owner_id)

@@ -40,7 +40,7 @@ struct world {
 	size_t max_objects_per_pass; /* how many objects a pass may change; 0 means no limit */
 	bool short_lived_tasks_fail; /* short-lived tasks end with an error */
 	bool tasks_never_stop;       /* tasks ignore requests to stop */
-	bool tasks_are_down;         /* running tasks are between restarts, or unhealthy */
+	bool tasks_are_restarting;   /* running tasks are between restarts, or unhealthy */
 };
 
 static inline int64_t wall_ms(const struct world *w)
@@ -150,7 +150,7 @@ static inline void agents_tick(struct world *w)
 			continue;
 		s.task_id = t->id;
 		s.state = next_state(w, t);
-		s.restarting = w->tasks_are_down && s.state == PB__TASK_STATE__TASK_RUNNING;
+		s.restarting = w->tasks_are_restarting && s.state == PB__TASK_STATE__TASK_RUNNING;
 		leader_record_status(w->leader, t->node_id, &s);
 	}
 	for (uint64_t id = 1; id <= N_NODES; id++)

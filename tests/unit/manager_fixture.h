@@ -20,7 +20,7 @@ struct member {
 	struct manager *manager;
 	char state_dir[100], identity_dir[100], socket_path[50], address[64];
 	char *join_addresses[2]; /* NULL-terminated */
-	unsigned n_closed;
+	unsigned n_closed;       /* how many times this manager has been closed */
 };
 
 struct manager_group {

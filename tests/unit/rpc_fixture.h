@@ -240,7 +240,7 @@ static inline void do_unary(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	reply_with_text(s, ((const Pb__IssueRequest *)m)->token);
 }
 
-static inline void do_error(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void do_fail(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct sw_error err;
 
@@ -275,7 +275,8 @@ static inline void do_hold_first_call(struct rpc_stream *s, const ProtobufCMessa
 }
 
 /* Like do_hold, but sets no callbacks on the stream. */
-static inline void do_hold_without_ops(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void do_hold_without_callbacks(struct rpc_stream *s, const ProtobufCMessage *m,
+					     void *arg)
 {
 	struct world *w = arg;
 
@@ -341,7 +342,7 @@ enum {
 	UNARY,
 	FAILING,
 	SLOW, /* the SLOW methods leave the call unanswered */
-	SLOW_WITHOUT_OPS,
+	SLOW_WITHOUT_CALLBACKS,
 	BIDI,
 	COUNT_REQUESTS,
 	FLOOD_REPLIES,
@@ -360,10 +361,10 @@ enum {
 
 static const struct rpc_method methods[] = {
 	[UNARY] = TEST_METHOD("Unary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
-	[FAILING] = TEST_METHOD("Error", RPC_UNARY, AUTHENTICATED_ROLES, do_error),
+	[FAILING] = TEST_METHOD("Error", RPC_UNARY, AUTHENTICATED_ROLES, do_fail),
 	[SLOW] = TEST_METHOD("Slow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
-	[SLOW_WITHOUT_OPS] =
-		TEST_METHOD("SlowWithoutOps", RPC_UNARY, AUTHENTICATED_ROLES, do_hold_without_ops),
+	[SLOW_WITHOUT_CALLBACKS] = TEST_METHOD("SlowWithoutOps", RPC_UNARY, AUTHENTICATED_ROLES,
+					       do_hold_without_callbacks),
 	[BIDI] = TEST_METHOD("Bidi", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
 	[COUNT_REQUESTS] =
 		TEST_METHOD("Count", RPC_CLIENT_STREAM, AUTHENTICATED_ROLES, do_count_requests),
@@ -515,10 +516,10 @@ static inline void start_unary_call(struct world *w, const struct rpc_method *m,
 
 static inline void call_and_wait(struct world *w, const struct rpc_method *m)
 {
-	unsigned n = w->n_ended_client_calls + 1;
+	unsigned n_expected = w->n_ended_client_calls + 1;
 
 	start_unary_call(w, m, "hello", 5000);
-	run_until(w, &w->n_ended_client_calls, n);
+	run_until(w, &w->n_ended_client_calls, n_expected);
 }
 
 static inline bool send_request(struct rpc_stream *s, size_t size)

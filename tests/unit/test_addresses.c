@@ -4,8 +4,8 @@
  * when the leader changes or a subnet is full. The allocator runs once per iteration of the
  * leader's loop; each iteration is called a pass.
  *
- * In most tests, network IDs start at 1 and service IDs at 100. The 100 that is passed to
- * allocator_run is not a service ID, but a limit on the size of the transaction.
+ * In most tests, network IDs start at 1 and service IDs at 100. The last argument of allocator_run
+ * is often 100 too, but it limits the size of the transaction.
  */
 #include "base/cidr.h"
 #include "tests/unit/leader_fixture.h"
@@ -45,8 +45,8 @@ static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *addres
 /*
  * Adds a service without a virtual IP. `second_network_id` may be 0. `address` is the address that
  * the service requests for its first replica (slot 1), or "" for any. Further replicas get the
- * addresses that follow. If `depends_on` names a service that does not exist, the new service gets
- * no tasks.
+ * addresses that follow. To keep the service from getting any tasks, set `depends_on` to the name
+ * of a service that does not exist.
  */
 static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network_id,
 			uint64_t second_network_id, const char *address, const char *depends_on)
@@ -330,25 +330,25 @@ static void a_follower_reserves_requested_addresses_when_a_network_gets_its_subn
 	struct world *w = world_new();
 	struct allocator *leader, *follower;
 	struct store_tx *tx;
-	Pb__Network *old;
+	Pb__Network *old_network;
 
 	(void)state;
 	add_network(w, 1, "10.9.0.0/29");
 	add_service(w, 100, 0, 1, 0, "", NULL);
 	add_service(w, 101, 1, 1, 0, "10.9.0.2", NULL);
-	old = msg_clone_of(Pb__Network, store_network(w->store, 1));
+	old_network = msg_clone_of(Pb__Network, store_network(w->store, 1));
 	leader = allocator_new(w->store);
 	follower = allocator_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
 	assert_false(allocator_run(leader, tx, 100));
 	assert_int_equal(commit(w, tx), 0);
-	change.old = (const struct store_object *)old;
+	change.old = (const struct store_object *)old_network;
 	change.new = (const struct store_object *)store_network(w->store, 1);
 	allocator_on_change(follower, &change);
 	tx = store_tx_new(w->store, wall_ms(w));
 	assert_int_equal(allocate_new_task(w, follower, tx, 1)->networks[0]->address, 0x0a090003);
 	store_tx_free(tx);
-	msg_free(&old->base);
+	msg_free(&old_network->base);
 	allocator_free(leader);
 	allocator_free(follower);
 	world_free(w);

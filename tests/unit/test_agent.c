@@ -66,16 +66,16 @@ static void print_list(const char *label, char *const *values)
 	}
 #define FAKE_PART(name) FAKE_PART_OF_TYPE(name, name)
 /* Defines a function that only records its call. */
-#define FAKE_RECORDING(name, ...)    \
+#define FAKE_THAT_RECORDS(name, ...) \
 	void name(__VA_ARGS__)       \
 	{                            \
 		script_print(#name); \
 	}
 /* Defines a function with a fixed result. */
-#define FAKE_RETURNING(result, ...) \
-	__VA_ARGS__                 \
-	{                           \
-		return result;      \
+#define FAKE_THAT_RETURNS(result, ...) \
+	__VA_ARGS__                    \
+	{                              \
+		return result;         \
 	}
 
 FAKE_PART(autolock)
@@ -88,50 +88,51 @@ FAKE_PART_OF_TYPE(renewer, renewer)
 FAKE_PART(server)
 FAKE_PART(session)
 FAKE_PART(tasks)
-FAKE_RECORDING(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
-FAKE_RECORDING(autolock_discard_secrets, struct autolock *a)
-FAKE_RECORDING(images_remove_build_leftovers, const char *run_dir, const char *program)
-FAKE_RECORDING(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
-FAKE_RECORDING(image_gc_run_now, struct image_gc *gc)
-FAKE_RECORDING(event_history_add, struct event_history *h, uint64_t task_id, enum task_event event)
-FAKE_RECORDING(managerd_mark_outdated, const struct managerd *m)
-FAKE_RECORDING(managerd_reload, struct managerd *m)
-FAKE_RECORDING(managerd_restart, struct managerd *m)
-FAKE_RECORDING(managerd_start, struct managerd *m)
-FAKE_RECORDING(net_remove_leftovers, struct host_networking *net)
-FAKE_RECORDING(peers_schedule_report, struct peers *p)
-FAKE_RECORDING(peers_schedule_full_report, struct peers *p)
-FAKE_RECORDING(renewer_on_cert_rejected, struct renewer *r)
-FAKE_RECORDING(renewer_set_role, struct renewer *r, Pb__NodeRole role)
-FAKE_RECORDING(renewer_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
-FAKE_RECORDING(renewer_start, struct renewer *r)
-FAKE_RECORDING(renewer_stop, struct renewer *r)
-FAKE_RECORDING(rt_kill_exec_processes, struct rt *rt)
-FAKE_RECORDING(server_forget_cluster, struct server *s)
-FAKE_RECORDING(server_on_root_certs_changed, struct server *s)
-FAKE_RECORDING(server_start, struct server *s)
-FAKE_RECORDING(session_send_description, struct session *s)
-FAKE_RECORDING(session_start, struct session *s)
-FAKE_RECORDING(session_send_status, struct session *s, const Pb__TaskStatus *st)
-FAKE_RECORDING(session_stop, struct session *s)
-FAKE_RECORDING(tasks_apply_assignments, struct tasks *t, const Pb__Assignments *m)
-FAKE_RECORDING(tasks_on_container_exit, struct tasks *t, struct rt_container *c,
-	       const struct rt_exit *e)
-FAKE_RECORDING(tasks_report_all, struct tasks *t)
-FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
-FAKE_RETURNING(is_disk_full ? "disk full" : NULL,
-	       const char *disk_full_message(const struct disk_monitor *d))
-FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
-FAKE_RETURNING(NULL, char *net_name_of_interface_to_gate(const char *prefix))
-FAKE_RETURNING("no runtime", const char *oci_runtime_problem(const struct oci_finder *oci))
-FAKE_RETURNING("crun 1", const char *oci_runtime_version(const struct oci_finder *oci))
-FAKE_RETURNING((const void *)p,
-	       const struct img_peer_ops *peers_get_puller_ops(const struct peers *p))
-FAKE_RETURNING(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
-FAKE_RETURNING(SW_EDENIED,
-	       int server_verify_manager(const struct server *s, const struct rpc_peer *p,
-					 struct sw_error *err))
-FAKE_RETURNING(0, int fsync(int fd))
+FAKE_THAT_RECORDS(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
+FAKE_THAT_RECORDS(autolock_discard_secrets, struct autolock *a)
+FAKE_THAT_RECORDS(images_remove_build_leftovers, const char *run_dir, const char *program)
+FAKE_THAT_RECORDS(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
+FAKE_THAT_RECORDS(image_gc_run_now, struct image_gc *gc)
+FAKE_THAT_RECORDS(event_history_add, struct event_history *h, uint64_t task_id,
+		  enum task_event event)
+FAKE_THAT_RECORDS(managerd_mark_outdated, const struct managerd *m)
+FAKE_THAT_RECORDS(managerd_reload, struct managerd *m)
+FAKE_THAT_RECORDS(managerd_restart, struct managerd *m)
+FAKE_THAT_RECORDS(managerd_start, struct managerd *m)
+FAKE_THAT_RECORDS(net_remove_leftovers, struct host_networking *net)
+FAKE_THAT_RECORDS(peers_schedule_report, struct peers *p)
+FAKE_THAT_RECORDS(peers_schedule_full_report, struct peers *p)
+FAKE_THAT_RECORDS(renewer_on_cert_rejected, struct renewer *r)
+FAKE_THAT_RECORDS(renewer_set_role, struct renewer *r, Pb__NodeRole role)
+FAKE_THAT_RECORDS(renewer_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
+FAKE_THAT_RECORDS(renewer_start, struct renewer *r)
+FAKE_THAT_RECORDS(renewer_stop, struct renewer *r)
+FAKE_THAT_RECORDS(rt_kill_exec_processes, struct rt *rt)
+FAKE_THAT_RECORDS(server_forget_cluster, struct server *s)
+FAKE_THAT_RECORDS(server_on_root_certs_changed, struct server *s)
+FAKE_THAT_RECORDS(server_start, struct server *s)
+FAKE_THAT_RECORDS(session_send_description, struct session *s)
+FAKE_THAT_RECORDS(session_start, struct session *s)
+FAKE_THAT_RECORDS(session_send_status, struct session *s, const Pb__TaskStatus *st)
+FAKE_THAT_RECORDS(session_stop, struct session *s)
+FAKE_THAT_RECORDS(tasks_apply_assignments, struct tasks *t, const Pb__Assignments *m)
+FAKE_THAT_RECORDS(tasks_on_container_exit, struct tasks *t, struct rt_container *c,
+		  const struct rt_exit *e)
+FAKE_THAT_RECORDS(tasks_report_all, struct tasks *t)
+FAKE_THAT_RETURNS("x86_64", const char *host_kernel_arch(void))
+FAKE_THAT_RETURNS(is_disk_full ? "disk full" : NULL,
+		  const char *disk_full_message(const struct disk_monitor *d))
+FAKE_THAT_RETURNS(sw_strdup("this host"), char *managerd_address(const struct identity *id))
+FAKE_THAT_RETURNS(NULL, char *net_name_of_interface_to_gate(const char *prefix))
+FAKE_THAT_RETURNS("no runtime", const char *oci_runtime_problem(const struct oci_finder *oci))
+FAKE_THAT_RETURNS("crun 1", const char *oci_runtime_version(const struct oci_finder *oci))
+FAKE_THAT_RETURNS((const void *)p,
+		  const struct img_peer_ops *peers_get_puller_ops(const struct peers *p))
+FAKE_THAT_RETURNS(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
+FAKE_THAT_RETURNS(SW_EDENIED,
+		  int server_verify_manager(const struct server *s, const struct rpc_peer *p,
+					    struct sw_error *err))
+FAKE_THAT_RETURNS(0, int fsync(int fd))
 
 struct passwd *getpwnam(const char *name)
 {
@@ -164,7 +165,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
 	return script_injected_error("docker", err);
 }
 
-int egress_choose_and_save_subnet(const char *dir, const char *gateway_interface,
+int egress_choose_and_save_subnet(const char *dir, const char *egress_interface,
 				  char ret[EGRESS_CIDR_SIZE], struct sw_error *err)
 {
 	strcpy(ret, "chosen");
@@ -547,22 +548,22 @@ static void do_print_permissions(char *args)
 		script_print("%s %o", path, st.st_mode & 0777);
 }
 
-static jmp_buf *exit_point; /* where _exit jumps to, or NULL to really exit */
+static jmp_buf *exit_jump_target; /* where _exit jumps to, or NULL to really exit */
 
 /* During the "terminate" command, returns to the test instead of exiting. */
 void _exit(int status)
 {
-	while (exit_point == NULL)
+	while (exit_jump_target == NULL)
 		syscall(SYS_exit_group, status);
 	script_print("exit %d", status);
-	longjmp(*take_ptr(&exit_point), 1);
+	longjmp(*take_ptr(&exit_jump_target), 1);
 }
 
 static void do_terminate(char *args)
 {
 	static jmp_buf jump_buffer;
 
-	exit_point = &jump_buffer;
+	exit_jump_target = &jump_buffer;
 	if (setjmp(jump_buffer) == 0)
 		agent_exit(*newest_agent);
 }

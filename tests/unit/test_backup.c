@@ -77,13 +77,13 @@ static void a_wrong_passphrase_is_refused(void **state)
 	expect_refused("wrong", SW_EAUTH, "passphrase is wrong");
 }
 
-/* Writes the first n bytes of `intact`. If `offset` < n, flips a bit at that offset. */
-static void write_damaged(const char *intact, size_t n, size_t offset)
+/* Writes the first n bytes of `intact`. If `flip_offset` < n, flips a bit at that offset. */
+static void write_damaged(const char *intact, size_t n, size_t flip_offset)
 {
 	char *p = sw_memdup(intact, n);
 
-	if (offset < n)
-		p[offset] ^= 1;
+	if (flip_offset < n)
+		p[flip_offset] ^= 1;
 	assert_int_equal(sw_write_file_nosync(path, p, n, 0600, NULL), 0);
 	free(p);
 }

@@ -52,7 +52,7 @@ void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, 
 }
 
 /* A pass is one iteration of the leader's loop. */
-void manager_schedule_next_pass(struct manager *m)
+void manager_set_pass_timer(struct manager *m)
 {
 	(void)m;
 }

@@ -160,7 +160,7 @@ static void a_line_that_becomes_shorter_counts_as_changed(void **state)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
 
 	(void)state;
-	board_add_changed_lines(&b, "web updating: slow\n", "web updating\n");
+	board_append_changed_lines(&b, "web updating: slow\n", "web updating\n");
 	assert_string_equal(sw_buf_str(&b), "web updating\n");
 }
 
@@ -173,13 +173,13 @@ static void without_a_terminal_only_changes_are_printed(void **state)
 	(void)state;
 	memcpy(rows, three_rows, sizeof rows);
 	board_format_plain(&before, rows, 3);
-	board_add_changed_lines(&changes, "", sw_buf_str(&before));
+	board_append_changed_lines(&changes, "", sw_buf_str(&before));
 	assert_string_equal(sw_buf_str(&changes), sw_buf_str(&before));
 	sw_buf_fini(&changes);
 	rows[1].running = 3;
 	board_format_plain(&after, rows, 3);
 	changes = (struct sw_buf)SW_BUF_INIT(1 << 16);
-	board_add_changed_lines(&changes, sw_buf_str(&before), sw_buf_str(&after));
+	board_append_changed_lines(&changes, sw_buf_str(&before), sw_buf_str(&after));
 	assert_string_equal(sw_buf_str(&changes),
 			    "shop_web                   3/6   updating: exit status 1\n");
 	sw_buf_fini(&changes);

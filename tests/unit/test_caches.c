@@ -224,8 +224,8 @@ static void a_symlink_in_place_of_a_cache_is_neither_followed_nor_pruned(void **
 }
 
 /*
- * Pruning must first add a leading dot to the cache's name. Here that fails, because an earlier
- * cache with the same ID still has the dotted name.
+ * Pruning first renames a cache's folder from NAME to .NAME. In this test, the rename fails because
+ * .NAME is still taken by an earlier cache with the same ID.
  */
 static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **state)
 {

@@ -1,9 +1,10 @@
 // links: manager
 /*
  * Tests the RPCs that an operator makes to a manager. The manager is real, with its Raft log and
- * RPC server, but the agent is a fake. The fixture is a group of managers (manager_fixture.h), but
- * these tests use only the first manager. The group's `world` field holds the event loop, the CA
- * and the RPC client. The fake agent's RPC server is stored in `world->second_server`.
+ * RPC server, but the agent is a fake.
+ *
+ * These tests use only the first manager of the group that manager_fixture.h sets up. The group's
+ * `world` field holds the event loop, the CA, the RPC client and the fake agent's RPC server.
  */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"

@@ -20,16 +20,16 @@ static bool has_cap(const char *add, const char *drop, uint64_t host_caps, const
 {
 	char *add_list[] = {(char *)add}, *drop_list[] = {(char *)drop};
 	struct sw_error err;
-	json_t *list, *name;
+	json_t *caps, *name;
 	bool found = false;
 	size_t i;
 
 	if (rt_resolve_caps(add_list, add != NULL, drop_list, drop != NULL, /* privileged */ false,
-			    host_caps, &list, &err) != 0)
+			    host_caps, &caps, &err) != 0)
 		fail_msg("%s", err.msg);
-	json_array_foreach (list, i, name)
+	json_array_foreach (caps, i, name)
 		found |= strcmp(json_string_value(name), cap) == 0;
-	json_decref(list);
+	json_decref(caps);
 	return found;
 }
 
@@ -55,13 +55,13 @@ static void a_container_gets_no_capability_that_the_host_lacks(void **state)
 	uint64_t host_caps =
 		ALL_CAPS & ~((uint64_t)1 << 0 | (uint64_t)1 << 21); /* CHOWN, SYS_ADMIN */
 	struct sw_error err;
-	json_t *list;
+	json_t *caps;
 
 	(void)state;
 	assert_false(has_cap(NULL, NULL, host_caps, "CAP_CHOWN"));
 	assert_false(has_cap("ALL", NULL, host_caps, "CAP_SYS_ADMIN"));
 	assert_int_equal(
-		rt_resolve_caps(add, 1, NULL, 0, /* privileged */ false, host_caps, &list, &err),
+		rt_resolve_caps(add, 1, NULL, 0, /* privileged */ false, host_caps, &caps, &err),
 		SW_EUNSUPP);
 }
 
@@ -102,13 +102,13 @@ static void every_entry_of_the_add_and_drop_lists_is_checked_and_applied(void **
 
 	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-		json_t *list = NULL;
+		json_t *caps = NULL;
 
 		assert_int_equal(rt_resolve_caps(add, cases[i].n_add, drop, cases[i].n_drop,
-						 cases[i].privileged, ALL_CAPS, &list, NULL),
+						 cases[i].privileged, ALL_CAPS, &caps, NULL),
 				 cases[i].n_caps > 0 ? 0 : SW_EINVAL);
-		assert_int_equal(json_array_size(list), cases[i].n_caps);
-		json_decref(list);
+		assert_int_equal(json_array_size(caps), cases[i].n_caps);
+		json_decref(caps);
 	}
 }
 

@@ -35,7 +35,7 @@ static struct rpc_stream {
 	void *arg;
 	struct sw_error status;
 	uint64_t deadline_ms;
-	bool is_full, client_done_sending, paused, was_paused;
+	bool is_queue_full, client_done_sending, paused, was_paused;
 	unsigned n_calls;
 	unsigned first_failing_call_number; /* counts from 1; 0 if no call fails */
 	/* Each call receives the messages in this list that match its reply type. */
@@ -105,7 +105,7 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	return &peer;
 }
 
-/* Each piece of data is refused once before it is accepted. */
+/* Simulates a full queue: refuses each piece of data once, and accepts it on the next attempt. */
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	const Pb__CopyRequest *copy = (const void *)m;
@@ -120,8 +120,8 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		data = &exec->data;
 	else
 		return true;
-	s->is_full = !s->is_full;
-	return !s->is_full && sw_write_all(s->upload_fd, data->data, data->len) == 0;
+	s->is_queue_full = !s->is_queue_full;
+	return !s->is_queue_full && sw_write_all(s->upload_fd, data->data, data->len) == 0;
 }
 
 size_t rpc_stream_queued_bytes(const struct rpc_stream *s)

@@ -201,7 +201,7 @@ static void the_client_waits_five_seconds_for_a_manager_to_start(void **state)
 {
 	uint64_t start_ms = fake_now_ms;
 
-	/* The run directory "starting" contains the agent's socket, but no manager socket. */
+	/* The run directory named "starting" contains the agent's socket, but no manager socket. */
 	reconnect("starting", NULL);
 	peer.reply = "in_cluster: true role: MANAGER";
 	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL),
@@ -423,7 +423,7 @@ static void the_events_command_exits_at_the_first_tick_after_its_end_time(void *
 		{"swarmctl events", "action: SYNC", 3000},
 		{"swarmctl events --until 1970-01-02Z", "action: SYNC", 1},
 		{"swarmctl events --until 1970-01-02T00:00:01Z", "action: SYNC", 1500},
-		/* Without a SYNC, the command keeps waiting for more past events. */
+		/* SYNC marks the end of the past events. Without it, the command keeps waiting. */
 		{"swarmctl events --until 1970-01-02Z",
 		 "action: PUT kind: KIND_EVENT object: garbage", 3000},
 		/* A faulty template ends the command, but only when an event is printed. */

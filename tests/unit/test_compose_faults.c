@@ -240,7 +240,10 @@ static void a_platform_restricts_placement(void **state)
 	compose_result_fini(&r);
 }
 
-/* A manager's error names an object but no line, so the CLI looks up that object's definition. */
+/*
+ * An error from a manager mentions an object but no line, so the CLI looks up that object's
+ * definition.
+ */
 static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 {
 	struct compose_result r;

@@ -89,7 +89,7 @@ static void a_config_has_exactly_one_source(void **state)
 }
 
 /*
- * A bare name is a name without a value. The stack file has a `version` key, so the rules of
+ * A bare name is a name without a value. The stack file declares version 3.9, so the rules of
  * `docker stack deploy` apply. The test also checks that a leading byte order mark is ignored.
  */
 static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)

@@ -119,8 +119,8 @@ static void member_on_fatal(void *arg, const struct sw_error *err)
 }
 
 /*
- * Frames are normally delivered immediately. After a test calls queue_open, frames wait in this
- * queue until the loop polls for input, as they would in a socket.
+ * Frames are normally delivered immediately. After a test calls open_frame_queue, frames wait in
+ * this queue until the loop polls for input, as they would in a socket.
  */
 static struct {
 	uv_poll_t poll;
@@ -159,7 +159,7 @@ static void queue_on_input(uv_poll_t *p, int status, int events)
 	}
 }
 
-static void queue_open(void)
+static void open_frame_queue(void)
 {
 	sw_list_init(&queue.frames);
 	queue.fd = eventfd(0, EFD_NONBLOCK);
@@ -168,7 +168,7 @@ static void queue_open(void)
 	uv_poll_start(&queue.poll, UV_READABLE, queue_on_input);
 }
 
-static void queue_close(void)
+static void close_frame_queue(void)
 {
 	if (queue.fd == 0)
 		return;
@@ -374,7 +374,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	queue_close();
+	close_frame_queue();
 	(void)state;
 	for (int i = 1; i <= MAX_MEMBERS; i++)
 		if (members[i].consensus != NULL)
@@ -546,7 +546,7 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 }
 
 /*
- * If a log is corrupt, the error message advises the operator to discard it and rejoin the cluster.
+ * For a corrupt log, the operator is advised to discard the log and rejoin the cluster.
  * A log from a later release needs different advice: if every member has been downgraded,
  * discarding the logs would destroy the cluster's state.
  */
@@ -626,7 +626,7 @@ static void a_stalled_host_does_not_cause_an_election(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	leader = find_leader();
-	queue_open();
+	open_frame_queue();
 	for (int i = 0; i < 5; i++) {
 		deadline_ms = sw_mono_ms() + 150;
 		run_until(time_is_up, NULL);

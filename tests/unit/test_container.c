@@ -39,21 +39,21 @@ static struct {
 	bool reset_done;
 } fixture;
 
-static char *path_of(const char *name)
+static char *fixture_path(const char *name)
 {
 	return sw_asprintf("%s/%s", fixture.dir, name);
 }
 
 static bool exists(const char *name)
 {
-	sw_autofree char *path = path_of(name);
+	sw_autofree char *path = fixture_path(name);
 
 	return sw_path_exists(path);
 }
 
 static void write_file(const char *name, const char *text)
 {
-	sw_autofree char *path = path_of(name);
+	sw_autofree char *path = fixture_path(name);
 	struct sw_error err;
 
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, &err), 0);
@@ -77,7 +77,8 @@ static void container_on_reset(struct rt_container *c, const struct sw_error *er
 /* Creates the folder of a container that exited with status 3 while no agent was running. */
 static void make_exited_container(void)
 {
-	sw_autofree char *dir = path_of(CONTAINER_DIR), *log_dir = path_of(CONTAINER_DIR "/log");
+	sw_autofree char *dir = fixture_path(CONTAINER_DIR),
+			 *log_dir = fixture_path(CONTAINER_DIR "/log");
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	const struct rt_spec spec = {.id = "web1", .task = &task};
@@ -111,10 +112,10 @@ static int setup(void **state)
 	strcpy(fixture.dir, "/tmp/test_container.XXXXXX");
 	if (mkdtemp(fixture.dir) == NULL || uv_loop_init(&fixture.loop) != 0)
 		return -1;
-	images_dir = path_of("images");
-	volumes_dir = path_of("volumes");
-	state_dir = path_of("state");
-	run_dir = path_of("run");
+	images_dir = fixture_path("images");
+	volumes_dir = fixture_path("volumes");
+	state_dir = fixture_path("state");
+	run_dir = fixture_path("run");
 	make_exited_container();
 	const struct rt_options options = {.state_dir = state_dir,
 					   .run_dir = run_dir,
@@ -131,7 +132,7 @@ static int setup(void **state)
 /* There is no way to free fixture.rt, so the loop that it uses is left open. */
 static int teardown(void **state)
 {
-	sw_autofree char *secrets_root = path_of("run/files");
+	sw_autofree char *secrets_root = fixture_path("run/files");
 	struct sw_error err;
 
 	(void)state;
@@ -159,7 +160,7 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	assert_string_equal(rt_container_id(fixture.exited_container), "web1");
 	assert_int_equal(fixture.exit_info.code, 3);
 	assert_int_equal(fixture.exit_info.exited_at_ms, 1234);
-	sw_autofree char *secrets_dir = path_of("run/files/web1");
+	sw_autofree char *secrets_dir = fixture_path("run/files/web1");
 
 	assert_int_equal(sw_mkdir_p(secrets_dir, 0700, &err), 0);
 	assert_int_equal(rt_reset(fixture.exited_container, container_on_reset, NULL, &err), 0);
@@ -219,7 +220,7 @@ static void operations_wait_while_their_queue_is_at_its_limit(void **state)
 
 static void secrets_are_kept_in_memory(void **state)
 {
-	sw_autofree char *secrets_root = path_of("run/files");
+	sw_autofree char *secrets_root = fixture_path("run/files");
 	struct statfs fs;
 
 	(void)state;

@@ -24,9 +24,9 @@
  *     answer … or refuse …        sets the response of n1's agent during the next call
  *     pass                        runs the leader's reconciliation loop until it is idle
  *     depose                      makes the manager lose its leadership
- *     $1 …                        a call by the manager n1
- *     $2 …                        a call by the worker n2
- *     $ann …, $viewer …           a call by a remote operator with full or read-only access
+ *     $1 …                        a call from node n1, a manager
+ *     $2 …                        a call from node n2, a worker
+ *     $ann …, $viewer …           a call from a remote operator with full or read-only access
  *     $soon …                     a call with a short deadline
  *     $setup …                    a call whose result is shown only if it is refused
  *     $ … && …                    two concurrent calls
@@ -557,7 +557,7 @@ static void run_call_line(const char *caller, const char *text)
 
 static void run_line(struct transcript *t, const char *line)
 {
-	size_t len = strlen(fixture.fake_agent->response_lines);
+	size_t responses_len = strlen(fixture.fake_agent->response_lines);
 	const char *rest;
 
 	fixture.transcript = t;
@@ -565,8 +565,8 @@ static void run_line(struct transcript *t, const char *line)
 		create_object(rest);
 	} else if (sw_skip_prefix(line, "answer ") != NULL ||
 		   sw_skip_prefix(line, "refuse ") != NULL) {
-		snprintf(fixture.fake_agent->response_lines + len, CANNED_TEXT_MAX - len, "%s\n",
-			 line);
+		snprintf(fixture.fake_agent->response_lines + responses_len,
+			 CANNED_TEXT_MAX - responses_len, "%s\n", line);
 	} else if (*line == '$') {
 		sw_autofree char *caller = sw_strndup(line + 1, strcspn(line, " ") - 1);
 

@@ -231,7 +231,7 @@ static int copy_to_tar_without_leak_check(const char *path, int fd, struct sw_er
 static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 {
 	sw_autoclose int fd = memfd_create("stream", MFD_CLOEXEC),
-			 dev_full = open("/dev/full", O_WRONLY | O_CLOEXEC);
+			 dev_full_fd = open("/dev/full", O_WRONLY | O_CLOEXEC);
 	struct sw_error err;
 
 	assert_int_equal(system("seq 9 >f && seq 99999 >large && ln -s missing l"), 0);
@@ -241,7 +241,7 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	assert_int_equal(copy_to_tar("f", false, -1, &err), SW_EIO);
 	assert_non_null(sw_skip_prefix(err.msg, "open the stream: "));
-	assert_int_equal(copy_to_tar_without_leak_check("large", dev_full, &err), SW_EIO);
+	assert_int_equal(copy_to_tar_without_leak_check("large", dev_full_fd, &err), SW_EIO);
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
 	assert_int_equal(copy_to_tar("f", false, fd, &err), 0);

@@ -317,7 +317,7 @@ static void a_leader_that_reconnects_is_not_replaced(void **state)
 	assert_false(find_sent_frame(0, CONSENSUS_FRAME_VOTE, NULL));
 }
 
-static void a_stalled_follower_postpones_the_election_only_once(void **state)
+static void a_follower_that_was_frozen_postpones_the_election_only_once(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -328,7 +328,7 @@ static void a_stalled_follower_postpones_the_election_only_once(void **state)
 	assert_true(find_sent_frame(0, CONSENSUS_FRAME_VOTE, NULL));
 }
 
-static void a_leader_steps_down_when_peers_are_silent_but_not_after_its_own_stall(void **state)
+static void a_leader_steps_down_when_peers_are_silent_but_not_after_being_frozen(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -392,10 +392,10 @@ int main(void)
 			teardown),
 		cmocka_unit_test_teardown(followers_take_turns_to_replace_a_lost_leader, teardown),
 		cmocka_unit_test_teardown(a_leader_that_reconnects_is_not_replaced, teardown),
-		cmocka_unit_test_teardown(a_stalled_follower_postpones_the_election_only_once,
-					  teardown),
 		cmocka_unit_test_teardown(
-			a_leader_steps_down_when_peers_are_silent_but_not_after_its_own_stall,
+			a_follower_that_was_frozen_postpones_the_election_only_once, teardown),
+		cmocka_unit_test_teardown(
+			a_leader_steps_down_when_peers_are_silent_but_not_after_being_frozen,
 			teardown),
 		cmocka_unit_test_teardown(
 			leadership_is_announced_exactly_once_after_the_barrier_is_committed,

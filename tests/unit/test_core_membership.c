@@ -336,7 +336,7 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
-	/* Member 2 takes over the address of member 3, which then gets a placeholder address. */
+	/* Member 2 takes over member 3's address, so member 3 gets a placeholder address. */
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 2, "m3"), 0);
 	advance_clock_while_follower_replies(2, 200);
 	assert_string_equal(get_member(3).address, "moved-3.invalid:1");

@@ -114,7 +114,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 			 4);
 	/*
 	 * A replacement entry gets its own acknowledgement, even though the entry that it replaces
-	 * was already written.
+	 * was already on disk.
 	 */
 	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));
 	clear_sent_frames();

@@ -102,12 +102,12 @@ static void show(const char *s)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (size_t n; *s != 0; s += n) {
-		n = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz") ?: 1;
-		sw_autofree char *word = sw_strndup(s, n);
+	for (size_t word_len; *s != 0; s += word_len) {
+		word_len = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz") ?: 1;
+		sw_autofree char *word = sw_strndup(s, word_len);
 		uint64_t value;
 
-		if (n == SW_ID_LEN && strspn(word, "0") > 4)
+		if (word_len == SW_ID_LEN && strspn(word, "0") > 4)
 			sw_buf_add_str(&b,
 				       word + strspn(word, "0") - (msg_text_parse_id(word) == 0));
 		else if (sw_id_parse(word, &value))
@@ -152,12 +152,13 @@ static struct store *copy_store_to(struct store *target)
 {
 	static uint8_t data[MAX_TEXT];
 	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
-	size_t n = 0, n_read;
+	size_t data_len = 0, n_read;
 
-	while ((n_read = store_snapshot_read(snapshot, data + n, sizeof data - n)) > 0)
-		n += n_read;
+	while ((n_read = store_snapshot_read(snapshot, data + data_len, sizeof data - data_len)) >
+	       0)
+		data_len += n_read;
 	store_snapshot_end(snapshot);
-	assert_int_equal(store_restore(target, data, n, NULL), 0);
+	assert_int_equal(store_restore(target, data, data_len, NULL), 0);
 	return target;
 }
 
@@ -445,7 +446,7 @@ static void do_enable_events(char *args)
 	fixture.show_events = true;
 }
 
-/* Refuses six passes as too large. After each refusal, the leader puts fewer objects in a pass. */
+/* Refuses six transactions as too large. After each refusal, the leader makes smaller ones. */
 static void do_limit_pass_size(char *args)
 {
 	(void)args;
@@ -584,11 +585,11 @@ static void do_check_conflicts(char *args)
 {
 	Pb__ServiceSpec *specs[8];
 	struct sw_error err;
-	size_t n = 0;
+	size_t n_specs = 0;
 
-	while (*args != 0 && n < SW_COUNT(specs))
-		specs[n++] = store_service(fixture.store, parse_id(&args))->spec;
-	if (allocator_check_conflicts(specs, n, &err) != 0)
+	while (*args != 0 && n_specs < SW_COUNT(specs))
+		specs[n_specs++] = store_service(fixture.store, parse_id(&args))->spec;
+	if (allocator_check_conflicts(specs, n_specs, &err) != 0)
 		show(err.msg);
 }
 

@@ -87,7 +87,7 @@ static void disk_on_changed(void *arg, bool full)
 static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 {
 	fake_disk.free_bytes = free_bytes;
-	for (unsigned end = fake_disk.n_checks + 20; fake_disk.n_checks < end;)
+	for (unsigned last_check = fake_disk.n_checks + 20; fake_disk.n_checks < last_check;)
 		uv_run(loop, UV_RUN_ONCE);
 	return fake_disk.n_changes;
 }

@@ -3,8 +3,8 @@
 /*
  * The dispatcher is the part of a manager that sends assignments (tasks and the data they need) to
  * agents, and reports the agents' heartbeats and task statuses to the leader. These tests run a
- * session with one agent over a real connection. They cover both directions, the size limits, and
- * the ways in which a session ends.
+ * session with one agent over a real connection. They cover messages in both directions, the size
+ * limits, and the ways in which a session ends.
  *
  * To trigger new assignments, a test changes the registry credentials that the agent's task needs.
  * The credentials consist of one repeated letter. Each change uses a different letter, so that the
@@ -35,7 +35,7 @@ static const char node_id_text[] = "0000000000abc";
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_refcount refcount; /* held by `timeout` and `deferred_answer` until closed */
+	struct sw_refcount refcount; /* held by the next two fields until they are closed */
 	struct sw_timer timeout;
 	struct sw_deferred deferred_answer; /* delivers the fake leader's answer to a report */
 	struct store *store;
@@ -510,7 +510,7 @@ static void a_worker_does_not_get_the_unlock_key(void **state)
 	assert_false(f->has_unlock_key);
 }
 
-/* Creates or edits an object, or removes it if no text is given. */
+/* Creates or edits an object as `text` describes, or removes it if `text` is NULL. */
 static void put_object(struct fixture *f, Pb__Kind kind, uint64_t id, const char *text)
 {
 	struct store_tx *tx = store_tx_new(f->store, 1);

@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 /*
  * Tests the conversion between Docker's JSON and our protobuf messages, and the parsing of API
- * paths and queries. For readability, the test data uses single quotes, which become double quotes
- * before it is parsed.
+ * paths and queries. For readability, the test data uses single quotes. They are replaced with
+ * double quotes before parsing.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -407,7 +407,7 @@ static void a_newer_api_version_is_treated_as_the_latest_supported_one(void **st
 	assert_int_equal(routes_find("GET", "/nothing", true, &match, &err), SW_ENOTFOUND);
 }
 
-static void label_filters_match_all_values_and_other_filters_match_any(void **state)
+static void label_filters_require_all_values_and_other_filters_require_one(void **state)
 {
 	static const struct query_filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
 							    {"id", "Id", FILTER_PREFIX},
@@ -640,7 +640,7 @@ int main(void)
 		cmocka_unit_test(a_list_may_have_up_to_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
 		cmocka_unit_test(a_newer_api_version_is_treated_as_the_latest_supported_one),
-		cmocka_unit_test(label_filters_match_all_values_and_other_filters_match_any),
+		cmocka_unit_test(label_filters_require_all_values_and_other_filters_require_one),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
 		cmocka_unit_test(a_container_in_the_wrong_state_is_reported_as_a_conflict),
 		cmocka_unit_test(unsupported_requests_are_recognized),

@@ -466,11 +466,11 @@ static void cpu_time_is_divided_evenly_among_the_processors(void **state)
  */
 static int wait_for_exit_or_n_calls(unsigned n)
 {
-	unsigned target_calls = fake_manager->n_calls + n;
+	unsigned target_call_count = fake_manager->n_calls + n;
 	int status = -1;
 
 	for (unsigned ms = 0;
-	     fake_manager->n_calls < target_calls && !sw_child_try_wait(dockerd_pid, &status);
+	     fake_manager->n_calls < target_call_count && !sw_child_try_wait(dockerd_pid, &status);
 	     ms++) {
 		assert_true(ms < TIMEOUT_S * 1000);
 		usleep(1000);

@@ -420,9 +420,9 @@ static void run_instruction_case(const json_t *test_case)
 		const char *line_prefix = strstr(expected, "on line ");
 		const char *colon = line_prefix != NULL ? strstr(line_prefix, ": ") : NULL;
 		/*
-		 * The unknown instruction AS is equally close to ADD and to ARG, so our suggestion
-		 * may differ from BuildKit's. Any suggestion that begins with "A" or "a" is
-		 * therefore removed from the expected message.
+		 * The unknown instruction "AS" is equally close to ADD and to ARG, so our
+		 * suggestion may differ from BuildKit's. Any suggestion that begins with "A" or "a"
+		 * is therefore removed from the expected message.
 		 */
 		const char *suggestion = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);

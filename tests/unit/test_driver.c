@@ -81,10 +81,7 @@ static void text_that_only_resembles_a_timestamp_prefix_is_kept(void **state)
 	assert_string_equal(rt_strip_log_prefix(blank_line), "");
 }
 
-/*
- * The shim, which is a container's parent process, reports the container's PID on file
- * descriptor 3.
- */
+/* The shim (a container's parent process) writes the container's PID to descriptor 3. */
 static void a_shim_must_reply_with_a_pid(void **state)
 {
 	char *silent_argv[] = {"/bin/true", NULL}, *missing_argv[] = {"/no/such/shim", NULL};

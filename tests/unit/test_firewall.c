@@ -1,8 +1,8 @@
 // links: overlay
 /*
  * Tests how our containers' traffic is allowed through other programs' firewalls. We keep our rules
- * in a chain of our own, and add a rule that jumps to that chain. The tests check which chains need
- * the jump, and where it is inserted.
+ * in a chain of our own, and add a jump to it in the other programs' chains. The tests check which
+ * chains need the jump, and where it is inserted.
  */
 #include "base/mem.h"
 #include "overlay/firewall.h"
@@ -188,8 +188,8 @@ static void our_rules_are_removed_completely(void **state)
 		changes_for("-P FORWARD DROP\n-N swarm-abc\n" OUR_JUMP OUR_RULES, &config);
 	assert_string_equal(text,
 			    "*filter\n:swarm-abc - [0:0]\n-D FORWARD 1\n-X swarm-abc\nCOMMIT\n");
-	sw_autofree char *empty_changes = changes_for("-P FORWARD DROP\n", &config);
-	assert_true(sw_is_empty(empty_changes));
+	sw_autofree char *changes_if_absent = changes_for("-P FORWARD DROP\n", &config);
+	assert_true(sw_is_empty(changes_if_absent));
 }
 
 static void only_rules_that_differ_are_changed(void **state)

@@ -3,10 +3,12 @@
  * Tests how a follower handles calls that only the leader can serve: it forwards them, queues them
  * and retries them. The follower also tells the client when the outcome of a call is unknown.
  *
- * The fixture (struct world) is in rpc_fixture.h and rpc_frozen_time.h. The SLOW methods leave a
- * call unanswered, and store it in w->unanswered_stream. RUN_UNTIL runs the loop until a condition
- * holds. expect_calls_ended(w, n, code, text) waits until n client calls have ended, and checks the
- * status of the last one. call_and_expect makes a call and checks its status in the same way.
+ * The fixture (struct world) is in rpc_fixture.h and rpc_frozen_time.h:
+ * - The SLOW methods leave a call unanswered, and store it in w->unanswered_stream.
+ * - RUN_UNTIL runs the loop until a condition holds.
+ * - expect_calls_ended(w, n, code, text) waits until n client calls have ended, and checks the
+ *   status of the last one.
+ * - call_and_expect makes a call and checks its status in the same way.
  *
  * Tests use the UNARY method as a barrier. The follower answers it without forwarding, so once a
  * UNARY call has ended, all earlier calls have reached the follower.
@@ -176,7 +178,7 @@ static void a_call_waits_for_a_leader(void **state)
  */
 static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **state)
 {
-	enum { N_CALLS = 40, MAX_WAITING = 16 };
+	enum { N_CALLS = 40, MAX_WAITING_CALLS = 16 };
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *streams[N_CALLS];
 
@@ -188,17 +190,18 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 		rpc_stream_half_close(streams[i]);
 		/* Wait until the follower queues the call, or refuses it for lack of room. */
 		while (w->second_server->buffered_request_bytes <
-			       4000000 * (size_t)(i < MAX_WAITING ? i + 1 : 0) ||
-		       (i >= MAX_WAITING && w->n_ended_client_calls <= (unsigned)(i - MAX_WAITING)))
+			       4000000 * (size_t)(i < MAX_WAITING_CALLS ? i + 1 : 0) ||
+		       (i >= MAX_WAITING_CALLS &&
+			w->n_ended_client_calls <= (unsigned)(i - MAX_WAITING_CALLS)))
 			uv_run(&w->loop, UV_RUN_ONCE);
 	}
-	assert_int_equal(w->n_ended_client_calls, N_CALLS - MAX_WAITING);
+	assert_int_equal(w->n_ended_client_calls, N_CALLS - MAX_WAITING_CALLS);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->n_ended_client_calls, N_CALLS);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->n_dispatched_calls, MAX_WAITING);
+	assert_int_equal(w->n_dispatched_calls, MAX_WAITING_CALLS);
 	call_and_wait(w, &methods[LEADER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 }
@@ -315,8 +318,8 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 }
 
 /*
- * The follower believes that its own address is the leader's. It marks the call as forwarded, and
- * therefore refuses the call when it comes back.
+ * The follower believes that its own address is the leader's. The call comes back marked as
+ * forwarded, so the follower refuses it.
  */
 static void forwarding_does_not_loop(void **state)
 {

@@ -72,8 +72,8 @@ static void put_remote_task(struct view_fixture *ingress, uint64_t id)
 
 /*
  * After a node is marked as down, its tasks can stay in the view. The gate ends the connections to
- * that node only once, when the view first shows it as down. Any connection routed there later
- * would hang.
+ * that node only once, when the view first shows it as down. A connection routed there after that
+ * would never be ended, and would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -527,7 +527,7 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 
 /*
  * The layout consists of the nodes, the published ports, and whether each service has a task that
- * accepts connections. The layout generation is the last generation in which the layout changed.
+ * accepts connections. The layout generation is the generation in which the layout last changed.
  */
 static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 {

@@ -259,7 +259,7 @@ static void a_host_whose_facts_cannot_be_read_does_not_pass_the_check(void **sta
 }
 
 /* The address of eth1 has a limited lifetime (see setup), so it looks like a DHCP address. */
-static void dhcp_is_reported_only_if_the_leased_address_itself_is_advertised(void **state)
+static void dhcp_is_reported_for_an_advertised_address_but_not_for_an_interface_name(void **state)
 {
 	(void)state;
 	assert_string_equal(read_facts("advertise: 10.2.0.1", false)->dhcp_interface, "eth1");
@@ -346,7 +346,7 @@ static void a_host_with_both_cgroup_versions_is_described_as_hybrid(void **state
 	assert_string_equal(description->cgroup, "hybrid");
 }
 
-static void a_lost_address_is_replaced_with_that_of_the_default_route(void **state)
+static void an_address_that_is_gone_is_replaced_using_the_default_route(void **state)
 {
 	struct sw_error err;
 	char ip[64];
@@ -548,12 +548,13 @@ int main(void)
 			overlayfs_is_reported_as_missing_only_if_the_kernel_does_not_list_it),
 		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
 		cmocka_unit_test(a_host_whose_facts_cannot_be_read_does_not_pass_the_check),
-		cmocka_unit_test(dhcp_is_reported_only_if_the_leased_address_itself_is_advertised),
+		cmocka_unit_test(
+			dhcp_is_reported_for_an_advertised_address_but_not_for_an_interface_name),
 		cmocka_unit_test(facts_about_the_kernel_dns_and_disk_are_collected),
 		cmocka_unit_test(a_node_description_lists_each_routed_subnet_once),
 		cmocka_unit_test(a_node_description_has_at_most_256_routes),
 		cmocka_unit_test(a_host_with_both_cgroup_versions_is_described_as_hybrid),
-		cmocka_unit_test(a_lost_address_is_replaced_with_that_of_the_default_route),
+		cmocka_unit_test(an_address_that_is_gone_is_replaced_using_the_default_route),
 		cmocka_unit_test(the_egress_subnet_is_kept_while_it_is_free),
 		cmocka_unit_test(invalid_options_are_refused),
 		cmocka_unit_test(an_agent_applies_its_options_and_notifies_systemd_when_ready),

@@ -141,28 +141,27 @@ static void chains_that_drop_packets_are_listed(void **state)
 
 /*
  * Certificates are backdated by an hour, so they tolerate that much clock difference. A host is
- * refused only if its clock is off by more than an hour. `clock_ahead_ms` is how far the manager's
- * clock is ahead of this host's.
+ * refused only if its clock is off by more than an hour.
  */
 static void clock_differences_are_judged_by_their_size(void **state)
 {
 	struct host_manager_probe manager = {.address = (char *)"10.0.0.1:2377",
-					     .clock_ahead_ms = 4000};
+					     .clock_ahead_of_ours_ms = 4000};
 	struct host_facts f = good_host();
 
 	(void)state;
 	f.managers = &manager;
 	f.n_managers = 1;
 	expect_finding(&f, "clock", OK, "");
-	manager.clock_ahead_ms = 5000;
+	manager.clock_ahead_of_ours_ms = 5000;
 	expect_finding(&f, "clock", WARNING, "5 s behind");
-	manager.clock_ahead_ms = 3600999;
+	manager.clock_ahead_of_ours_ms = 3600999;
 	expect_finding(&f, "clock", WARNING, "3600 s behind");
-	manager.clock_ahead_ms = 3601000;
+	manager.clock_ahead_of_ours_ms = 3601000;
 	expect_finding(&f, "clock", REFUSED, "3601 s behind");
-	manager.clock_ahead_ms = 60000;
+	manager.clock_ahead_of_ours_ms = 60000;
 	expect_finding(&f, "clock", WARNING, "60 s behind that of the manager at 10.0.0.1:2377");
-	manager.clock_ahead_ms = -7200000;
+	manager.clock_ahead_of_ours_ms = -7200000;
 	expect_finding(&f, "clock", REFUSED, "7200 s ahead of");
 	manager.error = (char *)"does not answer"; /* so the clocks can't be compared */
 	expect_finding(&f, "managers", REFUSED, "does not answer");
@@ -202,9 +201,9 @@ static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(v
 }
 
 /*
- * Our networks get their subnets from address pools. Subnets are chosen to avoid all of the host's
- * routes except the default route. If the host reaches a name server through the default route, a
- * new subnet could include the server's address and make the server unreachable.
+ * Our networks get their subnets from address pools. A new subnet never overlaps one of the host's
+ * routes, other than the default route. So if the host reaches a name server through the default
+ * route, a new subnet could include the server's address and make the server unreachable.
  */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {

@@ -144,9 +144,9 @@ int img_store_prune_leftovers(struct img_store *s, int64_t before_ms, struct sw_
 }
 
 int img_store_prune_cached_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
-				 size_t *ret_n, struct sw_error *err)
+				 size_t *ret_n_evicted, struct sw_error *err)
 {
-	(void)s, (void)ret_n;
+	(void)s, (void)ret_n_evicted;
 	return print_prune_call("steps", before_ms, keep_bytes, err);
 }
 
@@ -226,7 +226,7 @@ static void pull_work(struct sw_job *j)
 
 	(void)j;
 	if (sw_streq(pull.operation, "find")) {
-		location.built_or_loaded = true; /* every field must be overwritten */
+		location.built_or_loaded = true; /* `find` must overwrite this value */
 		rc = source->find(source->ctx, "app", &pull.cancelled, &location, &err);
 		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "",
 			     location.built_or_loaded, sw_strv_has(location.peers, "n2"),
@@ -283,7 +283,7 @@ static void do_add_image(char *args)
 	images[n_images++] = c;
 }
 
-static void do_set_filler_images(char *args)
+static void do_set_filler_count(char *args)
 {
 	n_filler_images = (size_t)atoi(args);
 }
@@ -360,7 +360,7 @@ static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m,
 static const struct transcript_command commands[] = {
 	{"image", do_add_image},             /* FIELDS: adds or replaces an image */
 	{"remove", do_remove_image},         /* ID */
-	{"numbered", do_set_filler_images},  /* N: sets the number of filler images */
+	{"numbered", do_set_filler_count},   /* N: sets the number of filler images */
 	{"certificate", do_set_certificate}, /* on|off: whether the node has a certificate */
 	{"watermark", do_create_collector},  /* PERCENT: creates a collector with this watermark */
 	{"changed", do_increment_change_count},

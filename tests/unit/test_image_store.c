@@ -1,7 +1,7 @@
 // links: image
 // with: lib/fake_curl.c lib/sandbox.c lib/transcript.c
 /*
- * Tests the image store, and how it exchanges images with archives, registries and other nodes. The
+ * Tests the image store, including transfers to and from archives, registries and other nodes. The
  * test cases are the transcripts in data/images: text files of commands and their expected output
  * (see lib/sandbox.h). Each do_* function implements one command. The network and the clock are
  * simulated.
@@ -24,7 +24,7 @@
 #include <poll.h>
 #include <sys/utsname.h>
 
-enum { MAX_TEXT = 1 << 20 };
+enum { BLOB_BYTES_MAX = 1 << 20 };
 
 static const struct img_registry_host registry_hosts[] = {
 	{.host = "insecure.io", .insecure = true},
@@ -412,7 +412,7 @@ static char *read_blob(const char *name, const char *suffix, size_t *ret_n)
 	sw_autofree char *path = sw_asprintf("blobs/%s%s", name, suffix);
 	char *text;
 
-	SW_ASSERT(sw_read_file(path, MAX_TEXT, &text, ret_n, NULL) == 0);
+	SW_ASSERT(sw_read_file(path, BLOB_BYTES_MAX, &text, ret_n, NULL) == 0);
 	return text;
 }
 

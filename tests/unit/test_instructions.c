@@ -375,13 +375,13 @@ static int write_to_fd(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return sw_write_all(*(int *)ctx, p, n);
 }
 
-static void show_save_round_trip(bool oci)
+static void show_save_round_trip(bool use_oci_format)
 {
 	int fd = memfd_create("saved", MFD_CLOEXEC);
 	char *ids[] = {fixture.image_id, NULL}, **loaded = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_save(fixture.store, ids, oci, write_to_fd, &fd, &err), 0);
+	assert_int_equal(img_save(fixture.store, ids, use_oci_format, write_to_fd, &fd, &err), 0);
 	lseek(fd, 0, SEEK_SET);
 	if (img_load(fixture.store, fd, &loaded, &err) != 0)
 		sw_buf_addf(&fixture.result, "! %s\n", err.msg);
@@ -551,7 +551,7 @@ static int setup(void **state)
 	static const char *const contents[] = {"one", "", "two"}; /* the contents of a, d and d/b */
 	sw_autofree char *store_dir = NULL, *pool_dir = NULL;
 	struct sw_error err;
-	uint64_t bytes;
+	uint64_t missing_bytes;
 
 	(void)state;
 	if (geteuid() != 0) {
@@ -576,9 +576,10 @@ static int setup(void **state)
 			 0);
 	assert_int_equal(bld_context_finalize(fixture.context, &err), 0);
 	sw_autofree uint32_t *missing_indexes = NULL;
-	size_t n = bld_context_find_missing(fixture.context, &missing_indexes, &bytes);
+	size_t n_missing =
+		bld_context_find_missing(fixture.context, &missing_indexes, &missing_bytes);
 
-	for (size_t i = 0; i < n; i++)
+	for (size_t i = 0; i < n_missing; i++)
 		assert_int_equal(bld_context_store_chunk(fixture.context, missing_indexes[i],
 							 contents[missing_indexes[i]],
 							 strlen(contents[missing_indexes[i]]), true,

@@ -1,8 +1,8 @@
 // links: ca
 /*
- * Tests which nodes get a certificate from the certificate authority (CA), and for which role. A
- * node asks for a certificate when it joins, and again at each renewal. `struct world`, `setup`,
- * `teardown` and the RPC helpers come from rpc_fixture.h.
+ * Tests how the certificate authority (CA) decides whether a node gets a certificate, and for which
+ * role. A node asks for a certificate when it joins, and again at each renewal. `struct world`,
+ * `setup`, `teardown` and the RPC helpers come from rpc_fixture.h.
  */
 #include "base/clock.h"
 #include "manager/ca/ca.h"

@@ -25,7 +25,7 @@ struct fixture {
 	struct join_env env;
 	struct identity identity;
 	struct sw_rand rand;
-	char dir[40], identity_dir[60], manager_dir[60], run_dir[60];
+	char tmp_dir[40], identity_dir[60], manager_dir[60], run_dir[60];
 	char *token;
 	unsigned n_node_starts, n_issue_requests;
 	bool ca_signs_wrong_key;    /* the CA issues a certificate for another key */
@@ -167,11 +167,11 @@ static int fixture_setup(void **state)
 
 	setup((void **)&f->world);
 	w = f->world;
-	strcpy(f->dir, "/tmp/test_join.XXXXXX");
-	assert_non_null(mkdtemp(f->dir));
-	snprintf(f->identity_dir, sizeof f->identity_dir, "%s/identity", f->dir);
-	snprintf(f->manager_dir, sizeof f->manager_dir, "%s/manager", f->dir);
-	snprintf(f->run_dir, sizeof f->run_dir, "%s/run", f->dir);
+	strcpy(f->tmp_dir, "/tmp/test_join.XXXXXX");
+	assert_non_null(mkdtemp(f->tmp_dir));
+	snprintf(f->identity_dir, sizeof f->identity_dir, "%s/identity", f->tmp_dir);
+	snprintf(f->manager_dir, sizeof f->manager_dir, "%s/manager", f->tmp_dir);
+	snprintf(f->run_dir, sizeof f->run_dir, "%s/run", f->tmp_dir);
 	sw_rand_init(&f->rand, 1);
 	f->token = pki_token_format(w->ca, secret, &err);
 	f->env = (struct join_env){.loop = &w->loop,
@@ -201,7 +201,7 @@ static int fixture_teardown(void **state)
 
 	teardown((void **)&f->world);
 	identity_fini(&f->identity);
-	assert_int_equal(sw_remove_tree(f->dir, &err), 0);
+	assert_int_equal(sw_remove_tree(f->tmp_dir, &err), 0);
 	free(f->token);
 	free(f);
 	return 0;

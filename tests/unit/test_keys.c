@@ -18,8 +18,8 @@
 #include <jansson.h>
 
 /*
- * Keys whose values are never stored. `reason` says why, and names any other test that covers the
- * key.
+ * Keys whose values are never stored. `reason` says why. If another test covers the key, `reason`
+ * mentions that test.
  */
 static const struct {
 	const char *path, *reason;
@@ -582,11 +582,11 @@ static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 
 	(void)state;
 	for (char **name = names; *name != NULL; name++) {
-		const char *wanted_name = *name;
+		const char *name_not_found = *name;
 
-		schema_walk(&schema_top_level, clear_name_if_key_is_refused, &wanted_name);
-		if (wanted_name != NULL)
-			fail_msg("%s is not refused", wanted_name);
+		schema_walk(&schema_top_level, clear_name_if_key_is_refused, &name_not_found);
+		if (name_not_found != NULL)
+			fail_msg("%s is not refused", name_not_found);
 	}
 }
 

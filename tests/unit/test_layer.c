@@ -363,7 +363,7 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 	struct img_pack_result packed;
 	struct img_store *store;
 	struct sw_error err;
-	size_t n = 0; /* counts exported bytes at first, and pruned steps at the end */
+	size_t n = 0; /* the number of bytes exported; later, the number of steps pruned */
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
@@ -553,8 +553,8 @@ int syncfs(int fd)
 }
 
 /*
- * If an image were recorded before its layers were synced, a power failure could leave it with
- * empty files.
+ * If an image were recorded before its layers were synced, a power failure could leave the image
+ * with empty files.
  */
 static void layers_are_synced_before_their_image_is_recorded(void **state)
 {

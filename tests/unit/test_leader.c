@@ -248,8 +248,8 @@ static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void 
 }
 
 /*
- * The test first reduces the size limit: each pass that is too large to commit divides the limit by
- * four.
+ * The leader limits the size of a pass. Each pass that is too large to commit divides that limit by
+ * four, and the test begins with two such passes.
  */
 static void a_reduced_size_limit_doubles_after_each_successful_pass(void **state)
 {
@@ -377,7 +377,7 @@ static void report_address(struct world *w, uint64_t node_id, const char *addres
 	leader_record_description(w->leader, node_id, &d);
 }
 
-/* A node that claimed another node's address would receive that node's traffic. */
+/* If a node could claim another node's address, it would receive the other node's traffic. */
 static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 {
 	struct world *w = world_new();

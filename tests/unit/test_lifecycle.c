@@ -214,8 +214,8 @@ void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 }
 
 /*
- * print_result derives the ID that it prints from a position in `host.containers`. To print a
- * network's ID, the next two functions use that ID as an index into the array.
+ * The next two functions print a network's ID as if it were a task's ID: they pass print_result the
+ * container at that index.
  */
 void net_apply_view(struct host_networking *net, const Pb__NetworkView *v)
 {

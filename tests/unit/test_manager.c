@@ -22,7 +22,7 @@ static void add_other_managers(struct manager_group *g)
 	}
 }
 
-/* Asks the first manager to add this node to the Raft group. Returns the call's status code. */
+/* Asks the first manager to add `node_id` to the Raft group. Returns the call's status code. */
 static int request_raft_join(struct manager_group *g, uint64_t node_id)
 {
 	Pb__RaftJoinRequest request = PB__RAFT_JOIN_REQUEST__INIT;
@@ -116,14 +116,15 @@ static void a_follower_forwards_agent_reports(void **state)
 static bool is_known_everywhere(const struct manager_group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
-		struct consensus_member list[CLUSTER_MANAGERS_MAX];
-		size_t n = consensus_members(g->members[i].manager->consensus, list,
-					     CLUSTER_MANAGERS_MAX),
+		struct consensus_member raft_members[CLUSTER_MANAGERS_MAX];
+		size_t n_members = consensus_members(g->members[i].manager->consensus, raft_members,
+						     CLUSTER_MANAGERS_MAX),
 		       k = 0;
 
-		while (k < n && !sw_streq(list[k].address, m->address))
+		while (k < n_members && !sw_streq(raft_members[k].address, m->address))
 			k++;
-		if (k == n || consensus_leader_id(g->members[i].manager->consensus, NULL) == 0)
+		if (k == n_members ||
+		    consensus_leader_id(g->members[i].manager->consensus, NULL) == 0)
 			return false;
 	}
 	return true;
@@ -131,7 +132,7 @@ static bool is_known_everywhere(const struct manager_group *g, const struct memb
 
 /*
  * The other managers are told the first manager's new address, as if by DNS. The first manager is
- * not told theirs.
+ * not told their new addresses.
  */
 static void managers_find_each_other_after_all_their_addresses_change(void **state)
 {

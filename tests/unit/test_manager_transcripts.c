@@ -2,8 +2,9 @@
 // with: lib/mock_loop.c lib/mock_raft.c lib/mock_rpc.c lib/msg_text.c lib/transcript.c
 /*
  * Tests a whole manager (node n1, Raft ID 1) by replaying the transcripts in data/manager. A
- * transcript is a test script with its expected results. It controls the manager's clock, peers and
- * Raft group, so it can simulate a slow reader, a late reply or a proposal that is still in flight.
+ * transcript is a test script with its expected results. The script controls the manager's clock,
+ * peers and Raft group, so it can simulate a slow reader, a late reply or a proposal that is still
+ * in flight.
  *
  * Each script line consists of commands from the `commands` table below, separated by "; ". It may
  * also contain:
@@ -721,13 +722,14 @@ static char *expand_line(const char *s)
 
 static void run_line(struct transcript *t, const char *line)
 {
-	const char *bar = strstr(line, " | ");
-	sw_autofree char *unexpanded =
-		sw_strndup(line, bar != NULL ? (size_t)(bar - line) : strlen(line));
+	const char *filter_separator = strstr(line, " | ");
+	sw_autofree char *unexpanded = sw_strndup(
+		line, filter_separator != NULL ? (size_t)(filter_separator - line) : strlen(line));
 	sw_autofree char *expanded = expand_line(unexpanded), *results = NULL;
 	regex_t filter;
 
-	assert_int_equal(regcomp(&filter, bar != NULL ? bar + 3 : ".", REG_EXTENDED | REG_NOSUB),
+	assert_int_equal(regcomp(&filter, filter_separator != NULL ? filter_separator + 3 : ".",
+				 REG_EXTENDED | REG_NOSUB),
 			 0);
 	sw_buf_reset(&fixture.out);
 	for (char *rest = expanded, *command; !sw_is_empty(command = strsep(&rest, ";"));) {

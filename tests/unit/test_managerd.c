@@ -372,7 +372,7 @@ static void a_manager_runs_unprivileged_and_is_given_all_known_manager_addresses
 
 	if (geteuid() != 0)
 		skip();
-	sw_autofree char *check_command =
+	sw_autofree char *verification_script =
 		sw_asprintf("cd %s && test $(stat --printf %%a, state run/manager) = 700,750, && "
 			    "test $(readlink run/manager.sock) = manager/manager.sock && "
 			    "xargs -0 </proc/$(cat run/manager.pid)/cmdline | grep -q -- '--listen "
@@ -393,7 +393,7 @@ static void a_manager_runs_unprivileged_and_is_given_all_known_manager_addresses
 	managerd_start(f->managerd);
 	run_until_start_count(f, 1);
 	assert_int_equal(read_counter(f, "unprivileged"), 1);
-	assert_int_equal(system(check_command), 0);
+	assert_int_equal(system(verification_script), 0);
 }
 
 static void expire_timer(uv_handle_t *h, void *arg)

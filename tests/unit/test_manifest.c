@@ -238,7 +238,7 @@ static void the_closest_platform_is_chosen(void **state)
 			 &entries[5]);
 }
 
-static void an_empty_variant_is_ignored_and_the_first_entry_wins_a_tie(void **state)
+static void an_empty_variant_matches_any_variant_and_the_first_entry_wins_a_tie(void **state)
 {
 	struct img_descriptor entries[] = {{0},
 					   {.platform = {"linux", "arm64", "v9"}},
@@ -367,7 +367,8 @@ int main(void)
 		cmocka_unit_test(health_check_durations_become_milliseconds_and_retries_are_capped),
 		cmocka_unit_test(the_length_of_each_list_in_a_configuration_is_limited),
 		cmocka_unit_test(the_closest_platform_is_chosen),
-		cmocka_unit_test(an_empty_variant_is_ignored_and_the_first_entry_wins_a_tie),
+		cmocka_unit_test(
+			an_empty_variant_matches_any_variant_and_the_first_entry_wins_a_tie),
 		cmocka_unit_test(each_machine_type_maps_to_its_oci_platform),
 		cmocka_unit_test(an_index_is_recognized_by_its_media_type_or_its_content),
 		cmocka_unit_test(docker_and_oci_layer_types_are_accepted),

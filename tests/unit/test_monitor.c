@@ -21,7 +21,7 @@
 
 static struct store *store;
 static struct sw_rand rng;
-static struct sw_buf output = SW_BUF_INIT(1 << 20); /* expect_line searches this */
+static struct sw_buf output = SW_BUF_INIT(1 << 20); /* the text that expect_line checks */
 
 static int setup(void **state)
 {

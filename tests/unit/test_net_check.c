@@ -2,7 +2,7 @@
 /*
  * Tests how a manager plans a network check: which nodes probe each published port. If a port is
  * skipped, its `skip_reason` field gives the reason, and `skip_is_failure` says whether that counts
- * as a failure. The fixture, struct world, holds a manager's store.
+ * as a failure. The fixture (struct world) holds a manager's store.
  */
 #include "base/buf.h"
 #include "proto/probe.h"
@@ -233,7 +233,7 @@ static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void *
 	expect_probes(w, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
-/* `only_if_local` tells a node to skip the target unless the node itself has that address. */
+/* If `only_if_local` is set, a node probes the target only if the target's address is its own. */
 static void probes_carry_the_address_and_port_of_their_target(void **state)
 {
 	struct world *w = world_with_nodes(2, 0);
@@ -379,9 +379,9 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 		struct world *w = world_with_nodes(1, 0);
 		sw_automsg Pb__NetCheckRequest *request =
 			msg_new(&pb__net_check_request__descriptor);
-		sw_automsg Pb__NetCheckReply *plan_by_name =
+		sw_automsg Pb__NetCheckReply *named_services_plan =
 						     msg_new(&pb__net_check_reply__descriptor),
-					     *plan_for_all =
+					     *all_services_plan =
 						     msg_new(&pb__net_check_reply__descriptor);
 		int expected_rc = excess > 0 ? SW_ETOOBIG : 0;
 		struct store_tx *tx;
@@ -391,8 +391,9 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 			    RUNNING_STATE);
 		while (request->n_services < MAX_SERVICES + excess)
 			msg_add_str(&request->services, &request->n_services, "s10");
-		assert_int_equal(ctl_plan_net_check(&w->control, request, plan_by_name, &w->err),
-				 expected_rc);
+		assert_int_equal(
+			ctl_plan_net_check(&w->control, request, named_services_plan, &w->err),
+			expected_rc);
 		tx = store_tx_new(w->store, ++w->now_ms);
 		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
 		for (uint32_t i = 2; i <= MAX_PORTS + excess; i++)
@@ -403,9 +404,9 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 		assert_int_equal(
 			ctl_plan_net_check(&w->control,
 					   &(Pb__NetCheckRequest)PB__NET_CHECK_REQUEST__INIT,
-					   plan_for_all, &w->err),
+					   all_services_plan, &w->err),
 			expected_rc);
-		assert_in_range(plan_for_all->n_ports, MAX_PORTS, MAX_PORTS + 1);
+		assert_in_range(all_services_plan->n_ports, MAX_PORTS, MAX_PORTS + 1);
 		world_free(w);
 	}
 }

@@ -541,7 +541,7 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
  *
  *   ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]...
  */
-static void declare_sandbox(char *args, bool keep)
+static void create_or_keep_sandbox(char *args, bool keep)
 {
 	const char *id = transcript_next_word(&args), *path;
 	Pb__TaskNetwork networks[MAX_LIST_LEN];
@@ -581,12 +581,12 @@ static void declare_sandbox(char *args, bool keep)
 
 static void do_create_sandbox(char *args)
 {
-	declare_sandbox(args, false);
+	create_or_keep_sandbox(args, false);
 }
 
 static void do_keep_sandbox(char *args)
 {
-	declare_sandbox(args, true);
+	create_or_keep_sandbox(args, true);
 }
 
 /* ID: removes the sandbox. */
@@ -669,7 +669,7 @@ static const char setup_script[] =
 	"printf '#!/bin/sh\\nip link add $1 type bridge' >bin/wireguard-go\n"
 	"chmod +x bin/*";
 
-static void begin_file(const char *file)
+static void begin_transcript(const char *file)
 {
 	fixture = (struct fixture){.out = SW_BUF_INIT(TEXT_MAX),
 				   .use_kernel = sw_skip_prefix(file, "kernel_") != NULL};
@@ -681,7 +681,7 @@ static void begin_file(const char *file)
 	probe_begin(&fixture.loop, &fixture.out);
 }
 
-static void end_file(void)
+static void end_transcript(void)
 {
 	if (fixture.net != NULL)
 		do_close((char[]){""});
@@ -697,7 +697,7 @@ static void end_file(void)
 static void the_host_behaves_as_in_its_transcripts(void **state)
 {
 	static const struct transcript_ops ops = {
-		.begin = begin_file, .run = run_line, .end = end_file};
+		.begin = begin_transcript, .run = run_line, .end = end_transcript};
 
 	(void)state;
 	assert_int_equal(unshare(CLONE_NEWNS), 0);

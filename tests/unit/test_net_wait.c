@@ -1,7 +1,7 @@
 // links: overlay
 /*
  * Tests the timeout for creating a sandbox, which is a task's network namespace. A node can't
- * create one until the managers have sent a description of the task's network, called a view. This
+ * create the sandbox until the managers have sent a view, which describes the task's network. This
  * test needs root.
  */
 #include "base/fs.h"
@@ -21,7 +21,7 @@
 #include <cmocka.h>
 
 enum { N_SANDBOXES = 5 };
-enum { TICK_MS = 1000, VIEW_WAIT_MS = 30000 }; /* the same values as in overlay/ */
+enum { TICK_MS = 1000, VIEW_WAIT_TIMEOUT_MS = 30000 }; /* the same values as in overlay/ */
 
 static unsigned n_failed_sandboxes;
 static bool net_is_closed;
@@ -87,7 +87,7 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 
 		net_sandbox_create(net, &sandbox, sandbox_on_created, NULL);
 	}
-	fake_now_ms += VIEW_WAIT_MS;
+	fake_now_ms += VIEW_WAIT_TIMEOUT_MS;
 	wait_for_tick(&loop);
 	assert_int_equal(n_failed_sandboxes, 0);
 	fake_now_ms++;

@@ -2,7 +2,7 @@
 // with: lib/msg_text.c
 /*
  * Tests the calls that list a node's containers, act on them and read their events. The tasks are
- * simulated. The fixture, struct world, runs an RPC server and its client in one event loop.
+ * simulated. The fixture (struct world) runs an RPC server and its client in one event loop.
  */
 #include "agent/call/call.h"
 #include "agent/call/event_history.h"

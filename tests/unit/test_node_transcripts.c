@@ -234,7 +234,8 @@ void host_evaluate_facts(const struct host_facts *f, Pb__HostCheckReply *ret)
 	script_print("firewall: %s", f->firewall_error ?: "fine");
 	for (const struct host_manager_probe *m = f->managers; m < f->managers + f->n_managers; m++)
 		script_print("%s %s, ahead_ms=%d drops_large_packets=%d", m->address,
-			     m->error ?: "answers", (int)m->clock_ahead_ms, m->drops_large_packets);
+			     m->error ?: "answers", (int)m->clock_ahead_of_ours_ms,
+			     m->drops_large_packets);
 }
 
 void host_facts_fini(struct host_facts *f)
@@ -264,7 +265,7 @@ static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m
 /* ---- the Docker sockets ---- */
 
 static struct docker_socket *docker_sockets;
-static struct sw_child *dockerd_process;
+static struct sw_child *swarm_dockerd_process;
 
 static struct sockaddr_un unix_address(const char *name)
 {
@@ -305,7 +306,7 @@ bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_refcount *ref
 		    void (*on_end)(struct sw_child *c, int status))
 {
 	(void)loop, (void)refcount, (void)pid;
-	dockerd_process = c;
+	swarm_dockerd_process = c;
 	c->on_end = on_end;
 	return true;
 }
@@ -330,7 +331,7 @@ static void do_connect(char *args)
 
 static void do_exit_dockerd(char *args)
 {
-	dockerd_process->on_end(dockerd_process, atoi(args));
+	swarm_dockerd_process->on_end(swarm_dockerd_process, atoi(args));
 }
 
 static void do_prepare_mount(char *args)

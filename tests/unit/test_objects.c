@@ -71,7 +71,7 @@ static void a_service_is_described_by_its_most_important_state(void **state)
 	}
 }
 
-static void changing_a_job_clears_its_last_run_unless_it_has_a_schedule(void **state)
+static void changing_a_job_without_a_schedule_clears_its_last_run(void **state)
 {
 	sw_automsg Pb__Service *s = READ_MSG(
 		service,
@@ -372,7 +372,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_service_is_described_by_its_most_important_state),
-		cmocka_unit_test(changing_a_job_clears_its_last_run_unless_it_has_a_schedule),
+		cmocka_unit_test(changing_a_job_without_a_schedule_clears_its_last_run),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
 		cmocka_unit_test(cluster_settings_are_accepted_only_up_to_their_limits),

@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 struct fixture {
-	char dir[40], path[60]; /* the file at `path` holds the configuration or captured stdout */
+	char dir[40], path[60]; /* `path` is the configuration file, or a file for stdout */
 	/* the values of the options */
 	char *name, *level, *listen, **labels;
 	bool quiet;

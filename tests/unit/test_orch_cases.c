@@ -6,7 +6,7 @@
  * result ("expect"). `deviations` lists the scenarios in which we deliberately differ from
  * SwarmKit.
  *
- * The fixture, struct world, runs the leader's logic with simulated agents. Its helpers
+ * The fixture (struct world) runs the leader's logic with simulated agents. Its helpers
  * count_running and count_tasks take a node ID as their second argument; 0 means all nodes.
  */
 #include "base/str.h"

@@ -1,7 +1,7 @@
 // links: leader
 /*
  * Tests which nodes receive tasks under the placement strategies "binpack" and "spread". The
- * fixture, struct world, runs the leader's logic with three simulated nodes. The service
+ * fixture (struct world) runs the leader's logic with three simulated nodes. The service
  * under test is called "web".
  */
 #include "tests/unit/leader_fixture.h"

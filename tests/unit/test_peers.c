@@ -231,7 +231,10 @@ static void a_layer_larger_than_the_send_queue_arrives_intact(void **state)
 	assert_null(pull.unknown_image.id);
 	assert_int_equal(pull.received_bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
-	/* The callback runs only after the thread that prepares the report has exited. */
+	/*
+	 * Wait for a report to finish before closing the store, which the reporting thread reads.
+	 * The callback runs only after that thread has exited.
+	 */
 	peers_report_images(peers, image_report_on_done, &n_reports_done);
 	run_until(w, &n_reports_done, 1);
 	img_location_fini(&pull.known_image);

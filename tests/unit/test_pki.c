@@ -598,7 +598,7 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 	assert_string_equal(err.msg, "no reason");
 }
 
-static void key_usage_and_key_digest_and_lifetime_are_as_expected(void **state)
+static void certificates_have_the_expected_properties(void **state)
 {
 	struct ca_pair *ca = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL, *extended = NULL;
@@ -722,7 +722,7 @@ int main(void)
 		cmocka_unit_test(a_subject_with_an_empty_field_is_not_signed),
 		cmocka_unit_test(a_certificate_can_be_extended_after_the_clock_is_set_back),
 		cmocka_unit_test(the_error_names_the_first_unreadable_argument),
-		cmocka_unit_test(key_usage_and_key_digest_and_lifetime_are_as_expected),
+		cmocka_unit_test(certificates_have_the_expected_properties),
 		cmocka_unit_test(a_cross_signed_root_expires_with_the_old_root),
 		cmocka_unit_test(damaged_pem_never_passes_a_check),
 		cmocka_unit_test(the_largest_digest_fits_in_50_base36_digits),

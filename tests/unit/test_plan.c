@@ -77,8 +77,8 @@ static void only_entries_that_differ_are_changed(void **state)
 }
 
 /*
- * A host on which dockerd has run. It has eth0, docker_gwbridge with one container, two bridges
- * that are not for containers (br0 and br1), and the host's end of the uplink.
+ * The links of a host on which dockerd has run. One container is attached to docker_gwbridge. The
+ * bridges br0 and br1 are not for containers. "xup" is the host's end of the uplink.
  */
 static struct kernel_link links[] = {
 	{.name = "eth0", .kind = LINK_KIND_OTHER, .index = 2},
@@ -286,10 +286,10 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 
 static void foreign_routes_are_left_alone(void **state)
 {
-	/* The subnet of `with_conflict`, 172.18.0.0/16, is already used by docker_gwbridge. */
-	struct host_net_config with_conflict = {
+	/* The subnet of `conflicting_config`, 172.18.0.0/16, is already used by docker_gwbridge. */
+	struct host_net_config conflicting_config = {
 		.gateway = 0xac120001, .prefix_len = 16, .interface_to_gate = "xup"};
-	struct host_net_config without_conflict = {
+	struct host_net_config safe_config = {
 		.gateway = 0xac130001, .prefix_len = 16, .interface_to_gate = "xup"};
 	struct kernel_link uplink = {
 		.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX};
@@ -298,10 +298,10 @@ static void foreign_routes_are_left_alone(void **state)
 	unsigned n_routes = 0;
 
 	(void)state;
-	assert_string_equal(plan_find_conflicting_interface(&with_conflict, &docker_host),
+	assert_string_equal(plan_find_conflicting_interface(&conflicting_config, &docker_host),
 			    "docker_gwbridge");
-	assert_null(plan_find_conflicting_interface(&without_conflict, &docker_host));
-	plan_uplink_changes(&without_conflict, &docker_host, &gate, &p);
+	assert_null(plan_find_conflicting_interface(&safe_config, &docker_host));
+	plan_uplink_changes(&safe_config, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n_steps; i++)
 		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_OUTER_NETNS) {
 			assert_true(p.steps[i].keep_existing);

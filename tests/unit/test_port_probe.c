@@ -107,7 +107,7 @@ static void each_kind_of_response_has_the_expected_outcome(void **state)
 	batch_free(b);
 }
 
-/* A listener with a full queue. It silently drops new connections, as a firewall would. */
+/* A listener with a full backlog. It silently drops new connections, as a firewall would. */
 struct black_hole {
 	int fd, client_fds[4];
 	unsigned port;

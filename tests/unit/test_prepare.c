@@ -400,8 +400,8 @@ static void populating_a_volume_preserves_owners_modes_and_links(void **state)
 }
 
 /*
- * Two containers each have an anonymous volume. Their IDs are "a" and "ab", so that one ID is a
- * prefix of the other.
+ * Two containers each have an anonymous volume. The containers' IDs are "a" and "ab", so that one
+ * ID is a prefix of the other.
  */
 static void only_anonymous_volumes_are_removed_with_their_container(void **state)
 {

@@ -35,7 +35,7 @@ static struct {
 	int64_t last_offset; /* the offset in the last request to the registry */
 	int registry_rc;     /* if not 0, the registry fails with this code */
 	const char *script;  /* one letter per request to a node: see fake_get_layer */
-	/* The nodes that were asked, in order. A "!" follows a node blamed for corrupt data. */
+	/* The nodes that were asked, in order. "a!" means that "a" was blamed for corrupt data. */
 	char node_log[32];
 	int paused_ms; /* the total time spent waiting between retries */
 } fixture;

@@ -727,7 +727,7 @@ static void startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot(
 		SW_EUNSUPP);
 }
 
-/* A barrier is an empty log entry that is answered once all earlier entries have been applied. */
+/* A barrier request is answered only after all earlier log entries have been applied. */
 static void entry_size_is_limited_and_a_barrier_waits_for_earlier_writes(void **state)
 {
 	sw_autofree uint8_t *large_entry = sw_alloc(CONSENSUS_MAX_ENTRY_BYTES + 1);

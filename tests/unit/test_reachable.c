@@ -139,13 +139,13 @@ static bool is_wait_over_at(struct world *w, struct propagation *propagation, ui
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *t;
-	bool ended;
+	bool is_wait_over;
 
 	propagation_run(propagation, tx, mono_ms, MAX_EDITS);
 	t = store_tx_get(tx, PB__KIND__KIND_TASK, task_id);
-	ended = t->reachable || t->may_stop;
+	is_wait_over = t->reachable || t->may_stop;
 	store_tx_free(tx);
-	return ended;
+	return is_wait_over;
 }
 
 static void a_node_must_confirm_only_while_it_has_an_active_task(void **state)

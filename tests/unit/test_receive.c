@@ -28,8 +28,8 @@ static struct {
 	size_t n_requested;
 	bool requests_complete; /* the receiver has sent its last request */
 	bool paused;
-	bool reject_last_request;   /* simulates a full send queue for the last request */
-	unsigned n_sends_to_reject; /* simulates a full send queue for this many sends */
+	bool should_reject_last_request; /* simulates a full send queue for the last request */
+	unsigned n_sends_to_reject;      /* simulates a full send queue for this many sends */
 } stream;
 
 struct fixture {
@@ -50,7 +50,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		stream.n_sends_to_reject--;
 		return false;
 	}
-	if (missing->last && stream.reject_last_request)
+	if (missing->last && stream.should_reject_last_request)
 		return false;
 	for (size_t i = 0; i < missing->n_indexes; i++)
 		stream.requested[stream.n_requested++] = missing->indexes[i];
@@ -247,10 +247,10 @@ static void file_requests_wait_until_the_stream_is_writable(void **state)
 	stream.n_sends_to_reject = 1;
 	send_all_entries(f);
 	assert_false(stream.requests_complete);
-	stream.reject_last_request = true;
+	stream.should_reject_last_request = true;
 	receiver_on_writable(f->receiver);
 	assert_false(stream.requests_complete);
-	stream.reject_last_request = false;
+	stream.should_reject_last_request = false;
 	receiver_on_writable(f->receiver);
 	assert_true(stream.requests_complete);
 	assert_int_equal(stream.n_requested, N_FILES);

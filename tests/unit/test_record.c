@@ -205,8 +205,8 @@ static void the_default_grace_period_is_ten_seconds(void **state)
 }
 
 /*
- * JSON can't represent an argument that is not UTF-8, so a restarted agent would silently run the
- * health check without that argument.
+ * JSON can't represent an argument that is not UTF-8. If the record were saved anyway, a restarted
+ * agent would silently run the health check without that argument.
  */
 static void a_health_check_that_is_not_utf8_is_refused(void **state)
 {

@@ -105,9 +105,9 @@ static void push_on_progress(void *ctx, const char *line)
 
 static int push(const char *name, const char *auth, struct sw_error *err)
 {
-	static const struct img_registry_config no_settings;
+	static const struct img_registry_config default_config;
 	const struct img_push_options options = {
-		.registries = &no_settings, .auth = auth, .on_progress = push_on_progress};
+		.registries = &default_config, .auth = auth, .on_progress = push_on_progress};
 	sw_autofree char *digest = NULL;
 
 	sw_buf_reset(&fixture.progress_log);

@@ -212,8 +212,8 @@ static void finish_job(void)
 }
 
 /*
- * Advances the clock and fires the timer. The delay must never exceed a minute, so that the node
- * soon notices if the wall clock jumps.
+ * Advances the clock and fires the timer. The timer must never be set for more than a minute, so
+ * that the node soon notices if the wall clock jumps.
  */
 static void fire_timer(void)
 {
@@ -504,7 +504,7 @@ static void a_certificate_from_the_old_root_is_renewed_promptly(void **state)
 	assert_int_equal(pki_new_root(cluster_id, &new_root, &key, NULL), 0);
 	pki_free_secret(key);
 	both_roots = sw_asprintf("%s%s", new_root, fixture.ca);
-	/* The roots are current, but the certificate is not. */
+	/* The node already has both roots, but its certificate is signed by the old one. */
 	free(fixture.identity.ca);
 	fixture.identity.ca = sw_strdup(both_roots);
 	renewer_set_roots(fixture.renewer,

@@ -120,7 +120,7 @@ static void a_report_from_the_wrong_node_is_ignored(void **state)
  * When two nodes claim the same address, the leader compares their `address_changed_ms` timestamps
  * to decide which node keeps the address.
  */
-static void the_timestamp_is_updated_only_when_the_address_changes(void **state)
+static void address_changed_ms_is_updated_only_for_a_new_address(void **state)
 {
 	static const char *const descriptions[] = {"address: a", "address: a mtu: 1400",
 						   "address: b"};
@@ -164,7 +164,7 @@ int main(void)
 		cmocka_unit_test(each_status_change_is_stored),
 		cmocka_unit_test(the_newest_report_is_kept_if_a_pass_fails_to_commit),
 		cmocka_unit_test(a_report_from_the_wrong_node_is_ignored),
-		cmocka_unit_test(the_timestamp_is_updated_only_when_the_address_changes),
+		cmocka_unit_test(address_changed_ms_is_updated_only_for_a_new_address),
 		cmocka_unit_test(uncommitted_reports_are_dropped_when_leadership_is_lost),
 	};
 

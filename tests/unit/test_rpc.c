@@ -301,7 +301,8 @@ static void a_cancellation_reaches_the_other_side(void **state)
 static void a_late_reply_is_dropped(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW_WITHOUT_OPS], 0, &client_ops, w);
+	struct rpc_stream *s =
+		rpc_call(w->channel, &methods[SLOW_WITHOUT_CALLBACKS], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
@@ -524,8 +525,8 @@ static void health_can_be_checked_and_watched(void **state)
 /* ---- The schema, encodings and invalid requests ---- */
 
 /*
- * Returns whether the message type `d` leads to a cycle of nested types. `path` lists the types
- * that enclose `d`, and `depth` is their number. `*n_visited` is incremented for each type visited.
+ * Returns whether the message type `d` leads to a cycle of nested types. `path` lists the `depth`
+ * types that enclose `d`. `*n_visited` is incremented for each type visited.
  */
 static bool is_recursive(const ProtobufCMessageDescriptor *d,
 			 const ProtobufCMessageDescriptor **path, size_t depth, size_t *n_visited)

@@ -147,11 +147,11 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 		assert_int_equal(n, 100 + over_limit);
 		start_unary_call(w, &methods[UNARY], request.token, 0);
 		expect_calls_ended(w, w->n_ended_client_calls + 1, code, error);
-		for (int force_send = 0; force_send < 2; force_send++) {
+		for (int ignore_queue_limit = 0; ignore_queue_limit < 2; ignore_queue_limit++) {
 			struct rpc_stream *s =
 				rpc_call(w->channel, &methods[UNARY], 0, &client_ops, w);
 
-			if (force_send)
+			if (ignore_queue_limit)
 				stream_send_ignoring_queue_limit(s, packed, n);
 			else
 				assert_true(rpc_stream_send_packed(s, packed, n));

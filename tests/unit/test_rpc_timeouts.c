@@ -298,7 +298,7 @@ static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
-	start_call(w, &methods[SLOW_WITHOUT_OPS]);
+	start_call(w, &methods[SLOW_WITHOUT_CALLBACKS]);
 	RUN_UNTIL(w->unanswered_stream != NULL);
 	rpc_server_close(take_ptr(&w->server), 0, server_on_closed, w);
 	advance_clock(w, 1);

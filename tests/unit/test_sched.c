@@ -312,9 +312,9 @@ static Pb__Resources *resources_from_json(const json_t *json)
 	out->nano_cpus = (uint64_t)json_integer_value(json_object_get(json, "nano_cpus"));
 	out->memory = (uint64_t)json_integer_value(json_object_get(json, "memory_bytes"));
 	json_object_foreach (json_object_get(json, "generic"), kind, value) {
-		size_t n = json_is_array(value) ? json_array_size(value) : 1;
+		size_t n_resources = json_is_array(value) ? json_array_size(value) : 1;
 
-		for (i = 0; i < n; i++) {
+		for (i = 0; i < n_resources; i++) {
 			Pb__GenericResource *g = sw_new(Pb__GenericResource);
 
 			pb__generic_resource__init(g);
@@ -632,7 +632,7 @@ static json_t *parse_case(const char *text)
  * Adds a task to the first service and returns its ID. The task runs on `node_id`, or is pending if
  * `node_id` is 0.
  */
-static uint64_t add_one_task(struct fixture *f, uint64_t node_id)
+static uint64_t commit_new_task(struct fixture *f, uint64_t node_id)
 {
 	struct store_tx *tx = store_tx_new(f->store, 1);
 
@@ -670,10 +670,10 @@ static void a_generic_resource_belongs_to_one_task(void **state)
 
 	(void)state;
 	fixture_init(&f, test_case);
-	first_id = add_one_task(&f, 0);
+	first_id = commit_new_task(&f, 0);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, first_id), 1);
-	second_id = add_one_task(&f, 0);
+	second_id = commit_new_task(&f, 0);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, second_id), 0);
 	set_task_state(&f, first_id, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
@@ -696,8 +696,8 @@ static void tasks_that_are_placed_together_get_different_named_resources(void **
 
 	(void)state;
 	fixture_init(&f, test_case);
-	first_id = add_one_task(&f, 0);
-	second_id = add_one_task(&f, 0);
+	first_id = commit_new_task(&f, 0);
+	second_id = commit_new_task(&f, 0);
 	run_scheduler(&f);
 	first = store_task(f.store, first_id);
 	second = store_task(f.store, second_id);
@@ -724,10 +724,10 @@ static void a_stopping_task_counts_for_less_than_a_running_one(void **state)
 	(void)state;
 	fixture_init(&f, test_case);
 	for (int i = 0; i < 2; i++)
-		set_task_state(&f, add_one_task(&f, 1), PB__TASK_STATE__TASK_SHUTDOWN,
+		set_task_state(&f, commit_new_task(&f, 1), PB__TASK_STATE__TASK_SHUTDOWN,
 			       PB__TASK_STATE__TASK_RUNNING, /* moving */ false);
-	add_one_task(&f, 2);
-	next_id = add_one_task(&f, 0);
+	commit_new_task(&f, 2);
+	next_id = commit_new_task(&f, 0);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 1);
 	fixture_fini(&f);
@@ -743,8 +743,8 @@ static void a_moving_task_does_not_count_towards_max_replicas(void **state)
 
 	(void)state;
 	fixture_init(&f, test_case);
-	first_id = add_one_task(&f, 1);
-	next_id = add_one_task(&f, 0);
+	first_id = commit_new_task(&f, 1);
+	next_id = commit_new_task(&f, 0);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 0);
 	set_task_state(&f, first_id, PB__TASK_STATE__TASK_RUNNING, PB__TASK_STATE__TASK_RUNNING,
@@ -770,8 +770,8 @@ static void freed_resources_go_to_a_waiting_task(void **state)
 
 	(void)state;
 	fixture_init(&f, test_case);
-	first_id = add_one_task(&f, 1);
-	next_id = add_one_task(&f, 0);
+	first_id = commit_new_task(&f, 1);
+	next_id = commit_new_task(&f, 0);
 	run_scheduler(&f);
 	set_task_state(&f, first_id, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_RUNNING,
 		       /* moving */ false);

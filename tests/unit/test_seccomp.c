@@ -29,13 +29,13 @@ static char **syscalls_allowed_with(const char *cap)
  */
 static void list_syscalls(struct transcript *t, const char *cap)
 {
-	sw_autostrv char **base_calls = syscalls_allowed_with("none"),
+	sw_autostrv char **always_allowed = syscalls_allowed_with("none"),
 			 **calls = syscalls_allowed_with(cap);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 16);
 	unsigned n_listed = 0;
 
-	for (char **c = calls + (sw_streq(cap, "none") ? 0 : sw_strv_len(base_calls)); *c != NULL;
-	     c++)
+	for (char **c = calls + (sw_streq(cap, "none") ? 0 : sw_strv_len(always_allowed));
+	     *c != NULL; c++)
 		sw_buf_addf(&b, "%s%c", *c, ++n_listed % 8 == 0 || c[1] == NULL ? '\n' : ' ');
 	transcript_add_result(t, "", sw_buf_str(&b));
 }

@@ -283,7 +283,7 @@ static void statuses_wait_for_room_in_the_queue_and_are_sent_in_batches(void **s
 	advance_clock(0);
 	f->queue_full = false;
 	f->ops->on_writable(NULL, f->session);
-	assert_int_equal(f->n_hellos, 2);
+	assert_int_equal(f->n_hellos, 2); /* the node's description is sent in a second hello */
 	assert_int_equal(f->n_statuses, 1003);
 	assert_int_equal(f->last_batch_size, 3);
 }

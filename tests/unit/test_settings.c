@@ -251,7 +251,7 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 	const struct {
 		void (*change)(Pb__Cluster *);
 		int expected_rc;
-		const char *message;
+		const char *expected_message;
 	} rows[] = {
 		{set_invalid_history_limit, SW_EINVAL, "history"},
 		{set_too_short_heartbeat, SW_EINVAL, "heartbeat 499 ms"},
@@ -278,7 +278,7 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 		set_binpack_placement(c);
 		rows[i].change(c);
 		assert_int_equal(write_settings(w, c), rows[i].expected_rc);
-		if (strstr(w->err.msg, rows[i].message) == NULL)
+		if (strstr(w->err.msg, rows[i].expected_message) == NULL)
 			fail_msg("row %zu: %s", i, w->err.msg);
 		assert_int_equal(store_cluster(w->store)->version, old_version);
 		msg_free(&c->base);

@@ -149,7 +149,8 @@ static struct {
 	char dir[40];
 	char *answer; /* the shim's answer at startup: "ok PID" or "err MESSAGE" */
 	char *log;    /* lines of the form "TIME STREAM F TEXT", where F marks a full line */
-	char *exit_file_text; /* "CODE SIGNAL UNIX_TIME"; only the time's first digit is checked */
+	/* "CODE SIGNAL UNIX_TIME"; the tests ignore everything after the time's first digit */
+	char *exit_file_text;
 } fixture;
 
 static char *read_fixture_file(const char *name)

@@ -92,13 +92,13 @@ static void tasks_that_are_down_do_not_count_as_healthy(void **state)
 	uint64_t dependent_id;
 
 	(void)state;
-	w->tasks_are_down = true;
+	w->tasks_are_restarting = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_HEALTHY);
 	run_for_ms(w, 1000);
 	assert_int_equal(count_running(w, 0), 1);
 	assert_false(has_tasks(w, dependent_id));
-	w->tasks_are_down = false;
+	w->tasks_are_restarting = false;
 	run_for_ms(w, 1000);
 	assert_true(has_tasks(w, dependent_id));
 	world_free(w);
@@ -209,7 +209,7 @@ static void a_dependency_delays_only_the_first_start(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_HEALTHY);
 	run_for_ms(w, 1000);
-	w->tasks_are_down = true;
+	w->tasks_are_restarting = true;
 	run_for_ms(w, 1000);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, dependent_id))->spec->replicas =

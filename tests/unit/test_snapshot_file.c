@@ -94,7 +94,7 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 
 /*
  * The truncation leaves only SEAL_OVERHEAD bytes of the second chunk. An empty final chunk has
- * exactly that size, so the loader could mistake one for the other.
+ * exactly that size, so the loader could mistake the truncated file for a complete one.
  */
 static void a_snapshot_that_is_truncated_just_after_a_chunk_is_refused(void **state)
 {

@@ -24,8 +24,8 @@
 #include "tests/unit/cases.h"
 
 /*
- * The inputs for which we deliberately differ from Docker. A test fails if our result for one of
- * them matches Docker's.
+ * The inputs for which we deliberately differ from Docker. To keep this list accurate, a test fails
+ * if our result for one of these inputs matches Docker's.
  */
 static const struct {
 	const char *input, *reason;

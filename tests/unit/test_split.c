@@ -35,7 +35,7 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 static void an_archive_is_rebuilt_byte_for_byte(void **state)
 {
-	/* Each command packs the directory "files" into an archive whose file name is "tar". */
+	/* Each command archives the directory "files", and writes the result to ./tar. */
 	static const char *const commands[] = {
 		"tar cf tar -C files -H gnu .",
 		"tar cf tar -C files -H ustar .",

@@ -117,7 +117,7 @@ static void node_numbers_and_subnets_never_change(void **state)
 
 /*
  * The test creates an impossible network, which has a VNI (VXLAN network identifier) but no subnet.
- * The leader's allocator then assigns it another VNI, which breaks a rule.
+ * The leader's allocator then gives the network a new VNI, and this change breaks a rule.
  */
 static void changes_are_discarded_if_the_leader_breaks_a_rule(void **state)
 {

@@ -28,7 +28,7 @@ static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now_ms, uint64_t 
 				unsigned accept_queue_length)
 {
 	while (!stop_delay_poll(d, now_ms, n_accepted, accept_queue_length))
-		now_ms += STOP_DELAY_POLL_MS;
+		now_ms += STOP_DELAY_POLL_INTERVAL_MS;
 	return now_ms;
 }
 
@@ -38,7 +38,7 @@ static void the_signal_is_delayed_until_connections_stop_arriving(void **state)
 
 	(void)state;
 	assert_false(stop_delay_poll(&d, 5000, 9, 0));
-	assert_int_equal(d.next_poll_ms, 5000 + STOP_DELAY_POLL_MS);
+	assert_int_equal(d.next_poll_ms, 5000 + STOP_DELAY_POLL_INTERVAL_MS);
 	assert_false(stop_delay_poll(&d, 5040, 10, 0));
 	assert_int_equal(poll_until_stop(&d, 5050, 10, 0), 5040 + STOP_DELAY_IDLE_MS);
 }
@@ -64,7 +64,7 @@ static void the_signal_is_delayed_while_connections_are_queued(void **state)
 	struct stop_delay d = {0};
 
 	(void)state;
-	for (uint64_t now_ms = 5000; now_ms < 5500; now_ms += STOP_DELAY_POLL_MS)
+	for (uint64_t now_ms = 5000; now_ms < 5500; now_ms += STOP_DELAY_POLL_INTERVAL_MS)
 		assert_false(stop_delay_poll(&d, now_ms, 9, 1));
 	assert_true(stop_delay_poll(&d, 5510, 9, 0));
 }
@@ -81,7 +81,7 @@ static void queued_connections_are_counted_only_when_needed(void **state)
 	(void)state;
 	assert_false(stop_delay_needs_accept_queue_length(&d, now_ms, 0));
 	assert_false(stop_delay_needs_accept_queue_length(&d, now_ms, 9));
-	for (; now_ms < 5000 + STOP_DELAY_IDLE_MS; now_ms += STOP_DELAY_POLL_MS) {
+	for (; now_ms < 5000 + STOP_DELAY_IDLE_MS; now_ms += STOP_DELAY_POLL_INTERVAL_MS) {
 		assert_false(stop_delay_needs_accept_queue_length(&d, now_ms, 9));
 		assert_false(stop_delay_poll(&d, now_ms, 9, 0));
 	}
@@ -99,7 +99,7 @@ static void the_delay_has_an_upper_limit(void **state)
 	(void)state;
 	assert_false(stop_delay_poll(&busy_task, now_ms, n_accepted, 0));
 	assert_false(stop_delay_poll(&stuck_task, now_ms, 1, 3));
-	for (; now_ms < 5000 + STOP_DELAY_MAX_MS; now_ms += STOP_DELAY_POLL_MS) {
+	for (; now_ms < 5000 + STOP_DELAY_MAX_MS; now_ms += STOP_DELAY_POLL_INTERVAL_MS) {
 		assert_false(stop_delay_poll(&busy_task, now_ms, ++n_accepted, 0));
 		assert_false(stop_delay_poll(&stuck_task, now_ms, 1, 3));
 	}

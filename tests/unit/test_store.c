@@ -4,7 +4,7 @@
  * snapshots.
  *
  * A transaction is packed into a command, which is one entry in the Raft log and has one row per
- * changed object. A level is a version of the data format. Each level is numbered after the release
+ * changed object. A level is a version of the data format. Each level has the number of the release
  * that introduced it. A reference is what a user types to identify an object: an ID, an ID prefix
  * or a name.
  */
@@ -442,8 +442,8 @@ static void restoring_data_that_is_not_a_snapshot_leaves_the_state_alone(void **
 static void a_snapshot_with_an_invalid_row_is_reported_as_damaged(void **state)
 {
 	/*
-	 * Each frame is a 4-byte length followed by a row that is empty, undecodable or of an
-	 * unknown kind.
+	 * A frame is a 4-byte length followed by a row. The first row below is empty, the second
+	 * can't be decoded, and the third has an unknown kind.
 	 */
 	static const uint8_t frames[][6] = {
 		{0}, {1, 0, 0, 0, 0xff}, {2, 0, 0, 0, 8, STORE_KIND_COUNT}};

@@ -851,13 +851,13 @@ static void a_standalone_container_is_started_and_stopped_manually(void **state)
 	complete_request(c, NULL);
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EEXIST);
 	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), 0);
-	assert_true(c->task->desired_running);
+	assert_true(c->task->should_run);
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, /* restart */ false, &err),
 			 0);
 	expect_requests("kill stop");
 	exit_container(c, 0);
 	assert_null(tasks_get_created_or_running_container(fixture->tasks, 5, &err));
-	assert_false(c->task->desired_running);
+	assert_false(c->task->should_run);
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, /* restart */ true, &err),
 			 0);
 	expect_requests("reset");

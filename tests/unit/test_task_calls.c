@@ -30,7 +30,7 @@ static int stdio_fds[N_STDIO] = {-1, -1, -1}; /* the process's ends of the pipes
 static const struct rt_process_ops *process_ops;
 static void *process_ctx;
 static pid_t fake_tar_pid;       /* a child process that stands in for swarm-tar */
-static int fake_tar_socket = -1; /* the child reads its exit status from this socket */
+static int fake_tar_socket = -1; /* tells the child which status to exit with */
 
 static void set_stdio_fd(int i, int fd)
 {
@@ -378,7 +378,7 @@ static const struct script_method methods[] = {
 	{"Exec", &pb__exec_request__descriptor, exec_on_call},
 	{"Attach", &pb__exec_request__descriptor, attach_on_call},
 	{"Copy", &pb__copy_request__descriptor, copy_on_call},
-	{"Forward", &pb__forward_request__descriptor, forward_on_call},
+	{"Forward", &pb__forward_request__descriptor, port_forward_on_call},
 	{"Logs", &pb__task_logs_request__descriptor, logs_on_call},
 	{"Events", &pb__container_events_request__descriptor, container_events_on_call},
 	{"Probe", &pb__probe_request__descriptor, probe_on_call},

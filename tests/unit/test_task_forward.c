@@ -84,7 +84,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
 	 &pb__forward_reply__descriptor, RPC_BIDI, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
-	 forward_on_call},
+	 port_forward_on_call},
 	{0},
 };
 

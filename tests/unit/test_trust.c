@@ -51,8 +51,8 @@ static void removed_nodes_are_refused(void **state)
 	assert_int_equal(trust_admit_peer(t, &other_node, &err), 0);
 	assert_int_equal(other_node.role, RPC_ROLE_WORKER);
 	/*
-	 * Operators may never call an agent directly, because it can't tell which operators have
-	 * been removed.
+	 * An agent refuses all direct calls from operators, because it can't tell which operators
+	 * have been removed.
 	 */
 	assert_int_equal(trust_admit_peer(t, &operator_peer, &err), SW_EDENIED);
 	trust_free(t);

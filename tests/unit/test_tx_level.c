@@ -28,9 +28,9 @@ static void a_new_field_needs_the_new_level(void **state)
 		tx = store_tx_new(s, 2);
 		store_tx_remove(tx, PB__KIND__KIND_TASK, TASK_ID);
 		c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster_id);
-		assert_int_equal(store_tx_check_level(tx, &err), 0);
+		assert_int_equal(store_tx_check_format_level(tx, &err), 0);
 		c->placement = 1;
-		assert_int_equal(store_tx_check_level(tx, &err),
+		assert_int_equal(store_tx_check_format_level(tx, &err),
 				 minor_version == 1 ? SW_EPRECOND : 0);
 		if (minor_version == 1)
 			assert_non_null(strstr(err.msg, "Cluster.placement needs release 0.2"));

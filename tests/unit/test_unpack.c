@@ -181,7 +181,7 @@ static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 	assert_false(has_xattr("unprivileged", "user.overlay.redirect"));
 }
 
-/* If a folder is removed and then recreated, it must hide what the lower layers had in it. */
+/* If a folder is removed and recreated, its contents in the lower layers must stay hidden. */
 static void a_folder_that_replaces_a_whiteout_is_opaque(void **state)
 {
 	(void)state;
@@ -498,8 +498,8 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 	(void)state;
 	for (int should_stall = 0; should_stall < 2; should_stall++) {
 		/*
-		 * The SIGKILL case uses the default stall timeout, because on a busy machine a
-		 * killed process may take longer than 300 ms to exit.
+		 * The SIGKILL case passes 0 to get the default stall timeout, because on a busy
+		 * machine a killed process may take longer than 300 ms to exit.
 		 */
 		const struct tar_limits limits = {.stall_timeout_ms = should_stall ? 300 : 0};
 		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, should_stall);

@@ -1,9 +1,9 @@
 // links: leader
 /*
- * Tests how the leader updates a service, rolls it back, drains a node and rebalances tasks, and
- * how it deals with failures and deadlines. The fixture simulates three nodes and the service
- * "web", whose image is "v1" at first. run_for_ms advances the simulation. Setting
- * node_is_silent stops a node's heartbeats, so the node is soon marked as down.
+ * Tests how the leader handles service updates, rollbacks, node drains and rebalancing, including
+ * failures and deadlines. The fixture simulates three nodes and the service "web", whose image is
+ * "v1" at first. A test advances the simulation with run_for_ms. Setting node_is_silent stops a
+ * node's heartbeats, so the node is soon marked as down.
  *
  * A revision is a version of a service's task spec; each update creates a new one. A task's
  * successor is the task that replaces it.
@@ -323,7 +323,7 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 	 * The update must not deadlock.
 	 */
 	tx = store_tx_new(w->store, wall_ms(w));
-	Pb__Placement *p = msg_clone_of(
+	Pb__Placement *placement = msg_clone_of(
 		Pb__Placement,
 		store_revision(w->store, web_service(w)->revision_id)->task->placement);
 	store_tx_free(tx);
@@ -331,7 +331,7 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Revision *)store_tx_edit(tx, PB__KIND__KIND_REVISION, web_service(w)->revision_id))
-		->task->placement = p;
+		->task->placement = placement;
 	assert_int_equal(commit(w, tx), 0);
 	for (int i = 0; i < 200; i++) {
 		run_for_ms(w, 10);

@@ -124,7 +124,7 @@ static void removed_nodes_and_nodes_with_no_reported_level_do_not_block_the_upgr
 	report_supported_level(w, 3, NEW_LEVEL);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
-	upgrade_raise_format_level_when_due(tx);
+	upgrade_raise_level_when_due(tx);
 	assert_int_equal(commit(w, tx), 0);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	world_free(w);

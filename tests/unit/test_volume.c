@@ -2,7 +2,7 @@
 /*
  * Tests the volume store, which is the folder that holds a node's volumes. The tests check how a
  * volume's users (the containers that mount it) are tracked, how its driver options are validated,
- * and how it is populated with files from an image.
+ * and how a volume is populated with files from an image.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -322,7 +322,7 @@ ssize_t sendfile(int out_fd, int in_fd, off_t *offset, size_t n)
 	return syscall(SYS_sendfile, out_fd, in_fd, offset, n);
 }
 
-/* A running container that shares the volume can replace anything in it at any time. */
+/* If a running container shares the volume, any file in the volume may be replaced at any time. */
 static void populating_does_not_follow_a_link_that_appears_during_the_copy(void **state)
 {
 	static const char *const attacks[] = {"ln -sf ../../host volume/d/f",

@@ -62,7 +62,7 @@ static void options_are_translated_into_mount_flags_and_data(void **state)
 {
 	static const struct {
 		const char *options;
-		const char *expected; /* the value of last_mount, or NULL if invalid */
+		const char *expected; /* last_mount, or NULL if the options are invalid */
 		unsigned long flags;
 	} rows[] = {
 		{"type=tmpfs o=size=1m,,noexec,uid=1", "tmpfs tmpfs size=1m,uid=1", MS_NOEXEC},

@@ -24,7 +24,7 @@ enum { END_OF_SNAPSHOT = 0 }; /* a special task ID; see send_task */
 static struct {
 	unsigned n_streams;
 	bool stream_cancelled, task_remains; /* if task_remains is set, task 2 never exits */
-	bool always_breaks;                  /* every stream breaks, not only the first */
+	bool every_stream_breaks;            /* if false, only the first stream breaks */
 	unsigned n_ticks;
 } fake;
 
@@ -119,7 +119,7 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 	(void)c;
 	assert_int_equal(m, METHOD_Watch);
 	assert_int_equal(((const Pb__WatchRequest *)request)->node_id, 7);
-	if (fake.n_streams++ == 0 || fake.always_breaks) {
+	if (fake.n_streams++ == 0 || fake.every_stream_breaks) {
 		send_task(ops, arg, 1);
 		send_task(ops, arg, 2);
 		send_task(ops, arg, END_OF_SNAPSHOT);
@@ -156,9 +156,9 @@ static void the_wait_times_out_if_the_stream_keeps_breaking(void **state)
 
 	(void)state;
 	fake.n_streams = 0;
-	fake.always_breaks = true;
+	fake.every_stream_breaks = true;
 	assert_int_equal(wait_until_drained(&cli, "n1", &err), SW_ETIMEOUT);
-	fake.always_breaks = false;
+	fake.every_stream_breaks = false;
 	assert_non_null(strstr(err.msg, "node n1 is still running 2 tasks; "));
 	assert_int_equal(fake.n_streams, 50); /* one every 200 ms */
 }

@@ -198,12 +198,12 @@ class RawClient:
                 return
             self.buffer += chunk
 
-    def call_and_cancel(self, n):
-        """Makes n calls and cancels each immediately. If the server sends a GOAWAY frame, returns its body."""
+    def call_and_cancel(self, n_calls):
+        """Makes calls, and cancels each immediately. If the server sends a GOAWAY frame, returns its body."""
         batch_size = 500
         cancel_code = struct.pack(">I", 8)  # HTTP/2's error code CANCEL
         body = encode_msg(b"x", 100000)
-        for i in range(0, n, batch_size):
+        for i in range(0, n_calls, batch_size):
             out = b""
             for stream in range(2 * i + 1, 2 * (i + batch_size), 2):
                 out += self.encode_call(stream, b"/wire.Echo/Server", body) + \

@@ -76,8 +76,8 @@ export function setSearch(text) {
 }
 
 /**
- * Returns the row or column for each key. A reply omits unchanged rows and columns, so they are taken from the
- * previous overview.
+ * Returns the row or column for each key. A reply omits unchanged rows and columns, so the omitted ones are taken
+ * from the previous overview.
  */
 function mergeByKey(keys, previous = [], changed) {
 	const itemByKey = new Map([...previous, ...changed].map(item => [item.heading.key, item]));

@@ -55,9 +55,9 @@ function eventLine(events) {
 const ageToPercent = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) / Math.log1p(60));
 
 /**
- * Converts an event to a mark on the timeline, { lane, label, cssClass, startMs, endMs }, or to null if it is not
- * shown. A mark with `endMs` covers a period of time, and one without is a single point. `laterEvents` holds the later
- * events of the same service, node or other object.
+ * Converts an event to a mark on the timeline, { lane, label, cssClass, startMs, endMs }, or to null if the event is
+ * not shown. A mark with `endMs` covers a period of time, and one without is a single point. `laterEvents` holds the
+ * later events of the same service, node or other object.
  */
 function toMark(event, laterEvents, now) {
 	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];

@@ -58,8 +58,8 @@ function tasksByVersion(row) {
 }
 
 /**
- * Draws a chart that compares a task's request with each node's free resources. The chart lists the nodes that come
- * closest to having enough. It shows either memory or CPU, whichever is scarcer.
+ * Draws a chart that compares a task's reservation with each node's free resources. The chart lists the nodes that
+ * come closest to having enough. It shows either memory or CPU, whichever is scarcer.
  */
 function shortageChart({ reservation: requested, nodes, count: nodeCount }) {
 	const freeToRequestedRatio = (node, resource) =>

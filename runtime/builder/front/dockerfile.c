@@ -402,7 +402,7 @@ static int parse_lines(struct parser *p)
 }
 
 int bld_dockerfile_parse(const char *text, size_t text_len, struct bld_dockerfile *ret,
-			 struct bld_pos *ret_pos, struct sw_error *err)
+			 struct bld_pos *ret_error_pos, struct sw_error *err)
 {
 	struct bld_dockerfile f = {.escape = '\\'};
 	struct parser p = {.file = &f, .reader = {text, text + text_len, 0}, .err = err};
@@ -423,12 +423,12 @@ int bld_dockerfile_parse(const char *text, size_t text_len, struct bld_dockerfil
 		 * Report the most recent instruction's position, or the current line if the parser
 		 * has already read past that instruction.
 		 */
-		if (ret_pos != NULL)
-			*ret_pos = f.n_nodes > 0 && f.nodes[f.n_nodes - 1].pos.last_line >=
-							    p.reader.line_number
-					   ? f.nodes[f.n_nodes - 1].pos
-					   : (struct bld_pos){p.reader.line_number,
-							      p.reader.line_number, 0};
+		if (ret_error_pos != NULL)
+			*ret_error_pos = f.n_nodes > 0 && f.nodes[f.n_nodes - 1].pos.last_line >=
+								  p.reader.line_number
+						 ? f.nodes[f.n_nodes - 1].pos
+						 : (struct bld_pos){p.reader.line_number,
+								    p.reader.line_number, 0};
 		bld_dockerfile_fini(&f);
 		return rc;
 	}

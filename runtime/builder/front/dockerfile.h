@@ -79,10 +79,11 @@ struct bld_dockerfile {
 void bld_dockerfile_fini(struct bld_dockerfile *f);
 
 /**
- * Parses a Dockerfile. On failure, stores the error's position in *ret_pos, unless ret_pos is NULL.
+ * Parses a Dockerfile. On failure, stores the error's position in *ret_error_pos, unless that
+ * pointer is NULL.
  */
 int bld_dockerfile_parse(const char *text, size_t text_len, struct bld_dockerfile *ret,
-			 struct bld_pos *ret_pos, struct sw_error *err) SW_MUST_CHECK;
+			 struct bld_pos *ret_error_pos, struct sw_error *err) SW_MUST_CHECK;
 
 /** Parses one instruction on its own, such as an ONBUILD trigger of a base image. */
 int bld_node_parse(const char *line, char escape, struct bld_node *ret,

@@ -256,11 +256,11 @@ static int split_healthcheck(const char *rest, char escape, struct bld_node *nod
 			     struct sw_error *err)
 {
 	const char *end = skip_word(rest);
-	sw_autofree char *kind = sw_strndup(rest, (size_t)(end - rest));
+	sw_autofree char *check_type = sw_strndup(rest, (size_t)(end - rest));
 
-	if (*kind == 0)
+	if (*check_type == 0)
 		return 0;
-	node->args = sw_strv_add(node->args, kind);
+	node->args = sw_strv_add(node->args, check_type);
 	return split_json_or_command(skip_spaces(end), escape, node, err);
 }
 

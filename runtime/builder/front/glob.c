@@ -37,8 +37,8 @@ struct bld_glob {
 	size_t n_tokens, cap_tokens;
 	/*
 	 * How the pattern is matched. GENERAL uses the tokens. Simple patterns are matched by
-	 * comparing strings (EXACT, PREFIX, SUFFIX). In rare cases this shortcut changes the
-	 * result, but Docker uses the same shortcut.
+	 * comparing strings (EXACT, PREFIX, SUFFIX). In rare cases this shortcut gives a different
+	 * result than the tokens would, but Docker uses the same shortcut.
 	 */
 	enum { GENERAL, EXACT, PREFIX, SUFFIX } strategy;
 	char *pattern;
@@ -205,12 +205,12 @@ static bool in_class(const struct token *t, uint32_t c)
  * Adds `position`, a token index, to the set of positions that the match has reached. If the token
  * at that position can match the empty string, the next position is added too.
  */
-static void add_position(const struct bld_glob *g, bool *set, size_t position)
+static void add_position(const struct bld_glob *g, bool *reached, size_t position)
 {
-	set[position] = true;
+	reached[position] = true;
 	while (position < g->n_tokens && g->tokens[position].kind != LITERAL &&
 	       g->tokens[position].kind != ANY_CHAR && g->tokens[position].kind != CLASS)
-		set[++position] = true;
+		reached[++position] = true;
 }
 
 /* Consumes the character `c` at `position`, and adds the resulting positions to `next`. */

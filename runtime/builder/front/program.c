@@ -121,28 +121,28 @@ static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error
 {
 	sw_autofree char *name = sw_strndup(text + 2, strcspn(text + 2, "="));
 	const char *value = strchr(text, '=');
-	size_t f = 0;
+	size_t flag = 0;
 
-	while (f < BLD_FLAG_COUNT && (!sw_streq(flag_defs[f].name, name) ||
-				      (instr_defs[instr->kind].allowed_flags & BIT(f)) == 0))
-		f++;
-	if (f == BLD_FLAG_COUNT)
+	while (flag < BLD_FLAG_COUNT && (!sw_streq(flag_defs[flag].name, name) ||
+					 (instr_defs[instr->kind].allowed_flags & BIT(flag)) == 0))
+		flag++;
+	if (flag == BLD_FLAG_COUNT)
 		return sw_fail(err, SW_EINVAL, "unknown flag: --%.100s", name);
-	if (instr->flag_values[f] != NULL && flag_defs[f].type != FLAG_LIST)
+	if (instr->flag_values[flag] != NULL && flag_defs[flag].type != FLAG_LIST)
 		return sw_fail(err, SW_EINVAL, "duplicate flag specified: --%s", name);
-	if (flag_defs[f].type == FLAG_BOOL) {
+	if (flag_defs[flag].type == FLAG_BOOL) {
 		bool is_true = value == NULL || strcasecmp(value + 1, "true") == 0;
 
 		if (!is_true && strcasecmp(value + 1, "false") != 0)
 			return sw_fail(err, SW_EINVAL,
 				       "expecting boolean value for flag --%s, not: %.100s", name,
 				       value + 1);
-		instr->flag_values[f] = is_true ? "true" : "false";
+		instr->flag_values[flag] = is_true ? "true" : "false";
 		return 0;
 	}
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "missing a value on flag: --%s", name);
-	instr->flag_values[f] = value + 1;
+	instr->flag_values[flag] = value + 1;
 	return 0;
 }
 
@@ -250,18 +250,18 @@ static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err)
 						       BLD_FLAG_START_INTERVAL};
 	uint64_t *durations[] = {&instr->health.interval_ns, &instr->health.timeout_ns,
 				 &instr->health.start_period_ns, &instr->health.start_interval_ns};
-	const char *kind = instr->node->args[0];
+	const char *check_type = instr->node->args[0];
 	const char *retries_text = instr->flag_values[BLD_FLAG_RETRIES];
 	int64_t retries = 0;
 
-	if (strcasecmp(kind, "NONE") == 0) {
+	if (strcasecmp(check_type, "NONE") == 0) {
 		if (n_args(instr) > 1)
 			return sw_fail(err, SW_EINVAL, "HEALTHCHECK NONE takes no arguments");
 		return 0;
 	}
-	if (strcasecmp(kind, "CMD") != 0)
+	if (strcasecmp(check_type, "CMD") != 0)
 		return sw_fail(err, SW_EINVAL, "Unknown type \"%.40s\" in HEALTHCHECK (try CMD)",
-			       kind);
+			       check_type);
 	if (n_args(instr) == 1)
 		return sw_fail(err, SW_EINVAL, "Missing command after HEALTHCHECK CMD");
 	for (size_t k = 0; k < SW_COUNT(duration_flags); k++) {
@@ -427,7 +427,7 @@ static void add_stage(struct bld_program *p, const struct bld_instr *instr)
 }
 
 int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_program *ret,
-				struct bld_pos *ret_pos, struct sw_error *err)
+				struct bld_pos *ret_error_pos, struct sw_error *err)
 {
 	struct bld_program p = {0};
 	struct bld_pos pos = {0};
@@ -457,8 +457,8 @@ int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_progr
 	if (rc == 0 && p.n_stages == 0)
 		rc = sw_fail(err, SW_EINVAL, "no build stage: the Dockerfile has no FROM");
 	if (rc < 0) {
-		if (ret_pos != NULL)
-			*ret_pos = pos;
+		if (ret_error_pos != NULL)
+			*ret_error_pos = pos;
 		bld_program_fini(&p);
 		return rc;
 	}

@@ -90,11 +90,11 @@ struct bld_program {
 
 void bld_program_fini(struct bld_program *p);
 /**
- * Interprets the parsed file. On failure, stores the error's position in *ret_pos, unless ret_pos
- * is NULL.
+ * Interprets the parsed file. On failure, stores the error's position in *ret_error_pos, unless
+ * that pointer is NULL.
  */
 int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_program *ret,
-				struct bld_pos *ret_pos, struct sw_error *err) SW_MUST_CHECK;
+				struct bld_pos *ret_error_pos, struct sw_error *err) SW_MUST_CHECK;
 /** Interprets one instruction, which may be a trigger: the argument of an ONBUILD instruction. */
 int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret,
 			struct sw_error *err) SW_MUST_CHECK;

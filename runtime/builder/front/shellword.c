@@ -200,7 +200,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	sw_autofree char *name = NULL;
 	const char *value;
 	bool has_colon;
-	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] skips the colon, if any */
+	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] is the operator itself */
 
 	if (*lex->cursor == 0)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");

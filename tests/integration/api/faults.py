@@ -22,7 +22,7 @@ def read_error_status(s):
     return int(head.split()[1])
 
 
-def bad_requests():
+def send_bad_requests():
     """Sends truncated, malformed and oversized requests."""
     service_json = '{"Name":"half","TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}'
     for text in ("POST /services/cre", "\x16\x03\x01 nonsense\r\n\r\n",
@@ -37,7 +37,7 @@ def bad_requests():
         connect_and_send("POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 9999999\r\n\r\n")) == 413
 
 
-def too_many_connections(limit):
+def open_too_many_connections(limit):
     """Opens as many connections as the server allows, and expects the next one to be refused."""
     connections = [connect_and_send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
     assert all(s.recv(12) == b"HTTP/1.1 200" for s in connections)

@@ -16,7 +16,7 @@ via_node() { DOCKER_HOST=unix://$run_dir/$1/run/docker.sock "${@:2}"; } # NODE C
 api() { curl -sS -m 120 --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:2}"; }
 http_status() { api "$@" -o /dev/null -w '%{http_code}'; }
 via_read_only_socket() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; } # COMMAND...
-# python_client NAME [ARG...]: runs a function from clients.py. It uses Debian's Python, which has docker-py.
+# python_client NAME [ARG...]: runs a function from clients.py under Debian's Python, which has docker-py.
 python_client() { timeout 300 /usr/bin/python3 "$integration_dir/api/clients.py" "$@"; }
 outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command as an external client
 join_swarm() { # NODE ROLE
