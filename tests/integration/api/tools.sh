@@ -90,7 +90,7 @@ check "compose ps lists the server" output_matches "c-server-1 .* Up" compose ps
 check "compose logs shows the client's output" output_matches "client-1 .*Welcome" compose logs
 check "a second compose up leaves the server running" output_matches "c-server-1 +Running" compose up -d
 check "--force-recreate is refused, and the error suggests an alternative" \
-	fails_with "down and then up" compose up -d --force-recreate
+	fails_with "compose down, then docker compose up" compose up -d --force-recreate
 check "the container is still running" output_is running docker_cli inspect -f '{{.State.Status}}' c-server-1
 check "compose down succeeds" compose down -v
 check "nothing is left behind" output_is "" echo "$(docker_cli ps -aq -f label=com.docker.compose.project)$(
