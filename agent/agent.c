@@ -157,7 +157,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
 	/* The gate is the network namespace that routes outbound traffic and published ports. */
-	sw_autofree char *interface_to_gate = net_name_of_interface_to_gate(a->interface_prefix);
+	sw_autofree char *interface_to_gate = net_uplink_interface_name(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
 			 ? egress_choose_and_save_subnet(a->identity_dir, interface_to_gate,

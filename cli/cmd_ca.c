@@ -126,7 +126,7 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 
 /*
  * Renews the certificate in the user's context file, because a rotation invalidates every
- * operator's certificate. The request can still be sent, since open connections stay usable for a
+ * operator's certificate. The renewal is still possible, since open connections stay usable for a
  * short time after the rotation.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)

@@ -87,7 +87,7 @@ static void local_on_drained(struct relay *r)
 	struct cp *c = container_of(r, struct cp, relay);
 
 	if (c->stream != NULL)
-		rpc_stream_pause(c->stream, false);
+		rpc_stream_set_paused(c->stream, false);
 }
 
 static void local_on_closed(struct relay *r)
@@ -102,7 +102,7 @@ static void cp_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 	if (c->relay_is_open) {
 		if (!relay_write(&c->relay, r->data.data, r->data.len))
-			rpc_stream_pause(s, true);
+			rpc_stream_set_paused(s, true);
 	} else if (c->local_rc == 0) {
 		c->local_rc =
 			terminal_write(STDOUT_FILENO, r->data.data, r->data.len, &c->local_err);

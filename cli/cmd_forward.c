@@ -75,7 +75,7 @@ static void socket_on_drained(struct relay *r)
 	struct forwarded_conn *c = container_of(r, struct forwarded_conn, relay);
 
 	if (c->stream != NULL)
-		rpc_stream_pause(c->stream, false);
+		rpc_stream_set_paused(c->stream, false);
 	else
 		relay_close(r);
 }
@@ -94,7 +94,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *msg,
 	struct forwarded_conn *c = arg;
 
 	if (m->data.len > 0 && !relay_write(&c->relay, m->data.data, m->data.len))
-		rpc_stream_pause(s, true);
+		rpc_stream_set_paused(s, true);
 	if (m->eof)
 		relay_end_writing(&c->relay);
 }

@@ -10,9 +10,9 @@
 		"filter", 'f', "KEY=VALUE", "Filter output, such as " example " (can be repeated)" \
 	}
 #define FILTER FILTER_SUCH_AS("name=web")
-#define FORMAT                                                                              \
-	{                                                                                   \
-		"format", 0, "FORMAT", "Format output as table, json or with a Go template" \
+#define FORMAT                                                                                    \
+	{                                                                                         \
+		"format", 0, "FORMAT", "Format output as a table, as json, or with a Go template" \
 	}
 /* In `inspect` and similar commands, -f is short for --format rather than --filter. */
 #define INSPECT_FORMAT                                                                 \

@@ -29,7 +29,7 @@ struct outcome_tally {
 	 * the monitor period.
 	 */
 	uint64_t n_ready;
-	const Pb__Task *problem_task; /* the task that most recently failed or had to wait */
+	const Pb__Task *problem_task; /* the latest task to report a failure or a delay */
 };
 
 struct outcome_tally outcome_count_tasks(const struct observed_state *observed,

@@ -23,7 +23,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 		const Pb__NodeReport *r = batch->nodes[i];
 
 		leader_record_heartbeat(m->leader, r->node_id, now_ms);
-		leader_record_applied_index(m->leader, r->node_id, r->applied_index);
+		leader_record_network_applied_index(m->leader, r->node_id, r->applied_index);
 		if (r->description != NULL)
 			leader_record_description(m->leader, r->node_id, r->description);
 		for (size_t k = 0; k < r->n_statuses; k++)
@@ -36,7 +36,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 }
 
 /* Handles the Status call, which delivers another manager's batch to the leader. */
-void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+void batches_on_agent_reports(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct manager *m = arg;
 	Pb__StatusReply reply = PB__STATUS_REPLY__INIT;
@@ -86,8 +86,8 @@ static void batch_on_reply(const ProtobufCMessage *reply, const struct sw_error 
 }
 
 /*
- * Fails the pending batch without waiting for the former leader's answer. The callback is run from
- * a copy of the struct, because the RPC still uses the original and will free it.
+ * Fails the pending batch without waiting for the former leader's answer. The pending_batch
+ * struct is copied first, because the RPC still uses the original and will free it.
  */
 void batches_on_leader_changed(struct manager *m)
 {

@@ -198,7 +198,7 @@ void hosts_cancel_probes(struct manager *m);
 
 /* batches.c */
 /** Handles Raft.Status, in which another manager forwards a batch of agents' reports. */
-void batches_on_status_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
+void batches_on_agent_reports(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
  * Abandons the batch that is in flight to the former leader, because that call could hang and so
  * delay the nodes' heartbeats.

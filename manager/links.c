@@ -29,7 +29,7 @@ const struct rpc_method raft_methods[] = {
 		       RPC_NOT_ROUTED, membership_on_join},
 	[RAFT_STATUS] = {"/swarm.v1.Raft/Status", &pb__status_batch__descriptor,
 			 &pb__status_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER, RPC_NOT_ROUTED,
-			 batches_on_status_request},
+			 batches_on_agent_reports},
 	{0},
 };
 

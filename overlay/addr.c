@@ -8,7 +8,8 @@
 
 /*
  * Our prefix for unique local addresses (ULAs) is fd6e:86b3:4c05::/48. Its 40-bit global ID was
- * chosen at random (RFC 4193, 3.2).
+ * chosen at random (RFC 4193, 3.2). The array is padded with zeros to 96 bits, which leaves 32 bits
+ * for an IPv4 address.
  */
 static const uint8_t ula_prefix[12] = {0xfd, 0x6e, 0x86, 0xb3, 0x4c, 0x05};
 

@@ -26,7 +26,7 @@ struct gate *gate_new(uint32_t (*get_local_address)(void *arg, uint64_t task_id)
 static void gate_service_free(struct gate_service *s)
 {
 	free(s->ports);
-	free(s->task_marks);
+	free(s->ready_task_marks);
 	free(s->backends);
 	free(s->local_addresses);
 	free(s);
@@ -301,11 +301,11 @@ static void record_stale_service_flows(struct gate *g, const struct gate_service
 			record_stale_flow(g,
 					  (struct flow_filter){.backend = old->local_addresses[i],
 							       .all_protocols = true});
-	for (size_t i = 0; has_udp && i < old->n_task_marks; i++) {
-		uint32_t mark = old->task_marks[i];
+	for (size_t i = 0; has_udp && i < old->n_ready_task_marks; i++) {
+		uint32_t mark = old->ready_task_marks[i];
 
-		if ((i > 0 && old->task_marks[i - 1] == mark) ||
-		    contains_u32(new->task_marks, new->n_task_marks, mark))
+		if ((i > 0 && old->ready_task_marks[i - 1] == mark) ||
+		    contains_u32(new->ready_task_marks, new->n_ready_task_marks, mark))
 			continue;
 		for (size_t k = 0; k < old->n_ports; k++)
 			record_stale_flow(g, (struct flow_filter){.mark = mark,
@@ -356,7 +356,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	struct gate_service *s = sw_new(struct gate_service);
 	struct ordered_map_iter it = ordered_map_seek(&v->endpoints_by_service,
 						      ordered_map_id_key(service_view->service_id));
-	size_t cap_task_marks = 0, cap_backends = 0, cap_local_addresses = 0;
+	size_t cap_ready_task_marks = 0, cap_backends = 0, cap_local_addresses = 0;
 	enum readiness best;
 
 	s->id = service_view->service_id;
@@ -379,12 +379,14 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 			s->backends[s->n_backends++] = local_address;
 		}
 		if (mark != 0 && view_endpoint_accepts_connections(e)) {
-			sw_grow(s->task_marks, cap_task_marks, s->n_task_marks + 1);
-			s->task_marks[s->n_task_marks++] = mark;
+			sw_grow(s->ready_task_marks, cap_ready_task_marks,
+				s->n_ready_task_marks + 1);
+			s->ready_task_marks[s->n_ready_task_marks++] = mark;
 		}
 	}
-	if (s->n_task_marks > 0)
-		qsort(s->task_marks, s->n_task_marks, sizeof *s->task_marks, compare_u32);
+	if (s->n_ready_task_marks > 0)
+		qsort(s->ready_task_marks, s->n_ready_task_marks, sizeof *s->ready_task_marks,
+		      compare_u32);
 	if (s->n_local_addresses > 0)
 		qsort(s->local_addresses, s->n_local_addresses, sizeof *s->local_addresses,
 		      compare_u32);
@@ -440,10 +442,10 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 	}
 	new = build_service(g, v, service_view, self_id);
 	change = old == NULL || !same_ports(old, new) ||
-				 (old->n_task_marks > 0) != (new->n_task_marks > 0)
+				 (old->n_ready_task_marks > 0) != (new->n_ready_task_marks > 0)
 			 ? LAYOUT_CHANGED
-		 : same_u32_array(old->task_marks, old->n_task_marks, new->task_marks,
-				  new->n_task_marks) &&
+		 : same_u32_array(old->ready_task_marks, old->n_ready_task_marks,
+				  new->ready_task_marks, new->n_ready_task_marks) &&
 				 same_u32_array(old->backends, old->n_backends, new->backends,
 						new->n_backends) &&
 				 same_u32_array(old->local_addresses, old->n_local_addresses,
@@ -458,7 +460,8 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 	new->layout_generation =
 		change == LAYOUT_CHANGED ? new->last_change_generation : old->layout_generation;
 	new->round_robin_offset =
-		(size_t)(round_robin_offset % (new->n_task_marks > 0 ? new->n_task_marks : 1));
+		(size_t)(round_robin_offset %
+			 (new->n_ready_task_marks > 0 ? new->n_ready_task_marks : 1));
 	ordered_map_set(&g->services, ordered_map_id_key(service_id), new);
 	if (old != NULL) {
 		record_stale_service_flows(g, old, new);
@@ -551,7 +554,7 @@ bool gate_service_is_accepting(const struct gate *g, uint64_t service_id)
 	const struct gate_service *s =
 		ordered_map_get(&g->services, ordered_map_id_key(service_id));
 
-	return s != NULL && s->n_task_marks > 0;
+	return s != NULL && s->n_ready_task_marks > 0;
 }
 
 /* A port is closed while its service has no task that accepts connections. */
@@ -563,7 +566,7 @@ size_t gate_ports(const struct gate *g, bool include_closed, struct ingress_port
 
 	for (const struct gate_service *s; (s = ordered_map_next(&it)) != NULL;)
 		for (size_t i = 0; i < s->n_ports && g->node_number != 0 &&
-				   (include_closed || s->n_task_marks > 0);
+				   (include_closed || s->n_ready_task_marks > 0);
 		     i++) {
 			sw_grow(ports, cap, n + 1);
 			ports[n++] = (struct ingress_port){

@@ -29,10 +29,10 @@ struct gate_service {
 	struct gate_port_mapping *ports;
 	size_t n_ports;
 	/* One conntrack mark per ready task, sorted. A mark identifies the task's node. */
-	uint32_t *task_marks;
+	uint32_t *ready_task_marks;
 	uint32_t *backends;        /* addresses of the local tasks that get connections; sorted */
 	uint32_t *local_addresses; /* addresses of all local tasks, ready or not; sorted */
-	size_t n_task_marks, n_backends, n_local_addresses;
+	size_t n_ready_task_marks, n_backends, n_local_addresses;
 	size_t round_robin_offset;
 };
 

@@ -27,8 +27,8 @@ static const char *protocol_name(Pb__Protocol p)
 
 /*
  * Rewrites the port's chain c_PROTO_PORT, which chooses a node by setting the connection's
- * conntrack mark. s->task_marks has one entry for each ready task: the mark that leads to that
- * task's node.
+ * conntrack mark. s->ready_task_marks has one entry for each ready task: the mark that leads to
+ * that task's node.
  */
 static void append_node_choice(const struct gate_service *s, const struct gate_port_mapping *port,
 			       struct sw_buf *out)
@@ -39,17 +39,19 @@ static void append_node_choice(const struct gate_service *s, const struct gate_p
 		 protocol_name(port->protocol), port->published);
 	sw_buf_addf(out, "flush chain inet gate c_%s_%u\n", protocol_name(port->protocol),
 		    port->published);
-	if (s->n_task_marks == 0)
+	if (s->n_ready_task_marks == 0)
 		return; /* the forward chain rejects unmarked connections */
-	if (s->n_task_marks == 1) {
-		sw_buf_addf(out, "%s set 0x%x\n", prefix, s->task_marks[0]);
+	if (s->n_ready_task_marks == 1) {
+		sw_buf_addf(out, "%s set 0x%x\n", prefix, s->ready_task_marks[0]);
 		return;
 	}
-	sw_buf_addf(out, "%s set numgen inc mod %zu map { ", prefix, s->n_task_marks);
-	for (size_t i = 0; i < s->n_task_marks; i++)
+	sw_buf_addf(out, "%s set numgen inc mod %zu map { ", prefix, s->n_ready_task_marks);
+	for (size_t i = 0; i < s->n_ready_task_marks; i++)
 		sw_buf_addf(out, "%s%zu : 0x%x", i > 0 ? ", " : "",
-			    (i + s->round_robin_offset) % s->n_task_marks, s->task_marks[i]);
-	sw_buf_addf(out, " }\n%s 0 ct mark set 0x%x\n", prefix, s->task_marks[s->n_task_marks - 1]);
+			    (i + s->round_robin_offset) % s->n_ready_task_marks,
+			    s->ready_task_marks[i]);
+	sw_buf_addf(out, " }\n%s 0 ct mark set 0x%x\n", prefix,
+		    s->ready_task_marks[s->n_ready_task_marks - 1]);
 }
 
 static void append_dnat_rules(const struct gate_service *s, const struct gate_port_mapping *port,

@@ -60,7 +60,7 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 	/*
 	 * A translated flow is stale if its port no longer leads to the same address. Ingress ports
 	 * lead to this node's address in the ingress network, and host ports lead to a local task.
-	 * The ingress and mesh addresses of all nodes lie in one subnet, which is checked first.
+	 * The receiver's subnet tells us which kind of port the flow used.
 	 */
 	if (is_in_subnet(receiver, node_ingress_address(0), INGRESS_AND_MESH_PREFIX_LEN))
 		return receiver != node_ingress_address(m->host->node_number) ||

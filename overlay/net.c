@@ -539,7 +539,7 @@ static void net_free(struct host_networking *net)
 }
 
 /* The suffix "up" stands for "uplink". */
-char *net_name_of_interface_to_gate(const char *prefix)
+char *net_uplink_interface_name(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);
 }
@@ -547,7 +547,7 @@ char *net_name_of_interface_to_gate(const char *prefix)
 static int net_setup(struct host_networking *net, const struct net_options *options,
 		     struct sw_error *err)
 {
-	sw_autofree char *interface_to_gate = net_name_of_interface_to_gate(net->name_prefix);
+	sw_autofree char *interface_to_gate = net_uplink_interface_name(net->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_batch *) = {
 		[MAIN_APPLIER] = net_on_batch_done,
 		[CLEANUP_APPLIER] = net_on_cleanup_done,

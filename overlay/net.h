@@ -69,7 +69,7 @@ void net_destroy(struct host_networking *net, void (*cb)(void *), void *arg);
  * The name of the interface that links the host to the gate (the namespace that routes egress and
  * published ports). The caller frees the name.
  */
-char *net_name_of_interface_to_gate(const char *prefix);
+char *net_uplink_interface_name(const char *prefix);
 
 /* ---- networks ---- */
 
@@ -123,9 +123,9 @@ void net_sandbox_create(struct host_networking *net, const struct net_sandbox_sp
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this as soon as a task starts or stops accepting connections. This node can't wait to learn
- * of the change from the next view, because other nodes may get that view first and start
- * forwarding connections to a task that has just started.
+ * Call this as soon as a task starts or stops accepting connections. The next view also reports the
+ * change, but too late: other nodes may get that view first, and forward connections to a new task
+ * before this node is ready for them.
  *
  * Returns true if the rules for published ports have yet to be updated. In that case `on_updated`
  * (which may be NULL) is called after the update, provided that the sandbox still exists. A later

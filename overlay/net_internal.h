@@ -93,7 +93,7 @@ struct host_networking {
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
 	uint64_t low_mtu_node_id;    /* a node whose MTU is too small to use, or 0 */
-	struct host_net_config host; /* each batch adds the other nodes to its copy */
+	struct host_net_config host; /* `peers` is filled in only in a batch's copy */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;

@@ -38,7 +38,7 @@ bool plan_invalidates_netns_state(const struct plan *p)
 	return false;
 }
 
-/* The text may end in a preposition, because error messages append the interface's name. */
+/* Error messages append the interface's name to the result, so it may end in a preposition. */
 const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {

@@ -214,7 +214,8 @@ enum plan_op {
 /**
  * The namespace in which a step runs. For a sandbox's interface, the sandbox is the inner namespace
  * and the bridge is in the outer one. For the link between host and gate, the gate is the inner
- * namespace. Plans for the host alone, the gate alone or a single network use PLAN_OUTER_NETNS.
+ * namespace. A plan that involves only one namespace (the host, the gate or a network) uses
+ * PLAN_OUTER_NETNS.
  */
 enum plan_side { PLAN_OUTER_NETNS, PLAN_INNER_NETNS };
 

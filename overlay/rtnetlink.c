@@ -48,7 +48,7 @@ struct rtnetlink {
 		enum plan_op op;
 		enum addr_family family;
 		char name[PLAN_NAME_SIZE];
-	} queued_steps[BATCH_MESSAGES_MAX]; /* for interpreting their errors */
+	} queued_steps[BATCH_MESSAGES_MAX]; /* kept to interpret error replies */
 	unsigned n_queued;                  /* number of messages in `send_buffer` */
 	uint32_t seq;
 	char recv_buffer[RECV_BUFFER_SIZE] __attribute__((aligned(8)));

@@ -1,8 +1,10 @@
 /**
  * Declares the state of an applier. An applier is a thread that executes batches (struct
- * sync_batch) to change the kernel's network state. Private to sync*.c and applier.c. A sandbox is
- * a container's network namespace. The gate is the namespace that routes published ports and
- * outbound traffic.
+ * sync_batch) to change the kernel's network state. This header is private to sync*.c and
+ * applier.c.
+ *
+ * A sandbox is a container's network namespace. The gate is the namespace that routes published
+ * ports and outbound traffic.
  */
 #pragma once
 

@@ -57,8 +57,8 @@ static char *expand_volume_name(const char *source, const Pb__Service *service,
 	return name;
 }
 
-char **task_local_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
-			  const Pb__Task *task)
+char **task_get_local_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
+			      const Pb__Task *task)
 {
 	const Pb__ContainerSpec *c = spec != NULL ? spec->container : NULL;
 	char **names = NULL;

@@ -16,5 +16,5 @@ bool spec_uses_local_volumes(const Pb__TaskSpec *spec);
  * sw_strv_free. Returns NULL if there are none, or if the task belongs to a global service, since a
  * global service's tasks never move to another node.
  */
-char **task_local_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
-			  const Pb__Task *task);
+char **task_get_local_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
+			      const Pb__Task *task);

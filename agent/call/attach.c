@@ -73,7 +73,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	if (a->input_ended)
 		stdio_end_input(&a->io);
 	sw_list_remove(&a->watch.link);
-	rpc_stream_pause(a->call.stream, false);
+	rpc_stream_set_paused(a->call.stream, false);
 	return rc;
 }
 
@@ -109,7 +109,7 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 	(void)!rpc_stream_send(a->call.stream, &confirmation.base);
 	if (container.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return connect_to_container(a, &container, err);
-	rpc_stream_pause(a->call.stream, true);
+	rpc_stream_set_paused(a->call.stream, true);
 	event_history_add_watch(a->call.env->event_history, &a->watch);
 	return 0;
 }

@@ -145,7 +145,7 @@ static void command_on_terminal_ready(int fd, void *ctx)
 	stdio_open(&e->io, STDIO_OUT, fd);
 	set_terminal_size(e);
 	if (e->call.stream != NULL) /* handle_start paused the stream to wait for the terminal */
-		rpc_stream_pause(e->call.stream, false);
+		rpc_stream_set_paused(e->call.stream, false);
 }
 
 /* Whether the task has stopped. When a task stops, the commands running in it end too. */
@@ -250,7 +250,7 @@ static void handle_start(struct exec *e, const Pb__ExecStart *start)
 		rc = start_process(e, start, &err);
 	}
 	if (rc == 0 && e->tty)
-		rpc_stream_pause(e->call.stream, true); /* until there is a terminal */
+		rpc_stream_set_paused(e->call.stream, true); /* until there is a terminal */
 	else if (rc != 0 && e->process == NULL)
 		exec_finish(e, &err);
 }

@@ -42,7 +42,7 @@ struct forward {
 	struct relay relay;
 };
 
-static void close_if_idle(struct forward *f)
+static void close_if_finished(struct forward *f)
 {
 	if (f->call.stream != NULL || f->connecting || f->call.refcount.closing)
 		return;
@@ -54,7 +54,7 @@ static void close_if_idle(struct forward *f)
 static void forward_finish(struct forward *f, const struct sw_error *err)
 {
 	call_finish(&f->call, err);
-	close_if_idle(f);
+	close_if_finished(f);
 }
 
 /* ---- connecting ---- */
@@ -141,7 +141,7 @@ static void relay_on_drained(struct relay *r)
 	struct forward *f = container_of(r, struct forward, relay);
 
 	if (f->call.stream != NULL)
-		rpc_stream_pause(f->call.stream, false);
+		rpc_stream_set_paused(f->call.stream, false);
 }
 
 static void relay_on_closed(struct relay *r)
@@ -163,14 +163,14 @@ static void forward_on_connect_done(struct sw_job *job)
 		f->connected = true;
 		f->fd = -1;
 		sw_refcount_acquire(&f->call.refcount);
-		rpc_stream_pause(f->call.stream, false);
+		rpc_stream_set_paused(f->call.stream, false);
 		return;
 	}
 	sw_close_fd(&f->fd);
 	if (f->call.stream != NULL)
 		forward_finish(f, &f->err);
 	else
-		close_if_idle(f);
+		close_if_finished(f);
 }
 
 /* ---- the caller's stream ---- */
@@ -195,7 +195,7 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 	if (rc != 0)
 		return rc;
 	f->connecting = true;
-	rpc_stream_pause(f->call.stream, true);
+	rpc_stream_set_paused(f->call.stream, true);
 	sw_job_start_on_own_thread(&f->job, f->call.env->loop, &f->call.refcount, connect_in_thread,
 				   forward_on_connect_done);
 	return 0;
@@ -212,7 +212,7 @@ static void forward_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 			forward_finish(f, &err);
 	} else if (m->part_case == PB__FORWARD_REQUEST__PART_DATA && f->connected) {
 		if (!relay_write(&f->relay, m->data.data, m->data.len))
-			rpc_stream_pause(s, true);
+			rpc_stream_set_paused(s, true);
 	}
 }
 
@@ -224,7 +224,7 @@ static void forward_on_half_close(struct rpc_stream *s, void *arg)
 	f->caller_closed = true;
 	if (f->task_id == 0) {
 		call_reject_missing_request(&f->call);
-		close_if_idle(f);
+		close_if_finished(f);
 		return;
 	}
 	if (f->connected)
@@ -251,7 +251,7 @@ static void forward_on_stream_end(struct rpc_stream *s, const struct sw_error *s
 	(void)s;
 	(void)status;
 	f->call.stream = NULL;
-	close_if_idle(f);
+	close_if_finished(f);
 }
 
 void port_forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -30,7 +30,7 @@ static void file_on_drained(struct relay *r)
 	const struct stdio *io = container_of(r, struct stdio_file, relay)->owner;
 
 	if (io->call->stream != NULL)
-		rpc_stream_pause(io->call->stream, false);
+		rpc_stream_set_paused(io->call->stream, false);
 }
 
 static void file_on_closed(struct relay *r)
@@ -91,7 +91,7 @@ void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool program_sta
 void stdio_write(struct stdio *io, enum stdio_channel channel, const void *p, size_t n)
 {
 	if (io->files[channel].is_open && !relay_write(&io->files[channel].relay, p, n))
-		rpc_stream_pause(io->call->stream, true);
+		rpc_stream_set_paused(io->call->stream, true);
 }
 
 void stdio_end_input(struct stdio *io)

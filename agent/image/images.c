@@ -17,17 +17,17 @@
 
 static Pb__ImageSummary *summary_of(const struct img_image *image)
 {
-	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT, *borrowed = &summary;
+	Pb__ImageSummary summary = PB__IMAGE_SUMMARY__INIT, *shallow_copy = &summary;
 
-	borrowed->id = image->id;
-	borrowed->digest = image->digest;
-	borrowed->created_ms = image->added_ms;
-	borrowed->size = image->size;
-	borrowed->labels = image->config.labels;
-	borrowed->n_labels = sw_strv_len(image->config.labels);
-	borrowed->names = image->names;
-	borrowed->n_names = sw_strv_len(image->names);
-	return msg_clone_of(Pb__ImageSummary, borrowed);
+	shallow_copy->id = image->id;
+	shallow_copy->digest = image->digest;
+	shallow_copy->created_ms = image->added_ms;
+	shallow_copy->size = image->size;
+	shallow_copy->labels = image->config.labels;
+	shallow_copy->n_labels = sw_strv_len(image->config.labels);
+	shallow_copy->names = image->names;
+	shallow_copy->n_names = sw_strv_len(image->names);
+	return msg_clone_of(Pb__ImageSummary, shallow_copy);
 }
 
 Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id)

@@ -311,7 +311,7 @@ static void layer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	req->queued_bytes += piece->len;
 	if (req->queued_bytes > QUEUED_BYTES_MAX && !req->paused) {
 		req->paused = true;
-		rpc_stream_pause(s, true);
+		rpc_stream_set_paused(s, true);
 	}
 	pthread_cond_broadcast(&req->peers->request_changed);
 	pthread_mutex_unlock(&req->peers->lock);
@@ -379,7 +379,7 @@ static void resume_or_cancel_layers(struct peers *p)
 			rpc_stream_cancel(req->stream);
 		} else if (req->paused && req->queued_bytes < QUEUED_BYTES_MAX / 2) {
 			req->paused = false;
-			rpc_stream_pause(req->stream, false);
+			rpc_stream_set_paused(req->stream, false);
 		}
 	}
 	pthread_mutex_unlock(&p->lock);

@@ -302,7 +302,7 @@ static void receiver_on_written(struct sw_job *j)
 		return;
 	r->n_missing_files -=
 		r->n_files_written < r->n_missing_files ? r->n_files_written : r->n_missing_files;
-	rpc_stream_pause(r->stream, false);
+	rpc_stream_set_paused(r->stream, false);
 	if (r->n_missing_files == 0)
 		r->on_done(r->arg, NULL);
 	else if (r->queued_chunks != NULL)
@@ -330,6 +330,6 @@ int receiver_add_file_chunk(struct receiver *r, const Pb__BuildFile *f, struct s
 	if (!r->job_running)
 		write_queued_chunks(r);
 	else if (r->queued_bytes >= QUEUED_BYTES_MAX)
-		rpc_stream_pause(r->stream, true);
+		rpc_stream_set_paused(r->stream, true);
 	return 0;
 }

@@ -36,7 +36,7 @@ struct disk_monitor {
 	struct disk_monitor_env env;
 	struct sw_timer timer;
 	bool full, searching;
-	char *problem; /* the error message while the disk is full, or NULL */
+	char *full_message; /* NULL unless the disk is full */
 	/* state of the search */
 	struct sw_job job;
 	struct sw_strmap task_names; /* container ID -> its task's name */
@@ -157,13 +157,13 @@ static void disk_on_search_done(struct sw_job *j)
 	d->task_names = (struct sw_strmap){0};
 	if (!d->full)
 		return;
-	free(d->problem);
-	d->problem = d->largest_consumer != NULL
-			     ? sw_asprintf("the disk of node %s is full: %s takes up %.1f GB",
-					   d->env.hostname, d->largest_consumer,
-					   (double)d->largest_consumer_bytes / 1e9)
-			     : sw_asprintf("the disk of node %s is full", d->env.hostname);
-	sw_err("disk full", SW_STR("reason", d->problem));
+	free(d->full_message);
+	d->full_message = d->largest_consumer != NULL
+				  ? sw_asprintf("the disk of node %s is full: %s takes up %.1f GB",
+						d->env.hostname, d->largest_consumer,
+						(double)d->largest_consumer_bytes / 1e9)
+				  : sw_asprintf("the disk of node %s is full", d->env.hostname);
+	sw_err("disk full", SW_STR("reason", d->full_message));
 	d->env.on_change(d->env.arg, /* full */ true);
 }
 
@@ -199,7 +199,7 @@ static void disk_on_poll(struct sw_timer *t)
 		start_search(d);
 		return;
 	}
-	free(take_ptr(&d->problem));
+	free(take_ptr(&d->full_message));
 	sw_info("disk no longer full");
 	d->env.on_change(d->env.arg, /* full */ false);
 }
@@ -216,5 +216,5 @@ struct disk_monitor *disk_monitor_new(const struct disk_monitor_env *env)
 
 const char *disk_full_message(const struct disk_monitor *d)
 {
-	return d->problem;
+	return d->full_message;
 }

@@ -1,7 +1,7 @@
 /**
- * Limits how many containers are created at once.
+ * Limits how many containers are created concurrently.
  *
- * A node may be assigned a thousand tasks together. If they all joined their networks before any
+ * A node may be assigned a thousand tasks at once. If they all joined their networks before any
  * container was created, the first container would start very late. The tasks would also all need
  * open files and memory at the same time. So each task needs a permit to proceed. There are only a
  * few permits per CPU, and tasks without a permit wait in a queue.

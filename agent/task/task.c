@@ -654,7 +654,7 @@ static void emit_exit_events(struct task *t, const struct rt_exit *e)
 	task_emit_event(t, TASK_EVENT_DIE);
 }
 
-/* Called when the exited container has been cleaned up, so that it can be created again. */
+/* Called when the exited container has been cleaned up and can be created again. */
 static void task_on_container_reset(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	struct task *t = ctx;

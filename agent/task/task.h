@@ -73,7 +73,7 @@ struct task {
 
 struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t id);
 void task_free(struct task *t);
-/** Returns true if the task was removed from this node or the managers want to shut it down. */
+/** Returns true if the task was removed from this node, or if the managers want to shut it down. */
 bool task_should_stop(const struct task *t);
 /** Begins the next step, unless one is in progress. It is safe to call this at any time. */
 void task_advance(struct task *t);

@@ -1,4 +1,7 @@
-/* Converts a stack file's YAML tree to a StackSpec, and has helpers for reading YAML values. */
+/*
+ * Converts a stack file's YAML tree to a StackSpec. This file also contains the helpers that read
+ * YAML values.
+ */
 #include "cli/compose/convert.h"
 
 #include "base/mem.h"

@@ -162,7 +162,7 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 		sw_strmap_set(&all_variables, environment->pairs[i].key->text,
 			      resolve_value(&r, &environment->pairs[i]));
 	for (size_t i = 0; i < all_variables.n_entries; i++)
-		n_values += yaml_node_weight(all_variables.entries[i].value);
+		n_values += yaml_node_value_count(all_variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->has_override_tag =
 		environment_is_reset || (environment && environment->has_override_tag);

@@ -161,7 +161,7 @@ static struct yaml_node *copy_node(struct expansion *e, const struct yaml_node *
 		copy = copy_seq(e, n, path);
 	else
 		copy = copy_map(e, n, path);
-	*e->n_values += yaml_node_weight(copy);
+	*e->n_values += yaml_node_value_count(copy);
 	e->depth--;
 	return copy;
 }

@@ -115,12 +115,12 @@ static struct yaml_node *find_definition(struct compose_loader *l,
 /* ---- extending a service ---- */
 
 /* Returns how much the node and its descendants count towards YAML_VALUES_MAX. */
-static size_t tree_weight(const struct yaml_node *n)
+static size_t tree_value_count(const struct yaml_node *n)
 {
-	size_t sum = yaml_node_weight(n);
+	size_t sum = yaml_node_value_count(n);
 
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n_children; i++)
-		sum += tree_weight(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
+		sum += tree_value_count(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
 	return sum;
 }
 
@@ -163,12 +163,12 @@ static struct yaml_node *extend_service(struct compose_loader *l, struct base_fi
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
-	 * Merging copies the base, and the copied values count towards YAML_VALUES_MAX. Adding 0
-	 * first only checks the limit, so that we don't walk the base's tree when the limit is
-	 * already exceeded.
+	 * Merging copies the base, and the copied values count towards YAML_VALUES_MAX. The first
+	 * call adds nothing. It just checks the limit, so that we don't walk the base's tree when
+	 * the limit is already exceeded.
 	 */
 	if (base && loader_add_to_value_count(l, 0, extends) &&
-	    loader_add_to_value_count(l, tree_weight(base), extends))
+	    loader_add_to_value_count(l, tree_value_count(base), extends))
 		service = merge_services(l, base, service);
 	service->had_errors |= base == NULL;
 	yaml_remove(service, "extends");

@@ -185,7 +185,7 @@ const char *yaml_kind_name(const struct yaml_node *n)
 	return yaml_is_null(n) ? "nothing" : "a single value";
 }
 
-size_t yaml_node_weight(const struct yaml_node *n)
+size_t yaml_node_value_count(const struct yaml_node *n)
 {
 	return 1 + n->len / 64; /* a long string counts as several values towards YAML_VALUES_MAX */
 }

@@ -13,7 +13,7 @@ enum {
 	YAML_FILE_NODES_MAX = 100000, /* nodes in one file, before aliases are expanded */
 	/*
 	 * The maximum number of values in all files combined, including the copies made by aliases,
-	 * `<<` and `extends`. See yaml_node_weight.
+	 * `<<` and `extends`. See yaml_node_value_count.
 	 */
 	YAML_VALUES_MAX = 1000000,
 	YAML_MAP_KEYS_MAX = 10000, /* keys in one mapping */
@@ -96,4 +96,4 @@ const char *yaml_kind_name(const struct yaml_node *n);
  * Returns how much the node counts towards YAML_VALUES_MAX, not including its children. Most nodes
  * count as one value, but a long string counts as several.
  */
-size_t yaml_node_weight(const struct yaml_node *n);
+size_t yaml_node_value_count(const struct yaml_node *n);

@@ -67,9 +67,9 @@ struct load_job {
 static void session_set_paused(struct browser_session *s, bool paused)
 {
 	s->paused = paused;
-	http_pause(s->request, paused);
+	http_set_paused(s->request, paused);
 	sw_list_each (l, &s->calls)
-		rpc_stream_pause(sw_list_entry(l, struct browser_call, link)->stream, paused);
+		rpc_stream_set_paused(sw_list_entry(l, struct browser_call, link)->stream, paused);
 }
 
 static void session_write(void *arg, const void *p, size_t n)
@@ -184,7 +184,7 @@ static int call_start(struct browser_session *s, json_int_t id, const char *meth
 	s->n_calls++;
 	sw_refcount_acquire(&s->refcount);
 	if (s->paused)
-		rpc_stream_pause(c->stream, true);
+		rpc_stream_set_paused(c->stream, true);
 	if (rpc_stream_send(c->stream, request))
 		rpc_stream_half_close(c->stream);
 	else

@@ -194,7 +194,7 @@ static void relay_on_eof(struct relay *relay, int sys_errno)
 
 static void relay_on_drained(struct relay *relay)
 {
-	http_pause(container_of(relay, struct builder, relay)->request->http, false);
+	http_set_paused(container_of(relay, struct builder, relay)->request->http, false);
 }
 
 static void builder_free(struct sw_refcount *refcount)
@@ -218,7 +218,7 @@ static void relay_on_closed(struct relay *relay)
 static void builder_on_body_data(struct request *r, const void *p, size_t n)
 {
 	if (!relay_write(&((struct builder *)r->state)->relay, p, n))
-		http_pause(r->http, true);
+		http_set_paused(r->http, true);
 }
 
 static void builder_on_body_end(struct request *r)
@@ -276,7 +276,7 @@ static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 		sw_autofree char *auth = NULL;
 		Pb__RegistrySpec *login;
 
-		if (query_parse_credentials(credentials, &auth, NULL) != 0 || *auth == 0)
+		if (credentials_from_auth_config(credentials, &auth, NULL) != 0 || *auth == 0)
 			continue;
 		login = msg_new(&pb__registry_spec__descriptor);
 		login->name = image_host_from_registry_url(address);

@@ -194,7 +194,7 @@ bool query_parse_time(const char *text, int64_t *ret_ms)
 	return true;
 }
 
-int query_parse_credentials(const json_t *auth_config, char **ret, struct sw_error *err)
+int credentials_from_auth_config(const json_t *auth_config, char **ret, struct sw_error *err)
 {
 	sw_autofree char *user_and_password =
 		sw_asprintf("%s:%s", json_text_at_path(auth_config, "username"),
@@ -230,5 +230,5 @@ int query_parse_registry_auth(const char *header, char **ret, struct sw_error *e
 {
 	sw_autojson json_t *auth_config = query_decode_json_header(header);
 
-	return query_parse_credentials(auth_config, ret, err);
+	return credentials_from_auth_config(auth_config, ret, err);
 }

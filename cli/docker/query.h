@@ -60,7 +60,7 @@ json_t *query_decode_json_header(const char *header);
  * Converts Docker's AuthConfig to USER:PASSWORD in base64, or to "" if it has no username. The
  * caller frees *ret.
  */
-int query_parse_credentials(const json_t *auth_config, char **ret,
-			    struct sw_error *err) SW_MUST_CHECK;
-/** Like query_parse_credentials, for the X-Registry-Auth header, which may be NULL. */
+int credentials_from_auth_config(const json_t *auth_config, char **ret,
+				 struct sw_error *err) SW_MUST_CHECK;
+/** Like credentials_from_auth_config, for the X-Registry-Auth header, which may be NULL. */
 int query_parse_registry_auth(const char *header, char **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -23,7 +23,7 @@ void registry_login(struct request *r)
 				 json_text_at_path(r->body, "serveraddress")),
 			 *auth = NULL;
 
-	if (query_parse_credentials(r->body, &auth, &r->err) == 0)
+	if (credentials_from_auth_config(r->body, &auth, &r->err) == 0)
 		check_login(r, host, auth);
 	reply_json(r, 200, json_pack("{ssss}", "Status", "Login Succeeded", "IdentityToken", ""));
 }

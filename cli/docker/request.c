@@ -98,13 +98,13 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	if (!r->finished && r->callbacks->on_message != NULL)
 		r->callbacks->on_message(r, m);
 	if (r->output_buffer_full)
-		rpc_stream_pause(s, true);
+		rpc_stream_set_paused(s, true);
 }
 
 static void stream_on_writable(struct rpc_stream *s, void *arg)
 {
 	(void)s;
-	http_pause(((struct request *)arg)->http, false);
+	http_set_paused(((struct request *)arg)->http, false);
 }
 
 static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -142,7 +142,7 @@ void stream_send(struct request *r, const void *message)
 	if (!rpc_stream_send(s, message)) {
 		rpc_stream_cancel(s);
 	} else if (rpc_stream_queued_bytes(s) > SEND_QUEUE_BYTES_MAX) {
-		http_pause(r->http, true);
+		http_set_paused(r->http, true);
 		rpc_stream_notify_when_empty(s);
 	}
 }
@@ -246,7 +246,7 @@ static void request_on_writable(struct http_request *http, void *arg)
 	r->output_buffer_full = false;
 	for (int i = 0; i < REQUEST_STREAMS_MAX; i++)
 		if (r->streams[i] != NULL)
-			rpc_stream_pause(r->streams[i], false);
+			rpc_stream_set_paused(r->streams[i], false);
 	if (r->callbacks->on_writable != NULL)
 		r->callbacks->on_writable(r);
 }

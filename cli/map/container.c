@@ -58,7 +58,7 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *spec,
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
-	/* This spec only holds the list of labels, so that the list is freed on return. */
+	/* `scratch_spec` exists only to own the list of labels and free it on return. */
 	sw_automsg Pb__ContainerSpec *scratch_spec = msg_new(&pb__container_spec__descriptor);
 	json_t *config = map_to_json(&container_config_map, spec->container,
 				     &(struct docker_json_context){0});

@@ -58,7 +58,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The cluster has not been backed up for two days. Run "swarmctl cluster backup".
-      # A node has normally renewed its certificate by the time 80% of the certificate's lifetime has passed.
+      # A certificate is normally renewed before 80% of its lifetime has passed.
       # Lower the 14-day threshold if --cert-expiry is under 70 days.
       - alert: SwarmCertificateExpiring
         expr: swarm_certificate_expiry_timestamp_seconds - time() < 14 * 86400

@@ -319,18 +319,18 @@ static void issuance_on_stream_end(struct rpc_stream *s, const struct sw_error *
 static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_stream_end};
 
 /*
- * `ca_number` is the number of CA rotations that took place before `cert` was signed.
+ * `n_ca_rotations` counts the CA rotations that took place before `cert` was signed.
  *
  * The node's manager_cert_signed_ms field lets admit_manager tell a newly promoted manager from a
  * demoted one, even when our own state is stale.
  */
-void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t ca_number)
+void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t n_ca_rotations)
 {
 	n->cert_signed_ms = cert->issued_ms;
 	if (sw_streq(cert->ou, PKI_OU_MANAGER))
 		n->manager_cert_signed_ms = cert->issued_ms;
 	n->cert_expires_ms = cert->not_after_ms;
-	n->ca_number = ca_number;
+	n->ca_number = n_ca_rotations;
 	free(n->cert_key_digest.data);
 	n->cert_key_digest = (ProtobufCBinaryData){
 		sizeof cert->key_digest, sw_memdup(cert->key_digest, sizeof cert->key_digest)};

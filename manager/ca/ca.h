@@ -55,7 +55,7 @@ struct ca_bootstrap {
 	Pb__Availability availability;
 };
 /** Records the node's latest certificate in `n`. */
-void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t ca_number);
+void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t n_ca_rotations);
 /** Adds a new cluster's initial objects to `tx`. */
 void ca_add_initial_objects(struct store_tx *tx, struct sw_rand *rng,
 			    const struct ca_bootstrap *bootstrap);

@@ -74,7 +74,7 @@ void seal_free(struct seal *s)
 
 static void encode_record_id(struct seal_record_id record_id, uint8_t out[24])
 {
-	uint64_t fields[3] = {record_id.kind, record_id.index, record_id.discriminator};
+	uint64_t fields[3] = {record_id.kind, record_id.index, record_id.extra_data};
 
 	for (size_t i = 0; i < 24; i++)
 		out[i] = (uint8_t)(fields[i / 8] >> (8 * (i % 8)));

@@ -26,7 +26,7 @@ void seal_free(struct seal *s);
  */
 struct seal_record_id {
 	uint64_t kind;
-	uint64_t index, discriminator; /* their meaning depends on the kind */
+	uint64_t index, extra_data; /* their meaning depends on the kind */
 };
 /** Encrypts n bytes into `out` (n + SEAL_OVERHEAD bytes). Threads must not share a struct seal. */
 void seal_encrypt(struct seal *s, struct seal_record_id record_id, const uint8_t *p, size_t n,

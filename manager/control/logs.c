@@ -76,7 +76,7 @@ static void set_sources_paused(struct log_reader *r, bool paused)
 
 	for (struct source *src; (src = ordered_map_next(&it)) != NULL;)
 		if (src->stream != NULL)
-			rpc_stream_pause(src->stream, paused);
+			rpc_stream_set_paused(src->stream, paused);
 }
 
 static void forward_message(struct log_reader *r, const ProtobufCMessage *m)
@@ -322,7 +322,7 @@ static void source_open_stream(struct source *src)
 	(void)!rpc_stream_send(src->stream, &request.base); /* the first message always fits */
 	rpc_stream_half_close(src->stream);
 	if (!sw_list_is_empty(&r->backlog))
-		rpc_stream_pause(src->stream, true);
+		rpc_stream_set_paused(src->stream, true);
 }
 
 /* ---- choosing the nodes ---- */

@@ -45,8 +45,8 @@ static uint64_t family_id_of(const struct store_tx *tx, uint64_t revision_id)
 }
 
 /*
- * A task is replaced unless its revision is in the same family as the new revision, and its node
- * still meets the constraints.
+ * A task is replaced if the new revision is in a different family, or if the task's node no longer
+ * meets the constraints.
  */
 static bool would_be_replaced(const struct store_tx *tx, const Pb__Service *edited,
 			      const Pb__Task *t)

@@ -287,7 +287,7 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 	l->needs_pass = true;
 }
 
-void leader_record_applied_index(struct leader *l, uint64_t node_id, uint64_t index)
+void leader_record_network_applied_index(struct leader *l, uint64_t node_id, uint64_t index)
 {
 	if (l->is_leader && propagation_set_applied_index(l->propagation, node_id, index))
 		l->needs_pass = true;

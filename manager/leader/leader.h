@@ -60,7 +60,7 @@ void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64
  * Records that the node has applied all network configuration up to this Raft index (see
  * manager/leader/propagation.h).
  */
-void leader_record_applied_index(struct leader *l, uint64_t node_id, uint64_t index);
+void leader_record_network_applied_index(struct leader *l, uint64_t node_id, uint64_t index);
 void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d);
 
 /**

@@ -1,7 +1,8 @@
 /**
- * Makes each task wait twice. The task counts as reachable only after the nodes know that it has
- * started, and it may be stopped only after they know that it is about to stop. The nodes learn
- * this from their network views. A view is the list of one network's endpoints.
+ * Waits for the nodes to learn that a task has started or is about to stop. A task counts as
+ * reachable only after the nodes know that it has started, and it may be stopped only after they
+ * know that it is about to stop. The nodes learn this from their network views. A view is the list
+ * of one network's endpoints.
  *
  * In the views, a task's endpoint starts accepting connections at the log entry that marks the task
  * as running, and starts draining at the entry that asks the task to stop. Each node applies its

@@ -24,7 +24,10 @@ enum {
 struct restart_turns {
 	uint64_t node_id;           /* the node whose turn it is, or 0 */
 	uint64_t reserved_until_ms; /* no other node gets a turn before this time */
-	/* When a follower last asked for a turn. If none has asked, when the leader first did. */
+	/*
+	 * The time of the latest request from a follower. If no follower has asked yet, this is the
+	 * time of the leader's first request.
+	 */
 	uint64_t leader_wait_start_ms;
 };
 

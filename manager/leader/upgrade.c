@@ -56,6 +56,7 @@ int64_t upgrade_due_at_ms(const struct store *s)
 {
 	const Pb__Cluster *c = store_cluster(s);
 
+	/* level_held is set if an operator has put the upgrade on hold. */
 	return c == NULL || c->next_level == 0 || c->level_held ? INT64_MAX : c->next_level_ms;
 }
 

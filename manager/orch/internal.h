@@ -23,7 +23,7 @@ struct orch {
 	uint64_t sweep_cursor;             /* services up to this ID have been checked */
 	struct ordered_map timers;         /* (wall-clock ms, service): scheduled checks */
 	struct ordered_map dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
-	/* (hash of a service's name, ID of a service that is waiting for the named one) */
+	/* (hash of a dependency's name, ID of a service that is waiting for that dependency) */
 	struct ordered_map dependents;
 	orch_find_time_zone_fn find_time_zone;
 	void *time_zone_arg;

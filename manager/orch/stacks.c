@@ -7,6 +7,9 @@
  * longer declares it. A retired object stays as long as a revision or a stored generation refers to
  * it. A revision is a version of a service's task spec. A generation is a deployed version of the
  * stack.
+ *
+ * In this file, a service_view has no service. It only carries the orchestrator and the
+ * transaction.
  */
 #include "manager/orch/internal.h"
 
@@ -101,10 +104,7 @@ static void remove_generations(struct service_view *v, uint64_t stack_id)
 		store_tx_remove(v->tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 
-/*
- * A `stack_id` of 0 selects the objects that belong to no stack. No service is involved here: `v`
- * only supplies the orchestrator and the transaction.
- */
+/* A `stack_id` of 0 selects the objects that belong to no stack. */
 void stack_reconcile(struct service_view *v, uint64_t stack_id)
 {
 	const Pb__Stack *s =

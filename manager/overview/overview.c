@@ -189,15 +189,15 @@ static void arrange_nodes(struct overview *o, const struct ordered_map *nodes_wi
 
 /*
  * Tells the tally which column each node is in. If a node moves to another column, its tasks are
- * recounted. If more than `max_recounts` tasks have been recounted, this function stops early and
+ * recounted. If more than `max_tasks` tasks have been recounted, this function stops early and
  * returns false.
  */
-static bool assign_columns(struct overview *o, size_t max_recounts)
+static bool assign_columns(struct overview *o, size_t max_tasks)
 {
 	/* The unplaced tasks (node 0) are counted in column 0. */
 	size_t n_recounted = tally_assign_column(&o->tally, 0, 0), i = 0;
 
-	for (; i < o->nodes.n_items && n_recounted <= max_recounts; i++) {
+	for (; i < o->nodes.n_items && n_recounted <= max_tasks; i++) {
 		const struct axis_item *item = &o->nodes.items[i];
 
 		n_recounted += tally_assign_column(
@@ -208,7 +208,7 @@ static bool assign_columns(struct overview *o, size_t max_recounts)
 }
 
 Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
-					size_t max_recounts)
+					size_t max_tasks)
 {
 	struct reply_builder b = {.overview = o, .context = context};
 	sw_auto(ordered_map) struct ordered_map nodes_with_failing_tasks = {0};
@@ -223,11 +223,11 @@ Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overvie
 	 * The verdicts can be computed only after the tasks of all nodes have been counted. The
 	 * verdicts in turn determine which nodes get columns of their own.
 	 */
-	if (!assign_columns(o, max_recounts))
+	if (!assign_columns(o, max_tasks))
 		return NULL;
 	arrange_services(&b, &nodes_with_failing_tasks);
 	arrange_nodes(o, &nodes_with_failing_tasks);
-	if (assign_columns(o, max_recounts)) {
+	if (assign_columns(o, max_tasks)) {
 		b.reply = msg_new(&pb__overview_reply__descriptor);
 		b.reply->time_ms = context->now_ms;
 		if (store_cluster(o->store) != NULL)

@@ -1,7 +1,7 @@
 /**
  * An overview tracks the state of the cluster on behalf of one dashboard, and builds a series of
- * replies. Each reply is an OverviewReply (proto/overview.proto) with a grid of services and nodes
- * and a list of problems. This module does no I/O.
+ * replies. Each reply is an OverviewReply (proto/overview.proto). It contains a list of problems
+ * and a grid of services and nodes. This module does no I/O.
  *
  * Counting the tasks for the first time may take several calls to overview_build_reply; after that,
  * the counts are updated incrementally. The cost of building a reply depends on the number of
@@ -31,11 +31,11 @@ void overview_free(struct overview *o);
 
 /**
  * Builds a complete reply, which the caller frees. A call that needs to count more than
- * `max_recounts` tasks may stop early and return NULL. In that case, call the function again to
+ * `max_tasks` tasks may stop early and return NULL. In that case, call the function again to
  * continue.
  */
 Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
-					size_t max_recounts);
+					size_t max_tasks);
 /**
  * Removes the rows and columns that are the same as in `previous`, which must be a complete reply.
  */

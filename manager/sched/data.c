@@ -115,7 +115,7 @@ void sched_record_volume_locations(struct store_tx *tx, const Pb__Task *t)
 {
 	const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id);
-	char **names = s != NULL && r != NULL ? task_local_volumes(s, r->task, t) : NULL;
+	char **names = s != NULL && r != NULL ? task_get_local_volumes(s, r->task, t) : NULL;
 	bool superseded = names != NULL && is_superseded(tx, t);
 
 	for (char **name = names; !superseded && name != NULL && *name != NULL; name++) {
@@ -239,7 +239,7 @@ static bool volume_is_shared(const struct home_search *search, const char *volum
 	     !found && (s = store_next_stack_service(search->sched->store,
 						     search->service->stack_id, &it)) != NULL;) {
 		char **names = s->id != search->service->id
-				       ? task_local_volumes(s, s->spec->task, search->task)
+				       ? task_get_local_volumes(s, s->spec->task, search->task)
 				       : NULL;
 
 		found = sw_strv_has(names, volume);
@@ -261,7 +261,7 @@ static void consider_task(struct home_search *search, const Pb__Task *other_task
 	    other_task->node_id == 0 || s->stack_id != search->service->stack_id ||
 	    !task_counts_as_replica(other_task))
 		return;
-	names = task_local_volumes(s, r->task, other_task);
+	names = task_get_local_volumes(s, r->task, other_task);
 	if (sw_strv_has(names, volume))
 		consider_node(search, AFFINITY_SHARED_COPY, other_task->node_id,
 			      other_task->created_ms, volume);
@@ -306,7 +306,7 @@ bool sched_find_home_node(const struct sched *s, const struct store_tx *tx,
 
 	*ret = (struct home_node){0};
 	if (g->service != NULL && g->revision != NULL)
-		names = task_local_volumes(g->service, g->revision->task, t);
+		names = task_get_local_volumes(g->service, g->revision->task, t);
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		consider_copies(&search, *name);
 		if (g->service->stack_id != 0 && search.affinity < AFFINITY_OWN_COPY)
@@ -323,7 +323,7 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx,
 	bool found = false;
 
 	if (g->service != NULL && g->revision != NULL && g->service->stack_id != 0)
-		names = task_local_volumes(g->service, g->revision->task, t);
+		names = task_get_local_volumes(g->service, g->revision->task, t);
 	for (char **name = names; !found && name != NULL && *name != NULL; name++)
 		found = volume_is_shared(&search, *name);
 	return found;

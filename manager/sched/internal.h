@@ -159,8 +159,8 @@ void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
 				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
 				   Pb__Task *t);
 /**
- * The revision's host-mode ports may leave the published port unspecified. This function chooses
- * and reserves a free port on the node for each one that does.
+ * Chooses and reserves a free port on the node for each of the revision's host-mode ports that has
+ * no published port number.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**

@@ -6,7 +6,7 @@
  * node in the emptiest branch.
  *
  * During a pass (one call to sched_run), each task's resources are reserved tentatively. These
- * reservations are undone at the end of the pass. The lasting reservations are made when the
+ * reservations are undone at the end of the pass. The permanent reservations are made when the
  * committed transaction is applied.
  */
 #include "manager/sched/internal.h"

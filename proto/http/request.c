@@ -149,7 +149,7 @@ void http_stream_body(struct http_request *r)
 	request_start_body(r, HTTP_INPUT_STREAM, SIZE_MAX);
 }
 
-void http_pause(struct http_request *r, bool paused)
+void http_set_paused(struct http_request *r, bool paused)
 {
 	r->paused = paused;
 	request_schedule_step(r);

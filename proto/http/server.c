@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 
 enum {
-	/* Up to this many excess connections get a 503; any more are closed at once. */
+	/* Up to this many excess connections get a 503; the rest are closed at once. */
 	EXCESS_CONNECTIONS_MAX = 16,
 	ACCEPT_BATCH_SIZE = 64,
 	ACCEPT_RETRY_MS = 100,

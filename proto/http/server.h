@@ -124,7 +124,7 @@ void http_stream_body(struct http_request *r);
  * Pauses or resumes on_data and on_data_end. During a pause, the socket applies backpressure to the
  * client.
  */
-void http_pause(struct http_request *r, bool paused);
+void http_set_paused(struct http_request *r, bool paused);
 
 /* ---- The response ---- */
 

@@ -40,7 +40,7 @@ static bool is_same_host(const struct conn *a, const struct conn *b)
 	       memcmp(a->address, b->address, host_len) == 0;
 }
 
-/* The older connection is evicted first, unless we have received data only on the older one. */
+/* The older connection is evicted first, unless it has received data and the newer one hasn't. */
 static bool should_evict_older_first(const struct conn *older, const struct conn *newer)
 {
 	return !older->has_received_data || newer->has_received_data;

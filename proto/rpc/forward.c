@@ -155,7 +155,7 @@ static void relay_bytes(struct rpc_stream *from, struct rpc_stream *to, const vo
 		return;
 	stream_send_ignoring_queue_limit(to, p, n);
 	if (to->queue_full)
-		rpc_stream_pause(from, true);
+		rpc_stream_set_paused(from, true);
 }
 
 static void caller_on_raw_message(struct rpc_stream *s, const void *p, size_t n, void *arg)
@@ -203,7 +203,7 @@ static void caller_on_writable(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (f->upstream_stream != NULL)
-		rpc_stream_pause(f->upstream_stream, false);
+		rpc_stream_set_paused(f->upstream_stream, false);
 }
 
 static void caller_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -239,7 +239,7 @@ static void upstream_on_writable(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (f->caller_stream != NULL)
-		rpc_stream_pause(f->caller_stream, false);
+		rpc_stream_set_paused(f->caller_stream, false);
 }
 
 /* Whether the upstream server reported how the call ended. */
@@ -278,7 +278,7 @@ static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status,
 		finish_forwarded_call(f, status);
 	} else if (can_retry && !f->answered) {
 		f->wait_reason = *status;
-		rpc_stream_pause(f->caller_stream, false);
+		rpc_stream_set_paused(f->caller_stream, false);
 		sw_timer_set(&f->server->leader_poll_timer, LEADER_POLL_MS);
 	} else if (can_retry) {
 		finish_forwarded_call(f, status);

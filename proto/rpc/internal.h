@@ -265,7 +265,7 @@ struct rpc_stream {
 	bool owner_done;    /* the owner has finished or cancelled the call */
 	bool headers_sent;  /* used only by servers */
 	bool send_deferred; /* the send queue ran empty, so nghttp2 is waiting to be resumed */
-	bool paused;        /* incoming messages are held back (rpc_stream_pause) */
+	bool paused;        /* incoming messages are held back (rpc_stream_set_paused) */
 	bool queue_full;    /* call on_writable when the queue has room */
 	bool notify_when_empty; /* call on_writable when the queue is empty */
 	bool fail_fast;         /* client: fail if an attempt to connect fails */

@@ -139,7 +139,7 @@ void rpc_stream_half_close(struct rpc_stream *s);
 /** Client: cancels the call; on_end follows with SW_ECANCELED. Server: resets the stream. */
 void rpc_stream_cancel(struct rpc_stream *s);
 /** Pauses or resumes incoming messages. During a pause, flow control holds the sender back. */
-void rpc_stream_pause(struct rpc_stream *s, bool paused);
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused);
 /**
  * Returns the peer, or the original caller if the call was forwarded. Once the call has ended, this
  * function may return an anonymous peer instead, so save any details that on_end will need.

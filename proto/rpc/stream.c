@@ -703,7 +703,7 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 	s->arg = arg;
 }
 
-void rpc_stream_pause(struct rpc_stream *s, bool paused)
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	if (s->paused == paused || s->phase == PHASE_NOTIFIED)
 		return;

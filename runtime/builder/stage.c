@@ -67,7 +67,7 @@ int stage_resolve_global_args(struct build *b, struct sw_error *err)
 
 	b->global_args = predefined_args(b);
 	for (size_t k = 0; rc == 0 && k < b->program.n_global_args; k++) {
-		const struct bld_node *node = b->program.global_args[k].node;
+		const struct bld_ast_node *node = b->program.global_args[k].node;
 
 		for (char **arg = node->args; rc == 0 && *arg != NULL; arg++) {
 			struct scope scope = {b->global_args};
@@ -297,7 +297,8 @@ static void warn_about_unset_variables(struct step *s)
 	sw_strv_free(take_ptr(&s->image->unset_vars));
 }
 
-static void record_failure(struct build *b, const struct bld_node *node, const struct sw_error *err)
+static void record_failure(struct build *b, const struct bld_ast_node *node,
+			   const struct sw_error *err)
 {
 	pthread_mutex_lock(&b->lock);
 	if (!b->failed) {
@@ -369,7 +370,7 @@ static int run_stage(struct stage *stage, struct bld_image *image)
 {
 	struct build *b = stage->build;
 	const struct bld_stage *parsed = &b->program.stages[stage->index];
-	const struct bld_node *node = parsed->node;
+	const struct bld_ast_node *node = parsed->node;
 	struct sw_error err = {0};
 	int rc = load_base(stage, image, &err);
 

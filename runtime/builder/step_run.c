@@ -36,7 +36,7 @@ enum {
 static void prepare_command(struct run *r)
 {
 	struct step *s = r->step;
-	const struct bld_node *node = s->instr->node;
+	const struct bld_ast_node *node = s->instr->node;
 	struct sw_buf command = SW_BUF_INIT(BLD_FILE_MAX_BYTES * 2);
 	bool is_heredoc_only;
 

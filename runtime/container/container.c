@@ -228,7 +228,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done_fn done, void *
 	if (spec->task->container == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: the task has no container spec",
 			       spec->id);
-	/* Require a network namespace, so that no container gets the host's by default. */
+	/* Require a namespace, so that no container joins the host's network by accident. */
 	if (spec->netns == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: no network namespace was given",
 			       spec->id);

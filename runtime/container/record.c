@@ -219,8 +219,8 @@ pid_t rt_read_pid_file(const char *dir, const char *file)
 }
 
 /*
- * The container's first process runs the OCI runtime's executable (crun or runc) until it executes
- * the container's command.
+ * The container's first process starts out as the OCI runtime (crun or runc), and later calls exec
+ * to run the container's command.
  */
 bool rt_command_has_started(pid_t pid)
 {

@@ -13,7 +13,7 @@ struct rt_user {
 	uint32_t uid, gid;
 	uint32_t *groups; /* supplementary groups */
 	size_t n_groups;
-	char *home; /* the home folder; never NULL */
+	char *home; /* the home directory; never NULL */
 };
 
 void rt_user_fini(struct rt_user *u);

@@ -10,14 +10,14 @@ port_answers_on() { # NODE: succeeds if the published port answers on that node
 	nsenter --net="/run/netns/swl-$LAB" curl -s -m 3 "http://192.168.77.${1#n}:8080/" | grep -q nginx
 }
 count_updated_tasks() { # prints how many of the web service's running tasks did not exist before the update
-	ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | while read -r task; do
+	ctl n1 service ps shop_web --no-trunc -q --filter desired-state=running | while read -r task; do
 		ctl n1 task inspect "$task" 2>/dev/null | grep -q '"State": "running"' && echo "$task"
 	done | sort | comm -23 - "$work_dir/old" | wc -l
 }
-update_state() { ctl n1 service inspect m_web | jq -r '.[0].UpdateStatus.State // empty'; }
+update_state() { ctl n1 service inspect shop_web | jq -r '.[0].UpdateStatus.State // empty'; }
 prints_at_least() { [ "$("${@:2}")" -ge "$1" ]; } # NUMBER COMMAND...
 
-cat >"$work_dir/m.yml" <<'YML'
+cat >"$work_dir/shop.yml" <<'YML'
 services:
   web:
     image: nginx
@@ -29,20 +29,20 @@ services:
 YML
 
 start_lab 3 3
-check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/m.yml" m
+check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/shop.yml" shop
 check "the stack's service answers" within 10 port_answers_on n1
 
 echo "== a node dies in the middle of an update"
-ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | sort >"$work_dir/old"
-check "the update begins" ctl n1 service update -d -q --env-add N=2 m_web
+ctl n1 service ps shop_web --no-trunc -q --filter desired-state=running | sort >"$work_dir/old"
+check "the update begins" ctl n1 service update -d -q --env-add N=2 shop_web
 check "one task is updated" within 20 prints_at_least 1 count_updated_tasks
 "$lab_script" kill n3 all
 check "the service keeps answering" within 10 port_answers_on n1
 check "the node is marked as down" within 15 node_is n3 down
 check "the update completes" within 60 output_matches "completed" update_state
-check "six tasks run" within 20 has_running_tasks n1 m_web 6
+check "six tasks run" within 20 has_running_tasks n1 shop_web 6
 check "all six are updated" within 10 output_is 6 count_updated_tasks
-check "no task is on the dead node" not output_matches n3 nodes_of_service m_web
+check "no task is on the dead node" not output_matches n3 nodes_of_service shop_web
 check "the service answers on n1" within 5 port_answers_on n1
 check "the service answers on n2" within 5 port_answers_on n2
 "$lab_script" start n3
@@ -95,7 +95,7 @@ pause_managers() {
 }
 has_leader() { [ -n "$(current_leader)" ]; }
 count_node_down_events() { ctl n1 events --since 1h --until 0s | grep -c 'node down'; }
-tasks_of_web() { ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort; }
+tasks_of_web() { ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort; }
 tasks_before=$(tasks_of_web) down_events_before=$(count_node_down_events)
 leader_node=$(current_leader)
 follower=$([ "$leader_node" = n2 ] && echo n3 || echo n2)
@@ -113,9 +113,9 @@ check "the service answers" port_answers_on n1
 echo "== invalid stack files do not affect running services"
 expect_refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: the running stack)
 	cat >"$work_dir/bad.yml"
-	check "$1" output_matches "$2" ctl n1 stack deploy -c "$work_dir/bad.yml" "${3:-m}"
+	check "$1" output_matches "$2" ctl n1 stack deploy -c "$work_dir/bad.yml" "${3:-shop}"
 }
-tasks_before=$(ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort)
+tasks_before=$(ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort)
 expect_refused "a second service on the same port is refused" "8080" other <<'YML'
 services: { second: { image: nginx, ports: ["8080:80"] } }
 YML
@@ -134,9 +134,9 @@ YML
 check "the stack with the conflicting port was not created" not output_matches other ctl n1 stack ls
 check "no task was replaced" \
 	output_is "$tasks_before" \
-	sh -c "'$lab_script' ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort"
+	sh -c "'$lab_script' ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort"
 check "the service answers" port_answers_on n2
-ctl n1 stack rm m >/dev/null
+ctl n1 stack rm shop >/dev/null
 
 echo "== reusing names and ports during removal"
 http_get_succeeds() { # NODE PORT

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-rotate}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-node_ip() { echo "192.168.77.$1"; } # NODE_NUMBER
+node_ip() { echo "192.168.77.$1"; } # $1 is the node number
 # issuer_key_id NODE: prints the key identifier of the CA that signed the node's certificate.
 issuer_key_id() {
 	openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1

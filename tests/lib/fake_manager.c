@@ -23,8 +23,8 @@
 #include <sys/wait.h>
 
 /*
- * The delay before a Watch call is refused. The delay lets a swarmctl command with a short timeout
- * time out before the refusal arrives.
+ * The delay before a Watch call is refused. If a swarmctl command has a short timeout, that timeout
+ * expires before the refusal arrives.
  */
 enum { REFUSAL_DELAY_MS = 250 };
 

@@ -150,7 +150,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 	end_stream(s, NULL);
 }
 
-void rpc_stream_pause(struct rpc_stream *s, bool paused)
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	if (paused != s->paused)
 		mock_print("> %s is %s", s->method_name, paused ? "paused" : "resumed");

@@ -110,7 +110,7 @@ void http_stream_body(struct http_request *r)
 {
 }
 
-void http_pause(struct http_request *r, bool paused)
+void http_set_paused(struct http_request *r, bool paused)
 {
 	if (paused != r->paused)
 		mock_print("input is %s", paused ? "paused" : "resumed");

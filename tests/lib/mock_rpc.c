@@ -140,7 +140,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 	end_stream(s, canceled_status);
 }
 
-void rpc_stream_pause(struct rpc_stream *s, bool paused)
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	if (paused != s->paused)
 		mock_print("%s is %s", s->label, paused ? "paused" : "resumed");

@@ -146,7 +146,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return !stream_is_full;
 }
 
-void rpc_stream_pause(struct rpc_stream *s, bool paused)
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	if (s->paused != paused)
 		script_print(paused ? "paused" : "resumed");

@@ -121,8 +121,8 @@ static void cluster_on_tick(struct sw_timer *timer)
 	for (uint64_t id = 1, now = sw_mono_ms(); id <= cluster.n_nodes; id++)
 		if (id != cluster.silent_node_id) {
 			leader_record_heartbeat(cluster.leader, id, now);
-			leader_record_applied_index(cluster.leader, id,
-						    store_applied_index(cluster.store));
+			leader_record_network_applied_index(cluster.leader, id,
+							    store_applied_index(cluster.store));
 		}
 	for (struct ordered_map_iter it = ordered_map_begin(&cluster.changed_tasks);
 	     ordered_map_next(&it) != NULL;) {

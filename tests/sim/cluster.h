@@ -276,7 +276,8 @@ void create_special_services(struct world *w, struct store_tx *tx, struct contro
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void check_dependency_order(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void check_device_assignments(struct manager *m, const Pb__Node *n);
-void check_global_device_and_dependent_services(struct manager *m);
+/** Checks the final state of the services that create_special_services made. */
+void check_special_services(struct manager *m);
 
 /* cluster_nodes.c */
 void add_simulated_node(struct store_tx *tx, uint64_t id);

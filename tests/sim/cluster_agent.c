@@ -54,7 +54,7 @@ static void send_report(struct agent *a)
 	assigner_set_leader_raft_index(a->world->managers[a->manager_index].assigner, a->node_id,
 				       store_applied_index(leader->store));
 	if (!a->is_network_stuck)
-		leader_record_applied_index(
+		leader_record_network_applied_index(
 			leader->leader_logic, a->node_id,
 			assigner_acked_index(a->world->managers[a->manager_index].assigner,
 					     a->node_id));

@@ -443,7 +443,7 @@ void check_final_state(struct world *w)
 	check_secrets_and_configs_at_end(leader);
 	stacks_check_final_state(leader);
 	check_local_volumes_at_end(leader);
-	check_global_device_and_dependent_services(leader);
+	check_special_services(leader);
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);
 		const char *violation =

@@ -1,5 +1,5 @@
 /*
- * Creates and checks three special services, each of which tests a different feature:
+ * Creates and checks three services, each of which tests a different feature:
  *
  *	"global"     runs on every node, and uses the second of the cluster's two networks
  *	"device"     needs one device per task (each node has one device), and uses an image
@@ -189,7 +189,7 @@ static uint64_t count_running_tasks(struct manager *m, uint64_t service_id, uint
 	return n;
 }
 
-void check_global_device_and_dependent_services(struct manager *m)
+void check_special_services(struct manager *m)
 {
 	struct store_iter it = {0};
 	struct world *w = m->world;

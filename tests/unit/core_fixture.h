@@ -474,7 +474,7 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 }
 
 /* In a group of two or three members, the vote of one peer is enough. */
-static inline void become_leader(uint64_t voter)
+static inline void become_leader_with_vote_from(uint64_t voter)
 {
 	become_leader_with_votes(voter, 0);
 }
@@ -492,7 +492,7 @@ static inline void advance_clock_with_acks(uint64_t follower, uint64_t ms)
 }
 
 /* Advances the clock. Meanwhile, `follower` answers AppendEntries frames but sends nothing else. */
-static inline void advance_clock_while_follower_replies(uint64_t follower, uint64_t ms)
+static inline void advance_clock_with_acks_only_for_appends(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(1);

@@ -16,7 +16,7 @@
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
  *     receive_ack(sender, sender's last index)
  *     receive_rejection(sender, rejected index, sender's last index)
- *     become_leader(peer that votes for the core)
+ *     become_leader_with_vote_from(peer)
  *     advance_clock_with_acks(follower that keeps answering, milliseconds)
  */
 #pragma once
@@ -38,7 +38,7 @@ static inline void start_as_follower(void)
 static inline void start_as_leader(const char *roles)
 {
 	start_core(1, 5, ENTRIES({1, roles}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	receive_ack(3, consensus_core_last_index(fixture.core));
 	clear_sent_frames();
 }

@@ -24,7 +24,7 @@ struct member {
 };
 
 struct manager_group {
-	struct world *world; /* the loop, the CA and the client (rpc_fixture.h) */
+	struct world *rpc_fixture; /* the loop, the CA and the client */
 	char dir[64];
 	struct member members[N_MANAGERS];
 	unsigned n_writes, n_replies;
@@ -129,7 +129,7 @@ static inline void start_manager(struct manager_group *g, size_t i)
 
 	if (i > 0)
 		m->join_addresses[0] = g->members[0].address;
-	assert_int_equal(manager_new(&g->world->loop, &options, &m->manager, &err), 0);
+	assert_int_equal(manager_new(&g->rpc_fixture->loop, &options, &m->manager, &err), 0);
 }
 
 /* Returns the first manager's store. */
@@ -161,7 +161,7 @@ static inline void commit_changes(struct manager_group *g,
 		add_changes(g, tx);
 		manager_propose(g->members[0].manager, tx, on_written, g);
 		store_tx_free(tx);
-		run_until(g->world, &g->n_writes, n_writes_before + 1);
+		run_until(g->rpc_fixture, &g->n_writes, n_writes_before + 1);
 	} while (g->write_rc == SW_ECONFLICT);
 	assert_int_equal(g->write_rc, 0);
 }
@@ -212,11 +212,12 @@ static inline int manager_group_setup(void **state)
 
 	*state = g;
 	setup(&world); /* from rpc_fixture.h */
-	g->world = world;
-	free(g->world->ca);
-	pki_free_secret(g->world->ca_key);
-	assert_int_equal(pki_new_root(test_cluster_id(), &g->world->ca, &g->world->ca_key, &err),
-			 0);
+	g->rpc_fixture = world;
+	free(g->rpc_fixture->ca);
+	pki_free_secret(g->rpc_fixture->ca_key);
+	assert_int_equal(
+		pki_new_root(test_cluster_id(), &g->rpc_fixture->ca, &g->rpc_fixture->ca_key, &err),
+		0);
 	strcpy(g->dir, "/tmp/test_manager.XXXXXX");
 	assert_non_null(mkdtemp(g->dir));
 	for (size_t i = 0; i < N_MANAGERS; i++) {
@@ -226,12 +227,12 @@ static inline int manager_group_setup(void **state)
 		snprintf(m->identity_dir, sizeof m->identity_dir, "%s/id%zu", g->dir, i);
 		snprintf(m->socket_path, sizeof m->socket_path, "%.40s/%zu.sock", g->dir, i);
 		snprintf(m->address, sizeof m->address, "127.0.0.1:%d", find_free_port());
-		write_identity(g->world, m, FIRST_MANAGER_ID + i, DAY_MS);
+		write_identity(g->rpc_fixture, m, FIRST_MANAGER_ID + i, DAY_MS);
 	}
-	write_bootstrap(g->world, &g->members[0]);
+	write_bootstrap(g->rpc_fixture, &g->members[0]);
 	start_manager(g, 0);
 	while (!g->members[0].manager->is_leader || store_cluster(first_manager_store(g)) == NULL)
-		uv_run(&g->world->loop, UV_RUN_ONCE);
+		uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 	return 0;
 }
 
@@ -248,14 +249,14 @@ static inline void stop_all_managers(struct manager_group *g)
 		if (g->members[i].manager == NULL)
 			continue;
 		manager_close(g->members[i].manager, on_closed, &g->members[i]);
-		run_until(g->world, &g->members[i].n_closed, n_closed_before + 1);
+		run_until(g->rpc_fixture, &g->members[i].n_closed, n_closed_before + 1);
 	}
 }
 
 static inline int manager_group_teardown(void **state)
 {
 	struct manager_group *g = *state;
-	void *world = g->world;
+	void *world = g->rpc_fixture;
 	struct sw_error err;
 
 	stop_all_managers(g);
@@ -269,13 +270,13 @@ static inline int manager_group_teardown(void **state)
 /* Connects to manager `i` as node `node_id`. The certificate's OU field is set to `role`. */
 static inline void connect_to(struct manager_group *g, size_t i, uint64_t node_id, const char *role)
 {
-	struct credentials creds = make_node_credentials(g->world, node_id, role, DAY_MS);
+	struct credentials creds = make_node_credentials(g->rpc_fixture, node_id, role, DAY_MS);
 	struct sw_error err;
 
-	if (g->world->channel != NULL)
-		rpc_channel_close(g->world->channel, NULL, NULL);
-	strcpy(g->world->address, g->members[i].address);
-	start_channel(g->world, rpc_tls_new(creds.cert, creds.key, g->world->ca, &err));
+	if (g->rpc_fixture->channel != NULL)
+		rpc_channel_close(g->rpc_fixture->channel, NULL, NULL);
+	strcpy(g->rpc_fixture->address, g->members[i].address);
+	start_channel(g->rpc_fixture, rpc_tls_new(creds.cert, creds.key, g->rpc_fixture->ca, &err));
 	free(creds.cert);
 	pki_free_secret(creds.key);
 }

@@ -123,7 +123,7 @@ FAKE_THAT_RETURNS("x86_64", const char *host_kernel_arch(void))
 FAKE_THAT_RETURNS(is_disk_full ? "disk full" : NULL,
 		  const char *disk_full_message(const struct disk_monitor *d))
 FAKE_THAT_RETURNS(sw_strdup("this host"), char *managerd_address(const struct identity *id))
-FAKE_THAT_RETURNS(NULL, char *net_name_of_interface_to_gate(const char *prefix))
+FAKE_THAT_RETURNS(NULL, char *net_uplink_interface_name(const char *prefix))
 FAKE_THAT_RETURNS("no runtime", const char *oci_runtime_problem(const struct oci_finder *oci))
 FAKE_THAT_RETURNS("crun 1", const char *oci_runtime_version(const struct oci_finder *oci))
 FAKE_THAT_RETURNS((const void *)p,

@@ -4,7 +4,7 @@
  * RPC server, but the agent is a fake.
  *
  * These tests use only the first manager of the group that manager_fixture.h sets up. The group's
- * `world` field holds the event loop, the CA, the RPC client and the fake agent's RPC server.
+ * `rpc_fixture` holds the event loop, the CA, the RPC client and the fake agent's RPC server.
  */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"
@@ -21,16 +21,17 @@ static const struct rpc_method *find_method(const char *path)
 
 static void connect_as_operator(struct manager_group *g)
 {
-	snprintf(g->world->address, sizeof g->world->address, "unix:%s", g->members[0].socket_path);
-	start_channel(g->world, NULL);
+	snprintf(g->rpc_fixture->address, sizeof g->rpc_fixture->address, "unix:%s",
+		 g->members[0].socket_path);
+	start_channel(g->rpc_fixture, NULL);
 }
 
 static int call_method(struct manager_group *g, const char *path, const ProtobufCMessage *request)
 {
 	unsigned replies_before = g->n_replies;
 
-	rpc_call_unary(g->world->channel, find_method(path), request, 3000, on_reply, g);
-	run_until(g->world, &g->n_replies, replies_before + 1);
+	rpc_call_unary(g->rpc_fixture->channel, find_method(path), request, 3000, on_reply, g);
+	run_until(g->rpc_fixture, &g->n_replies, replies_before + 1);
 	return g->last_status.code;
 }
 
@@ -97,10 +98,11 @@ static void a_watch_shows_no_secrets(void **state)
 
 	connect_as_operator(g);
 	request.snapshot = true;
-	s = rpc_call(g->world->channel, find_method("/swarm.v1.Control/Watch"), 0, &ops, NULL);
+	s = rpc_call(g->rpc_fixture->channel, find_method("/swarm.v1.Control/Watch"), 0, &ops,
+		     NULL);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	run_until(g->world, &received.n_sync_events, 1);
+	run_until(g->rpc_fixture, &received.n_sync_events, 1);
 	assert_int_equal(received.n_clusters, 1);
 	assert_int_equal(received.n_tokens, 2);
 	rpc_stream_cancel(s);
@@ -144,13 +146,13 @@ static void start_agent(struct manager_group *g)
 	const struct rpc_method_table tables[] = {{agent_methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	struct credentials creds =
-		make_node_credentials(g->world, WORKER_ID, PKI_OU_WORKER, DAY_MS);
+		make_node_credentials(g->rpc_fixture, WORKER_ID, PKI_OU_WORKER, DAY_MS);
 	struct sw_error err;
-	struct rpc_tls *tls = rpc_tls_new(creds.cert, creds.key, g->world->ca, &err);
+	struct rpc_tls *tls = rpc_tls_new(creds.cert, creds.key, g->rpc_fixture->ca, &err);
 
-	g->world->second_server = rpc_server_new(&g->world->loop, &options);
-	assert_int_equal(rpc_server_listen_tls(g->world->second_server, "127.0.0.1:0", tls, &err),
-			 0);
+	g->rpc_fixture->second_server = rpc_server_new(&g->rpc_fixture->loop, &options);
+	assert_int_equal(
+		rpc_server_listen_tls(g->rpc_fixture->second_server, "127.0.0.1:0", tls, &err), 0);
 	rpc_tls_unref(tls);
 	free(creds.cert);
 	pki_free_secret(creds.key);
@@ -167,7 +169,7 @@ static void add_service_with_task(struct manager_group *g, struct store_tx *tx)
 	n->description = sw_new(Pb__NodeDescription);
 	pb__node_description__init(n->description);
 	msg_set_str(&n->description->address, "127.0.0.1");
-	n->description->peer_port = (uint32_t)rpc_server_port(g->world->second_server);
+	n->description->peer_port = (uint32_t)rpc_server_port(g->rpc_fixture->second_server);
 	pb__service__init(s);
 	s->id = SERVICE_ID;
 	s->spec = sw_new(Pb__ServiceSpec);
@@ -203,7 +205,7 @@ static void run_with_heartbeat(struct manager_group *g)
 {
 	leader_record_heartbeat(g->members[0].manager->leader, WORKER_ID, sw_mono_ms());
 	sw_deferred_schedule(&g->members[0].manager->next_pass);
-	uv_run(&g->world->loop, UV_RUN_ONCE);
+	uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 }
 
 static void logs_in_follow_mode_resume_where_the_stream_broke(void **state)
@@ -221,7 +223,7 @@ static void logs_in_follow_mode_resume_where_the_stream_broke(void **state)
 	request.ref = (char *)"web";
 	request.follow = true;
 	request.tail = 5;
-	s = rpc_call(g->world->channel, find_method("/swarm.v1.Control/ServiceLogs"), 0, NULL,
+	s = rpc_call(g->rpc_fixture->channel, find_method("/swarm.v1.Control/ServiceLogs"), 0, NULL,
 		     NULL);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);

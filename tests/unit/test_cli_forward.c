@@ -96,7 +96,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return !s->is_full;
 }
 
-void rpc_stream_pause(struct rpc_stream *s, bool paused)
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	s->paused = paused;
 }

@@ -129,7 +129,7 @@ size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 	return 0;
 }
 
-void rpc_stream_pause(struct rpc_stream *s, bool paused)
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	s->paused = paused;
 	s->was_paused |= paused;

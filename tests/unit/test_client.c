@@ -48,7 +48,7 @@ static struct rpc_stream {
 	bool refuses_messages;
 	/* These are recorded by the fakes. */
 	struct rpc_channel_options options;
-	uint64_t deadline_ms;
+	uint64_t timeout_ms;
 	unsigned n_calls, elapsed_ms, n_quorum_calls, n_sent, n_half_closes, n_cancels;
 	uv_idle_t idle;
 	const struct rpc_method *method;
@@ -78,7 +78,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 
 /* The client uses rpc_call_unary only for the Quorum method, which lists unreachable managers. */
 void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
-		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
 		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
 		    void *arg)
 {
@@ -86,7 +86,7 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
 		peer.quorum_reply ? msg_text_read(m->reply_type, peer.quorum_reply) : NULL;
 
 	assert_ptr_equal(c, peer.idle.loop);
-	assert_int_equal(deadline_ms, 1000);
+	assert_int_equal(timeout_ms, 1000);
 	peer.n_quorum_calls++;
 	cb(reply, &(struct sw_error){.code = reply != NULL ? 0 : SW_ETIMEOUT}, arg);
 }
@@ -114,14 +114,14 @@ static void peer_on_idle(uv_idle_t *h)
 	peer.ops->on_end(&peer, &status, peer.arg);
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	assert_true(++peer.n_calls < 200);
 	peer.method = m;
 	peer.ops = ops;
 	peer.arg = arg;
-	peer.deadline_ms = deadline_ms;
+	peer.timeout_ms = timeout_ms;
 	peer.elapsed_ms = 0;
 	uv_update_time((uv_loop_t *)c);
 	uv_idle_init((uv_loop_t *)c, &peer.idle);
@@ -141,7 +141,7 @@ size_t rpc_stream_queued_bytes(const struct rpc_stream *s)
 	return (size_t)s->n_sent * MESSAGE_SIZE;
 }
 
-void rpc_stream_pause(struct rpc_stream *s, bool paused)
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 }
 
@@ -267,7 +267,7 @@ static void the_managers_of_a_context_are_tried_in_turn(void **state)
 	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL),
 			 SW_EUNAVAIL);
 	assert_int_equal(peer.options.connect_timeout_ms, 4000);
-	assert_int_equal(peer.deadline_ms, 6000);
+	assert_int_equal(peer.timeout_ms, 6000);
 	free(text);
 	context.key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
 	text = context_serialize(&context);

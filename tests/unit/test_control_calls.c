@@ -274,7 +274,7 @@ static void fake_read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void 
 	cb(cb_arg, fixture.deposed ? SW_ENOTLEADER : 0);
 }
 
-static const struct sw_zone *fake_find_zone(void *arg, const char *name)
+static const struct sw_zone *fake_find_time_zone(void *arg, const char *name)
 {
 	(void)arg, (void)name;
 	return NULL;
@@ -332,7 +332,7 @@ static void start_manager(const char *transcript_name)
 				  .get_last_entry = fake_last_entry,
 				  .recover = fake_recover,
 				  .read_barrier = fake_read_barrier,
-				  .find_time_zone = fake_find_zone,
+				  .find_time_zone = fake_find_time_zone,
 				  .loop = &fixture.loop,
 				  .proposer = {fake_propose, fake_wall_ms, &fixture.rand, NULL}};
 	struct rpc_tls *tls = new_tls_credentials("1node10000000", PKI_OU_MANAGER);

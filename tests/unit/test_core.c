@@ -15,7 +15,7 @@
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
  *     receive_rejection(sender, rejected index, sender's last index)
- *     become_leader(peer that votes for us)
+ *     become_leader_with_vote_from(peer)
  *     advance_clock_with_acks(follower that keeps answering, milliseconds)
  */
 #include "tests/unit/core_fixture.h"
@@ -369,7 +369,7 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	last_index = consensus_core_last_index(fixture.core);
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 4, "m4"), 0);
 	advance_clock_with_acks(2, 300);
@@ -423,7 +423,7 @@ static void a_configuration_inside_a_batch_does_not_block_the_next_change(void *
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, "VVVs"}, {5, NULL}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 4), 0);
@@ -440,13 +440,13 @@ static void the_number_of_members_is_bounded(void **state)
 	for (size_t i = 0; i < CONSENSUS_MAX_MEMBERS - 1; i++)
 		strcat(roles, i < 3 ? "V" : "s");
 	start_core(1, 5, ENTRIES({1, roles}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	/* There is room for one more. */
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 100, "m"), 0);
 	teardown(NULL);
 	strcat(roles, "s");
 	start_core(1, 5, ENTRIES({1, roles}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 100, "m"),
 			 SW_EFULL);
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 5, "m5"),
@@ -460,7 +460,7 @@ static void a_leader_transfers_leadership_before_it_leaves(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	receive_ack(3, consensus_core_last_index(fixture.core));
 	last_index = consensus_core_last_index(fixture.core);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 1),
@@ -478,7 +478,7 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 {
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	advance_clock_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_clock_with_acks(2, 100);
@@ -497,7 +497,7 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	advance_clock_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_clock_with_acks(2, 100);
@@ -524,9 +524,9 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VV"}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
-		advance_clock_while_follower_replies(2, idle_ms);
+		advance_clock_with_acks_only_for_appends(2, idle_ms);
 		propose();
 		assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND, &f));
 		assert_int_equal(f.append.n_entries, 1);
@@ -590,7 +590,7 @@ static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVs"}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 2), 0);
@@ -614,7 +614,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {5, NULL}, {5, NULL}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
 	/* Member 3 stops answering, so it gets new entries only when a heartbeat is due. */

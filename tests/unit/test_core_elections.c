@@ -207,7 +207,7 @@ static void heartbeat_and_election_timers_use_the_configured_intervals(void **st
 	assert_int_equal(fixture.n_sent, 0);
 	advance_clock(1);
 	assert_int_equal(fixture.n_sent, 2);
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	/* Skip the extra heartbeat that announces the leader's first commit. */
 	advance_clock(ms_until_tick());
 	assert_int_equal(ms_until_tick(), 70);

@@ -46,7 +46,7 @@ static void each_frame_of_a_batch_has_the_correct_previous_term(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	propose_large_entries();
 	clear_sent_frames();
 	receive_ack(3, 1);
@@ -61,7 +61,7 @@ static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	receive_append(2, 7, 2, 6, 2, NULL, 0);
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	assert_int_equal(consensus_core_last_index(fixture.core), 3);
 	assert_int_equal(consensus_core_last_term(fixture.core), 8);
 }

@@ -94,7 +94,7 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
 				     4);
 	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);
 	complete_disk_writes();
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	receive_rejection(3, 14, 13);
 	advance_clock_with_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_opened, 0);
@@ -174,7 +174,7 @@ static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 	f = last_frame_sent(3, CONSENSUS_FRAME_VOTE);
 	assert_int_equal(f.vote.last_index, 50);
 	assert_int_equal(f.vote.last_term, 4);
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	assert_int_equal(consensus_core_applied_index(fixture.core), 51);
 }
 
@@ -302,7 +302,7 @@ static void begin_snapshot_transfer(void)
 	initial_options = (struct consensus_core_options){.chunk_bytes = 4,
 							  .snapshot_transfer_timeout_ms = 3000};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	advance_clock_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_clock_with_acks(2, 100);
@@ -389,7 +389,7 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 	(void)state;
 	initial_options.chunk_bytes = 4;
 	start_core_from_snapshot(1, 5, 100, "VVVs", ENTRIES({5, NULL}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	advance_clock_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	receive_rejection(4, 101, 0);
@@ -420,7 +420,7 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 	initial_options = (struct consensus_core_options){
 		.chunk_bytes = 4, .snapshot_after_entries = 2, .snapshot_keep_entries = 1};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
-	become_leader(2);
+	become_leader_with_vote_from(2);
 	receive_rejection(3, 101, 0);
 	advance_clock_with_acks(2, 100);
 	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);

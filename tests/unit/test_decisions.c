@@ -673,8 +673,8 @@ static void do_mark_down(char *args)
 static void do_mark_applied(char *args)
 {
 	while (*args != 0)
-		leader_record_applied_index(fixture.leader, parse_id(&args),
-					    store_applied_index(fixture.store));
+		leader_record_network_applied_index(fixture.leader, parse_id(&args),
+						    store_applied_index(fixture.store));
 }
 
 static void assigner_on_wake(void *arg, uint64_t node_id)

@@ -336,13 +336,13 @@ static void changes_wait_until_a_queued_message_has_been_sent(void **state)
 	struct fixture *f = *state;
 	unsigned n_before = f->n_credentials_received;
 
-	rpc_stream_pause(f->stream, true);
+	rpc_stream_set_paused(f->stream, true);
 	store_credentials(f, 'b', LARGE_CREDENTIALS_SIZE);
 	flush_messages(f);
 	store_credentials(f, 'c', 1);
 	flush_messages(f);
 	assert_int_equal(f->n_credentials_received, n_before);
-	rpc_stream_pause(f->stream, false);
+	rpc_stream_set_paused(f->stream, false);
 	while (f->credentials_letter != 'c')
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_int_equal(f->n_credentials_received, n_before + 2);

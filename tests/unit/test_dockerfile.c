@@ -36,7 +36,7 @@ static void append_quoted(struct sw_buf *b, const char *s)
  * Appends an instruction as an S-expression, in the format of the reference parser. The "trigger"
  * of an ONBUILD instruction is the instruction that it wraps.
  */
-static void dump_node(struct sw_buf *b, const struct bld_node *node)
+static void dump_node(struct sw_buf *b, const struct bld_ast_node *node)
 {
 	bool has_pairs = strcasecmp(node->name, "env") == 0 || strcasecmp(node->name, "label") == 0;
 
@@ -673,7 +673,7 @@ static void the_caret_marks_the_column_if_the_line_exists(void **state)
 static void a_heredoc_after_onbuild_belongs_to_the_trigger(void **state)
 {
 	static const char text[] = "# syntax=b\nFROM a\nONBUILD RUN 3<<$E\n$Ex\n$E\n";
-	const struct bld_node *trigger;
+	const struct bld_ast_node *trigger;
 	struct bld_dockerfile f;
 
 	(void)state;
@@ -715,26 +715,27 @@ static void heredoc_text_and_options_are_parsed(void **state)
 
 static void an_env_value_begins_after_the_first_equals_sign(void **state)
 {
-	struct bld_node node = {0};
+	struct bld_ast_node node = {0};
 
 	(void)state;
-	assert_int_equal(bld_node_parse("ENV A=-Db=c D==", '\\', &node, NULL), 0);
+	assert_int_equal(bld_ast_node_parse("ENV A=-Db=c D==", '\\', &node, NULL), 0);
 	assert_int_equal(sw_strv_len(node.args), 4);
 	assert_string_equal(node.args[0], "A");
 	assert_string_equal(node.args[1], "-Db=c");
 	assert_string_equal(node.args[3], "=");
-	bld_node_fini(&node);
+	bld_ast_node_fini(&node);
 }
 
 /* If nesting were allowed, each ONBUILD would add a level of recursion to the parser. */
 static void nested_onbuild_is_refused_regardless_of_case_and_flags(void **state)
 {
-	struct bld_node node = {0};
+	struct bld_ast_node node = {0};
 
 	(void)state;
-	assert_int_equal(bld_node_parse("onbuild -- Onbuild\t-- ONBUILD RUN a", '\\', &node, NULL),
-			 SW_EINVAL);
-	bld_node_fini(&node);
+	assert_int_equal(
+		bld_ast_node_parse("onbuild -- Onbuild\t-- ONBUILD RUN a", '\\', &node, NULL),
+		SW_EINVAL);
+	bld_ast_node_fini(&node);
 }
 
 int main(void)

@@ -266,8 +266,8 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 }
 
 /*
- * A stack is created implicitly when an object is created with a com.docker.stack.namespace label
- * that names a stack that does not exist yet.
+ * A new object can name a stack in its com.docker.stack.namespace label. If that stack does not
+ * exist yet, it is created implicitly.
  */
 static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(void **state)
 {

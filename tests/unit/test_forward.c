@@ -642,13 +642,13 @@ static void a_slow_caller_throttles_the_leader(void **state)
 	struct rpc_stream *s = start_call(w, &methods[FLOOD_REPLIES]);
 
 	follower_methods[FLOOD_REPLIES].routing = RPC_TO_LEADER;
-	rpc_stream_pause(s, true);
+	rpc_stream_set_paused(s, true);
 	RUN_UNTIL(s->in.len == RPC_STREAM_WINDOW_BYTES &&
 		  sole_stream_of(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
 		advance_clock(w, 0);
 	assert_true(w->n_flood_messages_sent < FLOOD_COUNT);
-	rpc_stream_pause(s, false);
+	rpc_stream_set_paused(s, false);
 	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);
 }
@@ -662,13 +662,13 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 	follower_methods[COUNT_REQUESTS].handle = forward_call;
 	assert_true(send_request(s, 1));
 	RUN_UNTIL(w->n_server_messages == 1);
-	rpc_stream_pause(sole_stream_of(w->server), true);
+	rpc_stream_set_paused(sole_stream_of(w->server), true);
 	for (; !sole_stream_of(w->second_server)->paused; uv_run(&w->loop, UV_RUN_NOWAIT)) {
 		n_sent += send_request(s, FLOOD_BYTES);
 		assert_true(n_sent < FLOOD_COUNT);
 	}
 	rpc_stream_half_close(s);
-	rpc_stream_pause(sole_stream_of(w->server), false);
+	rpc_stream_set_paused(sole_stream_of(w->server), false);
 	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->n_server_messages, n_sent);
 }

@@ -118,7 +118,7 @@ static void server_on_request(struct http_request *r, void *arg)
 	} else if (sw_streq(path, "/stream")) {
 		http_stream_body(r);
 		http_begin_stream(r, 200, NULL);
-		http_pause(r, http_query(r, "paused") != NULL);
+		http_set_paused(r, http_query(r, "paused") != NULL);
 	} else if (sw_streq(path, "/flood")) {
 		http_begin_stream(r, 200, NULL);
 		write_zeros(r, arg);
@@ -387,7 +387,7 @@ static void a_paused_handler_throttles_the_client(void **state)
 						.on_data_end = request_on_data_end,
 						.on_end = request_on_end},
 		     NULL);
-	http_pause(fixture.last_request, true);
+	http_set_paused(fixture.last_request, true);
 	for (size_t i = 0; i < LARGE_BODY_BYTES / sizeof zeros; i++) {
 		ssize_t n = send(fd, zeros, sizeof zeros, MSG_DONTWAIT);
 
@@ -396,7 +396,7 @@ static void a_paused_handler_throttles_the_client(void **state)
 	}
 	assert_in_range(n_bytes_sent, 1, LARGE_BODY_BYTES / 2);
 	shutdown(fd, SHUT_WR);
-	http_pause(fixture.last_request, false);
+	http_set_paused(fixture.last_request, false);
 	read_response(fd);
 	assert_int_equal(fixture.received.len - strlen(fixture.received.data), n_bytes_sent);
 	stop_server();
@@ -518,7 +518,7 @@ static void paused_uploads_and_hijacked_connections_have_no_deadline(void **stat
 
 		loop_time_advance(&fixture.loop, 100000);
 		assert_int_equal(fixture.n_requests_ended, i);
-		http_pause(fixture.last_request, false);
+		http_set_paused(fixture.last_request, false);
 		send_text(fd, "a");
 		shutdown(fd, SHUT_WR);
 		assert_string_equal(read_response(fd), cases[i][1]);
@@ -601,10 +601,10 @@ static void pausing_an_upload_restarts_its_timeout(void **state)
 	start_server(AF_UNIX, 1000);
 	fd = start_request("POST /stream HTTP/1.0\r\n" LENGTH(1));
 	loop_time_advance(&fixture.loop, 0);
-	http_pause(fixture.last_request, true);
+	http_set_paused(fixture.last_request, true);
 	loop_time_advance(&fixture.loop, 0);
 	loop_time_advance(&fixture.loop, 999);
-	http_pause(fixture.last_request, false);
+	http_set_paused(fixture.last_request, false);
 	loop_time_advance(&fixture.loop, 0);
 	loop_time_advance(&fixture.loop, 999);
 	assert_int_equal(fixture.n_requests_ended, 0);

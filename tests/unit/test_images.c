@@ -199,6 +199,7 @@ static void digests_and_names_that_exceed_the_limits_are_refused(void **state)
 		}
 		assert_int_equal(send_report(w, WORKER, false, msg_clone(&change->base)),
 				 rows[i].report_rc);
+		/* The ImageName RPC, which assigns names to an image, has the same limits. */
 		request.image_id = change->image_id;
 		request.digest = digest;
 		request.names = change->names;

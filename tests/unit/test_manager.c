@@ -5,7 +5,7 @@
  *
  * `struct manager_group` and its helpers come from manager_fixture.h. At the start of each test,
  * only the first manager is running. `commit_node` stores a node with the given ID and role.
- * `g->world` holds the event loop and the test's RPC client.
+ * `g->rpc_fixture` holds the event loop and the test's RPC client.
  */
 #include "proto/level.h"
 #include "tests/unit/manager_fixture.h"
@@ -18,7 +18,7 @@ static void add_other_managers(struct manager_group *g)
 		start_manager(g, i);
 		while (count_voters(g) < i + 1 ||
 		       store_node(g->members[i].manager->store, FIRST_MANAGER_ID + i) == NULL)
-			uv_run(&g->world->loop, UV_RUN_ONCE);
+			uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 	}
 }
 
@@ -31,9 +31,9 @@ static int request_raft_join(struct manager_group *g, uint64_t node_id)
 	connect_to(g, 0, node_id, PKI_OU_MANAGER);
 	request.raft_id = 12345;
 	request.address = (char *)"127.0.0.1:1";
-	rpc_call_unary(g->world->channel, &raft_methods[RAFT_JOIN], &request.base, 5000, on_reply,
-		       g);
-	run_until(g->world, &g->n_replies, n_replies_before + 1);
+	rpc_call_unary(g->rpc_fixture->channel, &raft_methods[RAFT_JOIN], &request.base, 5000,
+		       on_reply, g);
+	run_until(g->rpc_fixture, &g->n_replies, n_replies_before + 1);
 	return g->last_status.code;
 }
 
@@ -59,7 +59,8 @@ static struct rpc_stream *open_stream_as(struct manager_group *g, uint64_t raft_
 {
 	static const struct rpc_stream_ops ops = {.on_end = stream_on_end};
 	Pb__RaftFrame greeting = PB__RAFT_FRAME__INIT;
-	struct rpc_stream *s = rpc_call(g->world->channel, &raft_methods[RAFT_STREAM], 0, &ops, g);
+	struct rpc_stream *s =
+		rpc_call(g->rpc_fixture->channel, &raft_methods[RAFT_STREAM], 0, &ops, g);
 
 	greeting.raft_id = raft_id;
 	greeting.address = g->members[2].address;
@@ -74,7 +75,7 @@ static void a_manager_cannot_use_the_raft_id_of_another_manager(void **state)
 	add_other_managers(g);
 	connect_to(g, 0, FIRST_MANAGER_ID + 2, PKI_OU_MANAGER);
 	open_stream_as(g, g->members[1].manager->raft_id);
-	run_until(g->world, &g->n_replies, 1);
+	run_until(g->rpc_fixture, &g->n_replies, 1);
 	assert_int_not_equal(g->last_status.code, 0);
 }
 
@@ -93,9 +94,9 @@ static void a_follower_forwards_agent_reports(void **state)
 	add_other_managers(g);
 	commit_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
 	while (store_node(g->members[1].manager->store, WORKER_ID) == NULL)
-		uv_run(&g->world->loop, UV_RUN_ONCE);
+		uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 	connect_to(g, 1, WORKER_ID, PKI_OU_WORKER);
-	s = rpc_call(g->world->channel, &dispatcher_methods[0], 0, &ops, g);
+	s = rpc_call(g->rpc_fixture->channel, &dispatcher_methods[0], 0, &ops, g);
 	description.hostname = (char *)"n9";
 	description.address = (char *)"127.0.0.1";
 	hello.description = &description;
@@ -103,7 +104,7 @@ static void a_follower_forwards_agent_reports(void **state)
 	message.heartbeat = true;
 	assert_true(rpc_stream_send(s, &message.base));
 	do {
-		uv_run(&g->world->loop, UV_RUN_ONCE);
+		uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 		node = store_node(first_manager_store(g), WORKER_ID);
 	} while (node->state != PB__NODE_STATE__NODE_READY || node->description == NULL);
 	assert_string_equal(node->description->hostname, "n9");
@@ -150,7 +151,7 @@ static void managers_find_each_other_after_all_their_addresses_change(void **sta
 			start_manager(g, i);
 		for (size_t i = 0; i < N_MANAGERS; i++)
 			while (!is_known_everywhere(g, &g->members[i]))
-				uv_run(&g->world->loop, UV_RUN_ONCE);
+				uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 	}
 }
 
@@ -162,12 +163,12 @@ static void managers_whose_certificates_have_expired_elect_a_leader(void **state
 	stop_all_managers(g);
 	/* These certificates expired half an hour ago. */
 	for (size_t i = 0; i < N_MANAGERS; i++)
-		write_identity(g->world, &g->members[i], FIRST_MANAGER_ID + i, -DAY_MS / 48);
+		write_identity(g->rpc_fixture, &g->members[i], FIRST_MANAGER_ID + i, -DAY_MS / 48);
 	for (size_t i = 0; i < N_MANAGERS; i++)
 		start_manager(g, i);
 	for (size_t i = 0; i < N_MANAGERS; i++)
 		while (!is_known_everywhere(g, &g->members[i]))
-			uv_run(&g->world->loop, UV_RUN_ONCE);
+			uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 }
 
 static bool has_event(const struct store *s, const char *action)
@@ -202,7 +203,7 @@ static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 	compare_state_digest(m, FIRST_MANAGER_ID, &batch);
 	assert_int_equal(ordered_map_count(&m->diverged_managers), 1);
 	while (!has_event(m->store, "diverged"))
-		uv_run(&g->world->loop, UV_RUN_ONCE);
+		uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 }
 
 /* A level is a version of the cluster's data format. */
@@ -248,7 +249,7 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 		   SW_ID_LEN);
 	start_manager(g, 0);
 	while (!g->members[0].manager->is_leader)
-		uv_run(&g->world->loop, UV_RUN_ONCE);
+		uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 	assert_int_equal(count_voters(g), 1);
 	assert_false(sw_path_exists(marker_path));
 	assert_true(has_event(first_manager_store(g), "recover"));

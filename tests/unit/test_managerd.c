@@ -254,7 +254,7 @@ static void a_manager_that_exits_is_restarted_with_a_back_off(void **state)
 	assert_int_equal(sw_write_file_nosync(broken_path, "", 0, 0644, &err), 0);
 	managerd_start(f->managerd);
 	run_until_start_count(f, 3);
-	/* The delays are 200 and 400 ms, minus at most 25 % jitter. */
+	/* The delays are 200 and 400 ms, minus at most 25% jitter. */
 	assert_true(sw_mono_ms() - start_ms >= 150 + 300);
 }
 
@@ -566,7 +566,7 @@ static void the_back_off_is_reset_after_more_than_a_second_of_uptime(void **stat
 		LOOP_UNTIL(&f->loop, count_starts(f) == i + 1);
 		loop_time_advance(&f->loop, rows[i].uptime_ms);
 		kill_manager(f);
-		/* Jitter changes the delay by at most 25 %. */
+		/* Jitter changes the delay by at most 25%. */
 		loop_time_advance(&f->loop, rows[i].delay_ms * 3 / 4 - 1);
 		assert_false(has_run_file(f, "manager.pid"));
 		loop_time_advance(&f->loop, rows[i].delay_ms / 2 + 1);

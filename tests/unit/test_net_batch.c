@@ -99,7 +99,7 @@ static void a_network_waits_until_its_vni_and_id_are_free(void **state)
 		enum removal_kind kind;
 		bool waits;
 	} rows[] = {{VNI, REMOVAL_VNI, true},
-		    /* 0 means any VNI, as for a network left by an earlier agent. */
+		    /* 0 means any VNI. It is used for networks left by an earlier agent. */
 		    {0, REMOVAL_VNI, true},
 		    {NETWORK_ID, REMOVAL_NETWORK, true},
 		    {VNI + 1, REMOVAL_VNI, false},

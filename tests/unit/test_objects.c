@@ -266,11 +266,11 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 
 		msg_text_edit(c->mounts[1], cases[i][0]);
 		msg_add(&c->mounts, &c->n_mounts, msg_clone(&c->mounts[1]->base));
-		names = task_local_volumes(s, spec, replica_task);
+		names = task_get_local_volumes(s, spec, replica_task);
 		assert_string_equal(names != NULL ? names[0] : "", cases[i][1]);
 		assert_int_equal(sw_strv_len(names), spec_uses_local_volumes(spec));
-		assert_null(task_local_volumes(s, spec, global_task));
-		assert_null(task_local_volumes(NULL, spec, replica_task));
+		assert_null(task_get_local_volumes(s, spec, global_task));
+		assert_null(task_get_local_volumes(NULL, spec, replica_task));
 		sw_strv_free(names);
 	}
 }
@@ -283,7 +283,7 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 		task_spec,
 		"container { mounts { type: MOUNT_VOLUME "
 		"source: \"{{.Service.ID}}-{{.Task.ID}}\" } mounts { type: MOUNT_VOLUME } }");
-	sw_autostrv char **names = task_local_volumes(s, spec, t);
+	sw_autostrv char **names = task_get_local_volumes(s, spec, t);
 
 	(void)state;
 	assert_int_equal(sw_strv_len(names), 1);
@@ -291,7 +291,7 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 	msg_set_str(&spec->container->mounts[0]->source, "");
 	assert_false(spec_uses_local_volumes(spec));
 	assert_false(spec_uses_local_volumes(NULL));
-	assert_null(task_local_volumes(s, NULL, t));
+	assert_null(task_get_local_volumes(s, NULL, t));
 }
 
 static void other_grants_cannot_substitute_for_a_missing_grant(void **state)

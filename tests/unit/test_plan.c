@@ -215,7 +215,7 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 }
 
 /*
- * docker_gwbridge (index 3) already has the address, but a step is still needed to give the same
+ * docker_gwbridge (index 3) already has 172.18.0.1, but a step is still needed to give the same
  * address to br0 (index 5).
  */
 static void an_address_on_another_link_does_not_count(void **state)

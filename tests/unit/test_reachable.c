@@ -62,10 +62,10 @@ static void a_task_is_reachable_once_every_node_on_its_network_confirms(void **s
 	assert_int_equal(count_running(w, 0), N_NODES);
 	assert_int_equal(count_reachable(w), 0);
 	for (uint64_t id = 1; id < N_NODES; id++)
-		leader_record_applied_index(w->leader, id, w->log_index);
+		leader_record_network_applied_index(w->leader, id, w->log_index);
 	run_for_ms(w, 100);
 	assert_int_equal(count_reachable(w), 0);
-	leader_record_applied_index(w->leader, N_NODES, w->log_index);
+	leader_record_network_applied_index(w->leader, N_NODES, w->log_index);
 	run_for_ms(w, 100);
 	assert_int_equal(count_reachable(w), N_NODES);
 	world_free(w);

@@ -58,7 +58,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return true;
 }
 
-void rpc_stream_pause(struct rpc_stream *s, bool paused)
+void rpc_stream_set_paused(struct rpc_stream *s, bool paused)
 {
 	(void)s;
 	stream.paused = paused;

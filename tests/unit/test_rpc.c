@@ -71,7 +71,7 @@ static void a_slow_reader_throttles_the_sender(void **state)
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
 	run_until(w, &w->n_client_messages, 1);
-	rpc_stream_pause(s, true);
+	rpc_stream_set_paused(s, true);
 	do
 		sent_before = w->n_flood_messages_sent;
 	while (uv_run(&w->loop, UV_RUN_NOWAIT) != 0 &&
@@ -79,7 +79,7 @@ static void a_slow_reader_throttles_the_sender(void **state)
 	assert_true(w->n_refused_sends > 0);
 	assert_true(w->n_flood_messages_sent < FLOOD_COUNT);
 	assert_int_equal(w->n_ended_client_calls, 0);
-	rpc_stream_pause(s, false);
+	rpc_stream_set_paused(s, false);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->n_client_messages, FLOOD_COUNT);

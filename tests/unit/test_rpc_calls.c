@@ -17,12 +17,12 @@ static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 
-	rpc_stream_pause(s, true);
+	rpc_stream_set_paused(s, true);
 	reply_with_text(w->unanswered_stream, "last words");
 	RUN_UNTIL(w->n_ended_client_calls > 0 || s->got_trailers);
 	advance_clock(w, 0);
 	assert_int_equal(w->n_client_messages + w->n_half_closes + w->n_ended_client_calls, 0);
-	rpc_stream_pause(s, false);
+	rpc_stream_set_paused(s, false);
 	expect_calls_ended(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, 10);
 }
@@ -269,7 +269,7 @@ static void a_handler_learns_how_its_call_ended(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 
 	start_held_call(w);
-	rpc_stream_pause(w->unanswered_stream, true);
+	rpc_stream_set_paused(w->unanswered_stream, true);
 	reply_with_text(w->unanswered_stream, "done");
 	RUN_UNTIL(w->n_ended_server_calls == 1 && w->n_ended_client_calls == 1);
 	start_held_call(w);
@@ -300,13 +300,13 @@ static void a_response_may_consist_of_only_a_status(void **state)
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
 	struct rpc_stream *s = start_held_call(w);
 
-	rpc_stream_pause(s, true);
+	rpc_stream_set_paused(s, true);
 	rpc_stream_finish(w->unanswered_stream, &(struct sw_error){0});
 	RUN_UNTIL(s->got_trailers);
 	assert_non_null(s->content_type);
 	assert_string_equal(s->content_type, "application/grpc");
 	assert_null(s->grpc_message);
-	rpc_stream_pause(s, false);
+	rpc_stream_set_paused(s, false);
 	expect_calls_ended(w, 1, 0, "");
 }
 
@@ -485,7 +485,7 @@ static void a_health_watch_is_updated_only_when_a_known_service_changes_state(vo
 	rpc_server_set_serving(w->server, true);
 	s = watch_health(w, "", &known_service_status);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, NULL, NULL);
-	rpc_stream_pause(s, true);
+	rpc_stream_set_paused(s, true);
 	RUN_UNTIL(s->got_trailers);
 	/* The watcher receives a final message when the server stops serving. */
 	assert_int_equal(s->in.len, RPC_FRAME_PREFIX_BYTES + 2);

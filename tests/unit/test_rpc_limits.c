@@ -324,7 +324,7 @@ static void unhandled_bytes_are_counted_and_limited(void **state)
 	struct rpc_stream *s = start_held_call(w);
 	struct conn *c = s->conn;
 
-	rpc_stream_pause(s, true);
+	rpc_stream_set_paused(s, true);
 	assert_true(send_reply(w->unanswered_stream, 1000));
 	RUN_UNTIL(c->unhandled_bytes > 1000);
 	call_and_expect(w, UNARY, 0, "");

@@ -109,11 +109,11 @@ static void run_copy(struct world *w, bool slow_reader)
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	rpc_stream_pause(s, slow_reader);
+	rpc_stream_set_paused(s, slow_reader);
 	while (slow_reader && (server_stream(w) == NULL ||
 			       rpc_stream_queued_bytes(server_stream(w)) < RPC_QUEUE_BYTES))
 		uv_run(&w->loop, UV_RUN_ONCE);
-	rpc_stream_pause(s, false);
+	rpc_stream_set_paused(s, false);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->bytes_received, archive_size);
 }

@@ -188,7 +188,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 
 	output_fds = fds;
 	s = start_exec(w, &env, false);
-	rpc_stream_pause(s, true);
+	rpc_stream_set_paused(s, true);
 	assert_int_equal(write(fds[1], "e", 1), 1);
 	fcntl(fds[0], F_SETFL, O_NONBLOCK);
 	/* Write until the pipe stays full, which shows that the agent has stopped reading. */
@@ -209,7 +209,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	uv_timer_start(&timer, timer_on_tick, 300, 10);
 	run_until(w, &n_ticks, 1);
 	uv_close((uv_handle_t *)&timer, NULL);
-	rpc_stream_pause(s, false);
+	rpc_stream_set_paused(s, false);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(output_bytes[0], n_written);
 	assert_int_equal(output_bytes[1], 1);

@@ -1,5 +1,5 @@
-// Deploys stack files that the user drops, pastes or selects. The dialog asks for any variables and other files that
-// the stack files refer to.
+// Deploys stack files that the user drops, pastes or selects. If they refer to variables or to other files, the dialog
+// asks for those.
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
 import { byId, html } from './dom.js';

@@ -18,8 +18,7 @@ export function computeLayout(columns, width) {
 	const gridTracks = fixedWidths.map(px => `${px}px`), sections = [];
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
 	// Normally there is one section per group. A group is a zone, or a common hostname prefix such as "fra-b".
-	// `heading.fold` is set if several nodes are collapsed into one column. If a whole group is collapsed into one
-	// column, the sections are formed from shorter prefixes instead, such as "fra".
+	// However, if a whole group is folded into one column, the sections use shorter prefixes, such as "fra".
 	const useShorterPrefixes = columns.some(({ heading }) => heading.fold && heading.name === heading.group);
 	const positions = columns.map(({ heading }) => {
 		const sectionName = useShorterPrefixes ? heading.group.replace(/[-_.]?[^-_.]*$/, '') : heading.group;

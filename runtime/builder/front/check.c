@@ -93,7 +93,7 @@ static void check_casing(const struct checker *c)
 	}
 	expect_upper = n_upper >= n_lower;
 	for (size_t i = 0; i < c->file->n_nodes; i++) {
-		const struct bld_node *node = &c->file->nodes[i];
+		const struct bld_ast_node *node = &c->file->nodes[i];
 		unsigned cases = letter_cases(node->name);
 
 		if (cases == (LOWER | UPPER) || cases != (expect_upper ? UPPER : LOWER))
@@ -125,7 +125,7 @@ static bool is_declared_arg(const struct bld_program *p, const char *name, size_
  * Warns about undeclared variables in a FROM line. There is no warning for a form such as ${x:-y},
  * which handles the case where x is unset.
  */
-static void check_base_image_variables(const struct checker *c, const struct bld_node *node,
+static void check_base_image_variables(const struct checker *c, const struct bld_ast_node *node,
 				       const char *text)
 {
 	for (const char *s = strchr(text, '$'); s != NULL; s = strchr(s + 1, '$')) {
@@ -145,7 +145,7 @@ static void check_from_line(const struct checker *c, size_t index)
 {
 	static const char *const reserved[] = {"scratch", "context"};
 	const struct bld_stage *s = &c->program->stages[index];
-	const struct bld_node *node = s->node;
+	const struct bld_ast_node *node = s->node;
 
 	check_base_image_variables(c, node, s->base);
 	if (s->platform != NULL) {
@@ -241,7 +241,7 @@ static void check_expose(const struct checker *c, const struct bld_instr *instr)
 /* Runs the checks that look at a single instruction. */
 static void check_instr(const struct checker *c, const struct bld_instr *instr)
 {
-	const struct bld_node *node = instr->node;
+	const struct bld_ast_node *node = instr->node;
 
 	switch (instr->kind) {
 	case BLD_MAINTAINER:

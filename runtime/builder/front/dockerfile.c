@@ -1,7 +1,7 @@
 /*
  * Parses a Dockerfile line by line: parser directives (only at the top), comments, instructions
  * with their continuation lines, and the heredocs that follow an ADD, COPY or RUN. Each
- * instruction becomes one node of the syntax tree (struct bld_node).
+ * instruction becomes one node of the syntax tree (struct bld_ast_node).
  */
 #include "runtime/builder/front/dockerfile.h"
 
@@ -54,7 +54,7 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 	w->items[w->n_items++] = (struct bld_warning){pos, rule, sw_strdup(text)};
 }
 
-void bld_node_fini(struct bld_node *node)
+void bld_ast_node_fini(struct bld_ast_node *node)
 {
 	free(node->name);
 	free(node->original);
@@ -66,15 +66,15 @@ void bld_node_fini(struct bld_node *node)
 	}
 	free(node->heredocs);
 	if (node->onbuild_trigger != NULL)
-		bld_node_fini(node->onbuild_trigger);
+		bld_ast_node_fini(node->onbuild_trigger);
 	free(node->onbuild_trigger);
-	*node = (struct bld_node){0};
+	*node = (struct bld_ast_node){0};
 }
 
 void bld_dockerfile_fini(struct bld_dockerfile *f)
 {
 	for (size_t i = 0; i < f->n_nodes; i++)
-		bld_node_fini(&f->nodes[i]);
+		bld_ast_node_fini(&f->nodes[i]);
 	free(f->nodes);
 	free(f->syntax_directive);
 	free(f->check_directive);
@@ -238,7 +238,7 @@ static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 	return ok;
 }
 
-static bool may_have_heredoc(const struct bld_node *node)
+static bool may_have_heredoc(const struct bld_ast_node *node)
 {
 	if (node->onbuild_trigger != NULL)
 		node = node->onbuild_trigger;
@@ -271,11 +271,11 @@ static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 		       h->name);
 }
 
-static int read_heredocs(struct parser *p, struct bld_node *node)
+static int read_heredocs(struct parser *p, struct bld_ast_node *node)
 {
 	struct bld_shell_options tokenizer = {
 		.keep_quotes = true, .keep_escapes = true, .keep_unset_vars = true};
-	struct bld_node *heredoc_owner =
+	struct bld_ast_node *heredoc_owner =
 		node->onbuild_trigger != NULL ? node->onbuild_trigger : node;
 	struct sw_error ignored;
 	char **words = NULL;
@@ -307,7 +307,8 @@ static int read_heredocs(struct parser *p, struct bld_node *node)
 
 /* ---- instructions ---- */
 
-int bld_node_parse(const char *line, char escape, struct bld_node *ret, struct sw_error *err)
+int bld_ast_node_parse(const char *line, char escape, struct bld_ast_node *ret,
+		       struct sw_error *err)
 {
 	ret->original = sw_strdup(line);
 	return bld_split_instruction(line, escape, ret, err);
@@ -341,7 +342,7 @@ static int join_lines(struct parser *p, struct sw_buf *b, bool *ret_has_blank_li
 static int add_node(struct parser *p, const char *line, int first_line_number, bool has_blank_line)
 {
 	struct bld_dockerfile *f = p->file;
-	struct bld_node *node;
+	struct bld_ast_node *node;
 	int rc;
 
 	if (f->n_nodes == BLD_INSTRUCTIONS_MAX)
@@ -349,9 +350,9 @@ static int add_node(struct parser *p, const char *line, int first_line_number, b
 			       BLD_INSTRUCTIONS_MAX);
 	sw_grow(f->nodes, f->cap_nodes, f->n_nodes + 1);
 	node = &f->nodes[f->n_nodes++];
-	*node = (struct bld_node){0};
+	*node = (struct bld_ast_node){0};
 	node->pos = (struct bld_pos){first_line_number, p->reader.line_number, 0};
-	rc = bld_node_parse(line, f->escape, node, p->err);
+	rc = bld_ast_node_parse(line, f->escape, node, p->err);
 	if (rc == 0 && has_blank_line)
 		bld_warn(&f->warnings, node->pos, "NoEmptyContinuation",
 			 "Empty continuation line found in: %.200s", line);

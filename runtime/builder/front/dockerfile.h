@@ -37,7 +37,7 @@ enum bld_pair_form {
 };
 
 /** A node of the syntax tree: one instruction, as it was written. */
-struct bld_node {
+struct bld_ast_node {
 	struct bld_pos pos;
 	char *name;                   /* the keyword, such as "RUN" or "run" */
 	char *original;               /* the whole instruction on one line */
@@ -45,7 +45,7 @@ struct bld_node {
 	char **args;                  /* in ENV and LABEL, names and values alternate */
 	enum bld_pair_form pair_form; /* for ENV and LABEL */
 	bool is_json;                 /* written as ["a", "b"] */
-	struct bld_node *onbuild_trigger; /* the instruction after the ONBUILD keyword */
+	struct bld_ast_node *onbuild_trigger; /* the instruction after the ONBUILD keyword */
 	struct bld_heredoc *heredocs;
 	size_t n_heredocs;
 };
@@ -71,7 +71,7 @@ struct bld_dockerfile {
 	char escape;            /* the escape character: a backslash or a backtick */
 	char *syntax_directive; /* the value of "# syntax=", or NULL */
 	char *check_directive;  /* the value of "# check=", or NULL */
-	struct bld_node *nodes;
+	struct bld_ast_node *nodes;
 	size_t n_nodes, cap_nodes;
 	struct bld_warnings warnings;
 };
@@ -86,9 +86,9 @@ int bld_dockerfile_parse(const char *text, size_t text_len, struct bld_dockerfil
 			 struct bld_pos *ret_error_pos, struct sw_error *err) SW_MUST_CHECK;
 
 /** Parses one instruction on its own, such as an ONBUILD trigger of a base image. */
-int bld_node_parse(const char *line, char escape, struct bld_node *ret,
-		   struct sw_error *err) SW_MUST_CHECK;
-void bld_node_fini(struct bld_node *node);
+int bld_ast_node_parse(const char *line, char escape, struct bld_ast_node *ret,
+		       struct sw_error *err) SW_MUST_CHECK;
+void bld_ast_node_fini(struct bld_ast_node *node);
 
 /**
  * Formats a message with its source line and a caret under the column:

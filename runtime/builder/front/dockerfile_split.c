@@ -133,7 +133,7 @@ static char **parse_plain_words(const char *s)
  * Parses the JSON form, ["a", "b"], into node->args. Returns 1 on success, 0 if the text is not a
  * JSON array, or a negative error code.
  */
-static int parse_json_array(const char *rest, struct bld_node *node, struct sw_error *err)
+static int parse_json_array(const char *rest, struct bld_ast_node *node, struct sw_error *err)
 {
 	json_t *array;
 	int rc = 1;
@@ -167,13 +167,14 @@ static int parse_json_array(const char *rest, struct bld_node *node, struct sw_e
 /* ---- splitters: each parses `rest`, the text after the instruction's name and flags ---- */
 
 /* The arguments of an unknown instruction are ignored; program.c reports the error. */
-static int ignore_args(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
+static int ignore_args(const char *rest, char escape, struct bld_ast_node *node,
+		       struct sw_error *err)
 {
 	(void)rest, (void)escape, (void)node, (void)err;
 	return 0;
 }
 
-static int take_as_single_arg(const char *rest, char escape, struct bld_node *node,
+static int take_as_single_arg(const char *rest, char escape, struct bld_ast_node *node,
 			      struct sw_error *err)
 {
 	(void)escape, (void)err;
@@ -182,7 +183,8 @@ static int take_as_single_arg(const char *rest, char escape, struct bld_node *no
 	return 0;
 }
 
-static int split_words(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
+static int split_words(const char *rest, char escape, struct bld_ast_node *node,
+		       struct sw_error *err)
 {
 	(void)escape, (void)err;
 	node->args = parse_plain_words(rest);
@@ -190,7 +192,7 @@ static int split_words(const char *rest, char escape, struct bld_node *node, str
 }
 
 /* Accepts a JSON array, or else treats the whole text as one shell command. */
-static int split_json_or_command(const char *rest, char escape, struct bld_node *node,
+static int split_json_or_command(const char *rest, char escape, struct bld_ast_node *node,
 				 struct sw_error *err)
 {
 	int rc = parse_json_array(rest, node, err);
@@ -199,7 +201,7 @@ static int split_json_or_command(const char *rest, char escape, struct bld_node 
 }
 
 /* Accepts a JSON array, or else words separated by white space. */
-static int split_json_or_words(const char *rest, char escape, struct bld_node *node,
+static int split_json_or_words(const char *rest, char escape, struct bld_ast_node *node,
 			       struct sw_error *err)
 {
 	int rc = parse_json_array(rest, node, err);
@@ -207,7 +209,7 @@ static int split_json_or_words(const char *rest, char escape, struct bld_node *n
 	return rc == 0 ? split_words(rest, escape, node, err) : rc < 0 ? rc : 0;
 }
 
-static int split_quoted_words(const char *rest, char escape, struct bld_node *node,
+static int split_quoted_words(const char *rest, char escape, struct bld_ast_node *node,
 			      struct sw_error *err)
 {
 	(void)err;
@@ -216,7 +218,8 @@ static int split_quoted_words(const char *rest, char escape, struct bld_node *no
 }
 
 /* Accepts "NAME=value ..." or "NAME value", depending on whether the first word contains "=". */
-static int split_pairs(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
+static int split_pairs(const char *rest, char escape, struct bld_ast_node *node,
+		       struct sw_error *err)
 {
 	char **words = parse_quoted_words(rest, escape);
 	int rc = 0;
@@ -252,7 +255,7 @@ static int split_pairs(const char *rest, char escape, struct bld_node *node, str
 	return rc;
 }
 
-static int split_healthcheck(const char *rest, char escape, struct bld_node *node,
+static int split_healthcheck(const char *rest, char escape, struct bld_ast_node *node,
 			     struct sw_error *err)
 {
 	const char *end = skip_word(rest);
@@ -265,25 +268,27 @@ static int split_healthcheck(const char *rest, char escape, struct bld_node *nod
 }
 
 /* Parses the instruction that follows ONBUILD into node->onbuild_trigger. */
-static int split_onbuild(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
+static int split_onbuild(const char *rest, char escape, struct bld_ast_node *node,
+			 struct sw_error *err)
 {
 	sw_autofree char *keyword = sw_strndup(rest, (size_t)(skip_word(rest) - rest));
 
 	if (*rest == 0)
 		return 0;
-	/* A nested ONBUILD is rejected here, so that bld_node_parse recurses only once. */
+	/* A nested ONBUILD is rejected here, so that bld_ast_node_parse recurses only once. */
 	if (strcasecmp(keyword, "ONBUILD") == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
 	if (strlen(rest) > BLD_FILE_MAX_BYTES)
 		return sw_fail(err, SW_ETOOBIG, "the ONBUILD instruction is too long");
-	node->onbuild_trigger = sw_new(struct bld_node);
-	return bld_node_parse(rest, escape, node->onbuild_trigger, err);
+	node->onbuild_trigger = sw_new(struct bld_ast_node);
+	return bld_ast_node_parse(rest, escape, node->onbuild_trigger, err);
 }
 
 static const struct {
 	const char *name;
-	int (*split)(const char *rest, char escape, struct bld_node *node, struct sw_error *err);
+	int (*split)(const char *rest, char escape, struct bld_ast_node *node,
+		     struct sw_error *err);
 } splitters[] = {
 	{"add", split_json_or_words},
 	{"arg", split_quoted_words},
@@ -305,7 +310,7 @@ static const struct {
 	{"workdir", take_as_single_arg},
 };
 
-int bld_split_instruction(const char *line, char escape, struct bld_node *node,
+int bld_split_instruction(const char *line, char escape, struct bld_ast_node *node,
 			  struct sw_error *err)
 {
 	sw_autofree char *trimmed = trimmed_copy(line);

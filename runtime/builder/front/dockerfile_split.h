@@ -4,7 +4,7 @@
 #include "runtime/builder/front/dockerfile.h"
 
 /** Fills in *node from `line`. Does not set the node's position, original text or heredocs. */
-int bld_split_instruction(const char *line, char escape, struct bld_node *node,
+int bld_split_instruction(const char *line, char escape, struct bld_ast_node *node,
 			  struct sw_error *err);
 
 bool bld_is_space(char c);

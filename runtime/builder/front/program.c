@@ -281,7 +281,7 @@ static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err)
 
 static int check_onbuild_instr(struct bld_instr *instr, struct sw_error *err)
 {
-	const struct bld_node *trigger = instr->node->onbuild_trigger;
+	const struct bld_ast_node *trigger = instr->node->onbuild_trigger;
 
 	if (trigger == NULL || sw_is_empty(trigger->name))
 		return sw_fail(err, SW_EINVAL, "ONBUILD requires at least one argument");
@@ -293,7 +293,7 @@ static int check_onbuild_instr(struct bld_instr *instr, struct sw_error *err)
 
 char *bld_instr_onbuild_trigger(const struct bld_instr *instr)
 {
-	const struct bld_node *trigger = instr->node->onbuild_trigger;
+	const struct bld_ast_node *trigger = instr->node->onbuild_trigger;
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 
 	sw_buf_add_str(&b, trigger->original);
@@ -302,7 +302,7 @@ char *bld_instr_onbuild_trigger(const struct bld_instr *instr)
 	return sw_buf_take(&b);
 }
 
-int bld_heredoc_index(const struct bld_node *node, size_t arg_index)
+int bld_heredoc_index(const struct bld_ast_node *node, size_t arg_index)
 {
 	int index = 0;
 
@@ -374,7 +374,8 @@ static int check_arg_count(const struct bld_instr *instr, struct sw_error *err)
 	}
 }
 
-int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret, struct sw_error *err)
+int bld_instr_from_node(const struct bld_ast_node *node, struct bld_instr *ret,
+			struct sw_error *err)
 {
 	struct bld_instr instr = {.node = node};
 	int rc = 0;

@@ -62,7 +62,7 @@ struct bld_health_options {
 
 struct bld_instr {
 	enum bld_instr_kind kind;
-	const struct bld_node *node;
+	const struct bld_ast_node *node;
 	/**
 	 * The value of each flag, or NULL if it was not given. Boolean flags are "true" or "false".
 	 * For flags that may be repeated, use bld_instr_nth_flag_value.
@@ -72,10 +72,10 @@ struct bld_instr {
 };
 
 struct bld_stage {
-	const struct bld_node *node; /* the stage's FROM instruction */
-	const char *base;            /* the image or stage named by FROM */
-	const char *platform;        /* NULL if not given */
-	char *name;                  /* in lower case, or NULL if the stage has no name */
+	const struct bld_ast_node *node; /* the stage's FROM instruction */
+	const char *base;                /* the image or stage named by FROM */
+	const char *platform;            /* NULL if not given */
+	char *name;                      /* in lower case, or NULL if the stage has no name */
 	struct bld_instr *instrs;
 	size_t n_instrs, cap_instrs;
 };
@@ -96,7 +96,7 @@ void bld_program_fini(struct bld_program *p);
 int bld_program_from_dockerfile(const struct bld_dockerfile *f, struct bld_program *ret,
 				struct bld_pos *ret_error_pos, struct sw_error *err) SW_MUST_CHECK;
 /** Interprets one instruction, which may be a trigger: the argument of an ONBUILD instruction. */
-int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret,
+int bld_instr_from_node(const struct bld_ast_node *node, struct bld_instr *ret,
 			struct sw_error *err) SW_MUST_CHECK;
 
 /** The nth value of a repeatable flag, counting from 0, or NULL if there are no more. */
@@ -110,7 +110,7 @@ const char *bld_instr_kind_name(enum bld_instr_kind k);
  * For ADD and COPY: the index of the heredoc that node->args[arg_index] refers to, or -1 if that
  * argument is not a heredoc.
  */
-int bld_heredoc_index(const struct bld_node *node, size_t arg_index);
+int bld_heredoc_index(const struct bld_ast_node *node, size_t arg_index);
 
 /**
  * Returns the index of the stage whose name or number is `name`, or -1. Searches only the first

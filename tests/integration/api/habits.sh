@@ -40,7 +40,7 @@ try_interactive_shell() {
 	timeout 300 python3 "$integration_dir/drive_terminal.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' \
 		"${program[@]}" "$@" && echo 42
 }
-docker_until_output() { # ARG...: runs $tool until it has printed something, then kills it and prints that output
+run_docker_until_it_prints() { # ARG...: runs $tool until it has printed something, then kills it and prints that output
 	local program=("$docker")
 	[ "$tool" = docker ] || program=("$(cat "$run_dir/bin")/swarmctl" --run-dir "$run_dir/n1/run")
 	"${program[@]}" "$@" >"$work_dir/$tool.$1" &

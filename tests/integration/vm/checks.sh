@@ -19,7 +19,7 @@ read_file() { cat "$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE
 
 modprobe -a tun nfsd || exit 1
 start_lab 2 1
-# The virtual machine can stall for several seconds, which must not get a node marked as down.
+# The virtual machine can stall for several seconds. A longer heartbeat period keeps nodes from being marked as down.
 check "the heartbeat period is lengthened" ctl n1 update --dispatcher-heartbeat 10s
 # Connect this machine to the nodes' network bridge, so that the nodes can reach the NFS server started below.
 ip link add nfs-host type veth peer name nfs-bridge
