@@ -57,14 +57,13 @@ static void print_list(const char *label, char *const *values)
 /* ---- fakes ---- */
 
 /* Defines a fake NAME_new function that copies its `env` argument to a global called NAME. */
-#define FAKE_PART_OF_TYPE(name, type)                         \
+#define FAKE_PART(name)                                       \
 	static struct name##_env name;                        \
-	struct type *name##_new(const struct name##_env *env) \
+	struct name *name##_new(const struct name##_env *env) \
 	{                                                     \
 		name = *env;                                  \
-		return (struct type *)&name;                  \
+		return (struct name *)&name;                  \
 	}
-#define FAKE_PART(name) FAKE_PART_OF_TYPE(name, name)
 /* Defines a function that only records its call. */
 #define FAKE_THAT_RECORDS(name, ...) \
 	void name(__VA_ARGS__)       \
@@ -84,7 +83,7 @@ FAKE_PART(image_gc)
 FAKE_PART(managerd)
 FAKE_PART(metrics)
 FAKE_PART(peers)
-FAKE_PART_OF_TYPE(renewer, renewer)
+FAKE_PART(renewer)
 FAKE_PART(server)
 FAKE_PART(session)
 FAKE_PART(tasks)

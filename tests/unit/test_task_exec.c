@@ -23,6 +23,7 @@ static struct {
  */
 static int *output_fds;
 static size_t output_bytes[2]; /* received from stdout and from stderr */
+static int reported_exit_code;
 
 struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint64_t task_id,
 						 struct sw_error *err)
@@ -69,16 +70,17 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 	process.n_stops++;
 }
 
-/* Counts the bytes of output. The fixture's `bytes_received` is reused to hold the exit code. */
+/* Counts the bytes of output, and records the exit code. */
 static void client_on_exec_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ExecReply *r = (const Pb__ExecReply *)m;
 
 	(void)s;
+	(void)arg;
 	output_bytes[0] += r->out.len;
 	output_bytes[1] += r->err.len;
 	if (r->ended)
-		((struct world *)arg)->bytes_received = (size_t)r->exit_code;
+		reported_exit_code = r->exit_code;
 }
 
 static const struct rpc_method served_methods[] = {
@@ -100,6 +102,7 @@ static struct rpc_stream *start_exec(struct world *w, struct call_env *env, bool
 	struct rpc_stream *s;
 
 	memset(&process, 0, sizeof process);
+	reported_exit_code = -1;
 	env->loop = &w->loop;
 	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
@@ -137,7 +140,7 @@ static void the_caller_gets_the_exit_code(void **state)
 	end_process(3);
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->bytes_received, 3); /* the exit code */
+	assert_int_equal(reported_exit_code, 3);
 	assert_int_equal(process.n_stops, 0);
 }
 
@@ -213,7 +216,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	run_until(w, &w->n_ended_client_calls, 1);
 	assert_int_equal(output_bytes[0], n_written);
 	assert_int_equal(output_bytes[1], 1);
-	assert_int_equal(w->bytes_received, 3); /* the exit code */
+	assert_int_equal(reported_exit_code, 3);
 	close(fds[0]);
 	close(fds[1]);
 }
