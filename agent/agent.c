@@ -72,8 +72,8 @@ struct agent {
 	struct local_env local_env;
 	struct server *server;
 	struct metrics *metrics;
-	struct event_history *event_history; /* recent container events */
-	struct docker_socket *docker_socket; /* NULL if the Docker API is disabled */
+	struct event_history *event_history;   /* recent container events */
+	struct docker_sockets *docker_sockets; /* NULL if the Docker API is disabled */
 };
 
 /* ---- names, paths and the manager's user account ---- */
@@ -661,7 +661,7 @@ static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event eve
 
 static void agent_on_docker_socket_mount(void *arg, Pb__Mount *m)
 {
-	docker_socket_prepare_mount(((struct agent *)arg)->docker_socket, m);
+	docker_socket_prepare_mount(((struct agent *)arg)->docker_sockets, m);
 }
 
 static void agent_on_disk_changed(void *arg, bool full)
@@ -824,7 +824,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	create_cluster_modules(a);
 	rc = open_stores_and_runtime(a, err);
 	if (rc == 0 && o->serve_docker_api)
-		rc = docker_socket_open(loop, &a->options, &a->docker_socket, err);
+		rc = docker_socket_open(loop, &a->options, &a->docker_sockets, err);
 	if (rc != 0)
 		return rc;
 	create_task_modules(a);

@@ -23,7 +23,7 @@ enum { RESTART_DELAY_MS = 500 }; /* how long to wait after swarm-dockerd has fai
 
 static const char *const socket_names[N_SOCKETS] = {"docker.sock", "docker-ro.sock"};
 
-struct docker_socket {
+struct docker_sockets {
 	uv_loop_t *loop;
 	const struct agent_options *options;
 	char *paths[N_SOCKETS];
@@ -34,7 +34,7 @@ struct docker_socket {
 	bool dockerd_running;
 };
 
-static void start_dockerd(struct docker_socket *d);
+static void start_dockerd(struct docker_sockets *d);
 
 static void docker_socket_on_connection(uv_poll_t *p, int status, int events)
 {
@@ -43,7 +43,7 @@ static void docker_socket_on_connection(uv_poll_t *p, int status, int events)
 	start_dockerd(p->data);
 }
 
-static void watch_for_connections(struct docker_socket *d)
+static void watch_for_connections(struct docker_sockets *d)
 {
 	for (int i = 0; i < N_SOCKETS && !d->dockerd_running; i++)
 		uv_poll_start(&d->polls[i], UV_READABLE, docker_socket_on_connection);
@@ -51,12 +51,12 @@ static void watch_for_connections(struct docker_socket *d)
 
 static void docker_socket_on_restart_timer(struct sw_timer *t)
 {
-	watch_for_connections(container_of(t, struct docker_socket, restart_timer));
+	watch_for_connections(container_of(t, struct docker_sockets, restart_timer));
 }
 
 static void dockerd_on_exit(struct sw_child *c, int status)
 {
-	struct docker_socket *d = container_of(c, struct docker_socket, dockerd);
+	struct docker_sockets *d = container_of(c, struct docker_sockets, dockerd);
 
 	d->dockerd_running = false;
 	if (status != 0)
@@ -64,7 +64,7 @@ static void dockerd_on_exit(struct sw_child *c, int status)
 	sw_timer_set(&d->restart_timer, status != 0 ? RESTART_DELAY_MS : 0);
 }
 
-static void start_dockerd(struct docker_socket *d)
+static void start_dockerd(struct docker_sockets *d)
 {
 	sw_autofree char *program = sw_path_beside_executable("swarm-dockerd");
 	char *argv[] = {program,
@@ -119,7 +119,7 @@ static bool is_bound_to(int fd, const char *path)
  * that process, because it may be running an older version. Returns false if there is no such
  * process.
  */
-static bool take_over_sockets(struct docker_socket *d)
+static bool take_over_sockets(struct docker_sockets *d)
 {
 	sw_autoclose int old_pidfd = open_listener_pidfd(d->paths[0]);
 	bool all_match = true;
@@ -135,11 +135,11 @@ static bool take_over_sockets(struct docker_socket *d)
 	return all_match;
 }
 
-int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct docker_socket **ret,
+int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct docker_sockets **ret,
 		       struct sw_error *err)
 {
 	const struct group *group = o->docker_group != NULL ? getgrnam(o->docker_group) : NULL;
-	struct docker_socket *d;
+	struct docker_sockets *d;
 	bool reused_sockets;
 
 	if (o->docker_group != NULL && group == NULL)
@@ -147,7 +147,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 			err, SW_EINVAL,
 			"docker-group %s: there is no such group; create it with addgroup --system",
 			o->docker_group);
-	*ret = d = sw_new(struct docker_socket);
+	*ret = d = sw_new(struct docker_sockets);
 	d->loop = loop;
 	d->options = o;
 	sw_timer_init(&d->restart_timer, loop, NULL, docker_socket_on_restart_timer);
@@ -169,7 +169,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	return 0;
 }
 
-void docker_socket_prepare_mount(struct docker_socket *d, Pb__Mount *m)
+void docker_socket_prepare_mount(struct docker_sockets *d, Pb__Mount *m)
 {
 	if ((sw_streq(m->source, "/var/run/docker.sock") ||
 	     sw_streq(m->source, "/run/docker.sock")) &&

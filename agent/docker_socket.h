@@ -13,16 +13,16 @@
 #include "proto/types.pb-c.h"
 
 /**
- * The agent has one docker_socket object, which is never freed. The object keeps a pointer to the
+ * The agent has one docker_sockets object, which is never freed. The object keeps a pointer to the
  * agent's options, so they must stay valid.
  */
-struct docker_socket;
+struct docker_sockets;
 
-int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct docker_socket **ret,
+int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct docker_sockets **ret,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Call this for each of a container's mounts before creating the container. If the source is
  * Docker's default socket path and nothing exists there, the mount is changed to use our socket. If
  * the mount then refers to one of our sockets, swarm-dockerd is started.
  */
-void docker_socket_prepare_mount(struct docker_socket *d, Pb__Mount *m);
+void docker_socket_prepare_mount(struct docker_sockets *d, Pb__Mount *m);

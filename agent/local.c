@@ -248,7 +248,8 @@ static void remove_volume(struct answer_job *job)
 
 static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_removal_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
+	answer_removal_call_in_own_thread(((const struct local_env *)arg)->loop, arg, s, m,
+					  remove_volume);
 }
 
 /* Defines a method for local clients. */

@@ -68,9 +68,10 @@ int sw_read_file(const char *path, size_t max_bytes, char **ret, size_t *ret_n,
 int sw_open_regular_file(int root_fd, const char *path, enum sw_follow_links follow)
 {
 	const struct open_how how = {
-		.flags = O_PATH | O_CLOEXEC | (follow == SW_FOLLOW_ALL_BUT_LAST ? O_NOFOLLOW : 0),
+		.flags =
+			O_PATH | O_CLOEXEC | (follow == SW_FOLLOW_PARENT_SYMLINKS ? O_NOFOLLOW : 0),
 		.resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS |
-			   (follow == SW_FOLLOW_NONE ? RESOLVE_NO_SYMLINKS : 0)};
+			   (follow == SW_FOLLOW_NO_SYMLINKS ? RESOLVE_NO_SYMLINKS : 0)};
 	sw_autoclose int path_fd = sw_openat2(root_fd, path, &how);
 	char fd_path[48];
 	struct stat st;

@@ -56,10 +56,10 @@ struct open_how;
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how);
 
 /**
- * Selects which symbolic links in a path are followed. With SW_FOLLOW_ALL_BUT_LAST, a link is
+ * Selects which symbolic links in a path are followed. With SW_FOLLOW_PARENT_SYMLINKS, a link is
  * followed unless it is the path's last component.
  */
-enum sw_follow_links { SW_FOLLOW_ALL, SW_FOLLOW_ALL_BUT_LAST, SW_FOLLOW_NONE };
+enum sw_follow_links { SW_FOLLOW_ALL_SYMLINKS, SW_FOLLOW_PARENT_SYMLINKS, SW_FOLLOW_NO_SYMLINKS };
 
 /**
  * Opens a regular file in an untrusted tree, read-only and with O_NONBLOCK. Symbolic links can't

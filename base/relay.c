@@ -82,14 +82,14 @@ static void relay_on_poll(uv_poll_t *h, int status, int events)
 		write_output(r);
 	if (r->closing)
 		return;
-	if ((events & UV_READABLE) != 0 && r->reads_input && !r->at_eof && !r->paused)
+	if ((events & UV_READABLE) != 0 && r->should_read && !r->at_eof && !r->paused)
 		read_input(r);
 	update_poll(r);
 }
 
 static void update_poll(struct relay *r)
 {
-	int events = (r->reads_input && !r->at_eof && !r->paused ? UV_READABLE : 0) |
+	int events = (r->should_read && !r->at_eof && !r->paused ? UV_READABLE : 0) |
 		     (pending_bytes(r) > 0 ? UV_WRITABLE : 0);
 
 	if (r->closing)
@@ -100,14 +100,14 @@ static void update_poll(struct relay *r)
 		uv_poll_stop(&r->poll);
 }
 
-int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool reads_input,
+int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool should_read,
 	       const struct relay_ops *ops, struct sw_error *err)
 {
 	int rc;
 
 	*r = (struct relay){.fd = -1,
 			    .ops = ops,
-			    .reads_input = reads_input,
+			    .should_read = should_read,
 			    .write_queue = SW_BUF_INIT(WRITE_QUEUE_MAX)};
 	rc = uv_poll_init(loop, &r->poll, fd);
 	if (rc != 0)
@@ -125,7 +125,7 @@ bool relay_is_open(const struct relay *r)
 
 bool relay_reading_has_ended(const struct relay *r)
 {
-	return r->fd < 0 || r->closing || r->at_eof || !r->reads_input;
+	return r->fd < 0 || r->closing || r->at_eof || !r->should_read;
 }
 
 bool relay_is_drained(const struct relay *r)

@@ -35,7 +35,7 @@ struct relay {
 	uv_poll_t poll;
 	int fd; /* owned by the relay; -1 unless the relay is open */
 	const struct relay_ops *ops;
-	bool reads_input; /* false if the relay only writes */
+	bool should_read; /* false if the relay only writes */
 	bool at_eof;
 	bool paused; /* on_data has refused `chunk`, so reading waits for relay_resume */
 	bool closing;
@@ -47,11 +47,11 @@ struct relay {
 };
 
 /**
- * Takes ownership of `fd`, which must be pollable and must not block on writes. If `reads_input` is
+ * Takes ownership of `fd`, which must be pollable and must not block on writes. If `should_read` is
  * false, the relay only writes. Returns SW_EUNSUPP if the fd can't be polled (a regular file, for
  * example), in which case the caller still owns it.
  */
-int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool reads_input,
+int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool should_read,
 	       const struct relay_ops *ops, struct sw_error *err) SW_MUST_CHECK;
 bool relay_is_open(const struct relay *r);
 /** Returns true if the relay has reached EOF, is closed, or only writes. */

@@ -151,7 +151,7 @@ static json_t *fn_print(json_t *const *args, size_t n)
 static const char *append_printf_arg(const char *p, const json_t *v, struct sw_buf *b)
 {
 	char c_format[16] = "%";
-	/* `n_scanned` starts as the length of the % and its flags. Later it extends to the verb. */
+	/* Scan the % and its flags, then measure the width and the precision. */
 	size_t n_scanned = 1 + strspn(p + 1, "-+ 0"),
 	       width_len = strspn(p + n_scanned, "0123456789");
 	size_t precision_len = p[n_scanned + width_len] == '.'
@@ -164,7 +164,7 @@ static const char *append_printf_arg(const char *p, const json_t *v, struct sw_b
 		sw_buf_add_str(b, "%!(BADFORMAT)");
 		return p + verb_index;
 	}
-	n_scanned = verb_index;
+	n_scanned = verb_index; /* everything before the verb */
 	memcpy(c_format, p, n_scanned);
 	if (v == NULL) {
 		sw_buf_addf(b, "%%!%c(MISSING)", p[verb_index]);

@@ -48,7 +48,7 @@ static const uint8_t *read_block(const uint8_t **p, const uint8_t *end, size_t *
 	return data;
 }
 
-void backup_append_bootstrap_message(struct sw_buf *content, const void *p, size_t n)
+void backup_append_length_prefixed(struct sw_buf *content, const void *p, size_t n)
 {
 	put_length(content, n);
 	sw_buf_add(content, p, n);

@@ -21,8 +21,8 @@ struct backup {
 };
 
 /**
- * Encrypts `content` and writes the file atomically. `content` begins with a ManagerBootstrap
- * message (see backup_append_bootstrap_message), which is followed by the state.
+ * Encrypts `content` and writes the file atomically. `content` begins with a packed
+ * ManagerBootstrap message (added with backup_append_length_prefixed), followed by the state.
  */
 int backup_write(const char *path, const char *passphrase, const Pb__BackupHeader *header,
 		 const struct sw_buf *content, struct sw_error *err) SW_MUST_CHECK;
@@ -32,8 +32,8 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupHeade
 int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);
-/** Appends a packed ManagerBootstrap message to `content`, which must still be empty. */
-void backup_append_bootstrap_message(struct sw_buf *content, const void *p, size_t n);
+/** Appends the length `n` to `content`, followed by the `n` bytes at `p`. */
+void backup_append_length_prefixed(struct sw_buf *content, const void *p, size_t n);
 /**
  * Returns a summary for the user: the cluster's ID, and the backup's age and contents. The caller
  * frees the summary.

@@ -43,7 +43,7 @@ struct client {
 	void *arg;
 	bool finished;  /* the call has ended */
 	bool cancelled; /* client_cancel_call was called */
-	/* The call is `interrupted` by a signal, and `half_closed` once we finish sending. */
+	/* `interrupted` is set when a signal arrives, and `half_closed` when we finish sending. */
 	bool interrupted, half_closed;
 	struct sw_error status;
 	uv_timer_t tick_timer, slow_call_timer;

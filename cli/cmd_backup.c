@@ -33,7 +33,7 @@ static void backup_on_part(const ProtobufCMessage *m, void *arg)
 			d->header.saved_ms = bootstrap->saved_ms;
 			msg_free(&bootstrap->base);
 		}
-		backup_append_bootstrap_message(&d->content, p->metadata.data, p->metadata.len);
+		backup_append_length_prefixed(&d->content, p->metadata.data, p->metadata.len);
 	}
 	sw_buf_add(&d->content, p->data.data, p->data.len);
 }

@@ -66,7 +66,8 @@ static int read_network_options(struct cli *cli, Pb__InitRequest *request, struc
 					    err);
 }
 
-static int prepare_restore(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
+static int check_options_and_prepare_restore(struct cli *cli, Pb__InitRequest *request,
+					     struct sw_error *err)
 {
 	static const char *const conflicting_options[] = {"default-addr-pool", "subnet-size",
 							  "default-addr-pool-mask-length",
@@ -118,7 +119,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 		rc = host_preflight_check(cli, NULL, 0, err);
 	if (rc == 0)
 		rc = cli_option_value(cli, "from-backup") != NULL
-			     ? prepare_restore(cli, &request, err)
+			     ? check_options_and_prepare_restore(cli, &request, err)
 			     : read_network_options(cli, &request, err);
 	if (rc == 0)
 		rc = cli_call_rpc(cli, METHOD_ClusterInit, &request.base, &r, err);

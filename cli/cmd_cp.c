@@ -26,7 +26,7 @@ struct cp {
 	uv_loop_t *loop;
 	struct rpc_stream *stream;
 	struct sw_error status; /* the final status of the RPC call */
-	struct relay relay;     /* does the event loop's I/O on the pipe or on stdin */
+	struct relay relay;     /* handles the event loop's I/O on the pipe or on stdin */
 	bool relay_is_open;
 	bool is_upload; /* the files go from this host to the task */
 	/* The state of the archive thread. */

@@ -40,7 +40,7 @@ static bool ask_for_confirmation(const char *lost_managers)
 	return fgets(line, sizeof line, stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
 }
 
-/* After a recovery, the manager restarts and elects itself leader. Waits until it has done so. */
+/* Waits for the recovered manager to restart and elect itself leader. */
 static int wait_until_leader(struct client *c, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};

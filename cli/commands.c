@@ -409,7 +409,7 @@ const struct command cli_commands[] = {
 		 {"quiet", 'q', NULL, "Only display the token"}),
 	 cmd_join_token, 1, 1, false},
 	{"rejoin", "MANAGER[:PORT]...",
-	 "Reconnect to the managers after all their addresses have changed", NULL, cmd_rejoin, 1,
+	 "Reconnect to the managers if all of their addresses have changed", NULL, cmd_rejoin, 1,
 	 16, false},
 	{"leave", "[OPTIONS]", "Leave the cluster",
 	 OPTIONS({"force", 'f', NULL, "Leave even if this node is a manager"}), cmd_leave, 0, 0,

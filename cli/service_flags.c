@@ -209,5 +209,5 @@ void service_flags_set_command(Pb__ServiceSpec *spec, char *const *words, size_t
 	clear_string_list(c->command, &c->n_command);
 	for (size_t i = 0; i < n_words; i++)
 		msg_add_str(&c->command, &c->n_command, words[i]);
-	c->command_set = n_words > 0;
+	c->command_set = n_words > 0; /* whether a command was given */
 }

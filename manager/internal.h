@@ -122,7 +122,7 @@ int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the Raft log's key file, if the agent has turned autolock on. */
 void manager_encrypt_raft_key(struct manager *m);
 /**
- * Reloads the certificate in use if it has expired. If the one on disk has expired too, tries to
+ * If the current certificate has expired, loads the one on disk. If that has expired too, tries to
  * extend its validity. Also calls manager_encrypt_raft_key, and schedules itself to run again in a
  * minute.
  */

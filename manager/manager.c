@@ -172,6 +172,7 @@ static void run_pass(struct manager *m)
 {
 	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), sw_mono_ms());
 
+	/* If a node's heartbeats are late, check whether its host is still up. */
 	hosts_probe_overdue_nodes(m);
 	if (leader_last_rule_violation(m->leader) != NULL)
 		sw_err("leader's pass discarded: it would violate a state rule",

@@ -39,7 +39,7 @@ static uint16_t checksum(const struct packet *p)
 	return htons((uint16_t)~sum);
 }
 
-void challenge_send_syn_ack(int *fd, const struct challenge *c)
+void challenge_send_syn_ack(int *fd, const struct challenge_connection *c)
 {
 	const struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = c->client};
 	struct packet p = {.ip = {.version = 4,

@@ -9,7 +9,7 @@
 #include <netinet/in.h>
 
 /** The two ends of the connection. All members are in network byte order. */
-struct challenge {
+struct challenge_connection {
 	in_addr_t server, client;
 	in_port_t server_port, client_port;
 };
@@ -18,6 +18,6 @@ struct challenge {
  * Sends the SYN-ACK on the raw socket *fd. If *fd is -1, a socket is first opened in the calling
  * thread's network namespace. Failures are ignored.
  */
-void challenge_send_syn_ack(int *fd, const struct challenge *c);
+void challenge_send_syn_ack(int *fd, const struct challenge_connection *c);
 /** Closes the socket that challenge_send_syn_ack opened. `fd` may be -1. */
 void challenge_close_socket(int fd);

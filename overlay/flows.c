@@ -166,7 +166,7 @@ static int end_found_flows(struct nfct_handle *h, const struct flow_search *s, s
 		if (is_established_tcp4(ct))
 			challenge_send_syn_ack(
 				&challenge_fd,
-				&(struct challenge){
+				&(struct challenge_connection){
 					.server = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_DST),
 					.client = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_SRC),
 					.server_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST),

@@ -366,6 +366,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	     (e = ordered_map_next_with_prefix(&it, service_view->service_id)) != NULL;) {
 		uint32_t local_address =
 			e->node_id == self_id ? g->get_local_address(g->arg, e->task_id) : 0;
+		/* The mark selects the task's node, so tasks on one node have the same mark. */
 		uint32_t mark = e->node_id == self_id
 					? (local_address != 0 ? GATE_MARK_TO_LOCAL : 0)
 					: live_node_number(v, e->node_id);

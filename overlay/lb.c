@@ -295,7 +295,7 @@ static const char drop_resolver_icmp_rule[] =
 	"ip saddr 127.0.0.11 icmp type destination-unreachable drop";
 
 /**
- * Appends the commands for one service. These commands work whatever rules the sandbox already has.
+ * Appends the commands for one service. They work regardless of the sandbox's existing rules.
  * For a removed service, the chain and the map element are added before they are deleted, since
  * deleting a missing object would fail.
  */

@@ -59,7 +59,7 @@ void net_mark_all_dirty(struct host_networking *net)
 	struct network *network;
 	struct sandbox *sandbox;
 
-	net->needs_host_check = true;
+	net->should_verify_host_setup = true;
 	while ((sandbox = ordered_map_next(&it)) != NULL)
 		sandbox->dirty = true;
 	it = ordered_map_begin(&net->networks);
@@ -219,8 +219,8 @@ static void maybe_submit_batch(struct host_networking *net)
 	net->dirty = false;
 	batch = sync_batch_new(net->run_dir, net->name_prefix);
 	batch->host = net->host;
-	batch->needs_host_check = net->needs_host_check;
-	net->needs_host_check = false;
+	batch->should_verify_host_setup = net->should_verify_host_setup;
+	net->should_verify_host_setup = false;
 	net->batch_started_ms = sw_mono_ms();
 	batch_add_networks(net, batch);
 	batch_add_sandboxes(net, batch);
@@ -305,7 +305,7 @@ static void record_firewall_result(struct host_networking *net, const struct syn
 {
 	const char *reason = batch->firewall_err.code != 0 ? batch->firewall_err.msg : "";
 
-	if (!batch->needs_host_check || batch->err.code != 0)
+	if (!batch->should_verify_host_setup || batch->err.code != 0)
 		return;
 	net->has_legacy_iptables = batch->has_legacy_iptables;
 	if (*reason != 0 && !sw_streq(reason, net->firewall_error))
@@ -324,7 +324,7 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 	net->batch_running = false;
 	if (batch->err.code != 0) {
 		sw_warn("failed to configure the host's network", SW_ERR(&batch->err));
-		net->needs_host_check = true;
+		net->should_verify_host_setup = true;
 	}
 	queue_cleanup(net, batch);
 	batch->sockets_to_close.n_fds = 0;
@@ -428,7 +428,7 @@ static void net_on_tick(struct sw_timer *t)
 		net_lb_trim_history(net);
 	net->host_nft_generation = nft_generation;
 	net->iptables_fingerprint = iptables_fingerprint;
-	net->needs_host_check = net->needs_host_check || rules_changed;
+	net->should_verify_host_setup = net->should_verify_host_setup || rules_changed;
 	if (full_check_due || net->rules_need_retry || rules_changed)
 		net_schedule_batch(net);
 	sw_timer_set(&net->tick_timer, sw_ms_until_next_period(TICK_MS));
@@ -538,7 +538,7 @@ static void net_free(struct host_networking *net)
 	free(net);
 }
 
-/* The suffix "up" stands for "uplink". */
+/* The uplink is the host's interface to the gate. The suffix "up" stands for "uplink". */
 char *net_uplink_interface_name(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);
@@ -607,7 +607,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct host_net
 	net->gate = gate_new(gate_get_local_address, net);
 	net->nft_generation_fd = rules_open_socket();
 	net->firewall_error = sw_strdup("");
-	net->needs_host_check = true;
+	net->should_verify_host_setup = true;
 	rc = net_setup(net, options, err);
 	if (rc < 0) {
 		free_sandboxes_and_networks(net);

@@ -56,7 +56,7 @@ static void add_network(const struct host_networking *net, const struct view *v,
 		item->desired.local_address = wireguard_address(net_own_node_number(net, v));
 		item->desired.port = net->host.encrypted_vxlan_port;
 	}
-	item->desired.peers =
+	item->desired.endpoints =
 		sw_new_n(struct remote_endpoint, ordered_map_count(&v->endpoints) + 1);
 	while ((e = ordered_map_next(&it)) != NULL) {
 		uint32_t node_address = item->is_encrypted ? node_wireguard_address(v, e->node_id)
@@ -64,16 +64,16 @@ static void add_network(const struct host_networking *net, const struct view *v,
 
 		if (e->address != 0 && node_address != 0 &&
 		    e->node_address != net->underlay_address)
-			item->desired.peers[item->desired.n_peers++] =
+			item->desired.endpoints[item->desired.n_endpoints++] =
 				(struct remote_endpoint){e->address, node_address};
 	}
-	qsort(item->desired.peers, item->desired.n_peers, sizeof *item->desired.peers,
+	qsort(item->desired.endpoints, item->desired.n_endpoints, sizeof *item->desired.endpoints,
 	      compare_endpoint_addresses);
-	for (size_t i = 0; i < item->desired.n_peers; i++)
-		if (n_unique == 0 ||
-		    item->desired.peers[n_unique - 1].address != item->desired.peers[i].address)
-			item->desired.peers[n_unique++] = item->desired.peers[i];
-	item->desired.n_peers = n_unique;
+	for (size_t i = 0; i < item->desired.n_endpoints; i++)
+		if (n_unique == 0 || item->desired.endpoints[n_unique - 1].address !=
+					     item->desired.endpoints[i].address)
+			item->desired.endpoints[n_unique++] = item->desired.endpoints[i];
+	item->desired.n_endpoints = n_unique;
 }
 
 void batch_add_networks(struct host_networking *net, struct sync_batch *batch)
@@ -92,9 +92,9 @@ void batch_add_networks(struct host_networking *net, struct sync_batch *batch)
 		}
 		/*
 		 * A network that needs no bridge or interfaces is immediately reported as applied.
-		 * The exception is the ingress network, if this node has a node number (and thus an
-		 * ingress address). In that case, the rules for published ports must be applied
-		 * first, and net_gate.c then reports the result.
+		 * The exception is the ingress network, once this node has an address in it. The
+		 * rules for published ports must then be applied first, and net_gate.c reports the
+		 * result.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||

@@ -49,7 +49,7 @@ void gate_update(struct host_networking *net)
 	net->host.vni = ingress->view->network->vni;
 	net->host.vxlan_port = (uint16_t)ingress->view->vxlan_port;
 	net->host.encrypted_vxlan_port = (uint16_t)(net->host.vxlan_port + 1);
-	net->needs_host_check = true;
+	net->should_verify_host_setup = true;
 	ingress->dirty = true;
 	net_schedule_batch(net);
 }
@@ -172,7 +172,7 @@ void batch_add_gate(struct host_networking *net, struct sync_batch *batch)
 		batch->gate.takeover_commands = sw_buf_take(&takeover_commands);
 	}
 	gate_collect_stale_flows(net->gate, net->gate_applied_generation, &batch->gate.flow_filters,
-				 &batch->gate.n_flow_filters, &batch->gate.cap_flow_filters);
+				 &batch->gate.n_flow_filters, &batch->gate.flow_filters_capacity);
 	batch->gate.commands = commands.len > 0 ? sw_buf_take(&commands) : sw_strdup("");
 }
 

@@ -93,7 +93,7 @@ struct host_networking {
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
 	uint64_t low_mtu_node_id;    /* a node whose MTU is too small to use, or 0 */
-	struct host_net_config host; /* `peers` is filled in only in a batch's copy */
+	struct host_net_config host; /* `peers` is set only in a batch's copy */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
@@ -141,7 +141,8 @@ struct host_networking {
 	 * next full update does not start before this monotonic time.
 	 */
 	uint64_t next_full_update_ms;
-	bool needs_host_check;  /* the next batch must also check the gate and host rules */
+	/* The next batch must also check the gate and the host's rules. */
+	bool should_verify_host_setup;
 	bool dirty;             /* a new batch is needed */
 	bool leftovers_removed; /* net_remove_leftovers has been called */
 	bool batch_running, cleanup_running, closing, teardown_requested;

@@ -23,7 +23,7 @@ void batch_add_load_balancing(const struct host_networking *net, const struct sa
 	struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	uint64_t *generations = sw_new_n(uint64_t, sandbox->n_networks + 1);
 	struct flow_filter *filters = NULL;
-	size_t n_filters = 0, cap_filters = 0;
+	size_t n_filters = 0, filters_capacity = 0;
 
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		const struct network *network = network_get(net, sandbox->networks[i].network_id);
@@ -36,7 +36,7 @@ void batch_add_load_balancing(const struct host_networking *net, const struct sa
 			continue;
 		lb_append_commands(network->lb, sandbox->lb_generations[i], &commands);
 		lb_collect_stale_flows(network->lb, sandbox->lb_generations[i], &filters,
-				       &n_filters, &cap_filters);
+				       &n_filters, &filters_capacity);
 	}
 	if (commands.len == 0 && n_filters == 0) {
 		sw_buf_fini(&commands);
@@ -51,7 +51,7 @@ void batch_add_load_balancing(const struct host_networking *net, const struct sa
 					.commands = sw_buf_take(&commands),
 					.flow_filters = filters,
 					.n_flow_filters = n_filters,
-					.cap_flow_filters = cap_filters,
+					.flow_filters_capacity = filters_capacity,
 					.lb_generations = generations};
 }
 

@@ -38,7 +38,7 @@ bool plan_invalidates_netns_state(const struct plan *p)
 	return false;
 }
 
-/* Error messages append the interface's name to the result, so it may end in a preposition. */
+/* The result may end in a preposition, because error messages append the interface's name. */
 const char *plan_op_name(enum plan_op op)
 {
 	static const char *const names[PLAN_OP_COUNT] = {
@@ -315,9 +315,9 @@ static void diff_sorted_neighs(const struct desired_network_state *net,
 {
 	size_t i = 0, j = 0;
 
-	while (i < net->n_peers || j < n_actual) {
-		uint32_t address = i < net->n_peers ? net->peers[i].address : 0;
-		int cmp = i >= net->n_peers ? 1
+	while (i < net->n_endpoints || j < n_actual) {
+		uint32_t address = i < net->n_endpoints ? net->endpoints[i].address : 0;
+		int cmp = i >= net->n_endpoints ? 1
 			  : j >= n_actual
 				  ? -1
 				  : (address > actual[j].address) - (address < actual[j].address);
@@ -342,7 +342,8 @@ void plan_net_changes(const struct desired_network_state *desired, const struct 
 	vxlan_device_kept = diff_vxlan(desired, actual, p);
 	if (!desired->has_vxlan)
 		return;
-	plan_fdb_changes(desired->peers, desired->n_peers, "vxlan0", actual, vxlan_device_kept, p);
+	plan_fdb_changes(desired->endpoints, desired->n_endpoints, "vxlan0", actual,
+			 vxlan_device_kept, p);
 	neighs = sw_memdup(actual->neighs, actual->n_neighs * sizeof *neighs);
 	if (actual->n_neighs > 0)
 		qsort(neighs, actual->n_neighs, sizeof *neighs, compare_neigh_addresses);

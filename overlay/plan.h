@@ -11,7 +11,7 @@
  * In the gate, the bridge "gw0" is the sandboxes' gateway, and "up0" leads to the host. The VXLAN
  * device "vx" leads to the mesh, the network that links the gates of all nodes. The sandboxes'
  * addresses on gw0 come from the egress subnet. Sandboxes that do not fit on gw0 are attached to
- * overflow bridges, called branches.
+ * overflow bridges.
  */
 #pragma once
 
@@ -34,10 +34,10 @@ enum {
 	PLAN_NET_VXLAN_INDEX = 1000001,  /* a network's vxlan0 */
 	PLAN_GATE_VXLAN_INDEX = 1000000, /* the gate's vx */
 	PLAN_ETH0_INDEX = 2,             /* eth0; eth1 and the others follow */
-	/* Base indexes of the branches, and of the veth pairs that connect them to gw0. */
-	PLAN_BRANCH_BASE_INDEX = 900000,
-	PLAN_BRANCH_LINK_BASE_INDEX = 800000,
-	/* A bridge has at most 1,023 ports, and gw0 also needs one port for each branch. */
+	/* Base indexes of the overflow bridges, and of the veth pairs that connect them to gw0. */
+	PLAN_OVERFLOW_BRIDGE_BASE_INDEX = 900000,
+	PLAN_OVERFLOW_VETH_BASE_INDEX = 800000,
+	/* A bridge has at most 1,023 ports, and gw0 also needs one per overflow bridge. */
 	PLAN_SANDBOXES_PER_BRIDGE = 900,
 	PLAN_MESH_ROUTING_TABLE = 100, /* the routing table that leads to other nodes' gates */
 	/* prefix length of the subnet that contains all nodes' ingress and mesh addresses */
@@ -118,8 +118,8 @@ struct desired_network_state {
 	bool has_vxlan;
 	uint32_t vni, local_address, mtu;
 	uint16_t port;
-	struct remote_endpoint *peers; /* sorted by address, without duplicates */
-	size_t n_peers;
+	struct remote_endpoint *endpoints; /* sorted by address, without duplicates */
+	size_t n_endpoints;
 };
 
 /** An interface of a sandbox: a veth pair between the sandbox and a bridge. */
@@ -165,7 +165,7 @@ struct host_net_config {
  * address in the egress subnet.
  */
 void plan_egress_veth_name(char name[PLAN_NAME_SIZE], const char *name_prefix, uint32_t offset);
-/** The bridge that the sandbox is attached to: gw0, or one of its branches. */
+/** The bridge that the sandbox is attached to: gw0, or an overflow bridge. */
 void plan_egress_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
 
 /**
@@ -272,9 +272,9 @@ void plan_fdb_changes(const struct remote_endpoint *peers, size_t n_peers, const
  */
 void plan_gate_changes(const struct host_net_config *desired, const struct netns_state *gate_state,
 		       struct plan *p);
-/** Plans the branch called `name`, and its link to gw0. */
-void plan_branch_changes(const struct host_net_config *desired, const char *name,
-			 const struct netns_state *gate_state, struct plan *p);
+/** Plans the overflow bridge called `name`, and its link to gw0. */
+void plan_overflow_bridge_changes(const struct host_net_config *desired, const char *name,
+				  const struct netns_state *gate_state, struct plan *p);
 /**
  * Returns the name of a host interface that has an address in the egress subnet, or NULL if there
  * is none. Such an interface would receive replies meant for the sandboxes. The link to the gate

@@ -88,7 +88,10 @@ static void diff_gate_bridge(const struct host_net_config *h, const struct netns
 			 PLAN_BRIDGE_INDEX, h->gateway, h->prefix_len, h->has_ipv6);
 }
 
-/** Returns true if the existing device is kept, along with its forwarding entries. */
+/**
+ * Plans the changes to vx. Returns true if the existing device is kept, along with its forwarding
+ * entries.
+ */
 static bool diff_gate_vxlan(const struct host_net_config *h, const struct netns_state *actual,
 			    struct plan *p)
 {
@@ -143,38 +146,38 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 }
 
 /**
- * A branch is an extra bridge for the sandboxes that do not fit on gw0. This function returns the
- * number in a branch's name: 7 for "gw7".
+ * An overflow bridge holds sandboxes that do not fit on gw0. This function returns the number in
+ * such a bridge's name: 7 for "gw7".
  */
-static unsigned branch_number(const char *name)
+static unsigned overflow_bridge_number(const char *name)
 {
 	return (unsigned)strtoul(name + strlen("gw"), NULL, 10);
 }
 
-/** Plans the veth pair that links a branch to gw0. */
-static void diff_branch_link(const struct host_net_config *h, unsigned branch,
-			     const struct netns_state *actual, struct plan *p)
+/** Plans the veth pair that links an overflow bridge to gw0. */
+static void diff_overflow_veth(const struct host_net_config *h, unsigned bridge_number,
+			       const struct netns_state *actual, struct plan *p)
 {
-	char gw0_end[PLAN_NAME_SIZE], branch_end[PLAN_NAME_SIZE];
+	char gw0_end[PLAN_NAME_SIZE], overflow_end[PLAN_NAME_SIZE];
 	const struct kernel_link *link;
 	struct plan_step *s;
 
-	snprintf(gw0_end, sizeof gw0_end, "gu%u", branch);
-	snprintf(branch_end, sizeof branch_end, "gd%u", branch);
+	snprintf(gw0_end, sizeof gw0_end, "gu%u", bridge_number);
+	snprintf(overflow_end, sizeof overflow_end, "gd%u", bridge_number);
 	link = netns_state_find_link(actual, gw0_end);
 	if (link == NULL) {
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, branch_end);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER_NETNS, overflow_end);
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", gw0_end);
-		s->inner_index = PLAN_BRANCH_LINK_BASE_INDEX + (int)branch;
+		s->inner_index = PLAN_OVERFLOW_VETH_BASE_INDEX + (int)bridge_number;
 		s->mtu = h->mtu;
-		/* Derive a unique MAC address from the branch's number. */
-		mac_from_ipv4(~branch, s->mac);
+		/* Derive a unique MAC address from the bridge's number. */
+		mac_from_ipv4(~bridge_number, s->mac);
 	}
 	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
 		return;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, branch_end);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, overflow_end);
 	s->mtu = h->mtu;
-	s->master = PLAN_BRANCH_BASE_INDEX + (int)branch;
+	s->master = PLAN_OVERFLOW_BRIDGE_BASE_INDEX + (int)bridge_number;
 	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, gw0_end);
 	s->mtu = h->mtu;
 	s->master = PLAN_BRIDGE_INDEX;
@@ -182,33 +185,33 @@ static void diff_branch_link(const struct host_net_config *h, unsigned branch,
 }
 
 /*
- * The branch is attached to an isolated port of gw0, just as a sandbox is, so that sandboxes on
- * different branches can't reach each other through the gate.
+ * An overflow bridge is attached to an isolated port of gw0, just as a sandbox is, so that
+ * sandboxes on different bridges can't reach each other through the gate.
  */
-void plan_branch_changes(const struct host_net_config *h, const char *name,
-			 const struct netns_state *actual, struct plan *p)
+void plan_overflow_bridge_changes(const struct host_net_config *h, const char *name,
+				  const struct netns_state *actual, struct plan *p)
 {
 	const struct kernel_link *link = netns_state_find_link(actual, name);
-	unsigned branch = branch_number(name);
+	unsigned bridge_number = overflow_bridge_number(name);
 	struct plan_step *s;
 
 	if (link == NULL) {
 		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER_NETNS, name);
-		s->index = PLAN_BRANCH_BASE_INDEX + (int)branch;
+		s->index = PLAN_OVERFLOW_BRIDGE_BASE_INDEX + (int)bridge_number;
 		s->mtu = h->mtu;
 	} else if (link->mtu != h->mtu || !link->up) {
 		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, name)->mtu = h->mtu;
 	}
-	diff_branch_link(h, branch, actual, p);
+	diff_overflow_veth(h, bridge_number, actual, p);
 }
 
-static void diff_branches(const struct host_net_config *h, const struct netns_state *actual,
-			  struct plan *p)
+static void diff_overflow_bridges(const struct host_net_config *h, const struct netns_state *actual,
+				  struct plan *p)
 {
 	for (size_t i = 0; i < actual->n_links; i++)
-		if (actual->links[i].index > PLAN_BRANCH_BASE_INDEX &&
+		if (actual->links[i].index > PLAN_OVERFLOW_BRIDGE_BASE_INDEX &&
 		    actual->links[i].index < PLAN_GATE_VXLAN_INDEX)
-			plan_branch_changes(h, actual->links[i].name, actual, p);
+			plan_overflow_bridge_changes(h, actual->links[i].name, actual, p);
 }
 
 /**
@@ -239,7 +242,7 @@ void plan_gate_changes(const struct host_net_config *h, const struct netns_state
 	if (lo == NULL || !lo->up)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER_NETNS, "lo");
 	diff_gate_bridge(h, actual, p);
-	diff_branches(h, actual, p);
+	diff_overflow_bridges(h, actual, p);
 	add_isolation_rule(h, p);
 	vxlan_kept = diff_gate_vxlan(h, actual, p);
 	if (h->node_number == 0)

@@ -51,7 +51,7 @@ struct sync_batch *sync_batch_new(const char *run_dir, const char *name_prefix)
 void sync_batch_free(struct sync_batch *batch)
 {
 	for (size_t i = 0; i < batch->n_networks; i++)
-		free(batch->networks[i].desired.peers);
+		free(batch->networks[i].desired.endpoints);
 	for (size_t i = 0; i < batch->n_sandboxes; i++) {
 		free(batch->sandboxes[i].desired.interfaces);
 		free(batch->sandboxes[i].path);
@@ -269,17 +269,17 @@ static int read_outer_links(const struct netns *bridge_ns,
 }
 
 /**
- * Adds a branch: an overflow bridge that is linked to the gate's main bridge. Each branch serves up
- * to PLAN_SANDBOXES_PER_BRIDGE sandboxes.
+ * Adds an overflow bridge, and links it to the gate's main bridge. Each bridge serves up to
+ * PLAN_SANDBOXES_PER_BRIDGE sandboxes.
  */
-static int create_branch(struct sync_context *ctx, const struct host_net_config *host,
-			 const char *name, struct sw_error *err)
+static int create_overflow_bridge(struct sync_context *ctx, const struct host_net_config *host,
+				  const char *name, struct sw_error *err)
 {
 	static const struct netns_state empty_state;
 	struct plan p = {0};
 	int rc;
 
-	plan_branch_changes(host, name, &empty_state, &p);
+	plan_overflow_bridge_changes(host, name, &empty_state, &p);
 	rc = execute_plan(ctx, &ctx->gate, &ctx->gate, &p, err);
 	plan_fini(&p);
 	return rc;
@@ -306,8 +306,8 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
 		if (rc == 0 && network_id == 0 &&
 		    netns_state_find_link(&outer_state, desired->interfaces[i].bridge_name) ==
 			    NULL) {
-			rc = create_branch(ctx, &batch->host, desired->interfaces[i].bridge_name,
-					   err);
+			rc = create_overflow_bridge(ctx, &batch->host,
+						    desired->interfaces[i].bridge_name, err);
 			if (rc == 0)
 				rc = read_outer_links(bridge_ns, &desired->interfaces[i],
 						      &outer_state, err);
@@ -413,7 +413,8 @@ static bool is_nft_socket(int fd)
  * The socket normally gets the lowest free descriptor; if another thread took that number first, we
  * can't find the socket, and nft_ctx_free closes it at once.
  */
-int run_nft(struct sync_close_list *sockets_to_close, const char *commands, struct sw_error *err)
+int run_nft_and_defer_close(struct sync_close_list *sockets_to_close, const char *commands,
+			    struct sw_error *err)
 {
 	int lowest_free_fd = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0), duplicate_fd;
 	struct nft_ctx *ctx;
@@ -446,7 +447,7 @@ static int apply_lb_update(struct sync_context *ctx, struct sync_batch *batch,
 	rc = ns_enter(fd, err);
 	if (rc < 0)
 		return rc;
-	rc = run_nft(&batch->sockets_to_close, update->commands, err);
+	rc = run_nft_and_defer_close(&batch->sockets_to_close, update->commands, err);
 	update->nft_generation = current_nft_generation(&batch->sockets_to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
@@ -556,7 +557,7 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 			tear_down_host_networking(ctx, batch, &batch->err);
 		return;
 	}
-	if ((batch->needs_host_check || ctx->gate.fd < 0) &&
+	if ((batch->should_verify_host_setup || ctx->gate.fd < 0) &&
 	    set_up_gate(ctx, batch, &batch->err) < 0)
 		sw_wrap(&batch->err, "set up egress");
 	if (batch->wireguard.should_configure &&
@@ -590,7 +591,7 @@ void sync_run(struct sync_context *ctx, struct sync_batch *batch)
 		sw_wrap(&batch->gate.err, "update the gate's rules for published ports");
 	if (apply_nat(ctx, batch, &batch->err) < 0)
 		sw_wrap(&batch->err, "update the host's NAT rules");
-	else if (batch->needs_host_check) /* a failure is reported through net_firewall_error() */
+	else if (batch->should_verify_host_setup) /* net_firewall_error() reports failures */
 		(void)!apply_firewall(ctx, batch, /* remove_all */ false, &batch->firewall_err);
 	close_namespaces(ctx);
 }

@@ -48,7 +48,7 @@ struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	char *path, *commands; /* the sandbox's mount point, and nftables commands; owned */
 	/* connections that match these filters are terminated after the update; owned */
 	struct flow_filter *flow_filters;
-	size_t n_flow_filters, cap_flow_filters;
+	size_t n_flow_filters, flow_filters_capacity;
 	/* for each of the sandbox's networks, the version number of its new rules (lb.h); owned */
 	uint64_t *lb_generations;
 	uint32_t nft_generation; /* result: the nftables generation after this update */
@@ -57,8 +57,8 @@ struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 
 struct sync_wireguard { /* settings for the WireGuard interface, if any network needs one */
 	bool should_configure;
-	uint32_t node_number, mtu;
-	char *config; /* the configuration, including the private key; owned */
+	uint32_t node_number, mtu; /* `node_number` determines this node's WireGuard address */
+	char *config;              /* the configuration, including the private key; owned */
 	struct sw_error err;
 };
 
@@ -70,7 +70,7 @@ struct sync_gate_update { /* an update of the gate's rules for published ports *
 	 */
 	char *takeover_commands; /* owned; may be NULL */
 	struct flow_filter *flow_filters;
-	size_t n_flow_filters, cap_flow_filters;
+	size_t n_flow_filters, flow_filters_capacity;
 	/* version numbers of the new rules (gate.h) and of the ingress network */
 	uint64_t rules_generation, ingress_version;
 	/* the nftables generation as of our last update; the applier stores the new one here */
@@ -119,10 +119,10 @@ struct sync_batch {
 	size_t n_networks, cap_networks, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
 		n_removals, cap_removals, n_host_ports, cap_host_ports;
 	bool update_all_sandboxes; /* update the rules of every sandbox, not only the new ones */
-	bool needs_host_check;     /* check the gate and the host's rules */
-	bool is_cleanup;           /* the batch only removes namespaces and closes sockets */
-	bool is_host_teardown;     /* the batch also removes the gate and the host's rules */
-	struct sw_error err;       /* result of the changes on the host */
+	bool should_verify_host_setup; /* check the gate and the host's rules */
+	bool is_cleanup;               /* the batch only removes namespaces and closes sockets */
+	bool is_host_teardown;         /* the batch also removes the gate and the host's rules */
+	struct sw_error err;           /* result of the changes on the host */
 	/*
 	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and any
 	 * error that occurred while opening the host's firewall to our traffic.

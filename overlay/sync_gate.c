@@ -222,8 +222,8 @@ int update_gate_port_rules(struct sync_context *ctx, struct sync_batch *batch, s
 		return rc;
 	/* First try to reuse the rules that the agent's previous run left behind. */
 	if (update->takeover_commands == NULL ||
-	    run_nft(&batch->sockets_to_close, update->takeover_commands, NULL) < 0)
-		rc = run_nft(&batch->sockets_to_close, update->commands, err);
+	    run_nft_and_defer_close(&batch->sockets_to_close, update->takeover_commands, NULL) < 0)
+		rc = run_nft_and_defer_close(&batch->sockets_to_close, update->commands, err);
 	/* Record the kernel's count of rule changes, so that we notice other programs' changes. */
 	update->nft_generation = current_nft_generation(&batch->sockets_to_close);
 	ns_shorten_conntrack_timeouts();

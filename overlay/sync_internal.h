@@ -90,8 +90,8 @@ uint32_t current_nft_generation(struct sync_close_list *sockets_to_close);
  * Runs nftables commands in the thread's current namespace, and adds the socket that was used to
  * `sockets_to_close`.
  */
-int run_nft(struct sync_close_list *sockets_to_close, const char *commands,
-	    struct sw_error *err) SW_MUST_CHECK;
+int run_nft_and_defer_close(struct sync_close_list *sockets_to_close, const char *commands,
+			    struct sw_error *err) SW_MUST_CHECK;
 
 enum { CACHED_NAMESPACES_MAX = 32 }; /* each namespace uses two file descriptors */
 

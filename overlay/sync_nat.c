@@ -94,7 +94,7 @@ static int load_nat(struct sync_context *ctx, const struct sync_batch *batch,
 	int rc;
 
 	if (!reload_all && sw_streq(ctx->nat_port_commands, sw_buf_str(port_commands)) &&
-	    (!batch->needs_host_check || tables_unchanged(ctx, batch)))
+	    (!batch->should_verify_host_setup || tables_unchanged(ctx, batch)))
 		return 0;
 	reload_all = reload_all || !tables_unchanged(ctx, batch);
 	if (reload_all && !batch->host.has_ipv6)

@@ -80,7 +80,7 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 	return is_granted(devices_grant, allowed, n);
 }
 
-const char *find_missing_grant(const Pb__ContainerSpec *c, char *const *allowed, size_t n)
+const char *find_ungranted_privilege(const Pb__ContainerSpec *c, char *const *allowed, size_t n)
 {
 	for (size_t i = 0; c != NULL && i < SW_COUNT(grants); i++)
 		if (grants[i].is_needed(c) && !is_granted(grants[i].name, allowed, n))

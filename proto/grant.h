@@ -18,6 +18,6 @@
 #include "proto/types.pb-c.h"
 
 /** Returns the first grant that the container needs but `allowed` lacks, or NULL. */
-const char *find_missing_grant(const Pb__ContainerSpec *c, char *const *allowed, size_t n);
+const char *find_ungranted_privilege(const Pb__ContainerSpec *c, char *const *allowed, size_t n);
 /** Rejects an unknown grant with an error that lists the known ones. */
 int grant_validate(const char *text, struct sw_error *err) SW_MUST_CHECK;

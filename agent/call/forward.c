@@ -158,7 +158,7 @@ static void forward_on_connect_done(struct sw_job *job)
 	f->connecting = false;
 	sw_close_fd(&f->netns_fd);
 	if (f->fd >= 0 && f->call.stream != NULL &&
-	    relay_open(&f->relay, f->call.env->loop, f->fd, /* reads_input */ true, &ops,
+	    relay_open(&f->relay, f->call.env->loop, f->fd, /* should_read */ true, &ops,
 		       &f->err) == 0) {
 		f->connected = true;
 		f->fd = -1;

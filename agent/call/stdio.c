@@ -50,7 +50,7 @@ void stdio_open(struct stdio *io, enum stdio_channel channel, int owned_fd)
 
 	(void)fcntl(owned_fd, F_SETFL, O_NONBLOCK);
 	if (relay_open(&f->relay, io->call->env->loop, owned_fd,
-		       /* reads_input */ channel != STDIO_IN, &ops, &err) != 0) {
+		       /* should_read */ channel != STDIO_IN, &ops, &err) != 0) {
 		close(owned_fd);
 		return;
 	}

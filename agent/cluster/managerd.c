@@ -440,7 +440,7 @@ void managerd_reload(struct managerd *m)
 		kill(m->pid, SIGHUP);
 }
 
-bool managerd_should_run(const struct managerd *m)
+bool managerd_is_started(const struct managerd *m)
 {
 	return m->should_run;
 }

@@ -53,6 +53,6 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 /** Makes the manager reload the node's certificate and key. */
 void managerd_reload(struct managerd *m);
 /** Whether managerd_start has been called, with no call to managerd_stop since then. */
-bool managerd_should_run(const struct managerd *m);
+bool managerd_is_started(const struct managerd *m);
 /** Returns the host:port at which other nodes reach this node's manager. */
 char *managerd_address(const struct identity *id);

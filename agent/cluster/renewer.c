@@ -64,11 +64,11 @@ static void managerd_on_stopped(void *arg)
 static void apply_role(const struct renewer_env *env)
 {
 	if (env->identity->role == PB__NODE_ROLE__MANAGER) {
-		if (managerd_should_run(env->managerd))
+		if (managerd_is_started(env->managerd))
 			managerd_reload(env->managerd);
 		else
 			managerd_start(env->managerd);
-	} else if (managerd_should_run(env->managerd)) {
+	} else if (managerd_is_started(env->managerd)) {
 		managerd_stop(env->managerd, true /* wipe */, managerd_on_stopped, NULL);
 	}
 }

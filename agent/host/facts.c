@@ -135,6 +135,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 			/* is_udp */ false, "the kernel");
 	read_port_owner(&facts->ports[HOST_PORT_MANAGER_FALLBACK], FALLBACK_MANAGER_PORT,
 			/* is_udp */ false, "the kernel");
+	/* The agent listens on `peer_port` for calls from other nodes. */
 	read_port_owner(&facts->ports[HOST_PORT_AGENT], query->peer_port, /* is_udp */ false,
 			"the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */

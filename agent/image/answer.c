@@ -75,9 +75,9 @@ void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
 		     make_reply_in_thread, answer_on_reply_ready);
 }
 
-void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			      const ProtobufCMessage *request,
-			      void (*make_reply)(struct answer_job *))
+void answer_removal_call_in_own_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
+				       const ProtobufCMessage *request,
+				       void (*make_reply)(struct answer_job *))
 {
 	struct answer_job *a;
 	struct sw_error err;

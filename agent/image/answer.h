@@ -34,6 +34,6 @@ void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
  * For removals, which may delete gigabytes: `make_reply` runs on its own thread. The call is
  * refused if too many removals are running.
  */
-void answer_in_removal_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
-			      const ProtobufCMessage *request,
-			      void (*make_reply)(struct answer_job *));
+void answer_removal_call_in_own_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
+				       const ProtobufCMessage *request,
+				       void (*make_reply)(struct answer_job *));

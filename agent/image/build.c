@@ -29,7 +29,7 @@
 
 enum {
 	CONTEXTS_MAX = 32,
-	EVENTS_MAX = 512, /* the build blocks when this many events are queued */
+	EVENTS_MAX = 512, /* the build's threads wait while this many events are queued */
 	ARCHIVE_CHUNK_BYTES = 256 << 10,
 	DOCKERFILE_MAX_BYTES = 1 << 20,
 	BUILDS_MAX = 16,

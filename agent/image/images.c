@@ -175,7 +175,7 @@ static void remove_one_image(struct answer_job *job)
 
 void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_removal_thread(loop_of(arg), arg, s, m, remove_one_image);
+	answer_removal_call_in_own_thread(loop_of(arg), arg, s, m, remove_one_image);
 }
 
 static void prune_images(struct answer_job *job)
@@ -206,7 +206,7 @@ static void prune_images(struct answer_job *job)
 
 void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_removal_thread(loop_of(arg), arg, s, m, prune_images);
+	answer_removal_call_in_own_thread(loop_of(arg), arg, s, m, prune_images);
 }
 
 /* ---- save ---- */

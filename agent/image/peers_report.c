@@ -1,7 +1,7 @@
 /*
  * Reports this node's images to the managers. A timer checks whether the image store has changed.
  * If it has, a thread lists the stored images, and the differences from the last report are sent to
- * a manager.
+ * a manager. `struct peers` holds the state for sharing images with other nodes.
  */
 #include "agent/image/peers_internal.h"
 #include "base/clock.h"

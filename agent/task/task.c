@@ -244,8 +244,8 @@ static void task_on_image_lookup_done(struct sw_job *j)
 static bool check_privileges(struct task *t)
 {
 	char *const *allowed = t->env->allowed_privileges;
-	const char *missing_privilege =
-		find_missing_grant(t->revision->task->container, allowed, sw_strv_len(allowed));
+	const char *missing_privilege = find_ungranted_privilege(t->revision->task->container,
+								 allowed, sw_strv_len(allowed));
 	struct sw_error err;
 
 	if (missing_privilege == NULL)
@@ -611,8 +611,8 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 	 * A task that was healthy must pass its health check again after the restart. An unhealthy
 	 * task stays unhealthy until the restart.
 	 *
-	 * A task that was never healthy must not appear as RUNNING, so a task with a health check
-	 * keeps its reported state.
+	 * If the task has a health check, its reported state does not change. This prevents it
+	 * from appearing as RUNNING before it has ever been healthy.
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;

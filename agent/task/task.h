@@ -47,7 +47,7 @@ struct task {
 	bool has_egress;       /* it may reach addresses outside its networks */
 	bool unassigned;       /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
-	bool stopped_manually; /* tasks_stop_container was called since the task started */
+	bool stopped_manually; /* tasks_stop_container has been called since its last start */
 	bool should_run;       /* for `docker run` containers: the user wants it to run */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* it is waiting for another task of the same replica to stop */

@@ -405,7 +405,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	ordered_map_set(changed_tasks, ordered_map_id_key(t->id), t);
 }
 
-static void mark_removed(struct task *t, struct ordered_map *changed_tasks)
+static void mark_unassigned(struct task *t, struct ordered_map *changed_tasks)
 {
 	t->unassigned = true;
 	ordered_map_set(changed_tasks, ordered_map_id_key(t->id), t);
@@ -423,7 +423,7 @@ static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
 			ordered_map_set(&listed, ordered_map_id_key(m->tasks[i]->task->id), tasks);
 	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
 		if (!ordered_map_has(&listed, ordered_map_id_key(t->id)))
-			mark_removed(t, changed_tasks);
+			mark_unassigned(t, changed_tasks);
 	ordered_map_fini(&listed);
 }
 
@@ -505,7 +505,7 @@ void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m)
 			ordered_map_get(&tasks->tasks, ordered_map_id_key(m->removed_tasks[i]));
 
 		if (t != NULL)
-			mark_removed(t, &changed_tasks);
+			mark_unassigned(t, &changed_tasks);
 	}
 	advance_changed_tasks(&changed_tasks);
 	if (m->snapshot)
@@ -538,7 +538,7 @@ void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg)
 	struct ordered_map_iter it = ordered_map_begin(&tasks->tasks);
 
 	for (struct task *t; (t = ordered_map_next(&it)) != NULL;)
-		mark_removed(t, &all_tasks);
+		mark_unassigned(t, &all_tasks);
 	if (ordered_map_count(&all_tasks) == 0) {
 		cb(arg);
 		return;

@@ -46,7 +46,7 @@ struct tasks_env {
 	const char *arch;                   /* the kernel's name for the architecture */
 	char *const *allowed_privileges;    /* from agent.conf; see proto/grant.h */
 	struct host_networking *const *net; /* *net is NULL while this node is not in a cluster */
-	char *const *address;               /* this host's address in the cluster */
+	char *const *address;               /* *address is this host's address in the cluster */
 	/**
 	 * Called when a task's status has changed and must be sent to the managers. It may be
 	 * called from inside any tasks_* function.

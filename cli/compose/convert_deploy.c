@@ -331,7 +331,7 @@ static Pb__RestartPolicy *convert_restart_key(struct converter *c, const struct 
 	if (!valid)
 		converter_report_error(
 			c, yaml_get(service, "restart"), path, "restart",
-			"\"%.60s\" is not one of no, always, unless-stopped, on-failure[:n]",
+			"\"%.60s\" is not one of these: no, always, unless-stopped, on-failure[:n]",
 			policy);
 	return out;
 }

@@ -176,8 +176,8 @@ static char *project_folder(char *const *paths)
 }
 
 /*
- * Finds, reads and merges the stack files. Also reads the project's .env file. If the user names no
- * stack file, the .env of the current folder is read as well, because it may set COMPOSE_FILE.
+ * Finds, reads and merges the stack files. Also reads the project's .env file. If no stack file is
+ * specified, the .env of the current folder is read as well, because it may set COMPOSE_FILE.
  *
  * In contrast, `docker stack deploy` ignores .env. So if TAG is set only in .env, Docker turns
  * "app:${TAG}" into "app:" (moby/moby#29133).

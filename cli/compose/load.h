@@ -72,7 +72,7 @@ uint16_t loader_add_source(struct compose_loader *l, const struct scope *scope, 
 			   const char *text, size_t len);
 
 /**
- * Returns the absolute path of the stack file that the YAML node `file` names. The caller frees the
+ * Returns the absolute path of the stack file named in the YAML node `file`. The caller frees the
  * path. Reports an error and returns NULL if the node holds a URL or a Git address.
  */
 char *loader_resolve_file_path(struct compose_loader *l, const struct yaml_node *file);

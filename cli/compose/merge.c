@@ -335,9 +335,9 @@ static bool exceeds_work_limit(struct compose_loader *l, const struct yaml_node 
 
 /*
  * A null does not replace a list or a mapping, because it is often accidental: for example,
- * `deploy:` is null if all of its contents are commented out. The schema check replaces some nulls
- * with empty mappings, for example for a network with no settings. This function treats those
- * mappings as nulls too.
+ * `deploy:` is null if all of its contents are commented out. The schema check turns some nulls,
+ * such as a network with no settings, into empty mappings. This function treats those mappings as
+ * nulls too.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {

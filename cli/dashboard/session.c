@@ -255,6 +255,7 @@ static void session_handle_hello(struct browser_session *s, const json_t *frame)
 	}
 	sw_timer_stop(&s->hello_timer);
 	websocket_set_max_message_bytes(s->socket, MESSAGE_BYTES_MAX);
+	/* "attempt" counts the page's earlier connections. Each retry selects the next manager. */
 	s->manager = d->config.connect(
 		d->config.arg, (size_t)json_integer_value(json_object_get(frame, "attempt")),
 		&manager_name);

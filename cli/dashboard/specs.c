@@ -27,7 +27,7 @@ struct upload {
 	const json_t *files, *variables;
 	/*
 	 * The two sets below are sent to the dashboard page, which asks the user to supply the
-	 * files and variables that they name.
+	 * listed files and variables.
 	 */
 	json_t *missing_paths;  /* requested by the loader, but not uploaded */
 	json_t *used_variables; /* looked up by the loader */

@@ -331,7 +331,7 @@ static int open_socket_pair(struct builder *b, struct sw_error *err)
 		return sw_fail_sys(err, errno, "socketpair");
 	b->fd = pair[1];
 	(void)fcntl(pair[0], F_SETFL, O_NONBLOCK);
-	if (relay_open(&b->relay, b->dockerd->loop, pair[0], /* reads_input */ true, &ops, err) ==
+	if (relay_open(&b->relay, b->dockerd->loop, pair[0], /* should_read */ true, &ops, err) ==
 	    0)
 		return 0;
 	close(pair[0]);

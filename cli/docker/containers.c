@@ -212,7 +212,7 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	for (size_t i = 0; (ancestor = filters_value(r->filters, "ancestor", i)) != NULL; i++)
 		matches_image |= image_equal_ignoring_digest(ancestor, container_image_name(c));
 	return matches_network && matches_volume && matches_image &&
-	       passes_request_filters(r, summary) &&
+	       passes_field_filters(r, summary) &&
 	       filters_match_bool(r->filters, "is-task", spec->standalone == NULL) &&
 	       filters_match(r->filters, "exited", FILTER_EQUAL,
 			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? exit_code : "") &&

@@ -62,7 +62,7 @@ static bool matches_filters(const struct request *r, const json_t *event)
 
 	for (size_t i = 0; (image = filters_value(r->filters, "image", i)) != NULL; i++)
 		matches_image |= image_matches(json_text_at_path(event, "from"), image);
-	return matches_image && passes_request_filters(r, event) && matches_actor(r, event) &&
+	return matches_image && passes_field_filters(r, event) && matches_actor(r, event) &&
 	       (filters_match(r->filters, "event", FILTER_EQUAL, action) ||
 		filters_match(r->filters, "event", FILTER_EQUAL, base_action));
 }

@@ -187,7 +187,7 @@ void images_prune(struct request *r)
 		const Pb__ImageSummary *image = listing->images[i];
 		sw_autojson json_t *summary = docker_image_summary(image);
 
-		if (image->created_ms < cutoff_ms && passes_request_filters(r, summary) &&
+		if (image->created_ms < cutoff_ms && passes_field_filters(r, summary) &&
 		    (include_tagged || !is_set_at_path(summary, "RepoTags")) &&
 		    !is_image_in_use(image, containers) && remove_image(r, image->id, report))
 			reclaimed_bytes += image->size;
@@ -258,7 +258,7 @@ void images_load(struct request *r)
 	if (*source != 0 &&
 	    (!sw_streq(source, "-") || *name == 0 || *request_param(r, "changes") != 0)) {
 		sw_fail(&r->err, SW_EUNSUPP,
-			"the only supported form is docker import FILE NAME: "
+			"the only supported form is `docker import FILE NAME`; "
 			"for a URL or --change, use ADD in a Dockerfile");
 		return;
 	}

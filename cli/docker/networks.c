@@ -76,7 +76,7 @@ void networks_list(struct request *r)
 	const char *name;
 
 	json_object_foreach (networks, name, network) {
-		if (passes_request_filters(r, network) &&
+		if (passes_field_filters(r, network) &&
 		    filters_match(r->filters, "type", FILTER_EQUAL,
 				  is_predefined(network) ? "builtin" : "custom"))
 			json_array_append(list, network);
@@ -138,8 +138,7 @@ void networks_prune(struct request *r)
 		const Pb__Network *n = (const Pb__Network *)networks.items[i];
 		sw_autojson json_t *network = docker_network_json(n, &r->json_context);
 
-		if (!n->retired && n->created_ms < cutoff_ms &&
-		    passes_request_filters(r, network) &&
+		if (!n->retired && n->created_ms < cutoff_ms && passes_field_filters(r, network) &&
 		    await_rpc_for_object(r, METHOD_NetworkRemove, sw_id_format(n->id).text) != NULL)
 			json_array_append_new(deleted, json_string(n->spec->name));
 		request_ignore_error(r, SW_EPRECOND);

@@ -192,7 +192,7 @@ static void list_write_batch(struct request *r)
 		sw_autojson json_t *j = l->make_item(r, l->next_index++, l->arg);
 		sw_autofree char *text = NULL;
 
-		if (j == NULL || !passes_request_filters(r, j))
+		if (j == NULL || !passes_field_filters(r, j))
 			continue;
 		text = encode_json(take_ptr(&j), r->read_only, l->n_items_written++ > 0 ? "," : "",
 				   "");

@@ -83,7 +83,7 @@ char *request_get_registry_auth(struct request *r)
 	return auth;
 }
 
-bool passes_request_filters(const struct request *r, const json_t *object)
+bool passes_field_filters(const struct request *r, const json_t *object)
 {
 	return r->route->filters == NULL ||
 	       filters_match_object(r->filters, r->route->filters, object);

@@ -130,8 +130,8 @@ int64_t request_time_param(struct request *r, const char *name);
 uint64_t request_get_object_version(struct request *r);
 /** Returns the credentials in X-Registry-Auth, or "". The caller frees the result. */
 char *request_get_registry_auth(struct request *r);
-/** Whether the object passes the request's filters. Filters without a json_path are skipped. */
-bool passes_request_filters(const struct request *r, const json_t *object);
+/** Whether the object passes the request's field filters (those that have a json_path). */
+bool passes_field_filters(const struct request *r, const json_t *object);
 /** Runs the handler. */
 void request_run(struct request *r);
 

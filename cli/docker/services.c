@@ -256,7 +256,7 @@ void tasks_list(struct request *r)
 			      (ref = filters_value(r->filters, "service", n_service_refs)) != NULL;
 	     n_service_refs++)
 		s = find_service(r, ref);
-	/* If the filter names exactly one service, the manager does the filtering. */
+	/* If the filter selects exactly one service, the manager does the filtering. */
 	uint64_t service_id = n_service_refs == 1 && s != NULL ? s->id : 0;
 
 	lists.tasks = await_list(r, PB__KIND__KIND_TASK, service_id);

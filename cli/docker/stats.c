@@ -19,7 +19,7 @@ enum { SAMPLE_INTERVAL_MS = 1000, PROC_FILE_BYTES_MAX = 1 << 20 };
 
 struct sample {
 	int64_t wall_ms;
-	uint64_t monotonic_ns, cpu_ns; /* the node's clock; the CPU time used by the container */
+	uint64_t monotonic_ns, cpu_ns; /* cpu_ns is the CPU time that the container has used */
 };
 
 /*

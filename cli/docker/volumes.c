@@ -82,7 +82,7 @@ void volumes_list(struct request *r)
 	const char *name;
 
 	json_object_foreach (volumes_by_name, name, j) {
-		if (passes_request_filters(r, j) &&
+		if (passes_field_filters(r, j) &&
 		    filters_match_bool(r->filters, "dangling", !is_in_use(j)))
 			json_array_append(list, j);
 	}
@@ -173,7 +173,7 @@ void volumes_prune(struct request *r)
 	const char *name;
 
 	json_object_foreach (volumes_by_name, name, j) {
-		if (is_in_use(j) || !passes_request_filters(r, j) ||
+		if (is_in_use(j) || !passes_field_filters(r, j) ||
 		    (!include_named && sw_skip_prefix(name, "anon-") == NULL))
 			continue;
 		remove_volume(r, j);

@@ -255,7 +255,7 @@ static json_t *state_json(const Pb__Container *c, const struct docker_json_conte
 					   docker_enum_name(health_names, c->status->health),
 					   "FailingStreak", (json_int_t)c->failing_streak, "Log"));
 	else
-		write_unset_field(j, "Health", json_context);
+		write_null_or_omit(j, "Health", json_context);
 	return j;
 }
 

@@ -121,7 +121,7 @@ void set_json_text_at_path(json_t *j, const char *path, const char *text)
 	set_json_at_path(j, path, sanitized_json_string(text));
 }
 
-void write_unset_field(json_t *j, const char *path, const struct docker_json_context *json_context)
+void write_null_or_omit(json_t *j, const char *path, const struct docker_json_context *json_context)
 {
 	if (json_context->include_unset)
 		set_json_at_path(j, path, json_null());
@@ -262,7 +262,7 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 					 write_list(row, f, FIELD_AT(void *, m, f->offset), n,
 						    json_context));
 	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
-		write_unset_field(j, row->json_path, json_context);
+		write_null_or_omit(j, row->json_path, json_context);
 	} else {
 		value = write_value(row, f, (const char *)m + f->offset, json_context);
 		if (write_if_empty || is_optional(f) || is_set(value) || json_is_object(value))

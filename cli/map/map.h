@@ -80,7 +80,8 @@ int check_type_at_path(const json_t *j, const char *path, json_type type,
 void set_json_at_path(json_t *j, const char *path, json_t *owned_value);
 void set_json_text_at_path(json_t *j, const char *path, const char *text);
 /** Writes null at `path` if `json_context->include_unset` is true. Otherwise does nothing. */
-void write_unset_field(json_t *j, const char *path, const struct docker_json_context *json_context);
+void write_null_or_omit(json_t *j, const char *path,
+			const struct docker_json_context *json_context);
 
 /**
  * Makes a JSON string. If the text is not valid UTF-8, its non-ASCII bytes become question marks.

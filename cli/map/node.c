@@ -104,7 +104,7 @@ static void write_node(json_t *j, const void *message,
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
 		set_json_at_path(j, "ManagerStatus", manager_status(n, json_context->cluster));
 	else
-		write_unset_field(j, "ManagerStatus", json_context);
+		write_null_or_omit(j, "ManagerStatus", json_context);
 }
 
 static const struct map_row node_rows[] = {
@@ -274,7 +274,7 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes,
 		set_json_at_path(j, "Cluster",
 				 docker_cluster_json(json_context->cluster->cluster, json_context));
 	else
-		write_unset_field(j, "Cluster", json_context);
+		write_null_or_omit(j, "Cluster", json_context);
 	return j;
 }
 

@@ -72,14 +72,14 @@ static const struct {
  * Writes the service's mode. For --format templates (json_context->include_unset), a global mode is
  * written as the string "{}", because {{if}} would treat an empty object as false.
  */
-static void write_spec(json_t *j, const void *message,
-		       const struct docker_json_context *json_context)
+static void write_service_mode(json_t *j, const void *message,
+			       const struct docker_json_context *json_context)
 {
 	const Pb__ServiceSpec *s = message;
 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
-			write_unset_field(j, modes[i].json_path, json_context);
+			write_null_or_omit(j, modes[i].json_path, json_context);
 		else if (json_context->include_unset && modes[i].map == &global_mode_map)
 			set_json_text_at_path(j, modes[i].json_path, "{}");
 		else
@@ -92,7 +92,7 @@ static void write_spec(json_t *j, const void *message,
 				 json_integer((json_int_t)s->replicas));
 }
 
-static int read_spec(const json_t *j, void *message, struct sw_error *err)
+static int read_mode_and_check_image(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__ServiceSpec *s = message;
 	unsigned n_modes = 0;
@@ -133,7 +133,7 @@ static const struct map_row spec_rows[] = {
 	{"EndpointSpec.Ports", "ports", .map = &port_map},
 	{0},
 };
-static const struct map spec_map = {spec_rows, write_spec, read_spec};
+static const struct map spec_map = {spec_rows, write_service_mode, read_mode_and_check_image};
 
 /*
  * Rewrites the request's list of networks in the form that our responses use: inside TaskTemplate,
@@ -244,7 +244,7 @@ static void write_service(json_t *j, const void *message,
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
 		write_job_status(j, s);
 	else
-		write_unset_field(j, "JobStatus", json_context);
+		write_null_or_omit(j, "JobStatus", json_context);
 }
 
 static const struct map_row update_status_rows[] = {
@@ -304,7 +304,7 @@ static void write_status(json_t *j, const Pb__Task *t,
 				 json_pack("{sssIsi}", "ContainerID", container_id(t->id).text,
 					   "PID", (json_int_t)t->pid, "ExitCode", t->exit_code));
 	else
-		write_unset_field(j, "Status.ContainerStatus", json_context);
+		write_null_or_omit(j, "Status.ContainerStatus", json_context);
 }
 
 static json_t *host_ports_json(const Pb__Task *t, const Pb__Revision *revision,

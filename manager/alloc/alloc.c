@@ -1,6 +1,6 @@
 /*
  * Tracks the network resources in use, and allocates new ones. Several of the allocator's maps are
- * used as sets; their values only have to be non-NULL, so the allocator's own address is stored.
+ * used as sets. Their values only have to be non-NULL, so we store a pointer to the allocator.
  */
 #include "manager/alloc/internal.h"
 

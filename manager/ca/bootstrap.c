@@ -63,8 +63,7 @@ void ca_add_first_manager(struct store_tx *tx, const struct ca_bootstrap *bootst
 	n->spec->availability = bootstrap->availability;
 	n->raft_id = bootstrap->raft_id;
 	n->manager_level = highest_supported_level;
-	/* ca_number counts the CA rotations before the node's certificate was issued. */
-	ca_record_cert(n, &bootstrap->cert, bootstrap->ca_number);
+	ca_record_cert(n, &bootstrap->cert, bootstrap->n_ca_rotations);
 	msg_set_str(&n->manager_address, bootstrap->manager_address);
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }

@@ -46,7 +46,7 @@ struct ca_bootstrap {
 	uint64_t cluster_id, node_id;
 	uint64_t raft_id;
 	struct pki_cert_info cert;    /* the node's certificate */
-	uint32_t ca_number;           /* how many CA rotations preceded `cert` */
+	uint32_t n_ca_rotations;      /* how many CA rotations preceded `cert` */
 	const char *ca_cert, *ca_key; /* PEM */
 	const char *manager_address;  /* host:port of the first manager */
 	char *const *address_pools;   /* NULL-terminated; defaults to 10.0.0.0/8 */

@@ -1,8 +1,8 @@
 /*
  * Runs a Raft member on an event loop. The public functions only queue work. Everything happens in
- * `run_turn`, once per turn (iteration) of the loop. That function first passes completed disk
- * writes, frames from peers, a batch of proposals, and timeouts to the Raft logic in core.c. Then
- * it runs the callbacks that are due. As a result, no callback ever fires inside the call that
+ * `run_turn`, once per turn (iteration) of the loop. That function first gives the Raft logic in
+ * core.c its inputs: completed disk writes, frames from peers, a batch of proposals, and timeouts.
+ * Then it runs the callbacks that are due. As a result, no callback ever fires inside the call that
  * queued its work.
  */
 #include "manager/consensus/consensus.h"
@@ -358,7 +358,7 @@ static void handle_events(struct consensus *c)
 		else if (e->kind == EV_PEER_LOST)
 			consensus_core_on_peer_lost(c->core, now, e->raft_id);
 		else if (e->kind == EV_MEMBERSHIP_REVOKED)
-			consensus_core_membership_revoked(c->core, now);
+			consensus_core_on_membership_revoked(c->core, now);
 		else if (e->kind == EV_TRANSFER_LEADERSHIP)
 			consensus_core_transfer_leadership(c->core, now, 0 /* any voter */);
 		else

@@ -33,8 +33,8 @@ struct consensus_member {
 
 /**
  * The replicated state machine. All of its functions except `snapshot_next` are called on the
- * loop's thread. Of the functions in this header, only consensus_open,
- * consensus_bootstrap_from_state and consensus_recover call the state machine directly.
+ * loop's thread. Only consensus_open, consensus_bootstrap_from_state and consensus_recover call the
+ * state machine synchronously.
  */
 struct consensus_fsm {
 	/** Applies the committed entry `index`. Must not fail. */

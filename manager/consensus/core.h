@@ -183,7 +183,7 @@ uint64_t consensus_core_next_tick(const struct consensus_core *c);
 /** Reports that the connection to member `id` has been lost. */
 void consensus_core_on_peer_lost(struct consensus_core *c, uint64_t now, uint64_t id);
 /** Reports that the leader no longer considers us a member. The core then calls on_fatal. */
-void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now);
+void consensus_core_on_membership_revoked(struct consensus_core *c, uint64_t now);
 
 /**
  * Proposes n entries (commands or barriers) as one batch. They get consecutive indexes starting at

@@ -3,7 +3,7 @@
  * chunks of 1 MiB (docs/formats/raft-log.md). Each file is named snap-INDEX, after the index of the
  * last log entry that it covers.
  *
- * The `seal` argument encrypts and decrypts the chunks. Threads must not share a seal.
+ * A `struct seal` holds the key that encrypts the chunks. Threads must not share one.
  */
 #pragma once
 

@@ -91,7 +91,7 @@ static void tick_removal_check(struct consensus_core *c)
 			  c->raft.configuration.servers[i].address, &f);
 }
 
-void consensus_core_membership_revoked(struct consensus_core *c, uint64_t now)
+void consensus_core_on_membership_revoked(struct consensus_core *c, uint64_t now)
 {
 	c->now = now;
 	if (!c->had_fatal_error)

@@ -229,7 +229,7 @@ enum ctl_put_result {
 int ctl_check_secret_or_config(Pb__Kind kind, const ProtobufCMessage *spec,
 			       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates, updates or replaces the object that the spec names. Sets *ret_id to the ID of the
+ * Creates, updates or replaces the object named in the spec. Sets *ret_id to the ID of the
  * resulting object.
  */
 enum ctl_put_result ctl_put_secret_or_config(struct control *c, struct store_tx *tx, Pb__Kind kind,
@@ -295,7 +295,7 @@ int ctl_resolve_names(const struct store_tx *tx, Pb__ServiceSpec *spec,
 		      struct sw_error *err) SW_MUST_CHECK;
 enum { CTL_SERVICE_UNCHANGED, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
 /**
- * Creates or updates the service that the spec names. The spec must already be resolved
+ * Creates or updates the service named in the spec. The spec must already be resolved
  * (ctl_resolve_names). Sets *ret_change to a CTL_SERVICE_ value.
  */
 void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *owned_spec,

@@ -190,8 +190,8 @@ static void send_part(struct session_stream *s)
 
 /*
  * Sends one message at a time: changes that happen while a message is queued are merged into the
- * next one. The assigner stops waking us until we have taken all of its messages, so we ask the
- * stream to call us again when its queue is empty.
+ * next one. The assigner does not wake us again until we have taken all of its messages, so we ask
+ * the stream to call us back when its queue is empty.
  */
 static void send_assignments(struct session_stream *s)
 {
@@ -516,6 +516,7 @@ static void handle_hello(struct session_stream *s, const Pb__AgentHello *hello)
 	if (s->has_hello)
 		return;
 	s->has_hello = s->must_send_settings = s->must_send_roster = true;
+	/* `last_version` is the Raft index of the last assignments that the agent received. */
 	assigner_attach(s->dispatcher->assigner, s->node_id,
 			hello->last_version != 0 ? hello->last_version : ASSIGNER_INDEX_UNKNOWN);
 	sw_info("agent attached", SW_ID("node", s->node_id));

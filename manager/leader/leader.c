@@ -22,8 +22,8 @@
 
 /*
  * The leader works in passes, each of which produces one transaction. A pass changes at most
- * MAX_CHANGES_PER_PASS objects. That many changes take about a quarter of the maximum
- * size of a Raft entry, so the transaction is quick to write and read.
+ * MAX_CHANGES_PER_PASS objects. The transaction then reaches only about a quarter of the size limit
+ * for a Raft entry, so it is quick to write and read.
  */
 enum { MAX_CHANGES_PER_PASS = 2000 };
 /*

@@ -1,5 +1,5 @@
 /**
- * Tracks which nodes are alive. A node is alive if it has been heard from within the grace period.
+ * Tracks which nodes are alive. A node is alive until it has been silent for a whole grace period.
  *
  * The grace period is measured in "listening time", a clock that stops while the leader's process
  * or host is paused, because a paused leader can't receive heartbeats. After a change of leader,

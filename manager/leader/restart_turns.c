@@ -23,6 +23,7 @@ static bool is_safe_to_restart(const struct turn_request *r)
 const char *restart_turns_request(struct restart_turns *t, const struct turn_request *r,
 				  uint64_t mono_ms)
 {
+	/* The leader restarts last, so each request from a follower resets the leader's wait. */
 	if (!r->is_leader || t->leader_wait_start_ms == 0)
 		t->leader_wait_start_ms = mono_ms;
 	if (!is_safe_to_restart(r))

@@ -46,7 +46,7 @@ struct service_view {
 	uint64_t family_id;           /* the current revision's family */
 	uint64_t run_number;          /* for a job, the run that new tasks belong to */
 	int64_t now_ms;               /* the transaction's wall-clock time, in ms */
-	int64_t due_ms;               /* when to check again; INT64_MAX if no check is scheduled */
+	int64_t wake_at_ms;           /* when to check again; INT64_MAX if no check is scheduled */
 	const Pb__Task **tasks;       /* the service's tasks, sorted by slot, age and ID */
 	size_t n_tasks;
 	struct slot *slots;
@@ -55,8 +55,8 @@ struct service_view {
 
 static inline void service_view_wake_at(struct service_view *v, int64_t time_ms)
 {
-	if (time_ms < v->due_ms)
-		v->due_ms = time_ms;
+	if (time_ms < v->wake_at_ms)
+		v->wake_at_ms = time_ms;
 }
 
 /**

@@ -222,8 +222,8 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		rebalancer_reconcile(&v);
 		reaper_reconcile(&v);
 	}
-	if (v.due_ms != INT64_MAX)
-		ordered_map_set(&o->timers, ordered_map_pair_key((uint64_t)v.due_ms, id), o);
+	if (v.wake_at_ms != INT64_MAX)
+		ordered_map_set(&o->timers, ordered_map_pair_key((uint64_t)v.wake_at_ms, id), o);
 	service_view_fini(&v);
 }
 

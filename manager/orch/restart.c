@@ -68,14 +68,14 @@ static int64_t lifetime_ms(const Pb__Task *t)
 static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead_task)
 {
 	uint32_t n = 0;
-	bool is_only_dead_task = true;
+	bool no_other_ended_tasks = true;
 
 	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t->revision_id != dead_task->revision_id || !task_has_ended(t))
 			continue;
-		is_only_dead_task = is_only_dead_task && t == dead_task;
+		no_other_ended_tasks = no_other_ended_tasks && t == dead_task;
 		if (lifetime_ms(t) >= STABLE_LIFETIME_MS)
 			break;
 		n++;
@@ -84,7 +84,7 @@ static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead
 	 * Older tasks may have been removed from the history, so the dead task's attempt number may
 	 * be higher than the number of failures counted above.
 	 */
-	if ((n > 1 || (n == 1 && is_only_dead_task)) && dead_task->attempt > n)
+	if ((n > 1 || (n == 1 && no_other_ended_tasks)) && dead_task->attempt > n)
 		n = dead_task->attempt + 1;
 	return n > 0 ? n - 1 : 0;
 }

@@ -76,7 +76,7 @@ void service_view_init(struct service_view *v, struct orch *o, struct store_tx *
 				   .rand = rng,
 				   .service = s,
 				   .now_ms = store_tx_now(tx),
-				   .due_ms = INT64_MAX};
+				   .wake_at_ms = INT64_MAX};
 	v->revision = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
 	v->family_id = v->revision != NULL ? revision_family_id(v->revision) : s->revision_id;
 	load_tasks(v);

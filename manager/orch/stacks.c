@@ -8,8 +8,7 @@
  * it. A revision is a version of a service's task spec. A generation is a deployed version of the
  * stack.
  *
- * In this file, a service_view has no service. It only carries the orchestrator and the
- * transaction.
+ * The functions in this file use only the `orch` and `tx` fields of struct service_view.
  */
 #include "manager/orch/internal.h"
 

@@ -187,8 +187,8 @@ static void consider_copy(struct home_search *search, const Pb__VolumeCopy *c, c
 }
 
 /*
- * Also considers copies that the transaction creates, because one transaction may record both the
- * volume's first use and the end of the task that used it.
+ * Considers every copy of the volume, including those that the current transaction creates. Those
+ * matter when one transaction records both the start and the end of a task.
  */
 static void consider_copies(struct home_search *search, const char *volume)
 {
@@ -209,13 +209,13 @@ static void consider_copies(struct home_search *search, const char *volume)
 		consider_copy(search, (const Pb__VolumeCopy *)object, volume);
 }
 
-static const Pb__Service *service_of(const struct home_search *search, uint64_t id)
+static const Pb__Service *lookup_service(const struct home_search *search, uint64_t id)
 {
 	return search->tx != NULL ? store_tx_get(search->tx, PB__KIND__KIND_SERVICE, id)
 				  : store_service(search->sched->store, id);
 }
 
-static const Pb__Revision *revision_of(const struct home_search *search, uint64_t id)
+static const Pb__Revision *lookup_revision(const struct home_search *search, uint64_t id)
 {
 	return search->tx != NULL ? store_tx_get(search->tx, PB__KIND__KIND_REVISION, id)
 				  : store_revision(search->sched->store, id);
@@ -252,8 +252,8 @@ static bool volume_is_shared(const struct home_search *search, const char *volum
 static void consider_task(struct home_search *search, const Pb__Task *other_task,
 			  const char *volume, bool shared)
 {
-	const Pb__Service *s = service_of(search, other_task->service_id);
-	const Pb__Revision *r = revision_of(search, other_task->revision_id);
+	const Pb__Service *s = lookup_service(search, other_task->service_id);
+	const Pb__Revision *r = lookup_revision(search, other_task->revision_id);
 	char **names;
 
 	if (s == NULL || r == NULL ||

@@ -86,11 +86,10 @@ void explain_constraints(const struct task_group *g, const struct node_info *n, 
 void explain_privileges(const struct task_group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__NodeDescription *d = n->node->description;
-	/* A "grant" is a privilege that a node allows its containers to have. */
-	const char *missing_privilege =
-		find_missing_grant(g->revision->task->container, d->privileges, d->n_privileges);
+	const char *missing_grant = find_ungranted_privilege(g->revision->task->container,
+							     d->privileges, d->n_privileges);
 
-	sw_buf_addf(b, "missing \"allow = %s\"", missing_privilege);
+	sw_buf_addf(b, "missing \"allow = %s\"", missing_grant);
 }
 
 void explain_platform(const struct task_group *g, const struct node_info *n, struct sw_buf *b)

@@ -192,8 +192,8 @@ static bool privileges_ok(const struct sched *s, const struct task_group *g,
 
 	(void)s;
 	return d == NULL || g->revision == NULL || g->revision->task == NULL ||
-	       find_missing_grant(g->revision->task->container, d->privileges, d->n_privileges) ==
-		       NULL;
+	       find_ungranted_privilege(g->revision->task->container, d->privileges,
+					d->n_privileges) == NULL;
 }
 
 /*

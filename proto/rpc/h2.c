@@ -102,6 +102,7 @@ static int h2_on_frame_recv(nghttp2_session *h2, const nghttp2_frame *f, void *a
 		}
 		break;
 	case NGHTTP2_PING:
+		/* A graceful shutdown (conn_drain) sends a PING and waits for the answer. */
 		if ((f->hd.flags & NGHTTP2_FLAG_ACK) != 0)
 			c->drain_acked = c->draining;
 		break;

@@ -42,7 +42,7 @@ enum {
 	/* how long a peer without a certificate may stay connected (enough to join the cluster) */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
 	RPC_PING_TIMEOUT_MS = 10000,
-	RPC_LINGER_MS = 1000, /* how long a refused peer has to read the reason */
+	RPC_LINGER_MS = 1000, /* the time allowed for a refused peer to read the reason */
 	/*
 	 * How long a connection may stay open once the peer's root certificate is no longer
 	 * trusted. A legitimate client reconnects within this time, because it checks for a new

@@ -223,7 +223,7 @@ static ssize_t stream_on_data_request(nghttp2_session *h2, int32_t id, uint8_t *
 	struct rpc_stream *s = nghttp2_session_get_stream_user_data(h2, id);
 
 	(void)source, (void)arg;
-	/* If the stream is detached, RST_STREAM is being sent, and nothing may follow it. */
+	/* A detached stream is being reset, and no data may follow its RST_STREAM frame. */
 	return s != NULL ? stream_dequeue_output(s, buf, n, flags) : NGHTTP2_ERR_DEFERRED;
 }
 

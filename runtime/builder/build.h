@@ -17,11 +17,11 @@ struct build {
 	const struct bld_host *host; /* the resources and callbacks that the node provides */
 	const struct bld_options *options;
 	struct bld_dockerfile dockerfile; /* the parsed Dockerfile */
-	struct bld_program program;       /* its instructions, grouped into stages */
+	struct bld_program stage_defs;    /* its instructions, grouped into stages */
 	char **global_args;               /* the ARGs before the first FROM, as NAME=value */
 	char source_date_rfc3339[32];     /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
 	char *mounts_dir, *secrets_dir;   /* folders that hold mount points and secret files */
-	struct stage *stages;             /* one for each element of program.stages */
+	struct stage *stages;             /* one per stage of stage_defs */
 	pthread_mutex_t lock;
 	pthread_cond_t step_or_stage_ended;
 	unsigned n_free_step_slots; /* how many more steps may run concurrently */

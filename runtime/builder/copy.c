@@ -1,5 +1,5 @@
 /*
- * Copies, finds and hashes the files that a Dockerfile's COPY or ADD instruction names. Folders
+ * Copies, finds and hashes the source files of a Dockerfile's COPY or ADD instruction. Folders
  * may contain untrusted symbolic links, so we traverse folders by file descriptor rather than by
  * path, and never follow the links that we find.
  */
@@ -148,15 +148,14 @@ static void copy_xattr(const char *name, const void *value, size_t len, void *ar
 }
 
 /*
- * Returns the file's modification time from o->context_for_mtimes, or else from `st`.
+ * Returns the file's modification time from o->mtime_provider, or else from `st`.
  * `rel_path` is the file's path relative to o->source.
  */
 static int64_t source_mtime(const struct bld_copy_options *o, const char *rel_path,
 			    const struct stat *st)
 {
-	sw_autofree char *path =
-		o->context_for_mtimes != NULL ? join_path(o->source, rel_path) : NULL;
-	int64_t mtime = path != NULL ? bld_context_mtime(o->context_for_mtimes, path) : -1;
+	sw_autofree char *path = o->mtime_provider != NULL ? join_path(o->source, rel_path) : NULL;
+	int64_t mtime = path != NULL ? bld_context_mtime(o->mtime_provider, path) : -1;
 
 	return mtime >= 0 ? mtime : st->st_mtime;
 }

@@ -18,7 +18,7 @@ struct bld_copy_options {
 	struct bld_mode mode; /* --chmod */
 	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
 	/* Supplies the modification times. If this is NULL, the times on disk are used. */
-	const struct bld_context *context_for_mtimes;
+	const struct bld_context *mtime_provider;
 	const char *source;               /* the path being copied; set by bld_copy_path */
 	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */
 	const atomic_bool *cancel;        /* copying stops when *cancel is set; may be NULL */

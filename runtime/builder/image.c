@@ -522,7 +522,7 @@ bool bld_image_try_apply_instr(struct bld_image *image, const struct bld_instr *
 		return false;
 	*ret_rc = apply_functions[instr->kind](&a);
 	if (*ret_rc == 0)
-		bld_image_record_step(image, instr->node->original, created_at, NULL);
+		bld_image_record_step(image, instr->node->original_text, created_at, NULL);
 	return true;
 }
 

@@ -74,7 +74,7 @@ int bld_root_mkdir_p(const struct bld_root *r, const char *path, uid_t uid, gid_
 
 char *bld_root_read_text(const struct bld_root *r, const char *path)
 {
-	char *text = sw_read_regular_file(r->fd, path, SW_FOLLOW_ALL, TEXT_FILE_MAX_BYTES);
+	char *text = sw_read_regular_file(r->fd, path, SW_FOLLOW_ALL_SYMLINKS, TEXT_FILE_MAX_BYTES);
 
 	return text != NULL ? text : sw_strdup("");
 }

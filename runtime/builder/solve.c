@@ -101,10 +101,10 @@ static int find_target_stage(const struct build *b, size_t *ret, struct sw_error
 {
 	int index;
 
-	*ret = b->program.n_stages - 1;
+	*ret = b->stage_defs.n_stages - 1;
 	if (*b->options->target == 0)
 		return 0;
-	index = bld_stage_find(&b->program, b->options->target, b->program.n_stages);
+	index = bld_stage_find(&b->stage_defs, b->options->target, b->stage_defs.n_stages);
 	if (index < 0)
 		return sw_fail(err, SW_ENOTFOUND, "target stage \"%s\" could not be found",
 			       b->options->target);
@@ -114,7 +114,7 @@ static int find_target_stage(const struct build *b, size_t *ret, struct sw_error
 
 static void join_stage_threads(struct build *b)
 {
-	for (size_t k = 0; k < b->program.n_stages; k++) {
+	for (size_t k = 0; k < b->stage_defs.n_stages; k++) {
 		if (b->stages[k].has_thread)
 			pthread_join(b->stages[k].thread, NULL);
 	}
@@ -165,7 +165,7 @@ static void build_fini(struct build *b)
 {
 	struct sw_error ignored;
 
-	for (size_t k = 0; b->stages != NULL && k < b->program.n_stages; k++)
+	for (size_t k = 0; b->stages != NULL && k < b->stage_defs.n_stages; k++)
 		bld_image_fini(&b->stages[k].image);
 	for (char **diff_id = b->held_layers; diff_id != NULL && *diff_id != NULL; diff_id++)
 		img_store_release_layer(b->host->store, *diff_id);
@@ -180,7 +180,7 @@ static void build_fini(struct build *b)
 	sw_strv_free(b->pinned_images);
 	sw_strv_free(b->global_args);
 	bld_warnings_fini(&b->warnings);
-	bld_program_fini(&b->program);
+	bld_program_fini(&b->stage_defs);
 	bld_dockerfile_fini(&b->dockerfile);
 	pthread_mutex_destroy(&b->lock);
 	pthread_cond_destroy(&b->step_or_stage_ended);
@@ -234,13 +234,13 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 		rc = bld_dockerfile_parse(options->dockerfile_text, options->dockerfile_len,
 					  &b.dockerfile, &b.err_pos, err);
 	if (rc == 0)
-		rc = bld_program_from_dockerfile(&b.dockerfile, &b.program, &b.err_pos, err);
-	if (rc == 0 && b.program.n_stages > STAGES_MAX)
+		rc = bld_program_from_dockerfile(&b.dockerfile, &b.stage_defs, &b.err_pos, err);
+	if (rc == 0 && b.stage_defs.n_stages > STAGES_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "the Dockerfile has more than %d stages", STAGES_MAX);
 	if (rc == 0) {
-		bld_check_dockerfile(&b.dockerfile, &b.program, &b.warnings);
-		b.stages = sw_new_n(struct stage, b.program.n_stages);
-		for (size_t k = 0; k < b.program.n_stages; k++)
+		bld_check_dockerfile(&b.dockerfile, &b.stage_defs, &b.warnings);
+		b.stages = sw_new_n(struct stage, b.stage_defs.n_stages);
+		for (size_t k = 0; k < b.stage_defs.n_stages; k++)
 			b.stages[k] = (struct stage){.build = &b, .index = k};
 		rc = build_target_stage(&b, ret_id, err);
 		emit_warnings(&b);

@@ -36,9 +36,9 @@ int source_find(struct step *s, const char *name, struct source *ret)
 		ret->context = *name == 0 ? b->options->context : named_context->context;
 		return 0;
 	}
-	/* b->program holds the Dockerfile's stages. Only those before s->stage are searched. */
+	/* Only the stages before s->stage are searched. */
 	stage_index =
-		named_context == NULL ? bld_stage_find(&b->program, name, s->stage->index) : -1;
+		named_context == NULL ? bld_stage_find(&b->stage_defs, name, s->stage->index) : -1;
 	if (stage_index >= 0) {
 		rc = stage_wait(b, (size_t)stage_index, s->err);
 		if (rc == 0)

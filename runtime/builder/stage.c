@@ -1,7 +1,8 @@
 /*
  * Runs each stage of a Dockerfile (a FROM line and the instructions after it) on a separate thread.
  * The thread loads the stage's base image and then executes each instruction as one step. The
- * parsed stages are in build->program, and build->host gives access to the node's images.
+ * parsed stages are in build->stage_defs, and build->host gives access to the node's
+ * images.
  */
 #include "runtime/builder/stage.h"
 
@@ -66,8 +67,8 @@ int stage_resolve_global_args(struct build *b, struct sw_error *err)
 	int rc = 0;
 
 	b->global_args = predefined_args(b);
-	for (size_t k = 0; rc == 0 && k < b->program.n_global_args; k++) {
-		const struct bld_ast_node *node = b->program.global_args[k].node;
+	for (size_t k = 0; rc == 0 && k < b->stage_defs.n_global_args; k++) {
+		const struct bld_ast_node *node = b->stage_defs.global_args[k].node;
 
 		for (char **arg = node->args; rc == 0 && *arg != NULL; arg++) {
 			struct scope scope = {b->global_args};
@@ -187,7 +188,7 @@ static bool is_host_platform(const char *platform)
 static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error *err)
 {
 	struct build *b = stage->build;
-	const struct bld_stage *parsed = &b->program.stages[stage->index];
+	const struct bld_stage *parsed = &b->stage_defs.stages[stage->index];
 	struct step s = {.build = b, .stage = stage, .err = err};
 	sw_autofree char *base = NULL, *platform = NULL;
 	const struct bld_named_context *named_context;
@@ -207,7 +208,7 @@ static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error
 	if (rc < 0)
 		return rc;
 	named_context = build_find_named_context(b, base);
-	base_index = bld_stage_find(&b->program, base, stage->index);
+	base_index = bld_stage_find(&b->stage_defs, base, stage->index);
 	if (named_context != NULL && named_context->context != NULL)
 		return sw_fail(
 			err, SW_EUNSUPP,
@@ -215,7 +216,7 @@ static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error
 			base);
 	if (named_context != NULL)
 		return stage_load_image(&s, named_context->image, ret);
-	if (base_index >= 0 && b->program.stages[base_index].name != NULL) {
+	if (base_index >= 0 && b->stage_defs.stages[base_index].name != NULL) {
 		rc = stage_wait(b, (size_t)base_index, err);
 		if (rc == 0)
 			bld_image_clone(ret, &b->stages[base_index].image);
@@ -250,7 +251,8 @@ static int execute_arg_instr(struct step *s)
 		if (value != NULL)
 			bld_env_set(&s->image->arg_vars, name, value);
 	}
-	bld_image_record_step(s->image, s->instr->node->original, step_history_timestamp(s), NULL);
+	bld_image_record_step(s->image, s->instr->node->original_text, step_history_timestamp(s),
+			      NULL);
 	return 0;
 }
 
@@ -289,9 +291,9 @@ static void warn_about_unset_variables(struct step *s)
 				 *minus_form = sw_asprintf("${%s-", *name);
 		sw_autofree char *plus_form = sw_asprintf("${%s+", *name);
 
-		if (strstr(s->instr->node->original, colon_form) == NULL &&
-		    strstr(s->instr->node->original, minus_form) == NULL &&
-		    strstr(s->instr->node->original, plus_form) == NULL)
+		if (strstr(s->instr->node->original_text, colon_form) == NULL &&
+		    strstr(s->instr->node->original_text, minus_form) == NULL &&
+		    strstr(s->instr->node->original_text, plus_form) == NULL)
 			step_warn(s, "UndefinedVar", "Usage of undefined variable '$%s'", *name);
 	}
 	sw_strv_free(take_ptr(&s->image->unset_vars));
@@ -320,13 +322,13 @@ static int execute_as_step(struct stage *stage, struct bld_image *image,
 			 .escape = escape,
 			 .cache_key_input = SW_BUF_INIT(STEP_CACHE_KEY_INPUT_MAX_BYTES),
 			 .err = err};
-	const struct bld_stage *parsed = &stage->build->program.stages[stage->index];
+	const struct bld_stage *parsed = &stage->build->stage_defs.stages[stage->index];
 	sw_autofree char *default_name = sw_asprintf("stage-%zu", stage->index);
 	int rc;
 
 	s.name = sw_asprintf("[%s %zu/%zu] %.200s",
 			     parsed->name != NULL ? parsed->name : default_name, instr_number,
-			     n_instrs, instr->node->original);
+			     n_instrs, instr->node->original_text);
 	rc = execute_instr(&s);
 	warn_about_unset_variables(&s);
 	sw_buf_fini(&s.cache_key_input);
@@ -349,7 +351,7 @@ static int run_onbuild_triggers(struct stage *stage, struct bld_image *image, st
 			break;
 		for (size_t k = 0; rc == 0 && k < parsed_trigger.n_nodes; k++) {
 			parsed_trigger.nodes[k].pos =
-				stage->build->program.stages[stage->index].node->pos;
+				stage->build->stage_defs.stages[stage->index].node->pos;
 			rc = bld_instr_from_node(&parsed_trigger.nodes[k], &instr, err);
 			if (rc == 0 && instr.kind == BLD_FROM)
 				rc = sw_fail(err, SW_EINVAL,
@@ -369,7 +371,7 @@ static int run_onbuild_triggers(struct stage *stage, struct bld_image *image, st
 static int run_stage(struct stage *stage, struct bld_image *image)
 {
 	struct build *b = stage->build;
-	const struct bld_stage *parsed = &b->program.stages[stage->index];
+	const struct bld_stage *parsed = &b->stage_defs.stages[stage->index];
 	const struct bld_ast_node *node = parsed->node;
 	struct sw_error err = {0};
 	int rc = load_base(stage, image, &err);
@@ -409,20 +411,20 @@ static void *stage_thread(void *ctx)
  */
 static void start_needed_stages(struct build *b, size_t index, bool *seen)
 {
-	const struct bld_stage *parsed = &b->program.stages[index];
-	int dependency_index = bld_stage_find(&b->program, parsed->base, index);
+	const struct bld_stage *parsed = &b->stage_defs.stages[index];
+	int dependency_index = bld_stage_find(&b->stage_defs, parsed->base, index);
 
 	if (seen[index])
 		return;
 	seen[index] = true;
-	if (dependency_index >= 0 && b->program.stages[dependency_index].name != NULL)
+	if (dependency_index >= 0 && b->stage_defs.stages[dependency_index].name != NULL)
 		start_needed_stages(b, (size_t)dependency_index, seen);
 	for (size_t k = 0; k < parsed->n_instrs; k++) {
 		const char *from_flag = parsed->instrs[k].flag_values[BLD_FLAG_FROM];
 		const char *mount;
 
 		dependency_index =
-			from_flag != NULL ? bld_stage_find(&b->program, from_flag, index) : -1;
+			from_flag != NULL ? bld_stage_find(&b->stage_defs, from_flag, index) : -1;
 		if (dependency_index >= 0 && build_find_named_context(b, from_flag) == NULL)
 			start_needed_stages(b, (size_t)dependency_index, seen);
 		for (size_t m = 0; (mount = bld_instr_nth_flag_value(&parsed->instrs[k],
@@ -434,7 +436,7 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 				value != NULL ? sw_strndup(value, strcspn(value, ",")) : NULL;
 
 			dependency_index =
-				name != NULL ? bld_stage_find(&b->program, name, index) : -1;
+				name != NULL ? bld_stage_find(&b->stage_defs, name, index) : -1;
 			if (dependency_index >= 0)
 				start_needed_stages(b, (size_t)dependency_index, seen);
 		}
@@ -444,7 +446,7 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 
 void stage_start(struct build *b, size_t index)
 {
-	sw_autofree bool *seen = sw_new_n(bool, b->program.n_stages);
+	sw_autofree bool *seen = sw_new_n(bool, b->stage_defs.n_stages);
 
 	start_needed_stages(b, index, seen);
 }

@@ -297,7 +297,8 @@ static bool is_archive(const unsigned char *p, size_t n)
 static int unpack_if_archive(struct step *s, const struct bld_copy_options *options,
 			     const char *source, const char *dest)
 {
-	sw_autoclose int fd = sw_open_regular_file(options->from->fd, source, SW_FOLLOW_ALL),
+	sw_autoclose int fd = sw_open_regular_file(options->from->fd, source,
+						   SW_FOLLOW_ALL_SYMLINKS),
 			 dest_fd = -1;
 	unsigned char header[ARCHIVE_HEADER_BYTES];
 	struct img_unpack_result result;
@@ -407,7 +408,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 					   .set_owner = c->owner != NULL,
 					   .mode = c->mode,
 					   .max_mtime = s->build->options->source_date_epoch,
-					   .context_for_mtimes = c->source_tree.context,
+					   .mtime_provider = c->source_tree.context,
 					   .exclude = c->exclude,
 					   .cancel = s->build->host->cancel};
 	int rc = 0;
@@ -473,7 +474,7 @@ int step_execute_copy(struct step *s)
 	if (rc == 0)
 		rc = step_add_layer(
 			s, bld_instr_flag_is_true(s->instr, BLD_FLAG_LINK) && c.owner == NULL,
-			s->instr->node->original, copy_into_root, &c);
+			s->instr->node->original_text, copy_into_root, &c);
 	copy_instr_fini(&c);
 	return rc;
 }
@@ -518,6 +519,6 @@ int step_execute_workdir(struct step *s)
 	step_cache_key_add(s, "user", bld_image_get_run_config_string(s->image, "User"));
 	step_cache_key_add(s, "epoch", epoch);
 	json_object_set_new(bld_image_get_run_config(s->image), "WorkingDir", json_string(path));
-	return step_add_layer(s, /* from_scratch */ false, s->instr->node->original, create_workdir,
-			      path);
+	return step_add_layer(s, /* from_scratch */ false, s->instr->node->original_text,
+			      create_workdir, path);
 }

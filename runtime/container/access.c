@@ -93,8 +93,9 @@ char *rt_container_read_file(const struct rt_container *c, int root_fd, const ch
 	locality = rt_path_locality(path, mountinfo);
 	/* Follow symbolic links only if they can't lead to a network file system. */
 	if (locality != RT_PATH_REMOTE)
-		text = sw_read_regular_file(
-			root_fd, path, locality == RT_PATH_LOCAL ? SW_FOLLOW_ALL : SW_FOLLOW_NONE,
-			TEXT_FILE_MAX_BYTES);
+		text = sw_read_regular_file(root_fd, path,
+					    locality == RT_PATH_LOCAL ? SW_FOLLOW_ALL_SYMLINKS
+								      : SW_FOLLOW_NO_SYMLINKS,
+					    TEXT_FILE_MAX_BYTES);
 	return text != NULL ? text : sw_strdup("");
 }

@@ -80,8 +80,8 @@ static char *read_image_file(const struct img_image *image, const char *path)
 	for (size_t i = sw_strv_len(image->layer_dirs); i-- > 0;) {
 		sw_autoclose int dir_fd =
 			open(image->layer_dirs[i], O_PATH | O_DIRECTORY | O_CLOEXEC);
-		char *text =
-			sw_read_regular_file(dir_fd, path, SW_FOLLOW_ALL, PASSWD_FILE_MAX_BYTES);
+		char *text = sw_read_regular_file(dir_fd, path, SW_FOLLOW_ALL_SYMLINKS,
+						  PASSWD_FILE_MAX_BYTES);
 
 		/*
 		 * ENXIO means a whiteout, which marks the file as deleted. EIO means an unreadable

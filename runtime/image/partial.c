@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 enum {
-	SAVED_BLOB_MIN_BYTES = 1 << 20, /* smaller downloads are not saved */
+	MIN_RESUMABLE_BYTES = 1 << 20, /* smaller downloads are not saved */
 	BLOCK_BYTES = 256 << 10
 };
 /*
@@ -52,7 +52,7 @@ struct img_partial *img_partial_open(const char *store_dir, const char *digest, 
 		size = max_part_bytes(store_dir, FREE_SPACE_DIVISOR_UNKNOWN_SIZE);
 	else if (size >= max_part_bytes(store_dir, FREE_SPACE_DIVISOR_KNOWN_SIZE))
 		return NULL;
-	if (hex == NULL || size < SAVED_BLOB_MIN_BYTES || sw_mkdir_p(dir, 0700, &ignored) < 0)
+	if (hex == NULL || size < MIN_RESUMABLE_BYTES || sw_mkdir_p(dir, 0700, &ignored) < 0)
 		return NULL;
 	fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	/* st_nlink is 0 if the previous holder of the lock has deleted the file. */

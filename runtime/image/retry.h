@@ -1,6 +1,6 @@
 /**
  * Decides how long to keep retrying when a registry refuses a request or a node is unreachable.
- * The deadline for retries is reached after IMG_RETRY_TIMEOUT_MS without progress. A Retry-After
+ * Retries stop at a deadline, which is IMG_RETRY_TIMEOUT_MS after the last progress. A Retry-After
  * delay is honored if it ends before the deadline; a longer delay causes the request to fail at
  * once. Without Retry-After, the request is retried a few times with exponential backoff.
  *

@@ -542,7 +542,7 @@ static int copy_file_record(struct rebuilder *r, uint64_t size)
 
 	if (rc < 0)
 		return rc;
-	fd = sw_open_regular_file(r->dir_fd, path, SW_FOLLOW_ALL_BUT_LAST);
+	fd = sw_open_regular_file(r->dir_fd, path, SW_FOLLOW_PARENT_SYMLINKS);
 	if (fd < 0 ? errno != ENXIO : fstat(fd, &st) < 0)
 		return sw_fail_sys(r->err, errno, "open layer file %s", path);
 	if (fd < 0 || (uint64_t)st.st_size != size)

@@ -7,7 +7,8 @@
  *	swarm-tar in|extract PATH                     fd 0: the archive; fd 2: errors
  *
  * "unpack" extracts image layers, saved images, and the archives named by a Dockerfile's ADD
- * instructions. The other commands copy files out of a container or into it (see copy.c).
+ * instructions. The other commands copy files out of a container or into it; the comment at the top
+ * of copy.c describes each one.
  *
  * swarm-tar is a separate program because a plain fork() would be unsafe: the child of a
  * multi-threaded process can deadlock on a C library lock that another thread was holding.

@@ -11,6 +11,6 @@
  * volume that is just a local folder.
  */
 int vol_options_check(char *const *options, struct sw_error *err) SW_MUST_CHECK;
-/** Mounts the volume at `path`. For a network file system, blocks until the server answers. */
+/** Mounts the volume at `path`. A network mount blocks until the server answers. */
 int vol_mount_with_options(char *const *options, const char *path,
 			   struct sw_error *err) SW_MUST_CHECK;

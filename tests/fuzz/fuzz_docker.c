@@ -101,14 +101,15 @@ static void try_other_objects(json_t *body, const char *name)
 {
 	sw_automsg ProtobufCMessage *network = msg_new(&pb__network_spec__descriptor),
 				    *secret = msg_new(&pb__secret_spec__descriptor);
-	sw_automsg Pb__ServiceSpec *container = NULL;
+	sw_automsg Pb__ServiceSpec *service_spec = NULL;
 	sw_autojson json_t *warnings = json_array();
 	struct sw_error err;
 
 	(void)!docker_parse_object_spec(body, network, &err);
 	(void)!docker_parse_object_spec(body, secret, &err);
-	(void)!docker_parse_container(
-		body, &(struct docker_create_context){name, NULL, 1, warnings}, &container, &err);
+	(void)!docker_parse_container(body,
+				      &(struct docker_create_context){name, NULL, 1, warnings},
+				      &service_spec, &err);
 	docker_redact(body);
 }
 

@@ -73,8 +73,8 @@ check "Swarm Visualizer's calls work while tasks are starting" output_matches '^
 check "the stack's web service runs" within 120 has_running_tasks n1 shop_web 2
 check "its data service runs" within 120 has_running_tasks n1 shop_data 1
 # Run these checks with /usr/bin/docker. If $DOCKER or the PATH selects another docker CLI, repeat them with that one.
-selected_docker=$docker
-for docker in $(printf '%s\n' /usr/bin/docker "$selected_docker" | uniq); do
+selected_docker_path=$docker_path
+for docker_path in $(printf '%s\n' /usr/bin/docker "$selected_docker_path" | uniq); do
 	echo "-- $(docker_cli --version)"
 	check "version reports the API version" output_is 1.47 docker_cli version -f '{{.Server.APIVersion}}'
 	check "version lists an Engine component" output_matches '^ Engine:' docker_cli version

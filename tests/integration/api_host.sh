@@ -8,13 +8,13 @@ LAB=${LAB:-apihost}
 . "$integration_dir/api/lib.sh"
 
 docker_in_terminal() { # SCRIPT ARG...
-	timeout 300 python3 "$integration_dir/drive_terminal.py" "$1" "$docker" "${@:2}"
+	timeout 300 python3 "$integration_dir/drive_terminal.py" "$1" "$docker_path" "${@:2}"
 }
 faulty_client() { timeout 300 python3 "$integration_dir/api/faults.py" "$@"; } # FUNCTION [ARG...]
 container_state() { docker_cli inspect -f '{{.State.Status}}' "$1"; }
 docker_in_background() { # FILE ARG...: sends docker's output to $work_dir/FILE; $! is its pid
 	rm -f "$work_dir/$1" # so that a check can't match an earlier command's output
-	"$docker" "${@:2}" >"$work_dir/$1" 2>&1 &
+	"$docker_path" "${@:2}" >"$work_dir/$1" 2>&1 &
 	background_pids+=($!)
 }
 # A script for drive_terminal.py: it resizes the terminal, waits until the shell sees the new size, and types "exit 3".
@@ -39,7 +39,7 @@ check "ps finds nothing when the label does not match" \
 	output_is "" docker_cli ps -aq --filter label=com.docker.swarm.service.name=other
 check "exec returns the command's status" exits_with 7 docker_cli exec "$local_id" sh -c 'exit 7'
 check "exec keeps stdout and stderr apart" \
-	output_is out sh -c "'$docker' exec $local_id sh -c 'echo out; echo err >&2' 2>/dev/null"
+	output_is out sh -c "'$docker_path' exec $local_id sh -c 'echo out; echo err >&2' 2>/dev/null"
 check "exec forwards a change of terminal size" exits_with 3 docker_in_terminal "$resize_script" exec -it "$local_id" sh
 check "exec accepts an empty string in Env" \
 	output_is 201 http_status "/containers/$local_id/exec" -d '{"Cmd":["true"],"Env":[""]}'

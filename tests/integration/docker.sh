@@ -5,8 +5,8 @@
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-# The arguments are sections of packages.list; Docker is in the "peer" section. Exit status 77 marks the test as
-# skipped.
+# install-deps installs the named sections of packages.list; Docker is in the "peer" section. Exit status 77 marks the
+# test as skipped.
 "$repo_dir/deploy/install-deps" build run lab peer || { echo "skipped: Docker can't be installed"; exit 77; }
 registry=192.168.77.250:5000
 outside_ip=192.168.77.254

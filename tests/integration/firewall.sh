@@ -1,7 +1,7 @@
 #!/bin/bash
-# Tests hosts where ufw, dockerd or an administrator has set the firewall to drop traffic by default. Published ports
-# and egress must still work, so the agent adds a rule ("our" rule) to the firewall's forward chain. Other programs'
-# rules and containers must be untouched. All of our rules must be gone once the node has left the cluster.
+# Tests the agent on hosts where ufw, dockerd or an administrator has set the firewall to drop traffic by default.
+# Published ports and egress must still work, so the agent adds a rule ("our" rule) to the firewall's forward chain.
+# Other programs' rules and containers must be untouched. All our rules must be gone once the node has left the cluster.
 set -uo pipefail
 LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

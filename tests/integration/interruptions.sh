@@ -104,7 +104,7 @@ check "there is a leader after a follower stalls" within 10 has_leader
 pause_managers 6 "$leader_node"
 check "there is a leader after the leader stalls" within 10 has_leader
 pause_managers 10 n1 n2 n3
-check "there is a leader after all three stall" within 10 has_leader
+check "there is a leader after every manager stalls" within 10 has_leader
 check "a manager logs that it stalled" output_matches "event loop stalled" cat "$run_dir/n1/agent.log"
 check "no node was marked as down" output_is "$down_events_before" count_node_down_events
 check "no task was replaced" output_is "$tasks_before" tasks_of_web

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Deploys, inspects and removes a stack from a simulated laptop. The laptop has only swarmctl and a context, which holds
+# Uses a simulated laptop to deploy, inspect and remove a stack. The laptop has only swarmctl and a context, which holds
 # the managers' addresses and an operator's credentials.
 set -uo pipefail
 LAB=${LAB:-laptop}

@@ -83,8 +83,8 @@ n_other_layers=$(count_layers)
 interrupt_pull twolayers
 check "completed layers are kept if the host did not crash" output_is $((n_other_layers + 1)) count_layers
 mkdir "$work_dir/ctx"
-printf 'FROM scratch\nADD Dockerfile /\nCOPY nothing /\n' >"$work_dir/ctx/Dockerfile"
-check "a build fails at its second step" output_matches "nothing" not ctl n1 image build "$work_dir/ctx"
+printf 'FROM scratch\nADD Dockerfile /\nCOPY missing-file /\n' >"$work_dir/ctx/Dockerfile"
+check "a build fails at its second step" output_matches "missing-file" not ctl n1 image build "$work_dir/ctx"
 check "the layer of its first step is kept" output_is $((n_other_layers + 2)) count_layers
 check "the other image is removed" ctl n1 image rm busybox
 check "untagged images are pruned" ctl n1 image prune

@@ -94,8 +94,8 @@ static void exec_on_terminal(int fd, void *ctx)
 /*
  * Runs the shell script RT_EXEC in the container, and then kills the container. If RT_EXEC_PLAIN is
  * set, RT_EXEC names a program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY
- * provides a terminal. If RT_EXEC_STOP is set, the script is stopped as soon as it prints anything.
- * This lets the script install its signal handlers first.
+ * provides a terminal. If RT_EXEC_STOP is set, the script is stopped after its first output.
+ * Waiting for that output gives the script time to install its signal handlers.
  */
 static void exec_in_container(struct rt_container *c)
 {

@@ -271,7 +271,7 @@ check "exec reports that the node is down" output_matches "on node n4, which is 
 	ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
 	awk '$1 == "n4" { print $2; exit }')" true
 check "top also reports that the node is down" output_matches "^node n4 is down" ctl n2 top
-check "swarmctl logs names the unreachable node" \
+check "the logs command reports the unreachable node" \
 	output_matches "node n4 is down: the logs of 1 task are missing" ctl n1 logs s_biglog
 check "logs -f reports the unreachable node too" \
 	within 10 grep -q "node n4 .*: the logs of .* missing" "$work_dir/follow"

@@ -51,8 +51,8 @@ watch_console() {
 	touch "$work_dir/frozen"
 	kill -9 "$(cat "$work_dir/qemu.pid")"
 }
-# Boots the machine with only one processor, because it sometimes froze with two. Without maxcpus=2, however, QEMU would
-# omit the memory barriers that virtiofsd relies on.
+# Boots the machine with only one processor, because it sometimes froze with two. The option maxcpus=2 does not start a
+# second processor; it only makes QEMU keep the memory barriers that virtiofsd relies on.
 # SWARM_BIN reaches init as an environment variable, like any NAME=VALUE parameter that the kernel does not recognize.
 run_machine() {
 	local socket=$work_dir/files.${#background_pids[@]}

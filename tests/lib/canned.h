@@ -3,7 +3,7 @@
  * two kinds. An "answer" line gives a method's reply in text form, and a "refuse" line gives an
  * error code and a message:
  *
- *     answer NodeUpdate id: 7                      the reply; repeat the line to stream several
+ *     answer NodeUpdate id: 7                      one reply; a stream has one line per reply
  *     refuse NodeUpdate SW_ECONFLICT too late      the next NodeUpdate call fails
  *
  * A unary method replies with its first answer, or with an empty message if it has none.

@@ -23,8 +23,8 @@
 #include <sys/wait.h>
 
 /*
- * The delay before a Watch call is refused. If a swarmctl command has a short timeout, that timeout
- * expires before the refusal arrives.
+ * How long to wait before refusing a Watch call. If a swarmctl command has a short timeout, that
+ * timeout expires before the refusal arrives.
  */
 enum { REFUSAL_DELAY_MS = 250 };
 

@@ -42,7 +42,7 @@ bool mock_loop_run_job(void);
  */
 void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage *request);
 void mock_rpc_set_caller(char *args);
-void mock_rpc_start_incoming_call(char *args);
+void mock_rpc_call_from_text(char *args);
 void mock_rpc_deliver_message(char *args);
 void mock_rpc_half_close(char *args);
 void mock_rpc_end_stream(char *args);

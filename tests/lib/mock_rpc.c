@@ -369,7 +369,7 @@ void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage
 		s->method->handle(s, s->method->kind & RPC_CLIENT_STREAM ? NULL : request, arg);
 }
 
-void mock_rpc_start_incoming_call(char *args)
+void mock_rpc_call_from_text(char *args)
 {
 	const char *label = transcript_next_word(&args), *method = transcript_next_word(&args);
 	void *arg;

@@ -211,8 +211,8 @@ void drop_network_changes(struct agent *a, bool including_applied);
  * `ready`. A node sends new connections only to ready endpoints. An endpoint counts only if it is
  * on the ingress network, or if the node runs a container that could connect to the task.
  */
-bool node_sees_task_readiness_as(const struct agent *a, const struct store *s, const Pb__Task *t,
-				 bool ready);
+bool has_endpoint_visible_to_clients(const struct agent *a, const struct store *s,
+				     const Pb__Task *t, bool ready);
 
 /* cluster_client.c */
 void client_tick(struct world *w);
@@ -271,13 +271,13 @@ void record_received_credentials(struct agent *a, const Pb__Assignments *assignm
  */
 void check_pull_credentials(void *arg, const char *image, const char *auth);
 /* Creates a global service, a service that needs a device, and a service with a dependency. */
-void create_special_services(struct world *w, struct store_tx *tx, struct control *c);
+void create_special_case_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void check_dependency_order(struct manager *m, const Pb__Task *before, const Pb__Task *after);
 void check_device_assignments(struct manager *m, const Pb__Node *n);
-/** Checks the final state of the services that create_special_services made. */
-void check_special_services(struct manager *m);
+/** Checks the final state of the services "global", "device" and "dependent". */
+void check_special_case_services_at_end(struct manager *m);
 
 /* cluster_nodes.c */
 void add_simulated_node(struct store_tx *tx, uint64_t id);
@@ -302,7 +302,7 @@ void stacks_check_change(struct manager *m, const struct store_change *c);
 void stacks_check_store(struct manager *m);
 void stacks_check_final_state(struct manager *m);
 /** Whether the secret is used by a revision or by a stored generation of the stack. */
-bool is_secret_used_by_revision_or_generation(const struct store *store, uint64_t secret_id);
+bool is_secret_used_by_revision_or_stack(const struct store *store, uint64_t secret_id);
 
 /* cluster_check.c, cluster_indexes.c and cluster_overview.c */
 /** The `on_change` callback of a store watcher; `arg` is the manager. */

@@ -120,7 +120,7 @@ void check_task_may_start(void *arg, uint64_t task_id)
 		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
 	for (int i = 0; w->calm && t != NULL && i < N_AGENTS; i++)
 		if (!w->agents[i].is_network_stuck &&
-		    node_sees_task_readiness_as(&w->agents[i], s, t, /* ready */ true))
+		    has_endpoint_visible_to_clients(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a node sends connections to a task that is starting",
 				   task_id, w->agents[i].node_id);
 }
@@ -147,7 +147,7 @@ void check_task_may_stop(void *arg, uint64_t task_id)
 	for (int i = 0; i < N_AGENTS; i++)
 		if (w->agents[i].last_not_ready_ms + 1 < stopping_since &&
 		    is_node_ready(store_node(s, w->agents[i].node_id)) &&
-		    node_sees_task_readiness_as(&w->agents[i], s, t, /* ready */ true))
+		    has_endpoint_visible_to_clients(&w->agents[i], s, t, /* ready */ true))
 			world_fail(w, "a task was stopped while still receiving connections", t->id,
 				   w->agents[i].node_id);
 	w->n_stop_checks++;
@@ -184,7 +184,7 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *befo
 
 		if (a->last_not_ready_ms + 1 < running_since &&
 		    is_node_ready(store_node(m->store, a->node_id)) &&
-		    node_sees_task_readiness_as(a, m->store, after, /* ready */ false))
+		    has_endpoint_visible_to_clients(a, m->store, after, /* ready */ false))
 			world_fail(w, "a task is marked reachable before every node routes to it",
 				   after->id, a->node_id);
 	}
@@ -410,7 +410,7 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 			continue;
 		for (int i = 0; i < N_AGENTS; i++)
 			if (!w->agents[i].is_network_stuck &&
-			    node_sees_task_readiness_as(&w->agents[i], s, t, /* ready */ false))
+			    has_endpoint_visible_to_clients(&w->agents[i], s, t, /* ready */ false))
 				world_fail(w, "a node refuses connections to a running task", t->id,
 					   w->agents[i].node_id);
 	}
@@ -443,7 +443,7 @@ void check_final_state(struct world *w)
 	check_secrets_and_configs_at_end(leader);
 	stacks_check_final_state(leader);
 	check_local_volumes_at_end(leader);
-	check_special_services(leader);
+	check_special_case_services_at_end(leader);
 	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
 		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);
 		const char *violation =

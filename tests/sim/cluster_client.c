@@ -9,8 +9,8 @@
 #include <string.h>
 
 /*
- * If the write creates a service, records the outcome in the expected_service `arg`. For other
- * writes, callers pass a dummy expected_service.
+ * Records the outcome of a write that creates a service. `arg` is that service's expected_service.
+ * For other writes, callers pass a dummy expected_service.
  */
 void client_on_write_done(void *arg, int rc)
 {

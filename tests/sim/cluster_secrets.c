@@ -258,7 +258,7 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 		for (int i = 0; i < N_FILES; i++)
 			used |= m->world->files[i].kind == kind &&
 				is_used_by_revision(m->store, &m->world->files[i], object->id);
-		if (!used && !is_secret_used_by_revision_or_generation(m->store, object->id))
+		if (!used && !is_secret_used_by_revision_or_stack(m->store, object->id))
 			world_fail(m->world, "an unused old version was kept", object->id, kind);
 	}
 }

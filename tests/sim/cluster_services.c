@@ -50,7 +50,7 @@ void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id)
 	msg_add(&t->networks, &t->n_networks, attachment);
 }
 
-void create_special_services(struct world *w, struct store_tx *tx, struct control *c)
+void create_special_case_services(struct world *w, struct store_tx *tx, struct control *c)
 {
 	Pb__ServiceSpec *global = new_spec("global", 0),
 			*device = new_spec("device", DEVICE_REPLICAS);
@@ -189,7 +189,7 @@ static uint64_t count_running_tasks(struct manager *m, uint64_t service_id, uint
 	return n;
 }
 
-void check_special_services(struct manager *m)
+void check_special_case_services_at_end(struct manager *m)
 {
 	struct store_iter it = {0};
 	struct world *w = m->world;

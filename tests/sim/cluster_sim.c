@@ -145,7 +145,7 @@ static void bootstrap_cluster(struct world *w)
 		control = control_context_of(leader);
 		w->stateful_service_id = create_stateful_service(tx, &control);
 		/* One service is global, one needs a device, and one has a dependency. */
-		create_special_services(w, tx, &control);
+		create_special_case_services(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, false);
 		store_tx_free(tx);

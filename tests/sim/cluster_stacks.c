@@ -151,7 +151,7 @@ void stacks_check_store(struct manager *m)
 		world_fail(m->world, "more than ten generations are kept", s->id, n_generations);
 }
 
-bool is_secret_used_by_revision_or_generation(const struct store *store, uint64_t secret_id)
+bool is_secret_used_by_revision_or_stack(const struct store *store, uint64_t secret_id)
 {
 	const Pb__Stack *s = find_stack(store);
 	struct store_iter it = {0};

@@ -151,8 +151,8 @@ static bool has_endpoint_with_readiness(const struct agent *a, uint64_t task_id,
  * endpoint counts only if it is on the ingress network, or if a local container may connect to the
  * task.
  */
-bool node_sees_task_readiness_as(const struct agent *a, const struct store *s, const Pb__Task *t,
-				 bool ready)
+bool has_endpoint_visible_to_clients(const struct agent *a, const struct store *s,
+				     const Pb__Task *t, bool ready)
 {
 	const struct endpoint_state *e = ordered_map_get(
 		&a->endpoints, ordered_map_pair_key(t->id, PB__NETWORK_ID__NETWORK_INGRESS));

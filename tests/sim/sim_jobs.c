@@ -6,7 +6,7 @@
 #include "proto/task_state.h"
 #include "tests/sim/sim_host.h"
 
-/* These limits are generous. If a job exceeds them, its old runs or tasks are not being removed. */
+/* These generous limits are exceeded only if old runs or tasks are not being removed. */
 enum { MAX_KEPT_RUNS = 110, MAX_KEPT_TASKS = 60 };
 
 uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name,

@@ -46,7 +46,7 @@ static struct core_fixture {
 	uint64_t requested_snapshot_index, requested_snapshot_term, discarded_snapshot_index,
 		oldest_kept_snapshot_index, first_kept_entry_index;
 	char restored_state[16]; /* the content of the last restored snapshot */
-	unsigned n_snapshots_closed, n_leader_changed_calls, n_members_changed_calls;
+	unsigned n_snapshots_closed, n_leader_notifications, n_membership_notifications;
 	bool is_leader; /* whether the core is the leader, as last reported to on_leader_changed */
 	uint64_t leader_id;
 } fixture;
@@ -172,7 +172,7 @@ static int fake_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, s
 static void fake_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 {
 	(void)arg;
-	fixture.n_leader_changed_calls++;
+	fixture.n_leader_notifications++;
 	fixture.is_leader = is_leader;
 	fixture.leader_id = leader_id;
 }
@@ -180,7 +180,7 @@ static void fake_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id
 static void fake_on_members_changed(void *arg)
 {
 	(void)arg;
-	fixture.n_members_changed_calls++;
+	fixture.n_membership_notifications++;
 }
 
 static void fake_on_membership_change_done(void *arg, int status, uint64_t index)
@@ -450,7 +450,7 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uin
  * Makes the core the leader with the votes of `voter` and `second_voter` (which may be 0), and
  * commits the no-op entry that begins its term.
  */
-static inline void become_leader_with_votes(uint64_t voter, uint64_t second_voter)
+static inline void become_leader_with_votes_from(uint64_t voter, uint64_t second_voter)
 {
 	for (int i = 0; i < 5000 && !consensus_core_is_elected(fixture.core); i++) {
 		struct consensus_frame request, vote = {.type = CONSENSUS_FRAME_VOTE_RESULT};
@@ -476,14 +476,14 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 /* In a group of two or three members, the vote of one peer is enough. */
 static inline void become_leader_with_vote_from(uint64_t voter)
 {
-	become_leader_with_votes(voter, 0);
+	become_leader_with_votes_from(voter, 0);
 }
 
 /*
  * Advances the clock. Meanwhile, `follower` sends an acknowledgement every 20 ms, so that the core
  * remains the leader.
  */
-static inline void advance_clock_with_acks(uint64_t follower, uint64_t ms)
+static inline void advance_clock_with_periodic_acks(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(20);
@@ -492,7 +492,7 @@ static inline void advance_clock_with_acks(uint64_t follower, uint64_t ms)
 }
 
 /* Advances the clock. Meanwhile, `follower` answers AppendEntries frames but sends nothing else. */
-static inline void advance_clock_with_acks_only_for_appends(uint64_t follower, uint64_t ms)
+static inline void advance_clock_with_acks_on_demand(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = fixture.now_ms + ms; fixture.now_ms < end;) {
 		advance_clock(1);

@@ -17,7 +17,7 @@
  *     receive_ack(sender, sender's last index)
  *     receive_rejection(sender, rejected index, sender's last index)
  *     become_leader_with_vote_from(peer)
- *     advance_clock_with_acks(follower that keeps answering, milliseconds)
+ *     advance_clock_with_periodic_acks(follower that keeps answering, milliseconds)
  */
 #pragma once
 

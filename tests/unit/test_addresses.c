@@ -4,8 +4,8 @@
  * when the leader changes or a subnet is full. The allocator runs once per iteration of the
  * leader's loop; each iteration is called a pass.
  *
- * In most tests, network IDs start at 1 and service IDs at 100. The last argument of allocator_run
- * is often 100 too, but it limits the size of the transaction.
+ * In most tests, network IDs start at 1 and service IDs at 100. The 100 passed to allocator_run is
+ * not an ID: it limits the size of the transaction.
  */
 #include "base/cidr.h"
 #include "tests/unit/leader_fixture.h"

@@ -90,7 +90,7 @@ FAKE_PART(tasks)
 FAKE_THAT_RECORDS(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
 FAKE_THAT_RECORDS(autolock_discard_secrets, struct autolock *a)
 FAKE_THAT_RECORDS(images_remove_build_leftovers, const char *run_dir, const char *program)
-FAKE_THAT_RECORDS(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
+FAKE_THAT_RECORDS(docker_socket_prepare_mount, struct docker_sockets *d, Pb__Mount *m)
 FAKE_THAT_RECORDS(image_gc_run_now, struct image_gc *gc)
 FAKE_THAT_RECORDS(event_history_add, struct event_history *h, uint64_t task_id,
 		  enum task_event event)
@@ -158,7 +158,7 @@ Pb__NodeDescription *describe_node(const struct node_description_input *input)
 }
 
 int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
-		       struct docker_socket **ret, struct sw_error *err)
+		       struct docker_sockets **ret, struct sw_error *err)
 {
 	script_print("docker_socket_open");
 	return script_injected_error("docker", err);

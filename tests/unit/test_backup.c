@@ -33,7 +33,7 @@ static int setup(void **state)
 	snprintf(path, sizeof path, "/tmp/sw-backup-%d", (int)getpid());
 	header.cluster_id = 42;
 	header.version = "1.0";
-	backup_append_bootstrap_message(&content, "head", 4);
+	backup_append_length_prefixed(&content, "head", 4);
 	for (size_t i = 0; i < STATE_SIZE; i++)
 		sw_buf_add_char(&content, (char)(i / 1000));
 	rc = backup_write(path, "right", &header, &content, NULL);
@@ -144,12 +144,9 @@ static void the_description_of_a_backup_counts_the_objects_of_each_kind(void **s
 	sw_autofree char *text = NULL;
 
 	(void)state;
-	/*
-	 * Build a snapshot of the store. The snapshot's header and each row need a length prefix,
-	 * so this test borrows backup_append_bootstrap_message, which adds one.
-	 */
-	backup_append_bootstrap_message(&snapshot, "header", 6);
-	backup_append_bootstrap_message(&snapshot, "\xff", 1); /* a row that can't be decoded */
+	/* Build a snapshot of the store: a header followed by rows. */
+	backup_append_length_prefixed(&snapshot, "header", 6);
+	backup_append_length_prefixed(&snapshot, "\xff", 1); /* a row that can't be decoded */
 	/* Each kind gets as many rows as its enum value, so that all counts differ. */
 	for (int kind = 1; kind <= PB__KIND__KIND_EVENT; kind++) {
 		Pb__Row row = PB__ROW__INIT;
@@ -157,8 +154,8 @@ static void the_description_of_a_backup_counts_the_objects_of_each_kind(void **s
 
 		row.kind = (Pb__Kind)kind;
 		for (int i = 0; i < kind; i++)
-			backup_append_bootstrap_message(&snapshot, packed,
-							protobuf_c_message_pack(&row.base, packed));
+			backup_append_length_prefixed(&snapshot, packed,
+						      protobuf_c_message_pack(&row.base, packed));
 	}
 	text = backup_describe(&(struct backup){.header = &header,
 						.state = {snapshot.len, (uint8_t *)snapshot.data}});
@@ -173,7 +170,7 @@ static void an_incomplete_bootstrap_message_is_refused(void **state)
 
 	(void)state;
 	snprintf(path, sizeof path, "/tmp/sw-backup-%d", (int)getpid());
-	backup_append_bootstrap_message(&content, "head", 4);
+	backup_append_length_prefixed(&content, "head", 4);
 	content.len--;
 	assert_int_equal(backup_write(path, "right", &header, &content, NULL), 0);
 	expect_refused("right", SW_ECORRUPT, "content is incomplete");

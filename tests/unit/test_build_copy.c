@@ -174,7 +174,7 @@ static void mtimes_from_the_build_context_override_those_on_disk(void **state)
 	assert_int_equal(bld_context_add(context, "d/file", S_IFREG, 4, 77, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(context, "d/link", S_IFLNK, 0, 0, "", "file", &err), 0);
 	assert_int_equal(bld_context_finalize(context, &err), 0);
-	copy_options.context_for_mtimes = context;
+	copy_options.mtime_provider = context;
 	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
 	assert_attributes("to/file", "100640 1:2", 77);
 	assert_attributes("to/link", "120777 3:4", 200);

@@ -4,7 +4,8 @@
  * RPC server, but the agent is a fake.
  *
  * These tests use only the first manager of the group that manager_fixture.h sets up. The group's
- * `rpc_fixture` holds the event loop, the CA, the RPC client and the fake agent's RPC server.
+ * `rpc_fixture` holds the event loop, the CA and the RPC client. The fake agent listens on that
+ * fixture's `second_server`.
  */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"

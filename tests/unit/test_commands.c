@@ -122,7 +122,7 @@ static char *read_all(int fd)
 
 static int real_stderr_fd; /* saved while a command's standard error is redirected */
 static char *current_command;
-static int terminal_stream = -1; /* which of fds 0 to 2 gets a terminal, or -1 for none */
+static int terminal_fd = -1; /* which of fds 0 to 2 gets a terminal, or -1 for none */
 static bool disk_full;
 
 /* Replaces `fd` with a terminal, and returns the master side, for reading the output. */
@@ -165,9 +165,9 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 	lseek(stream_fds[0], 0, SEEK_SET);
 	for (int i = 0; i < 3; i++)
 		dup2(stream_fds[i], i);
-	if (terminal_stream >= 0) {
-		close(stream_fds[terminal_stream]);
-		stream_fds[terminal_stream] = attach_terminal(terminal_stream);
+	if (terminal_fd >= 0) {
+		close(stream_fds[terminal_fd]);
+		stream_fds[terminal_fd] = attach_terminal(terminal_fd);
 	}
 	if (disk_full) {
 		sw_autoclose int dev_full = open("/dev/full", O_WRONLY | O_CLOEXEC);
@@ -394,7 +394,7 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 	if (!script.no_reruns && show_requests)
 		check_options(words, setup_lines, input, &r);
 	restore_variable();
-	terminal_stream = -1;
+	terminal_fd = -1;
 	disk_full = false;
 	result_fini(&r);
 	sw_strv_free(words);
@@ -474,7 +474,7 @@ static void handle_line(struct transcript *t, const char *line)
 	else if ((rest = sw_skip_prefix(line, "env ")) != NULL)
 		set_variable(rest);
 	else if ((rest = sw_skip_prefix(line, "terminal ")) != NULL)
-		terminal_stream = *rest - '0';
+		terminal_fd = *rest - '0';
 	else if ((rest = sw_skip_prefix(line, "sh ")) != NULL)
 		run_shell(t, rest);
 	else if (sw_streq(line, "disk-full"))

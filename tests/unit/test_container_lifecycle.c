@@ -41,7 +41,7 @@ static struct img_store *images;
 static struct vol_store *volumes;
 static struct rt_container *container; /* the container that commands apply to */
 static struct rt_process *process;     /* the latest process started by "exec" or "exec-with" */
-static struct rt_exec *probe;          /* the latest health probe */
+static struct rt_exec *probe;          /* the latest health probe; probes run through rt_exec */
 static struct sw_error last_error;
 static bool operation_done, process_or_probe_done, terminal_received;
 static int client_fds[4][2], n_clients; /* each attached client's stdout and stderr */
@@ -233,7 +233,7 @@ static void do_kill(char *args)
 
 /*
  * Waits until the container's exit is reported, or until rt_describe_current_op returns a different
- * description. The description changes when leftover processes cause the exit to be reported late.
+ * description. The description changes if the runtime must first kill leftover processes.
  */
 static void do_wait(char *args)
 {

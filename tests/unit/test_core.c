@@ -16,7 +16,7 @@
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
  *     receive_rejection(sender, rejected index, sender's last index)
  *     become_leader_with_vote_from(peer)
- *     advance_clock_with_acks(follower that keeps answering, milliseconds)
+ *     advance_clock_with_periodic_acks(follower that keeps answering, milliseconds)
  */
 #include "tests/unit/core_fixture.h"
 
@@ -372,10 +372,10 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 	become_leader_with_vote_from(2);
 	last_index = consensus_core_last_index(fixture.core);
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 4, "m4"), 0);
-	advance_clock_with_acks(2, 300);
+	advance_clock_with_periodic_acks(2, 300);
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index);
 	receive_ack(3, last_index);
-	advance_clock_with_acks(2, 50);
+	advance_clock_with_periodic_acks(2, 50);
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
 }
 
@@ -383,7 +383,7 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 static void advance_clock_with_acks_from_2_and_3(uint64_t ms)
 {
 	for (uint64_t end_ms = fixture.now_ms + ms; fixture.now_ms < end_ms;) {
-		advance_clock_with_acks(2, 20);
+		advance_clock_with_periodic_acks(2, 20);
 		receive_ack(3, consensus_core_last_index(fixture.core));
 	}
 }
@@ -398,7 +398,7 @@ static void two_dead_voters_can_be_removed_one_after_the_other(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVVVV"}));
-	become_leader_with_votes(2, 3);
+	become_leader_with_votes_from(2, 3);
 	last_index = consensus_core_last_index(fixture.core);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 5), 0);
 	advance_clock_with_acks_from_2_and_3(100);
@@ -427,7 +427,7 @@ static void a_configuration_inside_a_batch_does_not_block_the_next_change(void *
 	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 4), 0);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index + 1);
 	assert_int_equal(fixture.membership_change_status, 0);
 }
@@ -465,7 +465,7 @@ static void a_leader_transfers_leadership_before_it_leaves(void **state)
 	last_index = consensus_core_last_index(fixture.core);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 1),
 			 SW_ENOTLEADER);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	assert_true(find_sent_frame(0, CONSENSUS_FRAME_TIMEOUT_NOW, NULL));
 	assert_int_equal(consensus_core_last_index(fixture.core), last_index);
 }
@@ -479,13 +479,13 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader_with_vote_from(2);
-	advance_clock_with_acks(2, 40);
+	advance_clock_with_periodic_acks(2, 40);
 	receive_rejection(3, 101, 0);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_opened, 1);
 	for (int i = 0; i < 5; i++) {
 		receive_rejection(3, 100, 0);
-		advance_clock_with_acks(2, 100);
+		advance_clock_with_periodic_acks(2, 100);
 	}
 	assert_int_equal(fixture.n_snapshots_opened, 1);
 }
@@ -498,9 +498,9 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader_with_vote_from(2);
-	advance_clock_with_acks(2, 40);
+	advance_clock_with_periodic_acks(2, 40);
 	receive_rejection(3, 101, 0);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_opened, 1);
 	f.term = consensus_core_term(fixture.core);
 	f.ack.index = 100;
@@ -512,7 +512,7 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	receive_frame(3, f);
 	for (int i = 0; i < 30; i++) {
 		receive_rejection(3, consensus_core_last_index(fixture.core), 0);
-		advance_clock_with_acks(2, 100);
+		advance_clock_with_periodic_acks(2, 100);
 	}
 	assert_int_equal(fixture.n_snapshots_opened, 2);
 }
@@ -526,7 +526,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	start_core(1, 5, ENTRIES({1, "VV"}));
 	become_leader_with_vote_from(2);
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
-		advance_clock_with_acks_only_for_appends(2, idle_ms);
+		advance_clock_with_acks_on_demand(2, idle_ms);
 		propose();
 		assert_true(find_sent_frame(2, CONSENSUS_FRAME_APPEND, &f));
 		assert_int_equal(f.append.n_entries, 1);
@@ -618,11 +618,11 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	last_index = consensus_core_last_index(fixture.core);
 	receive_ack(3, last_index);
 	/* Member 3 stops answering, so it gets new entries only when a heartbeat is due. */
-	advance_clock_with_acks(2, 1000);
+	advance_clock_with_periodic_acks(2, 1000);
 	receive_rejection(3, last_index, 1);
 	propose();
 	clear_sent_frames();
-	advance_clock_with_acks(2, 200);
+	advance_clock_with_periodic_acks(2, 200);
 	assert_true(find_sent_frame(3, CONSENSUS_FRAME_APPEND, &f));
 	assert_int_equal(f.append.prev_index, last_index);
 	assert_int_equal(f.append.n_entries, 1);

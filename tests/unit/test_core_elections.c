@@ -353,10 +353,10 @@ static void leadership_is_announced_exactly_once_after_the_barrier_is_committed(
 						  .vote_result.granted = true});
 	assert_true(consensus_core_is_elected(fixture.core));
 	assert_false(fixture.is_leader);
-	n_callbacks_before = fixture.n_leader_changed_calls;
-	advance_clock_with_acks(2, 200);
+	n_callbacks_before = fixture.n_leader_notifications;
+	advance_clock_with_periodic_acks(2, 200);
 	assert_true(fixture.is_leader);
-	assert_int_equal(fixture.n_leader_changed_calls, n_callbacks_before + 1);
+	assert_int_equal(fixture.n_leader_notifications, n_callbacks_before + 1);
 }
 
 int main(void)

@@ -35,7 +35,7 @@ static void the_member_list_shows_which_members_are_reachable_and_caught_up(void
 	assert_false(get_member(4).voter || get_member(4).reachable || get_member(4).caught_up);
 	for (int i = 0; i < 65; i++)
 		propose();
-	advance_clock_with_acks_only_for_appends(2, 900);
+	advance_clock_with_acks_on_demand(2, 900);
 	assert_true(get_member(2).reachable && get_member(2).caught_up);
 	assert_false(get_member(3).reachable || get_member(3).caught_up);
 	assert_int_equal(consensus_core_members(fixture.core, &first_member, 1), 1);
@@ -78,7 +78,7 @@ static void the_caught_up_and_reachable_flags_tolerate_a_limited_lag(void **stat
 	for (int i = 0; i < 64; i++)
 		propose();
 	assert_true(get_member(3).caught_up);
-	advance_clock_with_acks_only_for_appends(2, 799);
+	advance_clock_with_acks_on_demand(2, 799);
 	consensus_core_tick(fixture.core, fixture.now_ms);
 	assert_true(get_member(3).reachable);
 	consensus_core_tick(fixture.core, ++fixture.now_ms);
@@ -131,7 +131,7 @@ static void a_blocked_removal_is_retried_and_times_out_after_ten_seconds(void **
 	assert_int_equal(ms_until_tick(), 0);
 	consensus_core_tick(fixture.core, fixture.now_ms);
 	assert_int_equal(ms_until_tick(), 20);
-	advance_clock_with_acks_only_for_appends(2, 9999);
+	advance_clock_with_acks_on_demand(2, 9999);
 	assert_int_equal(fixture.membership_change_status, -1);
 	advance_clock(1);
 	assert_int_equal(fixture.membership_change_status, SW_ETIMEOUT);
@@ -318,16 +318,16 @@ static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(v
 	(void)state;
 	start_as_leader("VV");
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 3, "m3"), 0);
-	advance_clock_with_acks_only_for_appends(2, 59999);
+	advance_clock_with_acks_on_demand(2, 59999);
 	assert_int_equal(fixture.membership_change_status, -1);
-	advance_clock_with_acks_only_for_appends(2, 101);
+	advance_clock_with_acks_on_demand(2, 101);
 	assert_int_equal(fixture.membership_change_status, SW_ETIMEOUT);
 	assert_false(get_member(3).voter);
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 3, "m3"), 0);
-	advance_clock_with_acks_only_for_appends(2, 100);
+	advance_clock_with_acks_on_demand(2, 100);
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 3), 0);
 	assert_int_equal(fixture.membership_change_status, SW_ECANCELED);
-	advance_clock_with_acks_only_for_appends(2, 200);
+	advance_clock_with_acks_on_demand(2, 200);
 	assert_int_equal(fixture.membership_change_status, 0);
 }
 
@@ -338,11 +338,11 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	become_leader_with_vote_from(2);
 	/* Member 2 takes over member 3's address, so member 3 gets a placeholder address. */
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 2, "m3"), 0);
-	advance_clock_with_acks_only_for_appends(2, 200);
+	advance_clock_with_acks_on_demand(2, 200);
 	assert_string_equal(get_member(3).address, "moved-3.invalid:1");
 	assert_string_equal(get_member(1).address, "m1");
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 3), 0);
-	advance_clock_with_acks_only_for_appends(2, 200);
+	advance_clock_with_acks_on_demand(2, 200);
 	assert_int_equal(consensus_core_applied_conf_index(fixture.core), 4);
 }
 

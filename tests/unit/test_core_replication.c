@@ -148,7 +148,7 @@ static void committed_entries_that_are_sent_again_are_skipped(void **state)
 	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}, {3, NULL}, {5, NULL}));
 	assert_int_equal(consensus_core_last_index(fixture.core), 4);
 	assert_int_equal(consensus_core_last_term(fixture.core), 5);
-	assert_int_equal(fixture.n_members_changed_calls, 1);
+	assert_int_equal(fixture.n_membership_notifications, 1);
 }
 
 static void a_conflict_with_a_committed_entry_stops_the_member(void **state)
@@ -167,7 +167,7 @@ static void a_member_that_has_stopped_does_nothing(void **state)
 	fixture.slow_disk = true;
 	propose();
 	receive_ack(2, 3);
-	consensus_core_membership_revoked(fixture.core, fixture.now_ms);
+	consensus_core_on_membership_revoked(fixture.core, fixture.now_ms);
 	clear_sent_frames();
 	assert_not_leader(SW_ENOTLEADER);
 	complete_disk_writes();

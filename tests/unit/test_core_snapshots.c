@@ -96,10 +96,10 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
 	complete_disk_writes();
 	become_leader_with_vote_from(2);
 	receive_rejection(3, 14, 13);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_opened, 0);
 	receive_rejection(3, 13, 10);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	f = last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT);
 	assert_int_equal(f.snapshot.index, 14);
 	assert_int_equal(f.snapshot.last_term, 5);
@@ -141,7 +141,7 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_int_equal(receive_chunk(50, 2, "cd"), 4);
 	assert_string_equal(fixture.restored_state, "abcd");
 	assert_int_equal(fixture.oldest_kept_snapshot_index, 50);
-	assert_int_equal(fixture.n_members_changed_calls, 2);
+	assert_int_equal(fixture.n_membership_notifications, 2);
 	assert_int_equal(consensus_core_applied_index(fixture.core), 50);
 	assert_int_equal(consensus_core_commit_index(fixture.core), 50);
 	assert_int_equal(consensus_core_last_term(fixture.core), 4);
@@ -303,9 +303,9 @@ static void begin_snapshot_transfer(void)
 							  .snapshot_transfer_timeout_ms = 3000};
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader_with_vote_from(2);
-	advance_clock_with_acks(2, 40);
+	advance_clock_with_periodic_acks(2, 40);
 	receive_rejection(3, 101, 0);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_opened, 1);
 }
 
@@ -327,7 +327,7 @@ static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 0));
-	advance_clock_with_acks(2, 400);
+	advance_clock_with_periodic_acks(2, 400);
 	assert_memory_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.data, "4567", 4);
 	assert_true(ack_triggers_chunk(6, 100, 8));
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.len, 2);
@@ -346,7 +346,7 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 4);
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.len, 4);
 	clear_sent_frames();
-	advance_clock_with_acks(2, 380);
+	advance_clock_with_periodic_acks(2, 380);
 	advance_clock(19);
 	assert_false(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL));
 	assert_int_equal(ms_until_tick(), 1);
@@ -363,7 +363,7 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 static void receive_heartbeat_rejection(void)
 {
 	receive_rejection(3, consensus_core_last_index(fixture.core), 0);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 }
 
 static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void **state)
@@ -390,16 +390,16 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 	initial_options.chunk_bytes = 4;
 	start_core_from_snapshot(1, 5, 100, "VVVs", ENTRIES({5, NULL}));
 	become_leader_with_vote_from(2);
-	advance_clock_with_acks(2, 40);
+	advance_clock_with_periodic_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	receive_rejection(4, 101, 0);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_opened, 2);
 	assert_true(find_sent_frame(3, CONSENSUS_FRAME_SNAPSHOT, NULL) &&
 		    find_sent_frame(4, CONSENSUS_FRAME_SNAPSHOT, NULL));
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_false(find_sent_frame(4, CONSENSUS_FRAME_SNAPSHOT, NULL));
-	advance_clock_with_acks(2, 400);
+	advance_clock_with_periodic_acks(2, 400);
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 4);
 	assert_int_equal(last_frame_sent(4, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 0);
 }
@@ -409,7 +409,7 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 	(void)state;
 	begin_snapshot_transfer();
 	assert_int_equal(consensus_core_remove_member(fixture.core, fixture.now_ms, 3), 0);
-	advance_clock_with_acks(2, 1200);
+	advance_clock_with_periodic_acks(2, 1200);
 	assert_int_equal(fixture.membership_change_status, 0);
 	assert_int_equal(fixture.n_snapshots_closed, 1);
 }
@@ -422,11 +422,11 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader_with_vote_from(2);
 	receive_rejection(3, 101, 0);
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	consensus_core_snapshot_taken(fixture.core, fixture.now_ms, true, 1);
 	complete_disk_writes();
 	assert_false(ack_triggers_chunk(6, 100, 4));
-	advance_clock_with_acks(2, 100);
+	advance_clock_with_periodic_acks(2, 100);
 	assert_int_equal(fixture.n_snapshots_closed, 1);
 	receive_heartbeat_rejection();
 	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.index, 102);
@@ -436,9 +436,9 @@ static void a_transfer_ends_at_its_deadline(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
-	advance_clock_with_acks(2, 2800);
+	advance_clock_with_periodic_acks(2, 2800);
 	assert_int_equal(fixture.n_snapshots_closed, 0);
-	advance_clock_with_acks(2, 300);
+	advance_clock_with_periodic_acks(2, 300);
 	assert_int_equal(fixture.n_snapshots_closed, 1);
 }
 

@@ -446,7 +446,7 @@ static void do_enable_events(char *args)
 	fixture.show_events = true;
 }
 
-/* Refuses six transactions as too large. After each refusal, the leader makes smaller ones. */
+/* Refuses six transactions as too large. Each refusal makes the next transaction smaller. */
 static void do_limit_pass_size(char *args)
 {
 	(void)args;

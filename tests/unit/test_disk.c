@@ -87,7 +87,8 @@ static void disk_on_changed(void *arg, bool full)
 static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 {
 	fake_disk.free_bytes = free_bytes;
-	for (unsigned last_check = fake_disk.n_checks + 20; fake_disk.n_checks < last_check;)
+	for (unsigned target_n_checks = fake_disk.n_checks + 20;
+	     fake_disk.n_checks < target_n_checks;)
 		uv_run(loop, UV_RUN_ONCE);
 	return fake_disk.n_changes;
 }

@@ -46,11 +46,11 @@ struct group *getgrnam(const char *name)
 	return &group;
 }
 
-static struct docker_socket *open_sockets(void)
+static struct docker_sockets *open_sockets(void)
 {
 	static const struct agent_options options = {
 		.run_dir = "/run/swarm", .state_dir = "state", .docker_group = "docker"};
-	struct docker_socket *sockets;
+	struct docker_sockets *sockets;
 	struct sw_error err;
 	struct stat st;
 
@@ -112,7 +112,7 @@ static void the_sockets_are_taken_over_from_the_old_server(void **state)
 static void a_socket_that_cannot_be_created_is_an_error(void **state)
 {
 	static const struct agent_options options = {.run_dir = "/run/swarm"};
-	static struct docker_socket *sockets; /* static, because it is never freed */
+	static struct docker_sockets *sockets; /* static, because it is never freed */
 	struct sw_error err;
 
 	(void)state;
@@ -134,7 +134,7 @@ static void an_unrelated_listener_is_not_killed(void **state)
 	assert_int_equal(n_start_attempts, 0);
 }
 
-static void expect_mount_source(struct docker_socket *sockets, const char *requested,
+static void expect_mount_source(struct docker_sockets *sockets, const char *requested,
 				const char *expected)
 {
 	sw_automsg Pb__Mount *bind_mount = msg_new(&pb__mount__descriptor);
@@ -146,7 +146,7 @@ static void expect_mount_source(struct docker_socket *sockets, const char *reque
 
 static void the_agent_substitutes_its_socket_only_if_the_host_has_no_docker_socket(void **state)
 {
-	struct docker_socket *sockets = open_sockets();
+	struct docker_sockets *sockets = open_sockets();
 
 	(void)state;
 	expect_mount_source(sockets, "/var/run/docker.sock", socket_paths[0]);

@@ -131,7 +131,7 @@ static void files_written_by_the_cli_are_private_and_synced(void **state)
 	expect_synced(registry_auth_save("r.example", "YTpi", &err),
 		      "config.json.tmp 600, docker 700");
 	/* Every backup's content begins with a ManagerBootstrap message, so add a dummy one. */
-	backup_append_bootstrap_message(&content, "head", 4);
+	backup_append_length_prefixed(&content, "head", 4);
 	expect_synced(backup_write("d/backup", "a passphrase", &header, &content, &err),
 		      "backup.tmp 600, d 755");
 }

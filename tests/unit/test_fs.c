@@ -148,7 +148,7 @@ int fsync(int fd)
 	return strcmp(sync_log, sync_failure_trigger) == 0 ? -1 : 0;
 }
 
-static void writes_are_synced_reads_are_limited_and_locks_are_exclusive(void **state)
+static void writes_are_synced_and_reads_are_limited_and_locks_are_exclusive(void **state)
 {
 	sw_autofree char *path_a = sw_asprintf("%s/a", test_dir),
 			 *path_b = sw_asprintf("%s/b", test_dir), *text = NULL;
@@ -275,17 +275,17 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 		size_t max_size;
 		int expected_errno;
 	} rows[] = {
-		{"d/f", SW_FOLLOW_NONE, 4, 0},
-		{"../../d/f", SW_FOLLOW_NONE, 4, 0},
-		{"d/f", SW_FOLLOW_ALL, 3, EIO},
-		{"to-file", SW_FOLLOW_ALL, 4, 0},
-		{"to-file", SW_FOLLOW_ALL_BUT_LAST, 4, ENXIO},
-		{"to-file", SW_FOLLOW_NONE, 4, ELOOP},
-		{"to-folder/f", SW_FOLLOW_ALL_BUT_LAST, 4, 0},
-		{"to-folder/f", SW_FOLLOW_NONE, 4, ELOOP},
-		{"d", SW_FOLLOW_ALL, 4, ENXIO},
-		{"fifo", SW_FOLLOW_ALL, 4, ENXIO},
-		{"/etc/passwd", SW_FOLLOW_ALL, 4, ENOENT},
+		{"d/f", SW_FOLLOW_NO_SYMLINKS, 4, 0},
+		{"../../d/f", SW_FOLLOW_NO_SYMLINKS, 4, 0},
+		{"d/f", SW_FOLLOW_ALL_SYMLINKS, 3, EIO},
+		{"to-file", SW_FOLLOW_ALL_SYMLINKS, 4, 0},
+		{"to-file", SW_FOLLOW_PARENT_SYMLINKS, 4, ENXIO},
+		{"to-file", SW_FOLLOW_NO_SYMLINKS, 4, ELOOP},
+		{"to-folder/f", SW_FOLLOW_PARENT_SYMLINKS, 4, 0},
+		{"to-folder/f", SW_FOLLOW_NO_SYMLINKS, 4, ELOOP},
+		{"d", SW_FOLLOW_ALL_SYMLINKS, 4, ENXIO},
+		{"fifo", SW_FOLLOW_ALL_SYMLINKS, 4, ENXIO},
+		{"/etc/passwd", SW_FOLLOW_ALL_SYMLINKS, 4, ENOENT},
 	};
 	sw_autoclose int root_fd = open(".", O_RDONLY | O_DIRECTORY);
 
@@ -457,7 +457,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(leftovers_of_an_interrupted_write_are_harmless,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			writes_are_synced_reads_are_limited_and_locks_are_exclusive, setup,
+			writes_are_synced_and_reads_are_limited_and_locks_are_exclusive, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_a_tmpfs, setup, teardown),
 		cmocka_unit_test_setup_teardown(

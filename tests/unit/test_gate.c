@@ -354,7 +354,7 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 {
 	struct gate_fixture g, renumbered;
 	struct sw_buf commands, fresh_rules, takeover = SW_BUF_INIT(TEXT_MAX);
-	sw_autofree char *hash_chain_command = NULL;
+	sw_autofree char *add_chain_command = NULL;
 	size_t chain_text_len;
 
 	(void)state;
@@ -362,13 +362,13 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
 	chain_text_len = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
-	hash_chain_command = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
-	assert_true(contains(&fresh_rules, hash_chain_command));
+	add_chain_command = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
+	assert_true(contains(&fresh_rules, add_chain_command));
 	assert_false(contains(&takeover, "delete"));
 	gate_fixture_setup_with_web(&renumbered, &commands);
 	put_node(&renumbered.ingress, SELF + 50, NODE_ADDRESS);
 	gate_fixture_generate_commands(&renumbered, &commands);
-	assert_false(contains(&commands, hash_chain_command));
+	assert_false(contains(&commands, add_chain_command));
 	sw_buf_fini(&takeover);
 	gate_fixture_teardown(&renumbered, &commands);
 	gate_fixture_teardown(&g, &fresh_rules);
@@ -693,7 +693,7 @@ static void stale_connections_are_recorded_once(void **state)
 	gate_fixture_teardown(&g, &commands);
 }
 
-/* A port is closed while no task can serve it. */
+/* Counts the published ports. A closed port is one that no task can currently serve. */
 static size_t count_ports(const struct gate *gate, bool include_closed)
 {
 	struct ingress_port *ports = NULL;

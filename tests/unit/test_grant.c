@@ -21,7 +21,8 @@ static void expect_missing_grant(Pb__ContainerSpec *container, const char *expec
 				 const char *node_grant)
 {
 	char *grants[] = {(char *)node_grant};
-	const char *actual = find_missing_grant(container, grants, node_grant != NULL ? 1 : 0);
+	const char *actual =
+		find_ungranted_privilege(container, grants, node_grant != NULL ? 1 : 0);
 
 	if (expected == NULL)
 		assert_null(actual);

@@ -343,8 +343,8 @@ static void do_create_collector(char *args)
 }
 
 /*
- * The next two functions implement the made-up RPC method "Slow". Like an image removal, it is
- * handled in its own thread.
+ * The next two functions implement the made-up RPC method "Slow". It is handled as if it were an
+ * image removal, so each call gets its own thread.
  */
 static void slow_call_work(struct answer_job *job)
 {
@@ -354,7 +354,7 @@ static void slow_call_work(struct answer_job *job)
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_removal_thread(&script_loop, arg, s, m, slow_call_work);
+	answer_removal_call_in_own_thread(&script_loop, arg, s, m, slow_call_work);
 }
 
 static const struct transcript_command commands[] = {

@@ -144,7 +144,7 @@ static void do_open_second_handle(char *args)
 	succeeded(img_store_open("store", &second, &error));
 }
 
-static void print_image(struct img_image *owned_image)
+static void print_and_free_image(struct img_image *owned_image)
 {
 	const struct img_image *image = owned_image;
 
@@ -164,7 +164,7 @@ static void do_list(char *args)
 	(void)args;
 	succeeded(img_store_list(store, &images, &n, &error));
 	for (size_t i = 0; i < n; i++)
-		print_image(images[i]);
+		print_and_free_image(images[i]);
 }
 
 static void do_get(char *args)
@@ -172,7 +172,7 @@ static void do_get(char *args)
 	struct img_image *image;
 
 	if (succeeded(img_store_get(store, args, &image, &error)))
-		print_image(image);
+		print_and_free_image(image);
 }
 
 /* "get-prefix N HASH" looks up an image by the first N digits of HASH. */

@@ -15,9 +15,9 @@
  * "steps DOCKERFILE" builds the Dockerfile, but shows only how many steps came from the cache.
  * "image …" shows the most recently built image as `swarmctl image …` would.
  *
- * The build context has the files "a" and "d/b", which contain "one" and "two", and a symbolic link
- * "l" to "a". Any URL under http://HOST/files/ can be downloaded (see lib/registry.h). Each build
- * gets `build_args` and a secret named "pass".
+ * The build context has three files: "a" contains "one", "d/b" contains "two", and "l" is a
+ * symbolic link to "a". Any URL under http://HOST/files/ can be downloaded (see lib/registry.h).
+ * Each build gets `build_args` and a secret named "pass".
  */
 #include "base/digest.h"
 #include "base/fs.h"

@@ -88,7 +88,7 @@ static char *abbreviate(const char *s)
 	return sw_buf_take(&b);
 }
 
-/* Prints a short message on a single line. A long message gets one line per field. */
+/* Prints the fields of `m`: all on one line if they fit, and otherwise one per line. */
 static void print_fields(const char *label, const ProtobufCMessage *m)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -434,7 +434,7 @@ static void do_add_task(char *args)
 
 static void do_call(char *args)
 {
-	run_command(mock_rpc_start_incoming_call, "< %s", args);
+	run_command(mock_rpc_call_from_text, "< %s", args);
 }
 
 static void do_update_settings(char *args)
@@ -653,11 +653,11 @@ static const struct transcript_command commands[] = {
 	{"task", do_add_task},       /* ID SERVICE NODE FIELDS: adds a running task */
 
 	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets the caller of later calls */
-	{"open", mock_rpc_start_incoming_call}, /* LABEL METHOD FIELDS */
-	{"$", do_call},                         /* METHOD FIELDS: opens a call labeled "<" */
-	{"send", mock_rpc_deliver_message},     /* LABEL FIELDS */
-	{"half-close", mock_rpc_half_close},    /* LABEL */
-	{"end", mock_rpc_end_stream},           /* LABEL [ERROR] */
+	{"open", mock_rpc_call_from_text},   /* LABEL METHOD FIELDS */
+	{"$", do_call},                      /* METHOD FIELDS: opens a call labeled "<" */
+	{"send", mock_rpc_deliver_message},  /* LABEL FIELDS */
+	{"half-close", mock_rpc_half_close}, /* LABEL */
+	{"end", mock_rpc_end_stream},        /* LABEL [ERROR] */
 	/*
 	 * COUNT [LABEL [silently]]: sets how many more messages a stream accepts. With
 	 * "silently", the manager is not told that the stream is writable again.

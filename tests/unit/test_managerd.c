@@ -360,7 +360,7 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	assert_false(managerd_should_run(f->managerd));
+	assert_false(managerd_is_started(f->managerd));
 	assert_int_equal(count_starts(f), 1);
 }
 

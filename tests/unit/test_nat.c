@@ -168,7 +168,7 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 	sw_buf_fini(&b);
 }
 
-static void containers_cannot_reach_the_agent_the_tunnels_or_loopback(void **state)
+static void containers_cannot_reach_the_agent_or_the_tunnels_or_loopback(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 	struct host_net_config h = host;
@@ -436,7 +436,7 @@ int main(void)
 		cmocka_unit_test(a_port_bound_to_an_address_is_published_only_for_that_ip_version),
 		cmocka_unit_test(an_interface_and_an_address_must_both_match),
 		cmocka_unit_test(each_kind_of_binding_has_its_own_set_and_rule),
-		cmocka_unit_test(containers_cannot_reach_the_agent_the_tunnels_or_loopback),
+		cmocka_unit_test(containers_cannot_reach_the_agent_or_the_tunnels_or_loopback),
 		cmocka_unit_test(our_nat_rules_precede_the_docker_rules),
 		cmocka_unit_test(connections_from_docker_containers_use_the_host_address),
 		cmocka_unit_test(a_udp_flow_is_stale_if_the_current_rules_would_send_it_elsewhere),

@@ -70,7 +70,7 @@ static void fixture_fini(struct fixture *f)
 	view_free(f->view_feed.view);
 }
 
-/* If local tasks were peers, the host would tunnel their packets back to itself. */
+/* If local tasks counted as remote, the host would tunnel their packets back to itself. */
 static void tasks_of_this_host_are_not_peers(void **state)
 {
 	struct fixture f;
@@ -82,9 +82,9 @@ static void tasks_of_this_host_are_not_peers(void **state)
 	feed_task(&f.view_feed, 3, LOCAL_ADDR);
 	batch_add_networks(&f.net, f.batch);
 	assert_int_equal(f.batch->n_networks, 1);
-	assert_int_equal(f.batch->networks[0].desired.n_peers, 1);
-	assert_int_equal(f.batch->networks[0].desired.peers[0].address, 0x0a090002);
-	assert_int_equal(f.batch->networks[0].desired.peers[0].node_address, REMOTE_ADDR);
+	assert_int_equal(f.batch->networks[0].desired.n_endpoints, 1);
+	assert_int_equal(f.batch->networks[0].desired.endpoints[0].address, 0x0a090002);
+	assert_int_equal(f.batch->networks[0].desired.endpoints[0].node_address, REMOTE_ADDR);
 	fixture_fini(&f);
 }
 
@@ -326,7 +326,7 @@ static void encryption_waits_for_node_numbers(void **state)
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	feed_task(&f.view_feed, 2, REMOTE_ADDR);
 	batch_add_networks(&f.net, f.batch);
-	assert_int_equal(f.batch->networks[0].desired.n_peers, 0);
+	assert_int_equal(f.batch->networks[0].desired.n_endpoints, 0);
 	batch_add_wireguard(&f.net, f.batch);
 	assert_false(f.batch->wireguard.should_configure);
 	assert_int_equal(f.batch->wireguard.err.code, SW_EUNAVAIL);

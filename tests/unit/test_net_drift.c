@@ -47,7 +47,8 @@ void applier_submit(struct applier *applier, struct sync_batch *owned_batch)
 	(void)applier;
 	fixture.batch = owned_batch;
 	fixture.n_batches++;
-	fixture.n_full_checks += owned_batch->needs_host_check && owned_batch->n_networks == 1;
+	fixture.n_full_checks +=
+		owned_batch->should_verify_host_setup && owned_batch->n_networks == 1;
 }
 
 void applier_stop(struct applier *applier, void (*cb)(void *arg))

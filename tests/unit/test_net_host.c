@@ -84,9 +84,9 @@ static void print_host(const struct sync_batch *batch)
 	const struct host_net_config *h = &batch->host;
 
 	PRINT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
-	      batch->needs_host_check ? " (verify)" : "", IP_TEXT(h->gateway), h->prefix_len,
-	      h->mtu, h->underlay_mtu, h->has_ipv6 ? " ipv6" : "", h->node_number, h->vni,
-	      h->vxlan_port, h->encrypted_vxlan_port);
+	      batch->should_verify_host_setup ? " (verify)" : "", IP_TEXT(h->gateway),
+	      h->prefix_len, h->mtu, h->underlay_mtu, h->has_ipv6 ? " ipv6" : "", h->node_number,
+	      h->vni, h->vxlan_port, h->encrypted_vxlan_port);
 	print_peers(h->peers, h->n_peers);
 }
 
@@ -99,7 +99,7 @@ static void print_network(const struct sync_network *network)
 	if (desired->has_vxlan)
 		PRINT(" vni %u from %s:%u", desired->vni, IP_TEXT(desired->local_address),
 		      desired->port);
-	print_peers(desired->peers, desired->n_peers);
+	print_peers(desired->endpoints, desired->n_endpoints);
 }
 
 static void print_sandbox(const struct sync_sandbox *sandbox)
@@ -246,7 +246,7 @@ static void maybe_fail(const char *part, struct sw_error *err)
 static void simulate_batch(struct sync_batch *batch)
 {
 	maybe_fail("host", &batch->err);
-	if (batch->needs_host_check)
+	if (batch->should_verify_host_setup)
 		maybe_fail("firewall", &batch->firewall_err);
 	if (batch->gate.commands != NULL)
 		maybe_fail("gate", &batch->gate.err);
@@ -611,7 +611,7 @@ static const struct transcript_command commands[] = {
 	{"tick", do_tick},
 	{"open", do_open},
 	{"close", do_close},
-	{"settle", do_remove_leftovers},
+	{"remove-leftovers", do_remove_leftovers},
 	{"report", do_report},
 	{"check-kernel", do_check_kernel},
 	{"path", do_set_path},

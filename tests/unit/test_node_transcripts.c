@@ -264,7 +264,7 @@ static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m
 
 /* ---- the Docker sockets ---- */
 
-static struct docker_socket *docker_sockets;
+static struct docker_sockets *docker_sockets;
 static struct sw_child *swarm_dockerd_process;
 
 static struct sockaddr_un unix_address(const char *name)

@@ -71,7 +71,7 @@ static void a_service_is_described_by_its_most_important_state(void **state)
 	}
 }
 
-static void changing_a_job_without_a_schedule_clears_its_last_run(void **state)
+static void changing_an_unscheduled_job_clears_its_last_run(void **state)
 {
 	sw_automsg Pb__Service *s = READ_MSG(
 		service,
@@ -315,8 +315,8 @@ static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
 				  (char *)cases[i][1]};
 
 		c->privileged = true;
-		assert_non_null(find_missing_grant(c, grants, 2));
-		assert_null(find_missing_grant(c, grants, 3));
+		assert_non_null(find_ungranted_privilege(c, grants, 2));
+		assert_null(find_ungranted_privilege(c, grants, 3));
 	}
 }
 
@@ -372,7 +372,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_service_is_described_by_its_most_important_state),
-		cmocka_unit_test(changing_a_job_without_a_schedule_clears_its_last_run),
+		cmocka_unit_test(changing_an_unscheduled_job_clears_its_last_run),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
 		cmocka_unit_test(cluster_settings_are_accepted_only_up_to_their_limits),

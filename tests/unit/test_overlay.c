@@ -148,7 +148,7 @@ static void the_number_of_addresses_is_limited(void **state)
 	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, ZONE_ADDRESSES_MAX);
 }
 
-static void a_container_host_name_resolves_to_its_address(void **state)
+static void the_hostname_of_a_container_resolves_to_its_address(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t task_id = 0x123456789abcdef0;
@@ -583,7 +583,7 @@ int main(void)
 		TEST(tasks_have_their_own_names),
 		TEST(addresses_are_shuffled),
 		TEST(the_number_of_addresses_is_limited),
-		TEST(a_container_host_name_resolves_to_its_address),
+		TEST(the_hostname_of_a_container_resolves_to_its_address),
 		TEST(a_name_can_be_qualified_by_its_network),
 		TEST(a_one_letter_name_can_be_qualified),
 		TEST(without_a_virtual_ip_a_name_resolves_to_the_tasks),

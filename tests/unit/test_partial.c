@@ -1,7 +1,7 @@
 // links: image
 /*
- * Tests "parts": incomplete blobs that are kept on disk so that an interrupted download can resume.
- * "Replaying" a part means reading back the bytes that were saved in it.
+ * Tests part files, which hold partially downloaded blobs so that an interrupted download can
+ * resume. "Replaying" a part file means reading back the bytes that were saved in it.
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -52,7 +52,7 @@ static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *er
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "too large");
 }
 
-static void a_reopened_part_continues_where_it_left_off(void **state)
+static void a_reopened_part_file_continues_where_it_left_off(void **state)
 {
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 	struct sw_buf replayed = SW_BUF_INIT(BLOB_SIZE);
@@ -76,19 +76,19 @@ static void a_reopened_part_continues_where_it_left_off(void **state)
 	sw_buf_fini(&replayed);
 }
 
-static void a_part_has_only_one_writer(void **state)
+static void a_part_file_has_only_one_writer(void **state)
 {
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
 	assert_non_null(p);
 	assert_null(img_partial_open(store_dir, DIGEST, BLOB_SIZE));
-	img_partial_remove_old(store_dir, INT64_MAX); /* the part is in use, so it is kept */
+	img_partial_remove_old(store_dir, INT64_MAX); /* the file is in use, so it is kept */
 	assert_true(sw_path_exists(part_path));
 	img_partial_close(p, /* keep */ false);
 }
 
-static void a_part_that_outgrows_its_blob_is_discarded(void **state)
+static void a_part_file_that_outgrows_its_blob_is_discarded(void **state)
 {
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
@@ -111,10 +111,10 @@ static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 }
 
 /*
- * After a failed write, the test opens a new part for the same blob. Later calls on the discarded
- * part must not affect the new one.
+ * After a failed write, the test opens a new part file for the same blob. Later calls on the
+ * discarded file must not affect the new one.
  */
-static void a_part_is_discarded_after_a_failed_write(void **state)
+static void a_part_file_is_discarded_after_a_failed_write(void **state)
 {
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, 1 << 20), *new_part;
 	sw_autoclose int fd = open(part_path, O_RDONLY | O_CLOEXEC);
@@ -137,7 +137,7 @@ static void a_part_is_discarded_after_a_failed_write(void **state)
 	img_partial_close(new_part, /* keep */ false);
 }
 
-static void a_truncated_part_cannot_be_replayed(void **state)
+static void a_truncated_part_file_cannot_be_replayed(void **state)
 {
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 	sw_auto(sw_buf) struct sw_buf replayed = SW_BUF_INIT(BLOB_SIZE);
@@ -152,7 +152,7 @@ static void a_truncated_part_cannot_be_replayed(void **state)
 	img_partial_close(p, /* keep */ false);
 }
 
-static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state)
+static void a_complete_part_file_is_kept_and_an_oversized_one_is_emptied(void **state)
 {
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
@@ -168,7 +168,7 @@ static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state
 	img_partial_close(p, /* keep */ false);
 }
 
-static void a_blob_with_an_unsuitable_size_or_digest_gets_no_part(void **state)
+static void a_blob_with_an_unsuitable_size_or_digest_gets_no_part_file(void **state)
 {
 	struct img_partial *no_part = img_partial_open(store_dir, DIGEST, 1000); /* too small */
 	struct sw_buf replayed = SW_BUF_INIT(10);
@@ -179,14 +179,14 @@ static void a_blob_with_an_unsuitable_size_or_digest_gets_no_part(void **state)
 	assert_null(img_partial_open(store_dir, "sha512:00", BLOB_SIZE));
 	assert_null(img_partial_open(store_dir, DIGEST, (1 << 20) - 1)); /* 1 MiB is the minimum */
 	assert_null(img_partial_open(store_dir, DIGEST, INT64_MAX));     /* would fill the disk */
-	/* The other functions accept a NULL part. */
+	/* The other functions accept NULL. */
 	img_partial_append(no_part, blob, 10);
 	assert_int_equal(img_partial_size(no_part), 0);
 	assert_int_equal(img_partial_replay(no_part, append_to_buf, &replayed, &err), 0);
 	img_partial_close(no_part, /* keep */ true);
 }
 
-static void a_blob_of_unknown_size_gets_a_part(void **state)
+static void a_blob_of_unknown_size_gets_a_part_file(void **state)
 {
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, -1);
 
@@ -201,7 +201,7 @@ static void a_blob_of_unknown_size_gets_a_part(void **state)
 	assert_false(sw_path_exists(part_path));
 }
 
-static void old_parts_are_removed(void **state)
+static void old_part_files_are_removed(void **state)
 {
 	struct img_partial *p = img_partial_open(store_dir, DIGEST, BLOB_SIZE);
 
@@ -217,15 +217,15 @@ static void old_parts_are_removed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_reopened_part_continues_where_it_left_off),
-		cmocka_unit_test(a_part_has_only_one_writer),
-		cmocka_unit_test(a_part_that_outgrows_its_blob_is_discarded),
-		cmocka_unit_test(a_part_is_discarded_after_a_failed_write),
-		cmocka_unit_test(a_truncated_part_cannot_be_replayed),
-		cmocka_unit_test(a_complete_part_is_kept_and_an_oversized_one_is_emptied),
-		cmocka_unit_test(a_blob_with_an_unsuitable_size_or_digest_gets_no_part),
-		cmocka_unit_test(a_blob_of_unknown_size_gets_a_part),
-		cmocka_unit_test(old_parts_are_removed),
+		cmocka_unit_test(a_reopened_part_file_continues_where_it_left_off),
+		cmocka_unit_test(a_part_file_has_only_one_writer),
+		cmocka_unit_test(a_part_file_that_outgrows_its_blob_is_discarded),
+		cmocka_unit_test(a_part_file_is_discarded_after_a_failed_write),
+		cmocka_unit_test(a_truncated_part_file_cannot_be_replayed),
+		cmocka_unit_test(a_complete_part_file_is_kept_and_an_oversized_one_is_emptied),
+		cmocka_unit_test(a_blob_with_an_unsuitable_size_or_digest_gets_no_part_file),
+		cmocka_unit_test(a_blob_of_unknown_size_gets_a_part_file),
+		cmocka_unit_test(old_part_files_are_removed),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -424,7 +424,7 @@ static void a_csr_with_a_forged_signature_or_a_weak_key_is_refused(void **state)
 	assert_int_equal(sign_csr_on_curve("P-224", false), SW_EINVAL);
 }
 
-static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void **state)
+static void a_node_certificate_cannot_act_as_a_ca_or_have_its_validity_shortened(void **state)
 {
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL,
 			 *node_cert = NULL, *forged_cert = NULL, *chain = NULL, *extended = NULL;
@@ -716,7 +716,8 @@ int main(void)
 		cmocka_unit_test(only_identical_secrets_compare_equal),
 		cmocka_unit_test(the_time_of_issue_is_not_backdated),
 		cmocka_unit_test(a_csr_with_a_forged_signature_or_a_weak_key_is_refused),
-		cmocka_unit_test(a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity),
+		cmocka_unit_test(
+			a_node_certificate_cannot_act_as_a_ca_or_have_its_validity_shortened),
 		cmocka_unit_test(an_ambiguous_role_is_refused),
 		cmocka_unit_test(subject_fields_must_be_present_and_not_too_long),
 		cmocka_unit_test(a_subject_with_an_empty_field_is_not_signed),

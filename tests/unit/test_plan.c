@@ -127,7 +127,7 @@ static void the_order_of_entries_does_not_matter(void **state)
 		 .up = true}};
 	struct kernel_neigh neighs[] = {{.address = ADDR_B}, {.address = ADDR_A}};
 	const struct desired_network_state desired = {
-		.has_vxlan = true, .peers = peers, .n_peers = 2};
+		.has_vxlan = true, .endpoints = peers, .n_endpoints = 2};
 	const struct netns_state actual = {
 		.links = net_links, .n_links = 2, .neighs = neighs, .n_neighs = 2};
 	struct plan p = {0};
@@ -157,8 +157,8 @@ static bool has_step(const struct plan *p, enum plan_op op, const char *name)
  * Each row has a link that is wrong in one respect, and the kind of step that should fix it.
  *
  * "br0" and "vxlan0" belong to an overlay network. The other links are in the gate: "gw0" is the
- * containers' bridge, "vx" is a VXLAN device, "gw1" is a branch (an extra bridge for when gw0 is
- * full), and "gu1" connects that branch to gw0.
+ * containers' bridge, "vx" is a VXLAN device, "gw1" is an overflow bridge (used when gw0 is
+ * full), and "gu1" connects gw1 to gw0.
  */
 static void a_link_that_differs_is_repaired_or_replaced(void **state)
 {
@@ -187,7 +187,9 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 		{{.name = "up0", .kind = LINK_KIND_VETH, .index = PLAN_UPLINK_INDEX},
 		 PLAN_SET_LINK},
 		{{.name = "lo", .index = 1}, PLAN_SET_LINK},
-		{{.name = "gw1", .kind = LINK_KIND_BRIDGE, .index = PLAN_BRANCH_BASE_INDEX + 1},
+		{{.name = "gw1",
+		  .kind = LINK_KIND_BRIDGE,
+		  .index = PLAN_OVERFLOW_BRIDGE_BASE_INDEX + 1},
 		 PLAN_SET_LINK},
 		{{.name = "gu1", .kind = LINK_KIND_VETH, .up = true}, PLAN_SET_LINK},
 		{{.name = "gu1", .kind = LINK_KIND_VETH, .isolated = true}, PLAN_SET_LINK},
@@ -206,7 +208,7 @@ static void a_link_that_differs_is_repaired_or_replaced(void **state)
 
 		plan_net_changes(&net, &actual, &p);
 		plan_gate_changes(&host, &actual, &p);
-		plan_branch_changes(&host, "gw1", &actual, &p);
+		plan_overflow_bridge_changes(&host, "gw1", &actual, &p);
 		plan_uplink_changes(&host, &docker_host, &actual, &p);
 		if (!has_step(&p, rows[i].op, link.name))
 			fail_msg("row %zu: no step for %s", i, link.name);

@@ -6,8 +6,8 @@
  * time:
  *
  *     gate               the namespace that routes traffic to and from containers
- *     link               the veth pair between the gate and the host
- *     branch NAME        an extra bridge in the gate, used when the main bridge is full
+ *     uplink             the veth pair between the gate and the host
+ *     overflow NAME      an extra bridge in the gate, used when the main bridge is full
  *     net                a network's namespace
  *     sandbox            a container's namespace
  *
@@ -21,9 +21,6 @@
  *     remove vx          removes an interface, as another program might
  *     down vx            brings an interface down
  *     detach swe7        takes an interface out of its bridge
- *
- * The `link` command refers to one particular veth pair. In the code, however, a link is any
- * network interface.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -279,12 +276,12 @@ static void plan_object(const char *object, struct plan *p, struct netns_state *
 	*ret_outer = *ret_inner = &fixture.gate;
 	if (sw_streq(object, "gate")) {
 		plan_gate_changes(&fixture.desired_host, &fixture.gate, p);
-	} else if (sw_streq(object, "link")) {
+	} else if (sw_streq(object, "uplink")) {
 		*ret_outer = &fixture.host;
 		plan_uplink_changes(&fixture.desired_host, &fixture.host, &fixture.gate, p);
-	} else if (sw_skip_prefix(object, "branch ") != NULL) {
-		plan_branch_changes(&fixture.desired_host, sw_skip_prefix(object, "branch "),
-				    &fixture.gate, p);
+	} else if (sw_skip_prefix(object, "overflow ") != NULL) {
+		plan_overflow_bridge_changes(&fixture.desired_host,
+					     sw_skip_prefix(object, "overflow "), &fixture.gate, p);
 	} else if (sw_streq(object, "net")) {
 		*ret_outer = &fixture.net;
 		plan_net_changes(&fixture.desired_net, &fixture.net, p);
@@ -399,7 +396,7 @@ static void set_peers(const char *text)
 		fixture.peer_tasks[n] =
 			(struct remote_endpoint){0x0a090000 + number, 0x0a000000 + number};
 	}
-	fixture.desired_host.n_peers = fixture.desired_net.n_peers = n;
+	fixture.desired_host.n_peers = fixture.desired_net.n_endpoints = n;
 }
 
 static void run_line(struct transcript *t, const char *line)
@@ -445,7 +442,7 @@ static void begin_file(const char *file)
 							     .local_address = 0x0a000001,
 							     .mtu = 1450,
 							     .port = 4789,
-							     .peers = fixture.peer_tasks};
+							     .endpoints = fixture.peer_tasks};
 	fixture.interfaces[0] = (struct desired_interface_state){.address = 0xac120007,
 								 .mtu = 1450,
 								 .prefix_len = 16,

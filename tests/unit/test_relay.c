@@ -89,7 +89,7 @@ static int setup(void **state)
 			 0);
 	f->peer_fd = ends[1];
 	assert_int_equal(
-		relay_open(&f->relay, &f->loop, ends[0], /* reads_input */ true, &ops, &err), 0);
+		relay_open(&f->relay, &f->loop, ends[0], /* should_read */ true, &ops, &err), 0);
 	sw_timer_init(&f->timeout_timer, &f->loop, NULL, fixture_on_timeout);
 	sw_timer_set(&f->timeout_timer, TIMEOUT_MS);
 	return 0;
@@ -223,12 +223,12 @@ static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
 }
 
 /* Closes the relay and reopens it on `fd`, which the relay then owns. */
-static void reopen(struct fixture *f, int fd, bool reads_input)
+static void reopen(struct fixture *f, int fd, bool should_read)
 {
 	relay_close(&f->relay);
 	run_until(f, &f->closed);
 	f->closed = false;
-	assert_int_equal(relay_open(&f->relay, &f->loop, fd, reads_input, &ops, NULL), 0);
+	assert_int_equal(relay_open(&f->relay, &f->loop, fd, should_read, &ops, NULL), 0);
 }
 
 static void a_pipe_is_closed_when_writing_ends(void **state)
@@ -237,7 +237,7 @@ static void a_pipe_is_closed_when_writing_ends(void **state)
 	int ends[2];
 
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
-	reopen(f, ends[1], /* reads_input */ false);
+	reopen(f, ends[1], /* should_read */ false);
 	assert_true(relay_reading_has_ended(&f->relay));
 	relay_end_writing(&f->relay);
 	run_until(f, &f->closed);
@@ -253,7 +253,7 @@ static void a_pipe_is_drained_and_closed_without_further_callbacks(void **state)
 	int ends[2];
 
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
-	reopen(f, ends[1], /* reads_input */ false);
+	reopen(f, ends[1], /* should_read */ false);
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
 	relay_end_writing(&f->relay);
 	assert_true(relay_write(&f->relay, "late", 4));
@@ -277,7 +277,7 @@ static void a_write_only_relay_ignores_input_and_needs_no_callbacks(void **state
 
 	signal(SIGPIPE, SIG_IGN);
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
-	assert_int_equal(relay_open(r, &f->loop, ends[0], /* reads_input */ false, &no_ops, NULL),
+	assert_int_equal(relay_open(r, &f->loop, ends[0], /* should_read */ false, &no_ops, NULL),
 			 0);
 	assert_false(uv_is_active((uv_handle_t *)&r->poll));
 	assert_int_equal(sw_write_all(ends[1], "x", 1), 0);
@@ -296,7 +296,7 @@ static void a_relay_that_failed_to_open_does_nothing(void **state)
 	sw_autoclose int fd = open("/dev/null", O_RDWR);
 	sw_autofree struct relay *r = sw_new(struct relay);
 
-	assert_int_equal(relay_open(r, &f->loop, fd, /* reads_input */ true, &ops, NULL),
+	assert_int_equal(relay_open(r, &f->loop, fd, /* should_read */ true, &ops, NULL),
 			 SW_EUNSUPP);
 	assert_false(relay_is_open(r));
 	assert_true(relay_reading_has_ended(r));
@@ -361,7 +361,7 @@ static void a_closed_terminal_counts_as_end_of_file(void **state)
 	int master, slave;
 
 	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
-	reopen(f, master, /* reads_input */ true);
+	reopen(f, master, /* should_read */ true);
 	close(slave);
 	run_until(f, &f->got_eof);
 }

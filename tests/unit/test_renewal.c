@@ -147,7 +147,7 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
 	fixture.reply_arg = arg;
 }
 
-bool managerd_should_run(const struct managerd *m)
+bool managerd_is_started(const struct managerd *m)
 {
 	(void)m;
 	return true;

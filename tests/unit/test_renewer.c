@@ -28,7 +28,7 @@ struct rpc_channel *session_channel(const struct session *s)
 	return node.world->channel;
 }
 
-bool managerd_should_run(const struct managerd *m)
+bool managerd_is_started(const struct managerd *m)
 {
 	(void)m;
 	return node.n_manager_starts == node.n_manager_stops;

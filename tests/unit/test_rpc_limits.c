@@ -4,7 +4,7 @@
  * peer presents a certificate, and "silent" until the peer sends something. The clock moves only
  * when a test calls advance_clock().
  *
- * The test fixture, `struct world`, and these helpers come from rpc_connections.h:
+ * `struct world` is the test fixture. These helpers come from rpc_connections.h:
  * - RUN_UNTIL runs the event loop until a condition holds.
  * - REOPEN_CHANNEL replaces the client's channel with one that has the given options.
  * - call_and_expect makes a call and checks its error code and message.

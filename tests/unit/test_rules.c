@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Tests reading the kernel's generation counter, which advances whenever any program changes the
- * nftables rules.
+ * Tests how the kernel's generation counter is read. The counter advances whenever any program
+ * changes the nftables rules.
  */
 #include "overlay/rules.h"
 #include "tests/unit/rules_fixture.h" /* the fixture: a private network namespace */

@@ -347,7 +347,7 @@ static void a_task_without_a_revision_has_no_requirements(void **state)
 	assert_true(store_tx_is_empty(fixture.tx));
 }
 
-static void missing_networks_and_nodes_without_resources_are_tolerated(void **state)
+static void a_missing_network_and_a_node_without_resources_are_tolerated(void **state)
 {
 	(void)state;
 	PUT(NODE, 1, "description { -resources }");
@@ -580,7 +580,7 @@ int main(void)
 		TEST(an_invalid_stored_constraint_is_ignored),
 		TEST(a_node_without_a_description_has_no_resources),
 		TEST(a_task_without_a_revision_has_no_requirements),
-		TEST(missing_networks_and_nodes_without_resources_are_tolerated),
+		TEST(a_missing_network_and_a_node_without_resources_are_tolerated),
 		TEST(a_task_waits_if_its_preassigned_node_does_not_exist),
 		TEST(task_failures_are_remembered_until_the_revision_is_removed),
 		TEST(the_scarcest_requested_resource_determines_the_fit_score),

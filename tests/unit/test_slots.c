@@ -85,8 +85,8 @@ static void a_dependency_is_met_once_all_replicas_are_running(void **state)
 	world_free(w);
 }
 
-/* A task is "down" if it still has the state RUNNING, but its container is awaiting a restart. */
-static void tasks_that_are_down_do_not_count_as_healthy(void **state)
+/* A task keeps the state RUNNING while its container waits to be restarted. */
+static void restarting_tasks_do_not_count_as_healthy(void **state)
 {
 	struct world *w = world_new();
 	uint64_t dependent_id;
@@ -224,7 +224,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_dependency_is_met_once_all_replicas_are_running),
-		cmocka_unit_test(tasks_that_are_down_do_not_count_as_healthy),
+		cmocka_unit_test(restarting_tasks_do_not_count_as_healthy),
 		cmocka_unit_test(scaling_down_removes_pending_tasks_first),
 		cmocka_unit_test(scaling_down_balances_the_nodes),
 		cmocka_unit_test(restart_attempts_are_counted_even_without_task_history),

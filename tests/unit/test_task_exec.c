@@ -146,12 +146,12 @@ static void the_caller_gets_the_exit_code(void **state)
 
 static void invalid_commands_are_not_started(void **state)
 {
-	static const char *const rows[] = {"",
-					   "command: \"\"",
-					   "command: x detach: true input: true",
-					   "command: x detach: true tty: true",
-					   "command: x env: A",
-					   "command: x env: \"=a\""};
+	static const char *const invalid_commands[] = {"",
+						       "command: \"\"",
+						       "command: x detach: true input: true",
+						       "command: x detach: true tty: true",
+						       "command: x env: A",
+						       "command: x env: \"=a\""};
 	static const struct rpc_stream_ops ops = {.on_end = client_on_end};
 	struct world *w = *state;
 	struct call_env env = {.hostname = "n1"};
@@ -159,9 +159,9 @@ static void invalid_commands_are_not_started(void **state)
 	start_exec(w, &env, false);
 	end_process(0);
 	run_until(w, &w->n_ended_client_calls, 1);
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *text =
-			sw_asprintf("start { location { task_id: 0000000000005 } %s }", rows[i]);
+	for (size_t i = 0; i < SW_COUNT(invalid_commands); i++) {
+		sw_autofree char *text = sw_asprintf(
+			"start { location { task_id: 0000000000005 } %s }", invalid_commands[i]);
 		sw_automsg ProtobufCMessage *request =
 			msg_text_read(served_methods[0].request_type, text);
 

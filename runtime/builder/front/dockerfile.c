@@ -57,7 +57,7 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 void bld_ast_node_fini(struct bld_ast_node *node)
 {
 	free(node->name);
-	free(node->original);
+	free(node->original_text);
 	sw_strv_free(node->flags);
 	sw_strv_free(node->args);
 	for (size_t i = 0; i < node->n_heredocs; i++) {
@@ -209,9 +209,9 @@ static int parse_directive(struct parser *p, const char *line)
 /* Returns true and fills *ret if the word starts a heredoc, as <<EOF, <<-'EOF' and 3<<EOF do. */
 static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 {
-	struct bld_shell_options shell_keeping_quotes = {.keep_quotes = true,
-							 .keep_unset_vars = true};
-	struct bld_shell_options shell_stripping_quotes = {.keep_unset_vars = true};
+	struct bld_shell_options keep_quotes_options = {.keep_quotes = true,
+							.keep_unset_vars = true};
+	struct bld_shell_options strip_quotes_options = {.keep_unset_vars = true};
 	struct sw_error ignored;
 	size_t n_digits = strspn(word, "0123456789");
 	const char *name = sw_skip_prefix(word + n_digits, "<<");
@@ -224,8 +224,8 @@ static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 	name += strip_tabs;
 	if (*name == 0 || strchr(name, '<') != NULL)
 		return false;
-	if (bld_shell_expand_words(&shell_keeping_quotes, name, &raw_words, &ignored) == 0 &&
-	    bld_shell_expand_words(&shell_stripping_quotes, name, &words, &ignored) == 0 &&
+	if (bld_shell_expand_words(&keep_quotes_options, name, &raw_words, &ignored) == 0 &&
+	    bld_shell_expand_words(&strip_quotes_options, name, &words, &ignored) == 0 &&
 	    sw_strv_len(raw_words) == 1 && sw_strv_len(words) == 1) {
 		*ret = (struct bld_heredoc){.name = sw_strdup(words[0]),
 					    .expand_vars = sw_streq(raw_words[0], words[0]),
@@ -281,9 +281,9 @@ static int read_heredocs(struct parser *p, struct bld_ast_node *node)
 	char **words = NULL;
 	int rc = 0;
 
-	if (!may_have_heredoc(node) || strstr(node->original, "<<") == NULL)
+	if (!may_have_heredoc(node) || strstr(node->original_text, "<<") == NULL)
 		return 0;
-	if (bld_shell_expand_words(&tokenizer, node->original, &words, &ignored) < 0)
+	if (bld_shell_expand_words(&tokenizer, node->original_text, &words, &ignored) < 0)
 		return 0;
 	for (char **word = words; rc == 0 && word != NULL && *word != NULL; word++) {
 		struct bld_heredoc h;
@@ -310,7 +310,7 @@ static int read_heredocs(struct parser *p, struct bld_ast_node *node)
 int bld_ast_node_parse(const char *line, char escape, struct bld_ast_node *ret,
 		       struct sw_error *err)
 {
-	ret->original = sw_strdup(line);
+	ret->original_text = sw_strdup(line);
 	return bld_split_instruction(line, escape, ret, err);
 }
 

@@ -40,7 +40,7 @@ enum bld_pair_form {
 struct bld_ast_node {
 	struct bld_pos pos;
 	char *name;                   /* the keyword, such as "RUN" or "run" */
-	char *original;               /* the whole instruction on one line */
+	char *original_text;          /* the whole instruction on one line */
 	char **flags;                 /* such as "--from=x"; NULL-terminated, or NULL if empty */
 	char **args;                  /* in ENV and LABEL, names and values alternate */
 	enum bld_pair_form pair_form; /* for ENV and LABEL */

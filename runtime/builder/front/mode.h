@@ -14,7 +14,7 @@ enum { BLD_MODE_OPS_MAX = 16 };
 struct bld_mode_op {
 	char symbol;           /* the operator: '=', '+' or '-' */
 	mode_t class_mask;     /* the bits that belong to the selected classes */
-	mode_t bits;           /* the permissions named after the operator */
+	mode_t bits;           /* the permissions that follow the operator */
 	bool conditional_exec; /* "X": the execute bit, but only for folders and executable files */
 	char copy_from;        /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */
 };

@@ -296,7 +296,7 @@ char *bld_instr_onbuild_trigger(const struct bld_instr *instr)
 	const struct bld_ast_node *trigger = instr->node->onbuild_trigger;
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 
-	sw_buf_add_str(&b, trigger->original);
+	sw_buf_add_str(&b, trigger->original_text);
 	for (size_t k = 0; k < trigger->n_heredocs; k++)
 		sw_buf_addf(&b, "\n%s%s", trigger->heredocs[k].text, trigger->heredocs[k].name);
 	return sw_buf_take(&b);

@@ -35,13 +35,13 @@ push_new_image() {
 # try_interactive_shell ARG...: runs the tool in a terminal, with arguments that start a shell. drive_terminal.py then
 # types a command that calculates 6 * 7. Prints 42 if the shell answers correctly.
 try_interactive_shell() {
-	local program=("$docker")
+	local program=("$docker_path")
 	[ "$tool" = docker ] || program=("$lab_script" ctl n1)
 	timeout 300 python3 "$integration_dir/drive_terminal.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' \
 		"${program[@]}" "$@" && echo 42
 }
-run_docker_until_it_prints() { # ARG...: runs $tool until it has printed something, then kills it and prints that output
-	local program=("$docker")
+run_tool_until_it_prints() { # ARG...: runs $tool until it has printed something, then kills it and prints that output
+	local program=("$docker_path")
 	[ "$tool" = docker ] || program=("$(cat "$run_dir/bin")/swarmctl" --run-dir "$run_dir/n1/run")
 	"${program[@]}" "$@" >"$work_dir/$tool.$1" &
 	within 60 test -s "$work_dir/$tool.$1"
@@ -100,7 +100,7 @@ for s in a b; do
 	echo "{ version: '3.9', services: { $s: { image: '$registry/app', deploy: { replicas: 0 } } } }" >$s.yml
 done
 
-# Each line of habits.txt begins with the number of the command that it tests, or with "-" for a setup step.
+# The commands in habits.txt are numbered. Each line begins with a command's number, or with "-" for a setup step.
 while read -r number line; do
 	case $number in
 	"" | "#") ;;

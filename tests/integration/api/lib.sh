@@ -3,13 +3,13 @@
 # shellcheck shell=bash
 "$repo_dir/deploy/install-deps" build run lab clients ||
 	{ echo "skipped: Docker's clients can't be installed"; exit 77; }
-docker=${DOCKER:-$(command -v docker)}
+docker_path=${DOCKER:-$(command -v docker)}
 export DOCKER_CONFIG=$work_dir/docker DOCKER_HOST=unix://$run_dir/n1/run/docker.sock \
 	DOCKER_BUILDKIT=0 PYTHONDONTWRITEBYTECODE=1
 unset DOCKER_CONTEXT DOCKER_API_VERSION DOCKER_TLS_VERIFY
 
 # docker_cli ARG...: runs the docker CLI. Like all clients here, it talks to n1 unless via_node selects another node.
-docker_cli() { timeout 300 "$docker" "$@"; }
+docker_cli() { timeout 300 "$docker_path" "$@"; }
 via_node() { DOCKER_HOST=unix://$run_dir/$1/run/docker.sock "${@:2}"; } # NODE COMMAND...
 # api PATH [CURL_OPTION...]: sends a request to the Docker API, and prints the response's body. http_status takes the
 # same arguments, but prints the response's status code.
