@@ -47,14 +47,19 @@ static size_t find_slot_in_users(const Pb__VolumeCopy *c, uint64_t service_id, u
 	return i;
 }
 
-static void drop_user(struct store_tx *tx, const Pb__VolumeCopy *c, const Pb__Task *t)
+static void drop_user(struct store_tx *tx, uint64_t copy_id, const Pb__Task *t)
 {
-	size_t i = find_slot_in_users(c, t->service_id, t->slot);
+	/* Read through the transaction, which may already have reordered the users. */
+	const Pb__VolumeCopy *c = store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, copy_id);
 	Pb__VolumeCopy *edited;
+	size_t i;
 
+	if (c == NULL)
+		return;
+	i = find_slot_in_users(c, t->service_id, t->slot);
 	if (i == c->n_users)
 		return;
-	edited = store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, c->id);
+	edited = store_tx_edit(tx, PB__KIND__KIND_VOLUME_COPY, copy_id);
 	msg_free(&edited->users[i]->base);
 	edited->users[i] = edited->users[--edited->n_users];
 }
@@ -124,7 +129,7 @@ void sched_record_volume_locations(struct store_tx *tx, const Pb__Task *t)
 		for (const Pb__VolumeCopy *c;
 		     (c = store_next_volume_copy(store_tx_get_store(tx), *name, &it)) != NULL;)
 			if (c->node_id != t->node_id)
-				drop_user(tx, c, t);
+				drop_user(tx, c->id, t);
 		add_user(tx, *name, s, t);
 	}
 	sw_strv_free(names);

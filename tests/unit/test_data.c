@@ -204,6 +204,42 @@ static void a_task_goes_to_the_node_that_used_its_volume_most_recently(void **st
 	}
 }
 
+/* Records, in a single transaction, that the given slots have started on the node. */
+static void start_slots(struct world *w, uint64_t service_id, const uint32_t *slots, size_t n_slots,
+			uint64_t node_id)
+{
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms++);
+	Pb__Task t = PB__TASK__INIT;
+
+	t.service_id = service_id;
+	t.revision_id = store_service(w->store, service_id)->revision_id;
+	t.node_id = node_id;
+	for (size_t i = 0; i < n_slots; i++) {
+		t.slot = slots[i];
+		sched_record_volume_locations(tx, &t);
+	}
+	commit(w, tx);
+	store_tx_free(tx);
+}
+
+static void several_slots_can_leave_a_node_in_one_transaction(void **state)
+{
+	struct world *w = world_new();
+	uint64_t service_id = create_database(w);
+	struct store_iter it = {0};
+	const Pb__VolumeCopy *copy;
+
+	(void)state;
+	start_slots(w, service_id, (uint32_t[]){1, 2, 3}, 3, /* node_id */ 1);
+	start_slots(w, service_id, (uint32_t[]){1, 3}, 2, /* node_id */ 2);
+	do
+		copy = store_next_volume_copy(w->store, "rows", &it);
+	while (copy->node_id != 1);
+	assert_int_equal(copy->n_users, 1);
+	assert_int_equal(copy->users[0]->slot, 2);
+	world_free(w);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -211,6 +247,7 @@ int main(void)
 			a_constraint_that_excludes_the_node_with_the_data_causes_a_warning),
 		cmocka_unit_test(a_late_report_does_not_change_the_recorded_data_location),
 		cmocka_unit_test(a_task_goes_to_the_node_that_used_its_volume_most_recently),
+		cmocka_unit_test(several_slots_can_leave_a_node_in_one_transaction),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
