@@ -49,14 +49,19 @@ static inline void on_fatal(void *arg, const struct sw_error *reason)
 	abort();
 }
 
-static inline int find_free_port(void)
+/*
+ * Returns a free port. Its socket stays bound until the test program exits, so that tests running
+ * in parallel can't take the port. SO_REUSEADDR still lets a manager listen on it.
+ */
+static inline int reserve_port(void)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
 				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t len = sizeof addr;
-	sw_autoclose int fd = socket(AF_INET, SOCK_STREAM, 0);
+	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	assert_int_equal(bind(fd, (struct sockaddr *)&addr, sizeof addr), 0);
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
 	assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
 	return ntohs(addr.sin_port);
 }
@@ -129,7 +134,9 @@ static inline void start_manager(struct manager_group *g, size_t i)
 
 	if (i > 0)
 		m->join_addresses[0] = g->members[0].address;
-	assert_int_equal(manager_new(&g->rpc_fixture->loop, &options, &m->manager, &err), 0);
+	/* Abort rather than assert: the teardown would hang on a half-built manager. */
+	if (manager_new(&g->rpc_fixture->loop, &options, &m->manager, &err) != 0)
+		on_fatal(g, &err);
 }
 
 /* Returns the first manager's store. */
@@ -226,7 +233,7 @@ static inline int manager_group_setup(void **state)
 		snprintf(m->state_dir, sizeof m->state_dir, "%s/%zu", g->dir, i);
 		snprintf(m->identity_dir, sizeof m->identity_dir, "%s/id%zu", g->dir, i);
 		snprintf(m->socket_path, sizeof m->socket_path, "%.40s/%zu.sock", g->dir, i);
-		snprintf(m->address, sizeof m->address, "127.0.0.1:%d", find_free_port());
+		snprintf(m->address, sizeof m->address, "127.0.0.1:%d", reserve_port());
 		write_identity(g->rpc_fixture, m, FIRST_MANAGER_ID + i, DAY_MS);
 	}
 	write_bootstrap(g->rpc_fixture, &g->members[0]);

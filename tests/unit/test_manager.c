@@ -146,7 +146,7 @@ static void managers_find_each_other_after_all_their_addresses_change(void **sta
 		stop_all_managers(g);
 		for (size_t i = 0; i < N_MANAGERS; i++)
 			snprintf(g->members[i].address, sizeof g->members[i].address,
-				 "127.0.0.1:%d", find_free_port());
+				 "127.0.0.1:%d", reserve_port());
 		for (size_t i = 0; i < N_MANAGERS; i++)
 			start_manager(g, i);
 		for (size_t i = 0; i < N_MANAGERS; i++)
