@@ -82,7 +82,7 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 			     NGHTTP2_NO_ERROR);
 	c->ops->on_gone(c, c->refusal_reason.code != 0 ? &c->refusal_reason : reason);
 	sw_timer_close(&c->timer);
-	if (!c->is_in_memory && !uv_is_closing(&c->uv.handle)) {
+	if (!c->uses_fake_io && !uv_is_closing(&c->uv.handle)) {
 		sw_refcount_acquire(&c->refcount);
 		uv_close(&c->uv.handle, conn_on_socket_closed);
 	}
@@ -153,7 +153,7 @@ static void flush_bio(struct conn *c)
 
 	if (n == 0 || c->dead)
 		return;
-	if (c->is_in_memory) {
+	if (c->uses_fake_io) {
 		(void)BIO_reset(c->out);
 		return;
 	}
@@ -542,7 +542,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx)
 		SW_ASSERT(c->ssl != NULL && c->in != NULL && c->out != NULL);
 		SSL_set_bio(c->ssl, c->in, c->out);
 	}
-	if (!c->is_in_memory) {
+	if (!c->uses_fake_io) {
 		rc = uv_read_start(&c->uv.stream, conn_on_alloc, conn_on_read);
 		if (rc != 0) {
 			sw_fail_uv(&err, rc, "read");

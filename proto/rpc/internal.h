@@ -126,7 +126,7 @@ struct conn {
 	bool expect_manager;       /* client: the peer must be a manager */
 	bool allow_any_node;       /* client: a channel option that turns `expect_manager` off */
 	bool is_unix;
-	bool is_in_memory;          /* no socket, so output is discarded; for tests */
+	bool uses_fake_io;          /* for tests: there is no socket, and output is discarded */
 	bool handshake_done;        /* the TLS handshake, if any, has completed */
 	bool ready;                 /* can carry calls */
 	bool dead;                  /* the connection has ended (conn_fail was called) */

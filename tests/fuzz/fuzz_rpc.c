@@ -81,7 +81,7 @@ static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const ui
 	struct conn *c = server_new_conn(server);
 	size_t read_size;
 
-	c->is_in_memory = true; /* the output is discarded */
+	c->uses_fake_io = true; /* the output is discarded */
 	c->peer.role = RPC_ROLE_LOCAL;
 	conn_start(c, NULL);
 	if ((p[0] & 0x80) != 0)

@@ -126,7 +126,7 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		struct conn *c = server_new_conn(w->server);
 
 		w->refuse_all = refuse;
-		c->is_in_memory = true; /* the output is discarded */
+		c->uses_fake_io = true; /* the output is discarded */
 		conn_start(c, NULL);
 		conn_receive(c, raw_call, sizeof raw_call - 1);
 		reactor_run(c->reactor); /* delivers the pending events */

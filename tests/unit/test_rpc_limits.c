@@ -46,7 +46,7 @@ static void anonymous_connections_from_many_addresses_are_limited(void **state)
 	for (int i = 0; i < 1030; i++) {
 		struct conn *c = server_new_conn(w->server);
 
-		c->is_in_memory = true;
+		c->uses_fake_io = true;
 		snprintf(c->address, sizeof c->address, "10.0.0.%d:1", i % 200);
 		admission_add_anonymous_conn(c);
 	}
@@ -58,7 +58,7 @@ static struct conn *add_conn(struct world *w, const char *address)
 {
 	struct conn *c = server_new_conn(w->server);
 
-	c->is_in_memory = true;
+	c->uses_fake_io = true;
 	snprintf(c->address, sizeof c->address, "%s", address);
 	admission_add_anonymous_conn(c);
 	return c;

@@ -19,7 +19,7 @@ static struct {
 } process;
 /*
  * If this is not NULL, rt_process_start stores copies of the process's stdout and stderr
- * descriptors here.
+ * descriptors here, and then resets the pointer to NULL.
  */
 static int *output_fds;
 static size_t output_bytes[2]; /* received from stdout and from stderr */
