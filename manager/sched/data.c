@@ -64,6 +64,25 @@ static void drop_user(struct store_tx *tx, uint64_t copy_id, const Pb__Task *t)
 	edited->users[i] = edited->users[--edited->n_users];
 }
 
+static void drop_user_on_other_nodes(struct store_tx *tx, const char *volume, const Pb__Task *t)
+{
+	struct store_iter it = {0}, tx_it = {0};
+	const struct store_object *object;
+	uint64_t id;
+
+	for (const Pb__VolumeCopy *c;
+	     (c = store_next_volume_copy(store_tx_get_store(tx), volume, &it)) != NULL;)
+		if (c->node_id != t->node_id)
+			drop_user(tx, c->id, t);
+	/* The store does not yet have the copies that this transaction has created. */
+	while (store_tx_next_changed_object(tx, PB__KIND__KIND_VOLUME_COPY, &tx_it, &id, &object)) {
+		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)object;
+
+		if (c != NULL && c->node_id != t->node_id && sw_streq(c->name, volume))
+			drop_user(tx, id, t);
+	}
+}
+
 static void add_user(struct store_tx *tx, const char *volume, const Pb__Service *s,
 		     const Pb__Task *t)
 {
@@ -124,12 +143,7 @@ void sched_record_volume_locations(struct store_tx *tx, const Pb__Task *t)
 	bool superseded = names != NULL && is_superseded(tx, t);
 
 	for (char **name = names; !superseded && name != NULL && *name != NULL; name++) {
-		struct store_iter it = {0};
-
-		for (const Pb__VolumeCopy *c;
-		     (c = store_next_volume_copy(store_tx_get_store(tx), *name, &it)) != NULL;)
-			if (c->node_id != t->node_id)
-				drop_user(tx, c->id, t);
+		drop_user_on_other_nodes(tx, *name, t);
 		add_user(tx, *name, s, t);
 	}
 	sw_strv_free(names);

@@ -240,6 +240,26 @@ static void several_slots_can_leave_a_node_in_one_transaction(void **state)
 	world_free(w);
 }
 
+static void a_slot_can_start_on_two_nodes_in_one_transaction(void **state)
+{
+	struct world *w = world_new();
+	uint64_t service_id = create_database(w);
+	struct store_iter it = {0};
+	struct store_tx *tx;
+
+	(void)state;
+	place_task(w, service_id, 77, 1);
+	place_task(w, service_id, 78, 2);
+	tx = store_tx_new(w->store, w->now_ms++);
+	sched_record_volume_locations(tx, store_task(w->store, 77));
+	sched_record_volume_locations(tx, store_task(w->store, 78));
+	commit(w, tx);
+	store_tx_free(tx);
+	for (const Pb__VolumeCopy *c; (c = store_next_volume_copy(w->store, "rows", &it)) != NULL;)
+		assert_int_equal(c->n_users, c->node_id == 2 ? 1 : 0);
+	world_free(w);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -248,6 +268,7 @@ int main(void)
 		cmocka_unit_test(a_late_report_does_not_change_the_recorded_data_location),
 		cmocka_unit_test(a_task_goes_to_the_node_that_used_its_volume_most_recently),
 		cmocka_unit_test(several_slots_can_leave_a_node_in_one_transaction),
+		cmocka_unit_test(a_slot_can_start_on_two_nodes_in_one_transaction),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
