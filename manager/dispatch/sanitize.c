@@ -18,6 +18,21 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 	return msg_clone_of(Pb__TaskStatus, &copy);
 }
 
+static size_t count_empty_entries(const Pb__NodeDescription *d)
+{
+	size_t n_empty = 0;
+
+	for (size_t i = 0; i < d->n_engine_labels; i++)
+		n_empty += *d->engine_labels[i]->key == 0 && *d->engine_labels[i]->value == 0;
+	for (size_t i = 0; d->resources != NULL && i < d->resources->n_generic; i++)
+		n_empty += *d->resources->generic[i]->kind == 0;
+	for (size_t i = 0; i < d->n_routes; i++)
+		n_empty += *d->routes[i] == 0;
+	for (size_t i = 0; i < d->n_privileges; i++)
+		n_empty += *d->privileges[i] == 0;
+	return n_empty;
+}
+
 int check_description_limits(const Pb__NodeDescription *reported, struct sw_error *err)
 {
 	size_t size = protobuf_c_message_get_packed_size(&reported->base);
@@ -26,6 +41,16 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 		return sw_fail(err, SW_ETOOBIG,
 			       "this host has %zu generic resources; at most %d are allowed",
 			       reported->resources->n_generic, GENERIC_RESOURCES_MAX);
+	/*
+	 * Empty list entries are tiny when packed, but not in memory. Thousands of them would make
+	 * the node's record too large for msg_unpack. One is allowed, because agent.conf may have a
+	 * blank label.
+	 */
+	if (count_empty_entries(reported) > 1)
+		return sw_fail(
+			err, SW_EINVAL,
+			"the description of this host has empty labels, resources, routes or "
+			"privileges");
 	if (size <= AGENT_DESCRIPTION_MAX)
 		return 0;
 	return sw_fail(

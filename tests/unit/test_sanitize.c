@@ -67,6 +67,7 @@ static void the_number_of_generic_resources_is_limited(void **state)
 	struct sw_error err;
 
 	(void)state;
+	resource.kind = (char *)"gpu";
 	for (size_t i = 0; i < SW_COUNT(list); i++)
 		list[i] = &resource;
 	d.resources = &resources;
@@ -75,6 +76,59 @@ static void the_number_of_generic_resources_is_limited(void **state)
 	assert_int_equal(check_description_limits(&d, &err), 0);
 	resources.n_generic++;
 	assert_int_equal(check_description_limits(&d, &err), SW_ETOOBIG);
+	resources.n_generic = 2;
+	resource.kind = (char *)"";
+	assert_int_equal(check_description_limits(&d, &err), SW_EINVAL);
+}
+
+static bool can_be_unpacked(const Pb__NodeDescription *d)
+{
+	sw_autofree uint8_t *packed = NULL;
+	size_t len = msg_pack(&d->base, &packed);
+	sw_automsg Pb__NodeDescription *copy = msg_unpack(d->base.descriptor, packed, len);
+
+	return copy != NULL;
+}
+
+/*
+ * If an accepted description could not be unpacked, every transaction that contained it would
+ * fail. The shortest entries use the most memory per packed byte.
+ */
+static void an_accepted_description_can_be_unpacked(void **state)
+{
+	static const char *const texts[] = {"", "x"};
+	static void *entries[AGENT_DESCRIPTION_MAX / 2];
+
+	(void)state;
+	for (size_t i = 0; i < SW_COUNT(texts); i++) {
+		Pb__KeyValue label = PB__KEY_VALUE__INIT;
+		Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
+		const struct {
+			size_t *count;
+			void *entry;
+		} lists[] = {{&d.n_engine_labels, &label},
+			     {&d.n_routes, (char *)texts[i]},
+			     {&d.n_privileges, (char *)texts[i]}};
+
+		label.key = (char *)texts[i];
+		d.engine_labels = (Pb__KeyValue **)entries;
+		d.routes = d.privileges = (char **)entries;
+		for (size_t k = 0; k < SW_COUNT(lists); k++) {
+			for (size_t n = 0; n < SW_COUNT(entries); n++)
+				entries[n] = lists[k].entry;
+			for (size_t n = 1000; n < SW_COUNT(entries); n += 1000) {
+				*lists[k].count = n;
+				assert_true(check_description_limits(&d, NULL) != 0 ||
+					    can_be_unpacked(&d));
+			}
+			*lists[k].count = 1;
+			assert_int_equal(check_description_limits(&d, NULL), 0);
+			*lists[k].count = 2;
+			assert_int_equal(check_description_limits(&d, NULL),
+					 *texts[i] == 0 ? SW_EINVAL : 0);
+			*lists[k].count = 0;
+		}
+	}
 }
 
 int main(void)
@@ -83,6 +137,7 @@ int main(void)
 		cmocka_unit_test(statuses_are_truncated_and_accepted_only_from_the_assigned_node),
 		cmocka_unit_test(the_size_of_a_node_description_is_limited),
 		cmocka_unit_test(the_number_of_generic_resources_is_limited),
+		cmocka_unit_test(an_accepted_description_can_be_unpacked),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
