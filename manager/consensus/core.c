@@ -135,7 +135,7 @@ static void start_raft(struct consensus_core *c)
 	 * S5: libraft would let a sole voter lead again in its old term, so we begin a new term
 	 * first.
 	 */
-	if (is_sole_voter_in_log(c) && guard_enabled(c, GUARD_S5_SOLE_VOTER_NEW_TERM)) {
+	if (is_sole_voter_in_log(c) && guard_enabled(c, GUARD_SOLE_VOTER_NEW_TERM)) {
 		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.raft_id))
 			return; /* retried on the next tick */
 		c->term++;
@@ -375,7 +375,7 @@ static void report_entries_written(struct consensus_core *c, uint64_t last_index
 	if (c->restart_pending || c->installing_snapshot)
 		return;
 	/* S4: after the log is truncated, a completed write may have nothing new to report. */
-	if (guard_enabled(c, GUARD_S4_TRIM_PENDING_WRITES) && last_index <= c->durable_index)
+	if (guard_enabled(c, GUARD_TRIM_PENDING_WRITES) && last_index <= c->durable_index)
 		return;
 	c->durable_index = last_index;
 	if (c->delayed_send_index != 0 && c->durable_index >= c->delayed_send_index)
@@ -591,7 +591,7 @@ static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, 
 		 * read the wrong field of a union.
 		 */
 		if (raft_state(&c->raft) != RAFT_CANDIDATE &&
-		    guard_enabled(c, GUARD_S14_DROP_LATE_VOTE))
+		    guard_enabled(c, GUARD_DROP_LATE_VOTE))
 			return;
 		m.type = RAFT_REQUEST_VOTE_RESULT;
 		m.request_vote_result.version = 2;
@@ -602,7 +602,7 @@ static void receive_control_frame(struct consensus_core *c, uint64_t sender_id, 
 		break;
 	case CONSENSUS_FRAME_TIMEOUT_NOW:
 		/* S5: a sole voter must not be re-elected by TimeoutNow (see start_raft). */
-		if (core_is_sole_voter(c) && guard_enabled(c, GUARD_S5_SOLE_VOTER_NEW_TERM))
+		if (core_is_sole_voter(c) && guard_enabled(c, GUARD_SOLE_VOTER_NEW_TERM))
 			return;
 		m.type = RAFT_TIMEOUT_NOW;
 		m.timeout_now.version = 1;

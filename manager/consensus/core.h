@@ -227,23 +227,23 @@ uint64_t consensus_core_applied_conf_index(const struct consensus_core *c);
 uint8_t *consensus_core_initial_conf(uint64_t id, const char *address, size_t *ret_n);
 
 /*
- * Bits for consensus_core_disable_guards, which only tests use. S1, S2 and so on are the guards'
- * numbers (see guards.c).
+ * A guard is a workaround for a flaw in libraft (see guards.c). Tests can switch guards off by
+ * passing these bits to consensus_core_disable_guards.
  */
 enum {
-	GUARD_S1_REJECT_OLD_LEADER = 1 << 1,
-	GUARD_S2_TRIM_COMMITTED = 1 << 2,
-	GUARD_S3_CONF_FIRST_IN_BATCH = 1 << 3,
-	GUARD_S4_TRIM_PENDING_WRITES = 1 << 4,
-	GUARD_S5_SOLE_VOTER_NEW_TERM = 1 << 5,
-	GUARD_S6_PRE_VOTE_TERM = 1 << 6,
-	GUARD_S7_WAIT_FOR_BARRIER = 1 << 7,
-	GUARD_S7_WAIT_FOR_VOTERS = 1 << 8,
-	GUARD_S9_NO_TRANSFER_RESTART = 1 << 10,
-	GUARD_S12_TWO_VOTER_DELAY = 1 << 12,
-	GUARD_S13_STALE_REJECTION = 1 << 13,
-	GUARD_S14_DROP_LATE_VOTE = 1 << 14,
-	GUARD_S16_SKIP_CONFLICTING_TERM = 1 << 16,
-	GUARD_S17_LOST_SNAPSHOT = 1 << 17,
+	GUARD_REJECT_OLD_LEADER = 1 << 0,
+	GUARD_TRIM_COMMITTED = 1 << 1,
+	GUARD_CONF_FIRST_IN_BATCH = 1 << 2,
+	GUARD_TRIM_PENDING_WRITES = 1 << 3,
+	GUARD_SOLE_VOTER_NEW_TERM = 1 << 4,
+	GUARD_PRE_VOTE_TERM = 1 << 5,
+	GUARD_WAIT_FOR_BARRIER = 1 << 6,
+	GUARD_WAIT_FOR_VOTERS = 1 << 7,
+	GUARD_NO_TRANSFER_RESTART = 1 << 8,
+	GUARD_TWO_VOTER_DELAY = 1 << 9,
+	GUARD_STALE_REJECTION = 1 << 10,
+	GUARD_DROP_LATE_VOTE = 1 << 11,
+	GUARD_SKIP_CONFLICTING_TERM = 1 << 12,
+	GUARD_LOST_SNAPSHOT = 1 << 13,
 };
 void consensus_core_disable_guards(struct consensus_core *c, uint32_t mask);

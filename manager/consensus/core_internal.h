@@ -69,7 +69,7 @@ struct consensus_core {
 	struct consensus_core_options options;
 	char address[128];
 	struct consensus_io io;
-	uint32_t disabled_guards; /* GUARD_S* bits (core.h) */
+	uint32_t disabled_guards; /* GUARD_* bits (core.h) */
 	uint64_t now;
 	struct sw_rand rand;
 

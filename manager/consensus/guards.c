@@ -22,7 +22,7 @@ bool guard_reject_stale_term(struct consensus_core *c, uint64_t sender_id, const
 
 	if (f->type != CONSENSUS_FRAME_APPEND && f->type != CONSENSUS_FRAME_SNAPSHOT)
 		return false;
-	if (f->term >= term || !guard_enabled(c, GUARD_S1_REJECT_OLD_LEADER))
+	if (f->term >= term || !guard_enabled(c, GUARD_REJECT_OLD_LEADER))
 		return false;
 	answer.append_result.rejected_index = prev_index > 0 ? prev_index : 1;
 	answer.append_result.last_index = answer.append_result.rejected_index - 1;
@@ -40,7 +40,7 @@ bool guard_trim_append_entries(struct consensus_core *c, struct consensus_frame 
 	uint64_t n_skipped, commit_index = c->commit_index;
 
 	if (c->installing_snapshot || f->append.prev_index >= commit_index ||
-	    !guard_enabled(c, GUARD_S2_TRIM_COMMITTED))
+	    !guard_enabled(c, GUARD_TRIM_COMMITTED))
 		return true;
 	if (memlog_term(&c->log, commit_index) == 0)
 		return false;
@@ -64,7 +64,7 @@ bool guard_trim_append_entries(struct consensus_core *c, struct consensus_frame 
 uint32_t guard_max_batch_length(const struct consensus_core *c,
 				const struct consensus_frame_entry *entries, uint32_t n)
 {
-	if (!guard_enabled(c, GUARD_S3_CONF_FIRST_IN_BATCH))
+	if (!guard_enabled(c, GUARD_CONF_FIRST_IN_BATCH))
 		return n;
 	for (uint32_t i = 1; i < n; i++)
 		if (entries[i].type == CONSENSUS_CONF_CHANGE)
@@ -79,7 +79,7 @@ uint32_t guard_max_batch_length(const struct consensus_core *c,
  */
 void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index)
 {
-	if (!guard_enabled(c, GUARD_S4_TRIM_PENDING_WRITES))
+	if (!guard_enabled(c, GUARD_TRIM_PENDING_WRITES))
 		return;
 	for (size_t i = 0; i < c->n_disk_ops; i++)
 		if (c->disk_ops[i].kind == OP_WRITE && c->disk_ops[i].last_index >= from_index)
@@ -101,7 +101,7 @@ void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_
 	uint64_t lost_index;
 
 	if (raft_state(&c->raft) != RAFT_LEADER || f->term != raft_current_term(&c->raft) ||
-	    !guard_enabled(c, GUARD_S17_LOST_SNAPSHOT))
+	    !guard_enabled(c, GUARD_LOST_SNAPSHOT))
 		return;
 	if (f->append_result.rejected_index == 0) {
 		snapshot_transfer_on_match_index(c, sender_id, f->append_result.last_index);
@@ -122,7 +122,7 @@ void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
 	raft_index match_index = 0;
 
 	if (f->append_result.rejected_index == 0 || raft_state(&c->raft) != RAFT_LEADER ||
-	    f->term != raft_current_term(&c->raft) || !guard_enabled(c, GUARD_S13_STALE_REJECTION))
+	    f->term != raft_current_term(&c->raft) || !guard_enabled(c, GUARD_STALE_REJECTION))
 		return;
 	if (core_find_server(&c->raft.configuration, sender_id) == NULL ||
 	    raft_match_index(&c->raft, sender_id, &match_index) != 0)
@@ -145,7 +145,7 @@ static void guard_add_conflict_hint(const struct consensus_core *c,
 	uint64_t index = r->rejected, term;
 
 	if (r->rejected == 0 || r->last_log_index != r->rejected - 1 ||
-	    !guard_enabled(c, GUARD_S16_SKIP_CONFLICTING_TERM))
+	    !guard_enabled(c, GUARD_SKIP_CONFLICTING_TERM))
 		return;
 	term = memlog_term(&c->log, index);
 	if (term == 0)
@@ -167,7 +167,7 @@ void guard_fix_outgoing_message(struct consensus_core *c, struct raft_message *m
 	 * lower term may never learn the current term.
 	 */
 	if (m->type == RAFT_REQUEST_VOTE_RESULT && vote->pre_vote && !vote->vote_granted &&
-	    vote->term < raft_current_term(&c->raft) && guard_enabled(c, GUARD_S6_PRE_VOTE_TERM))
+	    vote->term < raft_current_term(&c->raft) && guard_enabled(c, GUARD_PRE_VOTE_TERM))
 		vote->term = raft_current_term(&c->raft);
 	if (m->type == RAFT_APPEND_ENTRIES_RESULT)
 		guard_add_conflict_hint(c, &m->append_entries_result);
@@ -220,10 +220,10 @@ bool guard_is_change_allowed(struct consensus_core *c, uint64_t member_id, bool 
 	if (raft_state(&c->raft) != RAFT_LEADER || raft_transferee(&c->raft) != 0 ||
 	    c->raft.configuration_uncommitted_index != 0)
 		return false;
-	if (guard_enabled(c, GUARD_S7_WAIT_FOR_BARRIER) &&
+	if (guard_enabled(c, GUARD_WAIT_FOR_BARRIER) &&
 	    (c->barrier_index == 0 || c->applied_index < c->barrier_index))
 		return false;
-	if (is_address_change || !guard_enabled(c, GUARD_S7_WAIT_FOR_VOTERS))
+	if (is_address_change || !guard_enabled(c, GUARD_WAIT_FOR_VOTERS))
 		return true;
 	n_up_to_date = count_up_to_date_voters(c, member_id, &n_behind);
 	if (c->membership_change.kind == CHANGE_REMOVE && !core_can_reach_member(c, member_id))

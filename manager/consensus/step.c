@@ -148,7 +148,7 @@ static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t inde
 	unsigned n_old_voters = 0, n_new_voters;
 
 	if (e->type != CONSENSUS_CONF_CHANGE || c->n_being_submitted == 0 ||
-	    !guard_enabled(c, GUARD_S12_TWO_VOTER_DELAY))
+	    !guard_enabled(c, GUARD_TWO_VOTER_DELAY))
 		return;
 	if (!core_decode_conf(e->data, e->len, &conf))
 		return;
@@ -243,7 +243,7 @@ static void handle_leadership_change(struct consensus_core *c)
 	}
 	c->next_heartbeat_ms = c->now + c->options.heartbeat_ms;
 	/* S7: submit a barrier (the first entry of our term), unless libraft has done so itself. */
-	if (c->barrier_index == 0 && guard_enabled(c, GUARD_S7_WAIT_FOR_BARRIER)) {
+	if (c->barrier_index == 0 && guard_enabled(c, GUARD_WAIT_FOR_BARRIER)) {
 		static const uint8_t barrier_payload[8];
 
 		if (core_submit(c, CONSENSUS_BARRIER, barrier_payload, sizeof barrier_payload,

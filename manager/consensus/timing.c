@@ -51,7 +51,7 @@ static void tick_election(struct consensus_core *c)
 	 * Guard S5 (see guards.c): libraft would let a sole voter lead again in its old term.
 	 * To force a new term, we restart libraft instead.
 	 */
-	if (core_is_sole_voter(c) && guard_enabled(c, GUARD_S5_SOLE_VOTER_NEW_TERM))
+	if (core_is_sole_voter(c) && guard_enabled(c, GUARD_SOLE_VOTER_NEW_TERM))
 		core_schedule_raft_restart(c);
 	else
 		deliver_timeout(c);

@@ -146,7 +146,7 @@ void snapshot_transfer_begin(struct consensus_core *c, uint64_t peer_id, const c
 	 * S9: libraft repeats its request whenever the peer rejects a heartbeat during the
 	 * transfer. The transfer must not start over.
 	 */
-	if (*link != NULL && guard_enabled(c, GUARD_S9_NO_TRANSFER_RESTART))
+	if (*link != NULL && guard_enabled(c, GUARD_NO_TRANSFER_RESTART))
 		return;
 	if (*link != NULL)
 		snapshot_transfer_stop(c, link, 0);

@@ -9,7 +9,7 @@
  * Modes: `hostile`, the default; `inorder`, where links neither lose nor reorder packets; `members`
  * and `members-inorder`, where members also join and leave.
  *
- * MASK selects which of the core's safety checks to disable (see consensus_core_disable_guards).
+ * MASK selects the guards to switch off (see the GUARD_ bits in manager/consensus/core.h).
  */
 #include "base/list.h"
 #include "base/mem.h"
