@@ -28,7 +28,9 @@ bool wireguard_is_valid_key(const char *s)
 	for (size_t i = 0; i + 1 < len; i++)
 		if (!isalnum((unsigned char)s[i]) && s[i] != '+' && s[i] != '/')
 			return false;
-	return len == WIREGUARD_KEY_LEN && s[len - 1] == '=';
+	/* wg also requires that the two unused bits of the last base64 digit are zero. */
+	return len == WIREGUARD_KEY_LEN && s[len - 1] == '=' &&
+	       strchr("AEIMQUYcgkosw048", s[len - 2]) != NULL;
 }
 
 /* ---- the key ---- */
