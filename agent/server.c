@@ -19,14 +19,17 @@
 enum { MAX_CONNECTIONS = 512 };
 /* The roster is the list of managers and revoked certificates. */
 enum { MAX_ROSTER_BYTES = 4 << 20 };
+/* A request for an image or a layer needs room only for a digest and an offset. */
+enum { MAX_IMAGE_REQUEST_BYTES = 1024 };
 
 /* These handlers share images with other nodes. Their `arg` is a `struct peers`. */
 static const struct rpc_method peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
-	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_image_call},
+	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_image_call,
+	 MAX_IMAGE_REQUEST_BYTES},
 	{"/swarm.v1.Peer/Layer", &pb__peer_layer_request__descriptor, &pb__peer_data__descriptor,
-	 RPC_SERVER_STREAM, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED,
-	 peers_on_layer_call},
+	 RPC_SERVER_STREAM, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_NOT_ROUTED, peers_on_layer_call,
+	 MAX_IMAGE_REQUEST_BYTES},
 	{0},
 };
 

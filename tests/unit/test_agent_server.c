@@ -81,6 +81,32 @@ static void workers_may_only_fetch_images_and_anonymous_clients_are_refused(void
 		SW_EUNAVAIL);
 }
 
+/* A request stays in memory until its caller half-closes, which a hostile worker may never do. */
+static void large_requests_for_images_are_refused(void **state)
+{
+	static const char *const paths[] = {"/swarm.v1.Peer/Image", "/swarm.v1.Peer/Layer"};
+	static const char request[8192];
+	struct rpc_tls *tls = make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS);
+	const struct rpc_channel_options options = {.address = fixture->address, .tls = tls};
+	struct rpc_channel *channel = rpc_channel_new(&fixture->loop, &options);
+
+	(void)state;
+	fixture->n_ended_client_calls = 0;
+	for (unsigned i = 0; i < SW_COUNT(paths); i++) {
+		struct rpc_method method = methods[BIDI];
+
+		method.path = paths[i];
+		assert_true(
+			rpc_stream_send_packed(rpc_call(channel, &method, 0, &client_ops, fixture),
+					       request, sizeof request));
+		run_until(fixture, &fixture->n_ended_client_calls, i + 1);
+		assert_int_equal(fixture->client_status.code, SW_ETOOBIG);
+	}
+	rpc_channel_close(channel, NULL, NULL);
+	uv_run(&fixture->loop, UV_RUN_NOWAIT);
+	rpc_tls_unref(tls);
+}
+
 static void a_node_outside_a_cluster_saves_no_roster(void **state)
 {
 	/* A server is never freed. A static pointer keeps it from being reported as a leak. */
@@ -152,6 +178,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(workers_may_only_fetch_images_and_anonymous_clients_are_refused),
+		cmocka_unit_test(large_requests_for_images_are_refused),
 		cmocka_unit_test(a_node_outside_a_cluster_saves_no_roster),
 		cmocka_unit_test(a_node_that_has_left_its_cluster_refuses_all_calls),
 		cmocka_unit_test(
