@@ -301,11 +301,14 @@ static void layer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 {
 	const Pb__PeerData *d = (const Pb__PeerData *)m;
 	struct peer_request *req = arg;
-	struct piece *piece = sw_alloc(sizeof *piece + d->data.len);
+	struct piece *piece;
 
+	/* Empty pieces would fill the queue without ever reaching QUEUED_BYTES_MAX. */
+	if (d->data.len == 0)
+		return;
+	piece = sw_alloc(sizeof *piece + d->data.len);
 	piece->len = d->data.len;
-	if (piece->len > 0)
-		memcpy(piece->data, d->data.data, piece->len);
+	memcpy(piece->data, d->data.data, piece->len);
 	pthread_mutex_lock(&req->peers->lock);
 	sw_list_append(&req->pieces, &piece->link);
 	req->queued_bytes += piece->len;
