@@ -37,7 +37,8 @@ enum {
 	RPC_MAX_MESSAGE_BYTES = 4 << 20,
 	RPC_MAX_ANONYMOUS_MESSAGE_BYTES = 64 * 1024,
 	RPC_MAX_WAITING_CALLS = 10000, /* calls waiting for a channel to connect */
-	RPC_FRAME_PREFIX_BYTES = 5,    /* gRPC's message prefix: a flags byte and the length */
+	RPC_MAX_UNSENT_FRAMES = 5 * RPC_MAX_WAITING_CALLS, /* per connection */
+	RPC_FRAME_PREFIX_BYTES = 5, /* gRPC's message prefix: a flags byte and the length */
 	RPC_HANDSHAKE_TIMEOUT_MS = 10000,
 	/* how long a peer without a certificate may stay connected (enough to join the cluster) */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,

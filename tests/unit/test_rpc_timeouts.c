@@ -401,6 +401,26 @@ static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 	}
 }
 
+/* The server allows no more streams, so each new request stays in the client's queue. */
+static void a_connection_with_too_many_unsent_frames_is_dropped(void **state)
+{
+	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
+	const nghttp2_settings_entry one_stream = {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, 1};
+	struct conn *client_conn = start_held_call(w)->conn,
+		    *server_conn = w->unanswered_stream->conn;
+
+	nghttp2_submit_settings(server_conn->h2, NGHTTP2_FLAG_NONE, &one_stream, 1);
+	conn_schedule_flush(server_conn);
+	RUN_UNTIL(nghttp2_session_get_remote_settings(client_conn->h2, one_stream.settings_id) ==
+		  1);
+	for (int i = 0; i <= RPC_MAX_UNSENT_FRAMES; i++)
+		assert_true(nghttp2_submit_request(client_conn->h2, NULL, NULL, 0, NULL, NULL) > 0);
+	nghttp2_submit_ping(server_conn->h2, NGHTTP2_FLAG_NONE, NULL);
+	conn_schedule_flush(server_conn);
+	RUN_UNTIL(w->n_disconnects == 1);
+	assert_non_null(strstr(channel_last_error(w->channel), "too many unsent frames"));
+}
+
 static void closing_a_channel_cancels_current_and_future_calls(void **state)
 {
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
@@ -455,6 +475,7 @@ int main(void)
 		TEST(a_channel_can_be_closed_while_it_connects),
 		TEST(the_error_says_why_a_connection_was_lost),
 		TEST(a_goaway_with_an_error_ends_calls_with_its_reason),
+		TEST(a_connection_with_too_many_unsent_frames_is_dropped),
 		TEST(closing_a_channel_cancels_current_and_future_calls),
 		TEST(a_connection_that_runs_out_of_stream_ids_is_replaced),
 	};
