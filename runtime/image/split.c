@@ -289,8 +289,11 @@ static void handle_header(struct img_split *s)
 	char type = (char)h[TAR_TYPE_OFFSET];
 
 	put_raw(s, h, BLOCK_BYTES);
-	if (memcmp(h, zero_block, BLOCK_BYTES) == 0)
+	if (memcmp(h, zero_block, BLOCK_BYTES) == 0) {
+		/* The archive ends here. Whatever follows is not unpacked, so copy it unparsed. */
+		begin_payload(s, RAW_PAYLOAD, UINT64_MAX);
 		return;
+	}
 	if (size < 0) {
 		s->cannot_rebuild = true;
 		return;

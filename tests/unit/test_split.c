@@ -217,6 +217,26 @@ static void a_duplicate_name_is_detected_among_thousands_of_entries(void **state
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
+/*
+ * swarm-tar ignores entries after the end of the archive, so its entry limit doesn't cover them. If
+ * they were parsed here, their names could fill the memory.
+ */
+static void entries_after_the_end_of_the_archive_are_not_parsed(void **state)
+{
+	static const char end_of_archive[1024];
+	char dir[] = "/tmp/test_split.XXXXXX";
+	struct img_split *s;
+
+	(void)state;
+	assert_int_equal(chdir(mkdtemp(dir)), 0);
+	assert_int_equal(img_split_new("split", &s, NULL), 0);
+	img_split_add(s, end_of_archive, sizeof end_of_archive);
+	add_entry(s, '0', "never-unpacked", 4, "text");
+	assert_int_equal(img_split_end(s, NULL), 0);
+	assert_int_equal(rebuild_and_remove(NULL), 0);
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+}
+
 static void an_unfinished_split_file_is_removed(void **state)
 {
 	char dir[] = "/tmp/test_split.XXXXXX";
@@ -323,6 +343,7 @@ int main(void)
 		cmocka_unit_test(archives_that_cannot_be_rebuilt_are_recognized),
 		cmocka_unit_test(an_archive_with_a_negative_entry_size_cannot_be_rebuilt),
 		cmocka_unit_test(a_duplicate_name_is_detected_among_thousands_of_entries),
+		cmocka_unit_test(entries_after_the_end_of_the_archive_are_not_parsed),
 		cmocka_unit_test(an_unfinished_split_file_is_removed),
 		cmocka_unit_test(damaged_split_files_and_changed_layers_are_reported),
 		cmocka_unit_test(incompressible_headers_are_kept_in_full),
