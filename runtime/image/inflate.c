@@ -45,6 +45,11 @@ void img_inflate_free(struct img_inflate *z)
 	free(z);
 }
 
+void img_inflate_disable(struct img_inflate *z)
+{
+	z->format = FORMAT_PLAIN;
+}
+
 static void begin_gzip_member(struct img_inflate *z)
 {
 	isal_inflate_init(&z->gzip);

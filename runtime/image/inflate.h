@@ -20,6 +20,8 @@ typedef int (*img_sink)(void *ctx, const void *p, size_t n, struct sw_error *err
 /** Creates a decompressor, which passes its output to `sink`. */
 struct img_inflate *img_inflate_new(img_sink sink, void *ctx);
 void img_inflate_free(struct img_inflate *z);
+/** Turns off format detection, so all input is passed through. Call this before the first input. */
+void img_inflate_disable(struct img_inflate *z);
 /** Decompresses the next `n` bytes of input. */
 int img_inflate_feed(struct img_inflate *z, const void *p, size_t n,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -145,8 +145,11 @@ static int stream_from_registry(struct attempt *attempt, struct img_unpack *u, s
 static int stream_from_peer(struct attempt *attempt, struct img_unpack *u, struct sw_error *err)
 {
 	const struct img_peer_ops *ops = attempt->pull->puller->options.peer_ops;
-	int rc = resume_from_part_file(attempt, u, attempt->diff_id, -1, err);
+	int rc;
 
+	/* Honest peers send plain tar archives. A hostile one could send a decompression bomb. */
+	img_unpack_require_uncompressed(u);
+	rc = resume_from_part_file(attempt, u, attempt->diff_id, -1, err);
 	if (rc == 0)
 		rc = ops->get_layer(ops->ctx, attempt->peer, attempt->diff_id,
 				    attempt->resume_offset, &attempt->pull->should_stop,

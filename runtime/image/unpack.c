@@ -199,6 +199,11 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 	return 0;
 }
 
+void img_unpack_require_uncompressed(struct img_unpack *u)
+{
+	img_inflate_disable(u->decompressor); /* the child then rejects the data as invalid */
+}
+
 int img_unpack_feed(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
 	/* If the archive is not compressed, the hashes are equal, so only one is computed. */

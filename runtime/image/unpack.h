@@ -32,6 +32,8 @@ struct img_unpack;
  */
 int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		     struct img_unpack **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Makes the unpacker reject a compressed archive. Call this before img_unpack_feed. */
+void img_unpack_require_uncompressed(struct img_unpack *u);
 /** Feeds the next bytes of the archive, which may be compressed, to the unpacker. */
 int img_unpack_feed(struct img_unpack *u, const void *p, size_t n,
 		    struct sw_error *err) SW_MUST_CHECK;

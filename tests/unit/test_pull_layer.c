@@ -20,6 +20,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <zstd.h>
 
 #include <cmocka.h>
 
@@ -71,9 +72,19 @@ void img_location_fini(struct img_location *location)
 
 /* ---- the nodes ---- */
 
+static int send_compressed_layer(img_sink sink, void *sink_ctx, struct sw_error *err)
+{
+	sw_autofree char *compressed = sw_alloc(MAX_LAYER_SIZE);
+	size_t len =
+		ZSTD_compress(compressed, MAX_LAYER_SIZE, fixture.layer.data, fixture.layer.len, 1);
+
+	assert_false(ZSTD_isError(len));
+	return sink(sink_ctx, compressed, len, err);
+}
+
 /*
  * The next letter of the script selects the outcome: u (unavailable), p (some progress, then
- * unavailable), c (corrupt data), f (our disk is full) or k (OK).
+ * unavailable), c (corrupt data), z (compressed data), f (our disk is full) or k (OK).
  */
 static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
 			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,
@@ -86,6 +97,8 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 	if (outcome == 'k')
 		return sink(sink_ctx, fixture.layer.data + offset,
 			    fixture.layer.len - (size_t)offset, err);
+	if (outcome == 'z')
+		return send_compressed_layer(sink, sink_ctx, err);
 	if (outcome == 'p' && sink(sink_ctx, fixture.layer.data + offset, 1000, err) != 0)
 		return err->code;
 	return sw_fail(err,
@@ -252,6 +265,14 @@ static void nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progre
 	assert_string_equal(fixture.node_log, "");
 }
 
+/* Nodes never compress layers. A few compressed megabytes could otherwise fill the disk. */
+static void a_compressed_layer_from_a_node_is_refused(void **state)
+{
+	(void)state;
+	assert_int_equal(pull_from_nodes("zk", NULL), 0);
+	assert_string_equal(fixture.node_log, "a!b");
+}
+
 static void no_other_source_is_tried_if_the_disk_is_full(void **state)
 {
 	(void)state;
@@ -311,6 +332,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progress,
 			setup, teardown),
+		cmocka_unit_test_setup_teardown(a_compressed_layer_from_a_node_is_refused, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(no_other_source_is_tried_if_the_disk_is_full, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
