@@ -6,6 +6,7 @@ struct peers *peers_new(const struct peers_env *env)
 	struct peers *p = sw_new(struct peers);
 
 	p->env = *env;
+	sw_list_init(&p->uploads);
 	peers_fetch_init(p);
 	peers_report_init(p);
 	return p;

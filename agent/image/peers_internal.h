@@ -34,7 +34,8 @@ struct peers {
 	bool reporting;         /* a report is being prepared or has not been answered yet */
 	bool full_report_sent;  /* if false, the next report lists all images */
 	struct sw_list waiters; /* callers of peers_report_images that are still waiting */
-	unsigned n_uploads;     /* layers that peers_serve.c is sending */
+	/* serving: peers_serve.c */
+	struct sw_list uploads; /* the layers that are being sent */
 };
 
 void peers_fetch_init(struct peers *p);

@@ -9,6 +9,8 @@
 
 enum {
 	UPLOADS_MAX = 16, /* the maximum number of layers being sent at once */
+	/* An honest node fetches at most this many layers at once (runtime/image/pull.c). */
+	UPLOADS_PER_NODE_MAX = 12,
 	AUTHORIZE_TIMEOUT_MS = 5000
 };
 
@@ -92,8 +94,10 @@ void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		       peers_serve_on_authorize_reply, pending);
 }
 
-struct upload { /* a layer that is being sent to another node */
+struct upload {              /* a layer that is being sent to another node */
+	struct sw_list link; /* in peers->uploads */
 	struct peers *peers;
+	uint64_t node_id;       /* the other node */
 	char *diff_id;          /* the digest of the uncompressed layer */
 	uint64_t bytes_to_skip; /* the other node already has these */
 	img_sink sink;          /* queues data for sending */
@@ -144,9 +148,26 @@ static void upload_free(void *arg)
 {
 	struct upload *u = arg;
 
-	u->peers->n_uploads--;
+	sw_list_remove(&u->link);
 	free(u->diff_id);
 	free(u);
+}
+
+/* Fails if the upload slots are full, or if the node already has its share of them. */
+static int check_upload_limits(const struct peers *p, uint64_t node_id, struct sw_error *err)
+{
+	unsigned n_total = 0, n_to_node = 0;
+
+	sw_list_each (l, &p->uploads) {
+		n_total++;
+		n_to_node += sw_list_entry(l, struct upload, link)->node_id == node_id;
+	}
+	if (n_total >= UPLOADS_MAX)
+		return sw_fail(err, SW_EUNAVAIL, "the node is already sending %u layers", n_total);
+	if (n_to_node >= UPLOADS_PER_NODE_MAX)
+		return sw_fail(err, SW_EUNAVAIL,
+			       "the node is already sending %u layers to this node", n_to_node);
+	return 0;
 }
 
 /* Sends a layer. A separate thread reads it, and a pump (pump.h) passes the data to the stream. */
@@ -156,17 +177,18 @@ void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		.produce = upload_read_layer, .send = upload_send_chunk, .free = upload_free};
 	struct peers *p = arg;
 	const Pb__PeerLayerRequest *request = (const Pb__PeerLayerRequest *)m;
+	uint64_t node_id = rpc_stream_peer(s)->node_id;
 	struct upload *u;
 	struct sw_error err;
 
-	if (p->n_uploads >= UPLOADS_MAX) {
-		sw_fail(&err, SW_EUNAVAIL, "the node is already sending %u layers", p->n_uploads);
+	if (check_upload_limits(p, node_id, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	p->n_uploads++;
 	u = sw_new(struct upload);
+	sw_list_append(&p->uploads, &u->link);
 	u->peers = p;
+	u->node_id = node_id;
 	u->diff_id = sw_strdup(request->diff_id);
 	u->bytes_to_skip = request->offset;
 	pump_start(p->env.loop, s, &ops, u);

@@ -36,6 +36,7 @@ static bool stream_is_full, ignore_threads;
 static unsigned n_async_handles_when_idle; /* the handle count when no thread is working */
 static unsigned n_refused_sends;
 static uint64_t call_deadline_ms; /* for incoming calls; measured on the frozen clock */
+static struct rpc_peer caller = {.node_id = 8}; /* the node that makes incoming calls */
 static struct unary_call {
 	const struct rpc_method *method;
 	void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
@@ -183,10 +184,8 @@ void rpc_stream_cancel(struct rpc_stream *s)
 
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
 {
-	static const struct rpc_peer peer = {.node_id = 8};
-
 	(void)s;
-	return &peer;
+	return &caller;
 }
 
 uint64_t rpc_stream_deadline(const struct rpc_stream *s)
@@ -326,6 +325,11 @@ static void do_set_deadline(char *args)
 	call_deadline_ms = fake_now_ms + strtoull(args, NULL, 10);
 }
 
+static void do_set_caller(char *args)
+{
+	caller.node_id = strtoull(args, NULL, 10);
+}
+
 static void do_inject_failure(char *args)
 {
 	snprintf(failing_operation, sizeof failing_operation, "%s", args);
@@ -375,6 +379,7 @@ static const struct transcript_command commands[] = {
 	{"end", do_end},                 /* [CODE]: ends all streams */
 	{"stream", do_set_stream_state}, /* full|writable: makes sends fail or succeed */
 	{"deadline", do_set_deadline},   /* MS: sets the deadline of later calls */
+	{"caller", do_set_caller},       /* NODE_ID: sets the node that makes later calls */
 	{"reply", do_reply},             /* FIELDS: replies to the agent's latest unary call */
 	{"refuse", do_refuse},           /* TEXT: fails the agent's latest unary call */
 	{"wait", do_advance_clock},      /* MS: advances the clock */
