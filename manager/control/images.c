@@ -547,34 +547,6 @@ static const Pb__Node *choose_build_node(struct control *c, const char *ref, str
 	return chosen;
 }
 
-struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n)
-{
-	sw_autofree char *address =
-		sw_asprintf("%s:%u", n->description->address, n->description->peer_port);
-	sw_autofree char *key = sw_asprintf("%s %s", address, sw_id_format(n->id).text);
-	struct rpc_channel *ch = sw_strmap_get(&c->agent_channels, key);
-	const struct rpc_channel_options options = {.address = address,
-						    .tls = c->env.tls,
-						    .connect_timeout_ms = 3000,
-						    .keepalive_ms = 10000,
-						    .fail_fast = true,
-						    .node_id = n->id};
-
-	if (ch == NULL) {
-		ch = rpc_channel_new(c->env.loop, &options);
-		sw_strmap_set(&c->agent_channels, key, ch);
-	}
-	return ch;
-}
-
-void ctl_close_agent_channels(struct control *c)
-{
-	for (size_t i = 0; i < c->agent_channels.n_entries; i++)
-		rpc_channel_close(c->agent_channels.entries[i].value, NULL, NULL);
-	sw_strmap_fini(&c->agent_channels, NULL);
-	c->agent_channels = (struct sw_strmap){0};
-}
-
 /*
  * The first message selects the node that will run the build. From then on, messages are relayed
  * between the caller and that node.

@@ -23,7 +23,7 @@ struct control {
 	struct sw_list log_readers;               /* list of struct log_reader */
 	struct sw_deferred deferred_logs_refresh; /* opens log streams when tasks or nodes change */
 	struct sw_timer logs_retry_timer;         /* reopens broken log streams */
-	struct sw_strmap agent_channels;          /* "ADDRESS NODE_ID" -> struct rpc_channel */
+	struct sw_strmap agent_channels;          /* node ID -> struct agent_channel */
 	void (*on_closed)(void *);
 	void *on_closed_arg;
 };
@@ -72,11 +72,16 @@ bool ctl_write_is_exclusive(const struct store_tx *tx);
 int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 			 struct sw_error *err) SW_MUST_CHECK;
 
-/* images.c */
-/** Returns the channel to the node's agent. The node must have an address and a port. */
+/* agent_channels.c */
+/**
+ * Returns the channel to the node's agent. The node must have an address and a port. If either has
+ * changed, any calls on the node's previous channel are cancelled.
+ */
 struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n);
 /** Closes all channels that ctl_get_or_open_channel has opened. */
 void ctl_close_agent_channels(struct control *c);
+
+/* images.c */
 /** Finds an image by full name, "repository@digest" or ID; returns NULL if it is unknown. */
 const Pb__Image *ctl_find_image(const struct store *s, const char *name);
 

@@ -1,0 +1,53 @@
+/*
+ * Keeps one channel to each agent that this manager has called, for builds, logs, exec and the like.
+ * Each node reports its own address. A hostile node could report a new one again and again, so the
+ * channel to the old address is closed when its replacement is opened.
+ */
+#include "manager/control/internal.h"
+
+#include "base/id.h"
+#include "base/mem.h"
+#include "base/str.h"
+
+struct agent_channel {
+	struct rpc_channel *rpc;
+	char *address; /* HOST:PORT */
+};
+
+static void agent_channel_close(void *arg)
+{
+	struct agent_channel *channel = arg;
+
+	rpc_channel_close(channel->rpc, NULL, NULL);
+	free(channel->address);
+	free(channel);
+}
+
+struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n)
+{
+	sw_autofree char *address =
+		sw_asprintf("%s:%u", n->description->address, n->description->peer_port);
+	struct agent_channel *channel = sw_strmap_get(&c->agent_channels, sw_id_format(n->id).text);
+	const struct rpc_channel_options options = {.address = address,
+						    .tls = c->env.tls,
+						    .connect_timeout_ms = 3000,
+						    .keepalive_ms = 10000,
+						    .fail_fast = true,
+						    .node_id = n->id};
+
+	if (channel != NULL && sw_streq(channel->address, address))
+		return channel->rpc;
+	if (channel != NULL)
+		agent_channel_close(channel);
+	channel = sw_new(struct agent_channel);
+	channel->rpc = rpc_channel_new(c->env.loop, &options);
+	channel->address = take_ptr(&address);
+	sw_strmap_set(&c->agent_channels, sw_id_format(n->id).text, channel);
+	return channel->rpc;
+}
+
+void ctl_close_agent_channels(struct control *c)
+{
+	sw_strmap_fini(&c->agent_channels, agent_channel_close);
+	c->agent_channels = (struct sw_strmap){0};
+}
