@@ -50,7 +50,7 @@ struct task {
 	bool stopped_manually; /* tasks_stop_container has been called since its last start */
 	bool should_run;       /* for `docker run` containers: the user wants it to run */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
-	bool awaits_slot;      /* it is waiting for another task of the same replica to stop */
+	bool awaits_slot;      /* it is waiting for another task in the same slot to stop */
 	/*
 	 * Monotonic times. `up_since_ms` is when the task last started; for a task with a health
 	 * check, it is when the task became healthy. `restart_at_ms` is when its next restart is
