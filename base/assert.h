@@ -1,6 +1,6 @@
 /**
  * Assertions are for bugs only. If the environment can cause a failure, return an error instead.
- * Assertions stay on in release builds, so their expressions may have side effects.
+ * Assertions stay on in release builds, so side effects in their expressions are safe.
  */
 #pragma once
 

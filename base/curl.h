@@ -1,6 +1,7 @@
 /**
- * Loads libcurl on first use. Otherwise, libcurl and the libraries that it needs for other
- * protocols (LDAP, Kerberos, RTMP, SSH) would account for a fifth of an idle agent's memory.
+ * Loads libcurl on first use. If they were loaded at startup, libcurl and the libraries that it
+ * needs for other protocols (LDAP, Kerberos, RTMP, SSH) would account for a fifth of an idle
+ * agent's memory.
  */
 #pragma once
 
