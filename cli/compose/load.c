@@ -179,8 +179,8 @@ static char *project_folder(char *const *paths)
  * Finds, reads and merges the stack files. Also reads the project's .env file. If no stack file is
  * specified, the .env of the current folder is read as well, because it may set COMPOSE_FILE.
  *
- * In contrast, `docker stack deploy` ignores .env. So if TAG is set only in .env, Docker turns
- * "app:${TAG}" into "app:" (moby/moby#29133).
+ * Unlike this loader, `docker stack deploy` never reads .env. So if TAG is set only in .env, Docker
+ * turns "app:${TAG}" into "app:" (moby/moby#29133).
  */
 static struct yaml_node *load_project(struct compose_loader *l)
 {

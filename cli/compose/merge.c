@@ -8,7 +8,9 @@
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
 
-/* Two list items have the same "identity" if they configure the same thing, such as one port. */
+/*
+ * Two list items have the same "identity" if they configure the same port, mount or other object.
+ */
 enum merge_strategy {
 	MERGE_REPLACE,        /* replace the old value entirely */
 	MERGE_REPLACE_ITEMS,  /* replace old items that have the same identity, then sort */
@@ -170,7 +172,7 @@ static const struct merge_policy merge_policies[] = {
 	{COMPOSE_FILES, "services.*.env_file", MERGE_KEEP_LAST_ITEM, path_identity},
 };
 
-/* Compares the path with the pattern key by key, beginning with the innermost. */
+/* Compares the path with the pattern one key at a time, beginning with the innermost. */
 static bool path_matches(const struct compose_path *path, const char *pattern)
 {
 	size_t end = strlen(pattern), start;

@@ -446,8 +446,8 @@ struct yaml_node *normalize_devices(struct schema_checker *c, struct yaml_node *
 
 /*
  * `external: {name: x}` is the old way to write the two keys `external: true` and `name: x`. This
- * function replaces the mapping with "true". Later, move_external_name (document.c) moves `name` up
- * one level.
+ * function replaces the mapping with "true". Later, convert_external_name (document.c) moves `name`
+ * up one level.
  */
 struct yaml_node *normalize_external(struct schema_checker *c, struct yaml_node *n,
 				     const struct compose_path *path)
@@ -459,7 +459,7 @@ struct yaml_node *normalize_external(struct schema_checker *c, struct yaml_node 
 		return n;
 	boolean = yaml_new_string(c->pool, "true", n);
 	boolean->print_unquoted = true;
-	/* Attach the mapping's pairs to the scalar, so that move_external_name can find them. */
+	/* Attach the mapping's pairs to the scalar, so that convert_external_name can find them. */
 	boolean->pairs = n->pairs;
 	boolean->n_children = n->n_children;
 	return boolean;
