@@ -56,8 +56,8 @@ check "all nodes answer" within 10 all_nodes_answer
 
 echo "== a host is stopped and started"
 starts_before=$(count_starts n2)
-check "host stop succeeds" ctl n2 host stop
-check "a second host stop succeeds too" ctl n2 host stop
+check "'host stop' succeeds" ctl n2 host stop
+check "'host stop' also succeeds a second time" ctl n2 host stop
 check "no container is left" output_is 0 count_containers n2
 check "the manager has stopped" not test -e "$run_dir/n2/run/manager.pid"
 check "the manager's state is kept" test -s "/var/lib/swarm-lab/$LAB/n2/manager/raft-id"
@@ -83,7 +83,7 @@ pid=$(task_pid)
 "$lab_script" kill n1 agent
 "$lab_script" start n1
 kill -9 "$pid"
-check "a container that crashes after an agent restart is restarted" within 15 has_new_process "$pid"
+check "the restarted agent brings back a container that crashes" within 15 has_new_process "$pid"
 check "the node answers" within 15 node_answers n1
 pid=$(task_pid)
 "$lab_script" kill n1 agent

@@ -71,9 +71,9 @@ check "a rollback can't be combined with other changes" \
 check "service rollback succeeds" ctl n1 service rollback shop_web
 check "the variable is gone" not output_matches '"A=1"' ctl n1 service inspect shop_web
 check "there is no earlier version to roll back to" output_matches "no earlier version" ctl n1 service rollback shop_web
-check "removing a variable that is not set only gives a warning" \
+check "removing a nonexistent variable gives only a warning" \
 	output_matches 'warning.*nothing matches "B"' ctl n1 service update --env-rm B shop_web
-check "removing a port, constraint or resource that is not set replaces no tasks" \
+check "no task is replaced when a nonexistent port, constraint or resource is removed" \
 	output_is "" \
 	tasks_replaced_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
 ctl n1 service create -q -d --name contended busybox sleep 100000 >/dev/null
@@ -201,7 +201,7 @@ check "the one-off service is removed" within 10 not output_matches "_run_" ctl 
 
 echo "== redeploying during a removal"
 write_stack busybox one hello
-check "a deploy right after stack rm succeeds" \
+check "a deploy succeeds right after 'stack rm'" \
 	sh -c "'$lab_script' ctl n1 stack rm -d shop && '$lab_script' ctl n1 stack deploy -c '$work_dir/stack.yml' shop"
 check "four tasks run" within 20 has_running_tasks n1 shop_web 4
 check "stack rm waits for the removal" ctl n1 stack rm shop

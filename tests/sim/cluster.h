@@ -69,7 +69,7 @@ struct manager {
 	struct overview *overview;
 	struct sw_list proposals;
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
-	uint64_t epoch;        /* a new number each time it becomes leader; 0 if it never has */
+	uint64_t epoch;        /* identifies its latest period as leader; 0 if it has never led */
 	bool is_leader, was_leader; /* `was_leader` is the value of `is_leader` at the last tick */
 	uint32_t max_supported_level; /* the newest data format that its software supports */
 	size_t n_writes;              /* operators' writes in progress */

@@ -5,7 +5,7 @@
  *   ports are unique; a slot has at most one live task, except while the task is being updated or
  *   moved to another node; a task is marked reachable only if all nodes route traffic to it.
  * - When an agent acts: it never stops or drops a task that should be running, and it never stops a
- *   task while a node still sends the task new connections.
+ *   task while a node still sends new connections to that task.
  * - Once fault injection has ended: no acknowledged write is lost, and exactly the desired tasks
  *   are running and receiving connections.
  *
@@ -127,7 +127,7 @@ void check_task_may_start(void *arg, uint64_t task_id)
 
 /*
  * A healthy task may be stopped only at the managers' request. Even then, the agent must wait until
- * no ready node sends the task new connections, or until PROPAGATION_TIMEOUT_MS has passed.
+ * no ready node sends new connections to the task, or until PROPAGATION_TIMEOUT_MS has passed.
  */
 void check_task_may_stop(void *arg, uint64_t task_id)
 {

@@ -98,7 +98,7 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 		return "node reservations";
 	if (!same_keys_and_values(&a->service_task_counts, &b->service_task_counts))
 		return "task counts per service";
-	/* A family is a set of revisions of one service that differ only in placement. */
+	/* The revisions in a family differ only in placement or pull policy. */
 	if (!same_keys_and_values(&a->family_task_counts, &b->family_task_counts))
 		return "task counts per family of revisions";
 	return same_keys(&a->waiting_tasks, &b->waiting_tasks) ? NULL : "pending tasks";

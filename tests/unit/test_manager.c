@@ -113,7 +113,7 @@ static void a_follower_forwards_agent_reports(void **state)
 
 /* ---- after a power failure ---- */
 
-/* Returns true if every manager knows the current address of `m`, and who the leader is. */
+/* Returns true if every manager knows both the leader and the current address of `m`. */
 static bool is_known_everywhere(const struct manager_group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
@@ -140,7 +140,7 @@ static void managers_find_each_other_after_all_their_addresses_change(void **sta
 	struct manager_group *g = *state;
 
 	add_other_managers(g);
-	/* The only join address that the first manager is given is its own. */
+	/* The first manager's list of join addresses holds only its own address. */
 	g->members[0].join_addresses[0] = g->members[0].address;
 	for (int round = 0; round < 2; round++) {
 		stop_all_managers(g);
