@@ -7,7 +7,7 @@
  * rules, the lookup fails, even though both the old and the new map contain the element. The named
  * maps are therefore never replaced, only changed one element at a time. A round-robin rule has an
  * inline map, which can only be replaced along with the rule. Each such rule is therefore followed
- * by a fallback rule that needs no map. See tests/unit/test_swap.c.
+ * by a fallback rule that needs no map. See tests/unit/test_rule_changes.c.
  */
 #include "base/mem.h"
 #include "base/str.h"
