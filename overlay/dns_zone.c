@@ -73,8 +73,8 @@ static const char *network_name(const struct view *v)
 }
 
 /**
- * Removes the network's name, if present, from the end of `name`: in the network shop_back,
- * "db.shop_back" becomes "db".
+ * Removes the network's name, if present, from the end of `name`: in the network "backend",
+ * "db.backend" becomes "db".
  */
 static const char *strip_network_suffix(const struct view *v, const char *name, char *buffer,
 					size_t size)

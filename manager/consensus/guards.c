@@ -92,7 +92,7 @@ void guard_truncate_pending_writes(struct consensus_core *c, uint64_t from_index
  * S17: after asking us to send a snapshot, libraft waits for the follower to accept or reject that
  * snapshot's index. Meanwhile, libraft's heartbeats refer to the newest snapshot. If a newer
  * snapshot is taken during the transfer, or the follower's answer is lost, no rejection ever names
- * the awaited index, and nothing is sent until install_snapshot_timeout. To avoid that wait, we
+ * the awaited index, and nothing is sent until the snapshot times out. To avoid that wait, we
  * treat an overdue snapshot as lost, and rewrite the next rejection to name the awaited index.
  */
 void guard_rewrite_rejection_for_lost_snapshot(struct consensus_core *c, uint64_t sender_id,

@@ -16,7 +16,7 @@
  *
  * Each direction of an open stream also has a state, which advances as follows:
  *
- *	outgoing: OPEN -- half_close, finish --> ENDING -- the queue is empty ------> ENDED
+ *	outgoing: OPEN -- half-close, finish --> ENDING -- the queue is empty ------> ENDED
  *	incoming: OPEN -- END_STREAM ----------> ENDING -- all messages handled ----> ENDED
  *
  * nghttp2's callbacks and the rpc_stream_* functions only record events. At the end of the loop

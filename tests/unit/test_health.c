@@ -5,8 +5,8 @@
  *
  * The tests use the following functions. All times are in milliseconds.
  *
- *     health_begin(config, container_start_time, now)
- *     health_record_probe(health, config, succeeded, probe_start_time, now)
+ *     health_begin(config, container start time, now)
+ *     health_record_probe(health, config, succeeded, probe start time, now)
  *     health_resume(now, delay)
  *
  * health_record_probe returns false for a failure that does not count toward the retry limit.
