@@ -156,7 +156,7 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	const Pb__ServiceView *service_view = view_get_service(v, id);
 	struct backend *backends = NULL;
 	size_t n_backends;
-	bool is_new;
+	bool is_new, changed;
 
 	if (service_view == NULL || service_view->vip == 0) {
 		if (s == NULL || s->removed)
@@ -174,8 +174,17 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 		s->id = id;
 		ordered_map_set(&lb->services, ordered_map_id_key(id), s);
 	}
-	s->vip = service_view->vip; /* constant for the life of the service */
-	if (!diff_backends(lb, s, backends, n_backends) && !is_new) {
+	if (s->vip != 0 && s->vip != service_view->vip) {
+		/*
+		 * The service switched to dnsrr and back. An incremental update would leave the old
+		 * VIP in the map, so make every sandbox replace its whole table.
+		 */
+		lb->trimmed_up_to = lb->generation + 1;
+		is_new = true;
+	}
+	changed = diff_backends(lb, s, backends, n_backends) || is_new;
+	s->vip = service_view->vip;
+	if (!changed) {
 		free(backends);
 		return;
 	}

@@ -322,6 +322,26 @@ static void a_service_that_reappears_is_added_again(void **state)
 	assert_non_null(strstr(rules, "10.0.0.11"));
 }
 
+/* This happens if a service switches to dnsrr and back while the node is disconnected. */
+static void a_changed_vip_replaces_the_whole_table(void **state)
+{
+	struct fixture *f = *state;
+	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
+	uint64_t old_generation = lb_generation(f->lb);
+	sw_autofree char *rules = NULL, *whole_table = NULL;
+
+	s.service_id = WEB_ID;
+	s.name = (char *)"shop_web";
+	s.vip = 0x0a000063;
+	feed_services(&f->view_feed, &services, 1);
+	refresh_lb(f);
+	assert_true(lb_generation(f->lb) > old_generation);
+	rules = rules_since(f, old_generation);
+	whole_table = rules_since(f, 0);
+	assert_string_equal(rules, whole_table);
+	assert_non_null(strstr(rules, "{ 10.0.0.99 : jump"));
+}
+
 /* A flow is a TCP or UDP connection that the kernel tracks. */
 static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(void **state)
 {
@@ -596,6 +616,7 @@ int main(void)
 		TEST(a_change_rewrites_only_the_affected_rules),
 		TEST(a_service_without_backends_refuses_connections),
 		TEST(a_service_that_reappears_is_added_again),
+		TEST(a_changed_vip_replaces_the_whole_table),
 		TEST(draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows),
 		TEST(all_connections_to_a_node_are_dropped_when_it_goes_down),
 		TEST(stale_flows_are_recorded_once),
