@@ -208,6 +208,26 @@ static void networking_works_with_a_thousand_open_files(void **state)
 		close(fds[i]);
 }
 
+static void a_task_can_run_its_own_name_server(void **state)
+{
+	static const int reuse_options[] = {SO_REUSEADDR, SO_REUSEPORT};
+	const struct sockaddr_in any = {.sin_family = AF_INET, .sin_port = htons(53)};
+	struct fixture f;
+
+	(void)state;
+	fixture_init(&f);
+	make_task(&f, 0);
+	for (size_t i = 0; i < SW_COUNT(reuse_options); i++) {
+		sw_autoclose int fd = socket_in_last_task(&f, SOCK_DGRAM);
+
+		assert_int_equal(
+			setsockopt(fd, SOL_SOCKET, reuse_options[i], &(int){1}, sizeof(int)), 0);
+		assert_int_equal(bind(fd, (const struct sockaddr *)&any, sizeof any), 0);
+		assert_int_equal(resolve_web(&f), DNS_NXDOMAIN); /* answered by our resolver */
+	}
+	fixture_fini(&f);
+}
+
 static void apply_network_view(struct fixture *f)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
@@ -446,6 +466,7 @@ static void more_than_a_thousand_containers_fit_on_a_node(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_task_can_run_its_own_name_server),
 		cmocka_unit_test(networking_works_with_a_thousand_open_files),
 		cmocka_unit_test(a_name_resolves_only_once_its_address_is_reachable),
 		cmocka_unit_test(containers_cannot_reach_each_other_through_the_gateway),
