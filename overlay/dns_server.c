@@ -1,5 +1,5 @@
 /*
- * The DNS resolver for containers. It listens on one socket in each sandbox (a container's network
+ * The DNS resolver for containers. It listens on a UDP socket in each sandbox (a container's network
  * namespace). Names inside the cluster are looked up in views, which list the services and tasks of
  * each network. Other queries are forwarded to upstream servers.
  */
@@ -10,6 +10,8 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "overlay/dns_stream.h"
+#include "overlay/dns_tcp.h"
 #include "overlay/dns_zone.h"
 
 #include <stdio.h>
@@ -24,6 +26,7 @@ enum {
 	BUSY_THRESHOLD = 8,   /* a sandbox with at least this many queries in flight is busy */
 	NETWORKS_PER_SANDBOX_MAX = 64,
 	UDP_ANSWER_MAX_BYTES = 4096,
+	TCP_ANSWER_MAX_BYTES = 8192, /* enough for ZONE_ADDRESSES_MAX addresses */
 	RESOLV_CONF_MAX_BYTES = 64 << 10
 };
 
@@ -48,20 +51,31 @@ struct dns_sandbox {
 	struct dns_server *server;
 	uint64_t task_id;
 	uv_udp_t udp;
+	struct dns_tcp *tcp; /* NULL until an answer has been truncated */
 	struct sw_list forwarded_queries;
 	unsigned n_in_flight; /* forwarded and deferred queries */
 	char **upstreams;
 	bool may_forward, closing;
 };
 
-/** A query forwarded to the upstream servers. It has its own socket, with a random source port. */
+/** The sender of a query. */
+struct dns_client {
+	uint64_t tcp_connection_id; /* 0 if the query came over UDP */
+	struct sockaddr_in udp_address;
+};
+
+/**
+ * A query forwarded to the upstream servers, over the same protocol that the client used. It has
+ * its own socket, with a random source port.
+ */
 struct forwarded_query {
 	struct sw_list link; /* in dns_sandbox.forwarded_queries */
 	struct dns_server *server;
 	struct dns_sandbox *sandbox;
 	uv_udp_t udp;
+	struct dns_stream *stream; /* the TCP connection to the current upstream server, or NULL */
 	struct sw_timer timer;
-	struct sockaddr_storage client;
+	struct dns_client client;
 	struct dns_query parsed;
 	uint8_t *query; /* as sent upstream, with a random ID */
 	size_t query_len;
@@ -74,7 +88,7 @@ struct deferred_query {
 	struct sw_list link;
 	struct dns_sandbox *sandbox;
 	uint64_t deadline_ms; /* on the monotonic clock */
-	struct sockaddr_in client;
+	struct dns_client client;
 	size_t query_len;
 	uint8_t query[];
 };
@@ -163,6 +177,45 @@ static bool is_below_query_limit(const struct dns_sandbox *sandbox)
 	       (sandbox->n_in_flight < BUSY_THRESHOLD ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
 }
 
+/* ---- sending answers ---- */
+
+static dns_tcp_query_fn sandbox_on_tcp_query;
+
+static void listen_on_tcp(struct dns_sandbox *sandbox)
+{
+	int udp_fd;
+
+	if (sandbox->tcp == NULL)
+		sandbox->tcp = dns_tcp_new(sandbox->server->loop, sandbox->server->refcount,
+					   sandbox_on_tcp_query, sandbox);
+	if (uv_fileno((uv_handle_t *)&sandbox->udp, &udp_fd) == 0)
+		dns_tcp_listen(sandbox->tcp, udp_fd);
+}
+
+static void send_answer(struct dns_sandbox *sandbox, const struct dns_client *client, uint8_t *p,
+			size_t n)
+{
+	uv_buf_t buf = uv_buf_init((char *)p, (unsigned)n);
+
+	if (client->tcp_connection_id != 0) {
+		dns_tcp_send(sandbox->tcp, client->tcp_connection_id, p, n);
+		return;
+	}
+	if (dns_is_truncated(p)) /* the client will ask again over TCP */
+		listen_on_tcp(sandbox);
+	/* As with any UDP packet, if it can't be sent now it is lost, and the client retries. */
+	uv_udp_try_send(&sandbox->udp, &buf, 1, (const struct sockaddr *)&client->udp_address);
+}
+
+static void send_rcode(struct dns_sandbox *sandbox, const struct dns_client *client,
+		       const uint8_t *query, const struct dns_query *q, uint8_t rcode)
+{
+	struct dns_answer a = {.rcode = rcode};
+	uint8_t out[DNS_DEFAULT_UDP_SIZE];
+
+	send_answer(sandbox, client, out, dns_write_answer(query, q, &a, out, sizeof out));
+}
+
 /* ---- forwarding ---- */
 
 static void forwarded_query_release_handle(struct forwarded_query *f)
@@ -195,26 +248,9 @@ static void forwarded_query_close(struct forwarded_query *f)
 	f->closing = true;
 	f->sandbox->n_in_flight--;
 	sw_list_remove(&f->link);
+	dns_stream_close(f->stream);
 	uv_close((uv_handle_t *)&f->udp, forwarded_query_on_udp_close);
 	uv_close((uv_handle_t *)&f->timer.uv, forwarded_query_on_timer_close);
-}
-
-static void send_datagram(struct dns_sandbox *sandbox, const struct sockaddr *to, uint8_t *p,
-			  size_t n)
-{
-	uv_buf_t buf = uv_buf_init((char *)p, (unsigned)n);
-
-	/* As with any UDP packet, if it can't be sent now it is lost, and the client retries. */
-	uv_udp_try_send(&sandbox->udp, &buf, 1, to);
-}
-
-static void send_rcode(struct dns_sandbox *sandbox, const struct sockaddr *to, const uint8_t *query,
-		       const struct dns_query *q, uint8_t rcode)
-{
-	struct dns_answer a = {.rcode = rcode};
-	uint8_t out[DNS_DEFAULT_UDP_SIZE];
-
-	send_datagram(sandbox, to, out, dns_write_answer(query, q, &a, out, sizeof out));
 }
 
 /*
@@ -226,28 +262,64 @@ static uint8_t rcode_if_unanswered(const struct dns_query *q)
 	return strchr(q->name, '.') == NULL ? DNS_NXDOMAIN : DNS_SERVFAIL;
 }
 
+static void forwarded_query_try_next_upstream(struct forwarded_query *f);
+
+/* Passes an upstream server's message on to the client, unless it does not answer the query. */
+static void forwarded_query_on_message(void *arg, uint8_t *p, size_t n)
+{
+	struct forwarded_query *f = arg;
+
+	if (!dns_is_answer_to(f->query, f->query_len, f->parsed.question_end, p, n))
+		return;
+	p[0] = (uint8_t)(f->parsed.id >> 8);
+	p[1] = (uint8_t)f->parsed.id;
+	send_answer(f->sandbox, &f->client, p, n);
+	forwarded_query_close(f);
+}
+
+static void forwarded_query_on_stream_end(void *arg)
+{
+	forwarded_query_try_next_upstream(arg);
+}
+
+/* Sends the query to one upstream server. Returns false if that fails at once. */
+static bool forwarded_query_send(struct forwarded_query *f, const struct sockaddr_in *to)
+{
+	static const struct dns_stream_ops ops = {.message_max_bytes = DNS_MESSAGE_MAX,
+						  .on_message = forwarded_query_on_message,
+						  .on_end = forwarded_query_on_stream_end};
+	uv_buf_t buf = uv_buf_init((char *)f->query, (unsigned)f->query_len);
+
+	if (f->client.tcp_connection_id == 0) {
+		uv_udp_connect(&f->udp, NULL);
+		return uv_udp_connect(&f->udp, (const struct sockaddr *)to) == 0 &&
+		       uv_udp_try_send(&f->udp, &buf, 1, NULL) >= 0;
+	}
+	dns_stream_close(f->stream);
+	f->stream = dns_stream_new(f->server->loop, f->server->refcount, &ops, f);
+	dns_stream_connect(f->stream, to);
+	dns_stream_send(f->stream, f->query, f->query_len);
+	return true;
+}
+
 /* Sends the query to the next upstream server. If none is left, sends the client an error. */
 static void forwarded_query_try_next_upstream(struct forwarded_query *f)
 {
 	char **upstreams =
 		f->sandbox->upstreams != NULL ? f->sandbox->upstreams : f->server->upstreams;
 	unsigned n_upstreams = (unsigned)sw_strv_len(upstreams);
-	uv_buf_t buf = uv_buf_init((char *)f->query, (unsigned)f->query_len);
 	struct sockaddr_in to;
 
 	while (f->n_upstreams_tried < n_upstreams && f->n_upstreams_tried < UPSTREAMS_MAX) {
-		uv_udp_connect(&f->udp, NULL);
 		if (uv_ip4_addr(upstreams[f->n_upstreams_tried++], 53, &to) == 0 &&
-		    uv_udp_connect(&f->udp, (struct sockaddr *)&to) == 0 &&
-		    uv_udp_try_send(&f->udp, &buf, 1, NULL) >= 0) {
+		    forwarded_query_send(f, &to)) {
 			sw_timer_set(&f->timer, UPSTREAM_TIMEOUT_MS);
 			return;
 		}
 	}
 	f->query[0] = (uint8_t)(f->parsed.id >> 8); /* restore the original query ID */
 	f->query[1] = (uint8_t)f->parsed.id;
-	send_rcode(f->sandbox, (struct sockaddr *)&f->client, f->query, &f->parsed,
-		   rcode_if_unanswered(&f->parsed));
+	send_rcode(f->sandbox, &f->client, f->query, &f->parsed, rcode_if_unanswered(&f->parsed));
 	forwarded_query_close(f);
 }
 
@@ -264,27 +336,32 @@ static void server_on_alloc(uv_handle_t *h, size_t suggested_size, uv_buf_t *buf
 	*buf = uv_buf_init(server->recv_buffer, sizeof server->recv_buffer);
 }
 
+/* Until the socket's error queue is empty, the kernel keeps waking the event loop. */
+static void drain_error_queue(uv_udp_t *udp)
+{
+	int fd;
+
+	if (uv_fileno((uv_handle_t *)udp, &fd) != 0)
+		return;
+	while (recvmsg(fd, &(struct msghdr){0}, MSG_ERRQUEUE | MSG_DONTWAIT) >= 0)
+		;
+}
+
 static void forwarded_query_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 				    const struct sockaddr *from, unsigned flags)
 {
 	struct forwarded_query *f = container_of(udp, struct forwarded_query, udp);
 
 	if (n < 0) { /* this upstream server is unreachable */
+		drain_error_queue(udp);
 		forwarded_query_try_next_upstream(f);
-		return;
+	} else if (from != NULL && (flags & UV_UDP_PARTIAL) == 0) {
+		forwarded_query_on_message(f, (uint8_t *)buf->base, (size_t)n);
 	}
-	if (from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
-	    !dns_is_answer_to(f->query, f->query_len, f->parsed.question_end, (uint8_t *)buf->base,
-			      (size_t)n))
-		return;
-	buf->base[0] = (char)(f->parsed.id >> 8);
-	buf->base[1] = (char)f->parsed.id;
-	send_datagram(f->sandbox, (struct sockaddr *)&f->client, (uint8_t *)buf->base, (size_t)n);
-	forwarded_query_close(f);
 }
 
 static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
-			  const struct dns_query *q, const struct sockaddr *from)
+			  const struct dns_query *q, const struct dns_client *client)
 {
 	struct dns_server *server = sandbox->server;
 	struct forwarded_query *f;
@@ -293,7 +370,7 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 	refresh_upstreams(server);
 	if (!sandbox->may_forward || (sandbox->upstreams == NULL && server->upstreams == NULL) ||
 	    !is_below_query_limit(sandbox)) {
-		send_rcode(sandbox, from, query, q,
+		send_rcode(sandbox, client, query, q,
 			   is_below_query_limit(sandbox) ? rcode_if_unanswered(q) : DNS_SERVFAIL);
 		return;
 	}
@@ -303,7 +380,7 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 	f->parsed = *q;
 	f->query = sw_memdup(query, len);
 	f->query_len = len;
-	memcpy(&f->client, from, sizeof(struct sockaddr_in));
+	f->client = *client;
 	sw_rand_secure_bytes(&id, sizeof id);
 	memcpy(f->query, &id, sizeof id);
 	uv_udp_init(server->loop, &f->udp);
@@ -313,10 +390,13 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 	server->n_in_flight++;
 	sandbox->n_in_flight++;
 	sw_list_append(&sandbox->forwarded_queries, &f->link);
-	/* With RECVERR, the kernel reports "host unreachable" as well as "port unreachable". */
-	uv_udp_bind(&f->udp, (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET},
-		    UV_UDP_LINUX_RECVERR);
-	uv_udp_recv_start(&f->udp, server_on_alloc, forwarded_query_on_recv);
+	if (client->tcp_connection_id == 0) {
+		/* With RECVERR, the kernel also reports unreachable hosts, not just closed ports. */
+		uv_udp_bind(&f->udp,
+			    (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET},
+			    UV_UDP_LINUX_RECVERR);
+		uv_udp_recv_start(&f->udp, server_on_alloc, forwarded_query_on_recv);
+	}
 	forwarded_query_try_next_upstream(f);
 }
 
@@ -324,13 +404,14 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 
 /** Queues a query to be retried. Retries do not extend the deadline. */
 static void defer_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
-			const struct sockaddr *from, uint64_t deadline_ms)
+			const struct dns_client *client, uint64_t deadline_ms)
 {
 	struct deferred_query *deferred = sw_alloc(sizeof *deferred + len);
 
-	*deferred = (struct deferred_query){
-		.sandbox = sandbox, .deadline_ms = deadline_ms, .query_len = len};
-	memcpy(&deferred->client, from, sizeof deferred->client);
+	*deferred = (struct deferred_query){.sandbox = sandbox,
+					    .deadline_ms = deadline_ms,
+					    .client = *client,
+					    .query_len = len};
 	memcpy(deferred->query, query, len);
 	sandbox->server->n_in_flight++;
 	sandbox->n_in_flight++;
@@ -345,36 +426,45 @@ static void deferred_query_free(struct deferred_query *deferred)
 	free(deferred);
 }
 
+static size_t answer_size_limit(const struct dns_client *client, const struct dns_query *q)
+{
+	if (client->tcp_connection_id != 0)
+		return TCP_ANSWER_MAX_BYTES;
+	return q->udp_size < UDP_ANSWER_MAX_BYTES ? q->udp_size : UDP_ANSWER_MAX_BYTES;
+}
+
 /** Answers, forwards or defers the query. A query is never deferred beyond `deadline_ms`. */
 static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
-			 const struct sockaddr *from, uint64_t deadline_ms)
+			 const struct dns_client *client, uint64_t deadline_ms)
 {
 	const struct view *views[NETWORKS_PER_SANDBOX_MAX];
 	struct zone_result result;
 	struct dns_answer answer = {.ttl = ZONE_TTL_SECONDS};
 	struct dns_query q;
-	uint8_t out[UDP_ANSWER_MAX_BYTES];
+	uint8_t out[TCP_ANSWER_MAX_BYTES];
 	size_t n_views;
 
+	if ((query[2] & 0x80) != 0) /* the QR flag: a response, not a query */
+		return;
 	if (!dns_read_query(query, len, &q)) {
-		send_datagram(sandbox, from, out, dns_write_error(query, DNS_FORMERR, out));
+		send_answer(sandbox, client, out, dns_write_error(query, DNS_FORMERR, out));
 		return;
 	}
 	if (q.opcode != 0) { /* not a standard query */
-		send_datagram(sandbox, from, out, dns_write_error(query, DNS_NOTIMP, out));
+		send_answer(sandbox, client, out, dns_write_error(query, DNS_NOTIMP, out));
 		return;
 	}
 	n_views = sandbox->server->get_views(sandbox->server->arg, sandbox->task_id, views,
 					     NETWORKS_PER_SANDBOX_MAX);
 	switch (zone_lookup(views, n_views, &q, &sandbox->server->rand, &result)) {
 	case ZONE_FORWARD:
-		forward_query(sandbox, query, len, &q, from);
+		forward_query(sandbox, query, len, &q, client);
 		return;
 	case ZONE_NOT_YET_REACHABLE:
 		if (sw_mono_ms() < deadline_ms && is_below_query_limit(sandbox))
-			defer_query(sandbox, query, len, from, deadline_ms);
+			defer_query(sandbox, query, len, client, deadline_ms);
 		else
-			send_rcode(sandbox, from, query, &q, DNS_SERVFAIL);
+			send_rcode(sandbox, client, query, &q, DNS_SERVFAIL);
 		return;
 	case ZONE_ANSWER:
 		break;
@@ -382,10 +472,8 @@ static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 	answer.addresses = result.addresses;
 	answer.n_addresses = result.n_addresses;
 	answer.ptr_name = result.ptr_name[0] != 0 ? result.ptr_name : NULL;
-	send_datagram(sandbox, from, out,
-		      dns_write_answer(query, &q, &answer, out,
-				       q.udp_size < UDP_ANSWER_MAX_BYTES ? q.udp_size
-									 : UDP_ANSWER_MAX_BYTES));
+	send_answer(sandbox, client, out,
+		    dns_write_answer(query, &q, &answer, out, answer_size_limit(client, &q)));
 }
 
 void dns_server_retry_deferred_queries(struct dns_server *server)
@@ -399,7 +487,7 @@ void dns_server_retry_deferred_queries(struct dns_server *server)
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 
 		handle_query(deferred->sandbox, deferred->query, deferred->query_len,
-			     (struct sockaddr *)&deferred->client, deferred->deadline_ms);
+			     &deferred->client, deferred->deadline_ms);
 		deferred_query_free(deferred);
 	}
 }
@@ -407,12 +495,18 @@ void dns_server_retry_deferred_queries(struct dns_server *server)
 static void sandbox_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 			    const struct sockaddr *from, unsigned flags)
 {
-	const uint8_t *p = (const uint8_t *)buf->base;
+	struct dns_client client = {0};
 
-	if (n < DNS_HEADER_SIZE || from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
-	    (p[2] & 0x80) != 0) /* the QR flag: a response, not a query */
+	if (n < DNS_HEADER_SIZE || from == NULL || (flags & UV_UDP_PARTIAL) != 0)
 		return;
-	handle_query(container_of(udp, struct dns_sandbox, udp), p, (size_t)n, from,
+	memcpy(&client.udp_address, from, sizeof client.udp_address);
+	handle_query(container_of(udp, struct dns_sandbox, udp), (const uint8_t *)buf->base,
+		     (size_t)n, &client, sw_mono_ms() + DEFER_MAX_MS);
+}
+
+static void sandbox_on_tcp_query(void *arg, uint64_t connection_id, const uint8_t *p, size_t n)
+{
+	handle_query(arg, p, n, &(struct dns_client){.tcp_connection_id = connection_id},
 		     sw_mono_ms() + DEFER_MAX_MS);
 }
 
@@ -456,5 +550,6 @@ void dns_sandbox_close(struct dns_sandbox *sandbox)
 		if (deferred->sandbox == sandbox)
 			deferred_query_free(deferred);
 	}
+	dns_tcp_close(sandbox->tcp);
 	uv_close((uv_handle_t *)&sandbox->udp, sandbox_on_close);
 }

@@ -6,6 +6,9 @@
  *
  * A query for a name inside the cluster is deferred until at least one of the name's addresses is
  * reachable, but for a few seconds at most.
+ *
+ * The resolver starts listening on TCP in a sandbox only when it first sends a truncated answer
+ * there. Until then, the port is free for the container, which may be a name server itself.
  */
 #pragma once
 

@@ -6,9 +6,13 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/sockios.h>
+#include <pthread.h>
 #include <sched.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
@@ -49,6 +53,31 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err)
 		return sw_fail(err, SW_ENOTFOUND, "no namespace is mounted at %s", path);
 	*ret_fd = take_fd(&fd);
 	return 0;
+}
+
+struct socket_request {
+	int ns_fd, socket_fd;
+};
+
+static void *enter_namespace_and_open_socket(void *arg)
+{
+	struct socket_request *request = arg;
+
+	if (setns(request->ns_fd, CLONE_NEWNET) == 0)
+		request->socket_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	return NULL;
+}
+
+int ns_open_tcp_socket_in_namespace_of(int other_fd)
+{
+	sw_autoclose int ns_fd = ioctl(other_fd, SIOCGSKNS);
+	struct socket_request request = {.ns_fd = ns_fd, .socket_fd = -1};
+	pthread_t thread;
+
+	if (ns_fd >= 0 &&
+	    pthread_create(&thread, NULL, enter_namespace_and_open_socket, &request) == 0)
+		pthread_join(thread, NULL);
+	return request.socket_fd;
 }
 
 void ns_set_sysctl(const char *path, const char *value)

@@ -25,6 +25,11 @@ int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
 
 int ns_enter(int fd, struct sw_error *err) SW_MUST_CHECK;
 /**
+ * Opens an IPv4 TCP socket in the namespace of the socket `other_fd`. Returns -1 if that fails. The
+ * event loop's thread may call this function, because a short-lived thread enters the namespace.
+ */
+int ns_open_tcp_socket_in_namespace_of(int other_fd);
+/**
  * Writes to a file under /proc/sys/net in the thread's namespace. Errors are ignored, because any
  * operation that needs the setting will fail later with a clearer error.
  */

@@ -244,6 +244,16 @@ static void unusable_upstreams_are_skipped_immediately(void **state)
 	assert_false(is_readable(fixture.client));
 }
 
+static void the_loop_sleeps_after_an_upstream_reports_a_closed_port(void **state)
+{
+	(void)state;
+	start_server((char *[]){"127.0.1.99", upstream_addresses[0], NULL}, NULL);
+	send(fixture.client, query, sizeof query, 0);
+	await_query(fixture.upstreams[0], 0);
+	loop_time_advance(&loop, 1);
+	assert_false(is_readable(uv_backend_fd(&loop)));
+}
+
 static void forwarded_queries_have_random_ids(void **state)
 {
 	uint16_t first_id;
@@ -393,6 +403,8 @@ int main(void)
 		cmocka_unit_test_teardown(a_dotless_name_gets_nxdomain_if_no_upstream_answers,
 					  teardown),
 		cmocka_unit_test_teardown(unusable_upstreams_are_skipped_immediately, teardown),
+		cmocka_unit_test_teardown(the_loop_sleeps_after_an_upstream_reports_a_closed_port,
+					  teardown),
 		cmocka_unit_test_teardown(forwarded_queries_have_random_ids, teardown),
 		cmocka_unit_test_teardown(
 			the_server_ignores_responses_and_truncated_headers_from_clients, teardown),

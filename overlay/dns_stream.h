@@ -1,0 +1,36 @@
+/**
+ * A TCP connection that carries DNS messages, each preceded by its length (RFC 1035, section
+ * 4.2.2). The other end is not trusted: the connection ends if it sends a message that is too
+ * large, stops reading, or stays idle.
+ */
+#pragma once
+
+#include "base/loop.h"
+
+#include <stddef.h>
+#include <stdint.h>
+
+/** The idle timeout must be longer than the resolver can take to answer a query. */
+enum { DNS_STREAM_IDLE_TIMEOUT_MS = 20000 };
+
+struct dns_stream;
+
+struct dns_stream_ops {
+	size_t message_max_bytes; /* the limit for incoming messages */
+	/** Receives a message of at least DNS_HEADER_SIZE bytes, which the callback may modify. */
+	void (*on_message)(void *arg, uint8_t *p, size_t n);
+	/** Reports that the connection has ended or failed. It must call dns_stream_close. */
+	void (*on_end)(void *arg);
+};
+
+/** Creates a stream, which holds a reference on `refcount` until it has been freed. */
+struct dns_stream *dns_stream_new(uv_loop_t *loop, struct sw_refcount *refcount,
+				  const struct dns_stream_ops *ops, void *arg);
+/** Accepts the connection that is waiting on `listener`. */
+void dns_stream_accept(struct dns_stream *s, uv_tcp_t *listener);
+/** Starts connecting. Messages may be sent at once. */
+void dns_stream_connect(struct dns_stream *s, const struct sockaddr_in *to);
+/** Sends a copy of the message. */
+void dns_stream_send(struct dns_stream *s, const uint8_t *p, size_t n);
+/** Closes and frees `s`, which may be NULL. No callback runs after this call. */
+void dns_stream_close(struct dns_stream *s);
