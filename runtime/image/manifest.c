@@ -373,6 +373,18 @@ int img_descriptor_parse(const void *text, size_t len, struct img_descriptor *re
 	return rc < 0 ? rc : parse_descriptor(&c, doc, "descriptor", ret);
 }
 
+/*
+ * Refuses a document that is both an index and a manifest. A registry could serve it as either
+ * kind, and so choose between two images that have the same digest.
+ */
+static int check_not_ambiguous(const struct parse_ctx *c, const json_t *doc)
+{
+	if (json_array_size(json_object_get(doc, "manifests")) > 0 &&
+	    json_array_size(json_object_get(doc, "layers")) > 0)
+		return fail_field(c, "manifests", "must not appear together with layers");
+	return 0;
+}
+
 int img_index_parse(const void *text, size_t len, struct img_index *ret, struct sw_error *err)
 {
 	struct parse_ctx c = {"image index", err};
@@ -382,6 +394,8 @@ int img_index_parse(const void *text, size_t len, struct img_index *ret, struct 
 
 	if (rc == 0)
 		rc = check_common_fields(&c, doc);
+	if (rc == 0)
+		rc = check_not_ambiguous(&c, doc);
 	if (rc == 0)
 		rc = parse_descriptors(&c, doc, "manifests", IMG_MANIFESTS_MAX, &index.manifests,
 				       &index.n_manifests);
@@ -402,6 +416,8 @@ int img_manifest_parse(const void *text, size_t len, struct img_manifest *ret, s
 
 	if (rc == 0)
 		rc = check_common_fields(&c, doc);
+	if (rc == 0)
+		rc = check_not_ambiguous(&c, doc);
 	if (rc == 0)
 		rc = get_str(&c, doc, "mediaType", &m.media_type);
 	if (rc == 0)

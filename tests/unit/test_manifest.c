@@ -130,6 +130,18 @@ static void malformed_fields_are_refused(void **state)
 	}
 }
 
+/* A registry could otherwise serve either of two images under one digest (CVE-2021-41190). */
+static void a_document_that_is_both_an_index_and_a_manifest_is_refused(void **state)
+{
+	sw_autofree char *text = make_document(MANIFEST, "'manifests':[{" DESCRIPTOR "}]");
+	struct img_manifest manifest;
+	struct img_index index;
+
+	(void)state;
+	assert_int_equal(img_manifest_parse(text, strlen(text), &manifest, NULL), SW_EINVAL);
+	assert_int_equal(img_index_parse(text, strlen(text), &index, NULL), SW_EINVAL);
+}
+
 static void an_error_names_the_field(void **state)
 {
 	static const char *const rows[][2] = {
@@ -363,6 +375,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(malformed_fields_are_refused),
+		cmocka_unit_test(a_document_that_is_both_an_index_and_a_manifest_is_refused),
 		cmocka_unit_test(an_error_names_the_field),
 		cmocka_unit_test(health_check_durations_become_milliseconds_and_retries_are_capped),
 		cmocka_unit_test(the_length_of_each_list_in_a_configuration_is_limited),
