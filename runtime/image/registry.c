@@ -430,6 +430,37 @@ static int fail_with_response(const struct registry_call *c, const char *base_ur
 	return rc;
 }
 
+/* Whether two URLs have the same host and port. The schemes may differ. */
+static bool have_same_host(const char *url, const char *other_url)
+{
+	const char *host = strstr(url, "://"), *other_host = strstr(other_url, "://");
+	size_t len;
+
+	if (host == NULL || other_host == NULL)
+		return false;
+	host += strlen("://");
+	other_host += strlen("://");
+	len = strcspn(host, "/");
+	return len == strcspn(other_host, "/") && strncasecmp(host, other_host, len) == 0;
+}
+
+/*
+ * Whether the last response came from another host, such as a CDN. That host's challenge must be
+ * ignored, because it could name a token server that collects our password.
+ */
+static bool was_redirected_to_other_host(const struct registry_call *c)
+{
+	const struct img_registry *r = c->registry;
+	long n_redirects = 0;
+	char *final_url = NULL;
+
+	r->lib->easy_getinfo(r->curl, CURLINFO_REDIRECT_COUNT, &n_redirects);
+	if (n_redirects == 0)
+		return false;
+	r->lib->easy_getinfo(r->curl, CURLINFO_EFFECTIVE_URL, &final_url);
+	return final_url == NULL || !have_same_host(c->url, final_url);
+}
+
 int img_registry_request(struct registry_call *c, size_t url_index, const char *accept,
 			 int64_t offset, struct sw_error *err)
 {
@@ -459,7 +490,8 @@ int img_registry_request(struct registry_call *c, size_t url_index, const char *
 			return rc;
 		if (c->status >= 200 && c->status < 300)
 			return 0;
-		if (c->status != 401 || attempt == 1 || c->challenge == NULL)
+		if (c->status != 401 || attempt == 1 || c->challenge == NULL ||
+		    was_redirected_to_other_host(c))
 			return fail_with_response(c, r->urls[url_index], err);
 		free(take_ptr(&r->token));
 		if (strncasecmp(c->challenge, "Bearer", 6) == 0) {

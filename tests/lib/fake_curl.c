@@ -201,7 +201,7 @@ static CURLcode easy_getinfo(CURL *h, CURLINFO info, ...)
 	va_list ap;
 
 	va_start(ap, info);
-	*va_arg(ap, long *) = ((struct request *)h)->status;
+	*va_arg(ap, long *) = info == CURLINFO_RESPONSE_CODE ? ((struct request *)h)->status : 0;
 	va_end(ap);
 	return CURLE_OK;
 }

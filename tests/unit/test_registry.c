@@ -1,7 +1,7 @@
 // links: image
 /*
  * Tests two aspects of registry security: which hosts may be used without verified TLS, and which
- * hosts receive a token.
+ * hosts receive a token or a password.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -58,6 +58,9 @@ static struct {
 	atomic_int conn_fd;
 	atomic_uint n_mirror_requests, n_registry_requests; /* requests for manifests */
 	atomic_bool token_leaked; /* a token was sent to the wrong server */
+	atomic_bool password_leaked;
+	atomic_bool redirects_to_mirror; /* the registry redirects every request */
+	pthread_t thread;
 } server;
 
 /*
@@ -70,7 +73,14 @@ static void respond(int fd, const char *request)
 	bool has_mirror_token = strstr(request, "Bearer mirror-secret") != NULL;
 	sw_autofree char *response = NULL;
 
-	if (sw_skip_prefix(request, "GET /token") != NULL) {
+	if (is_mirror && strstr(request, "Authorization: Basic") != NULL)
+		atomic_store(&server.password_leaked, true);
+	if (!is_mirror && atomic_load(&server.redirects_to_mirror)) {
+		response = sw_asprintf(
+			"HTTP/1.1 307 Redirect\r\nConnection: close\r\nContent-Length: 0\r\n"
+			"Location: http://127.0.0.1:%u/storage\r\n\r\n",
+			server.port);
+	} else if (sw_skip_prefix(request, "GET /token") != NULL) {
 		response = sw_strdup(
 			"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 25\r\n\r\n"
 			"{\"token\":\"mirror-secret\"}");
@@ -111,18 +121,11 @@ static void *server_thread(void *arg)
 	return NULL;
 }
 
-enum { N_MIRRORS = 20 }; /* all mirrors are tried before the registry itself */
-
-static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
+static int start_server(void **state)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
 				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t addr_len = sizeof addr;
-	char domain[32], mirror_url[40], *mirrors[N_MIRRORS + 1] = {NULL};
-	char *manifest, *media_type;
-	size_t manifest_len;
-	struct sw_error err;
-	pthread_t thread;
 
 	(void)state;
 	server.listen_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -130,35 +133,67 @@ static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
 	assert_int_equal(listen(server.listen_fd, 8), 0);
 	assert_int_equal(getsockname(server.listen_fd, (struct sockaddr *)&addr, &addr_len), 0);
 	server.port = ntohs(addr.sin_port);
-	snprintf(domain, sizeof domain, "localhost:%u", server.port);
-	snprintf(mirror_url, sizeof mirror_url, "http://127.0.0.1:%u", server.port);
-	for (size_t i = 0; i < N_MIRRORS; i++)
-		mirrors[i] = mirror_url;
-	assert_int_equal(pthread_create(&thread, NULL, server_thread, NULL), 0);
+	return pthread_create(&server.thread, NULL, server_thread, NULL);
+}
 
+static int stop_server(void **state)
+{
+	(void)state;
+	shutdown(server.listen_fd, SHUT_RDWR);
+	shutdown(atomic_load(&server.conn_fd), SHUT_RDWR);
+	pthread_join(server.thread, NULL);
+	return close(server.listen_fd);
+}
+
+/* Requests a manifest with a password, and returns the error code. `mirrors` may be NULL. */
+static int request_manifest(char **mirrors)
+{
+	sw_autofree char *domain = sw_asprintf("localhost:%u", server.port);
 	const struct img_registry_host host = {.host = domain, .mirrors = mirrors};
 	const struct img_registry_config settings = {.hosts = &host, .n_hosts = 1};
 	const struct img_ref ref = {.domain = domain, .path = (char *)"app"};
-	struct img_registry *r = img_registry_new(&ref, &settings, NULL, NULL);
+	struct img_registry *r = img_registry_new(&ref, &settings, "dXNlcjpwYXNzd29yZA==", NULL);
+	char *manifest, *media_type;
+	size_t manifest_len;
+	struct sw_error err;
+	int rc = img_registry_get_manifest(r, "1", &manifest, &manifest_len, &media_type, &err);
 
-	assert_int_equal(
-		img_registry_get_manifest(r, "1", &manifest, &manifest_len, &media_type, &err),
-		SW_ENOTFOUND);
 	img_registry_free(r);
-	shutdown(server.listen_fd, SHUT_RDWR);
-	shutdown(atomic_load(&server.conn_fd), SHUT_RDWR);
-	pthread_join(thread, NULL);
-	close(server.listen_fd);
+	return rc;
+}
+
+enum { N_MIRRORS = 20 }; /* all mirrors are tried before the registry itself */
+
+static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
+{
+	sw_autofree char *mirror_url = sw_asprintf("http://127.0.0.1:%u", server.port);
+	char *mirrors[N_MIRRORS + 1] = {NULL};
+
+	(void)state;
+	for (size_t i = 0; i < N_MIRRORS; i++)
+		mirrors[i] = mirror_url;
+	assert_int_equal(request_manifest(mirrors), SW_ENOTFOUND);
 	assert_int_equal(server.n_mirror_requests, N_MIRRORS);
 	assert_int_equal(server.n_registry_requests, 1);
-	assert_false(server.token_leaked);
+	assert_false(server.token_leaked || server.password_leaked);
+}
+
+static void the_target_of_a_redirect_cannot_obtain_the_password(void **state)
+{
+	(void)state;
+	atomic_store(&server.redirects_to_mirror, true);
+	assert_int_equal(request_manifest(NULL), SW_EAUTH);
+	assert_false(server.password_leaked);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_localhost_is_insecure_by_default),
-		cmocka_unit_test(a_token_for_a_mirror_is_sent_only_to_that_mirror),
+		cmocka_unit_test_setup_teardown(a_token_for_a_mirror_is_sent_only_to_that_mirror,
+						start_server, stop_server),
+		cmocka_unit_test_setup_teardown(the_target_of_a_redirect_cannot_obtain_the_password,
+						start_server, stop_server),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
