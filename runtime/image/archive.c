@@ -166,6 +166,17 @@ static char *normalize_name(const char *name)
 	return full_name;
 }
 
+/*
+ * Whether `name` contains a digest other than `actual_digest`. Both may be NULL. Such a name is not
+ * stored, because tasks that are pinned to that digest would then run the wrong image.
+ */
+static bool claims_false_digest(const char *name, const char *actual_digest)
+{
+	const char *at_sign = name != NULL ? strchr(name, '@') : NULL;
+
+	return at_sign != NULL && (actual_digest == NULL || !sw_streq(at_sign + 1, actual_digest));
+}
+
 static int load_manifest(struct loader *loader, const char *digest, const char *name,
 			 struct sw_error *err)
 {
@@ -214,9 +225,10 @@ static int load_manifest(struct loader *loader, const char *digest, const char *
  * multi-platform image. In the second case, the entry for this machine's platform must be a
  * manifest, not another index.
  */
-static int load_index_entry(struct loader *loader, const struct img_descriptor *d, const char *name,
+static int load_index_entry(struct loader *loader, const struct img_descriptor *d,
 			    struct sw_error *err)
 {
+	const char *name = claims_false_digest(d->ref_name, d->digest) ? NULL : d->ref_name;
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL;
 	struct img_index nested_index = {0};
@@ -257,8 +269,7 @@ static int load_oci_archive(struct loader *loader, struct sw_error *err)
 	if (rc == 0 && index.n_manifests == 0)
 		rc = sw_fail(err, SW_EINVAL, "the archive's index is empty");
 	for (size_t i = 0; rc == 0 && i < index.n_manifests; i++)
-		rc = load_index_entry(loader, &index.manifests[i], index.manifests[i].ref_name,
-				      err);
+		rc = load_index_entry(loader, &index.manifests[i], err);
 	img_index_fini(&index);
 	return rc;
 }
@@ -293,7 +304,7 @@ static int load_docker_image(struct loader *loader, const json_t *entry, struct 
 	for (char **tag = tags; tag != NULL && *tag != NULL; tag++) {
 		sw_autofree char *full_name = normalize_name(*tag);
 
-		if (full_name != NULL)
+		if (full_name != NULL && !claims_false_digest(full_name, NULL))
 			names = sw_strv_add(names, full_name);
 	}
 	if (rc == 0) {

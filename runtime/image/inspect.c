@@ -134,6 +134,10 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 						       &manifest, &manifest_len, err);
 	parsed_config = rc == 0 ? json_loadb(config, config_len, 0, NULL) : NULL;
 	config_history = json_object_get(parsed_config, "history");
+	if (json_array_size(config_history) > IMG_LIST_MAX)
+		rc = sw_fail(err, SW_ETOOBIG,
+			     "the image's history has %zu entries; at most %d can be shown",
+			     json_array_size(config_history), IMG_LIST_MAX);
 	for (size_t i = 0; rc == 0 && i < json_array_size(config_history); i++) {
 		json_t *entry = json_array_get(config_history, i);
 		const char *created_by = json_string_value(json_object_get(entry, "created_by"));

@@ -195,9 +195,9 @@ static void do_inspect(char *args)
 	struct img_image *image;
 
 	SW_ASSERT(img_store_get(store, args, &image, &error) == 0);
-	SW_ASSERT(img_history_json(store, args, &history, &error) == 0);
+	succeeded(img_history_json(store, args, &history, &error));
 	details = img_image_json(image);
-	dprintf(fd, "%s%s", details, history);
+	dprintf(fd, "%s%s", details, history ?: "");
 	img_image_free(image);
 }
 
