@@ -872,6 +872,8 @@ static void advance_startup(struct task *t)
 
 void task_advance(struct task *t)
 {
+	if (t->busy && t->step == STEP_PULLING && task_should_stop(t))
+		img_pull_cancel(t->env->puller, t); /* a download could take hours */
 	if (t->busy)
 		return;
 	if (task_should_stop(t))

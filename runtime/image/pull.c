@@ -21,6 +21,7 @@ struct waiter { /* one caller of img_pull; several may share a pull */
 	struct sw_list link;
 	img_pull_done_fn done;
 	void *ctx;
+	bool cancelled;
 };
 
 /* ---- on a pull's threads ---- */
@@ -304,7 +305,7 @@ static void reset_attempt(struct img_pull *pull)
 	atomic_store(&pull->layers_done, 0);
 	if (pull->rc < 0) { /* a layer's thread failed and stopped the others */
 		atomic_store(&pull->should_stop, false);
-		if (atomic_load(&pull->puller->cancelled)) /* the puller was closed meanwhile */
+		if (atomic_load(&pull->cancelled)) /* the pull was cancelled meanwhile */
 			atomic_store(&pull->should_stop, true);
 		pull->rc = 0;
 	}
@@ -328,12 +329,12 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 
 	if (peers_first) {
 		rc = pull_from_peers(pull, err);
-		if (rc == 0 || rc == SW_EFULL || atomic_load(&pull->puller->cancelled))
+		if (rc == 0 || rc == SW_EFULL || atomic_load(&pull->cancelled))
 			return rc;
 		reset_attempt(pull);
 	}
 	rc = pull_from_registry(pull, registry, peers_first ? &fallback_err : err);
-	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->puller->cancelled))
+	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->cancelled))
 		return rc;
 	/*
 	 * If both sources failed, report the registry's error, unless the image was built or loaded
@@ -410,7 +411,7 @@ static void start_queued_pulls(struct img_puller *p)
 		int rc;
 
 		if (pull->started || atomic_load(&pull->finished) ||
-		    p->n_running >= PARALLEL_PULLS_MAX)
+		    atomic_load(&pull->cancelled) || p->n_running >= PARALLEL_PULLS_MAX)
 			continue;
 		rc = pthread_create(&pull->thread, NULL, pull_thread, pull);
 		if (rc == 0) {
@@ -447,7 +448,8 @@ static void puller_on_wake(uv_async_t *h)
 		sw_list_each (i, &p->pulls) {
 			struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
 
-			if (!atomic_load(&pull->finished) && !(p->closing && !pull->started))
+			if (!atomic_load(&pull->finished) &&
+			    (pull->started || !(p->closing || atomic_load(&pull->cancelled))))
 				continue;
 			if (pull->started) {
 				pthread_join(pull->thread, NULL);
@@ -480,14 +482,37 @@ struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 	return p;
 }
 
+static void cancel_pull(struct img_pull *pull)
+{
+	atomic_store(&pull->cancelled, true);
+	atomic_store(&pull->should_stop, true);
+	uv_async_send(&pull->puller->wake);
+}
+
+void img_pull_cancel(struct img_puller *p, const void *ctx)
+{
+	sw_list_each (link, &p->pulls) {
+		struct img_pull *pull = sw_list_entry(link, struct img_pull, link);
+		bool is_needed = false;
+
+		sw_list_each (waiter_link, &pull->waiters) {
+			struct waiter *waiter = sw_list_entry(waiter_link, struct waiter, link);
+
+			waiter->cancelled |= waiter->ctx == ctx;
+			is_needed |= !waiter->cancelled;
+		}
+		if (!is_needed)
+			cancel_pull(pull);
+	}
+}
+
 void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx)
 {
 	p->closing = true;
-	atomic_store(&p->cancelled, true);
 	p->on_closed = cb;
 	p->on_closed_ctx = ctx;
 	sw_list_each (i, &p->pulls)
-		atomic_store(&sw_list_entry(i, struct img_pull, link)->should_stop, true);
+		cancel_pull(sw_list_entry(i, struct img_pull, link));
 	uv_async_send(&p->wake);
 }
 
@@ -498,7 +523,7 @@ static struct img_pull *find_pull(struct img_puller *p, const char *full_name, c
 		bool same_auth = auth == NULL ? pull->auth == NULL
 					      : pull->auth != NULL && sw_streq(auth, pull->auth);
 
-		if (same_auth && sw_streq(pull->name, full_name))
+		if (same_auth && sw_streq(pull->name, full_name) && !atomic_load(&pull->cancelled))
 			return pull;
 	}
 	return NULL;

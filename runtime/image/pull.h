@@ -86,6 +86,13 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	     void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
+ * Tells the puller that the caller with this `ctx` no longer needs its image. The download stops
+ * once all of the callers that share it have cancelled. `done` is still called when the pull ends.
+ * This function is idempotent, and does nothing if `ctx` has no pull.
+ */
+void img_pull_cancel(struct img_puller *p, const void *ctx);
+
+/**
  * Finds the pull that was started with `ctx`, and reports the number of finished layers and the
  * total number of layers. Returns false if the total is not known yet.
  */

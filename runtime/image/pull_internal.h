@@ -10,10 +10,9 @@ struct img_puller {
 	uv_loop_t *loop;
 	struct img_store *store;
 	struct img_puller_options options;
-	struct sw_list pulls;  /* running and queued pulls, oldest first */
-	unsigned n_running;    /* number of pulls that have a thread */
-	uv_async_t wake;       /* signaled when a pull finishes, or the puller closes */
-	atomic_bool cancelled; /* a copy of `closing` that the pull threads can read */
+	struct sw_list pulls; /* running and queued pulls, oldest first */
+	unsigned n_running;   /* number of pulls that have a thread */
+	uv_async_t wake;      /* signaled when a pull finishes or is cancelled */
 	bool closing;
 	void (*on_closed)(void *);
 	void *on_closed_ctx;
@@ -30,7 +29,8 @@ struct img_pull {
 	bool started; /* `thread` has been created */
 	atomic_bool finished;
 	atomic_uint layers_total, layers_done; /* for img_pull_progress */
-	atomic_bool should_stop;               /* a fetch failed, or the puller is closing */
+	atomic_bool cancelled;   /* nobody needs the image any more, or the puller is closing */
+	atomic_bool should_stop; /* a fetch failed, or the pull was cancelled */
 	/* The fields below belong to the pull's threads until `finished` is set. */
 	struct img_manifest manifest;
 	struct img_config config;

@@ -160,6 +160,15 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	return rc;
 }
 
+void img_pull_cancel(struct img_puller *p, const void *ctx)
+{
+	struct rt_container *c = &host.containers[((const struct task *)ctx)->id];
+
+	(void)p;
+	if (c->op != NULL && sw_streq(c->op, "pull"))
+		print_result(c, "cancel-pull");
+}
+
 static void print_sandbox(const struct net_sandbox_spec *s)
 {
 	sw_buf_add_str(&line_results, s->has_egress ? "" : "(internal)");

@@ -381,6 +381,45 @@ static void only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls
 	assert_int_equal(atomic_load(&n_started), 4);
 }
 
+static void a_pull_stops_once_all_of_its_callers_have_cancelled(void **state)
+{
+	atomic_uint n_started = 0;
+	const struct img_peer_ops peer_ops = {.find = fake_find_image_that_hangs,
+					      .ctx = &n_started};
+	/* The first two callers share a pull. The last caller's pull has to wait in the queue. */
+	const char *const names[] = {IMAGE_NAME "0", IMAGE_NAME "0", IMAGE_NAME "1",
+				     IMAGE_NAME "2", IMAGE_NAME "3", IMAGE_NAME "4"};
+	unsigned n_cancelled[SW_COUNT(names)] = {0};
+	struct img_puller *puller;
+	uv_loop_t loop;
+
+	(void)state;
+	assert_int_equal(uv_loop_init(&loop), 0);
+	puller = img_puller_new(&loop, fixture.store,
+				&(struct img_puller_options){.peer_ops = &peer_ops});
+	for (size_t i = 0; i < SW_COUNT(names); i++)
+		assert_int_equal(img_pull(puller, names[i], REGISTRY_AUTH, pull_on_cancelled,
+					  &n_cancelled[i], NULL),
+				 0);
+	img_pull_cancel(puller, &n_cancelled[0]);
+	img_pull_cancel(puller, &n_cancelled[5]);
+	while (n_cancelled[5] == 0)
+		uv_run(&loop, UV_RUN_ONCE);
+	img_pull_cancel(puller, &n_cancelled[2]);
+	while (n_cancelled[2] == 0)
+		uv_run(&loop, UV_RUN_ONCE);
+	assert_int_equal(n_cancelled[0], 0);
+	img_pull_cancel(puller, &n_cancelled[1]);
+	while (n_cancelled[1] == 0)
+		uv_run(&loop, UV_RUN_ONCE);
+	assert_int_equal(n_cancelled[0], 1);
+	assert_int_equal(n_cancelled[3] + n_cancelled[4], 0);
+	img_puller_close(puller, puller_on_closed, NULL);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	assert_int_equal(atomic_load(&n_started), 4);
+}
+
 /* The test makes thread creation fail by setting an impossibly large default stack size. */
 static void a_pull_fails_if_its_thread_cannot_start(void **state)
 {
@@ -679,6 +718,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 		TEST(only_pulls_with_the_same_credentials_are_shared),
 		TEST(only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls),
+		TEST(a_pull_stops_once_all_of_its_callers_have_cancelled),
 		TEST(a_pull_fails_if_its_thread_cannot_start),
 		TEST(another_node_resumes_an_interrupted_download),
 		TEST(a_node_that_reconnects_resumes_the_download),

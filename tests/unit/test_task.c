@@ -108,6 +108,11 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	return 0;
 }
 
+void img_pull_cancel(struct img_puller *p, const void *ctx)
+{
+	(void)p, (void)ctx;
+}
+
 /* ---- networks ---- */
 
 void net_sandbox_create(struct host_networking *net, const struct net_sandbox_spec *s,
