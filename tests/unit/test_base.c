@@ -448,6 +448,15 @@ static void timestamps_are_in_utc(void **state)
 	assert_string_equal(sw_time_rfc3339(1709211845007, text), "2024-02-29T13:04:05.007Z");
 }
 
+static void timestamps_out_of_range_are_clamped(void **state)
+{
+	char text[32];
+
+	(void)state;
+	assert_string_equal(sw_time_rfc3339(INT64_MAX, text), "9999-12-31T23:59:59.999Z");
+	assert_string_equal(sw_time_rfc3339(INT64_MIN, text), "1970-01-01T00:00:00.000Z");
+}
+
 static void random_values_cover_their_range(void **state)
 {
 	uint64_t secret[4] = {0}, seen_mask = 0;
@@ -660,6 +669,7 @@ int main(void)
 		cmocka_unit_test(incomplete_and_zero_ids_are_refused),
 		cmocka_unit_test(only_transient_errors_are_retryable),
 		cmocka_unit_test(timestamps_are_in_utc),
+		cmocka_unit_test(timestamps_out_of_range_are_clamped),
 		cmocka_unit_test(random_values_cover_their_range),
 		cmocka_unit_test(random_bytes_are_read_in_full_despite_interruptions),
 		cmocka_unit_test(metrics_are_escaped_and_histograms_are_cumulative),
