@@ -17,7 +17,7 @@ enum { VALUES_PER_KEY_MAX = 2000, PATTERNS_PER_KEY_MAX = 32 };
 /* ---- filters ---- */
 
 /*
- * Returns false for backreferences and nested repetitions, because they can make the C library's
+ * Returns false for backreferences, nested repetitions and runs of empty alternatives, because they can make the C library's
  * regex engine take exponential time or memory.
  */
 static bool is_safe_pattern(const char *pattern)
@@ -28,6 +28,8 @@ static bool is_safe_pattern(const char *pattern)
 		if (*p == '{' || (*p == '\\' && p[1] != '.' && p[1] != '-' && p[1] != '/'))
 			return false;
 		if (strchr("*+", *p) != NULL && p > pattern && strchr("*+?)", p[-1]) != NULL)
+			return false;
+		if (p[0] == '|' && p[1] == '|')
 			return false;
 		n_operators += strchr("*+?^$(", *p) != NULL;
 	}

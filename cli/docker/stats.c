@@ -11,9 +11,12 @@
 
 #include <ctype.h>
 #include <dirent.h>
+#include <stdio.h>
 #include <sys/stat.h>
 
-enum { SAMPLE_INTERVAL_MS = 1000, PROC_FILE_BYTES_MAX = 1 << 20 };
+enum { SAMPLE_INTERVAL_MS = 1000 };
+/* A container controls its command lines and its number of processes, so `top` limits both. */
+enum { PROC_FILE_BYTES_MAX = 16 << 10, COMMAND_BYTES_TOTAL_MAX = 4 << 20 };
 
 /* ---- stats ---- */
 
@@ -112,24 +115,31 @@ void stats_send_resource_usage(struct request *r)
 /* ---- top ---- */
 
 /*
- * Reads /proc/PID/FILE, replacing NUL separators with spaces. Returns NULL if the process has
+ * Reads /proc/PID/FILE, replacing NUL separators with spaces. The text is truncated to PROC_FILE_BYTES_MAX. Returns NULL if the process has
  * exited.
  */
 static char *read_proc_file(const char *pid, const char *file)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%s/%s", pid, file);
+	FILE *in = fopen(path, "re");
 	char *text;
 	size_t n;
 
-	if (sw_read_file(path, PROC_FILE_BYTES_MAX, &text, &n, NULL) != 0)
+	if (in == NULL)
 		return NULL;
-	for (size_t i = 0; i + 1 < n; i++)
+	text = sw_alloc(PROC_FILE_BYTES_MAX + 1);
+	n = fread(text, 1, PROC_FILE_BYTES_MAX, in);
+	if (ferror(in))
+		free(take_ptr(&text));
+	fclose(in);
+	for (size_t i = 0; text != NULL && i + 1 < n; i++)
 		if (text[i] == 0)
 			text[i] = ' ';
 	return text;
 }
 
-static json_t *process_row(const char *pid)
+/* Returns NULL if the process has exited. Adds the length of its command to *command_bytes. */
+static json_t *process_row(const char *pid, size_t *command_bytes)
 {
 	sw_autofree char *stat_line = read_proc_file(pid, "stat"),
 			 *command = read_proc_file(pid, "cmdline"),
@@ -142,6 +152,7 @@ static json_t *process_row(const char *pid)
 	    sscanf(stat_fields, ") %*c %lu %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu", &ppid,
 		   &user_ticks, &system_ticks) != 3)
 		return NULL;
+	*command_bytes += strlen(command);
 	cpu_seconds = (user_ticks + system_ticks) / (unsigned long)sysconf(_SC_CLK_TCK);
 	return json_pack("[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", ppid),
 			 json_sprintf("%02lu:%02lu:%02lu", cpu_seconds / 3600,
@@ -165,6 +176,7 @@ void stats_list_processes(struct request *r)
 	sw_autofree char *main_pid = sw_asprintf("%u", c->pid),
 			 *main_cgroups = read_proc_file(main_pid, "cgroup");
 	DIR *proc = main_cgroups != NULL ? opendir("/proc") : NULL;
+	size_t command_bytes = 0;
 	json_t *rows;
 
 	if (proc == NULL) {
@@ -172,15 +184,23 @@ void stats_list_processes(struct request *r)
 		return;
 	}
 	rows = json_array();
-	for (const struct dirent *e; (e = readdir(proc)) != NULL;) {
+	for (const struct dirent *e;
+	     command_bytes <= COMMAND_BYTES_TOTAL_MAX && (e = readdir(proc)) != NULL;) {
 		sw_autofree char *process_cgroups = isdigit((unsigned char)*e->d_name)
 							    ? read_proc_file(e->d_name, "cgroup")
 							    : NULL;
 
 		if (process_cgroups != NULL && sw_streq(process_cgroups, main_cgroups))
-			json_array_append_new(rows, process_row(e->d_name));
+			json_array_append_new(rows, process_row(e->d_name, &command_bytes));
 	}
 	closedir(proc);
+	if (command_bytes > COMMAND_BYTES_TOTAL_MAX) {
+		json_decref(rows);
+		sw_fail(&r->err, SW_ETOOBIG,
+			"the process list of container %s is larger than %d MiB", r->name_from_url,
+			COMMAND_BYTES_TOTAL_MAX >> 20);
+		return;
+	}
 	reply_json(r, 200,
 		   json_pack("{s[sssss]so}", "Titles", "UID", "PID", "PPID", "TIME", command_title,
 			     "Processes", rows));

@@ -419,6 +419,31 @@ static void docker_top_lists_the_processes_in_the_cgroup_of_the_container(void *
 			"\"TIME\",\"COMMAND\"]");
 }
 
+static void docker_top_truncates_long_command_lines(void **state)
+{
+	enum { ARGUMENT_BYTES = 100000 };
+	sw_autofree char *answer_line = sw_asprintf(
+		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
+	sw_autofree char *argument = sw_alloc(ARGUMENT_BYTES + 1), *response = NULL;
+	char *argv[] = {(char *)"/bin/sh", (char *)"-c", (char *)"echo; read line", argument, NULL};
+	int fds[2];
+	pid_t pid;
+
+	(void)state;
+	memset(argument, 'x', ARGUMENT_BYTES);
+	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds), 0);
+	assert_int_equal(sw_spawn(argv, (const int[]){fds[1], fds[1], -1}, 3, &pid, NULL), 0);
+	close(fds[1]);
+	assert_int_equal(read(fds[0], &(char){0}, 1), 1); /* waits until the shell is running */
+	set_answers(answer_line);
+	response =
+		send_request(false, "GET /containers/c/top HTTP/1.0\r\n\r\n", &(struct sw_buf){0});
+	close(fds[0]);
+	(void)sw_child_wait(pid);
+	assert_non_null(strstr(response, "read line xxx"));
+	assert_null(strstr(response, argument));
+}
+
 static void docker_top_omits_the_processes_of_other_cgroups(void **state)
 {
 	static const char request[] = "GET /containers/c/top HTTP/1.0\r\n\r\n";
@@ -572,6 +597,7 @@ int main(void)
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_oom_killer_picks_the_server_before_any_container),
 		cmocka_unit_test(docker_top_lists_the_processes_in_the_cgroup_of_the_container),
+		cmocka_unit_test(docker_top_truncates_long_command_lines),
 		cmocka_unit_test(docker_top_omits_the_processes_of_other_cgroups),
 		cmocka_unit_test(cpu_time_is_divided_evenly_among_the_processors),
 		cmocka_unit_test(an_idle_server_exits_if_no_container_mounts_its_socket),
