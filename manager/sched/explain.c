@@ -134,7 +134,8 @@ static char *reason_without_placeholder(const struct sched_filter *f)
 
 /*
  * Returns the filter to report for the node, or NULL if all pass. A lack of resources is reported
- * only if no other filter fails, because freeing resources would not help otherwise.
+ * only if no other filter fails, because freeing resources would not help a node that also fails
+ * another filter.
  */
 static const struct sched_filter *
 find_refusing_filter(const struct sched *s, const struct task_group *g, const struct node_info *n)

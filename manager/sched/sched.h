@@ -83,7 +83,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 /** Whether tasks of this spec are bin-packed rather than spread. */
 bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);
 
-/** Whether one node can run a task and, if not, why. */
+/** Whether a given node can run a task and, if it can't, the reason. */
 struct sched_node_result {
 	const Pb__Node *node;
 	const char *reason;             /* why the node was ruled out, or "fits" */
