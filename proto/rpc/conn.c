@@ -336,7 +336,7 @@ static void receive_plaintext(struct conn *c, const uint8_t *p, size_t n)
 {
 	ssize_t rc = nghttp2_session_mem_recv(c->h2, p, n);
 
-	/* A hostile peer can make nghttp2 queue frames without limit, by never reading them. */
+	/* If a hostile peer never reads, nghttp2's queue of unsent frames grows without limit. */
 	if (rc < 0)
 		fail_with_message(c, SW_EINTERNAL, nghttp2_strerror((int)rc));
 	else if (nghttp2_session_get_outbound_queue_size(c->h2) > RPC_MAX_UNSENT_FRAMES)

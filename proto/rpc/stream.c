@@ -604,7 +604,7 @@ void stream_on_deadline(struct rpc_stream *s)
 	struct sw_error err;
 
 	if (s->server_side)
-		sw_fail(&err, SW_ETIMEOUT, "%s took longer than its deadline", s->path);
+		sw_fail(&err, SW_ETIMEOUT, "%s exceeded its deadline", s->path);
 	else if (s->id == 0)
 		sw_fail(&err, SW_ETIMEOUT, "%s: could not connect in time: %s", s->method->path,
 			channel_last_error(s->channel));
