@@ -15,8 +15,8 @@ enum { BLD_IGNORE_FILE_MAX_BYTES = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
  * Limits on a build context. The client applies them to each context separately. On the node that
- * runs the build, the limit on entries (files, folders and links) applies to all of the build's
- * contexts together.
+ * runs the build, the limit on entries (files, folders and links) applies to the contexts of all
+ * running builds together.
  */
 enum {
 	BLD_CONTEXT_ENTRIES_MAX = 2 << 20,
