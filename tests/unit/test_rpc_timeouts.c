@@ -178,11 +178,11 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 	start_held_call(w);
 	stream_set_deadline(w->unanswered_stream, uv_now(&w->loop) + 1000);
 	advance_clock(w, 1000);
-	expect_calls_ended(w, 2, SW_ETIMEOUT, "/test.T/Slow took longer than its deadline");
+	expect_calls_ended(w, 2, SW_ETIMEOUT, "/test.T/Slow exceeded its deadline");
 	start_held_call(w);
 	stream_set_deadline(w->unanswered_stream, uv_now(&w->loop) - 1);
 	advance_clock(w, 1);
-	expect_calls_ended(w, 3, SW_ETIMEOUT, "took longer");
+	expect_calls_ended(w, 3, SW_ETIMEOUT, "exceeded its deadline");
 }
 
 static void the_backoff_grows_from_100_ms_to_5_s(void **state)

@@ -46,8 +46,8 @@ YML
 responding_backends() {
 	for _ in {1..6}; do outside_cluster curl -s -m 5 -H "Host: $1" 192.168.77.4:8080; done | sort -u | xargs
 }
-# sen lists images and containers together, newest first. Pull the image now, so that the standalone container that is
-# started below comes first in that list.
+# sen lists images and containers together, newest first. Pull the image now, so that the standalone container started
+# below comes first in that list.
 check "the image is pulled" docker_cli pull busybox
 check "the stack is deployed" docker_cli stack deploy -c "$work_dir/stack.yml" t
 check "Traefik balances requests across the tasks" within 120 output_is "t_pool-1 t_pool-2" responding_backends t-pool
