@@ -1,4 +1,5 @@
 # shellcheck shell=sh disable=SC2016
+# Shell functions for the transcripts in this folder.
 prepare_host() {
 	mkdir cgroup
 	if grep -q '^0::' /proc/self/cgroup; then : >cgroup/cgroup.controllers; else ln -s . cgroup/memory; fi
@@ -21,9 +22,9 @@ image() {
 	tar cf image.tar manifest.json config 1.tar 2.tar
 }
 
-# tell ID COMMAND: has the container run the command.
+# tell ID COMMAND: makes the container run the command.
 tell() { printf '%s\n' "$2" >"$1.commands"; }
-# inside ID COMMAND: also waits for the command, and prints its output.
+# inside ID COMMAND: like tell, but waits for the command and prints its output.
 inside() { tell "$1" "{ $2; } >output 2>&1; echo >&7" && read -r _ <"$1.replies" && cat output; }
 calls() { cat calls && rm calls; }
 config() { jq -c "$2" "state/containers/$1/config.json"; }

@@ -1,4 +1,5 @@
 # shellcheck shell=sh
+# Shell functions for the transcripts in this folder.
 oci=application/vnd.oci.image
 digest() { printf 'sha256:%.64s' "$(sha256sum "blobs/$1")"; }
 descriptor() { printf '{"mediaType":"%s","digest":"%s","size":%s%s}' "$oci.$1" "$(digest "$2")" "$(wc -c <"blobs/$2")" "$3"; }
@@ -11,7 +12,7 @@ layers() {
 	done
 }
 
-# image NAME LAYER…: writes the configuration NAME.json, with the members in $extra, and the manifest NAME.
+# image NAME LAYER…: writes the configuration NAME.json, with any JSON members in $extra, and the manifest NAME.
 image() {
 	name=$1 list=
 	shift
@@ -20,7 +21,7 @@ image() {
 	manifest "$name" "$name" "$@"
 }
 
-# manifest NAME IMAGE LAYER…
+# manifest NAME IMAGE LAYER…: writes the manifest NAME, which refers to IMAGE.json and the layers.
 manifest() {
 	name=$1 config=$2.json list=
 	shift 2
@@ -28,7 +29,7 @@ manifest() {
 	echo "{\"schemaVersion\":2,\"config\":$(descriptor config.v1+json "$config"),\"layers\":[${list#,}]}" >"blobs/$name"
 }
 
-# index NAME ARCHITECTURE=MANIFEST…
+# index NAME ARCHITECTURE=MANIFEST…: writes the multi-platform index NAME.
 index() {
 	name=$1 list=
 	shift
@@ -36,7 +37,7 @@ index() {
 	echo "{\"schemaVersion\":2,\"manifests\":[${list#,}]}" >"blobs/$name"
 }
 
-# oci_archive manifest|index NAME [BLOB REPLACEMENT]: writes the file "in".
+# oci_archive manifest|index NAME [BLOB REPLACEMENT]: writes an OCI archive to the file "in".
 oci_archive() {
 	echo '{"imageLayoutVersion":"1.0.0"}' >oci-layout
 	echo "{\"schemaVersion\":2,\"manifests\":[$(descriptor "$1.v1+json" "$2" ",\"annotations\":{\"org.opencontainers.image.ref.name\":\"$2:1\"}")]}" >index.json
@@ -44,7 +45,7 @@ oci_archive() {
 	tar cf in --transform="$renames" oci-layout index.json blobs
 }
 
-# docker_archive MANIFEST_JSON: writes the file "in".
+# docker_archive MANIFEST_JSON: writes a Docker archive to the file "in".
 docker_archive() { echo "$1" >manifest.json && tar czf in manifest.json -C blobs .; }
 
 # Prints the layers in the store, the number of their split files, and any temporary files.

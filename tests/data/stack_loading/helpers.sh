@@ -1,3 +1,5 @@
+# Shell functions for the transcripts in this folder.
+
 # put FILE LINE… writes a file, and creates its folder.
 put() {
 	file=$1
