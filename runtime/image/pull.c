@@ -404,6 +404,22 @@ static void finish_pull(struct img_pull *pull)
 	free_pull(pull);
 }
 
+/*
+ * Whether a cancelled pull of the same image is still running. That pull has locked the partial
+ * downloads (partial.h), so a new pull could not resume from them yet.
+ */
+static bool is_blocked_by_cancelled_pull(const struct img_pull *pull)
+{
+	sw_list_each (link, &pull->puller->pulls) {
+		struct img_pull *other = sw_list_entry(link, struct img_pull, link);
+
+		if (other->started && atomic_load(&other->cancelled) &&
+		    sw_streq(other->name, pull->name))
+			return true;
+	}
+	return false;
+}
+
 static void start_queued_pulls(struct img_puller *p)
 {
 	sw_list_each (i, &p->pulls) {
@@ -411,7 +427,8 @@ static void start_queued_pulls(struct img_puller *p)
 		int rc;
 
 		if (pull->started || atomic_load(&pull->finished) ||
-		    atomic_load(&pull->cancelled) || p->n_running >= PARALLEL_PULLS_MAX)
+		    atomic_load(&pull->cancelled) || p->n_running >= PARALLEL_PULLS_MAX ||
+		    is_blocked_by_cancelled_pull(pull))
 			continue;
 		rc = pthread_create(&pull->thread, NULL, pull_thread, pull);
 		if (rc == 0) {

@@ -420,6 +420,32 @@ static void a_pull_stops_once_all_of_its_callers_have_cancelled(void **state)
 	assert_int_equal(atomic_load(&n_started), 4);
 }
 
+static void a_new_pull_waits_for_a_cancelled_pull_of_the_same_image(void **state)
+{
+	atomic_uint n_started = 0;
+	const struct img_peer_ops peer_ops = {.find = fake_find_image_that_hangs,
+					      .ctx = &n_started};
+	unsigned n_cancelled[2] = {0};
+	struct img_puller *puller;
+	uv_loop_t loop;
+
+	(void)state;
+	assert_int_equal(uv_loop_init(&loop), 0);
+	puller = img_puller_new(&loop, fixture.store,
+				&(struct img_puller_options){.peer_ops = &peer_ops});
+	for (size_t i = 0; i < SW_COUNT(n_cancelled); i++) {
+		assert_int_equal(img_pull(puller, IMAGE_NAME, REGISTRY_AUTH, pull_on_cancelled,
+					  &n_cancelled[i], NULL),
+				 0);
+		img_pull_cancel(puller, &n_cancelled[i]);
+	}
+	img_puller_close(puller, puller_on_closed, NULL);
+	uv_run(&loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&loop), 0);
+	assert_int_equal(n_cancelled[0] + n_cancelled[1], 2);
+	assert_int_equal(atomic_load(&n_started), 1);
+}
+
 /* The test makes thread creation fail by setting an impossibly large default stack size. */
 static void a_pull_fails_if_its_thread_cannot_start(void **state)
 {
@@ -719,6 +745,7 @@ int main(void)
 		TEST(only_pulls_with_the_same_credentials_are_shared),
 		TEST(only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls),
 		TEST(a_pull_stops_once_all_of_its_callers_have_cancelled),
+		TEST(a_new_pull_waits_for_a_cancelled_pull_of_the_same_image),
 		TEST(a_pull_fails_if_its_thread_cannot_start),
 		TEST(another_node_resumes_an_interrupted_download),
 		TEST(a_node_that_reconnects_resumes_the_download),
