@@ -1,7 +1,6 @@
 /**
- * Loads libcurl on first use. If they were loaded at startup, libcurl and the libraries that it
- * needs for other protocols (LDAP, Kerberos, RTMP, SSH) would account for a fifth of an idle
- * agent's memory.
+ * Loads libcurl on first use. Together with the libraries that it needs for other protocols (LDAP,
+ * Kerberos, RTMP, SSH), libcurl would take up a fifth of an idle agent's memory.
  */
 #pragma once
 

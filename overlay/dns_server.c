@@ -1,7 +1,7 @@
 /*
- * The DNS resolver for containers. It listens on a UDP socket in each sandbox (a container's network
- * namespace). Names inside the cluster are looked up in views, which list the services and tasks of
- * each network. Other queries are forwarded to upstream servers.
+ * The DNS resolver for containers. It listens on a UDP socket in each sandbox (a container's
+ * network namespace). Names inside the cluster are looked up in views, which list the services and
+ * tasks of each network. Other queries are forwarded to upstream servers.
  */
 #include "overlay/dns_server.h"
 
@@ -264,7 +264,7 @@ static uint8_t rcode_if_unanswered(const struct dns_query *q)
 
 static void forwarded_query_try_next_upstream(struct forwarded_query *f);
 
-/* Passes an upstream server's message on to the client, unless it does not answer the query. */
+/* If the upstream server's message answers the query, passes it on to the client. */
 static void forwarded_query_on_message(void *arg, uint8_t *p, size_t n)
 {
 	struct forwarded_query *f = arg;
@@ -391,7 +391,9 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 	sandbox->n_in_flight++;
 	sw_list_append(&sandbox->forwarded_queries, &f->link);
 	if (client->tcp_connection_id == 0) {
-		/* With RECVERR, the kernel also reports unreachable hosts, not just closed ports. */
+		/*
+		 * With RECVERR, the kernel also reports unreachable hosts, not just closed ports.
+		 */
 		uv_udp_bind(&f->udp,
 			    (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET},
 			    UV_UDP_LINUX_RECVERR);

@@ -31,7 +31,7 @@ static size_t incoming_length(const struct dns_stream *s)
 	return (size_t)s->length_prefix[0] << 8 | s->length_prefix[1];
 }
 
-/* The timer calls on_end, so that the callback never runs inside one of the owner's calls. */
+/* Uses the timer to call on_end, so that on_end never runs inside a dns_stream_* function. */
 static void dns_stream_fail(struct dns_stream *s)
 {
 	if (s->refcount.closing)

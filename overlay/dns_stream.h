@@ -1,7 +1,7 @@
 /**
  * A TCP connection that carries DNS messages, each preceded by its length (RFC 1035, section
  * 4.2.2). The other end is not trusted: the connection ends if it sends a message that is too
- * large, stops reading, or stays idle.
+ * large, stops reading, stays idle, or shuts down its side.
  */
 #pragma once
 
@@ -19,7 +19,7 @@ struct dns_stream_ops {
 	size_t message_max_bytes; /* the limit for incoming messages */
 	/** Receives a message of at least DNS_HEADER_SIZE bytes, which the callback may modify. */
 	void (*on_message)(void *arg, uint8_t *p, size_t n);
-	/** Reports that the connection has ended or failed. It must call dns_stream_close. */
+	/** Called when the connection ends or fails. The callback must call dns_stream_close. */
 	void (*on_end)(void *arg);
 };
 

@@ -13,7 +13,7 @@ struct dns_tcp {
 	dns_tcp_query_fn *on_query;
 	void *arg;
 	uv_tcp_t listener;
-	int unbound_fd; /* the listener's socket until it has been bound; otherwise -1 */
+	int unbound_fd; /* a socket that is not bound yet, or -1 */
 	bool is_listening;
 	struct sw_list connections;
 	unsigned n_connections;

@@ -25,8 +25,8 @@ int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
 
 int ns_enter(int fd, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Opens an IPv4 TCP socket in the namespace of the socket `other_fd`. Returns -1 if that fails. The
- * event loop's thread may call this function, because a short-lived thread enters the namespace.
+ * Opens an IPv4 TCP socket in the namespace of the socket `other_fd`. Returns -1 if that fails.
+ * This is safe on the event loop's thread: only a short-lived helper thread enters the namespace.
  */
 int ns_open_tcp_socket_in_namespace_of(int other_fd);
 /**

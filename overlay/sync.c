@@ -248,7 +248,9 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
 	ns_switch_back(ctx->original_ns_fd);
 	if (fd < 0)
 		return sw_fail_sys(err, saved_errno, "open the resolver's socket");
-	/* A name server in the container can then bind 0.0.0.0:53, if it sets either option. */
+	/*
+	 * A name server in the container can bind 0.0.0.0:53 if it sets one of these options too.
+	 */
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
 	setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &(int){1}, sizeof(int));
 	if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0)

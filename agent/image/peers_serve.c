@@ -166,7 +166,7 @@ static int check_upload_limits(const struct peers *p, uint64_t node_id, struct s
 		return sw_fail(err, SW_EUNAVAIL, "the node is already sending %u layers", n_total);
 	if (n_to_node >= UPLOADS_PER_NODE_MAX)
 		return sw_fail(err, SW_EUNAVAIL,
-			       "the node is already sending %u layers to this node", n_to_node);
+			       "the node is already sending %u layers to the caller", n_to_node);
 	return 0;
 }
 

@@ -17,8 +17,8 @@ enum { VALUES_PER_KEY_MAX = 2000, PATTERNS_PER_KEY_MAX = 32 };
 /* ---- filters ---- */
 
 /*
- * Returns false for backreferences, nested repetitions and runs of empty alternatives, because they can make the C library's
- * regex engine take exponential time or memory.
+ * Returns false for backreferences, nested repetitions and runs of empty alternatives, because they
+ * can make the C library's regex engine take exponential time or memory.
  */
 static bool is_safe_pattern(const char *pattern)
 {

@@ -115,8 +115,8 @@ void stats_send_resource_usage(struct request *r)
 /* ---- top ---- */
 
 /*
- * Reads /proc/PID/FILE, replacing NUL separators with spaces. The text is truncated to PROC_FILE_BYTES_MAX. Returns NULL if the process has
- * exited.
+ * Reads /proc/PID/FILE, replacing NUL separators with spaces. The text is truncated to
+ * PROC_FILE_BYTES_MAX. Returns NULL if the process has exited.
  */
 static char *read_proc_file(const char *pid, const char *file)
 {

@@ -1,7 +1,7 @@
 /*
- * Keeps one channel to each agent that this manager has called, for builds, logs, exec and the like.
- * Each node reports its own address. A hostile node could report a new one again and again, so the
- * channel to the old address is closed when its replacement is opened.
+ * Keeps one channel to each agent that this manager has called, for builds, logs, exec and the
+ * like. Each node reports its own address. A hostile node could report a new one again and again,
+ * so the channel to the old address is closed when its replacement is opened.
  */
 #include "manager/control/internal.h"
 

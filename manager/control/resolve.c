@@ -47,7 +47,7 @@ struct lookup {
 /*
  * Returns the digest by which all nodes identify the image's content. This is normally the digest
  * of its manifest. The image ID is used instead if the image was loaded without a manifest, or if
- * only a worker has reported the digest (a hostile worker could report that of a different image).
+ * only a worker has reported the digest (a hostile worker could report another image's digest).
  */
 static const char *digest_of(const Pb__Image *image)
 {

@@ -167,10 +167,10 @@ static char *normalize_name(const char *name)
 }
 
 /*
- * Whether `name` contains a digest other than `actual_digest`. Both may be NULL. Such a name is not
- * stored, because tasks that are pinned to that digest would then run the wrong image.
+ * Whether `name` contains a digest other than `actual_digest`. Such a name is not stored, because
+ * tasks that are pinned to that digest would then run the wrong image. Either argument may be NULL.
  */
-static bool claims_false_digest(const char *name, const char *actual_digest)
+static bool has_mismatched_digest(const char *name, const char *actual_digest)
 {
 	const char *at_sign = name != NULL ? strchr(name, '@') : NULL;
 
@@ -228,7 +228,7 @@ static int load_manifest(struct loader *loader, const char *digest, const char *
 static int load_index_entry(struct loader *loader, const struct img_descriptor *d,
 			    struct sw_error *err)
 {
-	const char *name = claims_false_digest(d->ref_name, d->digest) ? NULL : d->ref_name;
+	const char *name = has_mismatched_digest(d->ref_name, d->digest) ? NULL : d->ref_name;
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL;
 	struct img_index nested_index = {0};
@@ -304,7 +304,7 @@ static int load_docker_image(struct loader *loader, const json_t *entry, struct 
 	for (char **tag = tags; tag != NULL && *tag != NULL; tag++) {
 		sw_autofree char *full_name = normalize_name(*tag);
 
-		if (full_name != NULL && !claims_false_digest(full_name, NULL))
+		if (full_name != NULL && !has_mismatched_digest(full_name, NULL))
 			names = sw_strv_add(names, full_name);
 	}
 	if (rc == 0) {

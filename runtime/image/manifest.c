@@ -381,7 +381,7 @@ static int check_not_ambiguous(const struct parse_ctx *c, const json_t *doc)
 {
 	if (json_array_size(json_object_get(doc, "manifests")) > 0 &&
 	    json_array_size(json_object_get(doc, "layers")) > 0)
-		return fail_field(c, "manifests", "must not appear together with layers");
+		return fail_field(c, "manifests", "must not appear together with \"layers\"");
 	return 0;
 }
 

@@ -201,7 +201,8 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 
 void img_unpack_require_uncompressed(struct img_unpack *u)
 {
-	img_inflate_disable(u->decompressor); /* the child then rejects the data as invalid */
+	/* The child will reject compressed data, because it is not a valid tar archive. */
+	img_inflate_disable(u->decompressor);
 }
 
 int img_unpack_feed(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)

@@ -171,7 +171,7 @@ static void expect_disconnection(int fd)
 	assert_true(recv(fd, fixture.message, 1, 0) <= 0);
 }
 
-static void a_truncated_answer_is_complete_over_tcp(void **state)
+static void a_truncated_answer_can_be_fetched_in_full_over_tcp(void **state)
 {
 	sw_autoclose int fd = fall_back_to_tcp();
 
@@ -221,7 +221,7 @@ static void a_tcp_query_fails_if_no_upstream_server_answers(void **state)
 	assert_int_equal(receive_over_tcp(client)[3] & 15, DNS_SERVFAIL);
 }
 
-static void the_resolver_waits_for_the_port_if_the_container_is_using_it(void **state)
+static void the_resolver_listens_once_the_container_frees_the_port(void **state)
 {
 	sw_autoclose int container_server =
 				 open_socket(sandbox_ns_fd, SOCK_STREAM, bind, "0.0.0.0"),
@@ -292,10 +292,10 @@ static int enter_new_namespace(void)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(a_truncated_answer_is_complete_over_tcp),
+		TEST(a_truncated_answer_can_be_fetched_in_full_over_tcp),
 		TEST(a_tcp_query_for_an_external_name_is_forwarded_over_tcp),
 		TEST(a_tcp_query_fails_if_no_upstream_server_answers),
-		TEST(the_resolver_waits_for_the_port_if_the_container_is_using_it),
+		TEST(the_resolver_listens_once_the_container_frees_the_port),
 		TEST(a_message_with_an_invalid_length_ends_the_connection),
 		TEST(a_client_that_does_not_read_is_disconnected),
 		TEST(an_extra_client_waits_until_idle_connections_time_out),
