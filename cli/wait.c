@@ -393,8 +393,8 @@ static int fail_not_converged(struct wait *w, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND,
 			       "the service did not converge: its tasks keep failing");
 	return sw_fail(err, SW_ETIMEOUT,
-		       "timed out waiting for the service to converge; "
-		       "the change continues in the background");
+		       "timed out waiting for the change to complete; "
+		       "it continues in the background");
 }
 
 int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id,
