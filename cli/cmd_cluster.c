@@ -30,19 +30,6 @@ static int parse_availability(const char *s, Pb__Availability *ret, struct sw_er
 	return sw_fail(err, SW_EINVAL, "availability \"%s\": expected active, pause or drain", s);
 }
 
-static int read_number_option(struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
-			      struct sw_error *err)
-{
-	const char *text = cli_option_value(cli, name);
-	uint64_t value = 0;
-
-	if (text != NULL && !sw_parse_u64(text, max, &value))
-		return sw_fail(err, SW_EINVAL, "--%s: expected a number up to %llu, not \"%s\"",
-			       name, (unsigned long long)max, text);
-	*ret = (uint32_t)value;
-	return 0;
-}
-
 static char *option_or_empty(struct cli *cli, const char *name)
 {
 	const char *s = cli_option_value(cli, name);
@@ -57,13 +44,12 @@ static int read_network_options(struct cli *cli, Pb__InitRequest *request, struc
 						 ? "subnet-size"
 						 : "default-addr-pool-mask-length";
 	const char *pool;
-	int rc = read_number_option(cli, subnet_size_option, 30, &request->subnet_size, err);
+	int rc = cli_option_number(cli, subnet_size_option, 30, &request->subnet_size, err);
 
 	for (size_t i = 0; (pool = cli_option_nth_value(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request->address_pools, &request->n_address_pools, pool);
 	return rc != 0 ? rc
-		       : read_number_option(cli, "data-path-port", 65535, &request->vxlan_port,
-					    err);
+		       : cli_option_number(cli, "data-path-port", 65535, &request->vxlan_port, err);
 }
 
 static int check_options_and_prepare_restore(struct cli *cli, Pb__InitRequest *request,

@@ -30,7 +30,6 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 			  Pb__HostCheckReply **ret, struct sw_error *err)
 {
 	Pb__HostCheckRequest request = PB__HOST_CHECK_REQUEST__INIT;
-	uint64_t vxlan_port = 0;
 	const char *pool;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
@@ -39,9 +38,8 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 	request.listen = option_or_empty(cli, "listen-addr");
 	request.managers = managers;
 	request.n_managers = n_managers;
-	/* An invalid port is ignored here, and left for `init` to reject. */
-	if (sw_parse_u64(option_or_empty(cli, "data-path-port"), UINT16_MAX, &vxlan_port))
-		request.vxlan_port = (uint32_t)vxlan_port;
+	if (rc == 0)
+		rc = cli_option_number(cli, "data-path-port", UINT16_MAX, &request.vxlan_port, err);
 	for (size_t i = 0; (pool = cli_option_nth_value(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request.address_pools, &request.n_address_pools, pool);
 	/* If no managers are given, the check is for `init`, which would use the default pool. */

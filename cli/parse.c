@@ -191,6 +191,19 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 	return 0;
 }
 
+int cli_option_number(const struct cli *cli, const char *name, uint64_t max, uint32_t *ret,
+		      struct sw_error *err)
+{
+	const char *text = cli_option_value(cli, name);
+	uint64_t value = 0;
+
+	if (text != NULL && !sw_parse_u64(text, max, &value))
+		return sw_fail(err, SW_EINVAL, "--%s: expected a number up to %llu, not \"%s\"",
+			       name, (unsigned long long)max, text);
+	*ret = (uint32_t)value;
+	return 0;
+}
+
 const char *cli_option_nth_value(const struct cli *cli, const char *name, size_t i)
 {
 	for (size_t k = 0; k < cli->n_options; k++)
