@@ -14,7 +14,7 @@
  * - A task whose policy limits the attempts per time window, because the managers count those
  *   attempts.
  *
- * A standalone container (one that belongs to no service) is never replaced, so its node never
+ * A standalone container (one created by `docker run`) is never replaced, so its node never
  * gives up.
  */
 #include "agent/task/task.h"
