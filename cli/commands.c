@@ -85,7 +85,7 @@ static const struct cli_option join_options[] = {
 };
 
 #define CLUSTER_SETTINGS                                                                          \
-	{"task-history-limit", 0, "N", "Old tasks to keep per replica (default 5, -1 for all)"},  \
+	{"task-history-limit", 0, "N", "Tasks to keep per replica (default 5, -1 for all)"},      \
 		{"dispatcher-heartbeat", 0, "DURATION",                                           \
 		 "Interval between node heartbeats (default 1s)"},                                \
 		{"autolock", 0, NULL, "Require an unlock key to start a manager after a reboot"}, \
