@@ -116,7 +116,7 @@ struct conn {
 	 */
 	struct sw_timer timer;
 	struct sw_refcount refcount;
-	SSL *ssl; /* NULL on unix sockets */
+	SSL *ssl; /* NULL on Unix sockets */
 	struct rpc_tls *tls;
 	/* tls->version when the peer was last verified; used to detect new certificates */
 	unsigned tls_config_version;

@@ -27,7 +27,7 @@ struct rpc_tls;
 
 /**
  * A peer's role. It is determined by the organizational unit (OU) in the peer's certificate; a peer
- * on a unix socket has RPC_ROLE_LOCAL. The values are bits, so that rpc_method.roles can combine
+ * on a Unix socket has RPC_ROLE_LOCAL. The values are bits, so that rpc_method.roles can combine
  * them.
  */
 enum rpc_role {
@@ -35,7 +35,7 @@ enum rpc_role {
 	RPC_ROLE_WORKER = 2,
 	RPC_ROLE_MANAGER = 4,
 	RPC_ROLE_OPERATOR = 8,
-	RPC_ROLE_LOCAL = 16,  /* root, or the server's own user, on a unix socket */
+	RPC_ROLE_LOCAL = 16,  /* root, or the server's own user, on a Unix socket */
 	RPC_ROLE_VIEWER = 32, /* a read-only operator */
 };
 
@@ -48,7 +48,7 @@ static inline bool rpc_role_is_operator_or_viewer(enum rpc_role role)
 /** The other end of a connection. The strings live as long as the connection. */
 struct rpc_peer {
 	enum rpc_role role;
-	uint64_t node_id;    /* parsed from `name`; 0 for operators and unix sockets */
+	uint64_t node_id;    /* parsed from `name`; 0 for operators and Unix sockets */
 	const char *name;    /* the certificate's common name (CN) */
 	const char *address; /* such as "10.0.0.1:2377", or "unix" */
 	/* From the peer's certificate: */
@@ -204,7 +204,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
  */
 int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_tls *tls,
 			  struct sw_error *err) SW_MUST_CHECK;
-/** Listens on a unix socket, replacing any stale socket file. */
+/** Listens on a Unix socket, replacing any stale socket file. */
 int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode,
 			   struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -235,7 +235,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 
 struct rpc_channel_options {
 	const char *address;         /* "host:port", or "unix:/path" */
-	struct rpc_tls *tls;         /* the channel takes a reference; NULL for unix sockets */
+	struct rpc_tls *tls;         /* the channel takes a reference; NULL for Unix sockets */
 	size_t max_message_bytes;    /* defaults to 4 MiB */
 	uint64_t connect_timeout_ms; /* defaults to 5 s */
 	/*

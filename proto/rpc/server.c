@@ -20,8 +20,8 @@ enum { BACKLOG = 512, MAX_CONNECTIONS = 4096, LEADER_WAIT_MS = 5000 };
 struct listener {
 	struct sw_list link;
 	struct rpc_server *server;
-	struct rpc_tls *tls; /* NULL for a unix socket */
-	char *path;          /* path of the unix socket, which is removed on close */
+	struct rpc_tls *tls; /* NULL for a Unix socket */
+	char *path;          /* path of the Unix socket, which is removed on close */
 	union {
 		uv_handle_t handle;
 		uv_stream_t stream;
@@ -219,7 +219,7 @@ static void format_address(const struct sockaddr_storage *addr, char *out, size_
 	}
 }
 
-/* Identifies the peer of a unix socket by the credentials that the kernel reports. */
+/* Identifies the peer of a Unix socket by the credentials that the kernel reports. */
 static int identify_unix_peer(struct conn *c, struct sw_error *err)
 {
 	struct ucred cred;
