@@ -340,7 +340,7 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 static void net_on_mtu_change(void *arg)
 {
 	(void)arg;
-	PRINT("the managers are told of MTU %u\n", net_underlay_mtu(fixture.net));
+	PRINT("reported to the managers: MTU %u\n", net_underlay_mtu(fixture.net));
 }
 
 static void net_on_closed(void *arg)
