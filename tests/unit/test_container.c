@@ -187,7 +187,7 @@ static void operations_wait_while_their_queue_is_at_its_limit(void **state)
 {
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-	struct rt_spec spec = {.id = "first", .image = "missing", .task = &task};
+	struct rt_spec spec = {.id = "first", .image = "nginx", .task = &task};
 	struct rt_container *first, *second;
 	unsigned n_pending = 2;
 
@@ -213,8 +213,7 @@ static void operations_wait_while_their_queue_is_at_its_limit(void **state)
 	assert_null(rt_describe_current_op(second));
 	assert_null(rt_label(second, "task"));
 	assert_int_equal(rt_exit_info(second)->code, 128);
-	/* In this message, "missing" is the name of the image. */
-	assert_string_equal(rt_exit_info(second)->reason, "no image missing on this node");
+	assert_string_equal(rt_exit_info(second)->reason, "no image nginx on this node");
 	assert_int_equal(rt_kill(second, 0, NULL), SW_EPRECOND);
 }
 
