@@ -23,7 +23,7 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);
 /**
  * Returns SW_ETOOBIG if the description is too large or has too many generic resources, and
- * SW_EINVAL if it has more than one empty list entry.
+ * SW_EINVAL if more than one of its labels, resources, routes or privileges is empty.
  */
 int check_description_limits(const Pb__NodeDescription *reported,
 			     struct sw_error *err) SW_MUST_CHECK;
