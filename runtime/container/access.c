@@ -13,7 +13,7 @@
 
 enum { TEXT_FILE_MAX_BYTES = 4 << 20 };
 
-/* Opens /proc/PID/`name` for the container's first process. */
+/* Opens /proc/PID/`name` for the container's main process. */
 static int open_proc_file(const struct rt_container *c, const char *name, int flags, int *ret_fd,
 			  struct sw_error *err)
 {

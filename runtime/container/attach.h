@@ -1,5 +1,5 @@
 /**
- * Gives access to the input, output and terminal of a container's first process. Access goes
+ * Gives access to the input, output and terminal of a container's main process. Access goes
  * through that process's parent, a helper called the shim. These functions never block. They work
  * only for standalone containers (`docker run`).
  */

@@ -117,7 +117,7 @@ int rt_start(struct rt_container *c, rt_done_fn done, void *ctx,
  * call restarts the timer with the new grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
-/** Sends a signal to the container's first process. */
+/** Sends a signal to the container's main process. */
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Cleans up an EXITED container, but keeps its writable layer and its log for the next rt_create

@@ -21,7 +21,7 @@ int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out
 
 /**
  * Starts the shim and waits until the container has been created. The shim inherits lock_fd.
- * *ret_pid receives the PID of the container's first process.
+ * *ret_pid receives the PID of the container's main process.
  */
 int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid,
 		  struct sw_error *err) SW_MUST_CHECK;

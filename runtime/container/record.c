@@ -219,7 +219,7 @@ pid_t rt_read_pid_file(const char *dir, const char *file)
 }
 
 /*
- * The container's first process starts out as the OCI runtime (crun or runc), and later calls exec
+ * The container's main process starts out as the OCI runtime (crun or runc), and later calls exec
  * to run the container's command.
  */
 bool rt_command_has_started(pid_t pid)

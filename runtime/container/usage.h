@@ -18,7 +18,7 @@ struct rt_usage {
 };
 
 /**
- * Reads the usage of the container whose first process is `pid`. Blocks briefly, so call it on a
+ * Reads the usage of the container whose main process is `pid`. Blocks briefly, so call it on a
  * worker thread. A counter that can't be read is set to 0.
  */
 void rt_read_usage(pid_t pid, struct rt_usage *ret);
