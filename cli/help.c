@@ -105,8 +105,8 @@ void cli_append_help(const struct command *c, struct sw_buf *out)
 					max_option_width(c != NULL ? c->options : NULL, 0));
 
 	if (c != NULL) {
-		sw_buf_addf(out, "Usage: swarmctl %s %s\n\n%s\n\nOptions:\n", c->name, c->usage,
-			    c->summary);
+		sw_buf_addf(out, "Usage: swarmctl %s%s%s\n\n%s\n\nOptions:\n", c->name,
+			    *c->usage != 0 ? " " : "", c->usage, c->summary);
 		add_options_help(c->options, width, out);
 		add_options_help(cli_global_options, width, out);
 		return;
