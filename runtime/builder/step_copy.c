@@ -241,6 +241,10 @@ static int fetch_urls(struct step *s, struct copy_instr *c)
 {
 	int rc = 0;
 
+	if (s->instr->flag_values[BLD_FLAG_CHECKSUM] != NULL &&
+	    (c->patterns != NULL || c->heredocs != NULL))
+		return sw_fail(s->err, SW_EINVAL,
+			       "checksum can't be specified for non-HTTP(S) sources");
 	for (char **url = c->urls; rc == 0 && url != NULL && *url != NULL; url++) {
 		char hex[SW_SHA256_HEX_SIZE];
 		struct download download = {.name = url_file_name(*url)};
