@@ -165,7 +165,7 @@ void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	static const struct rpc_stream_ops ops = {attach_on_message, attach_on_half_close,
 						  attach_on_writable, attach_on_stream_end};
 	static const struct stdio_ops io_ops = {io_on_data, finish_if_output_ended};
-	static struct call_kind kind = {.plural_name = "attached clients", .max_open = 256};
+	static struct call_kind kind = {.plural_name = "attach sessions", .max_open = 256};
 	struct attach *a = call_new(arg, s, &ops, &kind, sizeof *a);
 
 	(void)m;

@@ -47,7 +47,7 @@ void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 
 /** Limits the number of concurrent calls of one kind. */
 struct call_kind {
-	const char *plural_name;   /* the name in error messages, such as "copies" */
+	const char *plural_name;   /* the name in error messages, such as "exec sessions" */
 	unsigned max_open, n_open; /* the limit on open calls, and the current count */
 };
 

@@ -235,7 +235,7 @@ void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_writable = copy_on_writable,
 						  .on_end = copy_on_stream_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
-	static struct call_kind kind = {.plural_name = "copies", .max_open = 16};
+	static struct call_kind kind = {.plural_name = "copy sessions", .max_open = 16};
 	struct copy *c = call_new(arg, s, &ops, &kind, sizeof *c);
 
 	(void)m;
