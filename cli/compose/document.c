@@ -97,7 +97,7 @@ static void convert_external_name(struct compose_loader *l, struct yaml_node *ob
 		if (sw_streq(kind, "volumes") && sw_streq(external->text, "true") &&
 		    yaml_get(object, conflicting_keys[i]))
 			diag_report(l->diag, DIAG_ERROR, yaml_get(object, conflicting_keys[i]),
-				    &path, "an external volume can't specify %s",
+				    &path, "an external volume can't have the key \"%s\"",
 				    conflicting_keys[i]);
 }
 
