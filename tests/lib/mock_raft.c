@@ -325,7 +325,7 @@ void consensus_receive(struct consensus *c, uint64_t from_id, const char *addres
 
 void consensus_on_peer_lost(struct consensus *c, uint64_t raft_id)
 {
-	mock_print("raft: peer %" PRIu64 " is lost", raft_id);
+	mock_print("raft: lost contact with peer %" PRIu64, raft_id);
 }
 
 void consensus_on_membership_revoked(struct consensus *c)

@@ -51,7 +51,7 @@ static const char *or_none(const char *s)
 static void print_list(const char *label, char *const *values)
 {
 	for (; values != NULL && *values != NULL; values++)
-		script_print("%s %s", label, *values);
+		script_print("%s: %s", label, *values);
 }
 
 /* ---- fakes ---- */
@@ -149,7 +149,8 @@ int autolock_unlock(struct autolock *a, const char *key, struct sw_error *err)
 
 Pb__NodeDescription *describe_node(const struct node_description_input *input)
 {
-	script_print("%s at %s:%u with %s, %s, disk_full=%d net=%d, %s %s %s, reserves %d and %d",
+	script_print("%s at %s:%u, runtime \"%s\", problem \"%s\", disk_full=%d net=%d "
+		     "labels=%s privileges=%s resources=%s reserved_cpu=%d reserved_memory=%d",
 		     input->hostname, input->address, input->peer_port, input->runtime,
 		     input->problem, input->disk_full, input->net != NULL, *input->labels,
 		     *input->allowed_privileges, *input->generic_resources,
@@ -453,7 +454,7 @@ static void do_print_state(char *args)
 
 	script_print("in_cluster=%d locked=%d stopped=%d listen=%s", identity_in_cluster(id),
 		     id->locked, id->node_stopped, or_none(id->listen));
-	print_list("fallback", id->fallback_managers);
+	print_list("fallback manager", id->fallback_managers);
 	(void)!identity_load("state/identity", &saved, &(struct sw_error){0});
 	script_print("saved address %s, records_dir_exists=%d record_exists=%d",
 		     or_none(saved.address), sw_path_exists("state/tasks"),

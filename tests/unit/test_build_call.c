@@ -159,7 +159,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	     void *ctx, struct sw_error *err)
 {
 	(void)p;
-	script_print("pull %s as %s", name, auth ?: "nobody");
+	script_print("pull %s as %s", name, auth ?: "anonymous");
 	pull_done_cb = done;
 	pull_ctx = ctx;
 	return script_injected_error("pull", err);

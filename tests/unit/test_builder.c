@@ -9,9 +9,9 @@
  *
  *     with KEY[=VALUE]…   sets options for the next build
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
- *     refuse TEXT         like "build", but expects the build to fail
- *     file [TEXT]         builds TEXT without adding FROM; if TEXT is omitted, builds ./Dockerfile
- *     stack N             mounts an overlay in which the last image's first layer appears N times
+ *     build-fails TEXT    like "build", but expects the build to fail
+ *     dockerfile [TEXT]   builds TEXT without adding FROM; if TEXT is omitted, builds ./Dockerfile
+ *     mount-layers N      mounts an overlay in which the last image's first layer appears N times
  *     show KEY…           prints the value at this key path in the last image's configuration
  *     image FIELDS        stores an image named "foreign", with these fields in its configuration
  *     use-cache ID        locks the cache mount with this ID, as another build would
@@ -175,7 +175,7 @@ static void prune_store(char *args)
 	(void)args;
 	SW_ASSERT(img_store_prune_cached_steps(fixture.store, INT64_MAX, 0, &n_steps, NULL) == 0);
 	SW_ASSERT(img_store_prune(fixture.store, true, &n_images, &bytes, NULL) == 0);
-	sandbox_print("%zu images pruned", n_images);
+	sandbox_print("images pruned: %zu", n_images);
 }
 
 /*
@@ -463,15 +463,15 @@ int main(int argc, char **argv)
 	static const struct transcript_command commands[] = {
 		{"with", add_options},
 		{"build", build_from_scratch},
-		{"refuse", build_expecting_failure},
-		{"file", build_dockerfile},
+		{"build-fails", build_expecting_failure},
+		{"dockerfile", build_dockerfile},
 		{"show", show_config},
 		{"image", add_foreign_image},
 		{"use-cache", lock_cache},
 		{"prune", prune_store},
 		{"prune-pool", prune_pool},
 		{"sweep", remove_leftovers},
-		{"stack", mount_layer_copies},
+		{"mount-layers", mount_layer_copies},
 	};
 
 	if (argc > 5) /* the builder has started this program as its OCI runtime */

@@ -15,7 +15,7 @@
  * to respond to a call, and apply only to the next command. The other kinds of lines are:
  *
  *     file NAME TEXT     creates a file
- *     look NAME          shows a file
+ *     show-file NAME     shows a file
  *     stdin TEXT         sets the input of the next command
  *     % COMMAND          like "$", but does not show the command's requests
  *     env NAME=VALUE     sets a variable for the next command
@@ -487,7 +487,7 @@ static void handle_line(struct transcript *t, const char *line)
 		sw_buf_addf(&script.answers, "%s\n", line);
 	else if ((rest = sw_skip_prefix(line, "file ")) != NULL)
 		make_file(rest);
-	else if ((rest = sw_skip_prefix(line, "look ")) != NULL)
+	else if ((rest = sw_skip_prefix(line, "show-file ")) != NULL)
 		show_file(t, rest);
 	else if ((rest = sw_skip_prefix(line, "stdin ")) != NULL)
 		script.input = unescape(rest);

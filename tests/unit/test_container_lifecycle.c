@@ -68,7 +68,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 	rt_set_ctx(c, c); /* A non-NULL context tells do_wait that the exit has been reported. */
 }
 
-/* "agent [LOG_SIZE LOG_FILES]" starts a new agent, as if the previous one had been killed. */
+/* "restart-agent [LOG_SIZE LOG_FILES]" starts a new agent, as if the old one had been killed. */
 static void do_agent(char *args)
 {
 	sw_autofree char *cwd = getcwd(NULL, 0), *shim = sw_path_beside_executable("swarm-shim");
@@ -112,7 +112,7 @@ static void do_show_details(char *args)
 	const struct rt_health_config *h = rt_health_config_of(container);
 
 	(void)args;
-	sandbox_print("label %s, log %s, health check %s", rt_label(container, "task"),
+	sandbox_print("task label: %s, log: %s, health check: %s", rt_label(container, "task"),
 		      rt_log_path(container), h != NULL ? h->argv[0] : "none");
 }
 
@@ -125,7 +125,7 @@ static void do_list_volumes(char *args)
 	for (size_t i = 0; i < sw_strv_len(names); i++) {
 		sw_autostrv char **users = vol_list_containers(volumes, names[i]);
 
-		sandbox_print("volume %s: %zu users", names[i], sw_strv_len(users));
+		sandbox_print("volume %s: users=%zu", names[i], sw_strv_len(users));
 	}
 }
 
@@ -454,7 +454,7 @@ static void begin_transcript(void)
 int main(void)
 {
 	static const struct transcript_command commands[] = {
-		{"agent", do_agent},
+		{"restart-agent", do_agent},
 		{"list", do_list_containers},
 		{"select", do_select},
 		{"details", do_show_details},

@@ -565,8 +565,8 @@ static void do_check_service(char *args)
 	if (allocator_check_ports(a, tx, msg_text_parse_id(name), s->ports, s->n_ports, &err) !=
 		    0 ||
 	    allocator_check_fixed_addresses(a, tx, msg_text_parse_id(name), s, &err) != 0)
-		show_and_free(
-			sw_asprintf("%s%s", err.code == SW_EUNAVAIL ? "for now: " : "", err.msg));
+		show_and_free(sw_asprintf(
+			"%s%s", err.code == SW_EUNAVAIL ? "temporary conflict: " : "", err.msg));
 	store_tx_free(tx);
 }
 
@@ -843,25 +843,26 @@ static const struct transcript_command commands[] = {
 	{"describe", do_describe},    /* NODE FIELDS: the node sends its description */
 	{"silence", do_silence},      /* NODE: its heartbeats stop */
 	{"revive", do_revive},        /* NODE: its heartbeats resume */
-	{"refused", do_refuse_connection}, /* NODE: its host is up, but its agent is not */
-	{"down", do_mark_down},            /* NODE: marks it as down and begins a new term */
-	{"applied", do_mark_applied},      /* NODE…: these nodes have applied the current state */
-	{"attach", do_attach},             /* NODE: its agent opens a session */
-	{"send", do_send},                 /* [quietly]: shows the messages to attached agents */
+	/* NODE: its host is up, but its agent is not */
+	{"refuse-connection", do_refuse_connection},
+	{"down", do_mark_down},       /* NODE: marks it as down and begins a new term */
+	{"applied", do_mark_applied}, /* NODE…: these nodes have applied the current state */
+	{"attach", do_attach},        /* NODE: its agent opens a session */
+	{"send", do_send},            /* [quietly]: shows the messages to attached agents */
 	{"repeat", do_repeat}, /* N COMMAND: runs COMMAND N times; % stands for 1, 2, …, N */
 	/* makes the leader write only one object per pass */
 	{"limit-rows", do_limit_pass_size},
-	{"pass", do_pass},               /* runs a single pass, and shows the changes */
-	{"count", do_count},             /* KIND: shows how many such objects exist */
-	{"find", do_find},               /* KIND NAME: shows the object's ID */
-	{"explain", do_explain},         /* TASK: shows why it is pending, node by node */
-	{"match", do_match},             /* CONSTRAINT: shows the nodes that satisfy it */
-	{"late", do_show_overdue_nodes}, /* N: shows up to N nodes whose heartbeats are late */
+	{"pass", do_pass},                  /* runs a single pass, and shows the changes */
+	{"count", do_count},                /* KIND: shows how many such objects exist */
+	{"find", do_find},                  /* KIND NAME: shows the object's ID */
+	{"explain", do_explain},            /* TASK: shows why it is pending, node by node */
+	{"match", do_match},                /* CONSTRAINT: shows the nodes that satisfy it */
+	{"overdue", do_show_overdue_nodes}, /* N: shows up to N nodes whose heartbeats are late */
 	/* The check-* commands show an error or warning, or nothing if all is well. */
 	{"check-service", do_check_service}, /* NAME SPEC: checks ports and addresses */
 	{"check-network", do_check_network}, /* SPEC: checks the subnet */
 	/* SERVICE…: checks that no two of them request the same port or address */
-	{"check-together", do_check_conflicts},
+	{"check-conflicts", do_check_conflicts},
 	/* SERVICE: checks that the service's constraints allow the node where its data is stored */
 	{"check-data", do_check_stranded_data},
 	{"check-events", do_check_event_names}, /* NAME…: checks that each is an event name */

@@ -15,8 +15,8 @@
  * a build context.
  *
  * A line that begins with "answer" or "refuse" tells the fake manager how to reply, and a "header"
- * line adds an HTTP header. These lines apply only to the next request. A "keep" line turns the
- * preceding answers into defaults for the rest of the file. An "object" line declares a cluster
+ * line adds an HTTP header. These lines apply only to the next request. A "keep-answers" line turns
+ * the preceding answers into defaults for the rest of the file. An "object" line declares a cluster
  * object, which also lasts for the rest of the file.
  *
  * A request that succeeds is then repeated, with each of its RPC calls failing in turn. If the
@@ -248,7 +248,7 @@ static void handle_line(struct transcript *t, const char *line)
 		sw_buf_addf(&answers, "%s\n", line);
 	} else if (sw_skip_prefix(line, "header ") != NULL) {
 		sw_buf_addf(&headers, "%s\r\n", sw_skip_prefix(line, "header "));
-	} else if (sw_streq(line, "keep")) {
+	} else if (sw_streq(line, "keep-answers")) {
 		sw_buf_addf(&answers, "%s", sw_buf_str(&default_answers));
 		sw_buf_reset(&default_answers);
 		sw_buf_add_str(&default_answers, sw_buf_str(&answers));

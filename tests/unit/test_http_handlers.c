@@ -104,7 +104,7 @@ int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool reading, const str
 
 bool relay_write(struct relay *r, const void *p, size_t n)
 {
-	mock_print("the build gets %.*s", (int)n, (const char *)p);
+	mock_print("the build receives \"%.*s\"", (int)n, (const char *)p);
 	return false;
 }
 
@@ -275,9 +275,9 @@ static const struct transcript_command commands[] = {
 	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},
-	{"jobs", run_background_jobs},
-	{"wait", mock_loop_advance_time}, /* MILLISECONDS */
-	{"quietly", repeat_quietly},      /* TIMES COMMAND */
+	{"run-jobs", run_background_jobs},
+	{"wait", mock_loop_advance_time},   /* MILLISECONDS */
+	{"repeat-quietly", repeat_quietly}, /* TIMES COMMAND */
 };
 
 static void run_line(struct transcript *t, const char *line)

@@ -358,13 +358,13 @@ static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m,
 }
 
 static const struct transcript_command commands[] = {
-	{"image", do_add_image},             /* FIELDS: adds or replaces an image */
-	{"remove", do_remove_image},         /* ID */
-	{"numbered", do_set_filler_count},   /* N: sets the number of filler images */
-	{"certificate", do_set_certificate}, /* on|off: whether the node has a certificate */
-	{"watermark", do_create_collector},  /* PERCENT: creates a collector with this watermark */
+	{"image", do_add_image},                /* FIELDS: adds or replaces an image */
+	{"remove", do_remove_image},            /* ID */
+	{"filler-images", do_set_filler_count}, /* N: sets the number of filler images */
+	{"certificate", do_set_certificate},    /* on|off: whether the node has a certificate */
+	{"watermark", do_create_collector}, /* PERCENT: creates a collector with this watermark */
 	{"changed", do_increment_change_count},
-	{"soon", do_report_soon},        /* schedules a report, as a pull would */
+	{"report-soon", do_report_soon}, /* schedules a report, as a pull would */
 	{"session", do_set_session},     /* on|off|new: "new" is a session with another cluster */
 	{"report", do_report},           /* reports the images, then prints "reported" */
 	{"pull", do_pull},               /* find|documents|layer */

@@ -439,7 +439,7 @@ static int send_config_and_manifest(void *ctx, const char *peer, const char *id,
 				    size_t *ret_manifest_len, struct sw_error *err)
 {
 	(void)ctx, (void)cancel;
-	sandbox_print("ask %s for image %s", peer, id);
+	sandbox_print("ask node \"%s\" for image %s", peer, id);
 	if (sw_streq(peer, "down"))
 		return sw_fail(err, SW_EUNAVAIL, "no answer");
 	*ret_config = read_blob(peers.image, ".json", ret_config_len);
@@ -457,7 +457,7 @@ static int send_layer(void *ctx, const char *peer, const char *diff_id, int64_t 
 
 	(void)ctx, (void)cancel;
 	if (fake_curl_is_tracing())
-		sandbox_print("ask %s for layer %s", peer, diff_id);
+		sandbox_print("ask node \"%s\" for layer %s", peer, diff_id);
 	if (sw_streq(peer, "down"))
 		return sw_fail(err, SW_EUNAVAIL, "no answer");
 	if (sw_streq(peer, "empty"))
@@ -559,7 +559,7 @@ int main(void)
 		{"mark-local", do_mark_local},
 		{"remove", do_remove},
 		{"prune", do_prune},
-		{"tidy", do_prune_leftovers},
+		{"prune-leftovers", do_prune_leftovers},
 		{"changed", do_print_changed},
 		{"pin", do_pin},
 		{"unpin", do_unpin},

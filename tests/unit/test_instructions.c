@@ -161,7 +161,7 @@ static void print_memory_and_network(const json_t *config)
 			printf("network %s\n",
 			       json_object_get(ns, "path") != NULL
 				       ? json_string_value(json_object_get(ns, "path"))
-				       : "of its own");
+				       : "(new namespace)");
 }
 
 /*

@@ -156,7 +156,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 	(void)p;
 	c->on_pull_done = done;
-	sw_buf_addf(&line_results, "(%s as %s)", name, auth ?: "nobody");
+	sw_buf_addf(&line_results, "(%s as %s)", name, auth ?: "anonymous");
 	return rc;
 }
 
@@ -774,13 +774,14 @@ static const struct transcript_command commands[] = {
 	{"hold", do_set_held_op},      /* [OPERATION]: this operation hangs until the next "hold" */
 	/* start|stop|restart|kill N|exec|ps: runs this Docker command on task "a" */
 	{"docker", do_docker_command},
-	{"agent", do_restart_agent},  /* the agent is killed and started again */
-	{"reboot", do_reboot},        /* like "agent", but the network namespaces are lost */
+	{"restart-agent", do_restart_agent}, /* the agent is killed and started again */
+	/* like "restart-agent", but the network namespaces are lost */
+	{"reboot", do_reboot},
 	{"list", do_list},            /* describes all containers and networks */
 	{"rename", do_rename_record}, /* LETTER: renames the record file of task "a" */
 	{"drain", do_drain},          /* removes all tasks, as when leaving the cluster */
 	/* completes the pending routing change for task "a" */
-	{"route", do_complete_routing_change},
+	{"finish-routing", do_complete_routing_change},
 	{"wait", do_wait},        /* SECONDS */
 	{"...", do_hide_results}, /* discards this line's earlier output */
 };

@@ -143,8 +143,8 @@ static void dispatch(struct rpc_stream *s, const ProtobufCMessage *request, void
 }
 
 static const struct transcript_command commands[] = {
-	{"node", do_set_node_state},  /* [locked] [leaving]: sets the node's state */
-	{"left", do_finish_leaving},  /* the node has finished leaving or stopping */
+	{"node", do_set_node_state},           /* [locked] [leaving]: sets the node's state */
+	{"finish-leaving", do_finish_leaving}, /* the node has finished leaving or stopping */
 	{"methods", do_list_methods}, /* lists the methods; all must be for local callers only */
 	{0},
 };

@@ -128,9 +128,9 @@ static void print_certificate(const char *label, ProtobufCBinaryData pem)
 	assert_int_equal(pki_cert_info_from_pem(text, &cert, NULL), 0);
 	for (const char *p = text; (p = strstr(p + 1, "BEGIN CERT")) != NULL;)
 		chain_len++;
-	mock_print("%s issued to %s as %s of %s for %d days, in a chain of %d", label, cert.cn,
-		   cert.ou, cert.o, (int)((cert.not_after_ms - cert.issued_ms) / DAY_MS),
-		   chain_len);
+	mock_print("%s issued to %s (role %s, cluster %s), valid for %d days, chain length %d",
+		   label, cert.cn, cert.ou, cert.o,
+		   (int)((cert.not_after_ms - cert.issued_ms) / DAY_MS), chain_len);
 }
 
 static void print_backup_part(const char *label, const Pb__BackupPart *part)
@@ -662,7 +662,7 @@ static const struct transcript_command commands[] = {
 	 * COUNT [LABEL [silently]]: sets how many more messages a stream accepts. With
 	 * "silently", the manager is not told that the stream is writable again.
 	 */
-	{"room", mock_rpc_set_send_capacity},
+	{"capacity", mock_rpc_set_send_capacity},
 	{"deadline", mock_rpc_set_deadline}, /* LABEL MS */
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
 	/* ADDRESS: accepts the manager's connection, using the identity that was set with "as" */
@@ -673,10 +673,10 @@ static const struct transcript_command commands[] = {
 	{"enroll", do_enroll},      /* SECRET FIELDS: calls Issue with a join token */
 	{"report", do_report},      /* FIELDS: sends a batch of agent reports to the leader */
 
-	{"members", mock_raft_set_members},  /* N[,leader][,lost][,behind][,standby][,moved]… */
-	{"role", mock_raft_announce_leader}, /* tells the manager who the leader is */
-	{"hold", mock_raft_hold_requests},   /* [off]: makes proposals and barriers wait */
-	{"commit", mock_raft_commit},        /* [ERROR]: completes the oldest waiting request */
+	{"members", mock_raft_set_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
+	{"announce-leader", mock_raft_announce_leader}, /* tells the manager who the leader is */
+	{"hold", mock_raft_hold_requests}, /* [off]: makes proposals and barriers wait */
+	{"commit", mock_raft_commit},      /* [ERROR]: completes the oldest waiting request */
 	{"snapshot", mock_raft_take_snapshot},
 	{"install", mock_raft_install_snapshot}, /* restores the latest snapshot */
 	{"frame", mock_raft_send_frame},         /* N [ADDRESS]: sends a Raft message */

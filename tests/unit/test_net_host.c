@@ -108,7 +108,7 @@ static void print_sandbox(const struct sync_sandbox *sandbox)
 	      sw_id_format(sandbox->desired.task_id).text);
 	for (const struct desired_interface_state *interface = sandbox->desired.interfaces;
 	     interface < sandbox->desired.interfaces + sandbox->desired.n_interfaces; interface++)
-		PRINT(", %s/%u mtu %u as %s on %s", IP_TEXT(interface->address),
+		PRINT(", %s/%u mtu %u veth %s on %s", IP_TEXT(interface->address),
 		      interface->prefix_len, interface->mtu, interface->outer_veth_name,
 		      interface->bridge_name);
 	if (sandbox->desired.gateway != 0)
@@ -416,7 +416,7 @@ static void do_check_kernel(char *args)
 	ns_switch_back(original_ns_fd);
 	assert_null(missing_features);
 	for (size_t i = 0; i < sw_strv_len(default_deny_chains); i++)
-		PRINT("%s drops\n", default_deny_chains[i]);
+		PRINT("default-deny chain: %s\n", default_deny_chains[i]);
 }
 
 /* FOLDERS: sets the search path for programs. */
@@ -620,7 +620,7 @@ static const struct transcript_command commands[] = {
 	{"node", do_send_node},
 	{"service", do_send_service},
 	{"task", do_send_task},
-	{"many", do_send_many_tasks},
+	{"many-tasks", do_send_many_tasks},
 	{"forget", do_forget_network},
 	{"create", do_create_sandbox},
 	{"keep", do_keep_sandbox},
@@ -629,11 +629,11 @@ static const struct transcript_command commands[] = {
 	{"query", probe_send_dns_query},
 	{"reply", probe_await_dns_reply},
 	{"links", probe_list_links},
-	{"track", probe_add_flow},
+	{"add-flow", probe_add_flow},
 	{"flows", probe_list_flows},
 	{"listen", probe_listen},
 	{"connect", probe_connect},
-	{"read", probe_await_close},
+	{"await-close", probe_await_close},
 };
 
 static void run_line(struct transcript *t, const char *line)

@@ -7,7 +7,7 @@
  *
  *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
  *   drop NAME          removes a file from the current archive (see below)
- *   be STATE           sets the node's state: WORKER, MANAGER, LOCKED, LEAVING or STOPPED
+ *   state STATE        sets the node's state: WORKER, MANAGER, LOCKED, LEAVING or STOPPED
  *   cache ID           creates a small cache folder, as RUN --mount=type=cache does
  *   pin ID, unpin ID   marks an image as in use by a container, or removes that mark
  *
@@ -434,7 +434,7 @@ static void run_line(struct transcript *t, const char *line)
 		else if (sw_skip_prefix(text, "cache ") != NULL)
 			add_cache(sw_skip_prefix(text, "cache "));
 		else
-			set_node_state(sw_skip_prefix(text, "be "));
+			set_node_state(sw_skip_prefix(text, "state "));
 		return;
 	}
 	uv_update_time(&fixture.loop);

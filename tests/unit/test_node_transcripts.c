@@ -297,7 +297,7 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 		return err->code;
 	for (size_t i = STDERR_FILENO + 1; i < n; i++)
 		if (close(accept(fds[i], NULL, NULL)) == 0)
-			script_print("a client waits at descriptor %zu", i);
+			script_print("a client is waiting on descriptor %zu", i);
 	*ret = 1;
 	return 0;
 }

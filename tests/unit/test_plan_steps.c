@@ -247,7 +247,7 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 	if (*step->name != 0)
 		sw_buf_addf(b, " %s", step->name);
 	if (*step->inner_name != 0)
-		sw_buf_addf(b, " with %s as %d", step->inner_name, step->inner_index);
+		sw_buf_addf(b, " and %s (index %d)", step->inner_name, step->inner_index);
 	append_address(b, step, "", step->address);
 	if (step->prefix_len != 0)
 		sw_buf_addf(b, "/%u",

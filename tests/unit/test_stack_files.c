@@ -33,7 +33,8 @@ static void print_build(const struct compose_build *b, struct sw_buf *out)
 {
 	char *const *lists[] = {b->args, b->labels, b->tags};
 
-	sw_buf_addf(out, "build %s from %s, file %s, target %s, network %s%s%s:", b->image,
+	sw_buf_addf(out,
+		    "build %s from %s, file \"%s\", target \"%s\", network \"%s\"%s%s:", b->image,
 		    b->context, b->dockerfile ?: "-", b->target ?: "-", b->network ?: "-",
 		    b->no_cache ? ", no cache" : "", b->pull ? ", pull" : "");
 	for (size_t i = 0; i < SW_COUNT(lists); i++)

@@ -286,7 +286,7 @@ static void do_read_stdin(char *args)
 	for ((void)args; (n = read(stdio_fds[STDIO_IN], text, sizeof text)) > 0;
 	     script_run_until_idle())
 		total_bytes += n;
-	script_print("read %zd bytes%s", total_bytes, n == 0 ? " and the end of input" : "");
+	script_print("read %zd bytes%s", total_bytes, n == 0 ? ", then EOF" : "");
 }
 
 static void do_close_stdio(char *args)
@@ -368,9 +368,9 @@ static const struct transcript_command commands[] = {
 	{"terminal", do_open_terminal},   /* the process gets its terminal */
 	{"size", do_print_terminal_size}, /* prints the size of the terminal */
 	{"exit", do_exit}, /* CODE: the process exits; 127 means that it could not start */
-	{"helper", do_end_fake_tar}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
-	{"log", do_append_to_log},   /* SECONDS STREAM F|P TEXT: logs a full or partial line */
-	{"leaks", do_count_leaks},   /* counts the files and handles that the agent left open */
+	{"tar-exit", do_end_fake_tar}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
+	{"log", do_append_to_log},     /* SECONDS STREAM F|P TEXT: logs a full or partial line */
+	{"leaks", do_count_leaks},     /* counts the files and handles that the agent left open */
 	{0},
 };
 
