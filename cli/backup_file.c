@@ -168,8 +168,10 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 	if (b.header->format != FORMAT_VERSION)
 		rc = sw_fail(err, SW_EUNSUPP,
 			     "%s has format version %u, but this program supports only version %d: "
-			     "use release %s",
-			     path, b.header->format, FORMAT_VERSION, b.header->version);
+			     "use %s%s",
+			     path, b.header->format, FORMAT_VERSION,
+			     b.header->version[0] != 0 ? "release " : "the release that created it",
+			     b.header->version);
 	if (rc == 0)
 		rc = passphrase_key_new(passphrase, header, header_size, &key, err);
 	if (rc == 0)
