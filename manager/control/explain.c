@@ -103,9 +103,12 @@ static void add_refusal_lines(Pb__ExplainReply *reply, const Pb__ExplainRefusal 
 {
 	add_line(reply, "  %u node%s: %s", refusal->count, refusal->count == 1 ? "" : "s",
 		 refusal->reason);
-	for (size_t i = 0; i < refusal->n_nodes; i++)
-		add_line(reply, "    %s%s%s", refusal->nodes[i]->name,
-			 refusal->nodes[i]->detail[0] != 0 ? ": " : "", refusal->nodes[i]->detail);
+	for (size_t i = 0; i < refusal->n_nodes; i++) {
+		const Pb__ExplainNode *n = refusal->nodes[i];
+
+		add_line(reply, "    %s%s%s", n->name[0] != 0 ? n->name : "(no host name)",
+			 n->detail[0] != 0 ? ": " : "", n->detail);
+	}
 	if (refusal->count > refusal->n_nodes)
 		add_line(reply, "    and %zu more", refusal->count - refusal->n_nodes);
 }
@@ -327,7 +330,8 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 {
 	struct store_iter it = {0};
 
-	add_line(reply, "node %s: %s", node_name(n),
+	add_line(reply, "node %s: %s",
+		 node_name(n)[0] != 0 ? node_name(n) : sw_id_format(n->id).text,
 		 n->state == PB__NODE_STATE__NODE_READY ? "ready" : "down");
 	if (n->message[0] != 0)
 		add_line(reply, "  %s", n->message);

@@ -42,9 +42,11 @@ static struct number_text format_number(uint64_t n)
 	return result;
 }
 
-static const char *task_is_or_tasks_are(uint64_t n)
+/* Returns a phrase such as "1 of 3 tasks is" or "2 of 3 tasks are". The caller frees it. */
+static char *format_count_with_verb(uint64_t count, uint64_t total, const char *noun)
 {
-	return n == 1 ? "task is" : "tasks are";
+	return sw_asprintf("%s of %s %s%s %s", format_number(count).text, format_number(total).text,
+			   noun, total == 1 ? "" : "s", count == 1 || total == 1 ? "is" : "are");
 }
 
 /*
@@ -114,8 +116,9 @@ static Pb__Problem *insert_service_problem(struct reply_builder *b, const Pb__Se
 
 static void problem_add_running_count(Pb__Problem *problem, const struct service_verdict *v)
 {
-	problem_add_detail(problem, "%s of %s %s running.", format_number(v->running).text,
-			   format_number(v->desired).text, task_is_or_tasks_are(v->desired));
+	sw_autofree char *phrase = format_count_with_verb(v->running, v->desired, "task");
+
+	problem_add_detail(problem, "%s running.", phrase);
 }
 
 /* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
@@ -399,6 +402,7 @@ static char *format_headline(uint32_t n_problems)
 
 static char *summarize_tasks(const struct reply_builder *b)
 {
+	sw_autofree char *phrase = NULL;
 	uint64_t running = 0, desired = 0;
 
 	for (size_t i = 0; i < b->overview->services.n_items; i++) {
@@ -410,22 +414,25 @@ static char *summarize_tasks(const struct reply_builder *b)
 	}
 	if (desired == 0)
 		return sw_strdup("Nothing is running.");
-	if (running == desired && desired > 1)
+	if (running == desired && desired == 2)
+		return sw_strdup("Both tasks are running.");
+	if (running == desired && desired > 2)
 		return sw_asprintf("All %s tasks are running.", format_number(desired).text);
-	return sw_asprintf("%s of %s %s running.", format_number(running).text,
-			   format_number(desired).text, task_is_or_tasks_are(desired));
+	phrase = format_count_with_verb(running, desired, "task");
+	return sw_asprintf("%s running.", phrase);
 }
 
 static char *summarize_nodes(const struct store *s)
 {
 	size_t n_nodes = store_count(s, PB__KIND__KIND_NODE), n_ready = 0;
+	sw_autofree char *phrase = NULL;
 	struct store_iter it = {0};
 
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
 		n_ready += ((const Pb__Node *)object)->state == PB__NODE_STATE__NODE_READY;
-	return sw_asprintf("%s of %s %s up.", format_number(n_ready).text,
-			   format_number(n_nodes).text, n_nodes == 1 ? "node is" : "nodes are");
+	phrase = format_count_with_verb(n_ready, n_nodes, "node");
+	return sw_asprintf("%s up.", phrase);
 }
 
 void reply_builder_add_problems(struct reply_builder *b)
