@@ -581,17 +581,17 @@ static const struct transcript_command commands[] = {
 	/* prints each part's settings */
 	{"settings", do_print_settings},
 	/* checks that the parts refer to each other */
-	{"wiring", do_check_wiring},
+	{"check-wiring", do_check_wiring},
 	/* prints the identity in memory and on disk */
 	{"state", do_print_state},
 	/* rejoin|join|stop|leave|unlock KEY: sends the request as an operator would */
 	{"operator", do_operator_request},
 	/* session|renewer: makes the named part report that the node has been removed */
-	{"removed", do_report_removal},
+	{"report-removal", do_report_removal},
 	/* full|free: reports the state of the disk */
 	{"disk", do_report_disk},
 	/* invokes the callbacks that the parts were given */
-	{"callbacks", do_invoke_callbacks},
+	{"invoke-callbacks", do_invoke_callbacks},
 	/* FIELDS: delivers a ManagerMessage with a roster, which is outdated if its index is 0 */
 	{"deliver", do_deliver_roster},
 	{0},

@@ -836,13 +836,13 @@ static const struct transcript_command commands[] = {
 	{"run-interrupted", do_run_interrupted}, /* like run, but every pass is interrupted */
 	/* [MS]: a new term begins, after MS milliseconds without a leader */
 	{"elect", do_elect},
-	{"restore", do_restore},      /* takes a snapshot of the state and restores it */
-	{"moves", do_show_moves},     /* SERVICE: shows the tasks that a rebalance would move */
-	{"events", do_enable_events}, /* shows events from now on */
-	{"report", do_report},        /* TASK STATE FIELDS: the task's node sends a status */
-	{"describe", do_describe},    /* NODE FIELDS: the node sends its description */
-	{"silence", do_silence},      /* NODE: its heartbeats stop */
-	{"revive", do_revive},        /* NODE: its heartbeats resume */
+	{"restore", do_restore},       /* takes a snapshot of the state and restores it */
+	{"show-moves", do_show_moves}, /* SERVICE: shows the tasks that a rebalance would move */
+	{"show-events", do_enable_events}, /* shows events from now on */
+	{"report", do_report},             /* TASK STATE FIELDS: the task's node sends a status */
+	{"send-description", do_describe}, /* NODE FIELDS: the node sends its description */
+	{"silence", do_silence},           /* NODE: its heartbeats stop */
+	{"revive", do_revive},             /* NODE: its heartbeats resume */
 	/* NODE: its host is up, but its agent is not */
 	{"refuse-connection", do_refuse_connection},
 	{"down", do_mark_down},       /* NODE: marks it as down and begins a new term */
@@ -852,12 +852,13 @@ static const struct transcript_command commands[] = {
 	{"repeat", do_repeat}, /* N COMMAND: runs COMMAND N times; % stands for 1, 2, …, N */
 	/* makes the leader write only one object per pass */
 	{"limit-rows", do_limit_pass_size},
-	{"pass", do_pass},                  /* runs a single pass, and shows the changes */
-	{"count", do_count},                /* KIND: shows how many such objects exist */
-	{"find", do_find},                  /* KIND NAME: shows the object's ID */
-	{"explain", do_explain},            /* TASK: shows why it is pending, node by node */
-	{"match", do_match},                /* CONSTRAINT: shows the nodes that satisfy it */
-	{"overdue", do_show_overdue_nodes}, /* N: shows up to N nodes whose heartbeats are late */
+	{"pass", do_pass},       /* runs a single pass, and shows the changes */
+	{"count", do_count},     /* KIND: shows how many such objects exist */
+	{"find", do_find},       /* KIND NAME: shows the object's ID */
+	{"explain", do_explain}, /* TASK: shows why it is pending, node by node */
+	{"match", do_match},     /* CONSTRAINT: shows the nodes that satisfy it */
+	/* N: shows up to N nodes whose heartbeats are late */
+	{"show-overdue", do_show_overdue_nodes},
 	/* The check-* commands show an error or warning, or nothing if all is well. */
 	{"check-service", do_check_service}, /* NAME SPEC: checks ports and addresses */
 	{"check-network", do_check_network}, /* SPEC: checks the subnet */

@@ -193,10 +193,10 @@ static void fail_each_call_in_turn(struct transcript *t, const char *request,
 		reset_fake_manager(i);
 		response = send_request(false, request, body);
 		if (strstr(response, INJECTED_FAILURE_MESSAGE) == NULL)
-			transcript_add_result(t, "! hides a failure of ",
+			transcript_add_result(t, "! the server hides a failure of ",
 					      fake_manager->failed_method);
 		else if (fake_manager->n_calls > i)
-			transcript_add_result(t, "! continues after a failure of ",
+			transcript_add_result(t, "! the server continues after a failure of ",
 					      fake_manager->failed_method);
 	}
 }

@@ -257,9 +257,9 @@ static const struct transcript_command commands[] = {
 	{"header", mock_http_set_header},      /* NAME [VALUE], for all later requests */
 	{"input", mock_http_feed_text},        /* TEXT */
 	{"input-end", mock_http_end_input},
-	{"frame", send_frame},               /* TEXT */
-	{"stall", mock_http_stop_reading},   /* the client stops reading */
-	{"drain", mock_http_resume_reading}, /* the client has caught up */
+	{"frame", send_frame},                  /* TEXT */
+	{"stall", mock_http_stop_reading},      /* the client stops reading */
+	{"catch-up", mock_http_resume_reading}, /* the client has caught up */
 	{"hang-up", mock_http_hang_up},
 	{"object", mock_calls_put_object},       /* KIND FIELDS: adds or replaces an object */
 	{"answer", mock_calls_preset_reply},     /* METHOD FIELDS: presets METHOD's reply */
@@ -268,10 +268,11 @@ static const struct transcript_command commands[] = {
 	{"event", mock_calls_send_event},        /* METHOD FIELDS: sends an Event */
 	{"reply", mock_calls_reply},             /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                 /* METHOD [CODE MESSAGE] */
-	{"queue", mock_calls_set_queued_bytes},  /* METHOD BYTES: sets the amount of unsent data */
-	{"cache-bytes", add_read_only_cache_bytes}, /* N: adds to read_only_cache_bytes */
-	{"exec-bytes", add_exec_bytes},             /* N: adds to the memory used by execs */
-	{"build-prints", deliver_build_output},     /* TEXT, in which ~ is a newline */
+	/* METHOD BYTES: sets the amount of unsent data */
+	{"set-unsent", mock_calls_set_queued_bytes},
+	{"add-cache-bytes", add_read_only_cache_bytes}, /* N: adds to read_only_cache_bytes */
+	{"add-exec-bytes", add_exec_bytes},             /* N: adds to the memory used by execs */
+	{"build-prints", deliver_build_output},         /* TEXT, in which ~ is a newline */
 	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},

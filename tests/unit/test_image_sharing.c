@@ -363,7 +363,7 @@ static const struct transcript_command commands[] = {
 	{"filler-images", do_set_filler_count}, /* N: sets the number of filler images */
 	{"certificate", do_set_certificate},    /* on|off: whether the node has a certificate */
 	{"watermark", do_create_collector}, /* PERCENT: creates a collector with this watermark */
-	{"changed", do_increment_change_count},
+	{"mark-changed", do_increment_change_count},
 	{"report-soon", do_report_soon}, /* schedules a report, as a pull would */
 	{"session", do_set_session},     /* on|off|new: "new" is a session with another cluster */
 	{"report", do_report},           /* reports the images, then prints "reported" */

@@ -288,7 +288,7 @@ static void do_prune_steps(char *args)
 
 	if (succeeded(img_store_prune_cached_steps(store, before_ms, (uint64_t)atol(args), &n,
 						   &error)))
-		sandbox_print("pruned %zu steps", n);
+		sandbox_print("pruned %zu step%s", n, n == 1 ? "" : "s");
 }
 
 /* ---- archives, which are written to the file "out" ---- */
@@ -396,9 +396,9 @@ static struct {
 } peers;
 
 /*
- * "nodes IMAGE built|pulled SECONDS NODE…" makes the image available on these nodes once the clock
+ * "peers IMAGE built|pulled SECONDS NODE…" makes the image available on these nodes once the clock
  * reaches SECONDS. A node named "down" never answers, and one named "empty" has lost its layers.
- * "nodes" without arguments simulates a host that is not in a cluster.
+ * "peers" without arguments simulates a host that is not in a cluster.
  */
 static void do_set_peers(char *args)
 {
@@ -578,7 +578,7 @@ int main(void)
 		{"resolve", do_resolve},
 		{"download", do_download},
 		{"upload", do_upload},
-		{"nodes", do_set_peers},
+		{"peers", do_set_peers},
 		{"pull", do_pull},
 		{"push", do_push},
 		{"reply", fake_curl_set_reply},

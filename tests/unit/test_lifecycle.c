@@ -777,9 +777,9 @@ static const struct transcript_command commands[] = {
 	{"restart-agent", do_restart_agent}, /* the agent is killed and started again */
 	/* like "restart-agent", but the network namespaces are lost */
 	{"reboot", do_reboot},
-	{"list", do_list},            /* describes all containers and networks */
-	{"rename", do_rename_record}, /* LETTER: renames the record file of task "a" */
-	{"drain", do_drain},          /* removes all tasks, as when leaving the cluster */
+	{"list", do_list},                   /* describes all containers and networks */
+	{"rename-record", do_rename_record}, /* LETTER: renames the record file of task "a" */
+	{"drain", do_drain},                 /* removes all tasks, as when leaving the cluster */
 	/* completes the pending routing change for task "a" */
 	{"finish-routing", do_complete_routing_change},
 	{"wait", do_wait},        /* SECONDS */

@@ -662,7 +662,7 @@ static const struct transcript_command commands[] = {
 	 * COUNT [LABEL [silently]]: sets how many more messages a stream accepts. With
 	 * "silently", the manager is not told that the stream is writable again.
 	 */
-	{"capacity", mock_rpc_set_send_capacity},
+	{"send-capacity", mock_rpc_set_send_capacity},
 	{"deadline", mock_rpc_set_deadline}, /* LABEL MS */
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
 	/* ADDRESS: accepts the manager's connection, using the identity that was set with "as" */
@@ -678,8 +678,8 @@ static const struct transcript_command commands[] = {
 	{"hold", mock_raft_hold_requests}, /* [off]: makes proposals and barriers wait */
 	{"commit", mock_raft_commit},      /* [ERROR]: completes the oldest waiting request */
 	{"snapshot", mock_raft_take_snapshot},
-	{"install", mock_raft_install_snapshot}, /* restores the latest snapshot */
-	{"frame", mock_raft_send_frame},         /* N [ADDRESS]: sends a Raft message */
+	{"install-snapshot", mock_raft_install_snapshot}, /* restores the latest snapshot */
+	{"frame", mock_raft_send_frame},                  /* N [ADDRESS]: sends a Raft message */
 	{"break-disk", mock_raft_break_disk},
 	{"fatal", mock_raft_report_fatal_error}, /* ERROR */
 
@@ -693,7 +693,7 @@ static const struct transcript_command commands[] = {
 	 * restore the latest snapshot when it starts.
 	 */
 	{"bootstrap", do_write_bootstrap},
-	{"load-id", do_load_raft_id}, /* reads the Raft ID file, and shows any error */
+	{"load-raft-id", do_load_raft_id}, /* reads the Raft ID file, and shows any error */
 };
 
 /* Expands <csr> and <N*text>. The caller frees the result. */

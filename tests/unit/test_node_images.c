@@ -5,11 +5,11 @@
  * image registry is a fake (lib/registry.h). The test replays the transcripts in data/node. A
  * transcript lists commands and their expected results. The commands are:
  *
- *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
- *   drop NAME          removes a file from the current archive (see below)
- *   state STATE        sets the node's state: WORKER, MANAGER, LOCKED, LEAVING or STOPPED
- *   cache ID           creates a small cache folder, as RUN --mount=type=cache does
- *   pin ID, unpin ID   marks an image as in use by a container, or removes that mark
+ *   $ METHOD FIELDS         makes a call; the results are its replies, or "! CODE message"
+ *   drop-from-archive NAME  removes a file from the current archive (see below)
+ *   state STATE             sets the node's state: WORKER, MANAGER, LOCKED, LEAVING or STOPPED
+ *   create-cache ID         creates a small cache folder, as RUN --mount=type=cache does
+ *   pin ID, unpin ID        marks an image as in use by a container, or removes that mark
  *
  * The test keeps a "current" tar archive, which it sends with each ImageLoad call. Whenever a reply
  * contains an archive, that archive becomes the current one. The initial archive contains only the
@@ -425,14 +425,14 @@ static void run_line(struct transcript *t, const char *line)
 	bool received_archive = false;
 
 	if (call == NULL) {
-		if (sw_skip_prefix(text, "drop ") != NULL)
-			drop_file(sw_skip_prefix(text, "drop "));
+		if (sw_skip_prefix(text, "drop-from-archive ") != NULL)
+			drop_file(sw_skip_prefix(text, "drop-from-archive "));
 		else if (sw_skip_prefix(text, "pin ") != NULL)
 			img_store_pin(fixture.images_env.store, sw_skip_prefix(text, "pin "));
 		else if (sw_skip_prefix(text, "unpin ") != NULL)
 			img_store_unpin(fixture.images_env.store, sw_skip_prefix(text, "unpin "));
-		else if (sw_skip_prefix(text, "cache ") != NULL)
-			add_cache(sw_skip_prefix(text, "cache "));
+		else if (sw_skip_prefix(text, "create-cache ") != NULL)
+			add_cache(sw_skip_prefix(text, "create-cache "));
 		else
 			set_node_state(sw_skip_prefix(text, "state "));
 		return;

@@ -368,7 +368,7 @@ static void do_search_for_runtime(char *args)
 
 static const struct transcript_command commands[] = {
 	{"node", do_set_identity},       /* none|locked|worker|manager|invalid: sets the identity */
-	{"leave", do_set_leaving},       /* on|off: sets whether the node is leaving the cluster */
+	{"leaving", do_set_leaving},     /* on|off: sets whether the node is leaving the cluster */
 	{"session", do_session_command}, /* start|stop|describe */
 	{"status", do_send_status},      /* FIELDS: sends a task's status */
 	{"ack", do_send_network_ack},    /* NETWORK: acknowledges version 1 of the network */
@@ -378,7 +378,7 @@ static const struct transcript_command commands[] = {
 	{"connect", do_connect},         /* SOCKET */
 	{"mount", do_prepare_mount},     /* PATH: a container is about to mount PATH */
 	{"exit", do_exit_dockerd},       /* STATUS: swarm-dockerd exits */
-	{"runtime", do_search_for_runtime}, /* starts the search for a runtime */
+	{"find-runtime", do_search_for_runtime}, /* starts the search for a runtime */
 	{0},
 };
 

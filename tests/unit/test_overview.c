@@ -183,7 +183,7 @@ static int setup(void **state)
 	put_web("", "");
 	put_task(1, 1, 1, NEW_REV, RUNNING);
 	put_task(2, 2, 2, NEW_REV, RUNNING);
-	assert_string_equal(build_reply()->headline, "All 2 tasks are running.");
+	assert_string_equal(build_reply()->headline, "Both tasks are running.");
 	return 0;
 }
 
@@ -658,9 +658,8 @@ static void a_single_restart_is_reported_in_the_singular(void **state)
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, FAILED "attempt: 1");
 	fixture.now_ms += 10000;
-	assert_string_equal(
-		details_text(),
-		"1 restart so far. 1 of 2 tasks are running. swarmctl service logs web");
+	assert_string_equal(details_text(),
+			    "1 restart so far. 1 of 2 tasks is running. swarmctl service logs web");
 }
 
 /* The fixture has no scheduler, so the overview cannot work out why a task does not fit. */
@@ -683,13 +682,13 @@ static void a_problem_states_its_cause_and_suggests_a_command(void **state)
 		 "desired: TASK_SHUTDOWN state: TASK_REJECTED message: \"no image\"");
 	fixture.now_ms += 10000;
 	assert_string_equal(details_text(),
-			    "No image. 1 of 2 tasks are running. swarmctl explain web");
+			    "No image. 1 of 2 tasks is running. swarmctl explain web");
 	put_task(2, 2, 2, NEW_REV, FAILED "attempt: 2 restarts: 1 message: \"exit 1\"");
 	assert_string_equal(
 		details_text(),
-		"3 restarts so far: exit 1 1 of 2 tasks are running. swarmctl service logs web");
+		"3 restarts so far: exit 1 1 of 2 tasks is running. swarmctl service logs web");
 	put_web("", "update { state: ROLLBACK_PAUSED } prev_spec { }");
-	assert_string_equal(details_text(), "1 of 2 tasks are running. swarmctl explain web");
+	assert_string_equal(details_text(), "1 of 2 tasks is running. swarmctl explain web");
 	put_web("", "removing: true");
 	assert_string_equal(problems_text(), "");
 }

@@ -359,18 +359,18 @@ static void do_count_leaks(char *args)
 
 /* Each comment gives the command's arguments, if it has any, and then what the command does. */
 static const struct transcript_command commands[] = {
-	{"container", do_edit_container}, /* FIELDS: edits the only container (task "a") */
-	{"event", do_add_event},          /* NAME: adds the event to the agent's event history */
-	{"out", do_write_stdout},         /* TEXT: the process writes TEXT to stdout */
-	{"err", do_write_stderr},         /* TEXT: the process writes TEXT to stderr */
-	{"read", do_read_stdin},          /* the process reads its input */
-	{"close", do_close_stdio},        /* the process closes its stdio */
-	{"terminal", do_open_terminal},   /* the process gets its terminal */
-	{"size", do_print_terminal_size}, /* prints the size of the terminal */
+	{"container", do_edit_container},    /* FIELDS: edits the only container (task "a") */
+	{"event", do_add_event},             /* NAME: adds the event to the agent's event history */
+	{"out", do_write_stdout},            /* TEXT: the process writes TEXT to stdout */
+	{"err", do_write_stderr},            /* TEXT: the process writes TEXT to stderr */
+	{"read", do_read_stdin},             /* the process reads its input */
+	{"close", do_close_stdio},           /* the process closes its stdio */
+	{"open-terminal", do_open_terminal}, /* the process gets its terminal */
+	{"terminal-size", do_print_terminal_size}, /* prints the size of the terminal */
 	{"exit", do_exit}, /* CODE: the process exits; 127 means that it could not start */
-	{"tar-exit", do_end_fake_tar}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
-	{"log", do_append_to_log},     /* SECONDS STREAM F|P TEXT: logs a full or partial line */
-	{"leaks", do_count_leaks},     /* counts the files and handles that the agent left open */
+	{"tar-exit", do_end_fake_tar},   /* CODE|killed: swarm-tar exits, and the agent reaps it */
+	{"log", do_append_to_log},       /* SECONDS STREAM F|P TEXT: logs a full or partial line */
+	{"count-leaks", do_count_leaks}, /* counts the files and handles that the agent left open */
 	{0},
 };
 
