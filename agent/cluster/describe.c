@@ -142,8 +142,8 @@ Pb__NodeDescription *describe_node(const struct node_description_input *input)
 		(void)!generic_resources_parse_and_add(description->resources, generic_resources[i],
 						       NULL);
 	msg_set_str(&description->version, program_version);
-	description->level =
-		highest_supported_level; /* the newest data format version that we support */
+	/* The level is the newest version of the data format that we support. */
+	description->level = highest_supported_level;
 	msg_set_str(&description->runtime, input->runtime);
 	msg_set_str(&description->cgroup, cgroup_version());
 	msg_set_str(&description->address, input->address);

@@ -26,8 +26,8 @@ char *task_hosts_file(const struct task *t, const char *hostname)
 	const Pb__Task *task = t->assignment->task;
 	const Pb__ContainerSpec *spec = t->revision->task->container;
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
-	uint32_t ip =
-		task->n_networks > 0 ? task->networks[0]->address : 0x7f000101; /* 127.0.1.1 */
+	/* A task without a network uses 127.0.1.1. */
+	uint32_t ip = task->n_networks > 0 ? task->networks[0]->address : 0x7f000101;
 
 	sw_buf_add_str(&b,
 		       "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
