@@ -85,8 +85,8 @@ static char *error_text(const struct cli *cli, const Pb__Task *t)
 
 	if (!should_show)
 		return sw_strdup("");
-	while (shown_len > 0 &&
-	       (t->message[shown_len] & 0xc0) == 0x80) /* don't split a UTF-8 character */
+	/* Don't split a UTF-8 character. */
+	while (shown_len > 0 && (t->message[shown_len] & 0xc0) == 0x80)
 		shown_len--;
 	return sw_asprintf("\"%.*s%s\"", shown_len, t->message, is_truncated ? "…" : "");
 }

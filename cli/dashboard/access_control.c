@@ -7,9 +7,12 @@
 
 bool is_host_allowed(const char *host, unsigned port)
 {
-	const char *rest = host == NULL ? NULL : sw_skip_prefix(host, "127.0.0.1") ?: sw_skip_prefix(host, "localhost");
+	const char *rest;
 	char port_suffix[16];
 
+	if (host == NULL)
+		return false;
+	rest = sw_skip_prefix(host, "127.0.0.1") ?: sw_skip_prefix(host, "localhost");
 	snprintf(port_suffix, sizeof port_suffix, ":%u", port);
 	return rest != NULL && (sw_streq(rest, port_suffix) || (port == 80 && *rest == 0));
 }
