@@ -43,10 +43,10 @@ static void report_divergence(struct manager *m, uint64_t node_id, uint64_t inde
 
 void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch)
 {
+	/* If the states agree, the other manager no longer counts as diverged. */
 	if (batch->index == store_applied_index(m->store) &&
 	    batch->digest == store_digest(m->store))
-		ordered_map_remove(&m->diverged_managers,
-				   ordered_map_id_key(node_id)); /* the states agree again */
+		ordered_map_remove(&m->diverged_managers, ordered_map_id_key(node_id));
 	if (!store_digest_differs(m->store, batch->index, batch->digest) ||
 	    ordered_map_has(&m->diverged_managers, ordered_map_id_key(node_id)))
 		return;

@@ -169,8 +169,8 @@ static void link_change_address(struct member_link *l, const char *address)
 	new_link = link_add(l->manager, l->raft_id, address);
 	snprintf(new_link->configured_address, sizeof new_link->configured_address, "%s",
 		 l->configured_address);
-	sw_deferred_schedule(
-		&l->manager->deferred_members_update); /* agents need the address, too */
+	/* Agents need the new address too. */
+	sw_deferred_schedule(&l->manager->deferred_members_update);
 }
 
 /*

@@ -42,8 +42,8 @@ struct allocator {
 	struct ordered_map port_owners;  /* (protocol << 16 | port, 0) -> service ID as a pointer */
 	struct ordered_map waiting_tasks;    /* (task ID, 0): new tasks that need addresses */
 	struct ordered_map waiting_networks; /* (network ID, 0): networks without a subnet */
-	struct ordered_map
-		waiting_services; /* (service ID, 0): services that need ports or virtual IPs */
+	/* (service ID, 0): services that need ports or virtual IPs */
+	struct ordered_map waiting_services;
 	struct ordered_map node_numbers;  /* (node number, 0): the numbers in use */
 	struct ordered_map waiting_nodes; /* (node ID, 0): nodes without a number */
 	struct ordered_map routes;        /* (address << 8 | prefix_len, node ID): nodes' routes */

@@ -25,8 +25,8 @@ struct propagation {
 	const struct store *store;
 	struct ordered_map waits;    /* task ID -> struct task_wait */
 	struct ordered_map progress; /* node ID -> struct node_progress */
-	struct ordered_map
-		task_counts; /* (network, node) -> number of the node's tasks on that network */
+	/* (network, node) -> number of the node's tasks on that network */
+	struct ordered_map task_counts;
 };
 
 static void free_map_and_values(struct ordered_map *m)

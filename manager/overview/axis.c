@@ -27,8 +27,9 @@ void axis_add(struct axis *a, uint64_t id, const char *group, const char *name)
 static int compare_items(const void *pa, const void *pb)
 {
 	const struct axis_item *a = pa, *b = pb;
+	int order = strverscmp(a->group, b->group) ?: strverscmp(a->name, b->name);
 
-	return strverscmp(a->group, b->group) ?: strverscmp(a->name, b->name) ?: (a->id > b->id) - (a->id < b->id);
+	return order ?: (a->id > b->id) - (a->id < b->id);
 }
 
 void axis_sort(struct axis *a)

@@ -7,8 +7,8 @@
 struct table {
 	struct ordered_map by_id;   /* (id, 0) */
 	struct ordered_map by_name; /* (hash of name, id) */
-	struct ordered_map
-		by_key[2]; /* secondary indexes: (key, id); store_kinds defines the keys */
+	/* secondary indexes: (key, id); store_kinds defines the keys */
+	struct ordered_map by_key[2];
 };
 
 enum { N_RECENT_DIGESTS = 256 };

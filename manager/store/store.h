@@ -214,8 +214,8 @@ struct store_kind {
 	} secondary_indexes[2];
 };
 extern const struct store_kind store_kinds[STORE_KIND_COUNT];
-const char *store_object_name(Pb__Kind kind,
-			      const struct store_object *object); /* "" if it has none */
+/** Returns the object's name, or "" if it has none. */
+const char *store_object_name(Pb__Kind kind, const struct store_object *object);
 /** Returns the ID of the stack that a network, secret or config belongs to. */
 uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object);
 /** Whether a network, secret or config is retired: kept only as long as something uses it. */

@@ -155,8 +155,8 @@ static const struct edit *next_edit(const struct store_tx *tx, Pb__Kind kind, st
 	if (it->n_calls++ == 0)
 		it->map_iter = ordered_map_seek(&tx->edits, edit_key(kind, 0));
 	else if (it->map_iter.key.first == kind)
-		ordered_map_resume(
-			&it->map_iter); /* the caller may have added edits since the last call */
+		/* The caller may have added edits since the last call. */
+		ordered_map_resume(&it->map_iter);
 	else
 		return NULL;
 	return ordered_map_next_with_prefix(&it->map_iter, kind);
