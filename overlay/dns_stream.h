@@ -1,7 +1,7 @@
 /**
  * A TCP connection that carries DNS messages, each preceded by its length (RFC 1035, section
- * 4.2.2). The other end is not trusted: the connection ends if it sends a message that is too
- * large, stops reading, stays idle, or shuts down its side.
+ * 4.2.2). The peer is not trusted. The connection ends if the peer sends an oversized message,
+ * stops reading, stays idle, or shuts down its side.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/** The idle timeout must be longer than the resolver can take to answer a query. */
+/** The idle timeout must exceed the longest time that the resolver takes to answer a query. */
 enum { DNS_STREAM_IDLE_TIMEOUT_MS = 20000 };
 
 struct dns_stream;

@@ -62,8 +62,8 @@ struct gate {
 	size_t n_peers, cap_peers;
 	struct ordered_map services;   /* service ID -> struct gate_service */
 	struct ordered_map down_nodes; /* numbers of the nodes that are down or removed */
-	struct ordered_map
-		accepting_tasks; /* IDs of local tasks that are known to accept connections */
+	/* IDs of local tasks that are known to accept connections */
+	struct ordered_map accepting_tasks;
 	struct ordered_map stopped_tasks; /* IDs of local tasks that no longer accept connections */
 	struct gate_stale_flow *stale_flows;
 	struct gate_removal *removals;

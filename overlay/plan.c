@@ -361,8 +361,8 @@ void plan_interface_changes(const struct desired_sandbox_state *sandbox, size_t 
 								     desired->outer_veth_name),
 				 *inner_link;
 	int inner_index = PLAN_ETH0_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
-	bool should_isolate =
-		desired->network_id == 0; /* network ID 0 means the egress interface */
+	/* Network ID 0 means the egress interface. */
+	bool should_isolate = desired->network_id == 0;
 	static const struct netns_state empty_state;
 	char inner_name[PLAN_NAME_SIZE];
 	uint8_t mac[6];

@@ -200,7 +200,7 @@ enum plan_op {
 	PLAN_PUT_GATEWAY,
 	PLAN_PUT_ROUTE,         /* uses address, prefix_len, gateway, index and table */
 	PLAN_PUT_MARK_RULE,     /* packets with an fwmark are routed by `table` */
-	PLAN_PUT_PROHIBIT_RULE, /* packets arriving on the interface can't reach address/prefix_len */
+	PLAN_PUT_PROHIBIT_RULE, /* blocks packets from the interface to address/prefix_len */
 	PLAN_PUT_FDB,
 	PLAN_DEL_FDB,
 	PLAN_FORGET_MAC, /* removes a MAC address that the bridge learned on this port */
