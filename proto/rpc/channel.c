@@ -24,8 +24,8 @@ enum {
 };
 
 struct rpc_channel {
-	struct reactor
-		reactor; /* runs callbacks and flushes output at the end of a loop iteration */
+	/* runs callbacks and flushes output at the end of a loop iteration */
+	struct reactor reactor;
 	struct sw_refcount refcount; /* the channel is freed when its last handle has closed */
 	struct rpc_channel_options options;
 	char *address;
