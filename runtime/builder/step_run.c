@@ -254,8 +254,8 @@ static int fail_with_exit_code(struct run *r, const struct output *output, int e
 		sw_buf_addf(&command, "%s%s", arg != r->argv ? " " : "", *arg);
 	text = sw_buf_str(&command);
 	shown_len = (int)strnlen(text, SHOWN_COMMAND_MAX_BYTES);
-	while (shown_len > 0 &&
-	       ((unsigned char)text[shown_len] & 0xc0) == 0x80) /* don't split a UTF-8 sequence */
+	/* Don't split a UTF-8 character. */
+	while (shown_len > 0 && ((unsigned char)text[shown_len] & 0xc0) == 0x80)
 		shown_len--;
 	rc = sw_fail(r->step->err, SW_EPRECOND,
 		     "process \"%.*s%s\" did not complete successfully: exit code: %d%s%s",

@@ -43,8 +43,8 @@ struct packer {
 	void *ctx;
 	uint64_t size, n_entries;
 	int64_t max_mtime; /* upper limit for modification times, in seconds */
-	struct ordered_map
-		hard_links; /* (device, inode) -> path at which the file was first packed */
+	/* (device, inode) -> path at which the file was first packed */
+	struct ordered_map hard_links;
 	struct sw_buf path; /* the current entry's path, relative to the layer's root */
 	unsigned depth;
 	char *read_buf, *xattr_names, *xattr_value; /* scratch buffers, allocated once */
