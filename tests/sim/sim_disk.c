@@ -12,8 +12,8 @@ struct op { /* a queued write of log entries or of a snapshot */
 	uint64_t first_index; /* the first entry to write; for a snapshot, the first to keep */
 	struct consensus_entry **entries;
 	size_t n_entries;
-	struct consensus_snapshot_meta
-		meta; /* snapshot metadata; meta.index is 0 for a log write */
+	/* snapshot metadata; meta.index is 0 for a log write */
+	struct consensus_snapshot_meta meta;
 	uint8_t *snapshot_data;
 	size_t snapshot_size;
 };

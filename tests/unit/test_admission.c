@@ -131,8 +131,8 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		conn_receive(c, raw_call, sizeof raw_call - 1);
 		reactor_run(c->reactor); /* delivers the pending events */
 		reactor_run(c->reactor);
-		assert_int_equal(w->n_dispatched_calls,
-				 1); /* only the admitted peer's call counts */
+		/* Only the admitted peer's call counts. */
+		assert_int_equal(w->n_dispatched_calls, 1);
 	}
 }
 

@@ -168,7 +168,9 @@ static int enter_mount_namespace(void **state)
 	(void)state;
 	if (geteuid() != 0)
 		exit(77); /* CTest's code for a skipped test */
-	return unshare(CLONE_NEWNS) ?: mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) ?: uv_loop_init(&loop);
+	if (unshare(CLONE_NEWNS) != 0)
+		return -1;
+	return mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) ?: uv_loop_init(&loop);
 }
 
 static void no_client_is_left_waiting_if_the_server_cannot_start(void **state)

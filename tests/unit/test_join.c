@@ -420,8 +420,8 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	assert_int_equal(bootstrap->availability, PB__AVAILABILITY__DRAIN);
 	assert_int_equal(bootstrap->term, 0);
 	key = sw_strndup((char *)bootstrap->ca_key.data, bootstrap->ca_key.len);
-	assert_int_equal(pki_check_cert(saved_identity.ca, key, saved_identity.ca, &err),
-			 0); /* the key matches the CA's certificate */
+	/* The key matches the CA's certificate. */
+	assert_int_equal(pki_check_cert(saved_identity.ca, key, saved_identity.ca, &err), 0);
 	msg_free(&bootstrap->base);
 	identity_fini(&saved_identity);
 	assert_int_equal(call_init(f, &request), SW_EPRECOND); /* the node is in a cluster now */

@@ -761,7 +761,7 @@ static void end_file(void)
 static void the_manager_behaves_as_in_its_transcripts(void **state)
 {
 	static const struct transcript_ops ops = {begin_file, run_line, end_file};
-	char folder[] = "/tmp/test_manager_parts.XXXXXX";
+	char folder[] = "/tmp/test_manager_transcripts.XXXXXX";
 	unsigned n_mismatches;
 
 	assert_non_null(mkdtemp(folder));

@@ -130,7 +130,10 @@ static void malformed_fields_are_refused(void **state)
 	}
 }
 
-/* A registry could otherwise serve either of two images under one digest (CVE-2021-41190). */
+/*
+ * If such a document were accepted, a registry could serve either of two images under one digest
+ * (CVE-2021-41190).
+ */
 static void a_document_that_is_both_an_index_and_a_manifest_is_refused(void **state)
 {
 	sw_autofree char *text = make_document(MANIFEST, "'manifests':[{" DESCRIPTOR "}]");

@@ -191,8 +191,8 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	add_running_task(&f, 1, START_MS);
 	f.tasks[1].restarts = 2;
 	f.tasks[1].updated_ms = f.observed.now_ms = START_MS + 6000;
-	assert_false(outcome_has_failed(&f.observed,
-					&f.service)); /* too few restarts to count as failed */
+	/* There have been too few restarts to count as a failure. */
+	assert_false(outcome_has_failed(&f.observed, &f.service));
 	f.tasks[1].restarts = 3;
 	assert_true(outcome_has_failed(&f.observed, &f.service));
 	assert_ptr_equal(outcome_find_crashing_task(&f.observed, &f.service), &f.tasks[1]);

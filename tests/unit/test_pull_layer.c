@@ -265,7 +265,10 @@ static void nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progre
 	assert_string_equal(fixture.node_log, "");
 }
 
-/* Nodes never compress layers. A few compressed megabytes could otherwise fill the disk. */
+/*
+ * Nodes never compress layers. If compressed data were accepted, a few megabytes could expand to
+ * fill the disk.
+ */
 static void a_compressed_layer_from_a_node_is_refused(void **state)
 {
 	(void)state;

@@ -72,7 +72,7 @@ static int setup(void **state)
 		printf("skipped: only root can store layers\n");
 		exit(77);
 	}
-	strcpy(fixture.tmp_dir, "/tmp/test_registry_trip.XXXXXX");
+	strcpy(fixture.tmp_dir, "/tmp/test_registry_round_trip.XXXXXX");
 	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
 	dir = sw_asprintf("%s/store", fixture.tmp_dir);

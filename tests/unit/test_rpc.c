@@ -283,8 +283,8 @@ static void a_cancellation_reaches_the_other_side(void **state)
 	rpc_stream_half_close(s);
 	run_until(w, &w->n_dispatched_calls, 1);
 	rpc_stream_cancel(s);
-	assert_int_equal(w->n_ended_client_calls,
-			 0); /* on_end never runs inside rpc_stream_cancel */
+	/* on_end never runs inside rpc_stream_cancel. */
+	assert_int_equal(w->n_ended_client_calls, 0);
 	run_until(w, &w->n_ended_server_calls, 1);
 	assert_int_equal(w->n_ended_client_calls, 1);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);

@@ -268,8 +268,8 @@ static void a_peer_that_does_not_speak_http2_is_disconnected(void **state)
 	assert_int_equal(w->server->options.max_connections, 7);
 	c = add_conn(w, "10.0.0.1:1");
 	conn_start(c, NULL);
-	assert_int_equal(c->max_message_bytes,
-			 1000); /* stricter than the limit for anonymous peers */
+	/* The server's own limit applies, because it is below the limit for anonymous peers. */
+	assert_int_equal(c->max_message_bytes, 1000);
 	conn_receive(c, request, strlen(request));
 	assert_true(c->dead);
 }

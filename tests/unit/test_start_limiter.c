@@ -80,12 +80,12 @@ static void a_task_that_has_left_the_queue_is_skipped(void **state)
 	start_limiter_init(&limiter, N_PROCESSORS);
 	for (size_t i = 0; i < MAX_CONCURRENT + 2; i++)
 		start_limiter_acquire(&limiter, &tasks[i]);
-	assert_false(start_limiter_release(
-		&limiter, &tasks[MAX_CONCURRENT])); /* this task was still waiting */
+	/* This task was still waiting. */
+	assert_false(start_limiter_release(&limiter, &tasks[MAX_CONCURRENT]));
 	assert_true(start_limiter_release(&limiter, &tasks[0]));
 	assert_ptr_equal(start_limiter_next(&limiter), &tasks[MAX_CONCURRENT + 1]);
-	assert_false(
-		start_limiter_release(&limiter, &tasks[0])); /* this permit was already released */
+	/* This permit was already released. */
+	assert_false(start_limiter_release(&limiter, &tasks[0]));
 	assert_int_equal(limiter.n_granted, MAX_CONCURRENT - 1);
 }
 
