@@ -81,8 +81,8 @@ static void host_check_on_first_reply(const ProtobufCMessage *reply, const struc
 	probe->address = sw_strdup(check->managers[check->manager_index++]);
 	if (reply == NULL)
 		probe->error = sw_strdup(strstr(status->msg, "Connection refused") != NULL
-						 ? "refuses connections"
-						 : "does not answer");
+						 ? "is refusing connections"
+						 : "is not responding");
 	else if (((const Pb__RootReply *)reply)->now_ms != 0)
 		probe->clock_ahead_of_ours_ms =
 			((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();

@@ -95,7 +95,7 @@ static void write_health_problems(const struct metrics_env *env,
 	else if (!session_was_attached_within(env->session, DETACHED_GRACE_MS))
 		sw_buf_add_str(out, "this node can't reach a manager\n");
 	if (manager_reply == NULL && is_manager(env))
-		sw_buf_add_str(out, "the manager on this node does not answer\n");
+		sw_buf_add_str(out, "the manager on this node is not responding\n");
 	if (manager_reply != NULL && !sw_is_empty(manager_reply->unhealthy_reason))
 		sw_buf_addf(out, "%s\n", manager_reply->unhealthy_reason);
 }
