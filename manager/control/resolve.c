@@ -81,8 +81,8 @@ static const char *credentials_for(struct control *c, const Pb__ImageToResolve *
 }
 
 /*
- * Lists all digests of the image. A service that is pinned to any of them already runs this image
- * and needs no new tasks.
+ * Lists all digests of the image. A service that is pinned to any of them is already running this
+ * image and needs no new tasks.
  */
 static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)
 {
