@@ -84,5 +84,5 @@ for i in 1 3 4; do check "n$i is told n2's new address" ctl n$i rejoin 192.168.7
 for i in 1 2 3; do check "n$i has moved" within 30 is_listed_at n$i 5$i n$i; done
 check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 20 all_nodes_are_ready
-check "the service runs" within 30 has_running_tasks n1 web 4
+check "the service is running" within 30 has_running_tasks n1 web 4
 finish_test

@@ -39,7 +39,7 @@ done
 echo "== a shim is killed"
 ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=volume,source=data,target=/data --restart-delay 100ms \
 	--constraint node.hostname==n2 busybox sh -c 'trap "" TERM; while :; do date >>/data/log; sleep 0.05; done' >/dev/null
-check "a task with a volume runs" within 15 has_running_tasks n1 data 1
+check "a task with a volume is running" within 15 has_running_tasks n1 data 1
 task=$(task_id_of data) old_pid=$(container_pid n2 "$(task_id_of data)")
 kill -9 "$(cat "$state_root/n2/containers/containers/$task/shim.pid")"
 replacement_is_running() {
@@ -81,7 +81,7 @@ DOCKER
 check "the image is built" sh -c "'$lab_script' ctl n2 image build -q -t many - <'$work_dir/Dockerfile'"
 ctl n1 service create -q -d --stop-grace-period 100ms --name shortlived --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
-check "a task runs" within 10 has_running_tasks n1 shortlived 1
+check "a task is running" within 10 has_running_tasks n1 shortlived 1
 ctl n2 image prune -a --build-cache >"$work_dir/prune.log" 2>&1 &
 prune_pid=$!
 ctl n1 service scale shortlived=0 >/dev/null
@@ -93,7 +93,7 @@ check "the node was never marked as down" not output_matches 'node down' ctl n1 
 echo "== a container that can't be removed yet"
 ctl n1 service create -q -d --stop-grace-period 100ms --name stuck --constraint node.hostname==n2 \
 	busybox sleep 100000 >/dev/null
-check "a task runs" within 10 has_running_tasks n1 stuck 1
+check "a task is running" within 10 has_running_tasks n1 stuck 1
 container_dir=$state_root/n2/containers/containers/$(task_id_of stuck)
 # A mount inside the container's folder prevents its removal.
 on_node n2 mkdir "$container_dir/log/stuck"
@@ -106,7 +106,7 @@ check "the container is removed once it is no longer busy" within 15 not ls -d "
 
 echo "== the node leaves while a build is running a command"
 ctl n1 service rm data >/dev/null
-check "no container runs on the node" within 15 output_is 0 count_containers n2
+check "no container is running on the node" within 15 output_is 0 count_containers n2
 printf 'FROM busybox\nRUN sleep 9999%s; true\n' $$ | ctl n2 image build --progress plain - >"$work_dir/build.log" 2>&1 &
 build_pid=$!
 check "the build's command is running" within 20 pgrep -xf "sleep 9999$$"

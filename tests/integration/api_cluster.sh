@@ -70,8 +70,8 @@ YML
 echo "== listing and inspecting"
 check "swarmctl deploys a stack" ctl n1 stack deploy -d -c "$work_dir/stack.yml" shop
 check "Swarm Visualizer's calls work while tasks are starting" output_matches '^4 ' python_client visualizer
-check "the stack's web service runs" within 120 has_running_tasks n1 shop_web 2
-check "its data service runs" within 120 has_running_tasks n1 shop_data 1
+check "the stack's web service is running" within 120 has_running_tasks n1 shop_web 2
+check "its data service is running" within 120 has_running_tasks n1 shop_data 1
 # Run these checks with /usr/bin/docker. If $DOCKER or the PATH selects another docker CLI, repeat them with that one.
 selected_docker_path=$docker_path
 for docker_path in $(printf '%s\n' /usr/bin/docker "$selected_docker_path" | uniq); do
@@ -169,7 +169,8 @@ check "docker removes the stack" docker_cli stack rm shop
 check "swarmctl no longer lists the stack" within 120 output_is "" ctl n1 stack ls -q
 sed -i /shm_size/d "$work_dir/stack.yml"
 check "docker deploys a new stack" docker_cli stack deploy -c "$work_dir/stack.yml" s2
-check "its services run" within 120 output_is "1/1 2/2" sorted docker_cli stack services s2 --format '{{.Replicas}}'
+check "its services are running" \
+	within 120 output_is "1/1 2/2" sorted docker_cli stack services s2 --format '{{.Replicas}}'
 check "swarmctl lists it" output_is s2 ctl n1 stack ls --format '{{.Name}}'
 old_tasks=$(task_ids s2) old_revisions=$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)
 check "docker deploys it again" \

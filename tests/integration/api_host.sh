@@ -226,7 +226,7 @@ check "a filter with too many patterns is refused" \
 	via_read_only_socket api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
 check "large services are created" python_client create_large_services
 check "memory stays bounded when read-only clients request large lists and never read them" \
-	via_read_only_socket faulty_client request_lists_without_reading /services
+	via_read_only_socket faulty_client leave_large_responses_unread /services
 check "the lists are freed when their clients hang up" \
 	within 60 output_is 200 via_read_only_socket http_status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19} # named by create_large_services

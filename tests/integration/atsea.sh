@@ -116,7 +116,7 @@ done
 
 echo "== deploying the shop"
 check "Docker's CLI deploys the unmodified stack file" docker_cli stack deploy -c "$shop_dir/docker-stack.yml" atsea
-for s in reverse_proxy database visualizer; do check "$s runs" within 60 has_running_tasks n1 atsea_$s 1; done
+for s in reverse_proxy database visualizer; do check "$s is running" within 60 has_running_tasks n1 atsea_$s 1; done
 check "appserver has two running tasks" within 60 has_running_tasks n1 atsea_appserver 2
 for n in n1 n2 n3; do
 	check "HTTPS on $n lists the products from the database" within 30 lists_products $n
@@ -126,7 +126,7 @@ for n in n1 n2 n3; do
 		output_matches visualizer outside_cluster curl -s -m 5 "http://192.168.77.${n#n}:8001/"
 done
 check "both application tasks answer" output_is 2 count_answering_tasks n1
-check "the visualizer runs only on the manager" output_is n1 nodes_of_service atsea_visualizer
+check "the visualizer is running only on the manager" output_is n1 nodes_of_service atsea_visualizer
 # Skip the next check if Docker is installed on this host, because the visualizer would then mount Docker's own socket.
 if [ ! -e /var/run/docker.sock ]; then
 	visualizer_root=/proc/$(docker_cli inspect -f '{{.State.Pid}}' \
@@ -139,11 +139,11 @@ check "swarmctl stack plan shows no changes for the same stack file" \
 	output_matches "no changes" ctl n1 stack plan -c "$shop_dir/docker-stack.yml" atsea
 
 echo "== the payment gateway"
-check "the gateway does not run, because no node meets its constraint" has_running_tasks n1 atsea_payment_gateway 0
+check "the gateway is not running, because no node meets its constraint" has_running_tasks n1 atsea_payment_gateway 0
 check "swarmctl explain names the missing node label" output_matches "pcidss" ctl n1 explain atsea_payment_gateway
 check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
-check "the gateway runs" within 30 has_running_tasks n1 atsea_payment_gateway 1
-check "the gateway runs on the labelled worker" output_is n2 nodes_of_service atsea_payment_gateway
+check "the gateway is running" within 30 has_running_tasks n1 atsea_payment_gateway 1
+check "the gateway is running on the labelled worker" output_is n2 nodes_of_service atsea_payment_gateway
 token_digest=$(sha256sum <"$work_dir/token" | cut -c 1-16)
 check "the application can reach the gateway, and the gateway has its secret" \
 	within 20 output_matches "token $token_digest" fetch_page n1 '?pay'
@@ -169,14 +169,14 @@ check "an update to the broken image is rolled back" \
 	ctl n1 service update --image $image_namespace/atsea_app:broken atsea_appserver
 check "the previous image is back" within 60 output_is "$image_before" image_of atsea_appserver
 check "the shop keeps working" lists_products n1
-check "two application tasks run" within 60 has_running_tasks n1 atsea_appserver 2
+check "two application tasks are running" within 60 has_running_tasks n1 atsea_appserver 2
 
 echo "== a worker dies"
 "$lab_script" kill n3 all
 check "the node is marked as down" within 15 node_is n3 down
 check "the application's tasks move to the remaining worker" within 30 output_is n2 nodes_of_service atsea_appserver
-check "two application tasks run" within 30 has_running_tasks n1 atsea_appserver 2
-check "the database runs" within 60 has_running_tasks n1 atsea_database 1
+check "two application tasks are running" within 30 has_running_tasks n1 atsea_appserver 2
+check "the database is running" within 60 has_running_tasks n1 atsea_database 1
 check "the shop answers again on the manager" within 60 lists_products n1
 check "the shop answers on the remaining worker" within 30 lists_products n2
 "$lab_script" start n3

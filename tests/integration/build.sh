@@ -117,13 +117,13 @@ printf 'FROM app:1\nUSER root\nARG V\nENV V=$V\nENTRYPOINT []\nCMD ["sh","-c","t
 printf 'services:\n  web:\n    build: {context: web, args: {V: "1"}}\n    deploy: {replicas: 4}\n' >"$work_dir/stack/stack.yml"
 check "the stack is built and deployed on both nodes" \
 	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work_dir/stack/stack.yml" built
-check "the built image runs" within 5 sh -c "'$lab_script' ctl n1 service logs built_web | grep -q v=1"
+check "the built image is running" within 5 sh -c "'$lab_script' ctl n1 service logs built_web | grep -q v=1"
 check "a second deploy changes nothing" \
 	output_matches 'No changes' ctl n1 stack deploy --build --timeout "$(scaled_time_limit 30)s" -c "$work_dir/stack/stack.yml" built
 sed -i 's/"1"/"2"/' "$work_dir/stack/stack.yml"
 check "a change is rolled out" \
 	ctl n1 stack deploy --build --timeout "$(scaled_time_limit 60)s" -c "$work_dir/stack/stack.yml" built
-check "the new version runs" within 5 sh -c "'$lab_script' ctl n1 service logs built_web | grep -q v=2"
+check "the new version is running" within 5 sh -c "'$lab_script' ctl n1 service logs built_web | grep -q v=2"
 ctl n1 stack rm built >/dev/null 2>&1
 
 cat >"$work_dir/stack/plan.yml" <<'YML'
@@ -138,8 +138,9 @@ check "the plan makes no such suggestion for an existing image" \
 	not output_matches 'warning.*(app:1|plan_present)' show_plan
 
 echo "== remote builds"
-check "a build with --on succeeds" ctl n1 image build -q --on n2 -t there:1 "$work_dir/stack/web"
-check "the image is on the chosen node" sh -c "'$lab_script' ctl n2 image ls --format '{{.Repository}}' | grep -q there"
+check "a build with --on succeeds" ctl n1 image build -q --on n2 -t remote:1 "$work_dir/stack/web"
+check "the image is on the chosen node" \
+	sh -c "'$lab_script' ctl n2 image ls --format '{{.Repository}}' | grep -q remote"
 ctl n1 operator issue ann -o "$work_dir/ann.ctx" >/dev/null 2>&1
 # Runs swarmctl as a remote operator would, from outside the cluster.
 operator_ctl() {
@@ -148,7 +149,8 @@ operator_ctl() {
 }
 operator_ctl context import "$work_dir/ann.ctx" >/dev/null 2>&1
 operator_ctl context use ann >/dev/null 2>&1
-check "an operator can build from outside the cluster" operator_ctl image build -q -t far:1 "$work_dir/stack/web"
+check "an operator can build from outside the cluster" \
+	operator_ctl image build -q -t from-operator:1 "$work_dir/stack/web"
 expect_refused "a build on an unknown node is refused" \
 	'nosuch' operator_ctl image build -q --on nosuch "$work_dir/stack/web"
 

@@ -21,7 +21,7 @@ YML
 start_lab 5 3
 check "there are five nodes" output_is 5 sh -c "'$lab_script' ctl n1 node ls -q | wc -l"
 check "stack deploy converges" ctl n2 stack deploy -c "$work_dir/stack.yml" shop
-check "20 replicas run" within 10 has_running_tasks n1 shop_web 20
+check "20 replicas are running" within 10 has_running_tasks n1 shop_web 20
 check "redeploying the same file changes nothing" \
 	output_matches "no changes" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the logs include every task" \
@@ -29,11 +29,11 @@ check "the logs include every task" \
 
 echo "== agents are killed"
 list_containers >"$work_dir/before"
-check "20 containers run" output_is 20 count_containers
+check "20 containers are running" output_is 20 count_containers
 for n in n1 n4 n5; do "$lab_script" kill $n agent; done
 for n in n1 n4 n5; do "$lab_script" start $n; done
 check "the nodes are ready again" within 15 node_is n5 ready
-check "all tasks run" within 10 has_running_tasks n1 shop_web 20
+check "all tasks are running" within 10 has_running_tasks n1 shop_web 20
 check "every container has kept its pid" output_is "$(cat "$work_dir/before")" list_containers
 check "the logs still include every task" \
 	within 10 output_is 20 sh -c "'$lab_script' ctl n1 service logs shop_web 2>&1 | grep -c 'started on'"
@@ -42,18 +42,18 @@ echo "== a worker is cut off"
 cut_off_at_s=$SECONDS
 "$lab_script" cut n4
 check "the worker is marked as down" within 10 node_is n4 down
-check "its tasks run elsewhere" \
+check "its tasks are running elsewhere" \
 	within 15 sh -c "! '$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^n4 ' | grep -vqi running && [ \$('$lab_script' ctl n1 service ps shop_web --filter desired-state=running --format '{{.Node}}' | grep -vc '^n4\$') = 20 ]"
 echo "     after $((SECONDS - cut_off_at_s)) s"
 "$lab_script" heal
 check "the worker is ready again" within 15 node_is n4 ready
 check "no duplicate containers remain" within 15 output_is 20 count_containers
-check "all tasks run" within 10 has_running_tasks n1 shop_web 20
+check "all tasks are running" within 10 has_running_tasks n1 shop_web 20
 
 echo "== draining and pausing nodes"
 check "a node is drained" ctl n1 node update --availability drain n5
-check "a drained node runs nothing" within 20 output_is 0 count_containers n5
-check "all tasks run elsewhere" within 20 has_running_tasks n1 shop_web 20
+check "nothing is running on the drained node" within 20 output_is 0 count_containers n5
+check "all tasks are running elsewhere" within 20 has_running_tasks n1 shop_web 20
 check "another node is paused" ctl n1 node update --availability pause n4
 n_on_paused_node=$(count_containers n4)
 check "the service is scaled up" ctl n1 service scale shop_web=24
@@ -109,12 +109,12 @@ within 15 ctl n1 node ls >/dev/null
 ctl n1 secret ls --format '{{.Name}}' | sort >"$work_dir/stored"
 check "no acknowledged write is lost" \
 	output_is "" sh -c "cut -d' ' -f1 '$work_dir/acked' | sort | comm -23 - '$work_dir/stored'"
-check "all tasks run" within 15 has_running_tasks n1 shop_web 20
+check "all tasks are running" within 15 has_running_tasks n1 shop_web 20
 check "there are as many containers as tasks" within 15 output_is 20 count_containers
 
 echo "== everything is killed"
 for n in n1 n2 n3 n4 n5; do "$lab_script" kill $n all; done
-check "nothing runs" within 10 output_is 0 count_containers
+check "nothing is running" within 10 output_is 0 count_containers
 for n in n1 n2 n3 n4 n5; do "$lab_script" start $n; done
 check "everything is running again" within 40 has_running_tasks n1 shop_web 20
 check "there are as many containers as tasks" within 15 output_is 20 count_containers
@@ -140,7 +140,7 @@ check "n1 accepts API calls" within 10 ctl n1 node ls
 check "node rm refuses to remove a running node" within 10 output_matches "down|leave|force" ctl n1 node rm n5
 check "a node leaves" ctl n5 leave
 check "the node is removed" within 15 ctl n1 node rm n5
-check "the node runs nothing" within 10 output_is 0 count_containers n5
+check "nothing is running on the node" within 10 output_is 0 count_containers n5
 check "a mistyped token is refused with an explanation" \
 	output_matches token ctl n5 join --token SWMTKN-1-x 192.168.77.1:2377
 old_token=$(ctl n1 join-token -q worker)
@@ -151,7 +151,7 @@ check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)
 check "the node is ready" within 15 node_is n5 ready
 check "a node is removed by force" ctl n1 node rm --force n4
 check "its containers are gone" within 15 output_is 0 count_containers n4
-check "all tasks run elsewhere" within 15 has_running_tasks n1 shop_web 20
+check "all tasks are running elsewhere" within 15 has_running_tasks n1 shop_web 20
 
 echo "== a manager is stopped while it is joining"
 cat >"$work_dir/silent_server.py" <<'E' # accepts a connection, and never answers

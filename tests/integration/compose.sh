@@ -47,7 +47,7 @@ check "stack deploy finds compose.yaml without -c" \
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
 check "a warning points out that each node has its own copy of a bind mount's source folder" \
 	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
-check "the web service runs" within 10 has_running_tasks n1 app_web 1
+check "the web service is running" within 10 has_running_tasks n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
 	check "the image $name was built" output_matches "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
 done
@@ -60,7 +60,7 @@ check "the job runs again" output_is "$(printf 'one\ntwo')" print_job_runs
 check "the variables from env_file are set" \
 	output_is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
 check "the bind mount's missing source folder was created" test -d "$work_dir/app/data"
-check "the included service runs" within 10 has_running_tasks n1 app_cache 1
+check "the included service is running" within 10 has_running_tasks n1 app_cache 1
 check "the included service's paths are relative to its own file" test -d "$work_dir/app/infra/state"
 check "stack config prints an equivalent stack" output_matches '^No changes' sh -c \
 	"'$lab_script' ctl n1 stack config | '$lab_script' ctl n1 stack deploy --build -c - app"

@@ -45,13 +45,13 @@ check "the cluster has stored credentials for the registry" \
 	output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "the registry rejects the outdated credentials" \
 	within 15 output_matches "401|unauthorized|authentication required" task_errors s_web
-check "nothing runs" has_running_tasks n1 s_web 0
+check "nothing is running" has_running_tasks n1 s_web 0
 
 echo "== with credentials"
 check "login succeeds" login gordon $password
 check "config.json is readable only by its owner" output_is 600 stat -c %a "$DOCKER_CONFIG/config.json"
 check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work_dir/stack.yml" s
-check "the stack runs on every node" within 60 has_running_tasks n1 s_web 2
+check "the stack is running on every node" within 60 has_running_tasks n1 s_web 2
 check "the cluster still has only one entry for the registry" \
 	output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "registry inspect does not show the password" \

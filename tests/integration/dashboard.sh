@@ -75,7 +75,7 @@ check "the event identifies the operator who removed the service" \
 echo "== node failures"
 "$lab_script" kill n3 all
 for node in n1 n2; do
-	check "status on $node reports the manager that does not answer" \
+	check "status on $node reports the unresponsive manager" \
 		within 120 output_matches "No answer from n3\." ctl $node status
 done
 check "status reports the node that is down" within 120 output_matches "^n3 is down" ctl n1 status

@@ -53,13 +53,13 @@ check "'swarmctl explain' gives the same reason" output_matches "$wait_pattern" 
 check "a service whose volume is only a cache (x-cache) moves to another node" within 15 has_running_tasks n1 s_scratch 1
 "$lab_script" start "$data_node"
 check "the database runs again when its node returns" within 30 has_running_tasks n1 s_db 1
-check "the database runs on its original node" output_is "$data_node" task_node s_db
+check "the database is running on its original node" output_is "$data_node" task_node s_db
 check "the database has its old row and a new one" within 5 output_is 2 count_rows s_db
 
 echo "== removing a stack keeps its data"
 check "the stack is removed" ctl n1 stack rm s
 check "the stack is deployed again" ctl n1 stack deploy -c "$work_dir/s.yml" s
-check "the database runs where its data is" output_is "$data_node" task_node s_db
+check "the database is running where its data is" output_is "$data_node" task_node s_db
 check "the database has three rows" within 5 output_is 3 count_rows s_db
 check "'volume inspect' shows the node" output_matches "\"Node\": \"$data_node\"" ctl n1 volume inspect s_db
 check "'volume inspect' shows the last task that used the volume" \
@@ -69,7 +69,7 @@ echo "== the node is drained"
 check "the drain command lists the tasks that will have to wait" \
 	output_matches "s_(db|reader).1 has its data .volume s_db. on this node, and will wait" \
 	ctl n1 node update --availability drain "$data_node"
-check "the node runs no containers" within 30 output_is 0 count_containers "$data_node"
+check "no containers are running on the node" within 30 output_is 0 count_containers "$data_node"
 check "the task waits and reports why" within 30 output_matches "is not accepting tasks .availability drain" \
 	ctl n1 service ps --no-trunc s_db
 ctl n1 node update --availability active "$data_node" >/dev/null 2>&1

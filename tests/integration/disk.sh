@@ -39,7 +39,7 @@ check "the registry gets a copy of the large image, under a name that no node kn
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 	--dest-tls-verify=false "docker://$registry/disk/big:1" "docker://$registry/other/big:1"
 ctl n1 service create -q -d --name steady --constraint node.hostname==n2 small >/dev/null
-check "a service runs the small image" within 20 has_running_tasks n1 steady 1
+check "a service is running the small image" within 20 has_running_tasks n1 steady 1
 
 echo "== operations that need more space than is free"
 check "a pull from another node fails" fails_for_lack_of_space ctl n2 image pull big:1

@@ -55,8 +55,8 @@ echo "== 100 days later"
 SWARM_AGENT_ENV=$future_env "$lab_script" reboot n1 n2 n3 n4 n5 n6
 check "all nodes except the removed worker are ready" within 30 ready_nodes_are "n1 n2 n3 n4 n5"
 check "their certificates have been renewed" within 10 certificates_are_renewed n1 n2 n3 n4 n5
-check "the stack runs" within 30 has_running_tasks n1 t_web 5
-check "the task with a volume runs on the node that has its data" within 20 output_is n5 nodes_of_service t_data
+check "the stack is running" within 30 has_running_tasks n1 t_web 5
+check "the task with a volume is running on the node that has its data" within 20 output_is n5 nodes_of_service t_data
 check "the published port answers" within 10 fetch http://192.168.77.4:8080/
 check "the removed worker leaves the cluster by itself" within 20 output_matches 'Swarm: inactive' ctl n6 info
 check "the cluster accepts changes" ctl n1 service scale t_web=7

@@ -15,7 +15,7 @@ registry_get() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$regis
 within 60 registry_get "" || exit 1
 
 ctl n1 service create -q --name steady --replicas 2 busybox sleep 100000 >/dev/null
-check "an unrelated service runs" within 10 has_running_tasks n1 steady 2
+check "an unrelated service is running" within 10 has_running_tasks n1 steady 2
 
 # check_pull_error NAME IMAGE REASON [SECONDS]: creates a service with that image, checks that `service ps` and
 # `explain` show the reason, and removes the service.
@@ -189,6 +189,6 @@ check "a pull times out if the registry never answers" \
 	within 60 output_matches "too slow|time" ctl n1 service ps --no-trunc silent
 
 echo "== other work continues"
-check "the unrelated service still runs" within 10 has_running_tasks n1 steady 2
+check "the unrelated service is still running" within 10 has_running_tasks n1 steady 2
 check "no process has crashed" not output_matches "assert|sanitizer|signal" cat "$run_dir"/n*/agent.log
 finish_test

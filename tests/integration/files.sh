@@ -76,7 +76,7 @@ name={{.Service.Name}} slot={{.Task.Slot}}
 T
 printf 'db://u:{{secret "pw"}}@{{.Node.Hostname}}' >"$work_dir/url"
 check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" s
-check "two tasks run" within 10 has_running_tasks n1 s_web 2
+check "two tasks are running" within 10 has_running_tasks n1 s_web 2
 first_task_node=$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Name}} {{.Node}}' | awk '$1 == "s_web.1" { print $2 }')
 first_task_id=$(ctl n1 service ps s_web --no-trunc --filter desired-state=running --format '{{.Name}} {{.ID}}' | awk '$1 == "s_web.1" { print $2 }')
 check "the first task's hostname is expanded" output_is s_web-1 read_task_file s_web /etc/hostname

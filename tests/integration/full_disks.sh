@@ -24,7 +24,7 @@ start_disk_filler() { # NAME ARGS...: creates a service whose tasks keep filling
 start_lab "$n_managers" "$n_managers"
 all_nodes=$(seq -f 'n%g' "$n_managers")
 ctl n1 service create -q -d --name steady busybox sleep 100000 >/dev/null
-check "an unrelated service runs" within 10 has_running_tasks n1 steady 1
+check "an unrelated service is running" within 10 has_running_tasks n1 steady 1
 
 echo "== one disk is full"
 start_disk_filler greedy --constraint node.hostname==n1
@@ -34,7 +34,7 @@ check "the node reports its full disk" within 3 \
 if [ "$n_managers" -gt 1 ]; then
 	check "the cluster still accepts writes" \
 		timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service create -q -d --name more busybox sleep 100000
-	check "new tasks run" within 10 has_running_tasks n1 more 1
+	check "new tasks are running" within 10 has_running_tasks n1 more 1
 	ctl n1 service rm more >/dev/null
 fi
 
@@ -54,7 +54,7 @@ check "the service that filled n1's disk is removed without delay" \
 # shellcheck disable=SC2086
 check "space is freed afterwards" within 15 has_room $all_nodes
 check "a new service is accepted" within 5 ctl n1 service create -q -d --name again busybox sleep 100000
-check "the new service runs" within 10 has_running_tasks n1 again 1
-check "the unrelated service still runs" has_running_tasks n1 steady 1
+check "the new service is running" within 10 has_running_tasks n1 again 1
+check "the unrelated service is still running" has_running_tasks n1 steady 1
 
 finish_test

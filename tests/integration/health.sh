@@ -79,7 +79,7 @@ networks:
   net:
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/stack.yml" h
-check "the client runs" within 20 has_running_tasks n1 h_client 1
+check "the client is running" within 20 has_running_tasks n1 h_client 1
 check "db is in the state 'starting'" within 10 output_matches '^starting .*\(starting\).*no file' task_states h_db
 check "swarmctl explain shows why db is not running yet" \
 	output_matches "waiting for its first successful health check" ctl n1 explain h_db
@@ -88,7 +88,7 @@ check "DNS does not return db's address" output_is 0 count_addresses db h_client
 within 10 touch_in_container h_db /ok
 check "db runs once its health check succeeds" within 10 output_matches '^running .*\(healthy\)' task_states h_db
 check "the failure message is cleared" not output_matches 'no file' task_states h_db
-check "app runs" within 10 has_running_tasks n1 h_app 1
+check "app is running" within 10 has_running_tasks n1 h_app 1
 check "DNS now returns db's address" within 5 output_is 1 count_addresses db h_client
 check "inspect shows the task as healthy" \
 	output_matches '"health": *"healthy"' sh -c "'$lab_script' ctl n1 task inspect $(task_ids h_db)"
@@ -195,7 +195,7 @@ for order in start-first stop-first; do
 		output_matches "unhealthy|health check failed" cat "$work_dir/output"
 	touch "$work_dir/stop"
 	wait $watcher_pid
-	check "four tasks run" within 20 has_running_tasks n1 w_web 4
+	check "four tasks are running" within 20 has_running_tasks n1 w_web 4
 	[ $order = start-first ] && minimum=4 || minimum=2
 	check "at least $minimum tasks ran throughout" output_is 0 sh -c "awk '\$1 < $minimum' '$work_dir/counts' | wc -l"
 done

@@ -49,9 +49,9 @@ check "the error says what to do" fails_with '--skip-check ports' ctl n2 join --
 
 echo "== addresses"
 check "an unreachable manager is an error" \
-	fails_with '192.168.77.99:2377 does not answer' ctl n2 host check 192.168.77.99
+	fails_with '192.168.77.99:2377 is not responding' ctl n2 host check 192.168.77.99
 check "a manager that refuses connections is reported" \
-	fails_with '192.168.77.3:2377 refuses connections' ctl n2 host check 192.168.77.3
+	fails_with '192.168.77.3:2377 is refusing connections' ctl n2 host check 192.168.77.3
 on_node n2 nft -f - <<'NFT'
 table ip drop_large { chain out { type filter hook output priority 0; ip length > 1400 tcp dport 2377 drop; }; }
 NFT

@@ -415,7 +415,7 @@ read -r -t "$(scaled_time_limit 5)" line <&"${LONG_LIVED[0]}"
 check "a connection to a task on a dead node is reset (got: $line)" test "$line" = ConnectionResetError
 "$lab_script" heal
 check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
-check "the task on n2 runs again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
+check "the task on n2 is running again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
 start_echo_server_with_retries n2 t_remote remote 9000
 check "the port answers again via every node" within 5 bash -c \
 	"for n in 1 2 3; do ask_from_outside tcp 192.168.77.\$n 9000 | grep -q '^remote $client_ip ' &&

@@ -40,7 +40,7 @@ check "one task is updated" within 20 prints_at_least 1 count_updated_tasks
 check "the service keeps answering" within 10 port_answers_on n1
 check "the node is marked as down" within 15 node_is n3 down
 check "the update completes" within 60 output_matches "completed" update_state
-check "six tasks run" within 20 has_running_tasks n1 shop_web 6
+check "six tasks are running" within 20 has_running_tasks n1 shop_web 6
 check "all six are updated" within 10 output_is 6 count_updated_tasks
 check "no task is on the dead node" not output_matches n3 nodes_of_service shop_web
 check "the service answers on n1" within 5 port_answers_on n1
@@ -149,8 +149,8 @@ check "a network is created" ctl n1 network create -d overlay backend
 check "a service that is slow to stop is created" \
 	create_lingering_service slow 1000 --publish 8085:80 --network backend
 check "another service that is slow to stop is created" create_lingering_service stuck 1000
-check "the first service runs" within 10 has_running_tasks n1 slow 1
-check "the second service runs too" within 10 has_running_tasks n1 stuck 1
+check "the first service is running" within 10 has_running_tasks n1 slow 1
+check "the second service is running too" within 10 has_running_tasks n1 stuck 1
 slow_pid=$(list_containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
 ctl n1 service rm stuck >/dev/null 2>&1 &
 background_pids+=($!)
@@ -167,8 +167,8 @@ check "the new service answers on that port" within 4 http_get_succeeds n2 8085
 check "the old service is still being removed" output_matches "being removed" ctl n1 explain slow
 kill -9 "$slow_pid"
 check "the old service's name can be reused once its task is gone" create_lingering_service slow 1 --network backend
-check "the service that took the port runs" within 20 has_running_tasks n1 successor 1
-check "the service that reuses the name runs" within 10 has_running_tasks n1 slow 1
+check "the service that took the port is running" within 20 has_running_tasks n1 successor 1
+check "the service that reuses the name is running" within 10 has_running_tasks n1 slow 1
 ctl n1 service rm slow >/dev/null 2>&1 &
 background_pids+=($!)
 check "a network can be removed once its last service is gone" within 20 ctl n1 network rm backend

@@ -3,7 +3,7 @@
 # The lab is taken down no matter how the test exits.
 # A check has a title and a command. The command is usually built from the wrappers below, such as `within` and
 # `output_is`. For example, this check passes if count_containers prints 20 within 10 seconds:
-#	check "20 containers run" within 10 output_is 20 count_containers
+#	check "20 containers are running" within 10 output_is 20 count_containers
 #
 # Node nN has the address 192.168.77.N. The network namespace swl-$LAB holds the lab's switch, and serves as a client
 # outside the cluster (192.168.77.254). The namespace swl-$LAB-reg holds the registry (192.168.77.250).

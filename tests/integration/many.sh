@@ -30,10 +30,10 @@ agent_pid=$(cat "$run_dir/n1/agent.pid")
 fds_before=$(count_descriptors)
 ctl n1 service create -q -d --name many --replicas "$replicas" busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
-check "the first tasks run" within 20 any_running
+check "the first tasks are running" within 20 any_running
 check "at most two thirds of the tasks have a sandbox by then" \
 	at_most "$(count_sandboxes)" $((replicas * 2 / 3))
-check "all $replicas replicas run" within 120 output_is "$replicas" count_running_replicas
+check "all $replicas replicas are running" within 120 output_is "$replicas" count_running_replicas
 check "the agent has not restarted" output_is "$agent_pid" pgrep -F "$run_dir/n1/agent.pid" -f swarm-agentd
 check "the agent uses few descriptors per container" \
 	descriptors_at_most $((fds_before + FDS_PER_CONTAINER * replicas + SPARE_FDS))

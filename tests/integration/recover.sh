@@ -55,6 +55,6 @@ for round in $(seq "${ROUNDS:-1}"); do
 	check "every container kept running" output_is "$(cat "$work_dir/before")" surviving_containers
 	check "n2 and n3 are promoted" ctl n1 node promote n2 n3
 	check "there are three managers again" within 30 output_is 3 count_managers
-	check "five tasks run" within 40 has_running_tasks n1 shop_web 5
+	check "five tasks are running" within 40 has_running_tasks n1 shop_web 5
 done
 finish_test

@@ -63,7 +63,7 @@ echo "== a host loses power"
 "$lab_script" kill "$task_node" all
 SECONDS=0
 check "the node is marked as down" within 40 node_is "$task_node" down
-check "the node's task runs elsewhere" within 40 sh -c \
+check "the node's task is running elsewhere" within 40 sh -c \
 	"[ \"\$('$lab_script' ctl n1 service ps movable --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
 		grep -v '^$task_node ' | grep -ci running)\" = 1 ]"
 check "the task moves without the grace period that a restarting agent gets" test $SECONDS -lt 60

@@ -54,7 +54,7 @@ check "no decrypted data is left behind" output_is "" find "$run_dir/n1" -name r
 
 echo "== all managers are gone"
 containers_before=$(list_containers n3; list_containers n4)
-check "two containers run" output_is 2 count_containers
+check "two containers are running" output_is 2 count_containers
 "$lab_script" kill n2 all
 "$lab_script" kill n1 all
 rm -rf "/var/lib/swarm-lab/$LAB/n1"/* # a new machine with the old address
@@ -67,7 +67,7 @@ check "the join token is restored" output_is "$token" ctl n1 join-token -q worke
 check "the restored cluster has only the first secret" output_is key ctl n1 secret ls --format '{{.Name}}'
 check "the first worker finds the new manager" within 30 node_is n3 ready
 check "the second worker finds the new manager too" within 30 node_is n4 ready
-check "the workers' tasks run" within 10 has_running_tasks n1 shop_web 2
+check "the workers' tasks are running" within 10 has_running_tasks n1 shop_web 2
 check "the containers are the same" output_is "$containers_before" eval 'list_containers n3; list_containers n4'
 check "no decrypted data is left behind" output_is "" find "$run_dir/n1" "/var/lib/swarm-lab/$LAB/n1" -name restore
 check "the restored cluster accepts changes" ctl n1 service scale shop_web=3

@@ -60,15 +60,15 @@ check "the last pool can't be removed" update_is_refused 'address pools \(0\)' -
 
 echo "== placement"
 check "a service is created under the spread strategy" create_service spread --replicas 3 --reserve-memory 20M
-check "its tasks run" wait_until_running spread 3
-check "they run on three nodes" runs_on_n_nodes spread 3
+check "its tasks are running" wait_until_running spread 3
+check "they are running on three nodes" runs_on_n_nodes spread 3
 check "the strategy is set to binpack" output_matches 'Swarm updated' ctl n1 update --placement-strategy binpack
 check "cluster inspect shows the strategy" output_is '"binpack"' get_setting Placement
 check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
-check "its tasks run" wait_until_running packed 3
-check "they run on one node" runs_on_n_nodes packed 1
+check "its tasks are running" wait_until_running packed 3
+check "they are running on one node" runs_on_n_nodes packed 1
 check "a service without reservations is created" create_service unreserved --replicas 3
-check "its tasks run" wait_until_running unreserved 3
+check "its tasks are running" wait_until_running unreserved 3
 check "they are spread over three nodes despite binpack" runs_on_n_nodes unreserved 3
 check "the first service's tasks are not moved" runs_on_n_nodes spread 3
 check "there is nothing to rebalance" output_matches 'nothing to move' ctl n1 rebalance --plan
@@ -77,7 +77,7 @@ check "now there is something to rebalance" output_matches 'would move packed' c
 
 echo "== task history"
 check "a service is created" create_service single
-check "it runs" wait_until_running single 1
+check "it is running" wait_until_running single 1
 for _ in 1 2 3; do check "its task is replaced" force_update single; done
 check "the whole history is kept" output_is 4 count_tasks single
 check "the history limit is set to 0" ctl n1 update --task-history-limit 0

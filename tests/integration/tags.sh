@@ -38,7 +38,7 @@ check "version one is pushed" push_version one
 check "an image is built in the cluster" \
 	sh -c "printf 'FROM busybox\nRUN echo a >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n1 image build -q -t built/app:1 '$work_dir/ctx'"
 check "the stack is deployed" deploy
-check "every task runs version one" output_is "one " running_versions st_app
+check "every task is running version one" output_is "one " running_versions st_app
 check "the service has recorded the digest" \
 	output_matches "$image:latest@sha256:[0-9a-f]{64}" ctl n1 service ps --no-trunc st_app
 tasks_before=$(task_ids st_app)
@@ -48,18 +48,19 @@ check "no task is restarted" output_is "$tasks_before" task_ids st_app
 echo "== the tag moves in the registry"
 check "version two is pushed" push_version two
 check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled_time_limit 60)s" st_app
-check "every node still runs version one" output_is "one " running_versions st_app
+check "every node is still running version one" output_is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=never" deploy --resolve-image never
-check "the tasks still run version one" output_is "one " running_versions st_app
+check "the tasks are still running version one" output_is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=changed" deploy --resolve-image changed
-check "the tasks still run version one, because the image name is unchanged" output_is "one " running_versions st_app
+check "the tasks are still running version one, because the image name is unchanged" \
+	output_is "one " running_versions st_app
 check "stack plan shows the new digest" \
 	output_matches "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work_dir/stack.yml" st
 check "the stack is deployed" deploy
-check "every node runs version two" output_is "two " running_versions st_app
+check "every node is running version two" output_is "two " running_versions st_app
 check "version three is pushed" push_version three
 check "service update --image succeeds" ctl n1 service update --image "$image:latest" --timeout "$(scaled_time_limit 60)s" st_app
-check "every task runs version three" output_is "three " running_versions st_app
+check "every task is running version three" output_is "three " running_versions st_app
 check "--resolve-image rejects other values" \
 	output_matches "expected always, changed or never" deploy --resolve-image sometimes
 
@@ -67,7 +68,7 @@ echo "== the tag moves in the cluster"
 check "the image is built again under the same name" \
 	sh -c "printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n1 image build -q -t built/app:1 '$work_dir/ctx'"
 check "the stack is deployed" deploy
-check "every node runs the new image" output_is "b " running_versions st_built
+check "every node is running the new image" output_is "b " running_versions st_built
 tasks_before=$(task_ids st_built)
 sed -i "s|image: built/app:1|&\n    build: $work_dir/ctx|" "$work_dir/stack.yml"
 check "a deploy with --build produces the same image" deploy --build
@@ -91,7 +92,7 @@ echo "== a worker's tags apply only on that worker"
 check "a worker builds a different image under the services' image names" \
 	sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work_dir/ctx/Dockerfile'; '$lab_script' ctl n2 image build -q -t built/app:1 -t '$image' '$work_dir/ctx'"
 check "the stack is deployed" deploy
-check "no task runs the worker's image" output_is "b " running_versions st_built
+check "no task is running the worker's image" output_is "b " running_versions st_built
 check "no task is restarted" output_is "$tasks_before" task_ids st_built
 check "the service that uses the registry is unaffected too" output_is "three " running_versions st_app
 

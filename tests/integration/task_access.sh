@@ -128,12 +128,12 @@ echo "== how exec ends"
 check "exec -d returns at once" exits_with 0 ctl n1 exec -d s_web.1 sleep 7262
 check "the detached command keeps running" within 5 output_is 1 count_processes "sleep 7262 $"
 ctl n1 exec s_web.1 sleep 7261 &
-check "a command runs" within 30 output_is 1 count_processes "sleep 7261 $"
+check "a command is running" within 30 output_is 1 count_processes "sleep 7261 $"
 kill $(find_pids ".*swarmctl --run-dir $run_dir/n1/run exec s_web.1 sleep 7261")
 check "the command ends when swarmctl exec is killed" within 10 output_is 0 count_processes "sleep 7261 $"
 ctl n1 exec s_web.2 sleep 7263 >"$work_dir/exec_output" 2>&1 &
 caller_pid=$!
-check "a command runs in a task" within 30 output_is 1 count_processes "sleep 7263 $"
+check "a command is running in a task" within 30 output_is 1 count_processes "sleep 7263 $"
 ctl n1 service scale -d s_web=1 >/dev/null
 check "exec returns when the task ends" within 20 not kill -0 $caller_pid
 check "exec reports that the task has ended" grep -q "task .* ended on node n4" "$work_dir/exec_output"
@@ -195,7 +195,7 @@ check "nothing was written through the link" not ctl n1 exec s_web.1 ls /tmp/evi
 echo "== port-forward"
 check "a file is copied into the server's task" within 10 ctl n1 cp "$work_dir/data" s_server:/tmp/data
 ctl n2 port-forward s_server 18080:80 127.0.0.1:18081:81 18082:9 >"$work_dir/forward" 2>&1 &
-check "port-forward listens" within 10 grep -q "127.0.0.1:18082 -> port 9" "$work_dir/forward"
+check "port-forward is listening" within 10 grep -q "127.0.0.1:18082 -> port 9" "$work_dir/forward"
 fetch() { on_node n2 python3 -c 'import sys, urllib.request; sys.stdout.buffer.write(urllib.request.urlopen(sys.argv[1], timeout=20).read())' "$1"; }
 check "3 MB of data passes through intact" \
 	output_is "$(sha256sum <"$work_dir/data")" sh -c "$(declare -f fetch on_node); lab_script=$lab_script LAB=$LAB; fetch http://127.0.0.1:18080/data | sha256sum"
@@ -220,7 +220,7 @@ fetch_eight() {
 	wait
 }
 check "eight concurrent connections each get their own data" output_is "$(seq 8)" eval 'fetch_eight | sort'
-check "a connection is closed if nothing listens on the task's port" output_is "" send_bytes 18082 1
+check "a connection is closed if nothing is listening on the task's port" output_is "" send_bytes 18082 1
 check "the failure is reported" \
 	within 10 grep -q "failed to connect to 127.0.0.1:9 in task .*refused" "$work_dir/forward"
 kill $(find_pids ".*swarmctl --run-dir $run_dir/n2/run port-forward")

@@ -47,7 +47,7 @@ start_lab 3 3
 echo "== stack deploy and stack plan"
 write_stack busybox one hello
 check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
-check "four tasks run" within 10 has_running_tasks n1 shop_web 4
+check "four tasks are running" within 10 has_running_tasks n1 shop_web 4
 web_tasks=$(task_ids shop_web) db_tasks=$(task_ids shop_db)
 check "the plan for the same file shows no changes" \
 	output_matches "no changes" ctl n1 stack plan -c "$work_dir/stack.yml" shop
@@ -64,7 +64,7 @@ check "all tasks are new" not output_matches "$(head -n 1 <<<"$web_tasks")" task
 check "the tasks of db are unchanged" output_is "$db_tasks" task_ids shop_db
 check "the new tasks print the new greeting" within 10 output_matches goodbye ctl n1 service logs shop_web
 check "service update succeeds" ctl n1 service update --env-add A=1 --label-add team=a --update-order stop-first shop_web
-check "four tasks run" within 10 has_running_tasks n1 shop_web 4
+check "four tasks are running" within 10 has_running_tasks n1 shop_web 4
 check "the service has the new environment variable" output_matches '"A=1"' ctl n1 service inspect shop_web
 check "a rollback can't be combined with other changes" \
 	output_matches "rollback can't be combined with --env-add" ctl n1 service update --rollback --env-add B=1 shop_web
@@ -83,7 +83,7 @@ for i in 1 2 3 4 5; do
 	update_pids+=($!)
 done
 wait "${update_pids[@]}"
-check "none of five concurrent changes is lost" \
+check "none of the five concurrent changes is lost" \
 	output_is 5 sh -c "'$lab_script' ctl n1 service inspect contended | grep -c '\"P[1-5]=1\"'"
 ctl n1 service rm contended >/dev/null
 
@@ -99,7 +99,7 @@ write_stack nosuchimage one hello
 check "deploy rolls back automatically and exits with status 6" \
 	output_is 6 exit_status_of ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the output gives the reason" output_matches "nosuchimage" cat "$work_dir/output"
-check "four tasks run" within 20 has_running_tasks n1 shop_web 4
+check "four tasks are running" within 20 has_running_tasks n1 shop_web 4
 check "the failed update left the old tasks running" output_is "$web_tasks" task_ids shop_web
 check "an update is paused if the new tasks fail" \
 	output_is 5 \
@@ -107,7 +107,7 @@ check "an update is paused if the new tasks fail" \
 check "swarmctl explain gives the reason" \
 	output_matches "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
-check "four tasks run" within 20 has_running_tasks n1 shop_web 4
+check "four tasks are running" within 20 has_running_tasks n1 shop_web 4
 
 echo "== generations and secrets"
 write_stack busybox two goodbye
@@ -128,15 +128,15 @@ check "a secret that is too large is refused" \
 	sh -c "head -c 512000 /dev/zero | '$lab_script' ctl n1 secret create big -"
 
 echo "== drain"
-check "four tasks run before the drain" within 20 has_running_tasks n1 shop_web 4
+check "four tasks are running before the drain" within 20 has_running_tasks n1 shop_web 4
 (while [ ! -e "$work_dir/drained" ]; do count_running n1 shop_web; sleep 0.1; done) >"$work_dir/counts" &
 watcher_pid=$!
 check "a drain with --wait completes" ctl n1 node update --availability drain --wait n3
 touch "$work_dir/drained"
 wait $watcher_pid
 check "at least four tasks ran throughout" output_is 0 sh -c "awk '\$1 < 4' '$work_dir/counts' | wc -l"
-check "n3 runs nothing" output_is 0 count_containers n3
-check "four tasks run" within 10 has_running_tasks n1 shop_web 4
+check "nothing is running on n3" output_is 0 count_containers n3
+check "four tasks are running" within 10 has_running_tasks n1 shop_web 4
 ctl n1 node update --availability active n3 >/dev/null
 
 echo "== dependencies"
@@ -156,8 +156,8 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/order.yml" order
 check "swarmctl explain says what the application is waiting for" \
 	within 2 output_matches "waiting for service order_init to complete successfully" ctl n1 explain order_app
-check "the job runs" within 15 has_running_tasks n1 order_init 1
-check "the application does not run yet" has_running_tasks n1 order_app 0
+check "the job is running" within 15 has_running_tasks n1 order_init 1
+check "the application is not running yet" has_running_tasks n1 order_app 0
 ctl n1 exec order_init touch /tmp/done
 check "the application runs once the job has completed" within 15 has_running_tasks n1 order_app 1
 sed -i 's/^  init:/  init:\n    depends_on: [app]/' "$work_dir/order.yml"
@@ -203,7 +203,7 @@ echo "== redeploying during a removal"
 write_stack busybox one hello
 check "a deploy succeeds right after 'stack rm'" \
 	sh -c "'$lab_script' ctl n1 stack rm -d shop && '$lab_script' ctl n1 stack deploy -c '$work_dir/stack.yml' shop"
-check "four tasks run" within 20 has_running_tasks n1 shop_web 4
+check "four tasks are running" within 20 has_running_tasks n1 shop_web 4
 check "stack rm waits for the removal" ctl n1 stack rm shop
 check "the stack is gone" not output_matches shop ctl n1 stack ls
 finish_test

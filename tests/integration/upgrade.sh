@@ -73,7 +73,7 @@ check "cluster inspect lists the nodes with an older release" \
 	within 10 output_matches "\"$first_leader \(0.1.0\)\"" inspect_cluster
 check "the level can't be raised yet" output_matches "the highest that all nodes support" not ctl n1 update --level now
 check "the leader, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
-check "it runs the new release, too" within 60 runs_release "$first_leader" "$new_release"
+check "it is running the new release, too" within 60 runs_release "$first_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
 check "all nodes support the next level" within 10 output_matches '"NextLevel": "0.2"' inspect_cluster
 
@@ -81,7 +81,7 @@ echo "== a manager with the old release follows a leader with the new release"
 follower=n1
 [ "$(current_leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old_release"
-check "it runs the old release" within 60 runs_release $follower "$old_release"
+check "it is running the old release" within 60 runs_release $follower "$old_release"
 check "it receives the leader's writes" write_is_replicated old-follower
 check "the next level is no longer available" within 10 not output_matches '"NextLevel"' inspect_cluster
 check "a change that the old release would not understand is refused" \
@@ -104,20 +104,20 @@ check "after the first manager fails to start, the second postpones its restart"
 	within 30 output_is 1 count_postponed_restarts
 check "the cluster still works" ctl "$leader_node" config create during-outage "$work_dir/stack.yml"
 check "both managers can be downgraded" install_on_nodes "$old_release" "${followers[@]}"
-for n in "${followers[@]}"; do check "$n runs the old release" within 60 runs_release $n "$old_release"; done
+for n in "${followers[@]}"; do check "$n is running the old release" within 60 runs_release $n "$old_release"; done
 check "new writes reach all managers" write_is_replicated recovered
 
 echo "== downgrade all at once, before the level is raised"
 start_time=$(now)
 check "all nodes are downgraded" install_on_nodes "$old_release" n1 n2 n3 n4
-for n in n1 n2 n3; do check "$n runs the old release" within 90 runs_release $n "$old_release"; done
+for n in n1 n2 n3; do check "$n is running the old release" within 90 runs_release $n "$old_release"; done
 check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
 check "new writes reach all managers" write_is_replicated all-old
 
 echo "== upgrade all at once"
 start_time=$(now)
 check "all nodes are upgraded" install_on_nodes "$new_release" n1 n2 n3 n4
-for n in n1 n2 n3; do check "$n runs the new release" within 90 runs_release $n "$new_release"; done
+for n in n1 n2 n3; do check "$n is running the new release" within 90 runs_release $n "$new_release"; done
 check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
 check "a level change is scheduled" within 10 output_matches '"NextLevelAt"' inspect_cluster
 check "the cluster stays at level 0.1" output_is 0.1 cluster_level

@@ -174,7 +174,7 @@ services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }
 YML
 check "an undefined volume is refused" \
 	output_matches 'undefined volume "nowhere"' ctl n1 stack deploy -c "$work_dir/bad.yml" b
-check "the stack's tasks still run" has_running_tasks n1 s_web 1
+check "the stack's tasks are still running" has_running_tasks n1 s_web 1
 
 echo "== removing volumes"
 ctl n1 service rm conflicting no_device bad_option bad_fs no_source no_subpath nfs cifs >/dev/null

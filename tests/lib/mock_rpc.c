@@ -212,7 +212,7 @@ int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode
 
 void rpc_server_leader_changed(struct rpc_server *s)
 {
-	mock_print("calls for the leader are retried");
+	mock_print("calls to the leader are retried");
 }
 
 void rpc_server_recheck_admission(struct rpc_server *s)

@@ -281,8 +281,8 @@ static void drain_two_nodes(struct world *w)
 			/* Tasks of jobs (`job_run` is not 0) may stay on a drained node. */
 			if (host_task_is_running(&w->agents[i].host, it.key.first) &&
 			    (t == NULL || t->job_run == 0))
-				world_fail(w, "a drained node still runs a task", it.key.first,
-					   w->agents[i].node_id);
+				world_fail(w, "a drained node is still running a task",
+					   it.key.first, w->agents[i].node_id);
 		}
 	}
 }

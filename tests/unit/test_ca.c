@@ -163,7 +163,7 @@ static void add_operator(struct fixture *f, uint64_t id, const char *serial)
 	commit(f, tx);
 }
 
-static void a_promoted_worker_is_a_worker_until_it_has_a_new_certificate(void **state)
+static void a_promoted_worker_remains_a_worker_until_it_has_a_new_certificate(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct rpc_peer peer = manager_peer(SIGNED_AT_MS);
@@ -289,7 +289,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_demoted_manager_becomes_a_worker_once_it_leaves_the_raft_group),
 		cmocka_unit_test(the_role_comes_from_the_certificate_if_the_store_is_out_of_date),
-		cmocka_unit_test(a_promoted_worker_is_a_worker_until_it_has_a_new_certificate),
+		cmocka_unit_test(a_promoted_worker_remains_a_worker_until_it_has_a_new_certificate),
 		cmocka_unit_test(an_operator_that_is_not_in_the_store_is_refused),
 		cmocka_unit_test(a_revoked_certificate_is_refused),
 		cmocka_unit_test(a_new_cluster_keeps_the_chosen_network_settings),

@@ -99,7 +99,7 @@ static void a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced(void **s
  * A manager that is removed from the Raft group retires its ID. The next call to raft_id_load
  * creates a new ID.
  */
-static void every_change_of_the_raft_id_is_synced(void **state)
+static void every_change_to_the_raft_id_is_synced(void **state)
 {
 	uint64_t id;
 
@@ -155,7 +155,7 @@ int main(void)
 		cmocka_unit_test(a_new_certificate_is_synced_before_its_key),
 		cmocka_unit_test(node_addresses_are_synced),
 		cmocka_unit_test(a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced),
-		cmocka_unit_test(every_change_of_the_raft_id_is_synced),
+		cmocka_unit_test(every_change_to_the_raft_id_is_synced),
 		cmocka_unit_test(files_written_by_the_cli_are_private_and_synced),
 	};
 

@@ -140,10 +140,10 @@ static void chains_that_drop_packets_are_listed(void **state)
 }
 
 /*
- * Certificates are backdated by an hour, so they tolerate that much clock difference. A host is
- * refused only if its clock is off by more than an hour.
+ * Certificates are backdated by an hour, so they tolerate that much clock skew. A host is refused
+ * only if its clock is off by more than an hour.
  */
-static void clock_differences_are_judged_by_their_size(void **state)
+static void moderate_clock_skew_gives_a_warning_and_large_skew_is_refused(void **state)
 {
 	struct host_manager_probe manager = {.address = (char *)"10.0.0.1:2377",
 					     .clock_ahead_of_ours_ms = 4000};
@@ -163,8 +163,8 @@ static void clock_differences_are_judged_by_their_size(void **state)
 	expect_finding(&f, "clock", WARNING, "60 s behind that of the manager at 10.0.0.1:2377");
 	manager.clock_ahead_of_ours_ms = -7200000;
 	expect_finding(&f, "clock", REFUSED, "7200 s ahead of");
-	manager.error = (char *)"does not answer"; /* so the clocks can't be compared */
-	expect_finding(&f, "managers", REFUSED, "does not answer");
+	manager.error = (char *)"is not responding"; /* so the clocks can't be compared */
+	expect_finding(&f, "managers", REFUSED, "is not responding");
 	f = good_host();
 	f.clock_unsynchronised = true;
 	expect_finding(&f, "clock", WARNING, "chrony");
@@ -173,16 +173,16 @@ static void clock_differences_are_judged_by_their_size(void **state)
 static void one_reachable_manager_is_enough(void **state)
 {
 	struct host_manager_probe managers[] = {
-		{.address = (char *)"a:1", .error = (char *)"does not answer"},
+		{.address = (char *)"a:1", .error = (char *)"is not responding"},
 		{.address = (char *)"b:1"}};
 	struct host_facts f = good_host();
 
 	(void)state;
 	f.managers = managers;
 	f.n_managers = 2;
-	expect_finding(&f, "managers", WARNING, "a:1 does not answer");
+	expect_finding(&f, "managers", WARNING, "a:1 is not responding");
 	f.n_managers = 1;
-	expect_finding(&f, "managers", REFUSED, "a:1 does not answer");
+	expect_finding(&f, "managers", REFUSED, "a:1 is not responding");
 	managers[0] =
 		(struct host_manager_probe){.address = (char *)"a:1", .drops_large_packets = true};
 	expect_finding(&f, "managers", WARNING, "MTU");
@@ -257,7 +257,7 @@ int main(void)
 		cmocka_unit_test(ports_in_use_are_reported),
 		cmocka_unit_test(the_fallback_port_is_offered_only_if_it_is_free),
 		cmocka_unit_test(chains_that_drop_packets_are_listed),
-		cmocka_unit_test(clock_differences_are_judged_by_their_size),
+		cmocka_unit_test(moderate_clock_skew_gives_a_warning_and_large_skew_is_refused),
 		cmocka_unit_test(one_reachable_manager_is_enough),
 		cmocka_unit_test(
 			an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning),

@@ -4,8 +4,8 @@
  * the timers and the RPC calls are all faked.
  *
  * A root is a CA certificate, and a session is a node's authenticated connection to a manager. A
- * manager is outdated if it still runs the previous release. Outdated managers restart one at a
- * time, so each must ask the leader for its turn.
+ * manager is outdated if it is still running the previous release. Outdated managers restart one
+ * at a time, so each must ask the leader for its turn.
  *
  * The certificates in these tests are valid for 100 days, and become due for renewal between day 50
  * and day 80.

@@ -99,7 +99,10 @@ static Pb__Service *make_service(const char *image)
 	return s;
 }
 
-/* Checks how "app:1" in a stack file is resolved when the service already runs `deployed_image`. */
+/*
+ * Checks how "app:1" in a stack file is resolved when the service is already running
+ * `deployed_image`.
+ */
 static void expect_resolved(const char *deployed_image, enum resolve_policy policy,
 			    const char *expected)
 {

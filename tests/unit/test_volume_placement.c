@@ -25,7 +25,7 @@ static void add_node(struct world *w, uint64_t id, const char *hostname)
 }
 
 /*
- * Returns the spec of the service "db", which mounts a volume named "rows". `constraint` may be
+ * Returns the spec of the service "db", which mounts a volume named "pgdata". `constraint` may be
  * NULL.
  */
 static Pb__ServiceSpec *database_spec(const char *constraint)
@@ -35,7 +35,7 @@ static Pb__ServiceSpec *database_spec(const char *constraint)
 
 	pb__mount__init(m);
 	m->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	msg_set_str(&m->source, "rows");
+	msg_set_str(&m->source, "pgdata");
 	msg_set_str(&m->target, "/data");
 	msg_add(&s->task->container->mounts, &s->task->container->n_mounts, m);
 	if (constraint != NULL) {
@@ -128,7 +128,7 @@ static void expect_data_on_n2(struct world *w, uint64_t service_id)
 	expect_update_warning(
 		w, service_id, "node.hostname == n1",
 		"service db: its placement constraints exclude n2, which has its data (volume "
-		"rows), so it will start with an empty volume elsewhere");
+		"pgdata), so it will start with an empty volume elsewhere");
 }
 
 static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(void **state)
@@ -161,7 +161,7 @@ static void a_late_report_does_not_change_the_recorded_data_location(void **stat
 	world_free(w);
 }
 
-/* Records that the node has a local volume named "rows", last used at the given time. */
+/* Records that the node has a local volume named "pgdata", last used at the given time. */
 static void add_volume_copy(struct world *w, uint64_t node_id, int64_t last_used_at_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
@@ -171,7 +171,7 @@ static void add_volume_copy(struct world *w, uint64_t node_id, int64_t last_used
 	c->id = 100 + node_id;
 	c->node_id = node_id;
 	c->used_ms = last_used_at_ms; /* a timestamp, not a duration */
-	msg_set_str(&c->name, "rows");
+	msg_set_str(&c->name, "pgdata");
 	store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
 	commit(w, tx);
 	store_tx_free(tx);
@@ -233,7 +233,7 @@ static void several_slots_can_leave_a_node_in_one_transaction(void **state)
 	start_slots(w, service_id, (uint32_t[]){1, 2, 3}, 3, /* node_id */ 1);
 	start_slots(w, service_id, (uint32_t[]){1, 3}, 2, /* node_id */ 2);
 	do
-		copy = store_next_volume_copy(w->store, "rows", &it);
+		copy = store_next_volume_copy(w->store, "pgdata", &it);
 	while (copy->node_id != 1);
 	assert_int_equal(copy->n_users, 1);
 	assert_int_equal(copy->users[0]->slot, 2);
@@ -255,7 +255,8 @@ static void a_slot_can_start_on_two_nodes_in_one_transaction(void **state)
 	sched_record_volume_locations(tx, store_task(w->store, 78));
 	commit(w, tx);
 	store_tx_free(tx);
-	for (const Pb__VolumeCopy *c; (c = store_next_volume_copy(w->store, "rows", &it)) != NULL;)
+	for (const Pb__VolumeCopy *c;
+	     (c = store_next_volume_copy(w->store, "pgdata", &it)) != NULL;)
 		assert_int_equal(c->n_users, c->node_id == 2 ? 1 : 0);
 	world_free(w);
 }

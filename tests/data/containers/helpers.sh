@@ -30,8 +30,8 @@ calls() { cat calls && rm calls; }
 config() { jq -c "$2" "state/containers/$1/config.json"; }
 log() { cut -d' ' -f2- "state/containers/$1/log/log$2"; }
 pid() { cat "state/containers/$1/pid"; }
-shim() { cat "state/containers/$1/shim.pid"; }
-shim_options() { tr '\0' '\n' <"/proc/$(shim "$1")/cmdline" | tail -n +10 | xargs; }
+shim_pid() { cat "state/containers/$1/shim.pid"; }
+shim_options() { tr '\0' '\n' <"/proc/$(shim_pid "$1")/cmdline" | tail -n +10 | xargs; }
 mounts() { grep -o " $PWD/[^ ]*" /proc/mounts || echo no mounts; }
 is_dead() { ! grep -qs '^State:.[^Z]' "/proc/$1/status"; }
 await() {

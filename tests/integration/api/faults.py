@@ -44,15 +44,15 @@ def open_too_many_connections(limit):
     assert read_error_status(connect_and_send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
 
 
-def request_lists_without_reading(path):
-    """Requests a large list on one connection after another, until the server refuses. Reads none of the lists."""
+def leave_large_responses_unread(path):
+    """Requests a large list on one new connection after another, without reading it, until the server refuses."""
     connections = []
     for _ in range(100):
         connections.append(connect_and_send(f"GET {path} HTTP/1.0\r\n\r\n"))
         if connections[-1].recv(12, socket.MSG_PEEK) != b"HTTP/1.1 200":
             break
     else:
-        sys.exit("the server never refused, although no list was read")
+        sys.exit("the server accepted every request, even though no response was read")
     assert read_error_status(connections[-1]) == 503
 
 

@@ -44,7 +44,7 @@ services:
     deploy: { restart_policy: { condition: none }, resources: { limits: { memory: 16M } } }
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work_dir/cgroups.yml" limits
-check "its web service runs" within 60 has_running_tasks n1 limits_web 1
+check "its web service is running" within 60 has_running_tasks n1 limits_web 1
 check "the memory limit is set" output_is $((64 << 20)) cgroup_file n1 limits_web memory.max
 check "the CPU limit is set" output_is "50000 100000" cgroup_file n1 limits_web cpu.max
 check "the process limit is set" output_is 50 cgroup_file n1 limits_web pids.max
