@@ -72,8 +72,8 @@ struct server {
 	struct trust *trust;
 	bool has_left;               /* the node has left its cluster */
 	struct sw_job save_job;      /* writes the roster to disk */
-	uint8_t *next_roster;        /* serialised and waiting to be saved, or NULL */
-	uint8_t *roster_being_saved; /* serialised, or NULL */
+	uint8_t *next_roster;        /* serialized and waiting to be saved, or NULL */
+	uint8_t *roster_being_saved; /* serialized, or NULL */
 	size_t next_roster_size, roster_being_saved_size;
 };
 

@@ -235,7 +235,7 @@ static bool cert_is_unusable(const struct renewer *r)
  * Creates the signing request, normally with a new key. If the certificate is unusable, or the root
  * certificate is being rotated, the existing key is reused instead. This matters if the agent is
  * killed before it writes the new certificate. When the agent restarts, the managers may no longer
- * trust the old certificate, but they can still recognise the node by its key.
+ * trust the old certificate, but they can still recognize the node by its key.
  */
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)

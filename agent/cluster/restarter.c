@@ -72,7 +72,7 @@ static void restarter_on_timer(struct sw_timer *timer)
 	if (!managerd_is_outdated(r->managerd))
 		return;
 	if (c == NULL)
-		postpone_or_force_restart(r, "no manager answers");
+		postpone_or_force_restart(r, "no manager is responding");
 	else
 		rpc_call_unary(c, &restart_turn_method, &request.base, CALL_TIMEOUT_MS,
 			       restarter_on_reply, r);

@@ -315,7 +315,7 @@ static void read_all_facts(void *arg)
 	facts->routes = egress_read_routes(&facts->n_routes);
 	read_resolvers(facts);
 	find_missing_controllers(facts);
-	facts->clock_unsynchronised = adjtimex(&clock_status) == TIME_ERROR;
+	facts->clock_unsynchronized = adjtimex(&clock_status) == TIME_ERROR;
 	if (wireguard_check_support(&err) != 0)
 		facts->encryption_error = sw_strdup(err.msg);
 	check_disk(query->state_dir, facts);

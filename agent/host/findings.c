@@ -162,13 +162,13 @@ static void check_clock(const struct host_facts *facts, const struct checklist_i
 			    skew_s > CLOCK_SKEW_MAX_S ? PB__HOST_VERDICT__HOST_REFUSED
 						      : PB__HOST_VERDICT__HOST_WARNING,
 			    "this host's clock is %" PRId64
-			    " s %s that of the manager at %s; synchronise "
+			    " s %s that of the manager at %s; synchronize "
 			    "both clocks, for example with chrony",
 			    skew_s, manager->clock_ahead_of_ours_ms > 0 ? "behind" : "ahead of",
 			    manager->address);
 	}
-	if (facts->clock_unsynchronised)
-		WARN("this host's clock is not synchronised; install chrony or "
+	if (facts->clock_unsynchronized)
+		WARN("this host's clock is not synchronized; install chrony or "
 		     "systemd-timesyncd");
 }
 

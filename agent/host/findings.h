@@ -40,7 +40,7 @@ struct host_facts {
 	bool user_chose_manager_port;    /* the manager's port was chosen by the user */
 	char **chains_that_drop_packets; /* firewall chains that drop forwarded packets */
 	char *firewall_error;            /* why the firewall may block container traffic */
-	bool clock_unsynchronised;
+	bool clock_unsynchronized;
 	char *address_error;   /* why this host has no address to advertise */
 	char *dhcp_interface;  /* interface name, if the advertised address comes from DHCP */
 	char *overlayfs_error; /* why overlayfs does not work in the state folder */
