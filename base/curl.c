@@ -47,7 +47,7 @@ static int load_library(struct sw_error *err)
 			       reason != NULL ? reason : "unknown error");
 	}
 	if (curl.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
-		return sw_fail(err, SW_EINTERNAL, LIBRARY " failed to initialise");
+		return sw_fail(err, SW_EINTERNAL, LIBRARY " failed to initialize");
 	return 0;
 }
 

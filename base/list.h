@@ -1,6 +1,6 @@
 /**
  * An intrusive doubly linked list. A struct sw_list serves both as the list's head and as the link
- * in each element. A head must be initialised with sw_list_init; a link only needs to be zeroed.
+ * in each element. A head must be initialized with sw_list_init; a link only needs to be zeroed.
  */
 #pragma once
 
