@@ -23,7 +23,8 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);
 /**
  * Returns SW_ETOOBIG if the description is too large or has too many generic resources, and
- * SW_EINVAL if more than one of its labels, resources, routes or privileges is empty.
+ * SW_EINVAL if its lists of labels, resources, routes and privileges have more than one empty entry
+ * in total.
  */
 int check_description_limits(const Pb__NodeDescription *reported,
 			     struct sw_error *err) SW_MUST_CHECK;
