@@ -13,10 +13,10 @@
 
 #include <cmocka.h>
 
-/* Skips the test. Takes ownership of `path` and frees it first, because skip() does not return. */
-static inline void skip_for_missing_path(char *path)
+/* Skips the test. Frees `owned_path` first, because skip() does not return. */
+static inline void skip_for_missing_path(char *owned_path)
 {
-	printf("skipped: %s is missing\n", path);
-	free(path);
+	printf("skipped: %s is missing\n", owned_path);
+	free(owned_path);
 	skip();
 }

@@ -287,7 +287,7 @@ static void facts_about_the_kernel_the_disk_and_dns_are_collected(void **state)
 	assert_true(sw_strv_has(facts->missing_features, "bridge"));
 	assert_string_equal(facts->chains_that_drop_packets[0], "FORWARD");
 	assert_string_equal(facts->encryption_error, "no WireGuard");
-	assert_true(facts->clock_unsynchronised && facts->n_routes > 0);
+	assert_true(facts->clock_unsynchronized && facts->n_routes > 0);
 	assert_string_equal(facts->state_dir, temp_dir);
 	assert_true(facts->overlayfs_error == NULL ||
 		    strstr(facts->overlayfs_error, "No such file") == NULL);

@@ -166,7 +166,7 @@ static void moderate_clock_skew_gives_a_warning_and_large_skew_is_refused(void *
 	manager.error = (char *)"is not responding"; /* so the clocks can't be compared */
 	expect_finding(&f, "managers", REFUSED, "is not responding");
 	f = good_host();
-	f.clock_unsynchronised = true;
+	f.clock_unsynchronized = true;
 	expect_finding(&f, "clock", WARNING, "chrony");
 }
 
