@@ -109,9 +109,9 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 /* ask_nodes.c */
 /**
  * A request that is sent to several nodes' agents in parallel. The answers that arrive within
- * `timeout_ms` are combined in `reply`. ask_nodes.c sends `reply` to the caller and frees it. It
- * then calls free() on this struct, so an enclosing struct must have the ctl_fanout as its first
- * member.
+ * `timeout_ms` are combined in `reply`, which ask_nodes.c sends to the caller and then frees.
+ * Finally, this struct is passed to free(), so an enclosing struct must have the ctl_fanout as its
+ * first member.
  */
 struct ctl_fanout {
 	const struct rpc_method *method; /* the method to call on the agents */
