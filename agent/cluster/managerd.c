@@ -2,7 +2,7 @@
  * While this node is a manager, the agent runs swarm-managerd as an unprivileged child process in a
  * separate session (setsid). The manager keeps running if the agent exits. A restarted agent finds
  * the manager through a pid file, and checks that the pid still belongs to swarm-managerd. If the
- * manager exits unexpectedly, it is restarted after a back-off.
+ * manager exits unexpectedly, it is restarted after a backoff.
  */
 #include "agent/cluster/managerd.h"
 
@@ -31,7 +31,7 @@
 enum {
 	BACKOFF_FIRST_MS = 200,
 	BACKOFF_MAX_MS = 1000,
-	STABLE_UPTIME_MS = 1000, /* the back-off is reset if the manager ran for this long */
+	STABLE_UPTIME_MS = 1000, /* the backoff is reset if the manager ran for this long */
 	STOP_TIMEOUT_MS = 5000
 };
 
@@ -49,7 +49,7 @@ struct managerd {
 	struct sw_job wipe_job;
 	struct sw_error wipe_err;
 	uint64_t started_at_ms;
-	/* Restarts the manager after a back-off, or kills it if it takes too long to stop. */
+	/* Restarts the manager after a backoff, or kills it if it takes too long to stop. */
 	struct sw_timer timer;
 	struct sw_backoff backoff;
 	void (*on_stopped)(void *); /* the callback passed to managerd_stop */

@@ -322,7 +322,7 @@ static bool stored_roots_are_outdated(const struct renewer *r)
 
 /*
  * Schedules the next renewal. If the node's role or the root certificates changed while the last
- * renewal was in progress, the next one follows after a short back-off.
+ * renewal was in progress, the next one follows after a short backoff.
  */
 static void schedule_renewal(struct renewer *r)
 {

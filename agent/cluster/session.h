@@ -1,7 +1,7 @@
 /**
  * The session is this node's stream to a manager. The node receives assignments (the tasks to run)
  * and sends back task statuses. The stream is kept open while the node is in a cluster: if it
- * breaks, another manager is tried after a back-off. The session is "attached" from the manager's
+ * breaks, another manager is tried after a backoff. The session is "attached" from the manager's
  * first answer until the stream ends, and "detached" otherwise.
  *
  * The agent has one session object, which is never freed. Callbacks are called from the event
