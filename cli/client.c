@@ -488,7 +488,7 @@ struct retry {
 };
 
 /*
- * Returns whether to repeat the failed call. If so, this function first waits for the back-off
+ * Returns whether to repeat the failed call. If so, this function first waits for the backoff
  * delay. When a context is in use, it also reconnects, possibly to a different manager.
  */
 static bool prepare_retry(struct client *c, enum cli_method m, struct retry *retry,

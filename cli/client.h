@@ -66,7 +66,7 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 void client_cancel_call(struct client *c);
 /** Whether a call that failed with `err` is both safe to retry and worth retrying. */
 bool client_may_retry(enum cli_method m, const struct sw_error *err);
-/** Sleeps for the next back-off delay. */
+/** Sleeps for the next backoff delay. */
 void client_backoff_sleep(struct sw_backoff *b);
 
 /**
