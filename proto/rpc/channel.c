@@ -2,7 +2,7 @@
  * A channel is the client side of gRPC. It has one connection for new calls. Older connections that
  * have received a GOAWAY stay open until their calls finish.
  *
- *	idle -> resolving/connecting -> up -> (broken) -> back-off -> connecting …
+ *	idle -> resolving/connecting -> up -> (broken) -> backoff -> connecting …
  *
  * If there is no connection, a call stays in the `waiting` list until a connection is up or the
  * call's deadline passes.

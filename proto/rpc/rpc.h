@@ -269,7 +269,7 @@ struct rpc_channel_options {
 
 /**
  * Creates a channel to one server. It connects when the first call is made. It reconnects, with a
- * back-off of 100 ms to 5 s, as long as calls are waiting or rpc_channel_keep_connected has been
+ * backoff of 100 ms to 5 s, as long as calls are waiting or rpc_channel_keep_connected has been
  * enabled. Calls wait for the connection until their deadline.
  */
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o);
