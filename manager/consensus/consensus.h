@@ -129,7 +129,7 @@ int consensus_encrypt_key_file(struct consensus *c, struct sw_error *err) SW_MUS
 void consensus_receive(struct consensus *c, uint64_t sender_id, const char *address,
 		       const uint8_t *p, size_t n);
 /**
- * Reports that the connection to a member broke. If that member was the leader, a quick fail-over
+ * Reports that the connection to a member broke. If that member was the leader, a quick failover
  * follows: the voters start an election without waiting for the timeout (timing.c).
  */
 void consensus_on_peer_lost(struct consensus *c, uint64_t raft_id);

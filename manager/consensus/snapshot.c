@@ -259,7 +259,7 @@ void snapshot_remove_older_than(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * This also removes unfinished (.tmp) files below `index`. The other .tmp files
+		 * This also removes unfinished (.tmp) files older than `index`. Newer .tmp files
 		 * must be kept, because another thread may still be writing them.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);

@@ -1,5 +1,5 @@
 /*
- * The timers of the Raft core (core.h): heartbeats, elections, quick fail-over after the connection
+ * The timers of the Raft core (core.h): heartbeats, elections, quick failover after the connection
  * to the leader breaks, and periodic checks on whether this member has been removed. This file also
  * computes when the next tick is due.
  */
@@ -99,7 +99,7 @@ void consensus_core_on_membership_revoked(struct consensus_core *c, uint64_t now
 }
 
 /*
- * Quick fail-over: the connection to the leader broke, so campaign without waiting for the election
+ * Quick failover: the connection to the leader broke, so campaign without waiting for the election
  * timeout.
  */
 static void tick_failover(struct consensus_core *c)
