@@ -1,14 +1,14 @@
 #!/bin/bash
 # Checks that a service is reachable as soon as its deployment has converged, both by name from an existing task and
 # through its published port on every node.
-# Usage: first_request.sh [DEPLOYS]. AT_MOST_MS is the highest latency allowed; set it to 100 on an idle machine.
+# Usage: first_request.sh [DEPLOYS]. MAX_LATENCY_MS sets the latency limit; use 100 on an idle machine.
 set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 n_deploys=${1:-25}
 # The latency limit is scaled up on a busy machine. Even then, a lost packet fails the test, because the client
 # (request_client.py) detects the loss.
-AT_MOST_MS=${AT_MOST_MS:-900}
+MAX_LATENCY_MS=${MAX_LATENCY_MS:-900}
 
 cat >"$work_dir/caller.yml" <<'YML'
 services:
@@ -49,7 +49,7 @@ start_clients() {
 	exec 21<"$work_dir/out1" 22<"$work_dir/out2" 23<"$work_dir/out3" 24<"$work_dir/out4"
 }
 record_result() { # DESCRIPTION MILLISECONDS-OR-ERROR
-	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled_time_limit "$AT_MOST_MS")" ]; then
+	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled_time_limit "$MAX_LATENCY_MS")" ]; then
 		echo "$2" >>"$work_dir/latencies"
 	else
 		echo "deploy $deploy_number: $1: $2" >>"$work_dir/failures"
@@ -83,5 +83,6 @@ sort -n "$work_dir/latencies" | awk '{ ms[NR] = $1; n_slow += $1 > 100 } END {
 	if (NR) printf "%d answered: median %d ms, longest %d ms, %d slower than 100 ms\n",
 		NR, ms[int((NR + 1) / 2)], ms[NR], n_slow
 }'
-check "$n_deploys deploys: each first request is answered within $AT_MOST_MS ms" output_is "" cat "$work_dir/failures"
+check "$n_deploys deploys: each first request is answered within $MAX_LATENCY_MS ms" \
+	output_is "" cat "$work_dir/failures"
 finish_test

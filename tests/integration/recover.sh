@@ -21,7 +21,7 @@ count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'le
 surviving_containers() { for n in n1 n4 n5; do list_containers $n; done; }
 
 start_lab 5 3
-check "a service runs on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "a service is running on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "a secret is created" ctl n1 secret create key "$work_dir/stack.yml"
 token=$(ctl n1 join-token -q worker)
 check "recovery is refused while a majority of managers is up" \

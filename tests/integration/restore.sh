@@ -21,7 +21,7 @@ echo "wrong horse" >"$work_dir/wrong-passphrase"
 run_backup() { ctl "$1" cluster backup --passphrase-file "${3:-$work_dir/passphrase}" "${@:4}" "$2"; }
 
 start_lab 4 2
-check "a stack runs on the workers" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "a stack is running on the workers" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "a secret is created" ctl n1 secret create key "$work_dir/passphrase"
 token=$(ctl n1 join-token -q worker)
 
@@ -68,7 +68,7 @@ check "the restored cluster has only the first secret" output_is key ctl n1 secr
 check "the first worker finds the new manager" within 30 node_is n3 ready
 check "the second worker finds the new manager too" within 30 node_is n4 ready
 check "the workers' tasks are running" within 10 has_running_tasks n1 shop_web 2
-check "the containers are the same" output_is "$containers_before" eval 'list_containers n3; list_containers n4'
+check "no container was replaced" output_is "$containers_before" eval 'list_containers n3; list_containers n4'
 check "no decrypted data is left behind" output_is "" find "$run_dir/n1" "/var/lib/swarm-lab/$LAB/n1" -name restore
 check "the restored cluster accepts changes" ctl n1 service scale shop_web=3
 

@@ -48,7 +48,7 @@ old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # folde
 [ -x "$new_release/swarm-agentd" ] || # start_lab does not build the new release
 	(cd "$repo_dir" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work_dir/build" ||
 	{ tail "$work_dir/build"; exit 1; }
-check "a service runs on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
+check "a service is running on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
 check "the cluster starts at level 0.1" output_is 0.1 cluster_level
 touch "$work_dir/load"
 for n in 1 4; do # sends 20 requests a second to the current leader and to a worker, until $work_dir/load is removed

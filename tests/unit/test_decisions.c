@@ -459,7 +459,7 @@ static void do_limit_pass_size(char *args)
 		fixture.now_ms += leader_ms_until_next_pass(fixture.leader, (int64_t)fixture.now_ms,
 							    fixture.now_ms);
 	}
-	fixture.now_ms = START_MS + 10000; /* a fixed time, because the back-off is random */
+	fixture.now_ms = START_MS + 10000; /* a fixed time, because the backoff is random */
 }
 
 static void do_pass(char *args)

@@ -218,7 +218,7 @@ static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 	}
 }
 
-static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void **state)
+static void the_backoff_after_each_failed_pass_doubles_up_to_five_seconds(void **state)
 {
 	static const uint64_t back_offs_ms[] = {50,   100,  200,  400,  800,
 						1600, 3200, 5000, 5000, 5000};
@@ -234,7 +234,7 @@ static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void 
 			assert_in_range(ms_until_next_pass(w), back_offs_ms[i] * 3 / 4,
 					back_offs_ms[i] * 5 / 4);
 		}
-		/* Re-election resets the back-off, and so does a conflict. */
+		/* Re-election resets the backoff, and so does a conflict. */
 		if (round == 0) {
 			leader_end_term(w->leader);
 			leader_begin_term(w->leader, w->now_ms);
@@ -543,7 +543,7 @@ int main(void)
 		cmocka_unit_test(
 			progress_reports_of_a_large_service_are_batched_but_failures_are_not),
 		cmocka_unit_test(the_batching_delay_depends_on_the_number_of_replicas),
-		cmocka_unit_test(the_back_off_after_each_failed_pass_doubles_up_to_five_seconds),
+		cmocka_unit_test(the_backoff_after_each_failed_pass_doubles_up_to_five_seconds),
 		cmocka_unit_test(a_reduced_size_limit_doubles_after_each_successful_pass),
 		cmocka_unit_test(a_former_leader_drops_its_pass_and_its_reports),
 		cmocka_unit_test(removed_tasks_and_nodes_are_forgotten),

@@ -107,7 +107,7 @@ static void a_failing_update_pauses_or_rolls_back(void **state)
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
 	begin_update(w, "bad", 2, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
-	/* The spec has no rollback section, so the default monitor time of 5 s applies. */
+	/* The spec has no rollback section, so the default monitor period of 5 s applies. */
 	run_for_ms(w, 10000);
 	assert_int_equal(store_service(w->store, web_service_id(w))->update->state,
 			 PB__UPDATE_STATE__ROLLBACK_COMPLETED);
@@ -124,7 +124,7 @@ static void set_history_limit(struct world *w, int32_t limit)
 }
 
 /*
- * The back-off applies even if no history is kept, because the failures of deleted tasks are still
+ * The backoff applies even if no history is kept, because the failures of deleted tasks are still
  * counted.
  */
 static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
@@ -152,7 +152,7 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 	}
 }
 
-static void a_task_that_runs_long_enough_resets_the_back_off(void **state)
+static void a_task_that_runs_long_enough_resets_the_backoff(void **state)
 {
 	struct world *w = world_new();
 
@@ -254,7 +254,7 @@ static void a_thousand_crash_loops_produce_few_raft_entries(void **state)
 	world_free(w);
 }
 
-static void rejected_tasks_are_retried_with_a_back_off(void **state)
+static void rejected_tasks_are_retried_with_a_backoff(void **state)
 {
 	struct world *w = world_new();
 	uint64_t index_before;
@@ -476,10 +476,10 @@ int main(void)
 		cmocka_unit_test(an_update_replaces_tasks_gradually),
 		cmocka_unit_test(a_failing_update_pauses_or_rolls_back),
 		cmocka_unit_test(a_crash_loop_backs_off_and_history_is_bounded),
-		cmocka_unit_test(a_task_that_runs_long_enough_resets_the_back_off),
+		cmocka_unit_test(a_task_that_runs_long_enough_resets_the_backoff),
 		cmocka_unit_test(an_update_counts_failures_even_without_task_history),
 		cmocka_unit_test(a_thousand_crash_loops_produce_few_raft_entries),
-		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
+		cmocka_unit_test(rejected_tasks_are_retried_with_a_backoff),
 		cmocka_unit_test(a_task_may_stop_even_if_a_node_never_confirms_the_routing_change),
 		cmocka_unit_test(the_leader_continues_from_a_restored_snapshot),
 		cmocka_unit_test(addresses_of_removed_tasks_are_reused),

@@ -242,7 +242,7 @@ static void run_earlier_agent(struct fixture *f, bool mark_outdated)
 	assert_int_equal(status, 0);
 }
 
-static void a_manager_that_exits_is_restarted_with_a_back_off(void **state)
+static void a_manager_that_exits_is_restarted_with_a_backoff(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *broken_path = sw_asprintf("%s/broken", f->top_dir);
@@ -523,7 +523,7 @@ static void a_start_is_retried_if_the_socket_link_cannot_be_created(void **state
 	managerd_start(f->managerd);
 	assert_false(has_run_file(f, "manager.pid"));
 	assert_int_equal(rmdir(link_path), 0);
-	managerd_start(f->managerd); /* this does not shorten the back-off */
+	managerd_start(f->managerd); /* this does not shorten the backoff */
 	assert_false(has_run_file(f, "manager.pid"));
 	uv_walk(&f->loop, expire_timer, NULL);
 	run_until_start_count(f, 1);
@@ -551,7 +551,7 @@ static void kill_manager(struct fixture *f)
 	assert_int_equal(waitpid(atoi(pid_text), NULL, WNOHANG), -1); /* already reaped */
 }
 
-static void the_back_off_is_reset_after_more_than_a_second_of_uptime(void **state)
+static void the_backoff_is_reset_after_more_than_a_second_of_uptime(void **state)
 {
 	static const struct {
 		int64_t uptime_ms, delay_ms;
@@ -661,7 +661,7 @@ int main(int argc, char **argv)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(an_outdated_manager_stays_marked_until_it_restarts,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_manager_that_exits_is_restarted_with_a_back_off,
+		cmocka_unit_test_setup_teardown(a_manager_that_exits_is_restarted_with_a_backoff,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_start_requested_during_a_stop_takes_effect_afterwards, setup, teardown),
@@ -696,7 +696,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(without_a_manager_no_signal_is_sent, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			the_back_off_is_reset_after_more_than_a_second_of_uptime, setup, teardown),
+			the_backoff_is_reset_after_more_than_a_second_of_uptime, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_manager_that_cannot_drop_its_privileges_does_not_run, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_pid_file_that_names_no_live_process_is_ignored,
