@@ -152,7 +152,7 @@ int store_find_by_id_or_name(const struct store *s, Pb__Kind kind, const char *r
 			     const struct store_object **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * The cursor of the store_next functions, which return NULL at the end. Zero it before the first
+ * The cursor for the store_next functions, which return NULL at the end. Zero it before the first
  * call. No command may be applied during the iteration.
  */
 struct store_iter {
