@@ -12,7 +12,7 @@ struct img_puller {
 	struct img_puller_options options;
 	struct sw_list pulls; /* running and queued pulls, oldest first */
 	unsigned n_running;   /* number of pulls that have a thread */
-	uv_async_t wake;      /* signaled when a pull finishes or is cancelled */
+	uv_async_t wake;      /* signalled when a pull finishes or is cancelled */
 	bool closing;
 	void (*on_closed)(void *);
 	void *on_closed_ctx;
