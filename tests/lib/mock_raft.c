@@ -225,8 +225,8 @@ void consensus_last_entry(const struct consensus *c, uint64_t *ret_term, uint64_
 }
 
 void consensus_for_each_unapplied(const struct consensus *c,
-				  void (*each)(void *arg, uint64_t index, const uint8_t *data,
-					       size_t n),
+				  void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,
+						   size_t n),
 				  void *arg)
 {
 }

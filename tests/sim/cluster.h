@@ -46,7 +46,7 @@ enum {
 	MAX_SERVICES = 12,
 	N_FILES = 4,                  /* a "file" is a secret or a config */
 	REPORT_INTERVAL_MS = 300,     /* time between an agent's reports */
-	MAX_AGENT_DOWNTIME_MS = 8000, /* time between a kill and the restart */
+	MAX_AGENT_DOWNTIME_MS = 8000, /* longest time between a kill and the restart */
 	NODE_MEMORY = 600,            /* bytes; all tasks fit even if one node is missing */
 	MAX_TASK_MEMORY = 25,         /* bytes; the largest reservation of a task */
 };

@@ -280,7 +280,7 @@ static void an_extra_client_waits_until_idle_connections_time_out(void **state)
 		close(fds[i]);
 }
 
-/* Moves this thread into a new namespace, and returns its descriptor, or -1 on failure. */
+/* Moves this thread into a new namespace. Returns the namespace's descriptor, or -1 on failure. */
 static int enter_new_namespace(void)
 {
 	return unshare(CLONE_NEWNET) == 0 && system("ip link set lo up") == 0 ? ns_open_current()
