@@ -152,32 +152,31 @@ static const char *append_printf_arg(const char *p, const json_t *v, struct sw_b
 {
 	char c_format[16] = "%";
 	/* Scan the % and its flags, then measure the width and the precision. */
-	size_t n_scanned = 1 + strspn(p + 1, "-+ 0"),
-	       width_len = strspn(p + n_scanned, "0123456789");
-	size_t precision_len = p[n_scanned + width_len] == '.'
-				       ? 1 + strspn(p + n_scanned + width_len + 1, "0123456789")
+	size_t flags_end = 1 + strspn(p + 1, "-+ 0"),
+	       width_len = strspn(p + flags_end, "0123456789");
+	size_t precision_len = p[flags_end + width_len] == '.'
+				       ? 1 + strspn(p + flags_end + width_len + 1, "0123456789")
 				       : 0;
-	size_t verb_index = n_scanned + width_len + precision_len;
+	size_t verb_index = flags_end + width_len + precision_len;
 	sw_autofree char *text = NULL, *formatted = NULL;
 
-	if (n_scanned + width_len > 6 || precision_len > 4 || p[verb_index] == 0) {
+	if (flags_end + width_len > 6 || precision_len > 4 || p[verb_index] == 0) {
 		sw_buf_add_str(b, "%!(BADFORMAT)");
 		return p + verb_index;
 	}
-	n_scanned = verb_index; /* everything before the verb */
-	memcpy(c_format, p, n_scanned);
+	memcpy(c_format, p, verb_index); /* everything before the verb */
 	if (v == NULL) {
 		sw_buf_addf(b, "%%!%c(MISSING)", p[verb_index]);
 	} else if (p[verb_index] == 'd' && json_is_integer(v)) {
-		snprintf(c_format + n_scanned, sizeof c_format - n_scanned, "lld");
+		snprintf(c_format + verb_index, sizeof c_format - verb_index, "lld");
 		formatted = sw_asprintf(c_format, (long long)json_integer_value(v));
 	} else if (p[verb_index] == 'f' && json_is_number(v)) {
-		snprintf(c_format + n_scanned, sizeof c_format - n_scanned, "f");
+		snprintf(c_format + verb_index, sizeof c_format - verb_index, "f");
 		formatted = sw_asprintf(c_format, json_number_value(v));
 	} else if (p[verb_index] == 'q') {
 		formatted = dump_json(v);
 	} else {
-		snprintf(c_format + n_scanned, sizeof c_format - n_scanned, "s");
+		snprintf(c_format + verb_index, sizeof c_format - verb_index, "s");
 		text = value_text(v);
 		formatted = sw_asprintf(c_format, text);
 	}
