@@ -196,7 +196,7 @@ static void mark_service(struct allocator *a, const Pb__Service *s, bool in_use)
 	if (s == NULL)
 		return;
 	/*
-	 * Marks the service's assigned ports, and the requested ones that the next allocator_run
+	 * Mark the service's assigned ports, and the requested ones that the next allocator_run
 	 * will assign. A port that the service no longer requests is not marked as in use, because
 	 * the same transaction may have given it to another service.
 	 */
