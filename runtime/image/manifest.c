@@ -375,7 +375,7 @@ int img_descriptor_parse(const void *text, size_t len, struct img_descriptor *re
 
 /*
  * Refuses a document that is both an index and a manifest. A registry could serve it as either
- * kind, and so choose between two images that have the same digest.
+ * kind, so the same digest could refer to two different images.
  */
 static int check_not_ambiguous(const struct parse_ctx *c, const json_t *doc)
 {
