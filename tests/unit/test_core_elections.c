@@ -343,7 +343,7 @@ static void a_leader_steps_down_when_peers_are_silent_but_not_after_being_frozen
 /* The barrier is the empty entry that a leader writes at the start of its term. */
 static void leadership_is_announced_exactly_once_after_the_barrier_is_committed(void **state)
 {
-	unsigned n_callbacks_before;
+	unsigned n_notifications_before;
 
 	(void)state;
 	start_as_follower();
@@ -353,10 +353,10 @@ static void leadership_is_announced_exactly_once_after_the_barrier_is_committed(
 						  .vote_result.granted = true});
 	assert_true(consensus_core_is_elected(fixture.core));
 	assert_false(fixture.is_leader);
-	n_callbacks_before = fixture.n_leader_notifications;
+	n_notifications_before = fixture.n_leader_notifications;
 	advance_clock_with_periodic_acks(2, 200);
 	assert_true(fixture.is_leader);
-	assert_int_equal(fixture.n_leader_notifications, n_callbacks_before + 1);
+	assert_int_equal(fixture.n_leader_notifications, n_notifications_before + 1);
 }
 
 int main(void)

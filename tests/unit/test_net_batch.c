@@ -71,7 +71,7 @@ static void fixture_fini(struct fixture *f)
 }
 
 /* If local tasks counted as remote, the host would tunnel their packets back to itself. */
-static void tasks_of_this_host_are_not_peers(void **state)
+static void local_tasks_are_not_peers(void **state)
 {
 	struct fixture f;
 
@@ -779,7 +779,7 @@ static void a_service_missing_from_a_snapshot_loses_its_rules(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(tasks_of_this_host_are_not_peers),
+		cmocka_unit_test(local_tasks_are_not_peers),
 		cmocka_unit_test(a_network_waits_until_its_vni_and_id_are_free),
 		cmocka_unit_test(egress_addresses_are_reused_as_late_as_possible),
 		cmocka_unit_test(a_sandbox_uses_only_networks_whose_views_have_arrived),
