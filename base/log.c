@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 /*
- * Values are cut short once a line has TRUNCATE_AT_BYTES bytes, which leaves room for the remaining
+ * Values are cut short once a line reaches TRUNCATE_AT_BYTES, which leaves room for the remaining
  * keys and the end of the line.
  */
 enum { LINE_MAX_BYTES = 16384, TRUNCATE_AT_BYTES = LINE_MAX_BYTES - 1024 };
