@@ -24,7 +24,8 @@ static int read_stdin(size_t max_bytes, char **ret, size_t *ret_len, struct sw_e
 			sw_buf_fini(&b);
 			return n < 0 ? sw_fail_sys(err, errno, "read standard input")
 				     : sw_fail(err, SW_ETOOBIG,
-					       "standard input has more than %zu bytes", max_bytes);
+					       "standard input is larger than %zu bytes",
+					       max_bytes);
 		}
 	}
 	*ret_len = b.len;
