@@ -46,7 +46,7 @@ static bool has_remaining_services(const struct store_tx *tx, uint64_t stack_id)
 	return false;
 }
 
-/* An object does not count if it is retired, that is, kept only while something still uses it. */
+/* Retired objects, which are kept only while something still uses them, do not count. */
 static bool has_remaining_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack_id)
 {
 	struct store_iter it = {0};

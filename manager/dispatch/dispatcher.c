@@ -458,7 +458,7 @@ static void end_sessions_if_isolated(struct dispatcher *d)
 
 		if (s != NULL && now_ms - s->started_at_ms >= MAX_ISOLATED_MS)
 			end_session(s, SW_EUNAVAIL,
-				    "this manager can't reach a leader: try another");
+				    "this manager can't reach a leader: try another manager");
 	}
 }
 

@@ -35,7 +35,7 @@ static const char *check_service(const struct store_object *old_object,
 		for (size_t k = 0; k < updated->n_vips; k++)
 			if (old->vips[i]->network_id == updated->vips[k]->network_id &&
 			    old->vips[i]->address != updated->vips[k]->address)
-				return "a service must keep its virtual address on a network";
+				return "a service must keep its virtual IP on a network";
 	return NULL;
 }
 
