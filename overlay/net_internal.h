@@ -208,7 +208,7 @@ void batch_add_wireguard(const struct host_networking *net, struct sync_batch *b
 /** Returns this node's number in the view, or 0 if the number is not known. */
 uint32_t net_own_node_number(const struct host_networking *net, const struct view *v);
 
-/* net_lb.c: virtual addresses in the sandboxes */
+/* net_lb.c: virtual IPs in the sandboxes */
 /**
  * Adds to the batch any load-balancing rules that the sandbox still lacks. Call this after
  * batch_add_sandbox.

@@ -1,5 +1,5 @@
 /*
- * Maintains the load-balancing rules for the virtual addresses of services. Each sandbox (a
+ * Maintains the load-balancing rules for the virtual IPs of services. Each sandbox (a
  * container's network namespace) holds a copy of the rules for each network that it is attached to.
  *
  * A network's rules have a version number, called the generation. A sandbox records the generation

@@ -26,8 +26,7 @@ void net_update_cluster_mtu(struct host_networking *net, const struct view *ingr
 
 	if (low_mtu_node_id != net->low_mtu_node_id && low_mtu_node_id != 0)
 		sw_warn("a node's underlay MTU is below 1330 bytes, too small for overlay "
-			"networks; "
-			"large packets to that node will be lost until its MTU is raised",
+			"networks; large packets to that node will be lost until its MTU is raised",
 			SW_ID("node", low_mtu_node_id));
 	net->low_mtu_node_id = low_mtu_node_id;
 	if (mtu == net->smallest_mtu)

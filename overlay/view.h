@@ -22,8 +22,8 @@ struct view {
 	struct ordered_map endpoints_by_service; /* (service ID, task ID) → Pb__Endpoint */
 	struct ordered_map services;             /* service ID → Pb__ServiceView, owned */
 	struct ordered_map services_by_name;     /* (name hash, service ID) → Pb__ServiceView */
-	struct ordered_map services_by_vip; /* (virtual address, service ID) → Pb__ServiceView */
-	struct ordered_map peers;           /* node ID → Pb__NodePeer, owned */
+	struct ordered_map services_by_vip;      /* (virtual IP, service ID) → Pb__ServiceView */
+	struct ordered_map peers;                /* node ID → Pb__NodePeer, owned */
 	/* Addresses not yet applied to the kernel: address → the view version that added it. */
 	struct ordered_map pending_addresses;
 	/*
@@ -77,7 +77,7 @@ uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
 
 /**
  * Calls `visit` for each endpoint with this name (ignoring case), and returns how many there are.
- * If a service has a virtual address, its name and aliases resolve to that address instead of to
+ * If a service has a virtual IP, its name and aliases resolve to that address instead of to
  * endpoints. The service's endpoints are still found under names such as "tasks.NAME" and
  * "NAME.SLOT".
  */
@@ -87,7 +87,7 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 size_t view_find_services(const struct view *v, const char *name,
 			  void (*visit)(void *arg, const Pb__ServiceView *s), void *arg);
 const Pb__ServiceView *view_get_service(const struct view *v, uint64_t service_id);
-/** The service that has this virtual address, or NULL. */
+/** The service that has this virtual IP, or NULL. */
 const Pb__ServiceView *view_service_by_vip(const struct view *v, uint32_t address);
 /** Whether the managers consider the node down. */
 bool view_node_is_down(const struct view *v, uint64_t node_id);
