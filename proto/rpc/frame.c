@@ -58,7 +58,8 @@ int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const 
 	n = (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
 	if (n > max_bytes)
 		return sw_fail(err, SW_ETOOBIG,
-			       "the message has %zu bytes; at most %zu are allowed", n, max_bytes);
+			       "the message is %zu bytes long; at most %zu are allowed", n,
+			       max_bytes);
 	if (available - RPC_FRAME_PREFIX_BYTES < n)
 		return 0;
 	*ret_payload = p + RPC_FRAME_PREFIX_BYTES;
