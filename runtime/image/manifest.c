@@ -36,7 +36,7 @@ static int parse_doc(const struct parse_ctx *c, const void *text, size_t len, js
 	json_t *doc;
 
 	if (len > IMG_DOC_MAX_BYTES)
-		return sw_fail(c->err, SW_ETOOBIG, "%s has %zu bytes; at most %d are allowed",
+		return sw_fail(c->err, SW_ETOOBIG, "%s is %zu bytes long; at most %d are allowed",
 			       c->err_prefix, len, IMG_DOC_MAX_BYTES);
 	doc = json_loadb(text, len, JSON_REJECT_DUPLICATES, &json_error);
 	if (doc == NULL)

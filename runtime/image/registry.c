@@ -650,7 +650,8 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
 	int rc = fetch_with_retry(&c, "blobs", digest, NULL, err);
 
 	if (rc == 0 && size >= 0 && c.received_bytes != size)
-		rc = sw_fail(err, SW_ECORRUPT, "registry %s: blob %s has %lld bytes, expected %lld",
+		rc = sw_fail(err, SW_ECORRUPT,
+			     "registry %s: blob %s is %lld bytes long, expected %lld",
 			     r->urls[r->url_index], digest, (long long)c.received_bytes,
 			     (long long)size);
 	img_registry_call_fini(&c);

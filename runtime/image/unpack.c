@@ -126,7 +126,7 @@ static int unpack_on_decompressed_data(void *ctx, const void *p, size_t n, struc
 	u->decompressed_bytes += n;
 	if (u->decompressed_bytes > u->limits.max_bytes)
 		return sw_fail(err, SW_ETOOBIG,
-			       "the archive has more than %llu bytes when decompressed",
+			       "the archive is larger than %llu bytes when decompressed",
 			       (unsigned long long)u->limits.max_bytes);
 	return send_all(u, p, n, err);
 }

@@ -411,7 +411,7 @@ int bld_dockerfile_parse(const char *text, size_t text_len, struct bld_dockerfil
 
 	if (text_len > BLD_FILE_MAX_BYTES)
 		return sw_fail(err, SW_ETOOBIG,
-			       "the Dockerfile has %zu bytes; at most %d are allowed", text_len,
+			       "the Dockerfile is %zu bytes long; at most %d are allowed", text_len,
 			       BLD_FILE_MAX_BYTES);
 	if (memchr(text, 0, text_len) != NULL)
 		return sw_fail(err, SW_EINVAL,
