@@ -109,7 +109,7 @@ check "Swarm Visualizer's calls work" output_is "4 3" via_read_only_socket pytho
 check "Portainer's calls work" python_client portainer
 check "docker-py's high-level classes work" python_client high_level_classes
 addresses=$(via_read_only_socket python_client traefik)
-check "Traefik's calls find a virtual address and two tasks" output_is 3 wc -w <<<"$addresses"
+check "Traefik's calls find a virtual IP and two tasks" output_is 3 wc -w <<<"$addresses"
 for address in $addresses; do
 	check "the address $address answers" within 60 output_is first ctl n1 exec shop_data wget -qO- "$address"
 done

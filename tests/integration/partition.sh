@@ -1,6 +1,6 @@
 #!/bin/bash
 # Changes a service while a node is cut off from the cluster. Soon after the node reconnects, its DNS records and
-# virtual addresses must match the managers' state. If the node was marked as down meanwhile, it must get new tasks.
+# virtual IPs must match the managers' state. If the node was marked as down meanwhile, it must get new tasks.
 # CUTS lists how long the node is cut off in each round, in seconds (for example, CUTS="5 60").
 set -uo pipefail
 LAB=${LAB:-cutoff}
@@ -36,7 +36,7 @@ task_addresses() { # prints the addresses of web's running tasks, according to t
 	done | sort
 }
 dns_is_current() { [ -n "$(task_addresses)" ] && [ "$(resolved_addresses n3 tasks.web)" = "$(task_addresses)" ]; }
-# Succeeds if every request to the virtual address (VIP) is answered, and every task answers at least one request.
+# Succeeds if every request to the virtual IP (VIP) is answered, and every task answers at least one request.
 vip_reaches_all_tasks() {
 	local vip responders
 	vip=$(resolved_addresses n3 web)
@@ -63,6 +63,6 @@ for cut_seconds in ${CUTS:-2 5 20}; do
 	echo "   the update took $update_seconds s during the partition"
 	check "cut off for $cut_seconds s: n3 has a client task" within 15 client_exists
 	check "cut off for $cut_seconds s: n3's DNS records are current within 5 s" within 5 dns_is_current
-	check "cut off for $cut_seconds s: the virtual address reaches every task" within 5 vip_reaches_all_tasks
+	check "cut off for $cut_seconds s: the virtual IP reaches every task" within 5 vip_reaches_all_tasks
 done
 finish_test

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests the virtual addresses (VIPs) of services: name resolution, load balancing and refused connections. No request
+# Tests the virtual IPs (VIPs) of services: name resolution, load balancing and refused connections. No request
 # may be lost while tasks are being replaced. The stack is named v, so its services are v_web, v_client and so on.
 set -uo pipefail
 LAB=${LAB:-vip}
@@ -90,7 +90,7 @@ requests_per_task() { # sends nine requests, and prints how many each task has a
 		sort | uniq -c | awk '{ printf "%s ", $1 }'
 }
 check "requests are spread evenly (got $(requests_per_task))" test "$(requests_per_task)" = "3 3 3 "
-check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do in_task_netns \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
+check "a task reaches itself through the virtual IP" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do in_task_netns \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
 # These two functions print conntrack timeouts, in seconds. The timeout for idle connections must stay at the kernel's
 # default of five days.
 idle_conn_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
@@ -125,7 +125,7 @@ ctl n1 node update --availability active n3 >/dev/null
 check "the service is scaled down to one replica" ctl n1 service scale v_web=1
 stop_load vip
 rc=$?
-check "no request was lost through the virtual address: $(head -n 1 "$work_dir/load.vip.out")" test $rc = 0
+check "no request was lost through the virtual IP: $(head -n 1 "$work_dir/load.vip.out")" test $rc = 0
 sed -n '2,$p' "$work_dir/load.vip.out" | sed 's/^/     /'
 stop_load port
 rc=$?

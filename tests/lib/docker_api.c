@@ -320,16 +320,16 @@ static json_t *update_config_json(const Pb__UpdateConfig *u)
 
 /*
  * Docker writes the modes Global and GlobalJob as empty objects, which docker_api_trim would drop.
- * A dummy member, {"is": "wanted"}, prevents that. test_compose.c adds the same member to Docker's
+ * A dummy member, {"dummy": "x"}, prevents that. test_compose.c adds the same member to Docker's
  * output, so that the two outputs can be compared.
  */
 static json_t *mode_json(const Pb__ServiceSpec *s)
 {
 	switch (s->mode) {
 	case PB__SERVICE_MODE__GLOBAL:
-		return json_pack("{s{ss}}", "Global", "is", "wanted");
+		return json_pack("{s{ss}}", "Global", "dummy", "x");
 	case PB__SERVICE_MODE__GLOBAL_JOB:
-		return json_pack("{s{ss}}", "GlobalJob", "is", "wanted");
+		return json_pack("{s{ss}}", "GlobalJob", "dummy", "x");
 	case PB__SERVICE_MODE__REPLICATED_JOB:
 		return json_pack("{s{sIsI}}", "ReplicatedJob", "MaxConcurrent",
 				 (json_int_t)s->max_concurrent, "TotalCompletions",

@@ -377,11 +377,11 @@ static void normalize_docker_objects(json_t *objects)
 					 : json_string("1"));
 		/* A dummy member keeps docker_api_trim from dropping these empty objects. */
 		if (json_object_get(mode, "Global"))
-			json_object_set_new(json_object_get(mode, "Global"), "is",
-					    json_string("wanted"));
+			json_object_set_new(json_object_get(mode, "Global"), "dummy",
+					    json_string("x"));
 		if (json_object_get(mode, "GlobalJob"))
-			json_object_set_new(json_object_get(mode, "GlobalJob"), "is",
-					    json_string("wanted"));
+			json_object_set_new(json_object_get(mode, "GlobalJob"), "dummy",
+					    json_string("x"));
 		if (policy &&
 		    (json_object_get(policy, "Condition") == NULL ||
 		     sw_streq(json_string_value(json_object_get(policy, "Condition")), "always")))

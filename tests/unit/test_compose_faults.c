@@ -34,7 +34,7 @@ static int stub_read(void *arg, const char *path, size_t max, char **ret, size_t
 		if (sw_streq(names_and_texts[i], path)) {
 			*ret_n = strlen(names_and_texts[i + 1]);
 			if (*ret_n > max)
-				return sw_fail(err, SW_ETOOBIG, "%s has more than %zu bytes", path,
+				return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", path,
 					       max);
 			*ret = sw_strdup(names_and_texts[i + 1]);
 			return 0;

@@ -69,7 +69,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 }
 
 /* "restart-agent [LOG_SIZE LOG_FILES]" starts a new agent, as if the old one had been killed. */
-static void do_agent(char *args)
+static void do_restart_agent(char *args)
 {
 	sw_autofree char *cwd = getcwd(NULL, 0), *shim = sw_path_beside_executable("swarm-shim");
 	sw_autofree char *state_dir = sw_asprintf("%s/state", cwd),
@@ -448,13 +448,13 @@ static void begin_transcript(void)
 {
 	sandbox_shell("prepare_host");
 	SW_ASSERT(mount("cgroup", "/sys/fs/cgroup", NULL, MS_BIND, NULL) == 0);
-	do_agent((char[]){""});
+	do_restart_agent((char[]){""});
 }
 
 int main(void)
 {
 	static const struct transcript_command commands[] = {
-		{"restart-agent", do_agent},
+		{"restart-agent", do_restart_agent},
 		{"list", do_list_containers},
 		{"select", do_select},
 		{"details", do_show_details},

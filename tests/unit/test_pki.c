@@ -515,7 +515,7 @@ static void subject_fields_must_be_present_and_not_too_long(void **state)
 		assert_int_equal(pki_cert_info_from_x509(x509, &info, NULL), cases[i].code);
 		X509_free(x509);
 	}
-	/* A serial number has at most 20 bytes. */
+	/* A serial number is at most 20 bytes long. */
 	for (int length = 20; length <= 21; length++) {
 		X509 *x509 = decode_certificate(ca->cert);
 

@@ -103,7 +103,7 @@ static void an_entry_of_the_maximum_size_is_accepted(void **state)
 	assert_int_equal(round_trip(b.data, b.len), 0);
 }
 
-/* A header has 10 bytes: the version, the frame type and an 8-byte term. */
+/* A header is 10 bytes long: the version, the frame type and an 8-byte term. */
 static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 {
 	const uint8_t without_term[10] = {1, CONSENSUS_FRAME_REMOVED},

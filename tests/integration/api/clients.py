@@ -40,7 +40,7 @@ def visualizer():
 
 
 def traefik():
-    """Imitates Traefik. Prints the virtual address and the task addresses of each service that has Traefik enabled."""
+    """Imitates Traefik. Prints the virtual IP and the task addresses of each service that has Traefik enabled."""
     api = connect("1.24").api
     assert float(api.version()["ApiVersion"]) >= 1.29
     networks = {n["Id"]: n["Name"] for n in api.networks(filters={"scope": "swarm"})}
