@@ -496,7 +496,7 @@ static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m
 	sw_strmap_fini(&deletable, NULL);
 }
 
-/* ---- channels to agents, and build forwarding ---- */
+/* ---- forwarding builds to nodes ---- */
 
 static bool can_build(const Pb__Node *n)
 {
