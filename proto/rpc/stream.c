@@ -461,9 +461,9 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 }
 
 /*
- * Credits received bytes to the stream's flow-control window, so that the peer can send more. Bytes
- * that are still in s->in are credited only if `include_buffered` is true. A paused stream passes
- * false, so that the peer has to wait.
+ * Gives the peer flow-control credit for the bytes received, so that it can send more. Bytes that
+ * are still in s->in are credited only if `include_buffered` is true. A paused stream passes false,
+ * so that the peer has to wait.
  */
 static void replenish_window(struct rpc_stream *s, bool include_buffered)
 {
