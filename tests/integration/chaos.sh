@@ -2,7 +2,7 @@
 # Usage: chaos.sh [SECONDS [SEED]]
 # Clients keep sending requests to several services, and each service answers with its own name. Meanwhile, the test
 # scales, updates, removes and recreates the services. It also kills agents, managers and nodes, and cuts network
-# links. The wrong service must never answer a request, and no request may fail once the cluster has recovered.
+# links. No request may ever be answered by the wrong service, and none may fail once the cluster has recovered.
 set -uo pipefail
 LAB=${LAB:-chaos}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
