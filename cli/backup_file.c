@@ -210,7 +210,7 @@ char *backup_describe(const struct backup *b)
 	struct sw_buf text = SW_BUF_INIT(1000);
 	char ago[48];
 
-	/* The state is a header block, which we skip, followed by one block per database row. */
+	/* The state is a header block, which we skip, followed by one block per object. */
 	(void)read_block(&p, end, &block_size);
 	while ((packed_row = read_block(&p, end, &block_size)) != NULL) {
 		Pb__Row *row = msg_unpack(&pb__row__descriptor, packed_row, block_size);

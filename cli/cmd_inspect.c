@@ -263,13 +263,13 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 
 /* ---- info and version ---- */
 
-/* Prints `object` with the --format template. Takes over the caller's reference to `object`. */
-static int print_formatted(struct cli *cli, json_t *object, struct sw_error *err)
+/* Prints the object with the --format template, and releases the caller's reference to it. */
+static int print_formatted(struct cli *cli, json_t *owned_object, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(OUTPUT_BYTES_MAX);
-	int rc = render_object(cli_option_value(cli, "format"), object, &out, err);
+	int rc = render_object(cli_option_value(cli, "format"), owned_object, &out, err);
 
-	json_decref(object);
+	json_decref(owned_object);
 	fputs(sw_buf_str(&out), stdout);
 	return rc;
 }

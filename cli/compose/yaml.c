@@ -372,7 +372,7 @@ static void handle_scalar(struct yaml_reader *r, const yaml_event_t *e)
 	if (n == NULL)
 		return;
 	if (memchr(text, 0, e->data.scalar.length)) {
-		fail_at(r, &e->start_mark, "a value must not contain a zero byte");
+		fail_at(r, &e->start_mark, "a value must not contain a NUL byte");
 		return;
 	}
 	n->len = e->data.scalar.length;
