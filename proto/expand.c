@@ -238,7 +238,7 @@ static int render_content(const ProtobufCBinaryData *content,
 	int rc;
 
 	if (memchr(content->data, 0, content->len) != NULL)
-		return sw_fail(err, SW_EINVAL, "a template may not contain a zero byte");
+		return sw_fail(err, SW_EINVAL, "a template must not contain a NUL byte");
 	text = sw_strndup((const char *)content->data, content->len);
 	rc = template_render_strict(text, options, data, out, err);
 	explicit_bzero(text, content->len);
