@@ -415,7 +415,7 @@ int bld_dockerfile_parse(const char *text, size_t text_len, struct bld_dockerfil
 			       BLD_FILE_MAX_BYTES);
 	if (memchr(text, 0, text_len) != NULL)
 		return sw_fail(err, SW_EINVAL,
-			       "the Dockerfile contains a zero byte: it is not a text file");
+			       "the Dockerfile contains a NUL byte: it is not a text file");
 	rc = parse_lines(&p);
 	if (rc == 0 && f.n_nodes == 0)
 		rc = sw_fail(err, SW_EINVAL, "file with no instructions");

@@ -151,7 +151,7 @@ static int parse_json_array(const char *rest, struct bld_ast_node *node, struct 
 		const char *s = json_string_value(item);
 
 		if (s != NULL && strlen(s) != json_string_length(item))
-			rc = sw_fail(err, SW_EINVAL, "an argument must not contain a zero byte");
+			rc = sw_fail(err, SW_EINVAL, "an argument must not contain a NUL byte");
 		else if (s == NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "when using JSON array syntax, arrays must be comprised of "
