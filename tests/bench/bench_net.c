@@ -3,10 +3,10 @@
  *
  * A sandbox is a container's network namespace. The benchmark creates sandboxes, but starts no
  * containers. It reports the time until the first sandbox is ready, the time until all of them are
- * ready, and the processor time for each batch of a hundred. The processor time should not grow
- * from batch to batch. With "shared", the sandboxes belong to tasks of one service on one network,
- * and each task is added to that network's endpoints. The benchmark needs root, and runs in private
- * network and mount namespaces.
+ * ready, and the CPU time for each batch of a hundred. The CPU time should not grow from batch to
+ * batch. With "shared", the sandboxes belong to tasks of one service on one network, and each task
+ * is added to that network's endpoints. The benchmark needs root, and runs in private network and
+ * mount namespaces.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -119,7 +119,7 @@ static void sandbox_on_created(void *arg, const char *netns, const struct sw_err
 		exit(1);
 	}
 	if (++n_created % SANDBOXES_PER_REPORT == 0) {
-		printf("%5u sandboxes: %.2f ms of processor time each\n", n_created,
+		printf("%5u sandboxes: %.2f ms of CPU time each\n", n_created,
 		       (total_cpu_ms - cpu_ms_at_last_report) / SANDBOXES_PER_REPORT);
 		cpu_ms_at_last_report = total_cpu_ms;
 	}

@@ -39,7 +39,7 @@ print_row "$replicas containers of one service: the first is running" \
 	"$(($(wait_until_running many 1) - start_ms)) ms" "<= 500 ms"
 print_row "all are running" "$(($(wait_until_running many "$replicas") - start_ms)) ms" \
 	"<= 25000 ms on 2 cores; Docker: 279000 ms"
-print_row "processor time: agent, manager" \
+print_row "CPU time: agent, manager" \
 	"$(($(cpu_ms "$agent_pid") - agent_cpu_before)), $(($(cpu_ms "$manager_pid") - manager_cpu_before)) ms"
 print_row "open file descriptors of the agent" "$(find "/proc/$agent_pid/fd" -type l | wc -l)"
 print_row "memory of the agent" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent_pid/status")"

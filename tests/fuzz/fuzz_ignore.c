@@ -1,6 +1,6 @@
 // links: front
 /*
- * Fuzzes .dockerignore patterns. The input is the text of a .dockerignore file, a zero byte, and a
+ * Fuzzes .dockerignore patterns. The input is the text of a .dockerignore file, a NUL byte, and a
  * path to match. Matching must always terminate.
  */
 #include "base/mem.h"

@@ -261,7 +261,8 @@ async function testFailures(page, server) {
 			new Promise(resolve => devtools.once('Debugger.paused', resolve)),
 			devtools.send('Debugger.pause'),
 		]);
-		ctl('exec', 'flood', 'sh', '-c', 'for i in $(seq 40); do yes $(printf %01000d 0) | head -n 1000; usleep 100000; done >/proc/1/fd/1');
+		ctl('exec', 'flood', 'sh', '-c',
+			'for i in $(seq 40); do yes $(printf %01000d 0) | head -n 1000; usleep 100000; done >/proc/1/fd/1');
 		const growthMiB = memoryMiB(server) - memoryBeforeMiB;
 
 		ctl('service', 'rm', 'flood');

@@ -214,7 +214,7 @@ static void templates_can_read_env_variables_and_secrets_and_configs(void **stat
 
 static void a_template_error_includes_the_reason(void **state)
 {
-	const ProtobufCBinaryData with_zero_byte = {2, (uint8_t *)"a\0"};
+	const ProtobufCBinaryData with_nul_byte = {2, (uint8_t *)"a\0"};
 	struct sw_error err = {0};
 	char *actual;
 	size_t len;
@@ -224,8 +224,8 @@ static void a_template_error_includes_the_reason(void **state)
 	assert_string_equal(err.msg, "template:1:3: the service has no secret \"none\"");
 	assert_int_equal(render("{{secret \"pending\"}}", &actual, &len, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "has not arrived from the manager"));
-	assert_int_equal(check_content_templates(&with_zero_byte, &err), SW_EINVAL);
-	assert_string_equal(err.msg, "a template may not contain a zero byte");
+	assert_int_equal(check_content_templates(&with_nul_byte, &err), SW_EINVAL);
+	assert_string_equal(err.msg, "a template must not contain a NUL byte");
 }
 
 int main(void)

@@ -46,9 +46,9 @@ int wireguard_check_support(struct sw_error *err)
 }
 
 /* Reports a firewall chain that drops packets, and two missing kernel features. */
-void net_check_kernel(char ***ret_dropping_chains, char ***ret_missing_features)
+void net_check_kernel(char ***ret_default_deny_chains, char ***ret_missing_features)
 {
-	*ret_dropping_chains = sw_strv_add(NULL, "FORWARD");
+	*ret_default_deny_chains = sw_strv_add(NULL, "FORWARD");
 	*ret_missing_features = sw_strv_split("vxlan bridge", ' ');
 }
 
@@ -484,9 +484,8 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 	pid = start_agent(
 		"--state-dir $PWD/state --run-dir $PWD/run --manager-user root --runtime /none "
 		"--hostname n7 --label a=b --allow pid-host --node-generic-resource gpu=2 "
-		"--peer-port 99 "
-		"--reserve-cpus 0.5 --reserve-memory 1M --docker-group daemon --metrics-addr "
-		"eth0:98");
+		"--peer-port 99 --reserve-cpus 0.5 --reserve-memory 1M --docker-group daemon "
+		"--metrics-addr eth0:98");
 	assert_true(read(notify_fd, notification, sizeof notification - 1) > 0);
 	assert_string_equal(notification, "READY=1");
 	kill(pid, SIGPIPE); /* the agent must ignore it */
@@ -502,8 +501,8 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 	assert_false(host_port_is_free(98));
 	assert_int_equal(stat("run/docker-ro.sock", &st), 0);
 	assert_int_equal(st.st_gid, getgrnam("daemon")->gr_gid);
-	run_shell("test \"$(stat --printf %a, state state/tasks run)\" = 711,700,755, -a -s "
-		  "run/cgroup");
+	run_shell("test \"$(stat --printf %a, state state/tasks run)\" = 711,700,755, "
+		  "-a -s run/cgroup");
 	assert_int_equal(prlimit(pid, RLIMIT_NOFILE, NULL, &file_limit), 0);
 	assert_int_equal(file_limit.rlim_cur, file_limit.rlim_max);
 	kill(pid, SIGTERM);
