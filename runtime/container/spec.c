@@ -527,7 +527,7 @@ static json_t *build_resources(const struct config_draft *d)
 	if (limits->nano_cpus != 0) {
 		uint64_t quota_us = limits->nano_cpus / 1000 * CPU_PERIOD_US / 1000000;
 
-		/* The kernel accepts no quota below 1 ms. */
+		/* The kernel rejects quotas below 1 ms. */
 		json_object_set_new(resources, "cpu",
 				    json_pack("{s:I, s:i}", "quota",
 					      (json_int_t)(quota_us < 1000 ? 1000 : quota_us),
