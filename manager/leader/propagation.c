@@ -14,7 +14,7 @@ enum wait_kind { WAIT_NONE, WAIT_UNTIL_REACHABLE, WAIT_UNTIL_MAY_STOP };
 struct task_wait {
 	enum wait_kind kind;
 	uint64_t index;    /* the log entry that marked the task as running, or asked it to stop */
-	uint64_t since_ms; /* monotonic start of the wait; 0 until the first check */
+	uint64_t since_ms; /* when the wait began (monotonic clock); 0 until the first check */
 };
 
 struct node_progress {
@@ -158,7 +158,7 @@ bool propagation_set_applied_index(struct propagation *prop, uint64_t node_id, u
 
 /* ---- ending the waits ---- */
 
-/* A node that is removed or not ready counts as having applied everything. */
+/* A node that has been removed or is not ready counts as having applied everything. */
 static bool has_applied(const struct propagation *prop, const struct store_tx *tx, uint64_t node_id,
 			uint64_t index)
 {
