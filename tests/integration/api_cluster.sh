@@ -135,7 +135,7 @@ while read -r arguments; do
 done <"$integration_dir/api/same.txt"
 check "Prometheus discovers every node, and every port of the services and tasks" \
 	within 120 output_is "[4,3,5]" count_targets_per_job
-check "Prometheus logs no error" not grep level=error "$work_dir/prometheus.log"
+check "Prometheus logs no errors" not grep level=error "$work_dir/prometheus.log"
 kill $prometheus_pid
 
 echo "== the read-only socket"
@@ -215,7 +215,7 @@ check "the demo's stack file is deployed, using the image built in the cluster" 
 check "the demo serves requests" within 120 outside_cluster curl -sf -m 5 192.168.77.2:8080
 old_revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)
 check "a second deploy succeeds" docker_cli stack deploy -c "$repo_dir/deploy/shop/stack.yml" s3
-check "the second deploy replaces no task" \
+check "the second deploy replaces no tasks" \
 	output_is "$old_revisions" echo "$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)"
 check "stack rm waits if asked to" docker_cli stack rm $(cli_has_detach && echo --detach=false) s3
 check "the stack is gone" within 120 output_is "" ctl n1 stack ls -q

@@ -177,7 +177,7 @@ int img_store_get_config_and_manifest(struct img_store *s, const char *id, char 
 bool img_store_has_layer(struct img_store *s, const char *diff_id)
 {
 	(void)s;
-	return !sw_streq(diff_id, "missing");
+	return !sw_streq(diff_id, "no-such-id");
 }
 
 /*
