@@ -375,8 +375,8 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 		if (n != NULL && is_excluded_by_constraints(s, &g, n))
 			warning = sw_asprintf(
 				"service %s: its placement constraints exclude %s, which has "
-				"its data (volume %s), so it will start with an empty volume "
-				"elsewhere",
+				"its data (volume %s), so the service will start elsewhere with "
+				"an empty volume",
 				service->spec->name, hostname_of(n), home.volume);
 		free(home.volume);
 	}
