@@ -103,8 +103,8 @@ const char *step_history_timestamp(const struct step *s)
 }
 
 /*
- * The image store does not remove a layer that has a hold on it. This function records the layer,
- * so that the hold can be released when the build ends.
+ * A hold keeps the image store from removing a layer. This function records the held layer, so that
+ * the hold can be released when the build ends.
  */
 static void record_held_layer(struct build *b, const char *diff_id)
 {
