@@ -115,8 +115,8 @@ char **task_labels(const struct task *t)
 }
 
 /*
- * Returns whether generic resource `i` is the first in the task's list to have its `kind` (such as
- * "gpu").
+ * Returns whether generic resource `i` is the first of its `kind` (such as "gpu") in the task's
+ * list.
  */
 static bool is_first_resource_of_its_kind(const Pb__Task *task, size_t i)
 {
