@@ -173,8 +173,8 @@ static int parse_publish_field(void *arg, const char *key, const char *value, st
 	if (!sw_streq(key, "target") && !sw_streq(key, "published"))
 		return sw_fail(err, SW_EINVAL, "unknown field \"%s\"", key);
 	if (!sw_parse_u64(value, 65535, &port))
-		return sw_fail(err, SW_EINVAL, "%s port \"%s\" is not a number up to 65535", key,
-			       value);
+		return sw_fail(err, SW_EINVAL, "%s port \"%s\" is not a number from 0 to 65535",
+			       key, value);
 	if (sw_streq(key, "target"))
 		p->target = (uint32_t)port;
 	else

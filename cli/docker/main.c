@@ -53,8 +53,8 @@ static void fetch_containers(struct program *p, uint64_t after_task_id);
 
 /*
  * Handles one page of the agent's list of containers. The program exits after the last page, unless
- * a client has been active meanwhile, a build is running, or one of our sockets is mounted in a
- * container.
+ * a client has been active in the meantime, a build is running, or one of our sockets is mounted in
+ * a container.
  */
 static void program_on_containers_page(const ProtobufCMessage *m, const struct sw_error *status,
 				       void *arg)
