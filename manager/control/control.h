@@ -20,7 +20,7 @@ struct control_env {
 	struct store *store;
 	struct leader *leader;    /* makes the scheduling and orchestration decisions */
 	struct proposer proposer; /* submits transactions to Raft */
-	/** Fills `out` with the members of the Raft group, and returns their number. */
+	/** Fills `out` with the members of the Raft group, and returns the count. */
 	size_t (*list_managers)(void *arg, Pb__ManagerStatus *out, size_t cap);
 	/**
 	 * Returns the channel to the leader, or NULL if we are the leader. If there is no leader,

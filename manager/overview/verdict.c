@@ -84,8 +84,8 @@ static void verdict_add_revision(struct service_verdict *v, const struct tally *
 	for (const struct tally_cell *cell;
 	     (cell = ordered_map_next_with_prefix(&it, revision_id)) != NULL;) {
 		verdict_add_counts_to_cell(v, revision_id, cell, &v->total);
-		for (int class = 0; class < TALLY_STOPPING; class ++)
-			v->desired += cell->n_tasks[class];
+		for (int i = 0; i < TALLY_STOPPING; i++)
+			v->desired += cell->n_tasks[i];
 	}
 	/* One-off tasks are skipped, because `swarmctl run` already shows their failures. */
 	if (v->service->one_off || v->service->removing)

@@ -36,7 +36,7 @@ static bool is_valid_value(const char *s)
 	return true;
 }
 
-/* Returns the text in [s, end) without leading and trailing blanks. */
+/* Returns the text in [s, end) without leading and trailing whitespace. */
 static char *copy_trimmed(const char *s, const char *end)
 {
 	while (s < end && isspace((unsigned char)*s))
