@@ -223,7 +223,7 @@ size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const s
 	out[2] = (uint8_t)(QR | q->opcode << 3 | AA | (truncated ? TC : 0) |
 			   (q->recursion_desired ? RD : 0));
 	out[3] = (uint8_t)(RA | a->rcode);
-	/* the numbers of answer, authority and additional records */
+	/* the counts of answer, authority and additional records */
 	put16(out + 6, (uint32_t)n_records);
 	put16(out + 8, 0);
 	put16(out + 10, q->has_edns);
