@@ -1,4 +1,4 @@
-/* Accepts connections and limits their number. */
+/* Accepts connections, up to a limit. */
 #include "base/assert.h"
 #include "proto/http/internal.h"
 

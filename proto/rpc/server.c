@@ -394,8 +394,8 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 				 n > 0 ? " or " : "", role_name(roles[i]));
 	}
 	return sw_fail(err, peer->role == RPC_ROLE_NONE ? SW_EAUTH : SW_EDENIED,
-		       "%s requires the role %s; the caller has the role %s", m->path,
-		       required_roles, role_name(peer->role));
+		       "%s requires the %s role; the caller's role is %s", m->path, required_roles,
+		       role_name(peer->role));
 }
 
 void server_invoke_handler(struct rpc_stream *s, const ProtobufCMessage *m)

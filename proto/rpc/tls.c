@@ -1,5 +1,5 @@
 /*
- * TLS 1.3 with certificates at both ends.
+ * Mutual TLS 1.3: both ends present certificates.
  *
  * The peer's certificate is checked during the handshake, in OpenSSL's verify callback, so that a
  * rejected peer gets a TLS alert rather than a silent close. Session tickets are disabled, because
@@ -226,7 +226,7 @@ static int check_subject(const struct conn *c, const X509 *x509, struct pki_cert
 		*ret_role = roles_by_ou[i].role;
 		return 0;
 	}
-	return sw_fail(err, SW_EDENIED, "the certificate of %s has the unknown role %s", subject.cn,
+	return sw_fail(err, SW_EDENIED, "the certificate of %s has an unknown role: %s", subject.cn,
 		       subject.ou);
 }
 
