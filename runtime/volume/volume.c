@@ -147,7 +147,7 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 		rc = sw_fail(err, SW_EPRECOND,
 			     "volume %s was created with %s driver options on this node: remove it "
 			     "first, or give the new one another name",
-			     name, **ret != 0 ? "other" : "no");
+			     name, **ret != 0 ? "different" : "no");
 	return rc;
 }
 
