@@ -594,8 +594,9 @@ static void drop_extensions(json_t *map)
 	void *next;
 	json_t *value;
 
-	json_object_foreach_safe(map, next, key, value) if (sw_skip_prefix(key, "x-"))
-		json_object_del(map, key);
+	json_object_foreach_safe (map, next, key, value)
+		if (sw_skip_prefix(key, "x-"))
+			json_object_del(map, key);
 }
 
 static json_t *new_default_dependency(void)

@@ -355,10 +355,9 @@ static void drop_empty_members(json_t *json)
 	json_t *value;
 	void *tmp;
 
-	json_object_foreach_safe(json, tmp, key,
-				 value) if (json_is_null(value) ||
-					    (json_is_array(value) && json_array_size(value) == 0))
-		json_object_del(json, key);
+	json_object_foreach_safe (json, tmp, key, value)
+		if (json_is_null(value) || (json_is_array(value) && json_array_size(value) == 0))
+			json_object_del(json, key);
 }
 
 static void assert_stages_equal(const char *case_name, const struct bld_program *program,

@@ -385,7 +385,7 @@ static void replace_ca(const char *cert, const char *key)
 	free(c->ca_key.data);
 	c->ca_cert = copy_as_bytes(cert);
 	c->ca_key = copy_as_bytes(key);
-	c->ca_number++; /* counts how often the CA has been replaced */
+	c->ca_number++; /* counts how many times the CA has been replaced */
 	apply_tx(tx);
 	store_tx_free(tx);
 }

@@ -54,7 +54,7 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	bool interrupted = sw_streq(m->options.state_dir, "interrupted");
 
-	/* The loop-thread flag must already be set. This call returns its previous value. */
+	/* The loop-thread flag must already be set; the setter returns the previous value. */
 	SW_ASSERT(sw_set_loop_thread_flag(true));
 	dprintf(1, "reload\n");
 	raise(interrupted ? SIGINT : SIGTERM);

@@ -128,7 +128,7 @@ static void a_refusal_says_which_role_is_required(void **state)
 
 	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
-	assert_non_null(strstr(w->client_status.msg, "requires the role manager"));
+	assert_non_null(strstr(w->client_status.msg, "requires the manager role"));
 	assert_int_equal(w->n_dispatched_calls, 0);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);

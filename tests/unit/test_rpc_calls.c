@@ -181,7 +181,7 @@ static void a_forwarded_call_needs_all_three_forwarding_headers(void **state)
 	send_headers(w, c, "POST",
 		     (const char *[]){GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role",
 				      "no-such-role", "swarm-caller", "x", NULL});
-	expect_calls_ended(w, 5, SW_EAUTH, "the caller has the role none");
+	expect_calls_ended(w, 5, SW_EAUTH, "the caller's role is none");
 }
 
 static void metadata_excludes_transport_headers(void **state)

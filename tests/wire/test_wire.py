@@ -126,7 +126,7 @@ def a_caller_without_a_certificate_is_refused(fixture, channel):
 def a_caller_with_the_wrong_role_is_refused(fixture, channel):
     with fixture.open_channel("worker") as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(encode_msg(), timeout=5),
-                     grpc.StatusCode.PERMISSION_DENIED, "requires the role manager")
+                     grpc.StatusCode.PERMISSION_DENIED, "requires the manager role")
     assert channel.unary_unary("/wire.Echo/Manager")(encode_msg(b"a")) == encode_msg(b"a")
 
 
