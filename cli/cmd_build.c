@@ -199,7 +199,10 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 	}
 	to_folder = type != NULL && sw_streq(type, "local");
 	o->dest = sw_strdup(dest != NULL ? dest : to_folder ? "." : "-");
-	if (type == NULL || sw_streq(type, "image"))
+	if (type == NULL && dest != NULL)
+		rc = sw_fail(err, SW_EINVAL,
+			     "--output dest=%s also needs a type: local, tar, oci or docker", dest);
+	else if (type == NULL || sw_streq(type, "image"))
 		o->format = "";
 	else if (to_folder || sw_streq(type, "tar"))
 		o->format = "tar";
