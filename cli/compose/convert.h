@@ -70,7 +70,7 @@ bool object_is_external(const struct yaml_node *object);
 /** Converts the service that is defined under `key`, and appends it to c->spec. */
 void convert_service(struct converter *c, const char *key, const struct yaml_node *service);
 /**
- * Adds the aliases from `container_name` and `links`. Call it once all services have been
+ * Adds the aliases from `container_name` and `links`. Call it after all services have been
  * converted.
  */
 void convert_aliases(struct converter *c);
