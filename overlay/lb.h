@@ -34,7 +34,7 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t round_robin_offset);
  */
 uint64_t lb_generation(const struct lb *lb);
 /**
- * Discards the history of changes up to `generation`. Call this once all sandboxes have applied
+ * Discards the history of changes up to `generation`. Call this after all sandboxes have applied
  * those changes.
  */
 void lb_trim_history(struct lb *lb, uint64_t generation);
