@@ -21,7 +21,7 @@ struct join_env {
 	const char *manager_user;
 	uid_t manager_uid;
 	gid_t manager_gid;
-	/** Starts everything that needs an identity. Called once the identity is on disk. */
+	/** Starts everything that needs an identity. Called after the identity is on disk. */
 	int (*start_node)(void *arg, struct sw_error *err);
 	void *arg;
 };
