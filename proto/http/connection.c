@@ -258,7 +258,7 @@ static void connection_close(struct http_connection *c)
 }
 
 /*
- * Called once all output has been written. Only now is the next request parsed, so that a client
+ * Called when all output has been written. Only now is the next request parsed, so that a client
  * that never reads can't fill the queue.
  */
 static void connection_on_drained(struct http_connection *c)

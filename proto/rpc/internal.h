@@ -186,7 +186,7 @@ void conn_on_stream_ended(struct conn *c);
 void admission_add_anonymous_conn(struct conn *c);
 /** Admits the peer with its current role, or refuses it. */
 void admission_on_handshake_done(struct conn *c);
-/** Call this once the connection has presented a certificate or has ended. */
+/** Call this when the connection has presented a certificate or has ended. */
 void admission_remove_anonymous_conn(struct conn *c);
 /** The length of the host in "host:port". */
 size_t address_host_length(const char *address);
