@@ -189,7 +189,7 @@ uint64_t consensus_configuration_index(const struct consensus *c);
 /**
  * Adds the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
  * member is already a voter, only its address is changed. Only the leader can change the
- * membership, and only by one member at a time: the call fails with SW_EPRECOND if another change
+ * membership, and it makes one change at a time: the call fails with SW_EPRECOND if another change
  * is in progress. `cb` works as in consensus_propose.
  */
 void consensus_add_member(struct consensus *c, uint64_t raft_id, const char *address,
