@@ -38,6 +38,7 @@ index() {
 }
 
 # oci_archive manifest|index NAME [BLOB REPLACEMENT]: writes an OCI archive to the file "in".
+# If BLOB is given, the archive is corrupt: the content of REPLACEMENT is stored under the digest of BLOB.
 oci_archive() {
 	echo '{"imageLayoutVersion":"1.0.0"}' >oci-layout
 	echo "{\"schemaVersion\":2,\"manifests\":[$(descriptor "$1.v1+json" "$2" ",\"annotations\":{\"org.opencontainers.image.ref.name\":\"$2:1\"}")]}" >index.json
