@@ -153,7 +153,7 @@ static void upload_free(void *arg)
 	free(u);
 }
 
-/* Fails if the upload slots are full, or if the node already has its share of them. */
+/* Fails if too many layers are being sent, either in total or to the node with this ID. */
 static int check_upload_limits(const struct peers *p, uint64_t node_id, struct sw_error *err)
 {
 	unsigned n_total = 0, n_to_node = 0;

@@ -20,7 +20,7 @@ static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, str
 	return NULL;
 }
 
-/* Maps the task's `step` (its stage in the life cycle) to the state that Docker clients see. */
+/* Maps the task's `step` (its stage in the lifecycle) to the state that Docker clients see. */
 static Pb__ContainerState container_state_of(const struct task *t)
 {
 	if (t->step >= STEP_STARTING && t->step <= STEP_STOPPING)

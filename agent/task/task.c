@@ -1,5 +1,5 @@
 /*
- * The life cycle of a task on this node. A task goes through these steps:
+ * The lifecycle of a task on this node. A task goes through these steps:
  *
  *	IDLE → PULLING → JOINING_NETWORKS → CREATING → CREATED → STARTING → RUNNING
  *	     → (STOPPING) → ENDED

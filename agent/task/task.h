@@ -14,7 +14,7 @@
 #include "proto/expand.h"
 #include "proto/local.pb-c.h"
 
-/* task.c: the task's life cycle. */
+/* task.c: the task's lifecycle. */
 enum task_step {
 	STEP_IDLE, /* nothing has been created yet */
 	STEP_PULLING,
