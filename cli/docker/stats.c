@@ -15,7 +15,7 @@
 #include <sys/stat.h>
 
 enum { SAMPLE_INTERVAL_MS = 1000 };
-/* A container controls its command lines and its number of processes, so `top` limits both. */
+/* A container can make its process list arbitrarily large, so `top` limits how much it reads. */
 enum { PROC_FILE_BYTES_MAX = 16 << 10, COMMAND_BYTES_TOTAL_MAX = 4 << 20 };
 
 /* ---- stats ---- */
