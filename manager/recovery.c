@@ -204,8 +204,8 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	if (rc == 0)
 		sw_info("cluster recovered: this node is now the only manager");
 	/*
-	 * Pretend that the leader was lost long ago. After a long outage, agents are given extra
-	 * time to reconnect.
+	 * Pretend that the leader was lost long ago, so that the agents get extra time to
+	 * reconnect, as they would after a long outage.
 	 */
 	m->leaderless_since_ms = 1;
 	return rc;

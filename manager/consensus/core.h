@@ -71,8 +71,8 @@ void consensus_disk_state_fini(struct consensus_disk_state *s);
 
 struct consensus_io {
 	/**
-	 * Returns true once the term and vote are durable. If the write fails, it returns false,
-	 * and the core suspends all other work until a retry succeeds.
+	 * Returns true once the term and vote are durable. Returns false if the write fails; the
+	 * core then suspends all other work until a retry succeeds.
 	 */
 	bool (*set_term)(void *arg, uint64_t term, uint64_t vote);
 

@@ -116,7 +116,7 @@ uint64_t revision_family_id(const Pb__Revision *r);
 int64_t node_drain_deadline_ms(const Pb__Node *n);
 /**
  * Stops the task by setting its desired state to `desired`. A desired state only moves forward in
- * the life cycle, so a task whose desired state is already past `desired` is left unchanged.
+ * the lifecycle, so a task whose desired state is already past `desired` is left unchanged.
  */
 void service_view_stop_task(struct service_view *v, const Pb__Task *t, Pb__TaskState desired);
 
