@@ -26,7 +26,7 @@ bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
 /** A summary of the service's tasks, computed by the caller. */
 struct service_progress {
 	uint64_t running, desired; /* numbers of tasks */
-	/* `converged` means that a service is in its desired state, or a job has completed. */
+	/* `converged` is true if a service is in its desired state, or if a job has completed. */
 	bool converged, failed, rolled_back;
 };
 

@@ -420,7 +420,8 @@ static bool route_to_leader(struct rpc_stream *s)
 	if (server->options.leader_channel(server->options.arg, &err) == NULL && err.code == 0)
 		return false;
 	/*
-	 * Two managers that disagree on who the leader is must not forward a call back and forth.
+	 * If two managers disagree about which one is the leader, they must not forward a call back
+	 * and forth.
 	 */
 	if (s->on_behalf_of != NULL || rpc_stream_metadata(s, "swarm-forwarded") != NULL)
 		refuse_call(s, SW_ENOTLEADER, "this manager is no longer the leader; try again");
