@@ -8,7 +8,7 @@ ldd "${SWARM_BIN:-$repo_dir/build/release/bin}/swarm-agentd" 2>/dev/null | grep 
 	{ echo "skipped: libfaketime can't be preloaded into a build with sanitizers"; exit 77; }
 
 future_env="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=+100d FAKETIME_DONT_FAKE_MONOTONIC=1"
-days_left() { # NODE: prints the days until the node's certificate expires, according to the faked clock
+days_left() { # NODE: prints the number of days until the node's certificate expires, according to the faked clock
 	local expires_at
 	expires_at=$(date -d "$(openssl x509 -noout -enddate -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" |
 		cut -d= -f2)" +%s)

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Reboots single nodes, and sometimes all nodes at once. Only the contents of their disks survive. After each reboot,
-# every published port must answer on every node, virtual IPs and DNS names must work everywhere, and volumes must have
-# kept their data.
+# Reboots individual nodes, and sometimes all nodes at once. Only the contents of their disks survive. After each
+# reboot, every published port must answer on every node, virtual IPs and DNS names must work everywhere, and volumes
+# must have kept their data.
 # Set ROUNDS=100 for a long run, or set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-reboots}
