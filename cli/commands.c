@@ -68,11 +68,9 @@
 #define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC)
 #define PS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC, NO_RESOLVE)
 
-#define SKIP_CHECK                                     \
-	{                                              \
-		"skip-check", 0, "NAME",               \
-			"Name of a host check to skip" \
-			" (can be repeated)"           \
+#define SKIP_CHECK                                                                        \
+	{                                                                                 \
+		"skip-check", 0, "NAME", "Name of a host check to skip (can be repeated)" \
 	}
 
 static const struct cli_option join_options[] = {
