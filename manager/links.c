@@ -332,7 +332,7 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		return;
 	}
 	/*
-	 * Ensures that we have a link on which to reply, even if the sender is not in our
+	 * Make sure that we have a link on which to reply, even if the sender is not in our
 	 * configuration yet, or has been removed and must be told so.
 	 */
 	apply_announced_address(in->manager, in->raft_id, in->address);
