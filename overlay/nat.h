@@ -40,7 +40,9 @@ void nat_append_foreign_subnets(const char *name_prefix, const struct netns_stat
 				struct sw_buf *out);
 /** Removes the table for the given address family, if it exists. */
 void nat_append_table_removal(const char *name_prefix, enum addr_family family, struct sw_buf *out);
+
 struct nft_ctx;
+
 /** Returns the agent's rules as nftables prints them. The caller frees *ret. */
 int nat_list_rules(struct nft_ctx *ctx, const char *name_prefix, bool with_ipv6, char **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
