@@ -41,8 +41,8 @@ print_row "all are running" "$(($(wait_until_running many "$replicas") - start_m
 	"<= 25000 ms on 2 cores; Docker: 279000 ms"
 print_row "CPU time: agent, manager" \
 	"$(($(cpu_ms "$agent_pid") - agent_cpu_before)), $(($(cpu_ms "$manager_pid") - manager_cpu_before)) ms"
-print_row "open file descriptors of the agent" "$(find "/proc/$agent_pid/fd" -type l | wc -l)"
-print_row "memory of the agent" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent_pid/status")"
+print_row "the agent's open file descriptors" "$(find "/proc/$agent_pid/fd" -type l | wc -l)"
+print_row "the agent's memory use" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent_pid/status")"
 
 for ((i = 1; i <= stacks; i++)); do
 	cat >"$work_dir/s$i.yml" <<YML

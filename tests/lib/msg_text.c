@@ -194,11 +194,8 @@ static char *read_word(const char **cursor)
 		}
 		p++;
 	} else {
-		for (; isalnum((unsigned char)*p) || strchr("_.-", *p) != NULL; p++)
-			if (*p == 0)
-				break;
-			else
-				sw_buf_add_char(&b, *p);
+		for (; *p != 0 && (isalnum((unsigned char)*p) || strchr("_.-", *p) != NULL); p++)
+			sw_buf_add_char(&b, *p);
 	}
 	*cursor = skip_space(p);
 	return sw_buf_take(&b);

@@ -67,11 +67,9 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 static void show_difference(const char *path, const char *actual)
 {
 	char actual_path[] = "/tmp/transcript.XXXXXX";
-	sw_autofree char *command = sw_asprintf("diff -U2 '%s' %s", path, actual_path);
 	int fd = mkstemp(actual_path);
+	sw_autofree char *command = sw_asprintf("diff -U2 '%s' %s", path, actual_path);
 
-	/* Replace the XXXXXX path at the end of the command with the name that mkstemp chose. */
-	memcpy(command + strlen(command) - strlen(actual_path), actual_path, strlen(actual_path));
 	(void)sw_write_all(fd, actual, strlen(actual));
 	close(fd);
 	fflush(NULL);

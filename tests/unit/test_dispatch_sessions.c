@@ -525,8 +525,8 @@ static void only_services_that_publish_ports_cause_ingress_updates(void **state)
 	expect_sent(PB__KIND__KIND_SERVICE, 2, "spec { name: db }", NULL);
 	expect_sent(PB__KIND__KIND_SERVICE, 2, NULL, NULL);
 	put_object(PB__KIND__KIND_REVISION, 1,
-		   "ports { published: 81 mode: PUBLISH_INGRESS } task { container { hostname: own "
-		   "} }");
+		   "ports { published: 81 mode: PUBLISH_INGRESS } "
+		   "task { container { hostname: own } }");
 	expect_sent(PB__KIND__KIND_TASK, 1,
 		    "node_id: 2 service_id: 1 revision_id: 1 state: TASK_RUNNING",
 		    "hostname: \"own\"");
@@ -742,8 +742,7 @@ static void the_applied_index_of_a_node_is_its_oldest_network_version(void **sta
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 1,
 		   "node_id: 1 revision_id: r state: TASK_RUNNING networks { network_id: a } "
-		   "networks { "
-		   "network_id: b }");
+		   "networks { network_id: b }");
 	run_loop_once();
 	send_as_agent(agent1,
 		      "acks { network_id: a version: 3 } acks { network_id: b version: 4 }");
@@ -798,7 +797,7 @@ static void a_new_session_ends_after_ten_seconds_without_a_leader(void **state)
 	assert_int_equal(agent3->end_code, SW_EUNAVAIL);
 }
 
-static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
+static void an_agent_can_disconnect_while_its_report_is_in_flight(void **state)
 {
 	(void)state;
 	send_as_agent(agent1, "statuses { task_id: a }");
@@ -935,8 +934,8 @@ int main(void)
 			a_manager_that_is_behind_has_three_seconds_to_catch_up, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_new_session_ends_after_ten_seconds_without_a_leader, setup, teardown),
-		cmocka_unit_test_setup_teardown(an_agent_can_leave_while_its_report_is_in_flight,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			an_agent_can_disconnect_while_its_report_is_in_flight, setup, teardown),
 		cmocka_unit_test_setup_teardown(an_agent_that_is_too_old_for_the_cluster_is_refused,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_without_a_cluster_object_refuses_agents,

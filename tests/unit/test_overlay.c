@@ -572,8 +572,6 @@ static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state
 	assert_non_null(strstr(rules, "delete chain"));
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-
 static void a_shared_alias_resolves_to_all_of_its_services(void **state)
 {
 	struct fixture *f = *state;
@@ -593,6 +591,8 @@ static void a_shared_alias_resolves_to_all_of_its_services(void **state)
 	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	assert_int_equal(lookup(f, "shop", DNS_A, ZONE_ANSWER).n_addresses, 2);
 }
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
 {

@@ -562,7 +562,7 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 }
 
 /*
- * A pull continues after its task is stopped, since other tasks may share it. The stopped task
+ * A pull may continue after its task is stopped, since other tasks may share it. The stopped task
  * ignores the result.
  */
 static void a_task_that_is_stopped_during_an_image_pull_gets_no_container(void **state)
@@ -835,8 +835,6 @@ static void a_container_that_could_not_be_restarted_is_removed(void **state)
 	expect_requests("leave remove");
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
 static void a_standalone_container_is_started_and_stopped_manually(void **state)
 {
 	struct rt_container *c;
@@ -876,6 +874,8 @@ static void a_task_of_a_service_cannot_be_started_manually(void **state)
 	(void)prepare_task(5, 1);
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EPRECOND);
 }
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
