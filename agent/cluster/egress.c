@@ -95,8 +95,8 @@ void egress_choose_subnet(const char *previous, const char *egress_interface,
 		     second_octet <= candidate_ranges[i].second_octet_max; second_octet++) {
 			snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d",
 				 candidate_ranges[i].first_octet, second_octet, SUBNET_PREFIX_LEN);
-			address = (uint32_t)candidate_ranges[i].first_octet << 24 | second_octet
-											    << 16;
+			address = ((uint32_t)candidate_ranges[i].first_octet << 24) |
+				  (second_octet << 16);
 			if (find_overlapping_route(routes, n_routes, address, SUBNET_PREFIX_LEN,
 						   egress_interface, false) == NULL)
 				return;

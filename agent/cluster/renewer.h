@@ -38,7 +38,7 @@ struct renewer_env {
 };
 
 struct renewer *renewer_new(const struct renewer_env *env);
-/** Keeps the node's certificate valid from now on. Call this when the node has an identity. */
+/** Keeps the node's certificate valid from now on. Call this once the node has an identity. */
 void renewer_start(struct renewer *r);
 /** Requests a certificate for the role that the managers have assigned to this node. */
 void renewer_set_role(struct renewer *r, Pb__NodeRole role);

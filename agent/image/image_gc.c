@@ -73,13 +73,12 @@ struct image_gc {
 };
 
 /* Asks a manager which images this node must keep. */
-static const struct rpc_method keep_list_method = {"/swarm.v1.Images/Keep",
-						   &pb__image_keep_request__descriptor,
-						   &pb__image_keep_reply__descriptor,
-						   RPC_UNARY,
-						   0,
-						   false,
-						   NULL};
+static const struct rpc_method keep_list_method = {
+	.path = "/swarm.v1.Images/Keep",
+	.request_type = &pb__image_keep_request__descriptor,
+	.reply_type = &pb__image_keep_reply__descriptor,
+	.kind = RPC_UNARY,
+};
 
 /* Returns the usage of the image store's file system, calculated as df does. */
 static unsigned disk_used_percent(const struct image_gc_env *env)

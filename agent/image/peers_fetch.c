@@ -46,27 +46,24 @@ struct peer_request {
 	bool paused;
 };
 
-static const struct rpc_method find_method = {"/swarm.v1.Images/Find",
-					      &pb__image_find_request__descriptor,
-					      &pb__image_find_reply__descriptor,
-					      RPC_UNARY,
-					      0,
-					      false,
-					      NULL};
-static const struct rpc_method metadata_method = {"/swarm.v1.Peer/Image",
-						  &pb__peer_image_request__descriptor,
-						  &pb__peer_image__descriptor,
-						  RPC_UNARY,
-						  0,
-						  false,
-						  NULL};
-static const struct rpc_method layer_method = {"/swarm.v1.Peer/Layer",
-					       &pb__peer_layer_request__descriptor,
-					       &pb__peer_data__descriptor,
-					       RPC_SERVER_STREAM,
-					       0,
-					       false,
-					       NULL};
+static const struct rpc_method find_method = {
+	.path = "/swarm.v1.Images/Find",
+	.request_type = &pb__image_find_request__descriptor,
+	.reply_type = &pb__image_find_reply__descriptor,
+	.kind = RPC_UNARY,
+};
+static const struct rpc_method metadata_method = {
+	.path = "/swarm.v1.Peer/Image",
+	.request_type = &pb__peer_image_request__descriptor,
+	.reply_type = &pb__peer_image__descriptor,
+	.kind = RPC_UNARY,
+};
+static const struct rpc_method layer_method = {
+	.path = "/swarm.v1.Peer/Layer",
+	.request_type = &pb__peer_layer_request__descriptor,
+	.reply_type = &pb__peer_data__descriptor,
+	.kind = RPC_SERVER_STREAM,
+};
 
 /* ---- on the pull threads ---- */
 

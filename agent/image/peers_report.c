@@ -27,13 +27,12 @@ struct waiter { /* a caller that is waiting for the next report */
 	void *arg;
 };
 
-static const struct rpc_method report_method = {"/swarm.v1.Images/Report",
-						&pb__image_report__descriptor,
-						&pb__image_report_reply__descriptor,
-						RPC_UNARY,
-						0,
-						false,
-						NULL};
+static const struct rpc_method report_method = {
+	.path = "/swarm.v1.Images/Report",
+	.request_type = &pb__image_report__descriptor,
+	.reply_type = &pb__image_report_reply__descriptor,
+	.kind = RPC_UNARY,
+};
 
 static uint64_t fingerprint_of(const struct img_image *image)
 {
