@@ -147,10 +147,10 @@ static int parse_env_options(const struct cli *cli, Pb__ServiceRunRequest *reque
 
 	for (size_t i = 0; rc == 0 && (value = cli_option_nth_value(cli, "env", i)) != NULL; i++) {
 		rc = env_flag_parse(value, &variable, err);
-		if (rc == 0)
+		if (rc == 0) {
 			msg_add_str(&request->env, &request->n_env, variable);
-		if (rc == 0)
 			free(variable);
+		}
 	}
 	return rc != 0 ? sw_wrap(err, "--env") : 0;
 }

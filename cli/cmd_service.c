@@ -72,9 +72,7 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s,
 	row = json_pack("{ssssssssssss}", "ID", cli_format_id(cli, s->id, id), "Name",
 			s->spec->name, "Mode", mode_name(s), "Replicas", replicas, "Image", image,
 			"Ports", ports);
-	/*
-	 * The next two fields are never printed. They let --filter match the labels and full ID.
-	 */
+	/* The next two fields are never printed. They let --filter match labels and the full ID. */
 	json_object_set_new(row, "LabelMap",
 			    cli_labels_to_json(s->spec->labels, s->spec->n_labels));
 	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id_format(s->id).text));

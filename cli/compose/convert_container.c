@@ -9,29 +9,31 @@
 
 #define FIELD_OFFSET(name) offsetof(Pb__ContainerSpec, name)
 
-/* Keys whose values are copied verbatim, with the offsets of their fields in the spec. */
-static const struct {
+/* A key whose value is copied verbatim, with the offset of its field in the spec. */
+struct verbatim_key {
 	const char *key;
 	size_t offset;
-} text_keys[] =
-	{
-		{"working_dir", FIELD_OFFSET(workdir)},
-		{"user", FIELD_OFFSET(user)},
-		{"hostname", FIELD_OFFSET(hostname)},
-		{"domainname", FIELD_OFFSET(domainname)},
-		{"stop_signal", FIELD_OFFSET(stop_signal)},
-		{"pid", FIELD_OFFSET(pid_mode)},
-		{"ipc", FIELD_OFFSET(ipc_mode)},
-		{"userns_mode", FIELD_OFFSET(userns_mode)},
-		{"cgroup", FIELD_OFFSET(cgroupns_mode)},
-		{"cgroupns_mode", FIELD_OFFSET(cgroupns_mode)},
-		{"isolation", FIELD_OFFSET(isolation)},
-},
-  bool_keys[] = {
-	  {"tty", FIELD_OFFSET(tty)},
-	  {"stdin_open", FIELD_OFFSET(stdin_open)},
-	  {"read_only", FIELD_OFFSET(read_only)},
-	  {"privileged", FIELD_OFFSET(privileged)},
+};
+
+static const struct verbatim_key text_keys[] = {
+	{"working_dir", FIELD_OFFSET(workdir)},
+	{"user", FIELD_OFFSET(user)},
+	{"hostname", FIELD_OFFSET(hostname)},
+	{"domainname", FIELD_OFFSET(domainname)},
+	{"stop_signal", FIELD_OFFSET(stop_signal)},
+	{"pid", FIELD_OFFSET(pid_mode)},
+	{"ipc", FIELD_OFFSET(ipc_mode)},
+	{"userns_mode", FIELD_OFFSET(userns_mode)},
+	{"cgroup", FIELD_OFFSET(cgroupns_mode)},
+	{"cgroupns_mode", FIELD_OFFSET(cgroupns_mode)},
+	{"isolation", FIELD_OFFSET(isolation)},
+};
+
+static const struct verbatim_key bool_keys[] = {
+	{"tty", FIELD_OFFSET(tty)},
+	{"stdin_open", FIELD_OFFSET(stdin_open)},
+	{"read_only", FIELD_OFFSET(read_only)},
+	{"privileged", FIELD_OFFSET(privileged)},
 };
 
 static const struct {
