@@ -106,15 +106,13 @@ static void format_value(const ProtobufCFieldDescriptor *f, const void *p, struc
 
 static bool is_empty(const ProtobufCFieldDescriptor *f, const void *p)
 {
-	static const ProtobufCBinaryData no_bytes;
-
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
 		return sw_is_empty(*(char *const *)p);
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return *(ProtobufCMessage *const *)p == NULL;
 	case PROTOBUF_C_TYPE_BYTES:
-		return ((const ProtobufCBinaryData *)p)->len == no_bytes.len;
+		return ((const ProtobufCBinaryData *)p)->len == 0;
 	case PROTOBUF_C_TYPE_BOOL:
 		return !*(const protobuf_c_boolean *)p;
 	case PROTOBUF_C_TYPE_INT64:

@@ -121,8 +121,8 @@ void http_read_body(struct http_request *r, size_t max_bytes);
  */
 void http_stream_body(struct http_request *r);
 /**
- * Pauses or resumes on_data and on_data_end. During a pause, the socket applies backpressure to the
- * client.
+ * Pauses or resumes on_data and on_data_end. During a pause, the socket applies back pressure to
+ * the client.
  */
 void http_set_paused(struct http_request *r, bool paused);
 
