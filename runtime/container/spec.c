@@ -336,7 +336,7 @@ static size_t path_depth(const char *path)
 	return n;
 }
 
-static int add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
+static void add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 {
 	json_t *opts = split_options("nosuid,nodev,noexec,rprivate");
 	char option[64];
@@ -350,27 +350,28 @@ static int add_tmpfs_mount(const struct config_draft *d, const Pb__Mount *m)
 	if (m->read_only)
 		json_array_append_new(opts, json_string("ro"));
 	add_mount(d, m->target, "tmpfs", "tmpfs", opts);
-	return 0;
 }
 
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
  * d->spec, and the bind mounts from d->input. The volumes and bind mounts in d->spec are skipped,
- * because d->input already includes them. The loop makes one pass per depth, and the first pass
- * subtracts the skipped mounts from n_remaining.
+ * because d->input already includes them.
  */
 static void add_requested_mounts(const struct config_draft *d)
 {
-	for (size_t depth = 0, n_remaining = d->input->n_mounts + d->spec->n_mounts;
-	     n_remaining > 0 && depth < PATH_DEPTH_MAX; depth++) {
+	size_t n_remaining = d->input->n_mounts;
+
+	for (size_t i = 0; i < d->spec->n_mounts; i++)
+		n_remaining += d->spec->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_TMPFS;
+	for (size_t depth = 0; n_remaining > 0 && depth < PATH_DEPTH_MAX; depth++) {
 		for (size_t i = 0; i < d->spec->n_mounts; i++) {
 			const Pb__Mount *m = d->spec->mounts[i];
 
-			if (m->type == PB__MOUNT_TYPE__MOUNT_TMPFS &&
-			    path_depth(m->target) == depth)
-				n_remaining -= add_tmpfs_mount(d, m) == 0;
-			else
-				n_remaining -= m->type != PB__MOUNT_TYPE__MOUNT_TMPFS && depth == 0;
+			if (m->type != PB__MOUNT_TYPE__MOUNT_TMPFS ||
+			    path_depth(m->target) != depth)
+				continue;
+			add_tmpfs_mount(d, m);
+			n_remaining--;
 		}
 		for (size_t i = 0; i < d->input->n_mounts; i++) {
 			const struct rt_mount *m = &d->input->mounts[i];

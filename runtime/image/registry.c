@@ -133,11 +133,11 @@ static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 			continue;
 		while (*value == ' ')
 			value++;
-		if (i == RETRY_AFTER_INDEX)
+		if (i == RETRY_AFTER_INDEX) {
 			c->retry_after_s = sw_parse_u64(value, INT32_MAX, &seconds)
 						   ? (int64_t)seconds
 						   : seconds_until(c->registry->lib, value);
-		if (i != RETRY_AFTER_INDEX) {
+		} else {
 			char **const fields[] = {
 				&c->response_content_type, &c->challenge, NULL, &c->location,
 				&c->uploaded_range,        &c->digest};

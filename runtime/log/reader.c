@@ -126,9 +126,9 @@ static ssize_t read_at(struct log_reader *r, char *buf, size_t n, off_t offset)
 	do
 		n_read = pread(r->fd, buf, n, offset);
 	while (n_read < 0 && errno == EINTR);
-	r->budget_bytes -= n_read > 0 && (size_t)n_read < r->budget_bytes ? (size_t)n_read
-			   : n_read > 0                                   ? r->budget_bytes
-									  : 0;
+	if (n_read > 0)
+		r->budget_bytes -=
+			(size_t)n_read < r->budget_bytes ? (size_t)n_read : r->budget_bytes;
 	return n_read;
 }
 
