@@ -23,7 +23,7 @@ check "a release is published" publish_release 1 first
 # Each release is signed with a new key. This copy keeps the key of the first release.
 cp www/swarm.sources old-key.sources
 check "a second release is published" publish_release 2 second
-# "not" applies to the command that follows it: that command is expected to fail.
+# "not" means that the command after it is expected to fail.
 check "a version can't be released again with different content" \
 	output_matches "different content" not publish_release 2 changed
 sed -n '/^Types:/,/END PGP/p' www/install.sh >apt/etc/apt/sources.list.d/swarm.sources
