@@ -54,5 +54,5 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 void managerd_reload(struct managerd *m);
 /** Whether managerd_start has been called, with no call to managerd_stop since then. */
 bool managerd_is_started(const struct managerd *m);
-/** Returns the host:port at which other nodes reach this node's manager. */
+/** Returns the host:port at which other nodes reach this node's manager. The caller frees it. */
 char *managerd_address(const struct identity *id);
