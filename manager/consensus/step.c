@@ -108,9 +108,9 @@ static void send_message(struct consensus_core *c, struct raft_message *m)
 }
 
 /*
- * Saves the update's entries in c->held_entries, and frees the memory that libraft leaves to its
- * caller. This must happen right away, because the entries point into the received frame, which
- * does not outlive the step. The update itself may be applied later; see stall().
+ * Saves the update's entries in c->held_entries, and frees the memory that libraft expects its
+ * caller to free. This must happen right away, because the entries point into the received frame,
+ * which does not outlive the step. The update itself may be applied later; see stall().
  */
 static void hold_entries(struct consensus_core *c, struct raft_update *u)
 {

@@ -164,7 +164,7 @@ static int check_can_serve(struct control *c, struct sw_error *err)
 		n_readers++;
 	if (n_readers >= READERS_MAX)
 		return sw_fail(err, SW_EFULL,
-			       "this manager already serves %d dashboards: close one, or ask "
+			       "this manager is already serving %d dashboards: close one, or ask "
 			       "another manager",
 			       READERS_MAX);
 	if (c->refcount.closing || store_cluster(c->env.store) == NULL)
