@@ -192,7 +192,7 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 }
 
 /* Other nodes may still have connections to the removed node. */
-static void the_number_of_a_removed_node_is_not_reused(void **state)
+static void a_node_number_is_not_reused_after_its_node_is_removed(void **state)
 {
 	struct world *w = world_new();
 	struct leader *next_leader = leader_new(w->store, 2);
@@ -687,7 +687,7 @@ int main(void)
 		cmocka_unit_test(a_new_leader_does_not_assign_a_vni_that_is_in_use),
 		cmocka_unit_test(a_new_leader_does_not_assign_an_address_that_is_in_use),
 		cmocka_unit_test(a_new_leader_does_not_reuse_an_address_immediately),
-		cmocka_unit_test(the_number_of_a_removed_node_is_not_reused),
+		cmocka_unit_test(a_node_number_is_not_reused_after_its_node_is_removed),
 		cmocka_unit_test(a_task_gets_all_its_addresses_or_none),
 		cmocka_unit_test(a_waiting_task_gets_an_address_when_one_is_freed),
 		cmocka_unit_test(a_task_without_an_address_reports_why_it_is_waiting),
