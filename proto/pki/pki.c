@@ -354,7 +354,7 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_check_private_key(ca, signing_key) != 1)
 		return pki_openssl_error(err, SW_EINVAL,
-					 "the CA's key does not belong to its certificate");
+					 "the CA's key does not match its certificate");
 	if (not_after_s > unix_seconds(X509_get0_notAfter(ca)))
 		not_after_s = unix_seconds(X509_get0_notAfter(ca));
 	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
@@ -441,7 +441,7 @@ int pki_extend_validity(const char *ca_cert, const char *ca_key, const char *cer
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_check_private_key(ca, signing_key) != 1)
 		return pki_openssl_error(err, SW_EINVAL,
-					 "the CA's key does not belong to its certificate");
+					 "the CA's key does not match its certificate");
 	/* Never shorten the validity period at either end, because our clock may be wrong. */
 	if (unix_seconds(X509_get0_notBefore(x509)) < not_before_s)
 		not_before_s = unix_seconds(X509_get0_notBefore(x509));
@@ -530,7 +530,7 @@ static int check_certificate(const char *cert, const char *key, const char *ca, 
 			return err != NULL ? err->code : SW_EINVAL;
 		if (X509_check_private_key(sk_X509_value(chain, 0), pkey) != 1)
 			return pki_openssl_error(err, SW_EAUTH,
-						 "the key does not belong to the certificate");
+						 "the key does not match the certificate");
 	}
 	store = new_trust_store(roots);
 	rc = pki_verify(store, sk_X509_value(chain, 0), chain, flags, err);
