@@ -155,7 +155,8 @@ static int argument_count_error(const struct command *c, struct sw_error *err)
 	if (c->max_args == 0)
 		return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" accepts no arguments", c->name);
 	if (c->min_args < c->max_args && c->max_args != SIZE_MAX)
-		return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" requires %zu to %zu arguments",
+		return sw_fail(err, SW_EINVAL,
+			       "\"swarmctl %s\" requires at least %zu and at most %zu arguments",
 			       c->name, c->min_args, c->max_args);
 	return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" requires %s %zu argument%s", c->name,
 		       qualifier, c->min_args, c->min_args == 1 ? "" : "s");
