@@ -94,8 +94,7 @@ static int find_task_in_service(struct cli *cli, const Pb__Service *s, const cha
 			best = t;
 	}
 	if (rc == 0 && best == NULL)
-		rc = sw_fail(err, SW_ENOTFOUND,
-			     "service %s has no task matching %s%s%s on any node", s->spec->name,
+		rc = sw_fail(err, SW_ENOTFOUND, "no task matching %s%s%s is assigned to a node",
 			     s->spec->name, *suffix != 0 ? "." : "", suffix);
 	if (rc == 0) {
 		ret->task_id = best->id;
