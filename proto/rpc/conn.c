@@ -336,7 +336,10 @@ static void receive_plaintext(struct conn *c, const uint8_t *p, size_t n)
 {
 	ssize_t rc = nghttp2_session_mem_recv(c->h2, p, n);
 
-	/* If a hostile peer never reads, nghttp2's queue of unsent frames grows without limit. */
+	/*
+	 * We limit nghttp2's queue of unsent frames, because a hostile peer that never reads would
+	 * otherwise make it grow forever.
+	 */
 	if (rc < 0)
 		fail_with_message(c, SW_EINTERNAL, nghttp2_strerror((int)rc));
 	else if (nghttp2_session_get_outbound_queue_size(c->h2) > RPC_MAX_UNSENT_FRAMES)
