@@ -1,8 +1,7 @@
 /*
  * Runs each stage of a Dockerfile (a FROM line and the instructions after it) on a separate thread.
  * The thread loads the stage's base image and then executes each instruction as one step. The
- * parsed stages are in build->stage_defs, and build->host gives access to the node's
- * images.
+ * parsed stages are in build->stage_defs, and build->host gives access to the node's images.
  */
 #include "runtime/builder/stage.h"
 
