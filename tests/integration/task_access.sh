@@ -96,7 +96,7 @@ check "input is ignored without -i" output_is "" sh -c "echo no | LAB=$LAB $lab_
 check "a missing command gives status 127" exits_with 127 ctl n1 exec s_web.1 nosuch
 check "the error names the command" output_matches 'nosuch.* not found' ctl n1 exec s_web.1 nosuch
 check "an unknown task is reported" output_matches 'no such task: nosuch' ctl n1 exec nosuch true
-check "an unknown slot is reported" output_matches 'has no task matching s_web.9' ctl n1 exec s_web.9 true
+check "an unknown slot is reported" output_matches 'no task matching s_web.9' ctl n1 exec s_web.9 true
 check "an unknown user is reported" output_matches 'user "nosuch" is not in' ctl n1 exec -u nosuch s_web.1 true
 mkdir "$work_dir/home"
 remote_ctl() { # runs swarmctl as a remote operator
@@ -138,7 +138,7 @@ ctl n1 service scale -d s_web=1 >/dev/null
 check "exec returns when the task ends" within 20 not kill -0 $caller_pid
 check "exec reports that the task has ended" grep -q "task .* ended on node n4" "$work_dir/exec_output"
 check "exec is refused for a task that has ended" \
-	output_matches "has no task matching s_web.2|has ended" ctl n1 exec s_web.2 true
+	output_matches "no task matching s_web.2|has ended" ctl n1 exec s_web.2 true
 
 echo "== cp"
 mkdir -p "$work_dir/tree/deep/inner" "$work_dir/local"

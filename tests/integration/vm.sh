@@ -29,7 +29,7 @@ make_initrd() {
 	mkdir -p "$root/bin" "$root/modules"
 	cp /bin/busybox "$root/bin/"
 	cp "$integration_dir/vm/init" "$root/"
-	echo "$repo_dir" >"$root/top" # vm/init reads the repository's path from this file
+	echo "$repo_dir" >"$root/repo_dir" # vm/init reads the repository's path from this file
 	for module in virtio_pci virtiofs overlay; do
 		modprobe -d "$cache_dir/kernel" -S "$(ls "$cache_dir/kernel/lib/modules")" --show-depends $module |
 			awk '$1 == "insmod" { print $2 }'
