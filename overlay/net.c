@@ -6,7 +6,8 @@
  * everything is marked dirty, so that any drift from the desired state is repaired.
  *
  * A sandbox is a container's network namespace, and a view is the managers' description of a
- * network. The gate is the namespace that routes outbound traffic (egress) and published ports.
+ * network. The gate is the namespace that routes outbound traffic (egress) and traffic to published
+ * ports.
  */
 #include "overlay/net.h"
 

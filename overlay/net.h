@@ -67,7 +67,7 @@ void net_destroy(struct host_networking *net, void (*cb)(void *), void *arg);
 
 /**
  * The name of the interface that links the host to the gate (the namespace that routes egress and
- * published ports). The caller frees the name.
+ * traffic to published ports). The caller frees the name.
  */
 char *net_uplink_interface_name(const char *prefix);
 

@@ -6,7 +6,7 @@
  * - the host's;
  * - one per container (its sandbox), with eth0, eth1, and so on;
  * - one per network, with bridge "br0", VXLAN device "vxlan0" and a veth link to each container;
- * - the gate, which routes outbound traffic (egress) and published ports (ingress).
+ * - the gate, which routes outbound traffic (egress) and traffic to published ports (ingress).
  *
  * In the gate, the bridge "gw0" is the sandboxes' gateway, and "up0" leads to the host. The VXLAN
  * device "vx" leads to the mesh, the network that links the gates of all nodes. The sandboxes'
