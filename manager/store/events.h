@@ -23,9 +23,9 @@ struct event {
 /** Adds one event. Use this for events that events_record_changes does not add by itself. */
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event);
 /**
- * Adds an event for each change in the transaction that is of interest to operators, for example
- * when an object is created or removed, a service is updated, a node goes up or down, or a task
- * fails. If there are more than EVENTS_PER_TX_MAX such changes, a final event records how many were
+ * Scans the transaction and adds an event for each change that operators care about: for example,
+ * an object is created or removed, a service is updated, a node goes up or down, or a task fails.
+ * If there are more than EVENTS_PER_TX_MAX such changes, a final event records how many were
  * omitted. Event IDs increase with time.
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
