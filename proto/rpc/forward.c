@@ -64,8 +64,8 @@ struct rpc_peer *identify_original_caller(const struct rpc_stream *s)
 }
 
 /*
- * A call that is waiting for a leader is retried every LEADER_POLL_MS, and gives up
- * DEADLINE_MARGIN_MS before its caller's deadline.
+ * A call that is waiting for a leader is retried every LEADER_POLL_MS. Retries stop no later than
+ * DEADLINE_MARGIN_MS before the caller's deadline.
  */
 enum { LEADER_POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
 /*
