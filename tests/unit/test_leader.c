@@ -220,19 +220,19 @@ static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 
 static void the_backoff_after_each_failed_pass_doubles_up_to_five_seconds(void **state)
 {
-	static const uint64_t back_offs_ms[] = {50,   100,  200,  400,  800,
-						1600, 3200, 5000, 5000, 5000};
+	static const uint64_t backoffs_ms[] = {50,   100,  200,  400,  800,
+					       1600, 3200, 5000, 5000, 5000};
 	struct world *w = world_new();
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	for (int round = 0; round < 3; round++) {
-		for (size_t i = 0; i < SW_COUNT(back_offs_ms); i++) {
+		for (size_t i = 0; i < SW_COUNT(backoffs_ms); i++) {
 			w->now_ms += i > 0 ? ms_until_next_pass(w) : 0;
 			agents_tick(w);
 			fail_pass(w, SW_EIO);
-			assert_in_range(ms_until_next_pass(w), back_offs_ms[i] * 3 / 4,
-					back_offs_ms[i] * 5 / 4);
+			assert_in_range(ms_until_next_pass(w), backoffs_ms[i] * 3 / 4,
+					backoffs_ms[i] * 5 / 4);
 		}
 		/* Re-election resets the backoff, and so does a conflict. */
 		if (round == 0) {
