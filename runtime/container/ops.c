@@ -32,7 +32,7 @@ enum {
 	RUNTIME_TIMEOUT_MS = 60000,
 	/*
 	 * The OCI runtime spends some of its time waiting for the kernel, so one job per processor
-	 * would leave the processors idle.
+	 * would leave the processors partly idle.
 	 */
 	RUNTIME_JOBS_PER_CPU = 2,
 	/* Beyond this limit, jobs would only contend for the kernel's mount and cgroup locks. */
