@@ -123,7 +123,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 
 void bld_remove_leftovers(const char *run_dir, const char *runtime)
 {
-	script_print("sweep %s with %s", run_dir, runtime);
+	script_print("remove leftovers from %s with %s", run_dir, runtime);
 }
 
 Pb__ImageSummary *images_get_summary(struct img_store *s, const char *id)
@@ -261,7 +261,7 @@ static const struct transcript_command commands[] = {
 	/* full|free: sets whether the disk is full */
 	{"disk", do_set_disk_state},
 	/* DIRECTORY: cleans up after interrupted builds */
-	{"sweep", do_remove_leftovers},
+	{"remove-leftovers", do_remove_leftovers},
 	/* missing|present: sets whether the state directory exists */
 	{"state", do_set_state_dir},
 	{0},

@@ -17,7 +17,7 @@
  *     use-cache ID        locks the cache mount with this ID, as another build would
  *     prune               prunes the cached steps and the unused images
  *     prune-pool BYTES    shrinks the pool (the files kept from earlier build contexts) to BYTES
- *     sweep               cleans up after interrupted builds
+ *     remove-leftovers    cleans up after interrupted builds
  *
  * The build context is the folder "ctx". After a build, the symlink "top" points to the image's top
  * layer.
@@ -470,7 +470,7 @@ int main(int argc, char **argv)
 		{"use-cache", lock_cache},
 		{"prune", prune_store},
 		{"prune-pool", prune_pool},
-		{"sweep", remove_leftovers},
+		{"remove-leftovers", remove_leftovers},
 		{"mount-layers", mount_layer_copies},
 	};
 
