@@ -19,8 +19,8 @@ int records_create_dir(const char *dir, struct sw_error *err)
 }
 
 /*
- * Task records need no fsync. A power failure may lose them, but it also ends the containers that
- * they describe.
+ * Task records need no fsync. They may be lost in a power failure, but a power failure also ends
+ * the containers that they describe.
  */
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err)
