@@ -21,8 +21,8 @@
 #include <stdio.h>
 
 /*
- * The leader works in passes, each of which produces one transaction. A pass changes at most
- * MAX_CHANGES_PER_PASS objects. The transaction then reaches only about a quarter of the size limit
+ * The leader works in passes, each of which produces one transaction. MAX_CHANGES_PER_PASS limits
+ * how much each stage of a pass may change. This keeps the transaction well below the size limit
  * for a Raft entry, so it is quick to write and read.
  */
 enum { MAX_CHANGES_PER_PASS = 2000 };
