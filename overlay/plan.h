@@ -1,6 +1,6 @@
 /**
- * Describes the kernel's desired network state and its actual state, and plans the steps from one
- * to the other. This module never calls the kernel.
+ * Describes the actual and the desired network state in the kernel, and plans the steps from one to
+ * the other. This module never calls the kernel.
  *
  * There are four kinds of namespace:
  * - the host's;
