@@ -78,8 +78,8 @@ void reactor_wake(struct reactor *r);
 /** Runs the reactor at once. Outside reactor.c, only tests call this. */
 void reactor_run(struct reactor *r);
 /**
- * Starts closing the reactor; r->refcount reports when that is done. No streams or connections may
- * be left.
+ * Starts closing the reactor; r->refcount reports when that is done. All streams and connections
+ * must already be gone.
  */
 void reactor_close(struct reactor *r);
 void reactor_fini(struct reactor *r);
