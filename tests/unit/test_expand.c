@@ -201,7 +201,7 @@ static void assert_renders_as(const char *text, const char *expected, size_t exp
 	free(actual);
 }
 
-static void templates_can_read_env_variables_and_secrets_and_configs(void **state)
+static void templates_can_read_env_variables_secrets_and_configs(void **state)
 {
 	(void)state;
 	assert_renders_as("p={{env \"PORT\"}}{{env \"NONE\"}}", "p=80", 4);
@@ -235,7 +235,7 @@ int main(void)
 		cmocka_unit_test(the_slot_of_a_global_task_is_its_node_id),
 		cmocka_unit_test(errors_say_which_setting_is_wrong),
 		cmocka_unit_test(long_hostnames_are_refused),
-		cmocka_unit_test(templates_can_read_env_variables_and_secrets_and_configs),
+		cmocka_unit_test(templates_can_read_env_variables_secrets_and_configs),
 		cmocka_unit_test(a_template_error_includes_the_reason),
 	};
 

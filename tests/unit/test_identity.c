@@ -125,7 +125,7 @@ static void a_certificate_must_name_a_node_and_a_cluster(void **state)
 static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";
-	/* Each value ends in a newline, as it would after the files were edited by hand. */
+	/* Each value ends in a newline, as it would if the files had been edited by hand. */
 	const struct identity hand_edited = {
 		.advertise = "eth0\n", .address = "10.0.0.1\n", .listen = ":99\n"};
 	struct identity identity = {0};

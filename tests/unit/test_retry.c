@@ -22,7 +22,7 @@ static void only_temporary_errors_are_retried(void **state)
 	assert_false(img_is_retryable_error(0, SW_ECORRUPT));
 }
 
-static void a_delay_that_the_registry_requests_is_respected(void **state)
+static void a_delay_requested_by_the_registry_is_respected(void **state)
 {
 	struct img_retry retry;
 
@@ -40,7 +40,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_temporary_errors_are_retried),
-		cmocka_unit_test(a_delay_that_the_registry_requests_is_respected),
+		cmocka_unit_test(a_delay_requested_by_the_registry_is_respected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
