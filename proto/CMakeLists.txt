@@ -1,6 +1,7 @@
 # The .proto files are compiled into the build folder. Include a generated header with a path such as
 # "proto/types.pb-c.h".
 set(protos types overview store control dispatch ca raft local peer health task_access probe)
+list(TRANSFORM protos APPEND .proto OUTPUT_VARIABLE proto_files)
 set(generated_sources)
 pkg_get_variable(PROTOBUFC_INCLUDE libprotobuf-c includedir)
 foreach(p ${protos})
@@ -8,8 +9,7 @@ foreach(p ${protos})
 		OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.c ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.h
 		COMMAND ${PROTOC_C} --proto_path=${CMAKE_CURRENT_SOURCE_DIR}
 			--proto_path=${PROTOBUFC_INCLUDE} --c_out=${CMAKE_CURRENT_BINARY_DIR} ${p}.proto
-		DEPENDS ${p}.proto types.proto store.proto control.proto dispatch.proto
-			task_access.proto probe.proto peer.proto)
+		DEPENDS ${proto_files}) # the files import each other
 	list(APPEND generated_sources ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.c)
 endforeach()
 add_library(sw_schema STATIC ${generated_sources})
