@@ -146,7 +146,7 @@ static int connect_agent(struct client *c, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND,
 			       "this command acts on a single host: "
 			       "run it on that host, without a remote context");
-	rc = open_unix_channel(c, path, true /* fail_fast */, &c->agent_channel, err);
+	rc = open_unix_channel(c, path, /* fail_fast */ true, &c->agent_channel, err);
 	if (rc == 0)
 		return 0;
 	if (err->sys_errno == EACCES)
@@ -205,7 +205,7 @@ static int connect_local_manager(struct client *c, struct sw_error *err)
 	uint64_t deadline_ms = sw_mono_ms() + MANAGER_START_TIMEOUT_MS;
 	bool may_be_starting;
 
-	while (open_unix_channel(c, path, false /* fail_fast */, &c->manager_channel, err) != 0) {
+	while (open_unix_channel(c, path, /* fail_fast */ false, &c->manager_channel, err) != 0) {
 		if (err->sys_errno == EACCES)
 			return sw_fail(err, SW_EDENIED,
 				       "%s: permission denied; run this command as root", path);

@@ -138,7 +138,7 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 	if (rc == 0)
 		rc = pki_cert_info_from_pem(old_context.cert, &cert_info, err);
 	if (rc == 0)
-		rc = operator_issue_certificate(c, cert_info.cn, false /* read_only */,
+		rc = operator_issue_certificate(c, cert_info.cn, /* read_only */ false,
 						&new_context, err);
 	if (rc == 0) {
 		char *text = context_serialize(&new_context);

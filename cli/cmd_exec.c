@@ -162,7 +162,7 @@ static int open_input(struct exec *e, struct sw_error *err)
 	rc = terminal_open_pollable(STDIN_FILENO, &fd, err);
 	if (rc != 0)
 		return rc;
-	rc = relay_open(&e->input, e->loop, fd, true /* should_read */, &ops, err);
+	rc = relay_open(&e->input, e->loop, fd, /* should_read */ true, &ops, err);
 	e->input_is_open = rc == 0;
 	if (rc != 0)
 		close(fd);

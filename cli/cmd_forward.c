@@ -130,7 +130,7 @@ static void open_conn(struct forwarder *f, unsigned task_port, int fd)
 	struct sw_error err;
 
 	c->forwarder = f;
-	if (relay_open(&c->relay, f->loop, fd, true /* should_read */, &relay_ops, &err) != 0) {
+	if (relay_open(&c->relay, f->loop, fd, /* should_read */ true, &relay_ops, &err) != 0) {
 		close(fd);
 		free(c);
 		return;

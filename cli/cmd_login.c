@@ -38,9 +38,9 @@ static int read_credentials(const struct cli *cli, char **ret_user, char **ret_p
 		return sw_fail(err, SW_EINVAL,
 			       "no terminal to prompt on: use --username USER --password-stdin");
 	if (*ret_user == NULL)
-		rc = terminal_prompt("username", false /* is_secret */, ret_user, err);
+		rc = terminal_prompt("username", /* is_secret */ false, ret_user, err);
 	if (rc == 0 && *ret_password == NULL)
-		rc = terminal_prompt("password", true /* is_secret */, ret_password, err);
+		rc = terminal_prompt("password", /* is_secret */ true, ret_password, err);
 	if (rc == 0 && strchr(*ret_user, ':') != NULL)
 		rc = sw_fail(err, SW_EINVAL, "user name \"%s\" contains a colon", *ret_user);
 	return rc;

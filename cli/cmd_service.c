@@ -367,7 +367,7 @@ int cmd_service_update(struct cli *cli, struct sw_error *err)
 
 int cmd_service_rollback(struct cli *cli, struct sw_error *err)
 {
-	return update_with_retry(cli, true /* is_rollback */, err);
+	return update_with_retry(cli, /* is_rollback */ true, err);
 }
 
 /* ---- logs ---- */

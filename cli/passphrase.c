@@ -20,10 +20,10 @@ void passphrase_free(char *passphrase)
 static int prompt_for_passphrase(bool confirm, char **ret, struct sw_error *err)
 {
 	char *confirmation = NULL;
-	int rc = terminal_prompt("Enter passphrase", true /* is_secret */, ret, err);
+	int rc = terminal_prompt("Enter passphrase", /* is_secret */ true, ret, err);
 
 	if (rc == 0 && confirm &&
-	    (terminal_prompt("Repeat the passphrase", true /* is_secret */, &confirmation, err) !=
+	    (terminal_prompt("Repeat the passphrase", /* is_secret */ true, &confirmation, err) !=
 		     0 ||
 	     !sw_streq(*ret, confirmation)))
 		rc = sw_fail(err, SW_EINVAL, "the passphrases differ");

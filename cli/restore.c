@@ -118,7 +118,7 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 			       "a cluster must be restored on the new manager's host, "
 			       "without a remote context");
 	path = state_file_path(cli);
-	rc = passphrase_read(cli, false /* confirm */, &passphrase, err);
+	rc = passphrase_read(cli, /* confirm */ false, &passphrase, err);
 	if (rc == 0)
 		rc = backup_read(backup_path, passphrase, &backup, err);
 	passphrase_free(passphrase);

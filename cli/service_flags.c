@@ -179,13 +179,13 @@ int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_
 	int rc = service_flags_check_conflicts(cli, spec, err);
 
 	if (rc == 0)
-		rc = apply_options(cli, spec, true /* is_rm_pass */, err);
+		rc = apply_options(cli, spec, /* is_rm_pass */ true, err);
 	if (rc == 0)
 		rc = read_env_files(cli, spec, err);
 	if (rc != 0)
 		return rc;
 	reset_log_options(cli, spec);
-	rc = apply_options(cli, spec, false /* is_rm_pass */, err);
+	rc = apply_options(cli, spec, /* is_rm_pass */ false, err);
 	if (rc == 0)
 		drop_empty_submessages(spec);
 	return rc;

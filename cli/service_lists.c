@@ -377,7 +377,7 @@ static bool file_ref_matches(const ProtobufCMessage *m, const char *value)
 ADD(secret)
 {
 	return add_file_ref(&s->task->container->secrets, &s->task->container->n_secrets, value,
-			    false /* make_absolute */, err);
+			    /* make_absolute */ false, err);
 }
 
 RM(secret)
@@ -389,7 +389,7 @@ RM(secret)
 ADD(config)
 {
 	return add_file_ref(&s->task->container->configs, &s->task->container->n_configs, value,
-			    true /* make_absolute */, err);
+			    /* make_absolute */ true, err);
 }
 
 RM(config)

@@ -69,7 +69,7 @@ static void apply_role(const struct renewer_env *env)
 		else
 			managerd_start(env->managerd);
 	} else if (managerd_is_started(env->managerd)) {
-		managerd_stop(env->managerd, true /* wipe */, managerd_on_stopped, NULL);
+		managerd_stop(env->managerd, /* wipe */ true, managerd_on_stopped, NULL);
 	}
 }
 

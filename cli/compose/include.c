@@ -30,7 +30,7 @@ static struct scope *create_project_scope(struct compose_loader *l,
 			scope_resolve_path(including_scope, env_files->items[i]->text);
 
 		if (!sw_streq(path, "/dev/null")) /* /dev/null means no variables */
-			scope_read_env_file(s, path, env_files->items[i], true /* required */);
+			scope_read_env_file(s, path, env_files->items[i], /* required */ true);
 	}
 	return s;
 }

@@ -74,7 +74,7 @@ static int expand_operator(struct interpolation *state, const char *dollar_sign,
 		return fail_invalid_syntax(dollar_sign, err);
 	*cursor += has_colon + 1;
 	state->in_unused_word = was_in_unused_word || (op == '+' ? !is_set : is_set);
-	rc = expand_string(state, cursor, true /* inside_braces */, &word, err);
+	rc = expand_string(state, cursor, /* inside_braces */ true, &word, err);
 	state->in_unused_word = was_in_unused_word;
 	if (rc == 0 && **cursor != '}')
 		rc = fail_invalid_syntax(dollar_sign, err);
@@ -152,7 +152,7 @@ int interpolate(const char *text, const struct interpolate_env *env, char **ret,
 {
 	struct interpolation state = {.env = env};
 	struct sw_buf out = SW_BUF_INIT(RESULT_BYTES_MAX);
-	int rc = expand_string(&state, &text, false /* inside_braces */, &out, err);
+	int rc = expand_string(&state, &text, /* inside_braces */ false, &out, err);
 
 	if (rc) {
 		sw_buf_fini(&out);

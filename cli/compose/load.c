@@ -196,7 +196,7 @@ static struct yaml_node *load_project(struct compose_loader *l)
 	struct yaml_node *root;
 
 	for (size_t i = 0; i < options->n_env_files; i++)
-		scope_read_env_file(cwd_scope, options->env_files[i], NULL, true /* required */);
+		scope_read_env_file(cwd_scope, options->env_files[i], NULL, /* required */ true);
 	if (options->n_files == 0 && options->n_env_files == 0)
 		scope_read_default_env_file(cwd_scope, NULL);
 	for (size_t i = 0; i < options->n_files; i++)

@@ -235,7 +235,7 @@ const Pb__InfoReply *await_host_info(struct request *r, bool with_description)
 
 bool await_is_manager(struct request *r)
 {
-	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
 
 	return host != NULL && host->in_cluster && host->role == PB__NODE_ROLE__MANAGER;
 }

@@ -37,8 +37,8 @@ static void send_input(struct request *r, const void *p, size_t n)
 static void send_output(struct request *r, const Pb__ExecReply *m, bool with_stdout,
 			bool with_stderr)
 {
-	reply_output(r, false /* is_stderr */, m->out.data, with_stdout ? m->out.len : 0);
-	reply_output(r, true /* is_stderr */, m->err.data, with_stderr ? m->err.len : 0);
+	reply_output(r, /* is_stderr */ false, m->out.data, with_stdout ? m->out.len : 0);
+	reply_output(r, /* is_stderr */ true, m->err.data, with_stderr ? m->err.len : 0);
 }
 
 static void open_exec_stream(struct request *r, const struct request_callbacks *callbacks,
@@ -208,8 +208,8 @@ static void exec_on_message(struct request *r, const ProtobufCMessage *message)
 		sw_fail(&r->err, SW_EINVAL, "%s", m->reason);
 		reply_end(r, &r->err);
 	} else if (*m->reason != 0) {
-		reply_output(r, true /* is_stderr */, m->reason, strlen(m->reason));
-		reply_output(r, true /* is_stderr */, "\r\n", 2);
+		reply_output(r, /* is_stderr */ true, m->reason, strlen(m->reason));
+		reply_output(r, /* is_stderr */ true, "\r\n", 2);
 	}
 }
 

@@ -123,7 +123,7 @@ static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t 
 	if (options == NULL)
 		return;
 	options->service_id = request_bool_param(r, "details") ? s->id : 0;
-	stream_from_manager(r, id, seen_version, follow, false /* until_task_ends */);
+	stream_from_manager(r, id, seen_version, follow, /* until_task_ends */ false);
 }
 
 void logs_stream_service(struct request *r)
@@ -152,7 +152,7 @@ void reply_with_container_logs(struct request *r, const struct found_container *
 		return;
 	if (!c->is_local) {
 		stream_from_manager(r, c->location.task_id, c->info->assignment->task->version,
-				    follow, true /* until_task_ends */);
+				    follow, /* until_task_ends */ true);
 		return;
 	}
 	req.task_ids = (uint64_t *)&c->location.task_id;

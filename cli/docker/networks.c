@@ -12,7 +12,7 @@
 /* Returns the networks as a JSON object keyed by name. */
 static json_t *networks_by_name(struct request *r)
 {
-	const Pb__InfoReply *host_info = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host_info = await_host_info(r, /* with_description */ false);
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *reply;
 	struct object_list list = {0};
@@ -97,7 +97,7 @@ void networks_inspect(struct request *r)
 void networks_create(struct request *r)
 {
 	sw_automsg Pb__NetworkCreateRequest *req = msg_new(&pb__network_create_request__descriptor);
-	sw_autojson json_t *predefined = docker_predefined_networks(true /* in_cluster */);
+	sw_autojson json_t *predefined = docker_predefined_networks(/* in_cluster */ true);
 	const Pb__IdReply *reply;
 
 	req->spec = msg_new(&pb__network_spec__descriptor);

@@ -155,7 +155,7 @@ void check_requested_platform(struct request *r)
 {
 	const char *requested = request_param(r, "platform");
 	const Pb__InfoReply *host_info = *requested != 0 && !sw_streq(requested, "linux")
-						 ? await_host_info(r, true /* with_description */)
+						 ? await_host_info(r, /* with_description */ true)
 						 : NULL;
 
 	if (host_info != NULL &&

@@ -35,7 +35,7 @@ void dockerd_reply_error(struct http_request *http, int status, const char *mess
 {
 	sw_autofree char *text =
 		encode_json(json_pack("{so}", "message", sanitized_json_string(message)),
-			    false /* redact */, "", "\n");
+			    /* redact */ false, "", "\n");
 
 	http_reply(http, status, JSON_CONTENT_TYPE, text, strlen(text));
 }

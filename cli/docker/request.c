@@ -155,7 +155,7 @@ void stream_send(struct request *r, const void *message)
  */
 static void require_manager(struct request *r)
 {
-	const Pb__InfoReply *host_info = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host_info = await_host_info(r, /* with_description */ false);
 
 	if (host_info == NULL)
 		return;

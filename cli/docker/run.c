@@ -84,7 +84,7 @@ void containers_create(struct request *r)
 			"run docker compose down, then docker compose up");
 	check_requested_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
-	if ((host = await_host_info(r, false /* with_description */)) == NULL ||
+	if ((host = await_host_info(r, /* with_description */ false)) == NULL ||
 	    docker_parse_container(
 		    r->body, &(struct docker_create_context){name, image, host->node_id, warnings},
 		    &req->spec, &r->err) != 0)

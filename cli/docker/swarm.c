@@ -28,8 +28,8 @@ static const char *await_join_token(struct request *r, Pb__NodeRole role, bool r
 void swarm_inspect(struct request *r)
 {
 	const Pb__ClusterReply *c = await_cluster(r);
-	const char *worker_token = await_join_token(r, PB__NODE_ROLE__WORKER, false /* rotate */);
-	const char *manager_token = await_join_token(r, PB__NODE_ROLE__MANAGER, false /* rotate */);
+	const char *worker_token = await_join_token(r, PB__NODE_ROLE__WORKER, /* rotate */ false);
+	const char *manager_token = await_join_token(r, PB__NODE_ROLE__MANAGER, /* rotate */ false);
 	json_t *j;
 
 	if (!request_can_continue(r))
@@ -54,7 +54,7 @@ void swarm_get_unlock_key(struct request *r)
 {
 	const Pb__ClusterReply *c = await_cluster(r);
 	const char *key =
-		c != NULL && c->cluster->autolock ? await_unlock_key(r, false /* rotate */) : "";
+		c != NULL && c->cluster->autolock ? await_unlock_key(r, /* rotate */ false) : "";
 
 	if (request_can_continue(r))
 		reply_json(r, 200, json_pack("{ss}", "UnlockKey", key));
@@ -117,11 +117,11 @@ void swarm_update(struct request *r)
 	if (!request_can_continue(r)) /* after a conflict, `current` has been freed */
 		return;
 	if (request_bool_param(r, "rotateWorkerToken"))
-		await_join_token(r, PB__NODE_ROLE__WORKER, true /* rotate */);
+		await_join_token(r, PB__NODE_ROLE__WORKER, /* rotate */ true);
 	if (request_bool_param(r, "rotateManagerToken"))
-		await_join_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
+		await_join_token(r, PB__NODE_ROLE__MANAGER, /* rotate */ true);
 	if (request_bool_param(r, "rotateManagerUnlockKey"))
-		await_unlock_key(r, true /* rotate */);
+		await_unlock_key(r, /* rotate */ true);
 	if (json_integer_value(json_at_path(r->body, "CAConfig.ForceRotate")) >
 	    current->cluster->ca_number) /* the number of CA rotations so far */
 		await_rpc(r, METHOD_CaRotate, &empty);
@@ -151,7 +151,7 @@ static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 
 static void require_not_in_cluster(struct request *r)
 {
-	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
 
 	if (host != NULL && host->in_cluster)
 		sw_fail(&r->err, SW_EUNAVAIL,
@@ -252,7 +252,7 @@ void swarm_join(struct request *r)
 
 void swarm_leave(struct request *r)
 {
-	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
 	Pb__LeaveRequest req = PB__LEAVE_REQUEST__INIT;
 
 	req.force = request_bool_param(r, "force");

@@ -11,7 +11,7 @@
 
 void system_ping(struct request *r)
 {
-	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
 
 	if (host == NULL)
 		return;
@@ -26,7 +26,7 @@ void system_ping(struct request *r)
 
 void system_version(struct request *r)
 {
-	const Pb__InfoReply *host = await_host_info(r, true /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, /* with_description */ true);
 
 	if (host != NULL)
 		reply_json(r, 200, docker_version_json(host));
@@ -38,7 +38,7 @@ void system_version(struct request *r)
  */
 void system_info(struct request *r)
 {
-	const Pb__InfoReply *host = await_host_info(r, true /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, /* with_description */ true);
 	const Pb__ImageListReply *images = list_local_images(r);
 	struct object_list nodes = {0};
 	json_t *j;

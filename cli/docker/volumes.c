@@ -44,7 +44,7 @@ json_t *list_all_volumes(struct request *r)
 	struct object_list cluster_volumes =
 		await_is_manager(r) ? await_list(r, PB__KIND__KIND_VOLUME, 0 /* service_id */)
 				    : (struct object_list){0};
-	const Pb__NodeUsage *node_usage = await_local_volumes(r, NULL /* name_to_remove */);
+	const Pb__NodeUsage *node_usage = await_local_volumes(r, /* name_to_remove */ NULL);
 	json_t *volumes_by_name;
 
 	if (node_usage == NULL)
@@ -134,7 +134,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 
 static void remove_volume(struct request *r, const json_t *volume)
 {
-	const Pb__InfoReply *host = await_host_info(r, false /* with_description */);
+	const Pb__InfoReply *host = await_host_info(r, /* with_description */ false);
 	const char *name = json_text_at_path(volume, "Name");
 	const Pb__VolumeUsage *local_volume;
 

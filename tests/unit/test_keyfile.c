@@ -85,10 +85,10 @@ static void the_key_derived_from_a_passphrase_is_stable(void **state)
 	assert_true(
 		sw_unhex("c1bc3f1dce8241c2de9986d419de878c5f8783", sizeof ciphertext, ciphertext));
 	assert_int_equal(passphrase_key_new("a long passphrase", SALT, 16, &key, NULL), 0);
-	assert_true(passphrase_decrypt(key, CHUNK_INDEX, false /* is_last */, ciphertext, 3,
+	assert_true(passphrase_decrypt(key, CHUNK_INDEX, /* is_last */ false, ciphertext, 3,
 				       plaintext));
 	ciphertext[sizeof ciphertext - 1] ^= 1;
-	assert_false(passphrase_decrypt(key, CHUNK_INDEX, false /* is_last */, ciphertext, 3,
+	assert_false(passphrase_decrypt(key, CHUNK_INDEX, /* is_last */ false, ciphertext, 3,
 					plaintext));
 	passphrase_key_free(key);
 }
