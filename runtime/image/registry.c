@@ -430,20 +430,6 @@ static int fail_with_response(const struct registry_call *c, const char *base_ur
 	return rc;
 }
 
-/* Whether two URLs have the same host and port. The schemes may differ. */
-static bool have_same_host(const char *url, const char *other_url)
-{
-	const char *host = strstr(url, "://"), *other_host = strstr(other_url, "://");
-	size_t len;
-
-	if (host == NULL || other_host == NULL)
-		return false;
-	host += strlen("://");
-	other_host += strlen("://");
-	len = strcspn(host, "/");
-	return len == strcspn(other_host, "/") && strncasecmp(host, other_host, len) == 0;
-}
-
 /*
  * Whether the last response came from another host, such as a CDN. That host's challenge must be
  * ignored, because it could name a token server that collects our password.
@@ -451,6 +437,7 @@ static bool have_same_host(const char *url, const char *other_url)
 static bool was_redirected_to_other_host(const struct registry_call *c)
 {
 	const struct img_registry *r = c->registry;
+	sw_autofree char *requested_host = NULL, *final_host = NULL;
 	long n_redirects = 0;
 	char *final_url = NULL;
 
@@ -458,7 +445,9 @@ static bool was_redirected_to_other_host(const struct registry_call *c)
 	if (n_redirects == 0)
 		return false;
 	r->lib->easy_getinfo(r->curl, CURLINFO_EFFECTIVE_URL, &final_url);
-	return final_url == NULL || !have_same_host(c->url, final_url);
+	requested_host = url_host(c->url);
+	final_host = url_host(final_url ?: "");
+	return strcasecmp(requested_host, final_host) != 0;
 }
 
 int img_registry_request(struct registry_call *c, size_t url_index, const char *accept,
