@@ -35,7 +35,7 @@ bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...) __attribute__((format(p
 void *sw_buf_reserve(struct sw_buf *b, size_t n);
 /** Drops the first n bytes. */
 void sw_buf_drop_front(struct sw_buf *b, size_t n);
-/** Returns the content as a string that the caller frees; the buffer is empty afterwards. */
+/** Returns the content as a string that the caller frees; the buffer is empty afterward. */
 char *sw_buf_take(struct sw_buf *b);
 /** Returns the content as a string. Never returns NULL. */
 const char *sw_buf_str(const struct sw_buf *b);

@@ -69,8 +69,8 @@ int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *e
 	return 0;
 }
 
-static int abort_if_cancelled(void *ctx, curl_off_t dl_total, curl_off_t dl_now,
-			      curl_off_t ul_total, curl_off_t ul_now)
+static int abort_if_canceled(void *ctx, curl_off_t dl_total, curl_off_t dl_now, curl_off_t ul_total,
+			     curl_off_t ul_now)
 {
 	const atomic_bool *cancel = ctx;
 
@@ -94,6 +94,6 @@ void sw_curl_prepare(const struct curl_lib *lib, CURL *handle, const char *url,
 	lib->easy_setopt(handle, CURLOPT_LOW_SPEED_TIME, (long)STALL_TIMEOUT_S);
 	lib->easy_setopt(handle, CURLOPT_ERRORBUFFER, error_buffer);
 	lib->easy_setopt(handle, CURLOPT_NOPROGRESS, 0L);
-	lib->easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, abort_if_cancelled);
+	lib->easy_setopt(handle, CURLOPT_XFERINFOFUNCTION, abort_if_canceled);
 	lib->easy_setopt(handle, CURLOPT_XFERINFODATA, cancel);
 }

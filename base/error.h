@@ -17,7 +17,7 @@
 	X(SW_ENOTLEADER, -7, "not the leader", 14, true)           \
 	X(SW_EUNAVAIL, -8, "unavailable", 14, true)                \
 	X(SW_ETIMEOUT, -9, "deadline exceeded", 4, true)           \
-	X(SW_ECANCELED, -10, "cancelled", 1, false)                \
+	X(SW_ECANCELED, -10, "canceled", 1, false)                 \
 	X(SW_EDENIED, -11, "permission denied", 7, false)          \
 	X(SW_EAUTH, -12, "not authenticated", 16, false)           \
 	X(SW_ETOOBIG, -13, "too large", 8, false)                  \

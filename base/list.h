@@ -67,7 +67,7 @@ static inline struct sw_list *sw_list_pop(struct sw_list *head)
 
 #define sw_list_each(l, head) for (struct sw_list *l = (head)->next; l != (head); l = l->next)
 
-/** Like sw_list_each, but the loop body may remove `l` (though not its neighbours). */
+/** Like sw_list_each, but the loop body may remove `l` (though not its neighbors). */
 #define sw_list_each_safe(l, head)                                                \
 	for (struct sw_list *l = (head)->next, *_next_##l = l->next; l != (head); \
 	     l = _next_##l, _next_##l = l->next)

@@ -300,7 +300,7 @@ static void build_on_interrupt(void *arg)
 {
 	struct exchange *ex = arg;
 
-	sw_fail(&ex->err, SW_ECANCELED, "the build was cancelled");
+	sw_fail(&ex->err, SW_ECANCELED, "the build was canceled");
 	client_cancel_call(ex->client);
 }
 

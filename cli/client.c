@@ -41,8 +41,8 @@ struct client {
 	struct rpc_stream *stream;
 	const struct client_stream_ops *ops;
 	void *arg;
-	bool finished;  /* the call has ended */
-	bool cancelled; /* client_cancel_call was called */
+	bool finished; /* the call has ended */
+	bool canceled; /* client_cancel_call was called */
 	/* `interrupted` is set when a signal arrives, and `half_closed` when we finish sending. */
 	bool interrupted, half_closed;
 	struct sw_error status;
@@ -230,7 +230,7 @@ static void client_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	struct client *c = arg;
 
 	(void)s;
-	if (!c->cancelled && c->ops->on_message != NULL)
+	if (!c->canceled && c->ops->on_message != NULL)
 		c->ops->on_message(m, c->arg);
 }
 
@@ -239,7 +239,7 @@ static void client_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	struct client *c = arg;
 
 	(void)s;
-	if (c->status.code == 0 && !c->cancelled)
+	if (c->status.code == 0 && !c->canceled)
 		c->status = *status;
 	c->finished = true;
 	c->stream = NULL;
@@ -251,7 +251,7 @@ static void send_more(struct client *c)
 		ProtobufCMessage *m = NULL;
 		int rc;
 
-		if (c->stream == NULL || c->cancelled)
+		if (c->stream == NULL || c->canceled)
 			return;
 		rc = c->ops->next(&m, c->arg, &c->status);
 		if (rc < 0) {
@@ -283,7 +283,7 @@ static void client_on_tick(uv_timer_t *t)
 	if (c->ops->next != NULL && !c->half_closed && c->stream != NULL &&
 	    rpc_stream_queued_bytes(c->stream) < SEND_HIGH_WATER_BYTES)
 		send_more(c);
-	if (!c->cancelled && c->ops->on_tick != NULL)
+	if (!c->canceled && c->ops->on_tick != NULL)
 		c->ops->on_tick(c->arg);
 }
 
@@ -306,9 +306,9 @@ static void watch_signal(struct client *c, uv_signal_t *s, int signum)
 
 void client_cancel_call(struct client *c)
 {
-	if (c->cancelled)
+	if (c->canceled)
 		return;
-	c->cancelled = true;
+	c->canceled = true;
 	if (c->stream != NULL)
 		rpc_stream_cancel(c->stream);
 }
@@ -361,7 +361,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 
 	c->ops = ops;
 	c->arg = arg;
-	c->finished = c->cancelled = c->interrupted = c->half_closed = false;
+	c->finished = c->canceled = c->interrupted = c->half_closed = false;
 	c->status = (struct sw_error){0};
 	c->stream = rpc_call(ch, &cli_methods[m], ops->timeout_ms, &stream_ops, c);
 	uv_timer_init(&c->loop, &c->tick_timer);

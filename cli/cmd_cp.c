@@ -66,7 +66,7 @@ static bool local_on_data(struct relay *r, const void *p, size_t n)
 	return c->stream == NULL || rpc_stream_send(c->stream, &m.base);
 }
 
-/* Ends an upload. If the archive is incomplete because of an error, the call is cancelled. */
+/* Ends an upload. If the archive is incomplete because of an error, the call is canceled. */
 static void local_on_eof(struct relay *r, int sys_errno)
 {
 	struct cp *c = container_of(r, struct cp, relay);
@@ -185,7 +185,7 @@ static int wait_for_transfer(struct cp *c, struct sw_error *err)
 		pthread_join(c->thread, NULL);
 	/*
 	 * A failure on either side also makes the other side fail. If the call succeeded or we
-	 * cancelled it, the local error is the root cause, so we report it.
+	 * canceled it, the local error is the root cause, so we report it.
 	 */
 	if (c->local_rc != 0 && (c->status.code == 0 || c->status.code == SW_ECANCELED))
 		*err = c->local_err;

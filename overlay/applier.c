@@ -35,7 +35,7 @@ struct applier {
 	void *arg;
 };
 
-/**
+/*
  * A reply from an applier to the event loop. A batch may open a DNS resolver socket in each
  * container's sandbox (network namespace). The applier sends one reply for each such socket, with
  * the descriptor attached, and then a final reply to report that the batch is finished.
@@ -113,7 +113,7 @@ static void send_replies(const struct applier *a, struct sync_batch *batch)
 	send_reply(a, (struct applier_reply){batch, NULL}, -1);
 }
 
-/** Returns NULL when there are no more batches. */
+/* Returns NULL when there are no more batches. */
 static struct sync_batch *next_batch(const struct applier *a)
 {
 	struct sync_batch *batch = NULL;
@@ -145,7 +145,7 @@ struct startup {
 	struct sw_error *err;
 };
 
-/**
+/*
  * Gives this thread, and the threads that it starts, a new descriptor table that contains only the
  * standard streams and the appliers' sockets.
  */
@@ -168,7 +168,7 @@ static int unshare_fd_table(const struct startup *s)
 	return 0;
 }
 
-/**
+/*
  * Runs on a temporary thread. Creates the new descriptor table, and then starts the appliers, which
  * inherit the table.
  */
@@ -188,7 +188,7 @@ static void start_threads(void *arg)
 
 /* ---- on the event loop ---- */
 
-/** Returns the descriptor that was attached to the reply, or -1. */
+/* Returns the descriptor that was attached to the reply, or -1. */
 static int receive_reply(const struct applier *a, struct applier_reply *ret)
 {
 	struct iovec iov = {ret, sizeof *ret};

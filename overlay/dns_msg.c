@@ -36,7 +36,7 @@ static bool is_name_byte(uint8_t c)
 	return isalnum(c) || c == '-' || c == '_';
 }
 
-/**
+/*
  * Reads the name in a question. A compression pointer is rejected, because there is no earlier name
  * in the message for it to point to. Labels with characters that can't appear in a host name are
  * rejected too. Returns the offset after the name, or 0 if the name is invalid.
@@ -69,7 +69,7 @@ static size_t read_name(const uint8_t *p, size_t n, size_t offset, char out[DNS_
 	return offset;
 }
 
-/** Skips a name, which may be compressed. Returns the offset after it, or 0 if it is invalid. */
+/* Skips a name, which may be compressed. Returns the offset after it, or 0 if it is invalid. */
 static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 {
 	while (offset < n) {
@@ -86,7 +86,7 @@ static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 	return 0;
 }
 
-/**
+/*
  * Checks the records in the "authority" and "additional" sections, and reads the EDNS payload size
  * from the OPT record.
  */
@@ -172,7 +172,7 @@ static size_t put_record_header(uint8_t *out, size_t offset, uint16_t type, uint
 	return offset + RECORD_HEADER_SIZE;
 }
 
-/** Returns the encoded length, or 0 if the name is invalid. */
+/* Returns the encoded length, or 0 if the name is invalid. */
 static size_t encode_name(const char *name, uint8_t out[WIRE_NAME_MAX])
 {
 	size_t offset = 0;

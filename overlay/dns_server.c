@@ -58,13 +58,13 @@ struct dns_sandbox {
 	bool may_forward, closing;
 };
 
-/** The sender of a query. */
+/* The sender of a query. */
 struct dns_client {
 	uint64_t tcp_connection_id; /* 0 if the query came over UDP */
 	struct sockaddr_in udp_address;
 };
 
-/**
+/*
  * A query forwarded to the upstream servers, over the same protocol that the client used. It has
  * its own socket, with a random source port.
  */
@@ -83,7 +83,7 @@ struct forwarded_query {
 	bool closing;
 };
 
-/** A query whose answer is delayed, because the name's addresses are not reachable yet. */
+/* A query whose answer is delayed, because the name's addresses are not reachable yet. */
 struct deferred_query {
 	struct sw_list link;
 	struct dns_sandbox *sandbox;
@@ -404,7 +404,7 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 
 /* ---- answering a sandbox's queries ---- */
 
-/** Queues a query to be retried. Retries do not extend the deadline. */
+/* Queues a query to be retried. Retries do not extend the deadline. */
 static void defer_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			const struct dns_client *client, uint64_t deadline_ms)
 {
@@ -435,7 +435,7 @@ static size_t answer_size_limit(const struct dns_client *client, const struct dn
 	return q->udp_size < UDP_ANSWER_MAX_BYTES ? q->udp_size : UDP_ANSWER_MAX_BYTES;
 }
 
-/** Answers, forwards or defers the query. A query is never deferred beyond `deadline_ms`. */
+/* Answers, forwards or defers the query. A query is never deferred beyond `deadline_ms`. */
 static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			 const struct dns_client *client, uint64_t deadline_ms)
 {

@@ -54,7 +54,7 @@ static void shuffle(struct zone_result *result, struct sw_rand *rand)
 	}
 }
 
-/** Parses a name such as "4.3.2.1.in-addr.arpa" into the address 1.2.3.4. */
+/* Parses a name such as "4.3.2.1.in-addr.arpa" into the address 1.2.3.4. */
 static bool parse_reverse_name(const char *name, uint32_t *ret)
 {
 	unsigned a, b, c, d;
@@ -72,7 +72,7 @@ static const char *network_name(const struct view *v)
 	return v->network != NULL && v->network->spec != NULL ? v->network->spec->name : "";
 }
 
-/**
+/*
  * Removes the network's name, if present, from the end of `name`: in the network "backend",
  * "db.backend" becomes "db".
  */
@@ -90,7 +90,7 @@ static const char *strip_network_suffix(const struct view *v, const char *name, 
 	return buffer;
 }
 
-/**
+/*
  * Finds the task or service that has `address`, and writes its full name to `out`. Returns false if
  * nothing in this network has that address.
  */

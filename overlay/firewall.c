@@ -95,7 +95,7 @@ static bool is_unconditional(const struct rule *r)
 	return !r->has_other_matches && r->in_interface[0] == 0 && r->out_interface[0] == 0;
 }
 
-/** The chain that the rule jumps to, or NULL if it does not jump or the chain is unknown. */
+/* The chain that the rule jumps to, or NULL if it does not jump or the chain is unknown. */
 static const struct chain *jump_target(const struct firewall *f, const struct chain *c,
 				       const struct rule *r)
 {
@@ -104,7 +104,7 @@ static const struct chain *jump_target(const struct firewall *f, const struct ch
 		       : NULL;
 }
 
-/** Whether the rule denies every packet. */
+/* Whether the rule denies every packet. */
 static bool denies_all(const struct firewall *f, const struct chain *c, const struct rule *r,
 		       unsigned depth)
 {
@@ -123,7 +123,7 @@ static bool denies_all(const struct firewall *f, const struct chain *c, const st
 	return false;
 }
 
-/** Whether the rule can accept or deny a packet, as opposed to only counting or logging. */
+/* Whether the rule can accept or deny a packet, as opposed to only counting or logging. */
 static bool can_accept_or_deny(const struct firewall *f, const struct chain *c,
 			       const struct rule *r, unsigned depth)
 {
@@ -142,7 +142,7 @@ static bool jumps_to_our_chain(const struct rule *r, const struct firewall_confi
 	return !sw_is_empty(r->target) && sw_streq(r->target, config->chain_name);
 }
 
-/**
+/*
  * Finds the position for the jump to our chain: after all specific rules, and before the final
  * rules that log or deny the remaining packets. Returns false if `c` does not deny packets by
  * default.
@@ -175,7 +175,7 @@ static bool accepts_or_jumps_to_chain(const struct firewall *f, const struct cha
 	       (r->target != NULL && find_chain(f, c->family, c->table, r->target) != NULL);
 }
 
-/**
+/*
  * Whether another program's rules accept traffic from the gate. For example, firewalld accepts that
  * traffic if the gate's interface is in one of its zones.
  */
@@ -230,7 +230,7 @@ char **firewall_foreign_bridges(const struct netns_state *host)
 	return names;
 }
 
-/**
+/*
  * Stores in *ret the rule that our chain should have at index `i`; returns false past the end. The
  * first rule accepts traffic to the gate, and the last accepts traffic from the gate. In between,
  * there is a "return" rule for each bridge that belongs to another program, so that our chain does
@@ -268,7 +268,7 @@ static bool has_desired_rules(const struct chain *our_chain, const struct firewa
 
 /* ---- computing the changes ---- */
 
-/** What must change in one forward chain, and in our chain in the same table. */
+/* What must change in one forward chain, and in our chain in the same table. */
 struct change {
 	const struct chain *chain; /* the forward chain */
 	const struct firewall_config *config;
@@ -288,7 +288,7 @@ static size_t count_our_jumps(const struct chain *c, const struct firewall_confi
 	return n;
 }
 
-/** Whether any forward chain in the same table as `c` needs a jump to our chain. */
+/* Whether any forward chain in the same table as `c` needs a jump to our chain. */
 static bool table_needs_our_chain(const struct firewall *f, const struct chain *c,
 				  const struct firewall_config *config)
 {

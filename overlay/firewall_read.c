@@ -133,7 +133,7 @@ int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err
 
 /* ---- iptables -S ---- */
 
-/** Returns the next token without its quotes, or "" at the end. */
+/* Returns the next token without its quotes, or "" at the end. */
 static const char *next_token(char **cursor)
 {
 	char *s = *cursor + strspn(*cursor, " "), *end;
@@ -147,7 +147,7 @@ static const char *next_token(char **cursor)
 	return s;
 }
 
-/**
+/*
  * Parses the options that follow "-A CHAIN", for example:
  *   -o eth0 -m comment --comment "a b" -j ACCEPT
  */

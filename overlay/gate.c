@@ -139,7 +139,7 @@ static int compare_peers(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/**
+/*
  * Called for a node that is down or removed. Records the connections to and from that node as
  * stale, so that clients get a prompt reset.
  */
@@ -155,7 +155,7 @@ static void record_stale_node_flows(struct gate *g, uint32_t node_number)
 						  .all_protocols = true});
 }
 
-/**
+/*
  * Updates the list of other nodes' gates. Returns true if the list or this node's number has
  * changed. Any other node with this host's address is skipped. Such a node is left over from before
  * the host was reinstalled, and no longer has a gate.
@@ -277,7 +277,7 @@ static bool publishes_udp(const struct gate_service *s)
 	return false;
 }
 
-/**
+/*
  * Records the connections that a change to a service makes stale. When a task or node stops getting
  * new connections, its existing UDP flows must be ended, or their packets would keep going there.
  * This step is skipped for services without UDP ports, because finding the flows requires a scan of
@@ -472,7 +472,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 	return change;
 }
 
-/** Whether any stale flow has been recorded for the next generation. */
+/* Whether any stale flow has been recorded for the next generation. */
 static bool has_new_stale_flows(const struct gate *g)
 {
 	for (size_t i = 0; i < g->n_stale_flows; i++)

@@ -168,7 +168,7 @@ static void append_node_elements(uint32_t node_number, const char *verb, struct 
 		    mac[3], mac[4], mac[5]);
 }
 
-/**
+/*
  * Appends commands that create a port's chains and map elements. The commands succeed even if the
  * chains and elements already exist. The chains' names do not depend on the service, so a port that
  * moves to another service keeps its elements and chains.
@@ -225,7 +225,7 @@ static void append_removal(const struct gate *g, const struct gate_removal *remo
 	}
 }
 
-/**
+/*
  * Appends commands that recreate the tables with only their fixed parts: the static chains, the
  * empty maps and this node's addresses. Returns a hash of those commands.
  */
@@ -265,7 +265,7 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
  */
 static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
 
-/**
+/*
  * Appends commands for the nodes and services that were added or changed after generation `since`.
  * The commands that create port chains are needed only if the service's layout (its list of ports,
  * for example) has changed.

@@ -58,7 +58,7 @@ static void try_devices(int ns_fd, char ***missing_features)
 	rtnetlink_close(rtnl);
 }
 
-/**
+/*
  * Tries to load the NAT rules of a made-up host. Then tries to attach a chain to the netdev egress
  * hook, because published ports need that hook.
  */

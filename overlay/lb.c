@@ -123,7 +123,7 @@ static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, boo
 		{.vip = vip, .backend = backend, .all_protocols = all_protocols}};
 }
 
-/**
+/*
  * Compares the service's backends with `new`, and records the connections that become stale: all
  * connections to a removed backend, and the UDP flows to a draining backend. Returns true if the
  * lists differ.
@@ -303,7 +303,7 @@ static const char vip_dispatch_rule[] = "ct state new ip daddr vmap @vips";
 static const char drop_resolver_icmp_rule[] =
 	"ip saddr 127.0.0.11 icmp type destination-unreachable drop";
 
-/**
+/*
  * Appends the commands for one service. They work regardless of the sandbox's existing rules.
  * For a removed service, the chain and the map element are added before they are deleted, since
  * deleting a missing object would fail.

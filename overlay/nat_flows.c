@@ -36,7 +36,7 @@ static bool is_ingress_port(const struct nat_mappings *m, uint16_t port)
 	return false;
 }
 
-/** Whether the local task with this address publishes the UDP port. Address 0 matches any task. */
+/* Whether the local task with this address publishes the UDP port. Address 0 matches any task. */
 static bool task_publishes_port(const struct nat_mappings *m, uint16_t port, uint32_t address)
 {
 	for (size_t i = 0; i < m->n_ports; i++)
@@ -74,7 +74,7 @@ static bool should_terminate(const void *arg, const struct udp_flow *f)
 	return nat_flow_is_stale(arg, f);
 }
 
-/** Returns the number of IP addresses in `interfaces`. If `out` is not NULL, copies them to it. */
+/* Returns the number of IP addresses in `interfaces`. If `out` is not NULL, copies them to it. */
 static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *out)
 {
 	size_t n = 0;

@@ -71,7 +71,7 @@ void net_mark_all_dirty(struct host_networking *net)
 
 /* ---- removals ---- */
 
-/**
+/*
  * Adds `delta` (1 or -1) to the number of removals in progress for `id`. Depending on `kind`, `id`
  * is a task ID, a network ID or a VXLAN network identifier (VNI).
  */
@@ -87,7 +87,7 @@ static void adjust_removal_count(struct host_networking *net, uint64_t id, enum 
 		ordered_map_remove(&net->removals_in_progress, key);
 }
 
-/**
+/*
  * Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1).
  * `removal->egress_offset_or_vni` holds a network's VNI, or the position of a sandbox's address in
  * the egress subnet.
@@ -133,7 +133,7 @@ void net_queue_namespace_removal(struct host_networking *net, char *owned_path, 
 	net_schedule_batch(net);
 }
 
-/** Returns the cleanup batch that is waiting to be submitted, creating it if necessary. */
+/* Returns the cleanup batch that is waiting to be submitted, creating it if necessary. */
 static struct sync_batch *ensure_cleanup_batch(struct host_networking *net)
 {
 	if (net->cleanup_batch == NULL) {
@@ -153,7 +153,7 @@ static void batch_add_removals(struct sync_batch *batch, struct sync_removal *ow
 	free(owned_removals);
 }
 
-/**
+/*
  * Queues the cleanup that follows a finished batch: removing the namespaces that no rule refers to
  * any more, and closing the sockets that the batch no longer needs.
  */
@@ -181,7 +181,7 @@ static void start_cleanup(struct host_networking *net)
 	applier_submit(net->appliers[CLEANUP_APPLIER], take_ptr(&net->cleanup_batch));
 }
 
-/**
+/*
  * Reports the queued creation failures. Failures that the callbacks add in the meantime are left
  * for the next call.
  */
@@ -260,7 +260,7 @@ static void notify_applied(const struct host_networking *net, struct network *ne
 		net->on_applied(net->arg, network->view->network_id, version, err);
 }
 
-/**
+/*
  * Records the result for each network. A version of a network counts as applied only once every
  * sandbox has been updated to that version.
  */
@@ -301,7 +301,7 @@ const char *net_firewall_error(const struct host_networking *net)
 	return net->firewall_error;
 }
 
-/** Stores the batch's firewall error, and logs it unless it is the same as the previous one. */
+/* Stores the batch's firewall error, and logs it unless it is the same as the previous one. */
 static void record_firewall_result(struct host_networking *net, const struct sync_batch *batch)
 {
 	const char *reason = batch->firewall_err.code != 0 ? batch->firewall_err.msg : "";
@@ -647,7 +647,7 @@ static void net_on_applier_stopped(void *arg)
 	sw_refcount_release(&net->refcount);
 }
 
-/**
+/*
  * Submits the batch that removes everything: the networks and sandboxes, then the gate and the
  * host's rules.
  */
@@ -680,7 +680,7 @@ static void submit_teardown(struct host_networking *net)
 	applier_submit(net->appliers[MAIN_APPLIER], batch);
 }
 
-/**
+/*
  * Completes the shutdown once no batch is running. Called by net_close, and again whenever a batch
  * finishes.
  */

@@ -24,7 +24,7 @@ static int compare_endpoint_addresses(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/** Returns the node's WireGuard address, or 0 if the node can't receive encrypted traffic. */
+/* Returns the node's WireGuard address, or 0 if the node can't receive encrypted traffic. */
 static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 {
 	const Pb__NodePeer *node = ordered_map_get(&v->peers, ordered_map_id_key(node_id));

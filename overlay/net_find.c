@@ -104,7 +104,7 @@ int parse_egress_subnet(const char *text, struct host_net_config *host, struct s
 	return 0;
 }
 
-/**
+/*
  * Registers a leftover namespace. Its name is "n-ID" for a network, or "s-ID-OFFSET" for a sandbox.
  * A sandbox is a container's network namespace. OFFSET is the position of the sandbox's address in
  * the egress subnet.

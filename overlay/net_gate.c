@@ -75,7 +75,7 @@ static char *saved_state_path(const struct host_networking *net)
 	return sw_asprintf("%s/ingress", net->run_dir);
 }
 
-/**
+/*
  * Saves the lists of nodes and ports. A service's ports are saved only if one of its tasks accepts
  * connections. Tasks are not saved; they arrive with the next view.
  */

@@ -84,7 +84,7 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox_
 		sandbox->dns_servers = sw_strv_add(sandbox->dns_servers, spec->dns_servers[i]);
 }
 
-/**
+/*
  * Allocates a sandbox's offset, which determines its address and the bridge that it joins. The gate
  * has one main bridge and may have overflow bridges. An overflow bridge adds a hop, so it is used
  * only when the main bridge is full. Offsets on the main bridge are assigned in rotation, to delay
@@ -123,7 +123,7 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
 	       addr_binding_conflicts(&a->binding, &b->binding);
 }
 
-/**
+/*
  * Checks for conflicts with the ports of other sandboxes. Ports are published with NAT rules, not
  * sockets, so trying to bind a port would not reveal a conflict.
  */
@@ -186,7 +186,7 @@ void net_sandbox_create(struct host_networking *net, const struct net_sandbox_sp
 	net_schedule_batch(net);
 }
 
-/**
+/*
  * Removes the task's endpoints (its addresses) from the views without waiting for the managers to
  * do so. The load balancers then stop sending connections to the task.
  */

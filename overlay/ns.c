@@ -88,7 +88,7 @@ void ns_set_sysctl(const char *path, const char *value)
 		return; /* errors are ignored */
 }
 
-/**
+/*
  * Like ns_set_sysctl, for several settings in the same folder. The folder is opened only once,
  * because opening it gets slower as the number of namespaces grows.
  */
@@ -104,8 +104,8 @@ static void set_sysctls(const char *folder, const char *const (*settings)[2], si
 	}
 }
 
-/**
- * Enables or disables IPv6. With IPv6 disabled, the kernel sends no neighbour discovery packets,
+/*
+ * Enables or disables IPv6. With IPv6 disabled, the kernel sends no neighbor discovery packets,
  * which would just be dropped. With IPv6 enabled, our interfaces ignore router advertisements, skip
  * duplicate address detection, and have only the addresses that we assign.
  */

@@ -57,8 +57,8 @@ const char *plan_op_name(enum plan_op op)
 		[PLAN_PUT_FDB] = "add forwarding entry",
 		[PLAN_DEL_FDB] = "remove forwarding entry",
 		[PLAN_FORGET_MAC] = "forget learned MAC address on",
-		[PLAN_PUT_NEIGH] = "add neighbour",
-		[PLAN_DEL_NEIGH] = "remove neighbour",
+		[PLAN_PUT_NEIGH] = "add neighbor",
+		[PLAN_DEL_NEIGH] = "remove neighbor",
 		[PLAN_ADD_VETH] = "create veth pair",
 	};
 
@@ -176,7 +176,7 @@ static void diff_bridge(const struct desired_network_state *net, const struct ne
 	s->mtu = net->mtu;
 }
 
-/** Returns true if the existing device is kept, along with its forwarding and neighbour entries. */
+/* Returns true if the existing device is kept, along with its forwarding and neighbor entries. */
 static bool diff_vxlan(const struct desired_network_state *net, const struct netns_state *actual,
 		       struct plan *p)
 {
@@ -266,7 +266,7 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 	mac_from_ipv4(address, s->mac);
 }
 
-/**
+/*
  * Our MAC addresses (mac_from_ipv4) sort in the same order as their IP addresses, so the peers
  * and the actual entries can be compared in a single scan.
  */

@@ -72,7 +72,7 @@ struct kernel_addr {
 	bool leased;        /* has a limited lifetime, as with DHCP */
 };
 
-/** A neighbour (ARP) entry. */
+/** A neighbor (ARP) entry. */
 struct kernel_neigh {
 	uint32_t address;
 	uint8_t mac[6];
@@ -85,7 +85,7 @@ struct kernel_fdb_entry {
 };
 
 /**
- * The state of one namespace. `fdb` (forwarding entries) and `neighs` (neighbours) belong to its
+ * The state of one namespace. `fdb` (forwarding entries) and `neighs` (neighbors) belong to its
  * VXLAN device.
  */
 struct netns_state {
@@ -222,7 +222,7 @@ enum plan_side { PLAN_OUTER_NETNS, PLAN_INNER_NETNS };
 struct plan_step {
 	enum plan_op op;
 	enum plan_side side;
-	enum addr_family family; /* for addresses, routes, rules and neighbours */
+	enum addr_family family; /* for addresses, routes, rules and neighbors */
 	uint64_t network_id;     /* the bridge's network; 0 = the gate or the host */
 	char name[PLAN_NAME_SIZE], inner_name[PLAN_NAME_SIZE];
 	int index, inner_index, master;
@@ -241,7 +241,7 @@ struct plan {
 void plan_fini(struct plan *p);
 /**
  * Whether the namespace's state must be read again after the plan has run. Steps that add routes,
- * rules and neighbours don't count, because the gate's plans include those steps even when nothing
+ * rules and neighbors don't count, because the gate's plans include those steps even when nothing
  * has changed.
  */
 bool plan_invalidates_netns_state(const struct plan *p);
@@ -286,7 +286,7 @@ const char *plan_find_conflicting_interface(const struct host_net_config *desire
 void plan_uplink_changes(const struct host_net_config *desired,
 			 const struct netns_state *host_state, const struct netns_state *gate_state,
 			 struct plan *p);
-/** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
+/** Plans a network's bridge and VXLAN device, including the forwarding and neighbor entries. */
 void plan_net_changes(const struct desired_network_state *desired, const struct netns_state *actual,
 		      struct plan *p);
 /**

@@ -88,7 +88,7 @@ static void diff_gate_bridge(const struct host_net_config *h, const struct netns
 			 PLAN_BRIDGE_INDEX, h->gateway, h->prefix_len, h->has_ipv6);
 }
 
-/**
+/*
  * Plans the changes to vx. Returns true if the existing device is kept, along with its forwarding
  * entries.
  */
@@ -123,7 +123,7 @@ static bool diff_gate_vxlan(const struct host_net_config *h, const struct netns_
 	return false;
 }
 
-/**
+/*
  * Plans the route between gates. The route's next hop has a MAC address that belongs to no gate, so
  * a packet is discarded unless its destination MAC address is rewritten.
  */
@@ -145,7 +145,7 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 	s->table = PLAN_MESH_ROUTING_TABLE;
 }
 
-/**
+/*
  * An overflow bridge holds sandboxes that do not fit on gw0. This function returns the number in
  * such a bridge's name: 7 for "gw7".
  */
@@ -154,7 +154,7 @@ static unsigned overflow_bridge_number(const char *name)
 	return (unsigned)strtoul(name + strlen("gw"), NULL, 10);
 }
 
-/** Plans the veth pair that links an overflow bridge to gw0. */
+/* Plans the veth pair that links an overflow bridge to gw0. */
 static void diff_overflow_veth(const struct host_net_config *h, unsigned bridge_number,
 			       const struct netns_state *actual, struct plan *p)
 {
@@ -214,7 +214,7 @@ static void diff_overflow_bridges(const struct host_net_config *h, const struct 
 			plan_overflow_bridge_changes(h, actual->links[i].name, actual, p);
 }
 
-/**
+/*
  * Adds a routing rule that keeps sandboxes from reaching each other directly through their egress
  * interfaces. They can communicate only over a shared network or through a published port.
  *
@@ -259,7 +259,7 @@ void plan_gate_changes(const struct host_net_config *h, const struct netns_state
 	plan_fdb_changes(h->peers, h->n_peers, "vx", actual, vxlan_kept, p);
 }
 
-/** A `prefix_len` of 0 means the default route. */
+/* A `prefix_len` of 0 means the default route. */
 static void add_route(const struct host_net_config *h, struct plan *p, enum plan_side side,
 		      uint32_t address, uint8_t prefix_len, uint32_t gateway)
 {

@@ -42,7 +42,7 @@ static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_e
 									      : "no reason given");
 }
 
-/** Reads the whole file from the beginning. */
+/* Reads the whole file from the beginning. */
 static int read_all(int fd, char **ret, struct sw_error *err)
 {
 	off_t size = lseek(fd, 0, SEEK_END);

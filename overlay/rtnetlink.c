@@ -153,7 +153,7 @@ static struct nl_msg *wireguard_message(const struct plan_step *s)
 	return m;
 }
 
-/**
+/*
  * The VXLAN device is created in the outer namespace, but its UDP socket stays in the host's
  * namespace, because this message is sent on the host's netlink socket.
  */
@@ -181,7 +181,7 @@ static struct nl_msg *vxlan_message(const struct plan_step *s,
 	return m;
 }
 
-/**
+/*
  * This message is sent on the inner namespace's socket, because the kernel guarantees the requested
  * index only for the veth end in the socket's own namespace.
  */
@@ -266,7 +266,7 @@ static struct nl_msg *address_message(const struct plan_step *s)
 	return m;
 }
 
-/**
+/*
  * A prefix length of 0 means the default route. A route that names a device is marked on-link, so
  * its gateway need not be in one of the device's subnets.
  */
@@ -293,7 +293,7 @@ static struct nl_msg *route_message(const struct plan_step *s)
 	return m;
 }
 
-/** The rule matches packets with any nonzero mark ("not fwmark 0"). */
+/* The rule matches packets with any nonzero mark ("not fwmark 0"). */
 static struct nl_msg *mark_rule_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
@@ -420,7 +420,7 @@ int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 	return 0;
 }
 
-/**
+/*
  * An error is benign if the step removes an object that is missing, adds a rule or route that
  * already exists, or configures IPv6 while IPv6 is disabled.
  */
@@ -551,7 +551,7 @@ static void read_link(struct netns_state *state, struct nlmsghdr *h)
 		read_link_info(link, attrs[IFLA_LINKINFO]);
 }
 
-/**
+/*
  * Returns the attribute's IPv4 address, or 0 if there is none. Each of our IPv6 addresses embeds an
  * IPv4 address, so for IPv6 the embedded address is returned.
  */
@@ -606,7 +606,7 @@ static void read_default_route(struct netns_state *state, struct nlmsghdr *h)
 }
 
 /*
- * Reads a neighbour or forwarding entry, but only for our VXLAN devices. Each network's namespace
+ * Reads a neighbor or forwarding entry, but only for our VXLAN devices. Each network's namespace
  * has one such device. So does the "gate", the namespace that routes outbound traffic and traffic
  * to published ports.
  */
@@ -632,7 +632,7 @@ static void read_neigh(struct netns_state *state, struct nlmsghdr *h)
 	}
 }
 
-/** One kind of netlink dump: what to request, and how to parse each reply. */
+/* One kind of netlink dump: what to request, and how to parse each reply. */
 struct dump_kind {
 	uint16_t type;
 	uint8_t family;
@@ -666,7 +666,7 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump_kind *d, struc
 	return 0;
 }
 
-/** Returns 1 if the kernel's data changed during the dump, which must then be repeated. */
+/* Returns 1 if the kernel's data changed during the dump, which must then be repeated. */
 static int read_dump(struct rtnetlink *rtnl, const struct dump_kind *d, struct netns_state *state,
 		     struct sw_error *err)
 {

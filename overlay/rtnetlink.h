@@ -19,7 +19,7 @@ void rtnetlink_close(struct rtnetlink *rtnl);
 
 /**
  * Reads the namespace's interfaces, addresses and default routes. Also reads the forwarding and
- * neighbour entries of its VXLAN device. The caller frees the contents of `ret`.
+ * neighbor entries of its VXLAN device. The caller frees the contents of `ret`.
  */
 int rtnetlink_read_state(struct rtnetlink *rtnl, struct netns_state *ret,
 			 struct sw_error *err) SW_MUST_CHECK;

@@ -170,7 +170,7 @@ bool sandbox_creation_failed(const struct sync_batch *batch, uint64_t task_id)
 
 /* ---- networks ---- */
 
-/** Network ID 0 stands for the gate. */
+/* Network ID 0 stands for the gate. */
 static struct netns *find_cached_namespace(struct sync_context *ctx, uint64_t network_id)
 {
 	if (network_id == 0)
@@ -188,7 +188,7 @@ static void close_namespaces(struct sync_context *ctx)
 	ctx->n_namespaces = 0;
 }
 
-/** Returns a network's namespace. The pointer is valid until the next call. */
+/* Returns a network's namespace. The pointer is valid until the next call. */
 static struct netns *get_namespace(struct sync_context *ctx, const struct sync_batch *batch,
 				   uint64_t network_id, enum netns_mode mode, struct sw_error *err)
 {
@@ -259,7 +259,7 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
 	return 0;
 }
 
-/**
+/*
  * Reads the state of the two interfaces outside the sandbox: the bridge, and the end of the veth
  * pair that is attached to it.
  */
@@ -273,7 +273,7 @@ static int read_outer_links(const struct netns *bridge_ns,
 		       : rc;
 }
 
-/**
+/*
  * Adds an overflow bridge, and links it to the gate's main bridge. Each bridge serves up to
  * PLAN_SANDBOXES_PER_BRIDGE sandboxes.
  */
@@ -335,7 +335,7 @@ static int apply_interfaces(struct sync_context *ctx, const struct sync_batch *b
 	return rc;
 }
 
-/**
+/*
  * Adds `fd` to the list. A high descriptor number means that many sockets are already waiting to be
  * closed, in which case `fd` is closed at once.
  */
@@ -463,7 +463,7 @@ static int apply_lb_update(struct sync_context *ctx, struct sync_batch *batch,
 
 /* ---- removal ---- */
 
-/**
+/*
  * Removes the namespace's interfaces before unmounting it. Otherwise a process that is still
  * running in the namespace would keep the interfaces alive, and a VXLAN device would keep its VNI
  * (VXLAN network identifier) in use.
@@ -490,7 +490,7 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 	return ns_remove(removal->path, err);
 }
 
-/**
+/*
  * Removes the sandboxes' egress interfaces, all at once. Their other interfaces are removed along
  * with the sandbox or the network.
  *
@@ -532,7 +532,7 @@ static void tear_down_host_networking(struct sync_context *ctx, struct sync_batc
 		err->code = 0;
 }
 
-/** Performs the sandbox removals if `is_sandbox` is set, and the network removals otherwise. */
+/* Performs the sandbox removals if `is_sandbox` is set, and the network removals otherwise. */
 static void remove_namespaces(struct sync_context *ctx, struct sync_batch *batch, bool is_sandbox)
 {
 	for (size_t i = 0; i < batch->n_removals; i++)

@@ -92,7 +92,7 @@ static int allow_traffic_in_table(struct sync_context *ctx, const struct firewal
 	return rc;
 }
 
-/** Adds our rules to the tables of other programs. Tries every table, even after an error. */
+/* Adds our rules to the tables of other programs. Tries every table, even after an error. */
 static int allow_traffic_in_nftables(struct sync_context *ctx, const char *own_table_name,
 				     const struct firewall_config *config, struct sw_error *err)
 {
@@ -124,7 +124,7 @@ static const struct ip_family {
 	{"ip6", "/proc/self/net/ip6_tables_names", "ip6tables-legacy", "ip6tables-legacy-restore"},
 };
 
-/**
+/*
  * Reads the table names from /proc. Asking iptables to list the filter table would create that
  * table if it did not exist.
  */

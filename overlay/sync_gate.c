@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-/**
+/*
  * Writes the gate's sysctls. By default, a new namespace may use reverse-path filtering and may
  * pass bridged packets to iptables. We turn both features off, because they would drop packets from
  * other gates and packets between two containers.
@@ -44,7 +44,7 @@ static void write_gate_settings(void)
 		{"/proc/sys/net/ipv6/conf/all/forwarding", "1"},
 		{"/proc/sys/net/ipv6/fwmark_reflect", "1"},
 		/*
-		 * To forward IPv6 packets, the gate needs link-local addresses for neighbour
+		 * To forward IPv6 packets, the gate needs link-local addresses for neighbor
 		 * discovery.
 		 */
 		{"/proc/sys/net/ipv6/conf/gw0/addr_gen_mode", "0"},
@@ -68,7 +68,7 @@ static int enter_gate_and_write_settings(struct sync_context *ctx, struct sw_err
 	return 0;
 }
 
-/** Sets a per-interface sysctl in the calling thread's network namespace. */
+/* Sets a per-interface sysctl in the calling thread's network namespace. */
 static void set_interface_sysctl(const char *family, const char *interface, const char *name,
 				 const char *value)
 {
@@ -78,7 +78,7 @@ static void set_interface_sysctl(const char *family, const char *interface, cons
 	ns_set_sysctl(path, value);
 }
 
-/**
+/*
  * When forwarding is enabled, Linux ignores router advertisements unless accept_ra is 2, so the
  * host would lose its IPv6 address and route. We therefore first raise accept_ra to 2 wherever it
  * is 1.
@@ -106,7 +106,7 @@ static void enable_ipv6_forwarding(void)
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/all/forwarding", "1");
 }
 
-/**
+/*
  * Call this before bringing up the host's end of the link to the gate, so that the link's addresses
  * are usable at once.
  */
@@ -154,7 +154,7 @@ static int check_subnet_conflict(const struct host_net_config *host_config,
 		host_config->prefix_len);
 }
 
-/**
+/*
  * Sets up the link between the host and the gate. A new link is set up in two rounds, because the
  * host's end has no interface index until it has been created.
  */

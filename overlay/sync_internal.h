@@ -107,7 +107,7 @@ struct sync_context {
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */
 	/*
 	 * The commands that we last loaded into the host's tables (see nat.h), and the listing that
-	 * nftables printed afterwards; NULL = not known.
+	 * nftables printed afterward; NULL = not known.
 	 */
 	char *nat_base_commands, *nat_port_commands, *nat_listing;
 	bool can_skip_udp_cleanup; /* the loaded NAT rules publish no UDP ports */

@@ -19,7 +19,7 @@ static void clear_nat_cache(struct sync_context *ctx)
 	ctx->nat_base_commands = ctx->nat_port_commands = ctx->nat_listing = NULL;
 }
 
-/**
+/*
  * Creates the nftables context on first use, because only one of the two applier threads needs it.
  */
 static int ensure_nft(struct sync_context *ctx, struct sw_error *err)
@@ -29,7 +29,7 @@ static int ensure_nft(struct sync_context *ctx, struct sw_error *err)
 	return ctx->nft != NULL ? 0 : sw_fail(err, SW_EIO, "failed to initialize libnftables");
 }
 
-/** Whether the host's tables are still exactly as we loaded them. */
+/* Whether the host's tables are still exactly as we loaded them. */
 static bool tables_unchanged(struct sync_context *ctx, const struct sync_batch *batch)
 {
 	sw_autofree char *current_listing = NULL;
@@ -60,7 +60,7 @@ static bool publishes_udp(const struct sync_batch *batch)
 	return has_udp;
 }
 
-/**
+/*
  * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call this after the
  * rules have changed.
  */
@@ -79,7 +79,7 @@ static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_batch
 	return rc;
 }
 
-/**
+/*
  * Loads the NAT rules. The base commands recreate the tables, and the port commands fill them. The
  * tables are recreated only if the base commands have changed or another program has modified the
  * tables.

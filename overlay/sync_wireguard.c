@@ -10,7 +10,7 @@
 
 #include <stdio.h>
 
-/** Tries the kernel's WireGuard first, and falls back to wireguard-go. */
+/* Tries the kernel's WireGuard first, and falls back to wireguard-go. */
 static int create_interface(struct sync_context *ctx, const char *name, struct sw_error *err)
 {
 	struct plan_step step = {.op = PLAN_ADD_WIREGUARD};

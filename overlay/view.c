@@ -38,7 +38,7 @@ static uint64_t hash_name(const char *name)
 	return sw_hash(lowercase, n);
 }
 
-/** Writes the slot (replica number), or the node ID for tasks of global services. */
+/* Writes the slot (replica number), or the node ID for tasks of global services. */
 static void format_slot(const Pb__Endpoint *e, char out[SW_ID_SIZE])
 {
 	if (e->slot != 0)
@@ -55,7 +55,7 @@ void view_format_task_name(const Pb__Endpoint *e, char *out, size_t size)
 	snprintf(out, size, "%s.%s.%s", e->service, slot, sw_id_format(e->task_id).text);
 }
 
-/**
+/*
  * Whether the host name can serve as a DNS name for this task alone. It can't if it equals the
  * service's name or an alias, because those stand for all of the service's tasks.
  */
@@ -68,7 +68,7 @@ static bool is_task_specific_hostname(const Pb__Endpoint *e, const char *hostnam
 	       strcasecmp(e->service, hostname) != 0;
 }
 
-/**
+/*
  * Calls `visit` with every name of the endpoint. Stops and returns false as soon as `visit` returns
  * false. If `with_service_names` is set, the name and aliases of the endpoint's service are
  * included.
@@ -157,7 +157,7 @@ static bool is_known_address(const struct view *v, uint32_t address)
 	       view_service_by_vip(v, address) != NULL;
 }
 
-/**
+/*
  * Marks a new address as pending (not yet reachable) until the given `version` of the view has
  * been applied to the kernel. Call this before adding the address to the view.
  */

@@ -58,7 +58,7 @@ static char *key_path(const char *run_dir)
 	return sw_asprintf("%s/wire.key", run_dir);
 }
 
-/** The stored private key, or NULL if there is no valid one. */
+/* The stored private key, or NULL if there is no valid one. */
 static EVP_PKEY *read_private_key(const char *path)
 {
 	sw_autofree char *text = NULL;

@@ -61,7 +61,7 @@ static void copy_maybe_finish(struct copy *c)
 		return;
 	if (failed)
 		sw_fail(&err, SW_EPRECOND, "%s",
-			*c->stderr_text != 0 ? c->stderr_text : "the copy was cancelled");
+			*c->stderr_text != 0 ? c->stderr_text : "the copy was canceled");
 	copy_finish(c, failed ? &err : NULL);
 }
 

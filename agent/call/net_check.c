@@ -1,7 +1,7 @@
 /*
  * Handles the Peer.Probe call, which is this host's part of a network check. The request lists
  * published ports, and this host tests whether it can reach them. The probes run on a separate
- * thread, and are cancelled if the caller disconnects.
+ * thread, and are canceled if the caller disconnects.
  */
 #include "agent/call/call.h"
 #include "agent/call/port_probe.h"

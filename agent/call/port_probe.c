@@ -226,7 +226,7 @@ static int poll_timeout_ms(const struct port_probe *probe)
 	return earliest_us > now_us ? (int)((earliest_us - now_us + 999) / 1000) : 0;
 }
 
-/* Returns false if probing was cancelled or poll failed. */
+/* Returns false if probing was canceled or poll failed. */
 static bool poll_attempts(struct port_probe *probe, int cancel_fd)
 {
 	struct pollfd fds[PROBE_OPEN_SOCKETS_MAX + 1];

@@ -48,7 +48,7 @@ struct stdio_pipes {
 
 /**
  * Creates a pipe for each channel whose entry in `needs_pipe` is true. Always call
- * stdio_adopt_pipes afterwards, even if this function fails.
+ * stdio_adopt_pipes afterward, even if this function fails.
  */
 int stdio_make_pipes(struct stdio_pipes *p, const bool needs_pipe[STDIO_N_CHANNELS],
 		     struct sw_error *err) SW_MUST_CHECK;

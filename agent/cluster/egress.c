@@ -58,7 +58,7 @@ struct egress_route *egress_read_routes(size_t *ret_n)
 	return routes;
 }
 
-/**
+/*
  * Returns the first route that overlaps the subnet. `egress_interface` carries the containers'
  * outbound traffic. If `via_egress_interface` is set, only routes through that interface are
  * considered; otherwise, only routes through other interfaces are considered.

@@ -47,7 +47,7 @@ bool managerd_is_outdated(const struct managerd *m);
 void managerd_restart(struct managerd *m);
 /**
  * Stops the manager, and deletes its state if `wipe` is set. `cb` (may be NULL) is called
- * afterwards. If the manager was not running, `cb` may be called before this function returns.
+ * afterward. If the manager was not running, `cb` may be called before this function returns.
  */
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg);
 /** Makes the manager reload the node's certificate and key. */

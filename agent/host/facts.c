@@ -28,7 +28,7 @@ enum { MAX_FILE_BYTES = 4 << 20, VXLAN_PORT = 4789, TCP_STATE_LISTEN = 10 };
 
 /* ---- ports ---- */
 
-/** Finds a socket on the port in a file such as /proc/net/tcp. Returns the socket's inode, or 0. */
+/* Finds a socket on the port in a file such as /proc/net/tcp. Returns the socket's inode, or 0. */
 static uint64_t find_socket_inode(const char *path, unsigned port, bool listening_only)
 {
 	sw_autofree char *text = NULL;
@@ -69,7 +69,7 @@ static bool process_has_open_file(const char *pid, const char *link_target)
 	return found;
 }
 
-/**
+/*
  * Whether this process owns the socket. The agent keeps its port open after leaving a cluster, and
  * must not report a conflict with itself.
  */
@@ -80,7 +80,7 @@ static bool is_own_socket(uint64_t inode)
 	return process_has_open_file("self", link_target);
 }
 
-/** Returns the name of the program that owns the socket, or NULL if the kernel owns it. */
+/* Returns the name of the program that owns the socket, or NULL if the kernel owns it. */
 static char *socket_owner(uint64_t inode)
 {
 	sw_autofree char *link_target = sw_asprintf("socket:[%" PRIu64 "]", inode);
@@ -101,7 +101,7 @@ static char *socket_owner(uint64_t inode)
 	return name;
 }
 
-/**
+/*
  * Records which program, if any, uses the port. `kernel_owner_name` is the name to report if the
  * socket belongs to the kernel itself; pass NULL to ignore such sockets.
  */
@@ -146,7 +146,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 
 /* ---- addresses ---- */
 
-/**
+/*
  * If the address has a limited lifetime, as with a DHCP lease, returns the name of its interface.
  * Otherwise returns NULL.
  */
@@ -207,7 +207,7 @@ static void read_resolvers(struct host_facts *facts)
 
 /* ---- kernel and disk ---- */
 
-/**
+/*
  * Whether the cgroup controller is enabled. With cgroup v2, `text` is a list of names. With v1, it
  * is the contents of /proc/cgroups, where an enabled controller's line ends in 1.
  */

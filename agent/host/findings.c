@@ -183,7 +183,7 @@ static void check_address(const struct host_facts *facts, const struct checklist
 		     facts->dhcp_interface);
 }
 
-/**
+/*
  * A host needs only one reachable manager to join the cluster. If any manager answers, the
  * unreachable ones cause only warnings.
  */
@@ -211,7 +211,7 @@ static void check_manager_access(const struct host_facts *facts, const struct ch
 				    facts->managers[i].address, facts->managers[i].error);
 }
 
-/**
+/*
  * Returns the address pool that contains `address`, or NULL. Also returns NULL if this host has a
  * non-default route to the address: the cluster never allocates a subnet that overlaps one of the
  * host's routes, so such an address is safe.

@@ -69,9 +69,9 @@ struct build_call {
 
 	uv_async_t wakeup;
 	pthread_t thread;
-	atomic_bool cancelled;
+	atomic_bool canceled;
 	pthread_mutex_t lock;
-	/* Signalled when `events` has room, a request is done, or the build is cancelled. */
+	/* Signaled when `events` has room, a request is done, or the build is canceled. */
 	pthread_cond_t state_changed;
 	struct sw_list events;
 	size_t n_events;
@@ -94,7 +94,7 @@ static unsigned n_builds;
 static void enqueue_event(struct build_call *call, struct queued_event *event)
 {
 	pthread_mutex_lock(&call->lock);
-	while (call->n_events >= EVENTS_MAX && !atomic_load(&call->cancelled))
+	while (call->n_events >= EVENTS_MAX && !atomic_load(&call->canceled))
 		pthread_cond_wait(&call->state_changed, &call->lock);
 	sw_list_append(&call->events, &event->link);
 	call->n_events++;
@@ -122,9 +122,9 @@ static int enqueue_archive_data(void *ctx, const void *p, size_t n, struct sw_er
 		struct queued_event *event = sw_new(struct queued_event);
 		size_t length = n < ARCHIVE_CHUNK_BYTES ? n : ARCHIVE_CHUNK_BYTES;
 
-		if (atomic_load(&call->cancelled)) {
+		if (atomic_load(&call->canceled)) {
 			free(event);
-			return sw_fail(err, SW_ECANCELED, "cancelled");
+			return sw_fail(err, SW_ECANCELED, "canceled");
 		}
 		event->chunk = sw_memdup(p, length);
 		event->chunk_size = length;
@@ -291,7 +291,7 @@ static void *build_thread(void *ctx)
 				      .get_network = provide_network,
 				      .on_event = build_on_event,
 				      .ctx = call,
-				      .cancel = &call->cancelled};
+				      .cancel = &call->canceled};
 	struct sw_error err = {0};
 	char **tags = NULL;
 	int rc = expand_tags(call->start_message, &tags, &err);
@@ -694,7 +694,7 @@ static void build_on_stream_end(struct rpc_stream *s, const struct sw_error *sta
 		return;
 	}
 	pthread_mutex_lock(&call->lock);
-	atomic_store(&call->cancelled, true);
+	atomic_store(&call->canceled, true);
 	pthread_cond_broadcast(&call->state_changed);
 	pthread_mutex_unlock(&call->lock);
 	uv_async_send(&call->wakeup);

@@ -214,7 +214,7 @@ static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t
 			break;
 		if (piece == NULL) {
 			if (rc == 0 && atomic_load(cancel))
-				rc = sw_fail(err, SW_ECANCELED, "cancelled");
+				rc = sw_fail(err, SW_ECANCELED, "canceled");
 			else if (rc == 0 && sw_mono_ms() - last_data_at_ms > STALL_TIMEOUT_MS)
 				rc = sw_fail(err, SW_EUNAVAIL, "the node sent nothing for %d s",
 					     STALL_TIMEOUT_MS / 1000);

@@ -19,7 +19,7 @@ struct peers {
 	/* fetching: peers_fetch.c */
 	uv_async_t wakeup; /* lets a thread that is pulling an image wake the event loop */
 	pthread_mutex_t lock;
-	pthread_cond_t request_changed; /* signalled when a request ends or receives data */
+	pthread_cond_t request_changed; /* signaled when a request ends or receives data */
 	struct sw_list requests;        /* requests that the event loop has not started yet */
 	struct sw_list layer_requests;  /* layer transfers in progress */
 	/* reporting: peers_report.c */

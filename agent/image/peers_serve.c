@@ -112,7 +112,7 @@ static int queue_missing_bytes(void *arg, const void *p, size_t n, struct sw_err
 	size_t n_skipped = n < u->bytes_to_skip ? n : (size_t)u->bytes_to_skip;
 
 	if (atomic_load(u->cancel))
-		return sw_fail(err, SW_ECANCELED, "cancelled");
+		return sw_fail(err, SW_ECANCELED, "canceled");
 	u->bytes_to_skip -= n_skipped;
 	return n_skipped == n
 		       ? 0

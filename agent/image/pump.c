@@ -26,7 +26,7 @@ struct pump {
 	struct sw_list chunks;
 	size_t n_chunks;
 	bool thread_finished, thread_joined;
-	atomic_bool cancelled;
+	atomic_bool canceled;
 	struct sw_error err;
 };
 
@@ -41,14 +41,14 @@ static int enqueue_chunks(void *ctx, const void *p, size_t n, struct sw_error *e
 		chunk->len = length;
 		memcpy(chunk->data, p, length);
 		pthread_mutex_lock(&pump->lock);
-		while (pump->n_chunks >= QUEUED_CHUNKS_MAX && !atomic_load(&pump->cancelled))
+		while (pump->n_chunks >= QUEUED_CHUNKS_MAX && !atomic_load(&pump->canceled))
 			pthread_cond_wait(&pump->not_full, &pump->lock);
 		sw_list_append(&pump->chunks, &chunk->link);
 		pump->n_chunks++;
 		pthread_mutex_unlock(&pump->lock);
 		uv_async_send(&pump->wakeup);
-		if (atomic_load(&pump->cancelled))
-			return sw_fail(err, SW_ECANCELED, "cancelled");
+		if (atomic_load(&pump->canceled))
+			return sw_fail(err, SW_ECANCELED, "canceled");
 		p = (const char *)p + length;
 		n -= length;
 	}
@@ -60,7 +60,7 @@ static void *pump_thread(void *ctx)
 	struct pump *pump = ctx;
 	struct sw_error err = {0};
 
-	if (pump->ops->produce(pump->arg, enqueue_chunks, pump, &pump->cancelled, &err) == 0)
+	if (pump->ops->produce(pump->arg, enqueue_chunks, pump, &pump->canceled, &err) == 0)
 		err = (struct sw_error){0}; /* forget errors that `produce` recovered from */
 	pthread_mutex_lock(&pump->lock);
 	pump->err = err;
@@ -149,7 +149,7 @@ static void pump_on_stream_end(struct rpc_stream *s, const struct sw_error *stat
 	(void)s;
 	(void)status;
 	pump->stream = NULL;
-	atomic_store(&pump->cancelled, true);
+	atomic_store(&pump->canceled, true);
 	uv_async_send(&pump->wakeup); /* pump_on_wakeup drops the chunks, unblocking the thread */
 }
 

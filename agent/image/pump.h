@@ -1,6 +1,6 @@
 /**
  * A pump carries bytes from a producer thread to an RPC stream. The buffer between the two is
- * bounded, so a slow stream slows the thread down. The thread is cancelled when the RPC client
+ * bounded, so a slow stream slows the thread down. The thread is canceled when the RPC client
  * disconnects.
  */
 #pragma once

@@ -114,7 +114,7 @@ void receiver_take_contexts(struct receiver *r, struct bld_context **ret)
 
 /*
  * Handles the end of a job. Returns false if the job failed, or if receiver_free was called while
- * the job ran. In either case, `r` must not be used afterwards.
+ * the job ran. In either case, `r` must not be used afterward.
  */
 static bool end_job(struct receiver *r)
 {

@@ -167,7 +167,7 @@ void resolve_service_environment(struct compose_loader *l, struct yaml_node *ser
 	merged->has_override_tag =
 		environment_is_reset || (environment && environment->has_override_tag);
 	/*
-	 * The variables count towards the limit on the stack's size (YAML_VALUES_MAX). `n_values`
+	 * The variables count toward the limit on the stack's size (YAML_VALUES_MAX). `n_values`
 	 * is the total for all variables, so it is added only in the first iteration.
 	 */
 	for (size_t i = 0;

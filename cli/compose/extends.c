@@ -114,7 +114,7 @@ static struct yaml_node *find_definition(struct compose_loader *l,
 
 /* ---- extending a service ---- */
 
-/* Returns how much the node and its descendants count towards YAML_VALUES_MAX. */
+/* Returns how much the node and its descendants count toward YAML_VALUES_MAX. */
 static size_t tree_value_count(const struct yaml_node *n)
 {
 	size_t sum = yaml_node_value_count(n);
@@ -163,7 +163,7 @@ static struct yaml_node *extend_service(struct compose_loader *l, struct base_fi
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
-	 * Merging copies the base, and the copied values count towards YAML_VALUES_MAX. We first
+	 * Merging copies the base, and the copied values count toward YAML_VALUES_MAX. We first
 	 * add 0 to the count, which only checks the limit. That avoids walking the base's tree when
 	 * the limit is already exceeded.
 	 */

@@ -31,9 +31,9 @@ enum schema_type {
 
 /** What happens when a file uses a key. */
 enum schema_support {
-	SCHEMA_HONOURED, /* the key takes effect */
-	SCHEMA_IGNORED,  /* accepted, with a warning that it has no effect */
-	SCHEMA_REFUSED,  /* rejected, with an error that gives a reason or an alternative */
+	SCHEMA_HONORED, /* the key takes effect */
+	SCHEMA_IGNORED, /* accepted, with a warning that it has no effect */
+	SCHEMA_REFUSED, /* rejected, with an error that gives a reason or an alternative */
 };
 
 /* Special values of schema_key.since_minor_version. The latest file format is version 3.13. */
@@ -56,7 +56,7 @@ struct schema_key {
 	 */
 	struct yaml_node *(*normalize)(struct schema_checker *c, struct yaml_node *n,
 				       const struct compose_path *path);
-	/* Appended to the warning or error. The note of an honoured key is just documentation. */
+	/* Appended to the warning or error. The note of an honored key is just documentation. */
 	const char *note;
 	bool required;
 	bool nullable;

@@ -187,7 +187,7 @@ const char *yaml_kind_name(const struct yaml_node *n)
 
 size_t yaml_node_value_count(const struct yaml_node *n)
 {
-	return 1 + n->len / 64; /* a long string counts as several values towards YAML_VALUES_MAX */
+	return 1 + n->len / 64; /* a long string counts as several values toward YAML_VALUES_MAX */
 }
 
 /* ---- building the tree from libyaml's events ---- */

@@ -93,7 +93,7 @@ bool yaml_is_null(const struct yaml_node *n);
 /** Returns a phrase for error messages, such as "a mapping" or "a list". */
 const char *yaml_kind_name(const struct yaml_node *n);
 /**
- * Returns how much the node counts towards YAML_VALUES_MAX, not including its children. Most nodes
+ * Returns how much the node counts toward YAML_VALUES_MAX, not including its children. Most nodes
  * count as one value, but a long string counts as several.
  */
 size_t yaml_node_value_count(const struct yaml_node *n);

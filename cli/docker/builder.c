@@ -99,7 +99,7 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 
 	/* If the client has gone, the archive may be incomplete even though it unpacked cleanly. */
 	if (!is_docker_client_connected(b))
-		return sw_fail(err, SW_ECANCELED, "cancelled");
+		return sw_fail(err, SW_ECANCELED, "canceled");
 	if (relative_path == NULL || *relative_path != '/' || stat(dockerfile_path, &st) != 0 ||
 	    !S_ISREG(st.st_mode))
 		return sw_fail(err, SW_EINVAL, "Cannot locate specified Dockerfile: %s",

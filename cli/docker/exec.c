@@ -17,7 +17,7 @@ struct exec {
 	struct sw_list link;
 	char id[65];          /* 32 random bytes, in hex */
 	Pb__ExecStart *start; /* the RPC message that starts the command */
-	size_t memory_bytes;  /* counts towards ALL_EXECS_BYTES_MAX */
+	size_t memory_bytes;  /* counts toward ALL_EXECS_BYTES_MAX */
 	bool is_local;        /* the container is on this node */
 	bool attach_stdout, attach_stderr, started;
 	/* The HTTP request that started the command. NULL unless the command is running. */

@@ -64,7 +64,7 @@ struct request_callbacks {
 	/** Called when r->timer fires. If this is NULL, the handler runs again. */
 	void (*on_timer)(struct request *r);
 	/**
-	 * Always called last. r->state is freed afterwards, unless the callback takes ownership and
+	 * Always called last. r->state is freed afterward, unless the callback takes ownership and
 	 * sets it to NULL.
 	 */
 	void (*on_close)(struct request *r);

@@ -238,7 +238,7 @@ void swarm_join(struct request *r)
 	    !sw_streq(json_text_at_path(r->body, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"a node always joins with availability \"active\": "
-			"change it afterwards with docker node update --availability");
+			"change it afterward with docker node update --availability");
 	clear_default_listen_address(&req->listen);
 	check_req.advertise = req->advertise;
 	check_req.listen = req->listen;

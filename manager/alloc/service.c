@@ -530,7 +530,7 @@ int allocator_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw
 	return rc;
 }
 
-/**
+/*
  * Finds another service that claims any of `n` consecutive addresses in this network, beginning
  * with `first`.
  */

@@ -71,7 +71,7 @@ struct consensus {
 	struct sw_refcount refcount;
 	struct sw_timer timer;
 	struct sw_deferred next_turn; /* schedules run_turn */
-	uv_async_t disk_signal;       /* signalled by the disk thread */
+	uv_async_t disk_signal;       /* signaled by the disk thread */
 	/* Requests move from `pending` (not yet submitted) to `in_flight` to `answered`. */
 	struct sw_list events, pending, in_flight, answered;
 	size_t n_unanswered;  /* requests in `pending` and `in_flight` */

@@ -133,7 +133,7 @@ struct consensus_io {
 	void (*on_members_changed)(void *arg);
 	/** Reports the result of consensus_core_add_member or consensus_core_remove_member. */
 	void (*on_membership_change_done)(void *arg, int status, uint64_t index);
-	/** Reports a fatal error. Afterwards, only consensus_core_free may be called. */
+	/** Reports a fatal error. Afterward, only consensus_core_free may be called. */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;
 };
@@ -149,7 +149,7 @@ struct consensus_core_options {
 	 * A snapshot is taken when the log has grown by snapshot_after_bytes (default 64 MiB). One
 	 * is also taken after snapshot_after_entries new entries (default 8192), provided that they
 	 * add up to at least the size of the previous snapshot. The snapshot_keep_* fields limit
-	 * how much of the log is kept afterwards (default 4096 entries or 16 MiB). A value of 0
+	 * how much of the log is kept afterward (default 4096 entries or 16 MiB). A value of 0
 	 * selects the default. The whole log is held in memory.
 	 */
 	uint64_t snapshot_after_entries, snapshot_keep_entries;
@@ -160,7 +160,7 @@ struct consensus_core_options {
 struct consensus_core;
 
 /**
- * Takes ownership of the contents of `disk`, which is empty afterwards. The state machine must
+ * Takes ownership of the contents of `disk`, which is empty afterward. The state machine must
  * already have loaded the snapshot.
  */
 int consensus_core_new(const struct consensus_core_options *o, const struct consensus_io *io,

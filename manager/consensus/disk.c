@@ -20,7 +20,7 @@ struct consensus_disk {
 	struct disk_db *db;
 	pthread_mutex_t db_lock; /* protects `db`, which both threads use */
 	pthread_mutex_t lock;    /* protects the fields below */
-	pthread_cond_t wakeup;   /* signalled when a job is queued or the thread must stop */
+	pthread_cond_t wakeup;   /* signaled when a job is queued or the thread must stop */
 	pthread_t thread;
 	struct disk_job *head, **tail; /* jobs waiting to be written */
 	struct disk_job *batch;        /* jobs being written */

@@ -1,6 +1,6 @@
 /*
  * A guard is a workaround that makes libraft safe to use. The guards are numbered S1, S2 and so on.
- * Most are functions in this file. The others are inline, labelled with their number, in core.c,
+ * Most are functions in this file. The others are inline, labeled with their number, in core.c,
  * step.c, timing.c and transfer.c.
  */
 #include "manager/consensus/core_internal.h"

@@ -180,7 +180,7 @@ void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
 		return;
 	}
 	/*
-	 * A late acknowledgement of an earlier chunk is ignored. But if the peer still reports an
+	 * A late acknowledgment of an earlier chunk is ignored. But if the peer still reports an
 	 * earlier offset after CHUNK_RETRY_MS, the peer must have restarted and lost its chunks.
 	 */
 	if (f->ack.received_bytes < t->offset && c->now < t->sent_ms + CHUNK_RETRY_MS)

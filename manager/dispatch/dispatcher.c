@@ -41,7 +41,7 @@ enum { PART_BYTES = 1 << 20 };
 enum { MAX_STATUSES = 20000 };
 /*
  * The limits of one report to the leader. An item is a task status or a node description.
- * Heartbeats do not count towards the limits, and are always included.
+ * Heartbeats do not count toward the limits, and are always included.
  */
 enum { REPORT_MAX_ITEMS = 2000, REPORT_MAX_BYTES = 1 << 20 };
 
@@ -557,7 +557,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	for (size_t i = 0; i < message->n_acks; i++)
 		assigner_ack_network_view(s->dispatcher->assigner, s->node_id,
 					  message->acks[i]->network_id, message->acks[i]->version);
-	/* The leader may be waiting for these acknowledgements before it lets a task stop. */
+	/* The leader may be waiting for these acknowledgments before it lets a task stop. */
 	s->has_unsent_data = s->has_unsent_data || message->n_acks > 0;
 	sw_deferred_schedule(&s->dispatcher->flush);
 }

@@ -43,7 +43,7 @@ void session_network_free(struct session_network *net)
 
 enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_dirty */
 
-/** Marks one item of a network as changed in every session that uses the network. */
+/* Marks one item of a network as changed in every session that uses the network. */
 static void mark_dirty(struct assigner *a, uint64_t network_id, enum item_kind kind, uint64_t id)
 {
 	struct ordered_map_iter it =
@@ -94,7 +94,7 @@ static bool publishes_ingress_port(const struct assigner *a, const Pb__Task *t)
 	return r != NULL && has_ingress_port(r->ports, r->n_ports);
 }
 
-/** Calls `visit` for every network that the task is a member of. */
+/* Calls `visit` for every network that the task is a member of. */
 static void for_each_network(struct assigner *a, const Pb__Task *t,
 			     void (*visit)(struct assigner *a, uint64_t network_id,
 					   const Pb__Task *t))
@@ -201,7 +201,7 @@ static void update_service_index(struct assigner *a, uint64_t network_id, uint64
 	mark_dirty(a, network_id, SERVICE, service_id);
 }
 
-/** Makes every node use the ingress network from now on. */
+/* Makes every node use the ingress network from now on. */
 static void enable_ingress(struct assigner *a)
 {
 	struct ordered_map_iter it = ordered_map_begin(&a->sessions);

@@ -170,7 +170,7 @@ static bool has_applied(const struct propagation *prop, const struct store_tx *t
 	       (p != NULL && p->index >= index);
 }
 
-/** The index up to which every ready node has applied its views. */
+/* The index up to which every ready node has applied its views. */
 static uint64_t lowest_applied_index(const struct propagation *prop, const struct store_tx *tx)
 {
 	struct store_iter it = {0};

@@ -232,7 +232,7 @@ static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const
 
 /*
  * The node's usage starts at zero: either the node is new and has no tasks, or the caller is
- * sched_reset, which counts the tasks afterwards.
+ * sched_reset, which counts the tasks afterward.
  */
 static void add_node(struct sched *s, const Pb__Node *node)
 {

@@ -464,7 +464,7 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 
 /*
  * Disconnects from a server whose certificate was signed by a root CA that we no longer trust. The
- * calls are cancelled first, so that the server sees a cancellation rather than a lost connection.
+ * calls are canceled first, so that the server sees a cancellation rather than a lost connection.
  */
 static void disconnect_from_untrusted_server(struct conn *c)
 {

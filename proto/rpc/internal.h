@@ -263,7 +263,7 @@ struct rpc_stream {
 	enum direction_state outgoing, incoming;
 	bool server_side;
 	bool dispatched;    /* server: the call was passed to its handler, or is being forwarded */
-	bool owner_done;    /* the owner has finished or cancelled the call */
+	bool owner_done;    /* the owner has finished or canceled the call */
 	bool headers_sent;  /* used only by servers */
 	bool send_deferred; /* the send queue ran empty, so nghttp2 is waiting to be resumed */
 	bool paused;        /* incoming messages are held back (rpc_stream_set_paused) */

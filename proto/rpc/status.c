@@ -125,7 +125,7 @@ void error_from_h2_code(uint32_t h2_error, struct sw_error *err)
 {
 	switch (h2_error) {
 	case NGHTTP2_CANCEL:
-		sw_fail(err, SW_ECANCELED, "the other end has cancelled the call");
+		sw_fail(err, SW_ECANCELED, "the other end has canceled the call");
 		return;
 	case NGHTTP2_REFUSED_STREAM:
 		sw_fail(err, SW_EUNAVAIL, "the call was refused before it began");

@@ -7,7 +7,7 @@
  *
  * - WAITING: a client's stream has no connection yet, or a server has not examined the request yet.
  * - CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
- * - ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
+ * - ABORTED: canceled, past its deadline, or disconnected. Pending messages are dropped.
  * - NOTIFIED: on_end was called, and the stream is freed. If a server's handler has no on_end
  *   callback, the stream is kept until the handler calls rpc_stream_finish.
  *
@@ -426,7 +426,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 		return;
 	}
 	s->owner_done = true;
-	sw_fail(&err, SW_ECANCELED, "cancelled");
+	sw_fail(&err, SW_ECANCELED, "canceled");
 	stream_abort(s, &err, NGHTTP2_CANCEL);
 }
 
@@ -584,7 +584,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 		stream_detach(s);
 		stream_schedule_delivery(s);
 	} else if (s->server_side) {
-		sw_fail(&err, SW_ECANCELED, "the caller has cancelled the call");
+		sw_fail(&err, SW_ECANCELED, "the caller has canceled the call");
 		stream_abort(s, &err, NGHTTP2_NO_ERROR);
 	} else if (s->got_trailers || h2_error == NGHTTP2_NO_ERROR) {
 		s->status = status_from_response(s);

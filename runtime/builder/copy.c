@@ -99,7 +99,7 @@ static int copy_data(const struct bld_copy_options *o, int in, int out, const ch
 		if (n < 0)
 			break;
 		if (o->cancel != NULL && atomic_load(o->cancel))
-			return sw_fail(err, SW_ECANCELED, "cancelled");
+			return sw_fail(err, SW_ECANCELED, "canceled");
 	}
 	if (errno != EXDEV && errno != EINVAL && errno != EOPNOTSUPP && errno != ENOSYS)
 		return sw_fail_sys(err, errno, "copy %s", name);
@@ -283,7 +283,7 @@ static int copy_entry(const struct bld_copy_options *o, int from_dir_fd, const c
 	int rc;
 
 	if (o->cancel != NULL && atomic_load(o->cancel))
-		return sw_fail(err, SW_ECANCELED, "cancelled");
+		return sw_fail(err, SW_ECANCELED, "canceled");
 	if (fstatat(from_dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return sw_fail_sys(err, errno, "stat %s", rel_path);
 	if (S_ISSOCK(st.st_mode))

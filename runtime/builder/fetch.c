@@ -33,7 +33,7 @@ int bld_fetch(const char *url, size_t max_bytes, const atomic_bool *cancel, char
 
 		sw_buf_fini(&body);
 		if (result == CURLE_ABORTED_BY_CALLBACK)
-			return sw_fail(err, SW_ECANCELED, "cancelled");
+			return sw_fail(err, SW_ECANCELED, "canceled");
 		if (too_big)
 			return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", url,
 				       max_bytes);

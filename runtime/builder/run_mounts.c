@@ -438,8 +438,8 @@ static int open_cache(struct run *r, const struct run_mount *m, struct run_cache
 
 	while ((rc = bld_cache_open(s->build->host->cache_dir, cache_id(m), m->sharing, &ret->dir,
 				    &ret->lock_fd, s->err)) == 1) {
-		if (step_is_cancelled(s))
-			return sw_fail(s->err, SW_ECANCELED, "cancelled");
+		if (step_is_canceled(s))
+			return sw_fail(s->err, SW_ECANCELED, "canceled");
 		if (!wait_reported) {
 			sw_autofree char *line =
 				sw_asprintf("waiting for the cache %s, which another step is using",

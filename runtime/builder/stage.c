@@ -259,8 +259,8 @@ static int execute_instr(struct step *s)
 {
 	int rc = 0;
 
-	if (step_is_cancelled(s))
-		return sw_fail(s->err, SW_ECANCELED, "cancelled");
+	if (step_is_canceled(s))
+		return sw_fail(s->err, SW_ECANCELED, "canceled");
 	switch (s->instr->kind) {
 	case BLD_ARG:
 		return execute_arg_instr(s);

@@ -54,7 +54,7 @@ void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	pthread_mutex_unlock(&s->build->lock);
 }
 
-bool step_is_cancelled(const struct step *s)
+bool step_is_canceled(const struct step *s)
 {
 	return atomic_load(s->build->host->cancel) || s->build->failed;
 }
@@ -172,8 +172,8 @@ static int build_layer(struct step *s, bool from_scratch,
 	if (rc < 0)
 		return rc;
 	rc = make_changes(s, &root, arg);
-	if (rc == 0 && step_is_cancelled(s))
-		rc = sw_fail(s->err, SW_ECANCELED, "cancelled");
+	if (rc == 0 && step_is_canceled(s))
+		rc = sw_fail(s->err, SW_ECANCELED, "canceled");
 	bld_root_close(&root, rc == 0 ? &upper_dir : NULL);
 	return rc == 0 ? store_layer(s, upper_dir, ret_diff_id) : rc;
 }
@@ -222,8 +222,8 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	}
 	acquire_step_slot(s->build);
 	step_begin(s, BLD_EV_START);
-	rc = step_is_cancelled(s) ? sw_fail(s->err, SW_ECANCELED, "cancelled")
-				  : build_layer(s, from_scratch, make_changes, arg, &diff_id);
+	rc = step_is_canceled(s) ? sw_fail(s->err, SW_ECANCELED, "canceled")
+				 : build_layer(s, from_scratch, make_changes, arg, &diff_id);
 	release_step_slot(s->build);
 	if (rc == 0)
 		rc = img_store_cache_step(store, key, diff_id, s->err);

@@ -43,8 +43,8 @@ void step_emit_line(struct step *s, const char *line);
  */
 void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
-/** Whether the build was cancelled, or another step has failed. */
-bool step_is_cancelled(const struct step *s);
+/** Whether the build was canceled, or another step has failed. */
+bool step_is_canceled(const struct step *s);
 /** The timestamp for the step's entry in the image's history. */
 const char *step_history_timestamp(const struct step *s);
 

@@ -23,7 +23,7 @@ enum {
 	LINE_MAX_BYTES = 4096,
 	OUTPUT_LINES_MAX = 100000, /* per step; further lines of output are dropped */
 	DELETE_TIMEOUT_MS = 30000,
-	POLL_MS = 50, /* how often to check whether the command has exited or been cancelled */
+	POLL_MS = 50, /* how often to check whether the command has exited or been canceled */
 };
 
 /* ---- the command and its cache key ---- */
@@ -212,7 +212,7 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 		char buf[16384];
 		ssize_t n = 1;
 
-		if (step_is_cancelled(r->step) && !killed) {
+		if (step_is_canceled(r->step) && !killed) {
 			killed = true;
 			delete_container(r->step->build->host->runtime,
 					 r->step->build->host->run_dir, r->id);
@@ -281,8 +281,8 @@ static int run_process(struct run *r)
 		exit_code = forward_output(r, fds[0], pid, output);
 		delete_container(r->step->build->host->runtime, r->step->build->host->run_dir,
 				 r->id);
-		if (step_is_cancelled(r->step))
-			rc = sw_fail(r->step->err, SW_ECANCELED, "cancelled");
+		if (step_is_canceled(r->step))
+			rc = sw_fail(r->step->err, SW_ECANCELED, "canceled");
 		else if (exit_code != 0)
 			rc = fail_with_exit_code(r, output, exit_code);
 	}

@@ -49,7 +49,7 @@ struct rt_process_ops {
 	 * `fd`.
 	 */
 	void (*on_terminal)(int fd, void *ctx);
-	/** Called exactly once, as the last callback. The rt_process is freed afterwards. */
+	/** Called exactly once, as the last callback. The rt_process is freed afterward. */
 	void (*on_end)(const struct rt_process_result *result, void *ctx);
 };
 

@@ -21,7 +21,7 @@ struct waiter { /* one caller of img_pull; several may share a pull */
 	struct sw_list link;
 	img_pull_done_fn done;
 	void *ctx;
-	bool cancelled;
+	bool canceled;
 };
 
 /* ---- on a pull's threads ---- */
@@ -66,7 +66,7 @@ static void *layer_thread(void *ctx)
 	atomic_store(&pull->layers_total, (unsigned)n_layers(pull));
 	for (size_t i; (i = atomic_fetch_add(&pull->next_layer, 1)) < n_layers(pull);) {
 		struct sw_error err = {0};
-		int rc = atomic_load(&pull->should_stop) ? sw_fail(&err, SW_ECANCELED, "cancelled")
+		int rc = atomic_load(&pull->should_stop) ? sw_fail(&err, SW_ECANCELED, "canceled")
 							 : img_pull_layer(pull, registry, i, &err);
 
 		if (rc < 0) {
@@ -305,7 +305,7 @@ static void reset_attempt(struct img_pull *pull)
 	atomic_store(&pull->layers_done, 0);
 	if (pull->rc < 0) { /* a layer's thread failed and stopped the others */
 		atomic_store(&pull->should_stop, false);
-		if (atomic_load(&pull->cancelled)) /* the pull was cancelled meanwhile */
+		if (atomic_load(&pull->canceled)) /* the pull was canceled meanwhile */
 			atomic_store(&pull->should_stop, true);
 		pull->rc = 0;
 	}
@@ -329,12 +329,12 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 
 	if (peers_first) {
 		rc = pull_from_peers(pull, err);
-		if (rc == 0 || rc == SW_EFULL || atomic_load(&pull->cancelled))
+		if (rc == 0 || rc == SW_EFULL || atomic_load(&pull->canceled))
 			return rc;
 		reset_attempt(pull);
 	}
 	rc = pull_from_registry(pull, registry, peers_first ? &fallback_err : err);
-	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->cancelled))
+	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->canceled))
 		return rc;
 	/*
 	 * If both sources failed, report the registry's error, unless the image was built or loaded
@@ -405,15 +405,15 @@ static void finish_pull(struct img_pull *pull)
 }
 
 /*
- * Whether a cancelled pull of the same image is still running. That pull has locked the partial
+ * Whether a canceled pull of the same image is still running. That pull has locked the partial
  * downloads (partial.h), so a new pull could not resume from them yet.
  */
-static bool is_blocked_by_cancelled_pull(const struct img_pull *pull)
+static bool is_blocked_by_canceled_pull(const struct img_pull *pull)
 {
 	sw_list_each (link, &pull->puller->pulls) {
 		struct img_pull *other = sw_list_entry(link, struct img_pull, link);
 
-		if (other->started && atomic_load(&other->cancelled) &&
+		if (other->started && atomic_load(&other->canceled) &&
 		    sw_streq(other->name, pull->name))
 			return true;
 	}
@@ -426,9 +426,8 @@ static void start_queued_pulls(struct img_puller *p)
 		struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
 		int rc;
 
-		if (pull->started || atomic_load(&pull->finished) ||
-		    atomic_load(&pull->cancelled) || p->n_running >= PARALLEL_PULLS_MAX ||
-		    is_blocked_by_cancelled_pull(pull))
+		if (pull->started || atomic_load(&pull->finished) || atomic_load(&pull->canceled) ||
+		    p->n_running >= PARALLEL_PULLS_MAX || is_blocked_by_canceled_pull(pull))
 			continue;
 		rc = pthread_create(&pull->thread, NULL, pull_thread, pull);
 		if (rc == 0) {
@@ -466,13 +465,13 @@ static void puller_on_wake(uv_async_t *h)
 			struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
 
 			if (!atomic_load(&pull->finished) &&
-			    (pull->started || !(p->closing || atomic_load(&pull->cancelled))))
+			    (pull->started || !(p->closing || atomic_load(&pull->canceled))))
 				continue;
 			if (pull->started) {
 				pthread_join(pull->thread, NULL);
 				p->n_running--;
 			} else if (!atomic_load(&pull->finished)) {
-				pull->rc = sw_fail(&pull->err, SW_ECANCELED, "pull %s: cancelled",
+				pull->rc = sw_fail(&pull->err, SW_ECANCELED, "pull %s: canceled",
 						   pull->name);
 			}
 			finish_pull(pull);
@@ -501,7 +500,7 @@ struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 
 static void cancel_pull(struct img_pull *pull)
 {
-	atomic_store(&pull->cancelled, true);
+	atomic_store(&pull->canceled, true);
 	atomic_store(&pull->should_stop, true);
 	uv_async_send(&pull->puller->wake);
 }
@@ -515,8 +514,8 @@ void img_pull_cancel(struct img_puller *p, const void *ctx)
 		sw_list_each (waiter_link, &pull->waiters) {
 			struct waiter *waiter = sw_list_entry(waiter_link, struct waiter, link);
 
-			waiter->cancelled |= waiter->ctx == ctx;
-			is_needed |= !waiter->cancelled;
+			waiter->canceled |= waiter->ctx == ctx;
+			is_needed |= !waiter->canceled;
 		}
 		if (!is_needed)
 			cancel_pull(pull);
@@ -540,7 +539,7 @@ static struct img_pull *find_pull(struct img_puller *p, const char *full_name, c
 		bool same_auth = auth == NULL ? pull->auth == NULL
 					      : pull->auth != NULL && sw_streq(auth, pull->auth);
 
-		if (same_auth && sw_streq(pull->name, full_name) && !atomic_load(&pull->cancelled))
+		if (same_auth && sw_streq(pull->name, full_name) && !atomic_load(&pull->canceled))
 			return pull;
 	}
 	return NULL;

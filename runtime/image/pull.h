@@ -87,7 +87,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 /**
  * Tells the puller that the caller with this `ctx` no longer needs its image. The download stops
- * once all of the callers that share it have cancelled. `done` is still called when the pull ends.
+ * once all of the callers that share it have canceled. `done` is still called when the pull ends.
  * This function is idempotent, and does nothing if `ctx` has no pull.
  */
 void img_pull_cancel(struct img_puller *p, const void *ctx);

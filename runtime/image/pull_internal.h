@@ -12,7 +12,7 @@ struct img_puller {
 	struct img_puller_options options;
 	struct sw_list pulls; /* running and queued pulls, oldest first */
 	unsigned n_running;   /* number of pulls that have a thread */
-	uv_async_t wake;      /* signalled when a pull finishes or is cancelled */
+	uv_async_t wake;      /* signaled when a pull finishes or is canceled */
 	bool closing;
 	void (*on_closed)(void *);
 	void *on_closed_ctx;
@@ -29,8 +29,8 @@ struct img_pull {
 	bool started; /* `thread` has been created */
 	atomic_bool finished;
 	atomic_uint layers_total, layers_done; /* for img_pull_progress */
-	atomic_bool cancelled;   /* nobody needs the image any more, or the puller is closing */
-	atomic_bool should_stop; /* a fetch failed, or the pull was cancelled */
+	atomic_bool canceled;    /* nobody needs the image any more, or the puller is closing */
+	atomic_bool should_stop; /* a fetch failed, or the pull was canceled */
 	/* The fields below belong to the pull's threads until `finished` is set. */
 	struct img_manifest manifest;
 	struct img_config config;

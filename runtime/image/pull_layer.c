@@ -105,7 +105,7 @@ static int replay_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	struct attempt *attempt = ctx;
 
 	if (atomic_load(&attempt->pull->should_stop))
-		return sw_fail(err, SW_ECANCELED, "cancelled");
+		return sw_fail(err, SW_ECANCELED, "canceled");
 	return img_unpack_feed(attempt->unpack, p, n, err);
 }
 
@@ -155,8 +155,8 @@ static int stream_from_peer(struct attempt *attempt, struct img_unpack *u, struc
 				    attempt->resume_offset, &attempt->pull->should_stop,
 				    download_sink, attempt, err);
 	if (rc == SW_ECANCELED &&
-	    !atomic_load(&attempt->pull->should_stop)) /* cancelled by the peer */
-		rc = sw_fail(err, SW_EUNAVAIL, "the other node cancelled the transfer");
+	    !atomic_load(&attempt->pull->should_stop)) /* canceled by the peer */
+		rc = sw_fail(err, SW_EUNAVAIL, "the other node canceled the transfer");
 	return rc;
 }
 

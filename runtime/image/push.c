@@ -248,7 +248,7 @@ static int push_blobs_and_manifest(struct push *p, const struct img_ref *ref, ch
 	p->layers = sw_new_n(struct layer, n_layers + 1);
 	for (size_t k = 0; rc == 0 && k < n_layers; k++) {
 		if (p->options->cancel != NULL && atomic_load(p->options->cancel))
-			return sw_fail(p->err, SW_ECANCELED, "cancelled");
+			return sw_fail(p->err, SW_ECANCELED, "canceled");
 		rc = push_layer(p, k);
 	}
 	if (rc == 0)

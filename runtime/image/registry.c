@@ -323,7 +323,7 @@ static int send_request(struct registry_call *c, const char *auth_header, const 
 		return c->sink_rc;
 	}
 	if (rc == CURLE_ABORTED_BY_CALLBACK)
-		return sw_fail(err, SW_ECANCELED, "cancelled");
+		return sw_fail(err, SW_ECANCELED, "canceled");
 	if (rc == CURLE_WRITE_ERROR)
 		return sw_fail(err, SW_ETOOBIG, "%s: the response is too large", c->url);
 	if (rc != CURLE_OK)

@@ -69,7 +69,7 @@ static int wait_for_retry(const struct registry_call *c, struct img_retry *retry
 		return rc;
 	img_sleep((uint64_t)delay_ms, c->registry->cancel);
 	if (c->registry->cancel != NULL && atomic_load(c->registry->cancel))
-		return sw_fail(err, SW_ECANCELED, "cancelled");
+		return sw_fail(err, SW_ECANCELED, "canceled");
 	return 0;
 }
 

@@ -220,7 +220,7 @@ check "the full-access socket allows only 256 connections" \
 	via_node n3 faulty_client open_too_many_connections 256
 check "the read-only socket allows only 128 connections" \
 	via_node n2 via_read_only_socket faulty_client open_too_many_connections 128
-check "connections are accepted again afterwards" within 60 output_is OK via_node n3 api /_ping
+check "connections are accepted again afterward" within 60 output_is OK via_node n3 api /_ping
 check "a filter with too many patterns is refused" \
 	output_matches "at most 32" \
 	via_read_only_socket api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"

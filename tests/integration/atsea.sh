@@ -141,9 +141,9 @@ check "swarmctl stack plan shows no changes for the same stack file" \
 echo "== the payment gateway"
 check "the gateway is not running, because no node meets its constraint" has_running_tasks n1 atsea_payment_gateway 0
 check "swarmctl explain names the missing node label" output_matches "pcidss" ctl n1 explain atsea_payment_gateway
-check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
+check "a worker is labeled" ctl n1 node update --label-add pcidss=yes n2
 check "the gateway is running" within 30 has_running_tasks n1 atsea_payment_gateway 1
-check "the gateway is running on the labelled worker" output_is n2 nodes_of_service atsea_payment_gateway
+check "the gateway is running on the labeled worker" output_is n2 nodes_of_service atsea_payment_gateway
 token_digest=$(sha256sum <"$work_dir/token" | cut -c 1-16)
 check "the application can reach the gateway, and the gateway has its secret" \
 	within 20 output_matches "token $token_digest" fetch_page n1 '?pay'

@@ -235,7 +235,7 @@ check "a RUN step leaves none of the runtime's own files in the image" \
 	sh -c "printf 'FROM app:1\nUSER root\nRUN true\n' | '$lab_script' ctl n1 image build -q -o '$work_dir/clean' - &&
 	[ ! -e '$work_dir/clean/etc/hosts' ] && [ ! -e '$work_dir/clean/.swarm' ]"
 
-echo "== a cancelled build"
+echo "== a canceled build"
 printf 'FROM app:1\nUSER root\nRUN sleep 4711\n' >"$work_dir/slow"
 timeout -s INT 1 "$lab_script" ctl n1 image build -f "$work_dir/slow" "$work_dir/escape" >/dev/null 2>&1
 check "no process is left running" within 5 has_no_build_leftovers n1

@@ -165,7 +165,7 @@ D
 waiter_pid=$!
 check "another build waits for the cache" within 60 grep -q 'waiting for the cache test-locked' "$work_dir/waiter.log"
 kill -TERM $(ps -o pid= --ppid $waiter_pid)
-check "a waiting build can be cancelled" within 30 grep -q cancelled "$work_dir/waiter.log"
+check "a waiting build can be canceled" within 30 grep -q canceled "$work_dir/waiter.log"
 touch "$(dirname "$(find_marker_file)")/go"
 check "the build that held the cache succeeds" wait $holder_pid
 build_produces "several mounts work together for a non-root user" "out=one 6 9" -- --secret "id=key,src=$work_dir/key" "$ctx" <<'D'

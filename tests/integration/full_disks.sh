@@ -52,7 +52,7 @@ check "a new service is refused, and the error names the node and the task" with
 check "the service that filled n1's disk is removed without delay" \
 	timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service rm greedy
 # shellcheck disable=SC2086
-check "space is freed afterwards" within 15 has_room $all_nodes
+check "space is freed afterward" within 15 has_room $all_nodes
 check "a new service is accepted" within 5 ctl n1 service create -q -d --name again busybox sleep 100000
 check "the new service is running" within 10 has_running_tasks n1 again 1
 check "the unrelated service is still running" has_running_tasks n1 steady 1

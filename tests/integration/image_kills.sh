@@ -1,6 +1,6 @@
 #!/bin/bash
 # Kills the agent at random moments during builds, pulls, loads and pushes. The kills must not damage anything or leave
-# anything behind, and the test image must still have the correct digests afterwards.
+# anything behind, and the test image must still have the correct digests afterward.
 # KILLS (default: 20) sets the number of kills. Set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-kills}

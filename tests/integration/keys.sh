@@ -141,9 +141,9 @@ networks:
   n: { driver: macvlan }
 YML
 check "an unknown constraint key is refused" \
-	is_refused '2:3: services\.s: service r_s: constraint key "node\.colour" is unknown' <<'YML'
+	is_refused '2:3: services\.s: service r_s: constraint key "node\.color" is unknown' <<'YML'
 services:
-  s: { image: busybox, deploy: { placement: { constraints: [node.colour == red] } } }
+  s: { image: busybox, deploy: { placement: { constraints: [node.color == red] } } }
 YML
 check "an invalid placeholder is refused" is_refused \
 	'2:3: services\.s: service r_s: environment variable X: template:1:10: can.t evaluate field Nome' <<'YML'

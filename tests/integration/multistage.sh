@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds and deploys the application in storefront/, which is modelled on Docker's AtSea sample app. One stage builds a
+# Builds and deploys the application in storefront/, which is modeled on Docker's AtSea sample app. One stage builds a
 # front end with npm, another compiles a server, and a third copies both into a small image. The base images are made
 # from Debian packages. The test stops its cluster's registry, to show that no registry is needed.
 set -uo pipefail

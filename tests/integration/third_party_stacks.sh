@@ -64,8 +64,8 @@ for network in proxy traefik-public swarmstack_net; do
 	check "network $network is created" ctl n1 network create -d overlay --attachable $network
 done
 # Some of the stacks have placement constraints that need these labels.
-check "the manager is labelled" ctl n1 node update --label-add traefik-public.traefik-public-certificates=true n1
-check "the worker is labelled" ctl n1 node update --label-add ssd=true n2
+check "the manager is labeled" ctl n1 node update --label-add traefik-public.traefik-public-certificates=true n1
+check "the worker is labeled" ctl n1 node update --label-add ssd=true n2
 
 i=0
 while read -r file expected; do

@@ -134,7 +134,7 @@ sed -n '2,$p' "$work_dir/load.port.out" | sed 's/^/     /'
 
 echo "== a task is not stopped until it has accepted its queued connections"
 # queue.py PID TIMEOUT_MS runs in the task's network namespace. The script connects to its own listening socket,
-# waits for a line of input, and accepts the connection shortly afterwards. Just before accepting, the script reports
+# waits for a line of input, and accepts the connection shortly afterward. Just before accepting, the script reports
 # whether the task's process, PID, was stopped early. It then waits up to TIMEOUT_MS for that process to exit, and
 # reports whether the process is dead or alive.
 cat >"$work_dir/queue.py" <<'PY'
@@ -174,7 +174,7 @@ check "a connection waits in the task's accept queue" output_is queued next_repo
 ctl n1 service scale -d listener=0 >/dev/null
 echo >&"$queue_in"
 check "the task is not stopped before it accepts the connection" output_is "not stopped early" next_report
-check "the task is stopped promptly afterwards" output_is dead next_report
+check "the task is stopped promptly afterward" output_is dead next_report
 ctl n1 service rm listener >/dev/null
 
 echo "== a UDP sender switches to the remaining task when its current task is removed"

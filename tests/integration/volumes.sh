@@ -140,9 +140,9 @@ check "a service is created with a missing device" \
 check "the error names the device" \
 	within 20 task_is_rejected no_device 'volume d1: device /no/dev does not exist'
 check "a service is created with an invalid option" \
-	create_service_with_mount bad_option 'type=volume,source=d2,target=/x,volume-opt=colour=red'
+	create_service_with_mount bad_option 'type=volume,source=d2,target=/x,volume-opt=color=red'
 check "the error names the option" \
-	within 20 task_is_rejected bad_option 'driver option "colour=red": the local driver accepts'
+	within 20 task_is_rejected bad_option 'driver option "color=red": the local driver accepts'
 check "a service is created with an unknown file system" \
 	create_service_with_mount bad_fs \
 	'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'

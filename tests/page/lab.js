@@ -203,7 +203,7 @@ async function testHostileText(page) {
 		await assertHarmless();
 		await page.clickService('evil_loud');
 		await page.keyboard.press('l');
-		await page.waitForVisible('.lines [data-colour="1"]', 'red');
+		await page.waitForVisible('.lines [data-color="1"]', 'red');
 		await assertHarmless();
 		await screenshotAndCheckAccessibility(page, 'hostile');
 		assert.doesNotMatch(runStatusCommand().stdout, /[\x07\x1b]/);
@@ -291,7 +291,7 @@ async function testFailures(page, server) {
 		await page.waitForVisible('h1', 'All 3 tasks are running.');
 		return `the alert appeared after ${(tookMs / 1000).toFixed(1)} s`;
 	});
-	await step('the page turns grey when its manager dies, then connects to another manager', async () => {
+	await step('the page turns gray when its manager dies, then connects to another manager', async () => {
 		const currentManager = managerHistory.at(-1);
 
 		await page.evaluate(() => new MutationObserver(() => {

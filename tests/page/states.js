@@ -128,7 +128,7 @@ async function testFortyNodes() {
 		assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), 'dark');
 		await page.evaluate(() => { document.documentElement.dataset.theme = ''; });
 	});
-	await step('when the manager hangs, the last known state stays visible, greyed out', async () => {
+	await step('when the manager hangs, the last known state stays visible, grayed out', async () => {
 		manager.kill('SIGSTOP');
 		await page.waitForVisible('#outage', /No answer from .*Last updated at/);
 		assert.equal(await page.countElements('.service'), 10);

@@ -144,7 +144,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	return 0;
 }
 
-/* Cancelling has no effect here. A real pull also continues if another task shares it. */
+/* Canceling has no effect here. A real pull also continues if another task shares it. */
 void img_pull_cancel(struct img_puller *p, const void *ctx)
 {
 	(void)p, (void)ctx;
@@ -547,7 +547,7 @@ const struct rt_health_config *rt_health_config_of(const struct rt_container *c)
 struct rt_exec {
 	struct rt_container *container;
 	struct sim_process *process;
-	rt_exec_done_fn done; /* NULL if cancelled */
+	rt_exec_done_fn done; /* NULL if canceled */
 	void *ctx;
 };
 

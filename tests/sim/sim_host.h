@@ -13,7 +13,7 @@
 #include "base/ordered_map.h"
 #include "tests/sim/sim_loop.h"
 
-/** Image names that select a behaviour. With any other name, the program just keeps running. */
+/** Image names that select a behavior. With any other name, the program just keeps running. */
 #define IMAGE_WITH_HEALTH_CHECK "checked" /* the health check succeeds after a while */
 #define IMAGE_CRASHING          "crash"   /* exits with an error after a while */
 #define IMAGE_ONE_SHOT          "once"    /* exits successfully after a while */

@@ -52,7 +52,7 @@ unsigned uv_available_parallelism(void)
 struct loop_event {
 	struct sim_process *process;
 	void (*fn)(void *owner);
-	void *owner; /* the timer, deferred call or job; NULL if the event was cancelled */
+	void *owner; /* the timer, deferred call or job; NULL if the event was canceled */
 	struct loop_event *next;
 };
 

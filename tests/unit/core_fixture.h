@@ -480,7 +480,7 @@ static inline void become_leader_with_vote_from(uint64_t voter)
 }
 
 /*
- * Advances the clock. Meanwhile, `follower` sends an acknowledgement every 20 ms, so that the core
+ * Advances the clock. Meanwhile, `follower` sends an acknowledgment every 20 ms, so that the core
  * remains the leader.
  */
 static inline void advance_clock_with_periodic_acks(uint64_t follower, uint64_t ms)

@@ -505,7 +505,7 @@ static void the_acked_index_advances_only_when_the_agent_acknowledges(void **sta
 	assert_int_equal(assigner_acked_index(f->assigner, OTHER_NODE), f->index);
 }
 
-static void a_late_acknowledgement_changes_nothing(void **state)
+static void a_late_acknowledgment_changes_nothing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -583,7 +583,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			the_acked_index_advances_only_when_the_agent_acknowledges, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_late_acknowledgement_changes_nothing, setup,
+		cmocka_unit_test_setup_teardown(a_late_acknowledgment_changes_nothing, setup,
 						teardown),
 	};
 

@@ -533,7 +533,7 @@ static void reset_options(CURL *handle)
 	ordered_map_fini(handle);
 }
 
-static void http_requests_have_limits_and_can_be_cancelled(void **state)
+static void http_requests_have_limits_and_can_be_canceled(void **state)
 {
 	static const unsigned numeric_options[][2] = {
 		{CURLOPT_FOLLOWLOCATION, 1},  {CURLOPT_MAXREDIRS, 5},
@@ -673,7 +673,7 @@ int main(void)
 		cmocka_unit_test(random_values_cover_their_range),
 		cmocka_unit_test(random_bytes_are_read_in_full_despite_interruptions),
 		cmocka_unit_test(metrics_are_escaped_and_histograms_are_cumulative),
-		cmocka_unit_test(http_requests_have_limits_and_can_be_cancelled),
+		cmocka_unit_test(http_requests_have_limits_and_can_be_canceled),
 		cmocka_unit_test(a_missing_or_incomplete_libcurl_is_reported),
 		cmocka_unit_test(clocks_agree_with_the_kernel_at_full_resolution),
 	};

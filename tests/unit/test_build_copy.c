@@ -252,7 +252,7 @@ static void a_copy_fails_if_an_entry_cannot_be_created(void **state)
 	assert_failed(bld_copy_path(&copy_options, "d", "/", &err), "create pipe: No space");
 }
 
-static void a_copy_can_be_cancelled(void **state)
+static void a_copy_can_be_canceled(void **state)
 {
 	atomic_bool cancel = true;
 
@@ -445,7 +445,7 @@ int main(void)
 		TEST(files_replace_files_but_not_folders),
 		TEST(a_copy_fails_if_the_disk_is_full),
 		TEST(a_copy_fails_if_an_entry_cannot_be_created),
-		TEST(a_copy_can_be_cancelled),
+		TEST(a_copy_can_be_canceled),
 		TEST(the_depth_of_folders_is_limited),
 		TEST(a_folder_with_too_many_entries_is_an_error),
 		TEST(wildcard_matches_are_sorted_and_relative),

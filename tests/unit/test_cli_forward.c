@@ -30,7 +30,7 @@ static struct rpc_stream {
 	void *arg;
 	unsigned task_port, n_refused_sends;
 	bool is_full; /* rpc_stream_send refuses data */
-	bool paused, half_closed, cancelled;
+	bool paused, half_closed, canceled;
 	char received[16];
 } agent_call;
 
@@ -108,7 +108,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
-	s->cancelled = true;
+	s->canceled = true;
 }
 
 static void end_call(int code)
@@ -122,7 +122,7 @@ static void end_call(int code)
 
 static void run_step_on_idle(uv_idle_t *h)
 {
-	if (agent_call.cancelled && agent_call.ops != NULL)
+	if (agent_call.canceled && agent_call.ops != NULL)
 		end_call(SW_ECANCELED);
 	else if (*fixture.current_step != NULL && (*fixture.current_step)())
 		fixture.current_step++;
@@ -280,7 +280,7 @@ static bool client_resets_connection(void)
 static bool wait_for_cancellation(void)
 {
 	assert_false(agent_call.half_closed);
-	return agent_call.cancelled;
+	return agent_call.canceled;
 }
 
 static bool raise_sigint(void)
@@ -360,7 +360,7 @@ static void sigterm_ends_the_command_even_if_data_is_still_queued(void **state)
 	assert_int_equal(RUN(connect_to_first_port, wait_for_call, task_sends_until_paused,
 			     end_call_successfully, raise_sigterm),
 			 0);
-	assert_false(agent_call.cancelled);
+	assert_false(agent_call.canceled);
 }
 
 static void a_failure_on_either_side_ends_only_that_connection(void **state)
@@ -374,7 +374,7 @@ static void a_failure_on_either_side_ends_only_that_connection(void **state)
 static void an_interrupt_cancels_open_calls(void **state)
 {
 	assert_int_equal(RUN(connect_to_first_port, wait_for_call, raise_sigint), 128 + SIGINT);
-	assert_true(agent_call.cancelled);
+	assert_true(agent_call.canceled);
 }
 
 int main(void)

@@ -355,7 +355,7 @@ static void the_call_is_half_closed_if_exec_has_no_input(void **state)
 	assert_true(peer.client_done_sending);
 }
 
-static void a_call_is_cancelled_when_its_output_cannot_be_written(void **state)
+static void a_call_is_canceled_when_its_output_cannot_be_written(void **state)
 {
 	static const struct {
 		const char *line;
@@ -413,7 +413,7 @@ static void an_upload_follows_a_symlink_only_if_asked_to(void **state)
 			 0);
 }
 
-static void a_failed_upload_is_cancelled(void **state)
+static void a_failed_upload_is_canceled(void **state)
 {
 	assert_int_not_equal(run_command("swarmctl cp missing web:/", ""), 0);
 	assert_int_equal(peer.status.code, SW_ECANCELED);
@@ -477,10 +477,10 @@ int main(void)
 		cmocka_unit_test(no_input_is_lost_when_the_stream_is_full),
 		cmocka_unit_test(standard_input_stays_open_and_in_blocking_mode),
 		cmocka_unit_test(the_call_is_half_closed_if_exec_has_no_input),
-		cmocka_unit_test(a_call_is_cancelled_when_its_output_cannot_be_written),
+		cmocka_unit_test(a_call_is_canceled_when_its_output_cannot_be_written),
 		cmocka_unit_test(a_ca_rotation_is_polled_until_the_timeout),
 		cmocka_unit_test(an_upload_follows_a_symlink_only_if_asked_to),
-		cmocka_unit_test(a_failed_upload_is_cancelled),
+		cmocka_unit_test(a_failed_upload_is_canceled),
 		cmocka_unit_test(a_download_is_complete_when_cp_returns),
 		cmocka_unit_test(the_passphrase_is_confirmed_only_for_a_new_backup),
 	};

@@ -37,7 +37,7 @@ static const Pb__Empty empty = PB__EMPTY__INIT;
 /* The remote end of every call. The test specifies replies in the format of lib/msg_text.h. */
 static struct rpc_stream {
 	/* These are set by the test. */
-	unsigned duration_ms; /* how long each call lasts, unless it is cancelled */
+	unsigned duration_ms; /* how long each call lasts, unless it is canceled */
 	const char *reply;    /* sent once in each call */
 	/* If set, replaces `reply` in the first call, which then fails with SW_ENOTLEADER. */
 	const char *first_reply;
@@ -361,7 +361,7 @@ static void counter_on_message(const ProtobufCMessage *m, void *arg)
 	++*(unsigned *)arg;
 }
 
-static void a_call_stopped_by_the_client_is_cancelled_once_and_succeeds(void **state)
+static void a_call_stopped_by_the_client_is_canceled_once_and_succeeds(void **state)
 {
 	const struct client_stream_ops ops = {
 		.on_message = counter_on_message, .on_tick = cancel_twice_on_tick, .tick_ms = 1};
@@ -449,7 +449,7 @@ static void exec_with_a_terminal_keeps_its_stream_open_for_resize_messages(void 
 
 /*
  * An observer is a set of callbacks that follow a build. If its should_continue callback returns
- * false, the build is cancelled.
+ * false, the build is canceled.
  */
 static bool never_continue(void *arg)
 {
@@ -606,7 +606,7 @@ int main(void)
 		TEST(the_managers_of_a_context_are_tried_in_turn),
 		TEST(a_slow_call_warns_once_if_the_managers_have_no_majority),
 		TEST(an_upload_half_closes_only_once_and_pauses_if_the_queue_is_full),
-		TEST(a_call_stopped_by_the_client_is_cancelled_once_and_succeeds),
+		TEST(a_call_stopped_by_the_client_is_canceled_once_and_succeeds),
 		TEST(a_request_that_is_too_large_fails),
 		TEST(a_retry_discards_the_replies_of_the_failed_call),
 		TEST(missing_and_undecodable_replies_are_errors),

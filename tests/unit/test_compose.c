@@ -33,7 +33,7 @@
 
 #define VALID_IN_COMPOSE       "the Compose specification allows this file"
 #define LENIENT_TYPES          "like Compose, we accept any value of the right type, quoted or not"
-#define DROPPED_BY_DOCKER      "we honour a setting that Docker's CLI drops"
+#define DROPPED_BY_DOCKER      "we honor a setting that Docker's CLI drops"
 #define REFUSED_EARLY          "Docker's engine refuses the stack; we refuse it earlier, in the CLI"
 #define DOCKER_JSON_OUTPUT_BUG "the file is valid, but Docker's CLI fails to print it as JSON"
 #define LENIENT_VERSIONS       "Compose accepts version 2 files and unquoted versions"
@@ -66,7 +66,7 @@ static const struct {
 	{"group-add", VALID_IN_COMPOSE},
 	{"oom-score-adj", DROPPED_BY_DOCKER},
 	{"tmpfs-one", DROPPED_BY_DOCKER},
-	{"restart-noq", "we honour `restart: no`; Docker's CLI drops it and always restarts"},
+	{"restart-noq", "we honor `restart: no`; Docker's CLI drops it and always restarts"},
 	{"restart-no", "same as restart-noq"},
 	{"duration-07", "we store durations in milliseconds, so 1 µs becomes 1 ms"},
 	{"ports-long-05", REFUSED_EARLY},

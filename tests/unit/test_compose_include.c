@@ -347,7 +347,7 @@ static void expect_one_error(const char *const *files, const char *message)
 	compose_result_fini(&r);
 }
 
-static void yaml_aliases_count_towards_the_nesting_limit(void **state)
+static void yaml_aliases_count_toward_the_nesting_limit(void **state)
 {
 	(void)state;
 	for (int depth = YAML_DEPTH_MAX; depth <= YAML_DEPTH_MAX + 1; depth++) {
@@ -441,7 +441,7 @@ int main(void)
 		cmocka_unit_test(a_service_from_an_included_file_can_be_extended),
 		cmocka_unit_test(services_in_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_error_includes_its_position_and_reason),
-		cmocka_unit_test(yaml_aliases_count_towards_the_nesting_limit),
+		cmocka_unit_test(yaml_aliases_count_toward_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
 		cmocka_unit_test(a_base_file_for_extends_is_loaded_only_once),
 		cmocka_unit_test(runaway_includes_and_extends_are_refused),

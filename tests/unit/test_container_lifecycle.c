@@ -266,7 +266,7 @@ static void do_read(char *args)
 
 /*
  * "attach keep|close INPUT" adds a client that writes INPUT to the container's stdin. The first
- * argument says whether stdin stays open or is closed afterwards.
+ * argument says whether stdin stays open or is closed afterward.
  */
 static void do_attach(char *args)
 {

@@ -268,7 +268,7 @@ static void a_placement_change_keeps_the_revision_family(void **state)
 	world_free(w);
 }
 
-static void changing_a_secret_updates_services_but_relabelling_it_does_not(void **state)
+static void changing_a_secret_updates_services_but_relabeling_it_does_not(void **state)
 {
 	struct world *w = world_new();
 	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
@@ -438,7 +438,7 @@ int main(void)
 		cmocka_unit_test(prune_removes_objects_that_are_no_longer_in_the_stack),
 		cmocka_unit_test(a_service_can_be_created_again_once_it_is_fully_removed),
 		cmocka_unit_test(a_placement_change_keeps_the_revision_family),
-		cmocka_unit_test(changing_a_secret_updates_services_but_relabelling_it_does_not),
+		cmocka_unit_test(changing_a_secret_updates_services_but_relabeling_it_does_not),
 		cmocka_unit_test(unused_old_versions_of_a_secret_are_removed),
 		cmocka_unit_test(scaling_during_an_update_keeps_the_rollback_target),
 		cmocka_unit_test(a_rollback_keeps_the_tasks_that_were_not_updated),

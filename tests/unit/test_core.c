@@ -306,7 +306,7 @@ static void a_late_vote_does_not_disturb_a_follower(void **state)
 
 /*
  * S15: the connection to the leader breaks while we are writing entries to disk. When the write
- * completes, no leader is known, so the acknowledgement would be addressed to ID 0.
+ * completes, no leader is known, so the acknowledgment would be addressed to ID 0.
  */
 static void no_frame_is_sent_to_member_zero(void **state)
 {

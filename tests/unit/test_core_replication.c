@@ -113,7 +113,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 	assert_int_equal(last_frame_sent(2, CONSENSUS_FRAME_APPEND_RESULT).append_result.last_index,
 			 4);
 	/*
-	 * A replacement entry gets its own acknowledgement, even though the entry that it replaces
+	 * A replacement entry gets its own acknowledgment, even though the entry that it replaces
 	 * was already on disk.
 	 */
 	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));

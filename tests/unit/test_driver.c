@@ -110,7 +110,7 @@ static void the_open_files_limit_is_the_hard_rlimit_of_this_process(void **state
 }
 
 /*
- * In cgroup.procs, a process from another PID namespace appears as PID 0. Signalling PID 0 would
+ * In cgroup.procs, a process from another PID namespace appears as PID 0. Signaling PID 0 would
  * kill the caller's process group, so this test calls rt_cgroup_kill in a child with its own
  * session.
  */

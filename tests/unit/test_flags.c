@@ -293,7 +293,7 @@ static void valid_values_are_accepted_and_invalid_ones_refused(void **state)
 		{"mount", "type=tmpfs,dst=/a", "type=tmpfs,src=a,dst=/a"},
 		{"mount", "type=bind,src=/a,dst=/a,bind-propagation=slave",
 		 "dst=/a,bind-propagation=slave"},
-		{"mount", "dst=/a,volume-subpath=b", "dst=/a,volume-colour=b"},
+		{"mount", "dst=/a,volume-subpath=b", "dst=/a,volume-color=b"},
 		{"mount", "type=tmpfs,dst=/a,tmpfs-mode=1777",
 		 "type=tmpfs,dst=/a,tmpfs-mode=17777"},
 		{"publish", "target=80,mode=host", "target=80,mode=other"},
@@ -303,7 +303,7 @@ static void valid_values_are_accepted_and_invalid_ones_refused(void **state)
 		{"secret", "source=a,uid=1", "target=a"},
 		{"network", "name=a,ip=10.0.0.9", "alias=a"},
 		{"ulimit", "nofile=1:2", "nofile=1:x"},
-		{"ulimit", "core=-1", "colour=1"},
+		{"ulimit", "core=-1", "color=1"},
 		{"mount", "dst=/a,volume-nocopy", "type=tmpfs,dst=/a,volume-nocopy"},
 		{"mount", "type=tmpfs,dst=/a,tmpfs-size=1M", "dst=/a,tmpfs-size=1M"},
 	};

@@ -153,7 +153,7 @@ static void a_call_waits_for_a_leader(void **state)
 	assert_int_equal(w->n_dispatched_calls, 2);
 
 	/*
-	 * Waiting callers receive an error when the server closes, unless they have cancelled
+	 * Waiting callers receive an error when the server closes, unless they have canceled
 	 * first.
 	 */
 	w->second_server->leader_wait_ms = TEST_TIMEOUT_MS / 2;

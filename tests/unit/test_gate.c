@@ -661,7 +661,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	gate_fixture_teardown(&g, &commands);
 }
 
-/** Even if every update fails, the gate's list of stale connections does not keep growing. */
+/* Even if every update fails, the gate's list of stale connections does not keep growing. */
 static void stale_connections_are_recorded_once(void **state)
 {
 	struct flow_filter *filters = NULL;

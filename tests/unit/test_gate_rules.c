@@ -16,7 +16,7 @@
 
 /* ---- taking over the rules of an earlier run ---- */
 
-/**
+/*
  * Loads the rules of an earlier run of the agent. The rules publish two ports: one for the service
  * WEB, and one for a service that will be gone when the agent restarts.
  */
@@ -174,7 +174,7 @@ static void remove_random_task(struct fixture *f)
 	feed_endpoint_removal(&f->gate_fixture.ingress, 1 + random_below(f, 6));
 }
 
-/** Adds or replaces a node, sometimes with a different number. */
+/* Adds or replaces a node, sometimes with a different number. */
 static void put_random_node(struct fixture *f)
 {
 	uint32_t node_offset = 1 + (uint32_t)random_below(f, N_NODES);
@@ -266,7 +266,7 @@ static void change_and_compare(struct fixture *f, struct rules_fixture *netns)
 	assert_string_equal(updated_rules, fresh_rules);
 }
 
-/** The resulting rules must not depend on how many changes arrive at once. */
+/* The resulting rules must not depend on how many changes arrive at once. */
 static void incremental_updates_give_the_same_rules_as_starting_from_scratch(void **state)
 {
 	struct fixture f = {.own_node_number = SELF};

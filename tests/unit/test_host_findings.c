@@ -31,7 +31,7 @@ static struct host_facts good_host(void)
 				   .ports[HOST_PORT_MANAGER_FALLBACK].number = 2387};
 }
 
-/**
+/*
  * Runs the check on the facts in `f`. The finding for the checklist item `item` must have the given
  * verdict and contain `substring`, and all other findings must be OK. If `substring` is empty, the
  * finding's text must be empty too.

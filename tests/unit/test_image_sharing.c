@@ -32,7 +32,7 @@ static struct image_gc *gc;
 static struct {
 	struct sw_job job;
 	char operation[16];
-	atomic_bool cancelled, stalled;
+	atomic_bool canceled, stalled;
 	size_t bytes_received;
 } pull;
 
@@ -227,18 +227,18 @@ static void pull_work(struct sw_job *j)
 	(void)j;
 	if (sw_streq(pull.operation, "find")) {
 		location.built_or_loaded = true; /* `find` must overwrite this value */
-		rc = source->find(source->ctx, "app", &pull.cancelled, &location, &err);
+		rc = source->find(source->ctx, "app", &pull.canceled, &location, &err);
 		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "",
 			     location.built_or_loaded, sw_strv_has(location.peers, "n2"),
 			     sw_strv_has(location.peers, "n3"));
 	} else if (sw_streq(pull.operation, "documents")) {
-		rc = source->get_config_and_manifest(source->ctx, "n2", "i", &pull.cancelled,
+		rc = source->get_config_and_manifest(source->ctx, "n2", "i", &pull.canceled,
 						     &config, &config_len, &manifest, &manifest_len,
 						     &err);
 		script_print("%s (%zu), %s (%zu)", config ?: "none", config_len, manifest ?: "none",
 			     manifest_len);
 	} else {
-		rc = source->get_layer(source->ctx, "n2", "l", 7, &pull.cancelled, pull_on_data,
+		rc = source->get_layer(source->ctx, "n2", "l", 7, &pull.canceled, pull_on_data,
 				       NULL, &err);
 		script_print("%zu bytes", pull.bytes_received);
 	}
@@ -252,7 +252,7 @@ static void pull_on_done(struct sw_job *j)
 {
 	(void)j;
 	pull.bytes_received = 0;
-	pull.cancelled = false;
+	pull.canceled = false;
 }
 
 /* ---- commands ---- */
@@ -266,7 +266,7 @@ static void do_pull(char *args)
 static void do_cancel_pull(char *args)
 {
 	(void)args;
-	pull.cancelled = true;
+	pull.canceled = true;
 }
 
 static void do_stall_pull(char *args)

@@ -38,7 +38,7 @@ static const struct img_registry_config registries = {registry_hosts, SW_COUNT(r
 static struct img_store *store;
 static struct img_registry *registry;
 static struct sw_error error;
-static atomic_bool cancelled;
+static atomic_bool canceled;
 static atomic_bool synced; /* set by fdatasync, and cleared by the "synced" command */
 static atomic_uint locks_taken;
 static uint64_t last_change_count;
@@ -334,12 +334,12 @@ static void do_select_registry(char *args)
 
 	img_registry_free(registry);
 	registry = img_registry_new(&(struct img_ref){.domain = domain, .path = path}, &registries,
-				    null_if_empty(args), &cancelled);
+				    null_if_empty(args), &canceled);
 }
 
-static void do_set_cancelled(char *args)
+static void do_set_canceled(char *args)
 {
-	cancelled = sw_streq(args, "on");
+	canceled = sw_streq(args, "on");
 }
 
 static void do_login(char *args)
@@ -523,7 +523,7 @@ static void push_on_progress(void *ctx, const char *line)
 static void do_push(char *args)
 {
 	const struct img_push_options options = {
-		.registries = &registries, .on_progress = push_on_progress, .cancel = &cancelled};
+		.registries = &registries, .on_progress = push_on_progress, .cancel = &canceled};
 	sw_autofree char *digest = NULL;
 
 	succeeded(img_push(store, args, &options, &digest, &error));
@@ -572,7 +572,7 @@ int main(void)
 		{"import", do_import},
 		{"save", do_save},
 		{"registry", do_select_registry},
-		{"cancel", do_set_cancelled},
+		{"cancel", do_set_canceled},
 		{"login", do_login},
 		{"manifest", do_get_manifest},
 		{"resolve", do_resolve},

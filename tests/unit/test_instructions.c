@@ -515,18 +515,18 @@ static void instructions_give_the_expected_results(void **state)
 	assert_int_equal(transcript_replay_folder("build", &ops), 0);
 }
 
-static void a_download_has_a_size_limit_and_can_be_cancelled(void **state)
+static void a_download_has_a_size_limit_and_can_be_canceled(void **state)
 {
 	sw_autofree char *url = sw_asprintf("http://%s/files/a", fixture.http_address);
 	sw_autofree char *private_url = sw_asprintf("http://%s/private", fixture.http_address),
 			 *text = NULL;
-	const atomic_bool cancelled = true;
+	const atomic_bool canceled = true;
 	struct sw_error err;
 	size_t n = 0;
 
 	(void)state;
 	assert_int_equal(bld_fetch(url, 4, &fixture.cancel, &text, &n, &err), SW_ETOOBIG);
-	assert_int_equal(bld_fetch(url, 100, &cancelled, &text, &n, &err), SW_ECANCELED);
+	assert_int_equal(bld_fetch(url, 100, &canceled, &text, &n, &err), SW_ECANCELED);
 	assert_int_equal(bld_fetch(private_url, 100, &fixture.cancel, &text, &n, &err),
 			 SW_EUNAVAIL);
 	assert_non_null(strstr(err.msg, "error: 401"));
@@ -607,7 +607,7 @@ static int teardown(void **state)
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_download_has_a_size_limit_and_can_be_cancelled),
+		cmocka_unit_test(a_download_has_a_size_limit_and_can_be_canceled),
 		cmocka_unit_test(instructions_give_the_expected_results)};
 
 	if (argc > 1 && sw_streq(argv[1], "--root")) { /* started as the OCI runtime */

@@ -643,7 +643,7 @@ static void init_picks_another_port_if_docker_uses_the_default_one(void **state)
 
 /*
  * The user interrupts a slow `join` and runs `init`. The certificate that `join` requested arrives
- * afterwards.
+ * afterward.
  */
 static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 {

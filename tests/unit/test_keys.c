@@ -413,7 +413,7 @@ static char *deploy_and_pack(const char *text, bool should_deploy, struct sw_buf
  */
 static bool should_be_stored(const char *path, const struct schema_key *k)
 {
-	if (k->support != SCHEMA_HONOURED || k->subsection != NULL)
+	if (k->support != SCHEMA_HONORED || k->subsection != NULL)
 		return false;
 	for (size_t i = 0; i < SW_COUNT(not_stored); i++)
 		if (glob_matches(not_stored[i].path, path))

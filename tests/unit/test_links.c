@@ -230,7 +230,7 @@ static void addresses_of_both_families_are_read(void **state)
 	rtnetlink_close(rtnl);
 }
 
-static void only_permanent_neighbours_are_read(void **state)
+static void only_permanent_neighbors_are_read(void **state)
 {
 	struct rtnetlink *rtnl = enter_new_namespace();
 	struct netns_state actual;
@@ -374,7 +374,7 @@ int main(void)
 		cmocka_unit_test(interfaces_are_created_with_their_settings),
 		cmocka_unit_test(addresses_routes_and_rules_are_written),
 		cmocka_unit_test(addresses_of_both_families_are_read),
-		cmocka_unit_test(only_permanent_neighbours_are_read),
+		cmocka_unit_test(only_permanent_neighbors_are_read),
 		cmocka_unit_test(the_first_error_in_a_batch_is_reported),
 		cmocka_unit_test(a_namespace_is_created_with_or_without_ipv6),
 		cmocka_unit_test(interfaces_created_with_the_ip_command_are_read_correctly),

@@ -135,7 +135,7 @@ static void a_long_line_is_split_and_keeps_its_stream_name_and_timestamp(void **
 	log_reader_close(r);
 }
 
-static void lines_already_in_a_reopened_file_count_towards_the_limit(void **state)
+static void lines_already_in_a_reopened_file_count_toward_the_limit(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *text = NULL;
@@ -162,7 +162,7 @@ int main(void)
 			a_long_line_is_split_and_keeps_its_stream_name_and_timestamp, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			lines_already_in_a_reopened_file_count_towards_the_limit, setup, teardown),
+			lines_already_in_a_reopened_file_count_toward_the_limit, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -654,7 +654,7 @@ static const struct transcript_command commands[] = {
 
 	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets the caller of later calls */
 	{"open", mock_rpc_call_from_text},   /* LABEL METHOD FIELDS */
-	{"$", do_call},                      /* METHOD FIELDS: opens a call labelled "<" */
+	{"$", do_call},                      /* METHOD FIELDS: opens a call labeled "<" */
 	{"send", mock_rpc_deliver_message},  /* LABEL FIELDS */
 	{"half-close", mock_rpc_half_close}, /* LABEL */
 	{"end", mock_rpc_end_stream},        /* LABEL [ERROR] */

@@ -258,7 +258,7 @@ static void a_manager_that_exits_is_restarted_with_a_backoff(void **state)
 	assert_true(sw_mono_ms() - start_ms >= 150 + 300);
 }
 
-static void a_start_requested_during_a_stop_takes_effect_afterwards(void **state)
+static void a_start_requested_during_a_stop_takes_effect_afterward(void **state)
 {
 	struct fixture *f = *state;
 
@@ -664,7 +664,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(a_manager_that_exits_is_restarted_with_a_backoff,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_start_requested_during_a_stop_takes_effect_afterwards, setup, teardown),
+			a_start_requested_during_a_stop_takes_effect_afterward, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_state_of_a_former_manager_is_deleted_before_the_next_start, setup,
 			teardown),

@@ -128,7 +128,7 @@ static void run_in_last_task(const struct fixture *f, const char *command)
 	run_shell(line);
 }
 
-/** Creates a task in the given network, or in no network if `network_id` is 0. */
+/* Creates a task in the given network, or in no network if `network_id` is 0. */
 static void make_task(struct fixture *f, uint64_t network_id)
 {
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
@@ -147,7 +147,7 @@ static void make_task(struct fixture *f, uint64_t network_id)
 		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
-/** Opens a socket inside the most recently created task. */
+/* Opens a socket inside the most recently created task. */
 static int socket_in_last_task(const struct fixture *f, int type)
 {
 	int original_ns_fd = ns_open_current(), task_ns_fd, fd;
@@ -161,7 +161,7 @@ static int socket_in_last_task(const struct fixture *f, int type)
 	return fd;
 }
 
-/** Looks up "web" using the last task's resolver (127.0.0.11). Returns the DNS response code. */
+/* Looks up "web" using the last task's resolver (127.0.0.11). Returns the DNS response code. */
 static int resolve_web(struct fixture *f)
 {
 	static const uint8_t query[] = {0, 1, 1,   0,   0,   1, 0, 0, 0, 0, 0,
@@ -243,7 +243,7 @@ static void apply_network_view(struct fixture *f)
 	net_apply_view(f->net, &view);
 }
 
-/** Replaces the previous round's service with one that has a different virtual IP. */
+/* Replaces the previous round's service with one that has a different virtual IP. */
 static void replace_service(struct fixture *f, unsigned round)
 {
 	uint64_t previous_id = FIRST_SERVICE_ID + round - 1;
@@ -262,7 +262,7 @@ static void replace_service(struct fixture *f, unsigned round)
 	net_apply_view(f->net, &view);
 }
 
-/** Connects `fd`, then closes it. Returns 0 or an errno value; EINPROGRESS means a timeout. */
+/* Connects `fd`, then closes it. Returns 0 or an errno value; EINPROGRESS means a timeout. */
 static int try_connection(int fd, uint32_t address, uint16_t port, int timeout_ms)
 {
 	struct sockaddr_in to = {
@@ -279,7 +279,7 @@ static int try_connection(int fd, uint32_t address, uint16_t port, int timeout_m
 	return error;
 }
 
-/** Calls try_connection with a long timeout. Use it when an answer is expected. */
+/* Calls try_connection with a long timeout. Use it when an answer is expected. */
 static int connect_from_last_task(const struct fixture *f, uint32_t address, uint16_t port)
 {
 	return try_connection(socket_in_last_task(f, SOCK_STREAM), address, port, TIMEOUT_MS);
@@ -433,7 +433,7 @@ static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 	fixture_fini(&f);
 }
 
-/**
+/*
  * Connects from the last task, and retries after a timeout. The kernel is slow to activate an
  * interface when there are many of them.
  */

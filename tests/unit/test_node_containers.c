@@ -303,7 +303,7 @@ static void clients_get_new_events_and_can_ask_for_recent_ones(void **state)
 	assert_in_range(w->n_client_messages, 100, 500);
 }
 
-static void finished_requests_do_not_count_towards_the_open_request_limit(void **state)
+static void finished_requests_do_not_count_toward_the_open_request_limit(void **state)
 {
 	enum { MAX_OPEN_REQUESTS = 1024 };
 
@@ -373,8 +373,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(clients_get_new_events_and_can_ask_for_recent_ones,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
-			finished_requests_do_not_count_towards_the_open_request_limit,
-			fixture_setup, fixture_teardown),
+			finished_requests_do_not_count_toward_the_open_request_limit, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(the_number_of_targets_in_a_probe_request_is_limited,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_long_list_is_paginated, fixture_setup,

@@ -62,7 +62,7 @@ static void options_can_be_repeated_and_invalid_command_lines_are_refused(void *
 	assert_string_equal(cli_option_nth_value(&cli, "filter", 1), "name=b");
 	assert_null(cli_option_nth_value(&cli, "filter", 2));
 	free_cli(&cli);
-	assert_int_equal(parse("service ls --colour", &cli, &err), SW_EINVAL);
+	assert_int_equal(parse("service ls --color", &cli, &err), SW_EINVAL);
 	free_cli(&cli);
 	assert_int_equal(parse("service ls --filter", &cli, &err), SW_EINVAL);
 	free_cli(&cli);

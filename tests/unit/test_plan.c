@@ -138,7 +138,7 @@ static void the_order_of_entries_does_not_matter(void **state)
 	mac_from_ipv4(ADDR_A, neighs[1].mac);
 	neighs[0].mac[0] = 6; /* a wrong MAC address */
 	plan_net_changes(&desired, &actual, &p);
-	/* The steps add two forwarding entries, and correct the neighbour entry. */
+	/* The steps add two forwarding entries, and correct the neighbor entry. */
 	assert_int_equal(p.n_steps, 3);
 	assert_int_equal(p.steps[2].op, PLAN_PUT_NEIGH);
 	assert_int_equal(p.steps[2].address, ADDR_B);

@@ -315,7 +315,7 @@ static void plan_and_apply(struct transcript *t, const char *object)
 	/*
 	 * The host's end of the veth pair gets its address only in this second round.
 	 *
-	 * Every plan repeats the steps that add routes, rules and neighbours, so those steps are
+	 * Every plan repeats the steps that add routes, rules and neighbors, so those steps are
 	 * not printed again. We recognize them because they are the only steps for which
 	 * plan_invalidates_netns_state returns false.
 	 */

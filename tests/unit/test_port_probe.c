@@ -174,7 +174,7 @@ static void probes_that_would_miss_the_deadline_are_skipped(void **state)
 	batch_free(b);
 }
 
-static void a_cancelled_probe_returns_at_once(void **state)
+static void a_canceled_probe_returns_at_once(void **state)
 {
 	struct batch *b = batch_new();
 	sw_autoclose int cancel_fd = eventfd(1, EFD_CLOEXEC); /* readable from the start */
@@ -341,7 +341,7 @@ int main(void)
 		cmocka_unit_test(each_kind_of_response_has_the_expected_outcome),
 		cmocka_unit_test(a_silent_port_times_out),
 		cmocka_unit_test(probes_that_would_miss_the_deadline_are_skipped),
-		cmocka_unit_test(a_cancelled_probe_returns_at_once),
+		cmocka_unit_test(a_canceled_probe_returns_at_once),
 		cmocka_unit_test(probes_beyond_the_concurrency_limit_run_later),
 		cmocka_unit_test(nothing_is_sent_after_the_deadline),
 		cmocka_unit_test(a_local_failure_is_reported_with_its_reason),

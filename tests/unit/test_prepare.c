@@ -103,7 +103,7 @@ static const char *mount_access(const json_t *config, const char *target)
 	return "none";
 }
 
-static void bind_mounts_honour_the_read_only_flag(void **state)
+static void bind_mounts_honor_the_read_only_flag(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/c", tmp_dir),
 			 *config_path = sw_asprintf("%s/config.json", dir);
@@ -494,7 +494,7 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(bind_mounts_honour_the_read_only_flag),
+		cmocka_unit_test(bind_mounts_honor_the_read_only_flag),
 		cmocka_unit_test(the_image_supplies_the_default_stop_signal),
 		cmocka_unit_test(a_user_name_is_refused_if_an_upper_layer_removes_passwd),
 		cmocka_unit_test(a_new_volume_is_populated_unless_nocopy_is_set),

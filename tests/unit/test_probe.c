@@ -139,7 +139,7 @@ static void the_output_of_a_failed_check_becomes_one_short_line(void **state)
 	assert_int_equal(strlen(fixture->health_text), 400);
 }
 
-static void cancelling_a_check_makes_room_for_another(void **state)
+static void canceling_a_check_makes_room_for_another(void **state)
 {
 	(void)state;
 	assert_int_equal(run_and_count_started_checks(), MAX_CONCURRENT);
@@ -153,7 +153,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(the_number_of_concurrent_checks_is_limited, setup),
 		cmocka_unit_test_setup(the_output_of_a_failed_check_becomes_one_short_line, setup),
-		cmocka_unit_test_setup(cancelling_a_check_makes_room_for_another, setup),
+		cmocka_unit_test_setup(canceling_a_check_makes_room_for_another, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -186,7 +186,7 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 	if (!sw_streq(diff_id, fixture.packed.diff_id)) { /* any other layer never arrives */
 		while (!atomic_load(cancel))
 			(void)poll(NULL, 0, 1);
-		return sw_fail(err, SW_ECANCELED, "cancelled");
+		return sw_fail(err, SW_ECANCELED, "canceled");
 	}
 	fails = node->n_calls >= node->n_good_calls &&
 		node->n_calls < node->n_good_calls + node->n_failing_calls;
@@ -202,7 +202,7 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 	while (node->stalls && !atomic_load(cancel))
 		(void)poll(NULL, 0, 1);
 	return node->stalls || node->shuts_down
-		       ? sw_fail(err, SW_ECANCELED, "cancelled")
+		       ? sw_fail(err, SW_ECANCELED, "canceled")
 		       : sw_fail(err, SW_EUNAVAIL, "the connection was lost");
 }
 
@@ -327,7 +327,7 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 	assert_int_equal(uv_loop_close(&pulls.state.loop), 0);
 	/*
 	 * Two of the four requests have the same credentials, so there should be three pulls. The
-	 * callbacks of a shared pull run consecutively, so neighbouring elements of `finished`
+	 * callbacks of a shared pull run consecutively, so neighboring elements of `finished`
 	 * should differ in exactly two places.
 	 */
 	for (size_t i = 1; i < pulls.n_finished; i++)
@@ -335,8 +335,8 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 	assert_int_equal(n_differences, 2);
 }
 
-static void pull_on_cancelled(struct img_pull *p, const char *id, const struct sw_error *err,
-			      void *ctx)
+static void pull_on_canceled(struct img_pull *p, const char *id, const struct sw_error *err,
+			     void *ctx)
 {
 	(void)p;
 	assert_null(id);
@@ -351,7 +351,7 @@ static int fake_find_image_that_hangs(void *ctx, const char *name, const atomic_
 	atomic_fetch_add((atomic_uint *)ctx, 1);
 	while (!atomic_load(cancel))
 		(void)poll(NULL, 0, 1);
-	return sw_fail(err, SW_ECANCELED, "cancelled");
+	return sw_fail(err, SW_ECANCELED, "canceled");
 }
 
 static void only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls(void **state)
@@ -360,7 +360,7 @@ static void only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls
 	const struct img_peer_ops peer_ops = {.find = fake_find_image_that_hangs,
 					      .ctx = &n_started};
 	struct img_puller *puller;
-	unsigned n_cancelled = 0;
+	unsigned n_canceled = 0;
 	uv_loop_t loop;
 
 	(void)state;
@@ -370,18 +370,18 @@ static void only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls
 	for (int i = 0; i < 6; i++) {
 		sw_autofree char *name = sw_asprintf(IMAGE_NAME "%d", i);
 
-		assert_int_equal(img_pull(puller, name, REGISTRY_AUTH, pull_on_cancelled,
-					  &n_cancelled, NULL),
-				 0);
+		assert_int_equal(
+			img_pull(puller, name, REGISTRY_AUTH, pull_on_canceled, &n_canceled, NULL),
+			0);
 	}
 	img_puller_close(puller, puller_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_int_equal(n_cancelled, 6);
+	assert_int_equal(n_canceled, 6);
 	assert_int_equal(atomic_load(&n_started), 4);
 }
 
-static void a_pull_stops_once_all_of_its_callers_have_cancelled(void **state)
+static void a_pull_stops_once_all_of_its_callers_have_canceled(void **state)
 {
 	atomic_uint n_started = 0;
 	const struct img_peer_ops peer_ops = {.find = fake_find_image_that_hangs,
@@ -389,7 +389,7 @@ static void a_pull_stops_once_all_of_its_callers_have_cancelled(void **state)
 	/* The first two callers share a pull. The last caller's pull has to wait in the queue. */
 	const char *const names[] = {IMAGE_NAME "0", IMAGE_NAME "0", IMAGE_NAME "1",
 				     IMAGE_NAME "2", IMAGE_NAME "3", IMAGE_NAME "4"};
-	unsigned n_cancelled[SW_COUNT(names)] = {0};
+	unsigned n_canceled[SW_COUNT(names)] = {0};
 	struct img_puller *puller;
 	uv_loop_t loop;
 
@@ -398,34 +398,34 @@ static void a_pull_stops_once_all_of_its_callers_have_cancelled(void **state)
 	puller = img_puller_new(&loop, fixture.store,
 				&(struct img_puller_options){.peer_ops = &peer_ops});
 	for (size_t i = 0; i < SW_COUNT(names); i++)
-		assert_int_equal(img_pull(puller, names[i], REGISTRY_AUTH, pull_on_cancelled,
-					  &n_cancelled[i], NULL),
+		assert_int_equal(img_pull(puller, names[i], REGISTRY_AUTH, pull_on_canceled,
+					  &n_canceled[i], NULL),
 				 0);
-	img_pull_cancel(puller, &n_cancelled[0]);
-	img_pull_cancel(puller, &n_cancelled[5]);
-	while (n_cancelled[5] == 0)
+	img_pull_cancel(puller, &n_canceled[0]);
+	img_pull_cancel(puller, &n_canceled[5]);
+	while (n_canceled[5] == 0)
 		uv_run(&loop, UV_RUN_ONCE);
-	img_pull_cancel(puller, &n_cancelled[2]);
-	while (n_cancelled[2] == 0)
+	img_pull_cancel(puller, &n_canceled[2]);
+	while (n_canceled[2] == 0)
 		uv_run(&loop, UV_RUN_ONCE);
-	assert_int_equal(n_cancelled[0], 0);
-	img_pull_cancel(puller, &n_cancelled[1]);
-	while (n_cancelled[1] == 0)
+	assert_int_equal(n_canceled[0], 0);
+	img_pull_cancel(puller, &n_canceled[1]);
+	while (n_canceled[1] == 0)
 		uv_run(&loop, UV_RUN_ONCE);
-	assert_int_equal(n_cancelled[0], 1);
-	assert_int_equal(n_cancelled[3] + n_cancelled[4], 0);
+	assert_int_equal(n_canceled[0], 1);
+	assert_int_equal(n_canceled[3] + n_canceled[4], 0);
 	img_puller_close(puller, puller_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	assert_int_equal(atomic_load(&n_started), 4);
 }
 
-static void a_new_pull_waits_for_a_cancelled_pull_of_the_same_image(void **state)
+static void a_new_pull_waits_for_a_canceled_pull_of_the_same_image(void **state)
 {
 	atomic_uint n_started = 0;
 	const struct img_peer_ops peer_ops = {.find = fake_find_image_that_hangs,
 					      .ctx = &n_started};
-	unsigned n_cancelled[2] = {0};
+	unsigned n_canceled[2] = {0};
 	struct img_puller *puller;
 	uv_loop_t loop;
 
@@ -433,16 +433,16 @@ static void a_new_pull_waits_for_a_cancelled_pull_of_the_same_image(void **state
 	assert_int_equal(uv_loop_init(&loop), 0);
 	puller = img_puller_new(&loop, fixture.store,
 				&(struct img_puller_options){.peer_ops = &peer_ops});
-	for (size_t i = 0; i < SW_COUNT(n_cancelled); i++) {
-		assert_int_equal(img_pull(puller, IMAGE_NAME, REGISTRY_AUTH, pull_on_cancelled,
-					  &n_cancelled[i], NULL),
+	for (size_t i = 0; i < SW_COUNT(n_canceled); i++) {
+		assert_int_equal(img_pull(puller, IMAGE_NAME, REGISTRY_AUTH, pull_on_canceled,
+					  &n_canceled[i], NULL),
 				 0);
-		img_pull_cancel(puller, &n_cancelled[i]);
+		img_pull_cancel(puller, &n_canceled[i]);
 	}
 	img_puller_close(puller, puller_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_int_equal(n_cancelled[0] + n_cancelled[1], 2);
+	assert_int_equal(n_canceled[0] + n_canceled[1], 2);
 	assert_int_equal(atomic_load(&n_started), 1);
 }
 
@@ -725,7 +725,7 @@ static void the_registry_is_asked_first_unless_the_image_was_built_in_the_cluste
 	registry_stop();
 }
 
-static void a_pull_reports_the_failed_layer_rather_than_the_cancelled_ones(void **state)
+static void a_pull_reports_the_failed_layer_rather_than_the_canceled_ones(void **state)
 {
 	(void)state;
 	free(fixture.config);
@@ -744,8 +744,8 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 		TEST(only_pulls_with_the_same_credentials_are_shared),
 		TEST(only_four_pulls_run_at_once_and_closing_the_puller_cancels_all_pulls),
-		TEST(a_pull_stops_once_all_of_its_callers_have_cancelled),
-		TEST(a_new_pull_waits_for_a_cancelled_pull_of_the_same_image),
+		TEST(a_pull_stops_once_all_of_its_callers_have_canceled),
+		TEST(a_new_pull_waits_for_a_canceled_pull_of_the_same_image),
 		TEST(a_pull_fails_if_its_thread_cannot_start),
 		TEST(another_node_resumes_an_interrupted_download),
 		TEST(a_node_that_reconnects_resumes_the_download),
@@ -761,7 +761,7 @@ int main(void)
 		TEST(a_layer_that_is_corrupt_on_every_node_is_reported),
 		TEST(the_manifest_and_configuration_from_a_node_must_match_their_digests),
 		TEST(the_registry_is_asked_first_unless_the_image_was_built_in_the_cluster),
-		TEST(a_pull_reports_the_failed_layer_rather_than_the_cancelled_ones),
+		TEST(a_pull_reports_the_failed_layer_rather_than_the_canceled_ones),
 	};
 
 	alarm(300); /* kills this program if a polling loop never finishes */

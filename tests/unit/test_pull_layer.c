@@ -305,7 +305,7 @@ static void a_fully_downloaded_layer_is_verified_without_a_request(void **state)
 				.manifest.layers = &layer,
 				.config.diff_ids = (char *[]){fixture.packed.diff_id, NULL},
 				.lock = PTHREAD_MUTEX_INITIALIZER,
-				.should_stop = true}; /* the first attempt is cancelled */
+				.should_stop = true}; /* the first attempt is canceled */
 	struct img_partial *part =
 		img_partial_open(img_store_dir(fixture.puller.store), layer.digest, layer.size);
 	struct sw_error err;

@@ -327,7 +327,7 @@ static void the_retry_after_header_can_be_a_date(void **state)
 
 /* ---- the retry policy ---- */
 
-static void the_retry_after_header_is_honoured(void **state)
+static void the_retry_after_header_is_honored(void **state)
 {
 	struct sw_rand rand;
 	struct img_retry retry;
@@ -336,7 +336,7 @@ static void the_retry_after_header_is_honoured(void **state)
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, now_ms);
-	for (int k = 0; k < 3; k++) { /* these retries do not count towards the attempt limit */
+	for (int k = 0; k < 3; k++) { /* these retries do not count toward the attempt limit */
 		assert_int_equal(
 			img_retry_next_delay_ms(&retry, now_ms, /* retry_after_s */ 30, &rand),
 			30000);
@@ -399,7 +399,7 @@ int main(void)
 		WITH_REGISTRY(a_permanent_failure_of_an_upload_is_reported),
 		WITH_REGISTRY(a_push_fails_at_once_if_the_registry_asks_us_to_wait_an_hour),
 		WITH_REGISTRY(the_retry_after_header_can_be_a_date),
-		cmocka_unit_test(the_retry_after_header_is_honoured),
+		cmocka_unit_test(the_retry_after_header_is_honored),
 		cmocka_unit_test(attempts_are_limited_if_there_is_no_retry_after_header),
 		cmocka_unit_test(only_temporary_failures_are_retried),
 	};

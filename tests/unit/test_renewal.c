@@ -48,7 +48,7 @@ static struct {
 	bool call_is_anonymous; /* the call was made without a certificate, outside the session */
 	bool manager_is_outdated;
 	bool no_session; /* the node is not connected to a manager */
-	char dialled_address[16];
+	char dialed_address[16];
 	const void *last_used_session, *restarted_manager;
 	unsigned n_tls_installs, n_root_changes, n_node_removals, n_manager_reloads,
 		n_manager_restarts;
@@ -105,7 +105,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	assert_non_null(o->tls);
 	assert_true(o->fail_fast);
 	assert_int_equal(o->connect_timeout_ms, 2000);
-	snprintf(fixture.dialled_address, sizeof fixture.dialled_address, "%s", o->address);
+	snprintf(fixture.dialed_address, sizeof fixture.dialed_address, "%s", o->address);
 	return (struct rpc_channel *)&fixture.identity;
 }
 
@@ -533,14 +533,14 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 	renewer_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
-	assert_string_equal(fixture.dialled_address, "fallback:1");
+	assert_string_equal(fixture.dialed_address, "fallback:1");
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
 	renewer_on_cert_rejected(fixture.renewer); /* a success clears the earlier failures */
-	assert_string_equal(fixture.dialled_address, "m:1");
+	assert_string_equal(fixture.dialed_address, "m:1");
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 

@@ -73,7 +73,7 @@ static void restarts_stop_after_too_many_in_a_row(void **state)
 	assert_false(fail_and_restart(&t, MINUTE_MS - 1, &delay_ms));
 }
 
-static void attempts_on_other_nodes_count_towards_max_attempts(void **state)
+static void attempts_on_other_nodes_count_toward_max_attempts(void **state)
 {
 	struct task t = new_task();
 	Pb__RestartPolicy policy = PB__RESTART_POLICY__INIT;
@@ -96,7 +96,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_long_run_resets_the_backoff),
 		cmocka_unit_test(restarts_stop_after_too_many_in_a_row),
-		cmocka_unit_test(attempts_on_other_nodes_count_towards_max_attempts),
+		cmocka_unit_test(attempts_on_other_nodes_count_toward_max_attempts),
 	};
 
 	sw_rand_init(&rng, 1);

@@ -258,10 +258,10 @@ static void nothing_is_sent_after_a_call_has_finished(void **state)
 	s = start_held_call(w);
 	rpc_stream_cancel(s);
 	stream_abort(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
-	expect_calls_ended(w, 2, SW_ECANCELED, "cancelled");
+	expect_calls_ended(w, 2, SW_ECANCELED, "canceled");
 	assert_int_equal(w->n_half_closes, 1);
 	RUN_UNTIL(w->n_ended_server_calls == 2);
-	assert_string_equal(w->server_status.msg, "the caller has cancelled the call");
+	assert_string_equal(w->server_status.msg, "the caller has canceled the call");
 }
 
 static void a_handler_learns_how_its_call_ended(void **state)
@@ -478,7 +478,7 @@ static void a_health_watch_is_updated_only_when_a_known_service_changes_state(vo
 	assert_int_equal(unknown_service_status,
 			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 
-	/* A watcher that has fallen too far behind is cancelled. */
+	/* A watcher that has fallen too far behind is canceled. */
 	for (int i = 0; i < RPC_QUEUE_BYTES / RPC_FRAME_PREFIX_BYTES; i++)
 		rpc_server_set_serving(w->server, i % 2);
 	RUN_UNTIL(known_service_status == SW_ECANCELED);

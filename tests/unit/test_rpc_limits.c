@@ -109,7 +109,7 @@ static void the_limit_per_peer_counts_live_connections_with_the_same_name_and_ro
 	assert_true(c->dead);
 }
 
-static void cancelled_calls_do_not_count_against_the_limit_on_waiting_calls(void **state)
+static void canceled_calls_do_not_count_against_the_limit_on_waiting_calls(void **state)
 {
 	static const struct rpc_stream_ops ops = {0};
 	struct world *w = start_server_and_channel(state, PKI_OU_WORKER);
@@ -401,7 +401,7 @@ int main(void)
 		TEST(anonymous_connections_from_many_addresses_are_limited),
 		TEST(the_oldest_connection_is_evicted_only_if_none_is_silent),
 		TEST(the_limit_per_peer_counts_live_connections_with_the_same_name_and_role),
-		TEST(cancelled_calls_do_not_count_against_the_limit_on_waiting_calls),
+		TEST(canceled_calls_do_not_count_against_the_limit_on_waiting_calls),
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),
 		TEST(a_full_queue_becomes_writable_again_once_half_of_it_has_been_sent),
 		TEST(a_full_socket_delays_messages_without_losing_them),

@@ -47,7 +47,7 @@ static struct client_results {
 	int last_errno;
 } * results;
 
-/** Runs `body` in a helper process, which gets its own network namespace if `new_netns` is set. */
+/* Runs `body` in a helper process, which gets its own network namespace if `new_netns` is set. */
 static struct helper helper_start(bool new_netns, void (*body)(int command_fd, int reply_fd))
 {
 	int command_pipe[2], reply_pipe[2];
@@ -126,9 +126,9 @@ static void start_serving_at(const struct helper *h, struct in6_addr address, ui
 	assert_int_equal(read(h->reply_fd, &byte, 1), 1);
 }
 
-/**
+/*
  * Reads an address from `command_fd` and connects to it repeatedly until the test sends a "stop"
- * byte. Then sends an acknowledgement and waits for the next address.
+ * byte. Then sends an acknowledgment and waits for the next address.
  */
 static void connect_repeatedly(int command_fd, int reply_fd)
 {
@@ -194,7 +194,7 @@ static long ms_between(const struct timespec *a, const struct timespec *b)
 	return (b->tv_sec - a->tv_sec) * 1000 + (b->tv_nsec - a->tv_nsec) / 1000000;
 }
 
-/**
+/*
  * Calls `change` repeatedly, for at least STRESS_MS, while the client keeps connecting. Returns the
  * number of failed connections.
  */
@@ -223,7 +223,7 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 	return results->n_failed;
 }
 
-/**
+/*
  * Fails the test if connections fail in two consecutive runs of count_failures. One failed run is
  * tolerated, because a one-second kernel stall is enough to make the client time out.
  */
@@ -257,7 +257,7 @@ static void apply_lb_rules(struct fixture *f, struct vip_fixture *v, unsigned ro
 	sw_buf_fini(&text);
 }
 
-/** Drains the third task in even rounds, and restores it in odd rounds. */
+/* Drains the third task in even rounds, and restores it in odd rounds. */
 static void toggle_one_backend(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
@@ -266,7 +266,7 @@ static void toggle_one_backend(struct fixture *f, void *arg, unsigned round)
 	apply_lb_rules(f, v, round);
 }
 
-/** Scales from three tasks to one and back. */
+/* Scales from three tasks to one and back. */
 static void toggle_two_backends(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
@@ -275,7 +275,7 @@ static void toggle_two_backends(struct fixture *f, void *arg, unsigned round)
 	toggle_one_backend(f, v, round);
 }
 
-/** Adds another service, with up to three tasks, and later removes it. */
+/* Adds another service, with up to three tasks, and later removes it. */
 static void change_other_service(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
@@ -388,7 +388,7 @@ static void toggle_other_node(struct fixture *f, void *arg, unsigned round)
 	apply_gate_rules(f, g, round);
 }
 
-/** Moves the published port from one service to another in one update. */
+/* Moves the published port from one service to another in one update. */
 static void move_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_fixture *g = arg;
@@ -398,7 +398,7 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 	apply_gate_rules(f, g, round);
 }
 
-/** Moves the published port to a new service and removes the old service in the same update. */
+/* Moves the published port to a new service and removes the old service in the same update. */
 static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_fixture *g = arg;
@@ -410,7 +410,7 @@ static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 	apply_gate_rules(f, g, round);
 }
 
-/** Takes over the gate's existing rules, as a restarted agent does. */
+/* Takes over the gate's existing rules, as a restarted agent does. */
 static void take_over_gate(struct fixture *f, void *arg, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);

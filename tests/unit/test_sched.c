@@ -734,7 +734,7 @@ static void a_stopping_task_counts_for_less_than_a_running_one(void **state)
 	json_decref(test_case);
 }
 
-static void a_moving_task_does_not_count_towards_max_replicas(void **state)
+static void a_moving_task_does_not_count_toward_max_replicas(void **state)
 {
 	json_t *test_case = parse_case("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"}],"
 				       " \"services\": {\"a\": {\"max_replicas\": 1}}}");
@@ -798,7 +798,7 @@ int main(void)
 		cmocka_unit_test(a_generic_resource_belongs_to_one_task),
 		cmocka_unit_test(tasks_that_are_placed_together_get_different_named_resources),
 		cmocka_unit_test(a_stopping_task_counts_for_less_than_a_running_one),
-		cmocka_unit_test(a_moving_task_does_not_count_towards_max_replicas),
+		cmocka_unit_test(a_moving_task_does_not_count_toward_max_replicas),
 		cmocka_unit_test(freed_resources_go_to_a_waiting_task),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

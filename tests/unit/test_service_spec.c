@@ -49,7 +49,7 @@ static void each_validation_rule_is_enforced(void **state)
 		{{.task = "reservations { memory: 4194304 }"},
 		 {.task = "reservations { memory: 4194303 }"}},
 		{{.task = "placement { constraints: \"node.labels.example.org/zone==a\" }"},
-		 {.task = "placement { constraints: \"colour==red\" }"}},
+		 {.task = "placement { constraints: \"color==red\" }"}},
 		{{.container = "mounts { source: \"{{.Node.ID}}\" target: \"/a\" }"},
 		 {.container = "mounts { source: \"/\" target: a }"}},
 		{{.container = "mounts { type: MOUNT_VOLUME target: \"/a\" driver: local }"},

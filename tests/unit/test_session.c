@@ -364,12 +364,12 @@ static void the_session_sends_network_acks_and_the_node_description(void **state
 	assert_string_equal(session_manager_address(node->session),
 			    ((struct world *)*state)->address);
 	assert_non_null(session_channel(node->session));
-	/* Two acknowledgements are queued for network 5, but only the second is sent. */
+	/* Two acknowledgments are queued for network 5, but only the second is sent. */
 	session_send_network_ack(node->session, 5, 3, NULL);
 	session_send_network_ack(node->session, 5, 4, NULL);
 	run_until(*state, &node->manager.n_acks, 1);
 	assert_string_equal(node->manager.last_ack, "5: 4");
-	/* An acknowledgement that reports an error carries version 0. */
+	/* An acknowledgment that reports an error carries version 0. */
 	sw_fail(&err, SW_EIO, " no VXLAN");
 	session_send_network_ack(node->session, 5, 6, &err);
 	run_until(*state, &node->manager.n_acks, 2);

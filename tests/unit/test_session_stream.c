@@ -260,7 +260,7 @@ static void a_restarted_session_waits_for_its_previous_stream_to_end(void **stat
 	assert_int_equal(f->n_connection_attempts, 2);
 }
 
-static void the_stream_is_cancelled_if_the_hello_cannot_be_sent(void **state)
+static void the_stream_is_canceled_if_the_hello_cannot_be_sent(void **state)
 {
 	(void)state;
 	f->queue_full = true;
@@ -336,7 +336,7 @@ int main(void)
 				       setup),
 		cmocka_unit_test_setup(a_restarted_session_waits_for_its_previous_stream_to_end,
 				       setup),
-		cmocka_unit_test_setup(the_stream_is_cancelled_if_the_hello_cannot_be_sent, setup),
+		cmocka_unit_test_setup(the_stream_is_canceled_if_the_hello_cannot_be_sent, setup),
 		cmocka_unit_test_setup(statuses_wait_for_room_in_the_queue_and_are_sent_in_batches,
 				       setup),
 		cmocka_unit_test_setup(new_assignments_contain_no_leftovers_from_earlier_ones,

@@ -404,7 +404,7 @@ static void expect_received(int owned_fd, const char *expected)
 	close(owned_fd);
 }
 
-static void disconnected_clients_do_not_count_towards_the_attach_limit(void **state)
+static void disconnected_clients_do_not_count_toward_the_attach_limit(void **state)
 {
 	sw_autofree char *fifo = sw_asprintf("%s/go", fixture.dir),
 			 *script = sw_asprintf("await %s\nout one\nerr two\n", fifo);
@@ -506,8 +506,7 @@ int main(int argc, char **argv)
 			unfinished_lines_are_logged_even_if_an_orphan_keeps_the_streams_open, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			disconnected_clients_do_not_count_towards_the_attach_limit, setup,
-			teardown),
+			disconnected_clients_do_not_count_toward_the_attach_limit, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_end_of_the_output_is_not_lost_if_the_disk_is_slow, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_container_does_not_inherit_ignored_signals, setup,

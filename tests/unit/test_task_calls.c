@@ -235,7 +235,7 @@ const char *net_firewall_error(const struct host_networking *net)
 
 /*
  * Reports each target's port number as its latency in microseconds. If there are no targets, blocks
- * until the probe is cancelled.
+ * until the probe is canceled.
  */
 void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
 		    uint64_t deadline_ms, int cancel_fd)

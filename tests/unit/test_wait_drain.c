@@ -23,8 +23,8 @@ enum { END_OF_SNAPSHOT = 0 }; /* a special task ID; see send_task */
 
 static struct {
 	unsigned n_streams;
-	bool stream_cancelled, task_remains; /* if task_remains is set, task 2 never exits */
-	bool every_stream_breaks;            /* if false, only the first stream breaks */
+	bool stream_canceled, task_remains; /* if task_remains is set, task 2 never exits */
+	bool every_stream_breaks;           /* if false, only the first stream breaks */
 	unsigned n_ticks;
 } fake;
 
@@ -50,7 +50,7 @@ int cli_get_client(struct cli *cli, struct client **ret, struct sw_error *err)
 void client_cancel_call(struct client *c)
 {
 	(void)c;
-	fake.stream_cancelled = true;
+	fake.stream_canceled = true;
 }
 
 void client_backoff_sleep(struct sw_backoff *b)
@@ -125,14 +125,14 @@ int client_call_streaming(struct client *c, enum cli_method m, const ProtobufCMe
 		send_task(ops, arg, END_OF_SNAPSHOT);
 		return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
 	}
-	fake.stream_cancelled = false;
+	fake.stream_canceled = false;
 	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__PUT, PB__TASK_STATE__TASK_SHUTDOWN);
-	assert_false(fake.stream_cancelled); /* the snapshot is incomplete */
+	assert_false(fake.stream_canceled); /* the snapshot is incomplete */
 	if (fake.task_remains)
 		send_task(ops, arg, 2);
 	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__REMOVE, PB__TASK_STATE__TASK_RUNNING);
 	send_task(ops, arg, END_OF_SNAPSHOT);
-	for (; !fake.stream_cancelled; fake_now_ms += ops->tick_ms, fake.n_ticks++)
+	for (; !fake.stream_canceled; fake_now_ms += ops->tick_ms, fake.n_ticks++)
 		ops->on_tick(arg);
 	return 0;
 }

@@ -220,7 +220,7 @@ class RawClient:
 
 
 def quick_cancellations_are_tolerated(fixture, channel):
-    """The server tolerates many cancelled calls. The test uses RawClient for the immediate cancellations,
+    """The server tolerates many canceled calls. The test uses RawClient for the immediate cancellations,
     because a stock client might reset the stream before sending the HEADERS frame. That is a protocol error, and
     it ends the connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:

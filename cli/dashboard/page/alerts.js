@@ -8,7 +8,7 @@ import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';
 
 const ALERTS_SHOWN_BY_DEFAULT = 3;
-// The browser tab's icon in each state: [background colour, SVG path]
+// The browser tab's icon in each state: [background color, SVG path]
 const ICONS = {
 	healthy: ['#4f7c6c', 'M3 3h4v4H3zm6 0h4v4H9zM3 9h4v4H3zm6 0h4v4H9z'],
 	alert: ['#c2321a', 'M8 2l6 6-6 6-6-6z'],
@@ -93,7 +93,7 @@ function drawBrowserTab() {
 	const { total_problems: problemCount = 0, cluster: clusterName } = cluster.overview ?? {};
 	const displayName = clusterName && clusterName !== 'default' ? clusterName : 'swarm';
 	const state = cluster.outage ? 'disconnected' : problemCount > 0 ? 'alert' : 'healthy',
-		[colour, shape] = ICONS[state];
+		[color, shape] = ICONS[state];
 
 	if (!dataChanged(document.head, [state, problemCount, displayName]))
 		return;
@@ -104,7 +104,7 @@ function drawBrowserTab() {
 	setChildren(byId('cluster'), displayName);
 	byId('icon').href = 'data:image/svg+xml,' + encodeURIComponent(
 		'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16">' +
-		`<rect width="16" height="16" rx="3" fill="${colour}"/><path d="${shape}" fill="#fff"/></svg>`);
+		`<rect width="16" height="16" rx="3" fill="${color}"/><path d="${shape}" fill="#fff"/></svg>`);
 }
 
 function outageBanner({ code, message, manager }) {

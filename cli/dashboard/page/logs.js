@@ -8,7 +8,7 @@ const LINES_MAX = 1000, LINE_CHARS_MAX = 2000, NOTICES_MAX = 3;
 const TASKS_MAX = 100;
 
 /**
- * Applies an ANSI style (SGR) sequence to `style`. Extended colour codes (256-colour and RGB) are replaced with code
+ * Applies an ANSI style (SGR) sequence to `style`. Extended color codes (256-color and RGB) are replaced with code
  * 99, which has no effect.
  */
 function applyStyleCodes(style, parameters) {
@@ -18,18 +18,18 @@ function applyStyleCodes(style, parameters) {
 		else if (code === 1 || code === 22)
 			style = { ...style, bold: code === 1 };
 		else if (code >= 30 && code <= 39 || code >= 90 && code <= 97)
-			style = { ...style, colour: code % 10 };
+			style = { ...style, color: code % 10 };
 	}
 	return style;
 }
 
-/** Renders terminal output with its colours. Other escape sequences are shown as visible text. */
+/** Renders terminal output with its colors. Other escape sequences are shown as visible text. */
 export function renderAnsi(text) {
 	let style = {};
 
 	return text.replace(/\r(?=\n|$)/g, '').split(/\x1b\[([\d;]*)m/).map((part, i) => {
 		if (i % 2 === 0)
-			return part && html('span', { 'data-colour': style.colour, classes: { bold: style.bold } }, part);
+			return part && html('span', { 'data-color': style.color, classes: { bold: style.bold } }, part);
 		style = applyStyleCodes(style, part);
 		return null;
 	});

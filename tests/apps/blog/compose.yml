@@ -1,4 +1,4 @@
-# A blog modelled on WordPress: PHP writes uploads to a shared volume, and nginx serves them from there.
+# A blog modeled on WordPress: PHP writes uploads to a shared volume, and nginx serves them from there.
 services:
   proxy:
     image: blog/proxy

@@ -116,7 +116,7 @@ def create_large_services():
 
 
 def swarm_cronjob():
-    """Watches events, and triggers two runs of a labelled service, as swarm-cronjob does."""
+    """Watches events, and triggers two runs of a labeled service, as swarm-cronjob does."""
     client = connect()
     events = client.events(decode=True, filters={"type": "service"})
     client.services.create("busybox", "true", name="tick", labels={"cron.enable": "true", "cron.schedule": "* * * * *"},

@@ -54,7 +54,7 @@ check "Traefik balances requests across the tasks" within 120 output_is "t_pool-
 check "Traefik can also send requests to a service's virtual IP" within 60 output_is t_vip-1 responding_backends t-vip
 check "the service is scaled up" docker_cli service scale -d t_pool=3
 check "Traefik finds the new task" within 60 output_is "t_pool-1 t_pool-2 t_pool-3" responding_backends t-pool
-check "docker run starts a labelled container" docker_cli run -d --name standalone --network t_default \
+check "docker run starts a labeled container" docker_cli run -d --name standalone --network t_default \
 	-l traefik.enable=true -l traefik.http.services.standalone.loadbalancer.server.port=80 \
 	busybox sh -c 'echo listening | tee /tmp/index.html; exec httpd -f -h /tmp'
 check "Traefik's Docker provider finds the container" within 60 output_is listening responding_backends standalone

@@ -1,4 +1,4 @@
-# A sample multi-stage build, modelled on Docker's AtSea shop. bases.sh prepares the base images: "node" (Node.js),
+# A sample multi-stage build, modeled on Docker's AtSea shop. bases.sh prepares the base images: "node" (Node.js),
 # "cc" (a C compiler) and "small" (a minimal root file system).
 FROM node:latest AS storefront
 WORKDIR /usr/src/atsea/app/react-app
