@@ -2,7 +2,7 @@
  * Memory allocation, and automatic cleanup at the end of a scope.
  *
  * sw_alloc and related functions are for small, bounded sizes. They abort when memory runs out.
- * Carrying on would be unsafe: if an allocation failed while a manager was applying a Raft log
+ * Continuing would be unsafe: if an allocation failed while a manager was applying a Raft log
  * entry, that manager would end up with a different state from the others. For sizes that come
  * from untrusted input, use sw_try_alloc, which takes a limit and does not abort.
  */

@@ -155,7 +155,7 @@ static void batch_add_removals(struct sync_batch *batch, struct sync_removal *ow
 
 /*
  * Queues the cleanup that follows a finished batch: removing the namespaces that no rule refers to
- * any more, and closing the sockets that the batch no longer needs.
+ * anymore, and closing the sockets that the batch no longer needs.
  */
 static void queue_cleanup(struct host_networking *net, const struct sync_batch *batch)
 {

@@ -88,7 +88,7 @@ unsigned net_count_unapplied_networks(const struct host_networking *net);
 
 /** Applies a view (either a snapshot or a delta) from the manager. `v` is copied. */
 void net_apply_view(struct host_networking *net, const Pb__NetworkView *v);
-/** Call this when no task on this node uses the network any more. */
+/** Call this when no task on this node uses the network anymore. */
 void net_forget_network(struct host_networking *net, uint64_t network_id);
 
 /* ---- sandboxes ---- */

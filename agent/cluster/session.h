@@ -28,7 +28,7 @@ struct session_env {
 	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins */
 	/** Checks that a manager can be trusted, before assignments are accepted from it. */
 	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
-	/** Returns a current description of this host, which the session frees. */
+	/** Returns a current description of this host. The session frees the result. */
 	Pb__NodeDescription *(*describe_node)(void *arg);
 	/**
 	 * Called when a manager first answers on a new stream. The callback must send the status of
@@ -45,8 +45,8 @@ struct session_env {
 	/** Called with the role that the managers have assigned to this node. */
 	void (*on_role)(void *arg, Pb__NodeRole role);
 	/**
-	 * Called when the managers have removed this node. It may be called repeatedly until
-	 * session_stop.
+	 * Called when the managers have removed this node. This callback may run repeatedly until
+	 * session_stop is called.
 	 */
 	void (*on_removed)(void *arg);
 	/** Called when a manager does not trust the CA that signed this node's certificate. */

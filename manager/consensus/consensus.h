@@ -86,7 +86,7 @@ struct consensus_options {
 	uint64_t seed; /* for the random election timeouts */
 };
 
-/** Creates the first member of a new group. Fails if the folder is already in use. */
+/** Creates the first member of a new group. Fails if the folder already holds a database. */
 int consensus_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			struct sw_error *err) SW_MUST_CHECK;
 /**

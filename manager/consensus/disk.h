@@ -14,7 +14,7 @@
 
 struct consensus_disk;
 
-/** Creates the folder of a Raft group's first member. Fails if the folder is already in use. */
+/** Creates the folder of a Raft group's first member. Fails if a database already exists there. */
 int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			     struct sw_error *err) SW_MUST_CHECK;
 /**

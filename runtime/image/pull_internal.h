@@ -29,7 +29,7 @@ struct img_pull {
 	bool started; /* `thread` has been created */
 	atomic_bool finished;
 	atomic_uint layers_total, layers_done; /* for img_pull_progress */
-	atomic_bool canceled;    /* nobody needs the image any more, or the puller is closing */
+	atomic_bool canceled;    /* nobody needs the image anymore, or the puller is closing */
 	atomic_bool should_stop; /* a fetch failed, or the pull was canceled */
 	/* The fields below belong to the pull's threads until `finished` is set. */
 	struct img_manifest manifest;

@@ -179,7 +179,7 @@ check "the stack's tasks are still running" has_running_tasks n1 s_web 1
 echo "== removing volumes"
 ctl n1 service rm conflicting no_device bad_option bad_fs no_source no_subpath nfs cifs >/dev/null
 check "s_web is scaled to zero" ctl n1 service scale s_web=0
-check "no task uses s_plain any more" \
+check "no task uses s_plain anymore" \
 	within 20 output_is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
 check "volume rm refuses a volume that a service refers to" \
 	output_matches 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain

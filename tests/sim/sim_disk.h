@@ -18,7 +18,7 @@ void sim_disk_free(struct sim_disk *d);
  */
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent,
 			 unsigned term_write_failure_percent);
-/** Simulates a power cut. The queued writes survive up to a random point, and the rest are lost. */
+/** Simulates a power failure. Queued writes survive up to a random point; the rest are lost. */
 void sim_disk_crash(struct sim_disk *d);
 /**
  * Reads the stored state, as a member does when it boots. The disk keeps ownership of the snapshot.

@@ -42,7 +42,7 @@ struct host {
 	struct sim *sim;
 	const struct host_ops *ops;
 	void *arg;                         /* passed to the callbacks in `ops` */
-	bool faults_disabled;              /* nothing fails at random any more */
+	bool faults_disabled;              /* nothing fails at random anymore */
 	struct sim_process *agent_process; /* NULL while no agent runs */
 	struct tasks *tasks;               /* the running agent's tasks */
 	struct host_networking *net;       /* this host, cast to a struct host_networking */

@@ -361,8 +361,8 @@ static inline const Pb__Task *first_task(struct world *w)
 }
 
 /*
- * Commits passes until nothing is left to do. Meanwhile, the clock stands still and the agents send
- * no reports.
+ * Runs the leader's loop and commits its transactions until nothing is left to do. Meanwhile, the
+ * clock stands still and the agents send no reports.
  */
 static inline void run_passes_until_idle(struct world *w)
 {

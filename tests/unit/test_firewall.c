@@ -148,7 +148,7 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 	expect_change(OUR_CHAIN_ENDING_IN("-i abcup -j DROP"), ":swarm-abc");
 	expect_change(OUR_CHAIN_ENDING_IN("-i eth0 -j ACCEPT"), ":swarm-abc");
 	expect_change(OUR_CHAIN_ENDING_IN("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
-	/* Nothing is dropped any more, so our rules are removed. */
+	/* Nothing is dropped anymore, so our rules are removed. */
 	expect_change("-P FORWARD ACCEPT\n-N swarm-abc\n" OUR_JUMP OUR_RULES,
 		      "-D FORWARD 1\n-X swarm-abc\n");
 }

@@ -510,7 +510,7 @@ static void do_send_many_tasks(char *args)
 	}
 }
 
-/* NETWORK: declares that no local task uses the network any more. */
+/* NETWORK: declares that no local task uses the network anymore. */
 static void do_forget_network(char *args)
 {
 	net_forget_network(fixture.net, msg_text_parse_id(args));

@@ -43,7 +43,7 @@ export async function lastLogLine(taskId, signal) {
 }
 
 export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
-	// Carry on if Explain fails: it needs a cluster leader, whereas the logs can be read without one.
+	// Continue if Explain fails: it needs a cluster leader, whereas the logs can be read without one.
 	const { tasks, running } = await call('Explain', { ref: id }, signal).catch(() => ({ tasks: [], running: [] }));
 	const failingTasks = tasks.filter(t => t.failing),
 		failingTaskIds = new Set([failedTaskId, ...failingTasks.map(t => t.location.task_id)]);

@@ -1,12 +1,12 @@
 #!/bin/bash
-# Checks that familiar Docker command lines also work with swarmctl. Runs each line of habits.txt with swarmctl
+# Checks that familiar Docker command lines also work with swarmctl. Runs each line of cli_compat.txt with swarmctl
 # and with the docker CLI, which must be version 23 or later.
 set -uo pipefail
-LAB=${LAB:-habits}
+LAB=${LAB:-compat}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 . "$integration_dir/api/lib.sh"
 
-# ---- helpers for the lines of habits.txt ----
+# ---- helpers for the lines of cli_compat.txt ----
 
 node=n1
 registry=192.168.77.250:5001
@@ -100,7 +100,7 @@ for s in a b; do
 	echo "{ version: '3.9', services: { $s: { image: '$registry/app', deploy: { replicas: 0 } } } }" >$s.yml
 done
 
-# The commands in habits.txt are numbered. Each line begins with a command's number, or with "-" for a setup step.
+# The commands in cli_compat.txt are numbered. Each line begins with a command's number, or with "-" for a setup step.
 while read -r number line; do
 	case $number in
 	"" | "#") ;;
@@ -111,8 +111,8 @@ while read -r number line; do
 		check "$number $line" within 5 outputs_are_equal "$line"
 	fi ;;
 	esac
-done <"$integration_dir/api/habits.txt"
-check "habits.txt covers all 180 numbered commands" \
-	output_is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$integration_dir/api/habits.txt" | tr , '\n')
+done <"$integration_dir/api/cli_compat.txt"
+check "cli_compat.txt covers all 180 numbered commands" \
+	output_is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$integration_dir/api/cli_compat.txt" | tr , '\n')
 check_swarm_dockerd_never_crashed
 finish_test
