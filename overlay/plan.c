@@ -1,7 +1,7 @@
 /*
  * Compares the desired state of networks and sandboxes with their actual state, and plans the steps
  * needed to make the two match. A sandbox is a container's network namespace. The gate is the
- * namespace that routes published ports and outbound traffic (egress); see plan_gate.c.
+ * namespace that routes outbound traffic (egress) and traffic to published ports; see plan_gate.c.
  *
  * A veth pair connects a sandbox (the inner namespace) to a bridge in the outer namespace. Steps
  * that do not involve a sandbox use PLAN_OUTER_NETNS.

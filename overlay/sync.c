@@ -1,8 +1,8 @@
 /*
  * Executes batches of network changes on an applier thread, which configures the kernel.
- * A sandbox is a container's network namespace. The gate is the namespace that routes published
- * ports and outbound traffic (egress). An nftables generation is the kernel's count of the rule
- * changes in one namespace.
+ * A sandbox is a container's network namespace. The gate is the namespace that routes outbound
+ * traffic (egress) and traffic to published ports. An nftables generation is the kernel's count of
+ * the rule changes in one namespace.
  */
 #include "overlay/sync.h"
 

@@ -3,8 +3,8 @@
  * sync_batch) to change the kernel's network state. This header is private to sync*.c and
  * applier.c.
  *
- * A sandbox is a container's network namespace. The gate is the namespace that routes published
- * ports and outbound traffic.
+ * A sandbox is a container's network namespace. The gate is the namespace that routes outbound
+ * traffic and traffic to published ports.
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 /*
- * `docker stats` and `docker top`, for the containers of this node.
+ * `docker stats` and `docker top`, for the containers on this node.
  *
  * A request handler's first call to await_rpc starts the RPC and returns NULL. When the reply
  * arrives, the handler is run again, and this time await_rpc returns the reply (see request.h).

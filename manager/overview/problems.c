@@ -87,7 +87,7 @@ __attribute__((format(printf, 2, 3))) static void problem_add_detail(Pb__Problem
 		msg_add(&problem->details, &problem->n_details, sw_shorten(text, TEXT_BYTES_MAX));
 }
 
-/* Adds a status message as a detail, with a capital letter and a full stop. */
+/* Adds a status message as a detail, with a capital letter and a final period. */
 static void problem_add_sentence(Pb__Problem *problem, const char *message)
 {
 	if (message[0] != 0)

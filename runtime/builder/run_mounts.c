@@ -194,7 +194,7 @@ static int normalize_mount(struct step *s, struct run_mount *m)
 		return 0;
 	path = bld_path_join(bld_image_workdir(s->image), m->target);
 	if (sw_streq(path, "/"))
-		return fail_invalid_mount(s, "the target", "can't be the root");
+		return fail_invalid_mount(s, "the target", "can't be the root folder");
 	replace_string(&m->target, path);
 	return 0;
 }

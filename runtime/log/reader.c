@@ -21,8 +21,8 @@ enum {
 
 /*
  * The reader first searches for the starting point, going from the newest file to the oldest. It
- * uses binary search for `options.since_ns`, and counts lines backwards for `options.tail`. Then it
- * reads forwards from the starting point.
+ * uses binary search for `options.since_ns`, and counts lines backward for `options.tail`. Then it
+ * reads forward from the starting point.
  */
 struct log_reader {
 	char *path;
@@ -175,7 +175,7 @@ static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
 }
 
 /*
- * Counts lines backwards from r->read_offset to r->min_offset. Returns true once it has found
+ * Counts lines backward from r->read_offset to r->min_offset. Returns true once it has found
  * `tail` lines; r->read_offset is then the start of the earliest one.
  */
 static bool find_tail_start(struct log_reader *r, char *chunk)

@@ -2,11 +2,11 @@
 
 client.py read-write PORT JOURNAL FLAG_FILE RATE ADDRESS...
     Sends RATE requests per second until FLAG_FILE is removed. Each request uses a new connection, and goes to the next
-    address in turn. A request writes a row, writes a file, or reads the application's version (its "edition"). Each
-    acknowledged write is recorded in the file JOURNAL. Prints "N requests, F failed", and then one line for each kind
-    of failure, with the time and address of its first and last occurrences. Exits with 1 if any request failed.
+    address in turn. A request writes a row, writes a file, or reads the application's version. Each acknowledged write
+    is recorded in the file JOURNAL. Prints "N requests, F failed", and then one line for each kind of failure, with
+    the time and address of its first and last occurrences. Exits with 1 if any request failed.
 client.py read PORT FLAG_FILE RATE ADDRESS...
-    Like "read-write", but only reads the edition. After a timeout or a lost connection it retries once, as a user
+    Like "read-write", but only reads the version. After a timeout or a lost connection it retries once, as a user
     would. Prints "N requests, F failed, R retried".
 client.py compare PORT JOURNAL ADDRESS
     Compares JOURNAL with the application's data, and prints "R rows, F files, M missing". Exits with 1 if anything is
@@ -55,18 +55,18 @@ def send_traffic(port, journal, flag_file, rate, addresses):
         if journal and n % 2:
             request(address, port, "POST", "/rows", f"{run_id}-{n}")
             return f"row {run_id}-{n}\n"
-        if not read_edition(address):
-            raise ValueError("no edition")
+        if not read_version(address):
+            raise ValueError("no version")
         return ""
 
-    def read_edition(address):
+    def read_version(address):
         try:
-            return request(address, port, "GET", "/edition")
+            return request(address, port, "GET", "/version")
         except (ConnectionError, TimeoutError, http.client.BadStatusLine):
             if journal:
                 raise
             next(retry_counter)
-            return request(address, port, "GET", "/edition")
+            return request(address, port, "GET", "/version")
 
     def send_until_stopped():
         nonlocal n_requests

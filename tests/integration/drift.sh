@@ -31,7 +31,7 @@ vip=
 fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
 # list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_sandbox`) enters.
 list_rules() { "$@" nft list ruleset | grep -v handle | sort; }
-# Runs a command in n1's gate, the network namespace that routes published ports and outbound traffic.
+# Runs a command in n1's gate, the network namespace that routes outbound traffic and traffic to published ports.
 in_gate() { on_node n1 nsenter --net="$run_dir/n1/run/net/netns/gate" "$@"; }
 
 ctl n1 stack deploy -q -c "$work_dir/stack.yml" t >/dev/null || record_failure "the stack could not be deployed"

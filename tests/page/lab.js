@@ -65,9 +65,9 @@ async function testChanges(page) {
 	});
 	await step('a command runs in a task', async () => {
 		await page.getByRole('tab', { name: 'command' }).click();
-		await page.fill('input.command-line', 'echo "pays at $PAYMENT_URL"; exit 3');
+		await page.fill('input.command-line', 'echo "payment URL: $PAYMENT_URL"; exit 3');
 		await page.clickButton('Run');
-		await page.waitForVisible('pre', /pays at http:\/\/pay\s\[exit status 3\]/);
+		await page.waitForVisible('pre', /payment URL: http:\/\/pay\s\[exit status 3\]/);
 		await screenshotAndCheckAccessibility(page, 'command');
 	});
 	await step('a failed update raises an alert with the last log line, and is rolled back', async () => {

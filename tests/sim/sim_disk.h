@@ -29,7 +29,7 @@ void sim_disk_load(const struct sim_disk *d, struct consensus_disk_state *ret,
 /** Stores the term and vote immediately, bypassing the queue. Returns false if the write fails. */
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote);
 /**
- * Queues a write that replaces all log entries from `first_index` onwards. The sequence number
+ * Queues a write that replaces all log entries from `first_index` onward. The sequence number
  * `seq` is later passed to `done`.
  */
 void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t first_index,

@@ -19,8 +19,7 @@ services:
       db: {condition: service_healthy}
       cache: {condition: service_started}
     healthcheck:
-      # /edition returns the application's version.
-      test: curl -sf http://localhost:8000/edition
+      test: curl -sf http://localhost:8000/version
       interval: 5s
       start_period: 60s
     deploy:

@@ -8,7 +8,7 @@ services:
     depends_on:
       store: {condition: service_healthy}
     healthcheck:
-      test: curl -sf http://localhost:8000/edition
+      test: curl -sf http://localhost:8000/version
       interval: 5s
       start_period: 60s
     deploy:

@@ -12,7 +12,7 @@ services:
     depends_on:
       db: {condition: service_healthy}
     healthcheck:
-      test: ["CMD", "node", "-e", "fetch('http://localhost/edition').then(r => process.exit(r.ok ? 0 : 1))"]
+      test: ["CMD", "node", "-e", "fetch('http://localhost/version').then(r => process.exit(r.ok ? 0 : 1))"]
       interval: 5s
       start_period: 60s
     deploy:

@@ -5,11 +5,12 @@ files() {
 	find top/ -mindepth 1 -printf "%P ${1:-%M %U:%G}\n" | sort
 }
 
+# Like `files`, but prints only the paths, all on one line.
 names() {
 	find top/ -mindepth 1 -printf '%P\n' | sort | xargs
 }
 
-# Prints the contents of the pool of context files.
+# Prints the contents of all files in the pool (the cache of files from build contexts).
 pool() {
 	cat pool/*/* | sort | xargs
 }

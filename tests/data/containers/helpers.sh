@@ -26,6 +26,7 @@ image() {
 tell() { printf '%s\n' "$2" >"$1.commands"; }
 # inside ID COMMAND: like tell, but waits for the command and prints its output.
 inside() { tell "$1" "{ $2; } >output 2>&1; echo >&7" && read -r _ <"$1.replies" && cat output; }
+# calls: prints and clears the log of calls to the fake crun.
 calls() { cat calls && rm calls; }
 config() { jq -c "$2" "state/containers/$1/config.json"; }
 log() { cut -d' ' -f2- "state/containers/$1/log/log$2"; }

@@ -1,11 +1,11 @@
 <?php
 // The blog's web service. It stores rows in MariaDB and files in a volume. Its client is tests/apps/client.py.
-const EDITION = 'edition 1'; // the application's version; the test changes it to trigger an update
+const VERSION = 'version 1'; // the test changes this to trigger an update
 $path = parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH);
 $is_write = in_array($_SERVER['REQUEST_METHOD'], ['POST', 'PUT']);
 
-if ($path === '/edition')
-	exit(EDITION);
+if ($path === '/version')
+	exit(VERSION);
 if ($is_write && preg_match('#^/files/([\w.-]+)$#', $path, $match)) {
 	$temp_file = tempnam('/srv/blog/files', '.part');
 	if (file_put_contents($temp_file, file_get_contents('php://input')) === false || !chmod($temp_file, 0644)

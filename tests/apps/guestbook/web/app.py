@@ -5,7 +5,7 @@ import flask
 import psycopg2
 import redis
 
-EDITION = "edition 1"  # the application's version, which the test changes to trigger an update
+VERSION = "version 1"  # the test changes this to trigger an update
 app = flask.Flask(__name__)
 cache = redis.Redis("cache")
 password = open("/run/secrets/db_password").read()
@@ -35,9 +35,9 @@ def home_page():
         visits=cache.incr("visits"), entries=query("SELECT text FROM entries ORDER BY written DESC LIMIT 20"))
 
 
-@app.get("/edition")
-def get_edition():
-    return EDITION
+@app.get("/version")
+def get_version():
+    return VERSION
 
 
 @app.get("/rows")

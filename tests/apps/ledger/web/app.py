@@ -2,7 +2,7 @@
 import flask
 import redis.cluster
 
-EDITION = "edition 1"  # the application's version, which the test changes to trigger an update
+VERSION = "version 1"  # the test changes this to trigger an update
 app = flask.Flask(__name__)
 
 
@@ -14,9 +14,9 @@ def connect():
     return redis.cluster.RedisCluster(host="store", socket_timeout=2, socket_connect_timeout=1, cluster_error_retry_attempts=1)
 
 
-@app.get("/edition")
-def get_edition():
-    return EDITION
+@app.get("/version")
+def get_version():
+    return VERSION
 
 
 @app.get("/rows")

@@ -5,12 +5,12 @@ const fs = require('fs');
 const http = require('http');
 const { Pool } = require('pg');
 
-const EDITION = 'edition 1'; // the application's version, which the test changes to trigger an update
+const VERSION = 'version 1'; // the test changes this to trigger an update
 const pool = new Pool({ password: fs.readFileSync('/run/secrets/db_password', 'utf8'), connectionTimeoutMillis: 5000 });
 pool.on('error', (e) => console.error('a connection to the database ended:', e.message));
 
 const routes = {
-	'GET /edition': async () => [200, EDITION],
+	'GET /version': async () => [200, VERSION],
 	'GET /rows': async () => [200, (await pool.query('SELECT text FROM notes')).rows.map((r) => r.text).join('\n')],
 	'POST /rows': async (name, body) => {
 		await pool.query('INSERT INTO notes (text) VALUES ($1)', [body.toString()]);
