@@ -17,8 +17,8 @@ enum {
 };
 
 /*
- * Returns the record of the snapshot that libraft last asked us to send to this peer, or NULL if
- * there is no room for a new record.
+ * Returns the record of libraft's last request to send a snapshot to this peer. If the peer has no
+ * record, an empty one is added. Returns NULL if there is no room to add it.
  */
 static struct snapshot_request *find_or_add_request(struct consensus_core *c, uint64_t peer_id)
 {
@@ -230,8 +230,8 @@ void incoming_snapshot_free(struct incoming_snapshot *incoming)
 	free(incoming);
 }
 
-static void incoming_begin(struct consensus_core *c, uint64_t sender_id,
-			   const struct consensus_frame *f)
+static void incoming_snapshot_begin(struct consensus_core *c, uint64_t sender_id,
+				    const struct consensus_frame *f)
 {
 	struct incoming_snapshot *incoming = sw_new(struct incoming_snapshot);
 
@@ -248,7 +248,8 @@ static void incoming_begin(struct consensus_core *c, uint64_t sender_id,
 }
 
 /* Passes the complete snapshot to libraft as an InstallSnapshot message. */
-static void incoming_deliver(struct consensus_core *c, uint64_t sender_id, const char *address)
+static void incoming_snapshot_deliver(struct consensus_core *c, uint64_t sender_id,
+				      const char *address)
 {
 	struct incoming_snapshot *incoming = c->incoming;
 	struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT};
@@ -310,7 +311,7 @@ void incoming_snapshot_on_chunk(struct consensus_core *c, uint64_t sender_id, co
 	if (incoming == NULL || incoming->leader_id != sender_id || incoming->term != f->term ||
 	    incoming->meta.index != f->snapshot.index ||
 	    incoming->total_bytes != f->snapshot.total_bytes) {
-		incoming_begin(c, sender_id, f);
+		incoming_snapshot_begin(c, sender_id, f);
 		incoming = c->incoming;
 	}
 	if (f->snapshot.offset == incoming->len && f->snapshot.len > 0) {
@@ -322,5 +323,5 @@ void incoming_snapshot_on_chunk(struct consensus_core *c, uint64_t sender_id, co
 	ack.ack.received_bytes = incoming->len;
 	core_send(c, sender_id, address, &ack);
 	if (incoming->len == incoming->total_bytes)
-		incoming_deliver(c, sender_id, address);
+		incoming_snapshot_deliver(c, sender_id, address);
 }
