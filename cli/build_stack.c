@@ -71,7 +71,7 @@ static int build_service_image(struct cli *cli, const struct compose_build *sect
 	return rc < 0 ? sw_wrap(err, "failed to build %s", section->service) : 0;
 }
 
-/* Pins the service's image to the digest that was just built. */
+/* Pins the service's image reference to the digest of the newly built image. */
 static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *section,
 			    const Pb__ImageSummary *image)
 {

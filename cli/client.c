@@ -266,7 +266,7 @@ static void send_more(struct client *c)
 			return;
 		}
 		if (!rpc_stream_send(c->stream, m)) {
-			sw_fail(&c->status, SW_EFULL, "the connection is closed");
+			sw_fail(&c->status, SW_EFULL, "the send queue is full");
 			rpc_stream_cancel(c->stream);
 			return;
 		}

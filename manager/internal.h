@@ -222,8 +222,8 @@ extern const struct rpc_method metrics_methods[]; /* the handlers take a struct 
 
 /* zones.c */
 /**
- * Returns a time zone from this host's tzdata, or NULL. The result is valid until zone_cache_close
- * is called.
+ * Returns a time zone from this host's tzdata, or NULL. The result is valid until
+ * time_zone_cache_close is called.
  */
-const struct sw_zone *zone_cache_get(void *arg, const char *name);
-void zone_cache_close(struct manager *m);
+const struct sw_zone *time_zone_cache_get(void *arg, const char *name);
+void time_zone_cache_close(struct manager *m);

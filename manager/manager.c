@@ -557,7 +557,7 @@ static void create_components(struct manager *m)
 		.get_last_entry = get_last_entry,
 		.recover = recovery_schedule_for_next_start,
 		.read_barrier = start_read_barrier,
-		.find_time_zone = zone_cache_get,
+		.find_time_zone = time_zone_cache_get,
 		.self_node_id = m->node_id,
 		.loop = m->loop,
 		.tls = m->tls,
@@ -626,7 +626,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	sw_list_init(&m->probes);
 	m->store = store_new();
 	m->leader = leader_new(m->store, sw_rand_new_seed());
-	leader_set_time_zone_source(m->leader, zone_cache_get, m);
+	leader_set_time_zone_source(m->leader, time_zone_cache_get, m);
 	sw_deferred_init(&m->next_pass, loop, &m->refcount, manager_on_pass_due);
 	sw_deferred_init(&m->callback_runner, loop, &m->refcount, run_deferred_callbacks);
 	sw_deferred_init(&m->deferred_members_update, loop, &m->refcount,
@@ -676,7 +676,7 @@ static void manager_on_all_closed(struct sw_refcount *c)
 	webhooks_free(m->webhooks);
 	cluster_metrics_fini(&m->cluster_metrics);
 	leader_free(m->leader);
-	zone_cache_close(m);
+	time_zone_cache_close(m);
 	store_free(m->store);
 	rpc_tls_unref(m->tls);
 	free(m);

@@ -7,7 +7,7 @@
 
 #define ZONES_DIR "/usr/share/zoneinfo"
 
-const struct sw_zone *zone_cache_get(void *arg, const char *name)
+const struct sw_zone *time_zone_cache_get(void *arg, const char *name)
 {
 	struct manager *m = arg;
 	struct sw_zone *zone = sw_strmap_get(&m->time_zones, name);
@@ -34,7 +34,7 @@ static void free_zone(void *z)
 	sw_zone_free(z);
 }
 
-void zone_cache_close(struct manager *m)
+void time_zone_cache_close(struct manager *m)
 {
 	sw_strmap_fini(&m->time_zones, free_zone);
 }

@@ -23,7 +23,7 @@ struct dns_stream_ops {
 	void (*on_end)(void *arg);
 };
 
-/** Creates a stream, which holds a reference on `refcount` until it has been freed. */
+/** Creates a stream, which holds a reference on `refcount` for its whole lifetime. */
 struct dns_stream *dns_stream_new(uv_loop_t *loop, struct sw_refcount *refcount,
 				  const struct dns_stream_ops *ops, void *arg);
 /** Accepts the connection that is waiting on `listener`. */

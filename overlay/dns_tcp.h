@@ -15,7 +15,7 @@ struct dns_tcp;
 /** Receives a message of at least DNS_HEADER_SIZE bytes. `connection_id` is never 0. */
 typedef void dns_tcp_query_fn(void *arg, uint64_t connection_id, const uint8_t *p, size_t n);
 
-/** The new object holds a reference on `refcount` until it has been freed. */
+/** The new object holds a reference on `refcount` for its whole lifetime. */
 struct dns_tcp *dns_tcp_new(uv_loop_t *loop, struct sw_refcount *refcount,
 			    dns_tcp_query_fn *on_query, void *arg);
 /**

@@ -2,8 +2,8 @@
  * Tracks which nodes and tasks should get the connections to published ports. Each node has a gate,
  * a network namespace that routes those connections by their conntrack marks (see gate.h). The
  * input is a struct view, which holds this node's copy of the ingress network's nodes, services and
- * endpoints (tasks). Each version of the resulting rules is called a generation, and generations
- * are numbered consecutively.
+ * endpoints (tasks). The gate's routing rules are derived from this view. Each version of the rules
+ * is called a generation, and generations are numbered consecutively.
  */
 #include "overlay/gate_internal.h"
 

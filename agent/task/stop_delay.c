@@ -1,17 +1,17 @@
 #include "agent/task/stop_delay.h"
 
 /*
- * Returns how long the task has gone without a new connection. `n_accepted` is the number of
+ * Returns how long the task has gone without a new connection. `n_connections` is the number of
  * connections so far.
  *
  * A late poll adds no more than two poll intervals to the idle time, because a host that is busy
  * enough to delay a poll may be delaying connections too.
  */
-static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
+static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_connections)
 {
 	uint64_t gap_ms = now_ms - d->last_poll_ms;
 
-	if (n_accepted != d->n_accepted)
+	if (n_connections != d->n_connections)
 		return 0;
 	return d->idle_ms + (gap_ms < 2 * STOP_DELAY_POLL_INTERVAL_MS
 				     ? gap_ms
@@ -19,20 +19,21 @@ static uint64_t compute_idle_ms(const struct stop_delay *d, uint64_t now_ms, uin
 }
 
 bool stop_delay_needs_accept_queue_length(const struct stop_delay *d, uint64_t now_ms,
-					  uint64_t n_accepted)
+					  uint64_t n_connections)
 {
-	return n_accepted != 0 && compute_idle_ms(d, now_ms, n_accepted) >= STOP_DELAY_IDLE_MS;
+	return n_connections != 0 &&
+	       compute_idle_ms(d, now_ms, n_connections) >= STOP_DELAY_IDLE_MS;
 }
 
-bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
+bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_connections,
 		     unsigned accept_queue_length)
 {
 	if (d->deadline_ms == 0)
 		d->deadline_ms = now_ms + STOP_DELAY_MAX_MS;
-	d->idle_ms = compute_idle_ms(d, now_ms, n_accepted);
-	d->n_accepted = n_accepted;
+	d->idle_ms = compute_idle_ms(d, now_ms, n_connections);
+	d->n_connections = n_connections;
 	d->last_poll_ms = now_ms;
-	if (n_accepted == 0 || now_ms >= d->deadline_ms ||
+	if (n_connections == 0 || now_ms >= d->deadline_ms ||
 	    (accept_queue_length == 0 && d->idle_ms >= STOP_DELAY_IDLE_MS))
 		d->next_poll_ms = 0;
 	else

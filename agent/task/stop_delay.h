@@ -22,11 +22,11 @@ enum {
 
 /** A zeroed struct means that no poll has run yet. Times are monotonic. */
 struct stop_delay {
-	uint64_t deadline_ms;  /* the latest time to send the signal */
-	uint64_t next_poll_ms; /* time of the next poll, or 0 if none is needed */
-	uint64_t n_accepted;   /* number of connections so far */
-	uint64_t last_poll_ms; /* time of the last poll */
-	uint64_t idle_ms;      /* time without a new connection, as of the last poll */
+	uint64_t deadline_ms;   /* the latest time to send the signal */
+	uint64_t next_poll_ms;  /* time of the next poll, or 0 if none is needed */
+	uint64_t n_connections; /* number of connections so far */
+	uint64_t last_poll_ms;  /* time of the last poll */
+	uint64_t idle_ms;       /* time without a new connection, as of the last poll */
 };
 
 /**
@@ -35,11 +35,11 @@ struct stop_delay {
  * kernel scans all connections on the host.
  */
 bool stop_delay_needs_accept_queue_length(const struct stop_delay *d, uint64_t now_ms,
-					  uint64_t n_accepted);
+					  uint64_t n_connections);
 /**
- * Returns true if the signal should be sent now. `n_accepted` is the number of connections that the
- * task has had so far, and `accept_queue_length` is the number waiting in its accept queues
+ * Returns true if the signal should be sent now. `n_connections` is the number of connections that
+ * the task has had so far, and `accept_queue_length` is the number waiting in its accept queues
  * (runtime/container/connections.h).
  */
-bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
+bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_connections,
 		     unsigned accept_queue_length);

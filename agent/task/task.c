@@ -772,13 +772,13 @@ static void begin_cleanup(struct task *t)
 /* Whether the task's connections have drained, so that the stop signal can be sent. */
 static bool connections_have_drained(struct task *t, pid_t pid)
 {
-	uint64_t now_ms = sw_mono_ms(), n_accepted = rt_total_connection_count(pid);
+	uint64_t now_ms = sw_mono_ms(), n_connections = rt_total_connection_count(pid);
 	unsigned accept_queue_length =
-		stop_delay_needs_accept_queue_length(&t->stop_delay, now_ms, n_accepted)
+		stop_delay_needs_accept_queue_length(&t->stop_delay, now_ms, n_connections)
 			? rt_accept_queue_length(pid)
 			: 0;
 
-	return stop_delay_poll(&t->stop_delay, now_ms, n_accepted, accept_queue_length);
+	return stop_delay_poll(&t->stop_delay, now_ms, n_connections, accept_queue_length);
 }
 
 void task_stop_when_idle(struct task *t)

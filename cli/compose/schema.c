@@ -357,7 +357,7 @@ const char *schema_describe_type(enum schema_type t)
 		[TYPE_COMMAND] = "a command line or a list of words",
 		[TYPE_KEY_VALUES] = "a mapping or a list of KEY=VALUE",
 		[TYPE_OBJECT] = "a mapping",
-		[TYPE_NAMED_OBJECTS] = "a mapping of names",
+		[TYPE_NAMED_OBJECTS] = "a mapping keyed by name",
 		[TYPE_OBJECT_LIST] = "a list",
 	};
 

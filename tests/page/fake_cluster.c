@@ -78,7 +78,7 @@ static void create_cluster(unsigned n_zones)
 	c->id = 1;
 	cluster_set_defaults(c);
 	c->subnet_size = CLUSTER_DEFAULT_SUBNET_SIZE;
-	msg_set_str(&c->name, "harbour");
+	msg_set_str(&c->name, "harbor");
 	msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 	for (uint64_t id = 1; id <= cluster.n_nodes; id++)

@@ -77,7 +77,7 @@ async function testFortyNodes() {
 		await page.waitForVisible('.alert-box',
 			/The closest fit is fra-.-0[678], which is short of memory: 16384 MiB requested/);
 		await page.waitForVisible('.alert-box', /replaced on other nodes: [1-9]/);
-		assert.equal(await page.title(), '3 · harbour');
+		assert.equal(await page.title(), '3 · harbor');
 		assert.equal(runStatusCommand().status, 1);
 		assert.deepEqual(runStatusCommand().stdout.match(/^\S.*/gm),
 			await page.locator('h1, #summary, .alert-box h2 span').allTextContents());

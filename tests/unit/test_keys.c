@@ -555,7 +555,7 @@ static void every_type_has_a_description_for_use_in_error_messages(void **state)
 	assert_string_equal(schema_describe_type(TYPE_KEY_VALUES),
 			    "a mapping or a list of KEY=VALUE");
 	assert_string_equal(schema_describe_type(TYPE_OBJECT), "a mapping");
-	assert_string_equal(schema_describe_type(TYPE_NAMED_OBJECTS), "a mapping of names");
+	assert_string_equal(schema_describe_type(TYPE_NAMED_OBJECTS), "a mapping keyed by name");
 	assert_string_equal(schema_describe_type(TYPE_OBJECT_LIST), "a list");
 }
 

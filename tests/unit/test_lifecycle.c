@@ -73,7 +73,7 @@ static struct {
 	char failing_op[16], refused_op[16], held_op[16]; /* set by "fail", "refuse" and "hold" */
 	struct rt_exec_result probe_result;               /* the result of every probe */
 	bool no_image, no_network, verbose, has_published_port; /* see the command "set" */
-	unsigned n_accepted, n_queued; /* each container's accepted and queued connections */
+	unsigned n_connections, n_queued; /* each container's total and queued connections */
 	uint64_t last_output_ms;
 } host;
 
@@ -426,14 +426,14 @@ bool rt_is_mounting(const struct rt_container *c)
 uint64_t rt_total_connection_count(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);
-	return host.n_accepted;
+	return host.n_connections;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);
-	/* The agent must skip this slow call if the container has accepted no connections. */
-	assert_int_not_equal(host.n_accepted, 0);
+	/* The agent must skip this slow call if the container has had no connections. */
+	assert_int_not_equal(host.n_connections, 0);
 	return host.n_queued;
 }
 
@@ -613,7 +613,7 @@ static void do_set_probe_result(char *args)
 
 static void do_set_connection_counts(char *args)
 {
-	assert_int_equal(sscanf(args, "%u %u", &host.n_accepted, &host.n_queued), 2);
+	assert_int_equal(sscanf(args, "%u %u", &host.n_connections, &host.n_queued), 2);
 }
 
 static void do_reboot(char *args)
@@ -767,7 +767,7 @@ static const struct transcript_command commands[] = {
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
 	/* CODE|timeout OUTPUT: sets the result of health checks (every 10 s, 2 retries) */
 	{"probe", do_set_probe_result},
-	/* ACCEPTED QUEUED: sets these two connection counts for every container */
+	/* TOTAL QUEUED: sets these two connection counts for every container */
 	{"connections", do_set_connection_counts},
 	{"fail", do_set_failing_op},   /* [OPERATION]: this operation fails from now on */
 	{"refuse", do_set_refused_op}, /* [OPERATION]: this operation cannot start from now on */

@@ -24,10 +24,10 @@ static void a_task_without_connections_stops_at_once(void **state)
 }
 
 /* Polls as often as the agent does; returns the time at which the signal is sent. */
-static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
+static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now_ms, uint64_t n_connections,
 				unsigned accept_queue_length)
 {
-	while (!stop_delay_poll(d, now_ms, n_accepted, accept_queue_length))
+	while (!stop_delay_poll(d, now_ms, n_connections, accept_queue_length))
 		now_ms += STOP_DELAY_POLL_INTERVAL_MS;
 	return now_ms;
 }
@@ -87,23 +87,23 @@ static void queued_connections_are_counted_only_when_needed(void **state)
 	}
 	assert_true(stop_delay_needs_accept_queue_length(&d, now_ms, 9));
 	assert_false(stop_delay_needs_accept_queue_length(&d, now_ms, 10));
-	d.n_accepted = 0; /* as if the task had never had a connection */
+	d.n_connections = 0; /* as if the task had never had a connection */
 	assert_false(stop_delay_needs_accept_queue_length(&d, now_ms, 0));
 }
 
 static void the_delay_has_an_upper_limit(void **state)
 {
 	struct stop_delay busy_task = {0}, stuck_task = {0};
-	uint64_t now_ms = 5000, n_accepted = 1;
+	uint64_t now_ms = 5000, n_connections = 1;
 
 	(void)state;
-	assert_false(stop_delay_poll(&busy_task, now_ms, n_accepted, 0));
+	assert_false(stop_delay_poll(&busy_task, now_ms, n_connections, 0));
 	assert_false(stop_delay_poll(&stuck_task, now_ms, 1, 3));
 	for (; now_ms < 5000 + STOP_DELAY_MAX_MS; now_ms += STOP_DELAY_POLL_INTERVAL_MS) {
-		assert_false(stop_delay_poll(&busy_task, now_ms, ++n_accepted, 0));
+		assert_false(stop_delay_poll(&busy_task, now_ms, ++n_connections, 0));
 		assert_false(stop_delay_poll(&stuck_task, now_ms, 1, 3));
 	}
-	assert_true(stop_delay_poll(&busy_task, now_ms, ++n_accepted, 0));
+	assert_true(stop_delay_poll(&busy_task, now_ms, ++n_connections, 0));
 	assert_true(stop_delay_poll(&stuck_task, now_ms, 1, 3));
 }
 

@@ -62,9 +62,9 @@ static struct fixture {
 	void *pull_ctx;
 	void (*join_done)(void *arg, const char *netns, const struct sw_error *err);
 	void *join_arg;
-	bool has_image;      /* the image is present */
-	uint64_t n_accepted; /* the total number of connections that the task has accepted */
-	unsigned n_queued;   /* connections still in its accept queue */
+	bool has_image;         /* the image is present */
+	uint64_t n_connections; /* the total number of connections that the task has had */
+	unsigned n_queued;      /* connections still in its accept queue */
 	const char *pull_policy;
 	bool standalone; /* tasks are standalone containers (`docker run`) */
 	const Pb__RestartPolicy *restart_policy;
@@ -293,7 +293,7 @@ bool rt_is_mounting(const struct rt_container *c)
 uint64_t rt_total_connection_count(pid_t pid)
 {
 	(void)pid;
-	return fixture->n_accepted;
+	return fixture->n_connections;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
@@ -717,7 +717,7 @@ static void a_task_is_not_stopped_until_its_accept_queue_is_empty(void **state)
 {
 	(void)state;
 	(void)run_task(5, 1);
-	fixture->n_accepted = 3;
+	fixture->n_connections = 3;
 	fixture->n_queued = 1;
 	assign_task(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_requests();

@@ -17,13 +17,14 @@ static void valid_zones_are_loaded_once_and_invalid_ones_are_refused(void **stat
 	(void)state;
 	if (!sw_path_exists("/usr/share/zoneinfo/Etc/UTC"))
 		skip();
-	zone = zone_cache_get(&m, "Etc/UTC");
+	zone = time_zone_cache_get(&m, "Etc/UTC");
 	assert_non_null(zone);
-	assert_ptr_equal(zone_cache_get(&m, "Etc/UTC"), zone);
-	assert_null(zone_cache_get(&m, "../zoneinfo/Etc/UTC"));
-	assert_null(zone_cache_get(&m, "Etc/Nowhere"));
-	assert_null(zone_cache_get(&m, "leapseconds")); /* exists in tzdata, but is not a zone */
-	zone_cache_close(&m);
+	assert_ptr_equal(time_zone_cache_get(&m, "Etc/UTC"), zone);
+	assert_null(time_zone_cache_get(&m, "../zoneinfo/Etc/UTC"));
+	assert_null(time_zone_cache_get(&m, "Etc/Nowhere"));
+	/* This file exists in tzdata, but is not a zone. */
+	assert_null(time_zone_cache_get(&m, "leapseconds"));
+	time_zone_cache_close(&m);
 }
 
 int main(void)

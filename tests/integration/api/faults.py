@@ -45,7 +45,7 @@ def open_too_many_connections(limit):
 
 
 def leave_large_responses_unread(path):
-    """Requests a large list on one new connection after another, without reading it, until the server refuses."""
+    """Opens connections that each request a large list and never read it, until the server refuses one."""
     connections = []
     for _ in range(100):
         connections.append(connect_and_send(f"GET {path} HTTP/1.0\r\n\r\n"))
