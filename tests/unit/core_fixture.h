@@ -1,7 +1,7 @@
 /**
- * A fixture with a single consensus core. The test stands in for the core's peers: it sends frames
- * to the core and inspects the frames that the core sends. The test also decides when disk writes
- * complete.
+ * A fixture with a single consensus core, which is the part of a Raft member that does no I/O. The
+ * test stands in for the core's peers: it sends frames (Raft messages) to the core and inspects the
+ * frames that the core sends. The test also decides when disk writes complete.
  */
 #pragma once
 
