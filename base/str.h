@@ -39,7 +39,7 @@ bool sw_parse_i64(const char *s, int64_t lo, int64_t hi, int64_t *ret);
 /** Parses the whole string as a decimal number in the range [0, hi]. */
 bool sw_parse_u64(const char *s, uint64_t hi, uint64_t *ret);
 
-/** Writes n bytes as lower-case hex into `out`, which must hold 2n + 1 bytes. Returns `out`. */
+/** Writes n bytes as lowercase hex into `out`, which must hold 2n + 1 bytes. Returns `out`. */
 char *sw_hex(const void *p, size_t n, char *out);
 /** Decodes 2n hex digits into n bytes. Returns false if `s` does not begin with 2n hex digits. */
 bool sw_unhex(const char *s, size_t n, void *out);

@@ -1,6 +1,6 @@
 /*
  * Produces the nftables commands that take the gate's rules from one generation (version) to the
- * next. The gate is the network namespace that routes connections to published ports.
+ * next. The gate is the network namespace that routes incoming connections for published ports.
  *
  * Clients keep connecting during a change. A packet that is still traversing the old rules may look
  * up a map element after the new rules have taken effect. If the map was replaced along with the

@@ -8,7 +8,7 @@
 
 struct task_state {
 	Pb__TaskState state;
-	const char *name;     /* the lower-case name shown to users */
+	const char *name;     /* the lowercase name shown to users */
 	bool live;            /* not a final state; the container exists or will be created */
 	bool holds_resources; /* the task has resources reserved on its node */
 	bool started;         /* the task's program is known to have been started */

@@ -1,6 +1,6 @@
 /*
- * Converts a service from a Compose file to a service spec. This file handles the image, name,
- * ports, networks and dependencies.
+ * Converts a Compose file's service definition into a service spec. This file handles the image,
+ * name, ports, networks and dependencies.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -210,7 +210,7 @@ static bool is_digest(const char *s)
 }
 
 /*
- * Each component of a repository path consists of lower-case letters and digits. It may also
+ * Each component of a repository path consists of lowercase letters and digits. It may also
  * contain separators, but not at either end. A separator is a dot, one or two underscores, or any
  * number of hyphens.
  */
@@ -301,7 +301,7 @@ int spec_normalize_image(const char *s, char **ret, struct sw_error *err)
 				name_len - host_len - (host_len > 0)))
 		return sw_fail(err, SW_EINVAL,
 			       "\"%s\" is not an image reference "
-			       "([host[:port]/]name[:tag][@sha256:…], with a lower-case name)",
+			       "([host[:port]/]name[:tag][@sha256:…], with a lowercase name)",
 			       s);
 	*ret = sw_asprintf("%s%s", skip_docker_hub_prefix(s),
 			   at_sign || tag_colon ? "" : ":latest");

@@ -334,7 +334,7 @@ void core_after_event(struct consensus_core *c)
 	if (c->had_fatal_error || c->stalled)
 		return;
 	/*
-	 * S12: a leader that adds a second voter delays writing the change to its own disk
+	 * S12: when a leader adds a second voter, it delays writing the change to its own disk
 	 * (step.c). If we lost leadership during that delay, we restart libraft.
 	 */
 	if (c->delayed_write_index != 0 && !c->restart_pending &&

@@ -54,7 +54,7 @@ enum change_step {
 };
 
 /** The membership change in progress (members.c). */
-struct member_change {
+struct membership_change {
 	enum change_kind kind;
 	enum change_step step;
 	uint64_t raft_id;
@@ -146,7 +146,7 @@ struct consensus_core {
 	uint64_t failover_due_ms;
 	unsigned n_failover_attempts;
 
-	struct member_change membership_change;
+	struct membership_change membership_change;
 	struct transfer *transfers;
 	struct sw_buf frame_buf; /* for encoding outgoing frames */
 

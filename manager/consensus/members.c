@@ -17,7 +17,7 @@ enum { MAX_LAG_ENTRIES = 64 }; /* a member this close to the leader counts as ca
 
 static void end_change(struct consensus_core *c, int status, uint64_t index)
 {
-	c->membership_change = (struct member_change){0};
+	c->membership_change = (struct membership_change){0};
 	c->io.on_membership_change_done(c->io.arg, status, index);
 }
 
@@ -206,7 +206,7 @@ static int request_change(struct consensus_core *c, uint64_t now, enum change_ki
 		return SW_ENOTLEADER;
 	if (c->membership_change.kind != CHANGE_NONE)
 		return SW_EPRECOND;
-	c->membership_change = (struct member_change){
+	c->membership_change = (struct membership_change){
 		.kind = kind, .step = STEP_SUBMIT, .raft_id = id, .next_poll_ms = now};
 	c->membership_change.deadline_ms =
 		now + (kind == CHANGE_ADD ? ADD_TIMEOUT_MS : REMOVE_TIMEOUT_MS);

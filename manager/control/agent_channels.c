@@ -1,7 +1,7 @@
 /*
  * Keeps one channel to each agent that this manager has called, for builds, logs, exec and the
- * like. Each node reports its own address. A hostile node could report a new one again and again,
- * so the channel to the old address is closed when its replacement is opened.
+ * like. When a node reports a new address, the channel to its old address is closed. Otherwise a
+ * hostile node could make channels pile up by changing its address repeatedly.
  */
 #include "manager/control/internal.h"
 

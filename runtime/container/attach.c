@@ -1,6 +1,6 @@
 /*
  * Attaches to a running container through its shim, the helper process that manages the container's
- * standard streams. The input descriptor is copied from the shim with pidfd_getfd. The caller's
+ * standard streams. The input descriptor is duplicated from the shim with pidfd_getfd. The caller's
  * output pipes are sent to the shim over a socket in the container's folder.
  */
 #include "runtime/container/attach.h"

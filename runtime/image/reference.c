@@ -36,7 +36,7 @@ void img_ref_fini(struct img_ref *r)
 }
 
 /*
- * A path component consists of runs of lower-case letters and digits. The runs are separated by one
+ * A path component consists of runs of lowercase letters and digits. The runs are separated by one
  * dot, one or two underscores, or any number of dashes.
  */
 static bool is_valid_component(const char *s, size_t n)

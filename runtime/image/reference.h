@@ -42,7 +42,7 @@ char *img_ref_format_full(const struct img_ref *r);
 /** Returns Docker's "familiar" form, without docker.io and library/; the caller frees it. */
 char *img_ref_format_short(const struct img_ref *r);
 
-/** Whether `s` has the form "algorithm:hex". A sha256 digest must have 64 lower-case hex digits. */
+/** Whether `s` has the form "algorithm:hex". A sha256 digest must have 64 lowercase hex digits. */
 bool img_digest_is_valid(const char *s);
 /** Whether `s` is a valid sha256 digest. */
 bool img_digest_is_sha256(const char *s);

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs inside the virtual machine that vm.sh boots.
+# Runs inside the virtual machine started by vm.sh.
 # Tests two nodes on a Debian kernel with cgroup v2, WireGuard and NFS.
 set -uo pipefail
 LAB=vm
