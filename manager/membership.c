@@ -201,7 +201,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->raft_id = req->raft_id;
 	j->level = req->level;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
-	/* Managers take turns to restart. The caller is running again, so its turn is over. */
+	/* Managers take turns restarting. The caller is running again, so its turn is over. */
 	restart_turns_release(&m->restart_turns, node_id);
 	/* A member whose Raft ID is not in its node object is treated as a new member. */
 	member.voter &= n->raft_id == req->raft_id;

@@ -6,7 +6,7 @@
 #include "proto/task_state.h"
 
 /*
- * The maximum number of services that one pass (a call of orch_run) checks. A new leader has to
+ * The maximum number of services that one pass (a call to orch_run) checks. A new leader has to
  * check all services, and this limit lets it accept writes between passes.
  */
 enum { MAX_SERVICES_PER_PASS = 128 };
@@ -75,7 +75,7 @@ static void mark_services_that_depend_on_nodes(struct orch *o)
 }
 
 /*
- * Starts a sweep, which is a check of all services. The work is spread over several calls of
+ * Starts a sweep, which is a check of all services. The work is spread over several calls to
  * orch_run; see continue_sweep.
  */
 static void start_sweep(struct orch *o)
@@ -228,7 +228,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 }
 
 /*
- * Marks the next batch of services in the sweep as dirty, up to the limit for one call of orch_run.
+ * Marks the next batch of services in the sweep as dirty, up to the limit for one call to orch_run.
  * The whole batch is marked before any service is reconciled, so that no service is checked twice
  * in a transaction.
  */

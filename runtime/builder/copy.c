@@ -22,7 +22,7 @@
 
 enum {
 	BLOCK_BYTES = 64 << 10,
-	COPY_RANGE_BYTES = 64 << 20, /* per call of copy_file_range */
+	COPY_RANGE_BYTES = 64 << 20, /* per call to copy_file_range */
 	DEPTH_MAX = 500,
 	FOLDER_ENTRIES_MAX = 4 << 20,
 	LINK_TARGET_MAX = 4096,

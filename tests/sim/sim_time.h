@@ -24,7 +24,7 @@ void sim_init(struct sim *s, uint64_t seed);
 /** Cancels the events that have not fired (see sim_schedule). */
 void sim_fini(struct sim *s);
 /**
- * Schedules a call of fn(arg, true) after `delay_ms`. If the simulation ends first, `fn` is called
+ * Schedules a call to fn(arg, true) after `delay_ms`. If the simulation ends first, `fn` is called
  * with `should_run` set to false, and must only clean up.
  */
 void sim_schedule(struct sim *s, uint64_t delay_ms, void (*fn)(void *arg, bool should_run),

@@ -26,7 +26,7 @@
 
 enum { MAX_PROBES = 200 };
 
-/* The arguments for one call of port_probe_run. */
+/* The arguments for one call to port_probe_run. */
 struct batch {
 	Pb__ProbeTarget targets[MAX_PROBES], *target_ptrs[MAX_PROBES];
 	Pb__ProbeResult *results[MAX_PROBES];

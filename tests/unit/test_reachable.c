@@ -10,7 +10,7 @@
 #include "manager/leader/propagation.h"
 #include "tests/unit/leader_fixture.h"
 
-/* MAX_EDITS limits how many tasks one call of propagation_run may change. */
+/* MAX_EDITS limits how many tasks one call to propagation_run may change. */
 enum { NETWORK_ID = 77, MAX_EDITS = 100 };
 
 static void add_network(struct world *w)

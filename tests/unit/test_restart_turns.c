@@ -1,6 +1,6 @@
 // links: leader
 /*
- * Tests the order in which managers take turns to restart after an upgrade. The function
+ * Tests the order in which managers take turns restarting after an upgrade. The function
  * restart_turns_request returns NULL if the manager may restart now. Otherwise it returns the
  * reason why the manager must wait.
  */

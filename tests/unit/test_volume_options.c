@@ -28,7 +28,7 @@ static unsigned n_unmounts;
  * vol_release takes the store's lock, so it would deadlock if the store held that lock during I/O.
  */
 static struct vol_store *store_for_deadlock_check;
-static unsigned n_data_accesses; /* calls of access() on a volume's _data folder */
+static unsigned n_data_accesses; /* calls to access() on a volume's _data folder */
 
 int access(const char *path, int mode)
 {
