@@ -4,7 +4,7 @@
  * If the cluster is switched off for months, all certificates expire. The managers then reject each
  * other's connections, so there is no leader to issue new certificates. However, each manager has
  * the root CA's key in its Raft log, so it can extend its own certificate by signing a copy that
- * expires later. It keeps that copy in memory and uses it until the agent has obtained a new
+ * expires later. The copy is kept in memory, and is used until the agent has obtained a new
  * certificate.
  */
 #include "manager/internal.h"

@@ -176,8 +176,9 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	}
 	if (s->vip != 0 && s->vip != service_view->vip) {
 		/*
-		 * The service switched to dnsrr and back. An incremental update would leave the old
-		 * VIP in the map, so make every sandbox replace its whole table.
+		 * The VIP has changed, because the service switched to DNS round robin (dnsrr) and
+		 * back. An incremental update would leave the old VIP in the map, so make every
+		 * sandbox replace its whole table.
 		 */
 		lb->trimmed_up_to = lb->generation + 1;
 		is_new = true;
@@ -291,7 +292,7 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
  * The kernel runs NAT chains only for tracked connections, and it tracks connections only if some
  * rule contains "ct" or performs NAT. A service with no backends has no NAT rule. Without the "ct"
  * match in the rule below, packets to such a service would be sent unchanged instead of being
- * rejected, and the client would wait for seconds.
+ * rejected, and the client would hang for several seconds.
  */
 static const char vip_dispatch_rule[] = "ct state new ip daddr vmap @vips";
 

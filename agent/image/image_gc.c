@@ -189,7 +189,7 @@ static void image_gc_on_collected(struct sw_job *j)
 			SW_INT("percent now", gc->used_percent_after),
 			SW_STR("error", gc->err.msg));
 	else if (gc->err.code != 0)
-		sw_warn("unused images could not be removed", SW_ERR(&gc->err));
+		sw_warn("leftovers or build cache entries could not be removed", SW_ERR(&gc->err));
 	sw_timer_set(&gc->timer, INTERVAL_MS);
 }
 

@@ -132,7 +132,7 @@ echo "== docker and swarmctl print the same output"
 while read -r arguments; do
 	eval "set -- $arguments"
 	check "$arguments" within 20 same_output "$@"
-done <"$integration_dir/api/same.txt"
+done <"$integration_dir/api/same_output.txt"
 check "Prometheus discovers every node, and every port of the services and tasks" \
 	within 120 output_is "[4,3,5]" count_targets_per_job
 check "Prometheus logs no errors" not grep level=error "$work_dir/prometheus.log"
