@@ -1,5 +1,5 @@
 /**
- * Object IDs are 64 random bits, written as 13 base-36 digits (zero-padded, lower case).
+ * Object IDs are 64 random bits, written as 13 base-36 digits (zero-padded, lowercase).
  *
  * The ID 0 means "no object". An ID is generated before its object is written to the managers'
  * replicated log, so that every manager gets the same ID from the log. With a million objects of

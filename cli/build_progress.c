@@ -29,7 +29,7 @@ struct build_progress {
 	bool redraw_in_place, quiet; /* with `quiet`, only warnings are shown */
 	struct step *steps;
 	size_t n_steps, cap_steps;
-	int n_drawn_lines; /* the height of the previous drawing, which the next one overwrites */
+	int n_drawn_lines; /* the height of the previous frame, which the next one overwrites */
 	uint64_t started_ms, last_drawn_ms; /* monotonic times */
 	struct sw_buf warnings; /* with `redraw_in_place`, these are printed at the end */
 };

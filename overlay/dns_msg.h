@@ -34,7 +34,7 @@ struct dns_query {
 	uint8_t opcode;
 	uint16_t udp_size; /* largest answer that the client accepts, at least 512 */
 	/*
-	 * The queried name, in lower case and without the trailing dot. Only letters, digits,
+	 * The queried name, in lowercase and without the trailing dot. Only letters, digits,
 	 * hyphens, underscores and dots are accepted.
 	 */
 	char name[DNS_NAME_SIZE];

@@ -15,15 +15,15 @@ struct yaml_node;
 
 enum schema_type {
 	TYPE_ANY,  /* not checked */
-	TYPE_TEXT, /* a single value */
+	TYPE_TEXT, /* a scalar */
 	TYPE_INT,
 	TYPE_NUMBER,
 	TYPE_BOOL,
 	TYPE_DURATION,      /* 1m30s */
 	TYPE_BYTES,         /* 50M */
-	TYPE_TEXT_LIST,     /* a single value, or a list of them */
+	TYPE_TEXT_LIST,     /* a scalar, or a list of scalars */
 	TYPE_COMMAND,       /* a list, or a line that is split as in a shell */
-	TYPE_KEY_VALUES,    /* a mapping of single values, or a list of KEY=VALUE */
+	TYPE_KEY_VALUES,    /* a mapping with scalar values, or a list of KEY=VALUE */
 	TYPE_OBJECT,        /* a mapping with the keys of `subsection` */
 	TYPE_NAMED_OBJECTS, /* a mapping from user-chosen names to TYPE_OBJECT values */
 	TYPE_OBJECT_LIST,   /* a list in which each item is a TYPE_OBJECT */

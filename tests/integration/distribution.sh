@@ -136,6 +136,6 @@ for i in $(seq "${KILLS:-6}"); do
 done
 check "the next pull works" within 20 ctl n3 image pull "$registry/team/app:1"
 check "the received image is correct" sh -c "cmp $work_dir/root/noise $(image_dir n3)/l/*/noise"
-check "no partial files remain on disk" sh -c "[ -z \"\$(ls $(image_dir n3)/tmp)\" ]"
+check "no temporary files remain on disk" sh -c "[ -z \"\$(ls $(image_dir n3)/tmp)\" ]"
 
 finish_test

@@ -189,7 +189,7 @@ static void do_create(char *args)
 				     .hosts = "hosts\n",
 				     .resolv_conf = "resolver\n",
 				     .env = (char *[]){"A=1", "B=2", NULL},
-				     .labels = (char *[]){"tasks=wrong", "task=right", NULL},
+				     .labels = (char *[]){"tasks=wrong", "task=correct", NULL},
 				     .files = files,
 				     .n_files = SW_COUNT(files)};
 	int rc = rt_create(agent->rt, &spec, operation_on_done, &operation_done, &container,

@@ -192,7 +192,7 @@ static int parse_directive(struct parser *p, const char *line)
 		return 0;
 	p->directives_done = false;
 	if (*seen) {
-		for (char *c = name; *c != 0; c++) /* convert to lower case */
+		for (char *c = name; *c != 0; c++) /* convert to lowercase */
 			*c |= 0x20;
 		return sw_fail(p->err, SW_EINVAL, "only one %s parser directive can be used", name);
 	}

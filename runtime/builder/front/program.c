@@ -340,7 +340,7 @@ static int fail_unknown_instruction(const char *name, struct sw_error *err)
 	}
 	if (best_name == NULL)
 		return sw_fail(err, SW_EINVAL, "unknown instruction: %.60s", name);
-	/* The suggestion is in lower case if the user's word starts in lower case. */
+	/* The suggestion is in lowercase if the user's word starts in lowercase. */
 	for (size_t i = 0; best_name[i] != 0; i++)
 		suggestion[i] =
 			(char)(*name >= 'a' && *name <= 'z' ? best_name[i] | 0x20 : best_name[i]);

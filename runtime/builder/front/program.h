@@ -75,7 +75,7 @@ struct bld_stage {
 	const struct bld_ast_node *node; /* the stage's FROM instruction */
 	const char *base;                /* the image or stage named by FROM */
 	const char *platform;            /* NULL if not given */
-	char *name;                      /* in lower case, or NULL if the stage has no name */
+	char *name;                      /* in lowercase, or NULL if the stage has no name */
 	struct bld_instr *instrs;
 	size_t n_instrs, cap_instrs;
 };
