@@ -1,6 +1,7 @@
 /*
- * Restarts this node's manager process (managerd) once that process is marked as outdated. The
- * managers take turns, so the restarter first asks the leader for permission.
+ * Restarts this node's manager process (managerd) once that process is marked as outdated, for
+ * example by an upgrade. The managers take turns, so the restarter first asks the leader for
+ * permission.
  */
 #include "agent/cluster/restarter.h"
 

@@ -94,7 +94,7 @@ static struct kernel_addr addrs[] = {
 	{.index = 3, .address = 0xac120001, .prefix_len = 16}, /* 172.18.0.1 */
 	{.index = 7, .address = 0xc0a80101, .prefix_len = 24}, /* 192.168.1.1 */
 	{.index = 8, .address = 0xac13fffd, .prefix_len = 30}, /* 172.19.255.253 */
-	/* IPv6 addresses are ignored when looking for conflicts and for the IPv4 gateway. */
+	/* The planner ignores IPv6 addresses when it looks for conflicts or the IPv4 gateway. */
 	{.index = 2, .family = ADDR_IPV6, .address = 0xac130001, .prefix_len = 16},
 	{.index = 3, .family = ADDR_IPV6, .address = 0xc0a80101, .prefix_len = 24},
 };
