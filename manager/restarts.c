@@ -1,7 +1,7 @@
 /*
- * After an upgrade, managers restart one at a time (manager/leader/restart_turns.h). The agent on
- * each manager's host asks the leader whether that manager may restart yet. This file answers those
- * requests.
+ * After an upgrade, managers restart one at a time (manager/leader/restart_turns.h). Before an
+ * agent restarts the manager on its host, it asks the leader for permission. This file answers
+ * those requests.
  */
 #include "manager/internal.h"
 

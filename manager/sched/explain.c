@@ -78,7 +78,7 @@ void explain_constraints(const struct task_group *g, const struct node_info *n, 
 		if (actual != NULL && *actual != 0)
 			sw_buf_addf(b, ", but the node's value is %.80s", actual);
 		else
-			sw_buf_add_str(b, ", but it is not set on this node");
+			sw_buf_add_str(b, ", but the node's value is not set");
 		constraint_fini(&c);
 	}
 }

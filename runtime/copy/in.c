@@ -163,7 +163,7 @@ static int read_entries(struct unpacker *u, const char *dest, struct sw_error *e
 			return u->dest_chosen ? 0
 					      : sw_fail(err, SW_ENOTFOUND, "the archive is empty");
 		rc = status < ARCHIVE_WARN
-			     ? fail_with_archive_error(u->tar_reader, "read the stream", err)
+			     ? fail_with_archive_error(u->tar_reader, "can't read the archive", err)
 			     : copy_entry(u, dest, e, err);
 	}
 	return rc;
@@ -190,7 +190,7 @@ static int unpack_stream(int fd, const char *source, const char *dest, bool keep
 		flags |= ARCHIVE_EXTRACT_OWNER;
 	archive_write_disk_set_options(u.disk_writer, flags);
 	if (archive_read_open_fd(u.tar_reader, fd, BLOCK_BYTES) != ARCHIVE_OK)
-		rc = fail_with_archive_error(u.tar_reader, "read the stream", err);
+		rc = fail_with_archive_error(u.tar_reader, "can't read the archive", err);
 	if (rc == 0)
 		rc = read_entries(&u, dest, err);
 	if (archive_write_close(u.disk_writer) != ARCHIVE_OK && rc == 0)

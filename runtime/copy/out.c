@@ -179,11 +179,11 @@ int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err
 						archive_format(packer.tar_writer));
 	archive_write_set_bytes_in_last_block(packer.tar_writer, 1); /* don't pad the last block */
 	if (rc == 0 && archive_write_open_fd(packer.tar_writer, fd) != ARCHIVE_OK)
-		rc = fail_with_archive_error(packer.tar_writer, "open the stream", err);
+		rc = fail_with_archive_error(packer.tar_writer, "can't open the archive", err);
 	if (rc == 0)
 		rc = walk_source(&packer, err);
 	if (rc == 0 && archive_write_close(packer.tar_writer) != ARCHIVE_OK)
-		rc = fail_with_archive_error(packer.tar_writer, "write the stream", err);
+		rc = fail_with_archive_error(packer.tar_writer, "can't write the archive", err);
 	if (rc != 0) /* omit the end-of-archive marker, so that the receiver notices the failure */
 		archive_write_fail(packer.tar_writer);
 	archive_entry_linkresolver_free(packer.hard_links);

@@ -240,7 +240,7 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(copy_describe_path("missing", fd, &err), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	assert_int_equal(copy_to_tar("f", false, -1, &err), SW_EIO);
-	assert_non_null(sw_skip_prefix(err.msg, "open the stream: "));
+	assert_non_null(sw_skip_prefix(err.msg, "can't open the archive: "));
 	assert_int_equal(copy_to_tar_without_leak_check("large", dev_full_fd, &err), SW_EIO);
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
@@ -251,7 +251,7 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
 	assert_int_equal(ftruncate(fd, 1024 + 12), 0);
 	assert_int_equal(copy_from_tar(fd, "f", "in", false, &err), SW_EIO);
-	assert_non_null(sw_skip_prefix(err.msg, "read the stream: "));
+	assert_non_null(sw_skip_prefix(err.msg, "can't read the archive: "));
 	assert_int_equal(ftruncate(fd, 513), 0);
 	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
 	assert_int_equal(copy_from_tar(fd, "f", "in", false, &err), SW_EIO);

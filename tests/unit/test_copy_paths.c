@@ -102,7 +102,7 @@ static void metadata_is_preserved_and_failures_are_reported(void **state)
 		"from out /. | to in /f 2>&1 | grep -q '/f: Not a directory$'",
 		"test $(from out /f | wc -c) = 2048",
 		"test \"$(from out / | tar t | grep -x -e ./ -e ./f | xargs)\" = './ ./f'",
-		"seq 999 | to in /new 2>&1 | grep -q 'read the stream: Unrecognized archive "
+		"seq 999 | to in /new 2>&1 | grep -q 'read the archive: Unrecognized archive "
 		"format$'",
 		"tar cP -C a --transform=s,f,d/.., f | to in /new 2>&1 | grep -q 'outside the "
 		"destination "

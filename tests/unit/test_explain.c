@@ -232,8 +232,8 @@ static void a_missing_label_is_reported(void **state)
 
 	msg_set_str(&f->node->spec->labels[0]->key, "room");
 	expect_explanation(f,
-			   "scheduling constraints not satisfied (node.labels.disk == ssd, but it "
-			   "is not set on this node)");
+			   "scheduling constraints not satisfied (node.labels.disk == ssd, but the "
+			   "node's value is not set)");
 }
 
 static void an_unsupported_platform_is_reported(void **state)
