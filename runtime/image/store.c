@@ -701,7 +701,7 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_l
 	lock_store(s);
 	last_synced_layer = img_db_last_layer_number(s->db);
 	unlock_store(s);
-	/* The files of the layers must be on disk before a row refers to them. */
+	/* The layers' files must be on disk before the database refers to them. */
 	fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0 || syncfs(fd) < 0)
 		rc = sw_fail_sys(err, errno, "sync %s", s->dir);

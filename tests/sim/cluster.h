@@ -60,7 +60,7 @@ struct pending_proposal { /* a proposed log entry that is not yet applied */
 
 struct manager {
 	struct world *world;
-	int host_number; /* identifies it in the simulated network */
+	int host_number; /* identifies this manager in the simulated network */
 	struct sim_member raft;
 	struct store *store;
 	struct store_watcher watcher;
@@ -270,7 +270,7 @@ void record_received_credentials(struct agent *a, const Pb__Assignments *assignm
  * the agent.
  */
 void check_pull_credentials(void *arg, const char *image, const char *auth);
-/* Creates a global service, a service that needs a device, and a service with a dependency. */
+/** Creates a global service, a service that needs a device, and a service with a dependency. */
 void create_special_case_services(struct world *w, struct store_tx *tx, struct control *c);
 /** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void attach_to_network(Pb__TaskSpec *t, const char *name, uint64_t id);
