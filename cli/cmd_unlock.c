@@ -27,8 +27,8 @@ int cmd_unlock(struct cli *cli, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND, "%s",
 			       info->in_cluster ? "swarm is not locked"
 						: "this node is not part of a swarm");
-	if ((rc = terminal_prompt("Enter unlock key", true /* hide the input */, &request.key,
-				  err)) != 0)
+	if ((rc = terminal_prompt("Enter unlock key", /* is_secret */ true, &request.key, err)) !=
+	    0)
 		return rc;
 	rc = client_call(c, METHOD_ClusterUnlock, &request.base, &reply, err);
 	passphrase_free(request.key);

@@ -159,10 +159,10 @@ static void disk_on_search_done(struct sw_job *j)
 		return;
 	free(d->full_message);
 	d->full_message = d->largest_consumer != NULL
-				  ? sw_asprintf("the disk of node %s is full: %s takes up %.1f GB",
+				  ? sw_asprintf("the disk on node %s is full: %s takes up %.1f GB",
 						d->env.hostname, d->largest_consumer,
 						(double)d->largest_consumer_bytes / 1e9)
-				  : sw_asprintf("the disk of node %s is full", d->env.hostname);
+				  : sw_asprintf("the disk on node %s is full", d->env.hostname);
 	sw_err("disk full", SW_STR("reason", d->full_message));
 	d->env.on_change(d->env.arg, /* full */ true);
 }

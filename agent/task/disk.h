@@ -29,7 +29,7 @@ struct disk_monitor_env {
 /** Starts watching the disk that holds `env->state_dir`. */
 struct disk_monitor *disk_monitor_new(const struct disk_monitor_env *env);
 /**
- * Returns a message such as "the disk of node n1 is full: task web.1 takes up 3.2 GB", or NULL
+ * Returns a message such as "the disk on node n1 is full: task web.1 takes up 3.2 GB", or NULL
  * if the disk is not full.
  */
 const char *disk_full_message(const struct disk_monitor *d);

@@ -16,7 +16,7 @@ enum tally_class {
 	TALLY_RUNNING,
 	TALLY_STARTING,
 	TALLY_WAITING,  /* the scheduler has found no node */
-	TALLY_DEGRADED, /* unhealthy, or between two restarts */
+	TALLY_DEGRADED, /* unhealthy, or its container is restarting */
 	TALLY_STANDBY,  /* waiting out a restart delay, or waiting for its predecessor to stop */
 	TALLY_STOPPING, /* told to stop; includes tasks whose node is down */
 	TALLY_ENDED,

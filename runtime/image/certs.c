@@ -152,7 +152,7 @@ static int add_client_cert(struct img_certs *c, const char *path, struct sw_erro
 		rc = load_key(&cert, key_path, err);
 	if (rc == 0 && X509_check_private_key(cert.leaf, cert.key) != 1) {
 		ERR_clear_error();
-		rc = sw_fail(err, SW_EPRECOND, "%s is not the key of %s", key_path, path);
+		rc = sw_fail(err, SW_EPRECOND, "%s is not the key for %s", key_path, path);
 	}
 	if (rc < 0) {
 		client_cert_fini(&cert);

@@ -28,9 +28,9 @@ check "an unrelated service is running" within 10 has_running_tasks n1 steady 1
 
 echo "== one disk is full"
 start_disk_filler greedy --constraint node.hostname==n1
-check "a task fills the disk of n1" within 20 is_full n1
+check "a task fills the disk on n1" within 20 is_full n1
 check "the node reports its full disk" within 3 \
-	output_matches "disk of node n1 is full: task greedy[.]1 takes up" ctl n1 node inspect n1
+	output_matches "disk on node n1 is full: task greedy[.]1 takes up" ctl n1 node inspect n1
 if [ "$n_managers" -gt 1 ]; then
 	check "the cluster still accepts writes" \
 		timeout "$(scaled_time_limit 5)" "$lab_script" ctl n1 service create -q -d --name more busybox sleep 100000
@@ -43,7 +43,7 @@ echo "== all disks are full"
 # shellcheck disable=SC2086
 check "tasks fill all disks" within 30 is_full $all_nodes
 new_service_is_refused() {
-	output_matches "disk of node n[1-3] is full: task (greedy|everywhere)" \
+	output_matches "disk on node n[1-3] is full: task (greedy|everywhere)" \
 		timeout "$(scaled_time_limit 3)" "$lab_script" ctl n1 service create -q -d --name more busybox sleep 100000
 }
 check "a new service is refused, and the error names the node and the task" within 5 new_service_is_refused

@@ -78,7 +78,7 @@ echo "== autolock.md"
 check_doc_example n1 'swarmctl update --autolock'
 check_doc_example n1 'swarmctl ca rotate'
 key=$(ctl n1 unlock-key -q)
-check "the manager has a key to encrypt its data on disk" within 120 test -e "$run_dir/n1/run/disk-key"
+check "the manager has a key for encrypting its stored data" within 120 test -e "$run_dir/n1/run/disk-key"
 "$lab_script" reboot n1
 check_doc_example n1 'swarmctl unlock' "$key"
 check_doc_example n1 'swarmctl unlock-key'

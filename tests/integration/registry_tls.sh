@@ -58,7 +58,7 @@ cp "$work_dir/pki/agent.crt" "$cert_dir/client.cert"
 check "the error for a missing key names the file" output_matches "client\.key is missing" not push
 cp "$work_dir/pki/untrusted.key" "$cert_dir/client.key"
 check "the error for a mismatched key names both files" \
-	output_matches "client\.key is not the key of .*client\.cert" not push
+	output_matches "client\.key is not the key for .*client\.cert" not push
 cp "$work_dir/ctx/Dockerfile" "$cert_dir/client.cert"
 check "the error for an invalid certificate names the file" output_matches "client\.cert.*no certificate" not push
 cp "$work_dir/pki/untrusted.crt" "$cert_dir/client.cert"

@@ -121,7 +121,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	while (fake_disk.n_changes == 0) /* the callback runs after a disk usage scan */
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(fake_disk.reported_full);
-	assert_string_equal(disk_full_message(monitor), "the disk of node n1 is full");
+	assert_string_equal(disk_full_message(monitor), "the disk on node n1 is full");
 	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB - 1), 1);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB), 2);
 	assert_false(fake_disk.reported_full);
