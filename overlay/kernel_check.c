@@ -67,7 +67,10 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 	static const char egress_chain[] =
 		"table netdev t { chain c { type filter hook egress device "
 		"\"lo\" priority 0; }\n}\n";
-	/* The gate is the namespace that routes outbound traffic and traffic to published ports. */
+	/*
+	 * `interface_to_gate` leads to the gate, the namespace that routes outbound traffic and
+	 * traffic to published ports.
+	 */
 	const struct host_net_config host = {.gateway = 0xac120001, /* 172.18.0.1 */
 					     .prefix_len = 16,
 					     .underlay_address = 0xc0000201, /* 192.0.2.1 */

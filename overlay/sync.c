@@ -491,8 +491,8 @@ static int remove_namespace(struct sync_context *ctx, const struct sync_removal 
 }
 
 /*
- * Removes the sandboxes' egress interfaces, all at once. Their other interfaces are removed along
- * with the sandbox or the network.
+ * Removes the sandboxes' egress interfaces in bulk. Their other interfaces are removed along with
+ * the sandbox or the network.
  *
  * For a sandbox, `egress_offset_or_vni` is the position of its address in the egress subnet, or 0
  * if the sandbox has no egress interface.

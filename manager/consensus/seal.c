@@ -47,8 +47,8 @@ int seal_load_key(const char *path, bool create, struct seal **ret, struct sw_er
 	if (n != KEY_SIZE)
 		return sw_fail(
 			err, SW_ECORRUPT,
-			"key file %s has length %zu instead of %d: restore the original file", path,
-			n, KEY_SIZE);
+			"key file %s is %zu bytes long instead of %d: restore the original file",
+			path, n, KEY_SIZE);
 	s = sw_new(struct seal);
 	memcpy(s->key, key_data, KEY_SIZE);
 	OPENSSL_cleanse(key_data, n);

@@ -127,7 +127,7 @@ traffic_passes() { # NODE: tries the ingress-mode port over TCP and UDP, the hos
 		output_matches "^$1 $outside_ip " query_from_outside tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
 }
 echo "== published ports and egress"
-for n in n1 n2 n3; do check "$n lets the traffic pass" within 5 traffic_passes $n; done
+for n in n1 n2 n3; do check "$n lets the traffic through" within 5 traffic_passes $n; done
 
 echo "== the firewall is reloaded"
 check "n1: FORWARD is flushed, which removes our rule" on_node n1 iptables-nft -F FORWARD
@@ -176,7 +176,7 @@ if unpack_firewalls && mount_firewall_files n2; then
 	check "the documented ufw rules are applied" run_documented_commands 'ufw allow'
 	check "ufw is enabled" in_firewall_ns ufw --force enable
 	check "ufw denies routed traffic" output_matches 'deny \(routed\)' in_firewall_ns ufw status verbose
-	check "n2 lets our traffic pass" within 5 traffic_passes n2
+	check "n2 lets our traffic through" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 other_nodes_reach_n2
 	check "ufw is reloaded" in_firewall_ns ufw reload
 	check "traffic still passes" within 5 traffic_passes n2
@@ -208,7 +208,7 @@ if unpack_firewalls && mount_firewall_files n2; then
 	background_pids+=($!)
 	check "firewalld starts" within 20 in_firewall_ns firewall-cmd --state
 	check "the documented firewalld rules are applied" run_documented_commands 'firewall-cmd'
-	check "n2 lets our traffic pass" within 5 traffic_passes n2
+	check "n2 lets our traffic through" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 other_nodes_reach_n2
 	check "our rule is in firewalld's table" within 5 output_matches 'swarm-' on_node n2 nft list table inet firewalld
 	check "our interface is added to the trusted zone" \
