@@ -1,6 +1,6 @@
 /*
- * Merges several files, with later ones taking precedence. The `merge_policies` table defines the
- * strategy for each key path, such as "services.*.ports".
+ * Merges several stack files, with later ones taking precedence. The `merge_policies` table defines
+ * the strategy for each key path, such as "services.*.ports".
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -369,8 +369,9 @@ static bool signal_process(const struct rt_process *p, int sig)
 }
 
 /*
- * Sends SIGHUP once, and then sends SIGKILL repeatedly until the process is gone. If the runtime's
- * exec command outlives the process, the exec command is killed too.
+ * Sends SIGHUP once (if there is a grace period), and then sends SIGKILL repeatedly until the
+ * process is gone. If the runtime's exec command outlives the process, the exec command is killed
+ * too.
  */
 static void process_on_stop_timer(struct sw_timer *t)
 {

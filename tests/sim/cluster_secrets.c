@@ -24,7 +24,7 @@ struct pending_rewrite { /* a pending write of new content */
 	uint64_t version_id;
 };
 
-/* ---- operators ---- */
+/* ---- changes made through the API ---- */
 
 static Pb__SecretSpec *new_file_spec(struct world *w, const struct expected_file *f)
 {
@@ -170,7 +170,7 @@ void rewrite_secret_or_config(struct manager *m, struct expected_file *f)
 	store_tx_free(tx);
 }
 
-/* ---- managers ---- */
+/* ---- checks on managers ---- */
 
 static uint64_t parse_number(const void *data, size_t n)
 {
@@ -278,7 +278,7 @@ void check_secrets_and_configs_at_end(struct manager *m)
 	}
 }
 
-/* ---- agents ---- */
+/* ---- checks on agents ---- */
 
 static const struct rt_file *find_file(const struct rt_spec *spec, const char *name)
 {

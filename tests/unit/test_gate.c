@@ -529,7 +529,7 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
  * The layout consists of the nodes, the published ports, and whether each service has a task that
  * accepts connections. The layout generation is the generation in which the layout last changed.
  */
-static void only_ports_and_nodes_affect_the_layout_generation(void **state)
+static void the_layout_generation_advances_only_when_the_layout_changes(void **state)
 {
 	struct gate_fixture g;
 	struct sw_buf commands;
@@ -755,7 +755,7 @@ int main(void)
 		cmocka_unit_test(connections_to_and_from_a_lost_node_are_ended_once),
 		cmocka_unit_test(a_removal_is_remembered_until_it_has_been_applied),
 		cmocka_unit_test(each_protocol_of_a_port_is_removed_separately),
-		cmocka_unit_test(only_ports_and_nodes_affect_the_layout_generation),
+		cmocka_unit_test(the_layout_generation_advances_only_when_the_layout_changes),
 		cmocka_unit_test(a_task_gets_connections_only_after_its_node_is_known),
 		cmocka_unit_test(task_addresses_need_not_be_in_ascending_order),
 		cmocka_unit_test(a_snapshot_replaces_all_services),

@@ -199,7 +199,7 @@ static void print_archive_contents(void)
 	sw_buf_add_char(&fixture.result, '\n');
 }
 
-static void add_cache(const char *id)
+static void create_cache(const char *id)
 {
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", fixture.tmp_dir), *dir = NULL,
 			 *file = NULL;
@@ -211,7 +211,7 @@ static void add_cache(const char *id)
 	bld_cache_close(fd);
 }
 
-static void drop_file(const char *name)
+static void drop_from_archive(const char *name)
 {
 	size_t offset = 0, size;
 
@@ -426,13 +426,13 @@ static void run_line(struct transcript *t, const char *line)
 
 	if (call == NULL) {
 		if (sw_skip_prefix(text, "drop-from-archive ") != NULL)
-			drop_file(sw_skip_prefix(text, "drop-from-archive "));
+			drop_from_archive(sw_skip_prefix(text, "drop-from-archive "));
 		else if (sw_skip_prefix(text, "pin ") != NULL)
 			img_store_pin(fixture.images_env.store, sw_skip_prefix(text, "pin "));
 		else if (sw_skip_prefix(text, "unpin ") != NULL)
 			img_store_unpin(fixture.images_env.store, sw_skip_prefix(text, "unpin "));
 		else if (sw_skip_prefix(text, "create-cache ") != NULL)
-			add_cache(sw_skip_prefix(text, "create-cache "));
+			create_cache(sw_skip_prefix(text, "create-cache "));
 		else
 			set_node_state(sw_skip_prefix(text, "state "));
 		return;

@@ -145,7 +145,10 @@ static int stop_server(void **state)
 	return close(server.listen_fd);
 }
 
-/* Requests a manifest with a password, and returns the error code. `mirrors` may be NULL. */
+/*
+ * Requests a manifest through a client that has a password for the registry, and returns the error
+ * code. `mirrors` may be NULL.
+ */
 static int request_manifest(char **mirrors)
 {
 	sw_autofree char *domain = sw_asprintf("localhost:%u", server.port);
