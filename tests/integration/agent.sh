@@ -95,7 +95,7 @@ ctl n1 service create -q -d --stop-grace-period 100ms --name stuck --constraint 
 	busybox sleep 100000 >/dev/null
 check "a task is running" within 10 has_running_tasks n1 stuck 1
 container_dir=$state_root/n2/containers/containers/$(task_id_of stuck)
-# A mount inside the container's folder prevents its removal.
+# The container's folder can't be removed while something is mounted inside it.
 on_node n2 mkdir "$container_dir/log/stuck"
 on_node n2 mount -t tmpfs stuck "$container_dir/log/stuck"
 ctl n1 service rm stuck >/dev/null

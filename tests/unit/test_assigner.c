@@ -381,7 +381,7 @@ static void set_node_address(struct fixture *f, uint64_t id, const char *address
 }
 
 /*
- * Adds PULLING_NODE and THIRD_NODE; only the first has a task. The agent of OTHER_NODE receives
+ * Adds PULLING_NODE and THIRD_NODE; only the first has a task. OTHER_NODE's agent receives
  * both as peers and acknowledges them.
  */
 static void add_two_nodes(struct fixture *f)
