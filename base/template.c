@@ -1,6 +1,7 @@
 /*
- * A template is evaluated as it is parsed, with limits on the nesting depth and the amount of work.
- * As in Go, `dot` is the current value, which a template refers to as ".".
+ * Renders Go-style templates. A template is evaluated as it is parsed, with limits on the nesting
+ * depth and the amount of work. As in Go, `dot` is the current value, which a template refers to
+ * as ".".
  */
 #include "base/template.h"
 

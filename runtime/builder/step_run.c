@@ -199,8 +199,8 @@ static void delete_container(const char *runtime, const char *run_dir, const cha
 }
 
 /*
- * Forwards output until the runtime has exited, and returns its exit code. Waiting for end of file
- * is not enough, because the command may have left a background process that keeps the pipe open.
+ * Forwards output until the runtime has exited, and returns its exit code. We can't rely on seeing
+ * end of file, because the command may have left a background process that keeps the pipe open.
  */
 static int forward_output(struct run *r, int fd, pid_t pid, struct output *output)
 {

@@ -1,5 +1,5 @@
 // Tests every state of the dashboard on simulated clusters (fake_cluster.c). The dashboard's grid of services and
-// nodes is called the "board". The tests cause problems in two ways. Sending SIGUSR1 to the manager takes one node
+// nodes is called the "board". The tests inject faults in two ways. Sending SIGUSR1 to the manager takes one node
 // down. Setting BROKEN=1 in a service's environment makes its tasks fail.
 const assert = require('node:assert/strict');
 const {

@@ -426,7 +426,7 @@ static void the_events_command_exits_at_the_first_tick_after_its_end_time(void *
 		/* SYNC marks the end of the past events. Without it, the command keeps waiting. */
 		{"swarmctl events --until 1970-01-02Z",
 		 "action: PUT kind: KIND_EVENT object: garbage", 3000},
-		/* A faulty template ends the command, but only when an event is printed. */
+		/* An invalid template ends the command, but only when an event is printed. */
 		{"swarmctl events --format {{x}}", "action: PUT kind: KIND_EVENT", 1},
 		{"swarmctl events --format {{x}}", "action: REMOVE kind: KIND_EVENT", 3000},
 		{"swarmctl events --format {{x}}", "action: PUT kind: KIND_NODE", 3000},
@@ -448,7 +448,7 @@ static void exec_with_a_terminal_keeps_its_stream_open_for_resize_messages(void 
 }
 
 /*
- * An observer is a set of callbacks that follow a build. If its should_continue callback returns
+ * An observer is a set of callbacks that monitor a build. If its should_continue callback returns
  * false, the build is canceled.
  */
 static bool never_continue(void *arg)

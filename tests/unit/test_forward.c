@@ -207,7 +207,7 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
 }
 
 /*
- * If calls were forwarded as soon as they began, a call whose request never arrives would block the
+ * If calls were forwarded as soon as they began, a call whose request never arrived would block the
  * connection to the leader.
  */
 static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)

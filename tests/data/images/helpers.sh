@@ -49,6 +49,7 @@ oci_archive() {
 # docker_archive MANIFEST_JSON: writes a Docker archive to the file "in".
 docker_archive() { echo "$1" >manifest.json && tar czf in manifest.json -C blobs .; }
 
-# Prints the layers in the store, the number of their split files, and any temporary files.
+# Prints the layers in the store, the number of split files, and any temporary files. A layer's "split file" records how
+# to rebuild its tar archive from the unpacked files.
 stored() { echo "layers: $(cat store/l/*/top 2>/dev/null | sort | xargs), split files: $(find store/s -type f | wc -l)" && ls store/tmp; }
 sql() { python3 -IS -c 'import sqlite3, sys; sqlite3.connect("store/images.db").executescript(sys.argv[1])' "$1"; }
