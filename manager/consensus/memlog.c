@@ -57,7 +57,7 @@ void consensus_disk_state_fini(struct consensus_disk_state *s)
 	*s = (struct consensus_disk_state){0};
 }
 
-/* The position in the ring buffer of the i-th oldest entry. */
+/* Returns the position of the i-th oldest entry in the ring buffer. */
 static size_t memlog_slot(const struct memlog *l, size_t i)
 {
 	return (l->head + i) & (l->cap - 1);

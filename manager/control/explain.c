@@ -76,8 +76,8 @@ static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task,
 }
 
 /*
- * Adds a rejected node to the matching refusal. Every node is counted, but only the first
- * LISTED_NODES_MAX are listed.
+ * Adds a rejected node to the matching refusal. Every node is counted, but only the
+ * highest-ranking nodes are listed, up to LISTED_NODES_MAX.
  */
 static void add_rejected_node(void *arg, const struct sched_node_result *result)
 {

@@ -111,7 +111,8 @@ ctl n2 image pull $registry/parallel429:1 >"$work_dir/parallel429" 2>&1 &
 parallel_pid=$!
 check "when both nodes pull at once and one is rate-limited, n1's pull succeeds" \
 	timeout "$(scaled_time_limit 30)" "$lab_script" ctl n1 image pull $registry/parallel429:1
-check "n2's pull finishes without waiting for the registry" timeout "$(scaled_time_limit 30)" tail --pid=$parallel_pid -f /dev/null
+check "n2's pull finishes without waiting for the registry" \
+	timeout "$(scaled_time_limit 30)" tail --pid=$parallel_pid -f /dev/null
 check "n2's pull succeeds" wait $parallel_pid
 check "an interrupted download resumes" ctl n1 image pull $registry/flaky:1
 check "a pull fails if the registry hangs up and no node has the image" \

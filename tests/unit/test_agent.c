@@ -29,7 +29,7 @@
 
 #pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
 
-/* Agents are never freed, so this array keeps them all. */
+/* Agents are never freed, so this array keeps them reachable for the leak checker. */
 static struct agent *agents[32], **newest_agent = agents;
 static bool is_locked, is_disk_full;
 /* The options and callbacks that the agent passed to some of its parts. */
