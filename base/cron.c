@@ -88,7 +88,7 @@ static int parse_field(const struct field *f, const char *text, uint64_t *ret, s
 			       "the %s field is \"%.40s\": expected *, numbers from %u to %u%s, "
 			       "ranges (A-B), steps (/N) or a list of them",
 			       f->name, text, f->min, f->max,
-			       f->value_names != NULL ? " or names" : "");
+			       f->value_names != NULL ? ", names" : "");
 	*ret = bits;
 	return 0;
 }

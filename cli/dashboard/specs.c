@@ -10,7 +10,7 @@
 /*
  * We tell the stack file loader that the uploaded files are in UPLOAD_DIR, although no such folder
  * exists. UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to somewhere below
- * UPLOAD_ROOT. So if a resolved path starts with UPLOAD_ROOT, it came from a relative path in the
+ * UPLOAD_ROOT. The UPLOAD_ROOT prefix therefore identifies the paths that were relative in the
  * stack file.
  */
 #define UPLOAD_ROOT "/(uploaded)"

@@ -335,7 +335,7 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
 	const struct entry *e = find_entry(c, clean_path);
 
 	if (e == NULL || !S_ISREG(e->mode))
-		return sw_fail(err, SW_ENOTFOUND, "the context has no file %s", clean_path);
+		return sw_fail(err, SW_ENOTFOUND, "the context has no file named %s", clean_path);
 	sw_autofree char *pool_file = pool_path(c, e);
 	return sw_read_file(pool_file, max_bytes, ret, ret_n, err);
 }

@@ -255,7 +255,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_int_equal(bld_context_mtime(c, "./a/b/"), 42);
 	assert_int_equal(bld_context_mtime(c, "a/b/c/file"), -1);
 	assert_int_equal(bld_context_read_file(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
-	assert_string_equal(err.msg, "the context has no file a/b");
+	assert_string_equal(err.msg, "the context has no file named a/b");
 	assert_true(bld_context_get_or_create_dir(c, store, &tree, &err) < 0);
 	assert_non_null(strstr(err.msg, "create a hard link for a/b/c/file"));
 	assert_int_equal(bld_context_store_chunk(c, 0, "x", 1, true, &err), 0);

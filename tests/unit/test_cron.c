@@ -73,7 +73,7 @@ static void syntax_errors_are_reported(void **state)
 		{"a * * * *", "the minute"},
 		{"-1 * * * *", "the minute"},
 		{"* * * foo *", "the month"},
-		{"* * * foo *", "from 1 to 12 or names, ranges"},
+		{"* * * foo *", "from 1 to 12, names, ranges"},
 		{"* * * * * * * * * * * *", "12 fields"},
 		{"* * L * *", "the day of the month"},
 		{"@sometimes", "1 field:"},

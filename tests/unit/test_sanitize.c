@@ -30,7 +30,7 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	sanitized_status = sanitize_status(s, ASSIGNED_NODE, &reported_status);
 	assert_int_equal(strlen(sanitized_status->message), AGENT_STATUS_TEXT_MAX);
 	msg_free(&sanitized_status->base);
-	reported_status.task_id = TASK_ID + 1000; /* a task that this manager does not know yet */
+	reported_status.task_id = TASK_ID + 1000; /* a task not yet known to this manager */
 	reported_status.message = (char *)"starting";
 	sanitized_status = sanitize_status(s, OTHER_NODE, &reported_status);
 	assert_string_equal(sanitized_status->message, "starting");
