@@ -1,6 +1,6 @@
 /*
  * Computes how full a node is, based on its tasks' reservations. A resource's share is the fraction
- * of its capacity that is reserved. The largest share, called the dominant share, is the result.
+ * of its capacity that is reserved. Fullness is measured by the largest ("dominant") share.
  */
 #include "manager/sched/internal.h"
 
