@@ -65,7 +65,7 @@ static int spawn_with_fds(char *const *argv, const int *fds, size_t n_fds, short
 				      ret);
 	for (size_t i = 0; i < n_fds; i++)
 		sw_close_fd(&high_fds[i]);
-	return rc != 0 ? sw_fail_sys(err, rc, "run %s", argv[0]) : 0;
+	return rc != 0 ? sw_fail_sys(err, rc, "can't run %s", argv[0]) : 0;
 }
 
 int sw_spawn(char *const *argv, const int *fds, size_t n_fds, pid_t *ret, struct sw_error *err)

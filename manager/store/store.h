@@ -4,7 +4,7 @@
  * Objects are the messages of proto/types.proto. A committed object never changes. Instead, a
  * transaction (manager/store/tx.h) collects new versions of objects. The transaction is packed into
  * a command, with one row per object. Applying the command replaces the old versions. The store
- * uses no clock, randomness or I/O, and iterates in the order of IDs.
+ * uses no clock, randomness or I/O, and always iterates in ID order.
  *
  * A pointer to an object in the store is valid until the next store_apply.
  */
