@@ -539,7 +539,7 @@ static void net_free(struct host_networking *net)
 	free(net);
 }
 
-/* The uplink is the host's interface to the gate. The suffix "up" stands for "uplink". */
+/* The suffix "up" stands for "uplink", the veth pair that connects the host to the gate. */
 char *net_uplink_interface_name(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);
