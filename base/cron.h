@@ -40,6 +40,6 @@ int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err) SW_M
 /**
  * Returns the first due time after `after_s`; both are in seconds since 1970. The expression is
  * evaluated in the time zone `z`, or in UTC if `z` is NULL. Returns INT64_MAX if the expression is
- * not due within ten years, for example because it names 30 February.
+ * not due within ten years, for example because it names February 30.
  */
 int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s);

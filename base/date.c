@@ -10,7 +10,7 @@ static int64_t floor_div(int64_t a, int64_t b)
 /*
  * This is Howard Hinnant's days_from_civil algorithm. Years begin in March here, so that the leap
  * day is the last day of the year. An era is a period of 400 years, and always has 146097 days. The
- * constant 719468 is the number of days from 1 March of year 0 to 1 January 1970.
+ * constant 719468 is the number of days from March 1 of year 0 to January 1, 1970.
  */
 int64_t sw_days_from_date(int64_t year, int month, int day)
 {
@@ -24,7 +24,7 @@ int64_t sw_days_from_date(int64_t year, int month, int day)
 
 int sw_weekday_from_days(int64_t days)
 {
-	return (int)((days % 7 + 11) % 7); /* 1 January 1970 was a Thursday */
+	return (int)((days % 7 + 11) % 7); /* January 1, 1970, was a Thursday */
 }
 
 static bool is_leap_year(int64_t year)

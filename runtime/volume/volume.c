@@ -255,7 +255,8 @@ int vol_acquire(struct vol_store *s, const char *name, char *const *options,
 	SW_WARN_IF_ON_LOOP_THREAD();
 	if (!vol_name_is_valid(name))
 		return sw_fail(err, SW_EINVAL,
-			       "volume name \"%s\": only letters, digits, _, . and - are allowed",
+			       "volume name \"%s\": expected 1 to 255 letters, digits, hyphens, "
+			       "underscores or dots, beginning with a letter or digit",
 			       name);
 	dir = sw_asprintf("%s/%s", s->dir, name);
 	path = sw_asprintf("%s/_data", dir);

@@ -9,7 +9,7 @@
  *
  *     with KEY[=VALUE]…   sets options for the next build
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
- *     build-fails TEXT    like "build", but expects the build to fail
+ *     build-fails TEXT    like "build", but hides diagnostics, for builds that should fail
  *     dockerfile [TEXT]   builds TEXT without adding FROM; if TEXT is omitted, builds ./Dockerfile
  *     mount-layers N      mounts an overlay in which the last image's first layer appears N times
  *     show KEY…           prints the value at this key path in the last image's configuration
@@ -209,7 +209,7 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 		sandbox_print("| (%zu bytes)", strlen(text));
 	else if (e->kind == BLD_EV_LINE)
 		sandbox_print("| %s", text);
-	else if (e->kind == BLD_EV_DIAGNOSTIC && !has_option("fails"))
+	else if (e->kind == BLD_EV_DIAGNOSTIC && !has_option("hide-diagnostics"))
 		sandbox_print("%.*s", (int)strcspn(text, "\n"), text);
 	run_triggered_actions(text);
 	pthread_mutex_unlock(&fixture.lock);
@@ -373,7 +373,7 @@ static void build_from_scratch(char *args)
 /* Like build_from_scratch, but hides diagnostics, because they would repeat the error message. */
 static void build_expecting_failure(char *args)
 {
-	fixture.options = sw_strv_add(fixture.options, "fails=1");
+	fixture.options = sw_strv_add(fixture.options, "hide-diagnostics=1");
 	build_from_scratch(args);
 }
 

@@ -111,7 +111,7 @@ static void the_next_tick_is_computed(void **state)
 		{"0 0 * * 7", "2024-06-07 10:00:00", "2024-06-09 00:00:00"},
 		/*
 		 * If both day fields are restricted, a day needs to match only one of them.
-		 * 13 June 2024 is a Thursday.
+		 * June 13, 2024, is a Thursday.
 		 */
 		{"0 0 13 * fri", "2024-06-12 00:00:00", "2024-06-13 00:00:00"},
 		{"0 0 13 * fri", "2024-06-13 00:00:00", "2024-06-14 00:00:00"},
@@ -145,7 +145,7 @@ static void the_next_tick_is_computed(void **state)
 	assert_true(sw_cron_next(&february_30, NULL, 0) == INT64_MAX);
 }
 
-/* Berlin: on 31 March 2024, 02:00 becomes 03:00; on 27 October 2024, 03:00 becomes 02:00. */
+/* Berlin: on March 31, 2024, 02:00 becomes 03:00; on October 27, 2024, 03:00 becomes 02:00. */
 static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 {
 	struct sw_zone *zone = load_zone("Europe/Berlin");

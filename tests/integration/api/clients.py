@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """clients.py NAME [ARG...]: runs the function NAME, a client of the Docker API at $DOCKER_HOST.
 
-Each client either tests docker-py itself, or imitates the program that it is named after. Debian does not package
-those programs, so each imitation makes the same calls and reads the same fields as the real program.
+Some clients simply exercise the API through docker-py. The others imitate the programs that they are named after,
+because Debian does not package those programs. Each imitation makes the same calls and reads the same fields as the
+real program.
 """
 import io
 import ipaddress
