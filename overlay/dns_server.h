@@ -4,8 +4,8 @@
  * sandbox's networks. It forwards queries for all other names to upstream servers, through sockets
  * in the host's network namespace. It runs entirely on the event loop's thread.
  *
- * A query for a name inside the cluster waits up to a few seconds for at least one of the name's
- * addresses to become reachable.
+ * If a name inside the cluster has no reachable address yet, a query for that name is deferred
+ * until one of its addresses becomes reachable, but for no more than a few seconds.
  *
  * The resolver starts listening on TCP in a sandbox only when it first sends a truncated answer
  * there. Until then, the port is free for the container, which may be a name server itself.

@@ -28,7 +28,7 @@ struct dns_stream *dns_stream_new(uv_loop_t *loop, struct sw_refcount *refcount,
 				  const struct dns_stream_ops *ops, void *arg);
 /** Accepts the connection that is waiting on `listener`. */
 void dns_stream_accept(struct dns_stream *s, uv_tcp_t *listener);
-/** Starts connecting. Messages may be sent at once. */
+/** Starts connecting. Messages may be sent before the connection is established. */
 void dns_stream_connect(struct dns_stream *s, const struct sockaddr_in *to);
 /** Sends a copy of the message. */
 void dns_stream_send(struct dns_stream *s, const uint8_t *p, size_t n);

@@ -1,6 +1,7 @@
 /*
- * A step is a RUN instruction that is being executed. Each of its --mount=type=cache mounts is
- * backed by a folder in `caches_dir`. The folder is named after a hash of the cache's ID.
+ * Manages the folders that back RUN --mount=type=cache mounts. Each folder is in `caches_dir`, and
+ * is named after a hash of the cache's ID. In this file, a "step" is one execution of a RUN
+ * instruction.
  *
  * A step holds a shared or exclusive flock on its folder, depending on the mount's `sharing`
  * option; removing a folder requires an exclusive lock. If the process that holds a lock is killed,
