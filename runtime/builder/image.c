@@ -62,11 +62,12 @@ static char **clone_list(char *const *list)
 	return copy;
 }
 
-/* A stage inherits its base stage's image, but not that stage's ARGs. */
+/* As in BuildKit, a stage inherits both the image and the ARGs of its base stage. */
 void bld_image_clone(struct bld_image *to, const struct bld_image *from)
 {
 	*to = (struct bld_image){.oci_config = json_deep_copy(from->oci_config),
-				 .layers = clone_list(from->layers)};
+				 .layers = clone_list(from->layers),
+				 .arg_vars = clone_list(from->arg_vars)};
 }
 
 void bld_image_fini(struct bld_image *image)

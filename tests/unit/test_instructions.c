@@ -483,6 +483,7 @@ static void run_line(struct transcript *t, const char *line)
 		unsigned n_cached = 0;
 
 		build(text);
+		assert_int_not_equal(*sw_buf_str(&fixture.result), '!');
 		assert_null(strstr(sw_buf_str(&fixture.result), "\n! "));
 		for (const char *match = sw_buf_str(&fixture.result);
 		     (match = strstr(match, "(cached)")) != NULL; match++)
