@@ -235,13 +235,16 @@ static int search_for_start(struct log_reader *r)
 		return LOG_END;
 	for (;;) {
 		struct stat st;
+		int file_index;
 
 		if (r->options.tail >= 0 && find_tail_start(r, chunk))
 			break;
 		if (r->budget_bytes == 0)
 			return LOG_AGAIN;
 		r->read_offset = r->min_offset;
-		if (r->skip_older_files || !open_file(r, find_file_index(r->path, r->inode) + 1))
+		/* If rotation has deleted this file, then all older files are gone too. */
+		file_index = find_file_index(r->path, r->inode);
+		if (r->skip_older_files || file_index < 0 || !open_file(r, file_index + 1))
 			break;
 		begin_search(r, chunk, fstat(r->fd, &st) == 0 ? st.st_size : 0);
 	}

@@ -280,6 +280,27 @@ static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 	log_reader_close(r);
 }
 
+/* The search for the last lines takes several calls, so a rotation can happen in between. */
+static void the_tail_starts_in_the_searched_file_even_if_it_is_deleted(void **state)
+{
+	sw_autofree char *log_path = sw_asprintf("%s/searched", dir),
+			 *older_path = sw_asprintf("%s.1", log_path);
+	enum { N_OLD_LINES = 50000 };
+	struct log_reader *r;
+	struct log_record line;
+
+	(void)state;
+	write_lines(older_path, 0, N_OLD_LINES);
+	write_lines(log_path, N_OLD_LINES, N_OLD_LINES + 10);
+	r = log_reader_open(log_path, &(struct log_options){.tail = N_OLD_LINES + 15});
+	assert_int_equal(log_reader_next(r, &line, NULL), LOG_AGAIN);
+	assert_int_equal(unlink(older_path), 0);
+	for (int n = 0; n < N_OLD_LINES + 10; n++)
+		assert_int_equal(next_line_number(r), n);
+	assert_int_equal(next_line_number(r), -1);
+	log_reader_close(r);
+}
+
 static int setup(void **state)
 {
 	(void)state;
@@ -348,6 +369,7 @@ int main(void)
 		cmocka_unit_test(each_call_reads_a_bounded_amount),
 		cmocka_unit_test(a_non_following_reader_stops_at_the_original_end),
 		cmocka_unit_test(a_non_following_reader_stops_if_the_newest_file_is_replaced),
+		cmocka_unit_test(the_tail_starts_in_the_searched_file_even_if_it_is_deleted),
 		cmocka_unit_test(damaged_parts_of_a_log_are_skipped),
 		cmocka_unit_test(lines_whose_timestamp_equals_since_ns_are_all_included),
 		cmocka_unit_test(skipping_a_large_damaged_part_takes_several_calls),
