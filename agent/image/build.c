@@ -77,6 +77,7 @@ struct build_call {
 	size_t n_events;
 	struct loop_request *requests;
 	bool thread_finished, thread_joined;
+	bool image_reported; /* the managers know about the new image */
 	char *image_id;
 	Pb__ImageSummary *image_summary;
 	struct sw_error err;
@@ -499,31 +500,37 @@ static bool send_events(struct build_call *call)
 	}
 }
 
-static void send_image_summary(struct build_call *call)
+/* Returns false if the stream is full. */
+static bool send_image_summary(struct build_call *call)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 
 	m.image = call->image_summary;
-	if (call->image_summary != NULL)
-		(void)!rpc_stream_send(call->stream, &m.base);
+	return call->image_summary == NULL || rpc_stream_send(call->stream, &m.base);
 }
 
 /*
  * Ends the call. This happens only after the image has been reported to the managers, so that any
  * node can find the image as soon as the caller deploys it.
  */
-static void build_on_image_reported(void *arg)
+static void finish_call(struct build_call *call)
 {
-	struct build_call *call = arg;
-
 	if (call->stream != NULL) {
-		if (call->err.code == 0)
-			send_image_summary(call);
+		if (call->err.code == 0 && !send_image_summary(call))
+			return; /* build_on_wakeup will try again */
 		rpc_stream_set_ops(call->stream, NULL, NULL);
 		rpc_stream_finish(call->stream, call->err.code != 0 ? &call->err : NULL);
 		call->stream = NULL;
 	}
 	uv_close((uv_handle_t *)&call->wakeup, build_on_async_closed);
+}
+
+static void build_on_image_reported(void *arg)
+{
+	struct build_call *call = arg;
+
+	call->image_reported = true;
+	finish_call(call);
 }
 
 static void build_on_wakeup(uv_async_t *h)
@@ -537,6 +544,8 @@ static void build_on_wakeup(uv_async_t *h)
 	pthread_mutex_unlock(&call->lock);
 	if (!send_events(call) || !finished || uv_is_closing((uv_handle_t *)h))
 		return;
+	if (call->image_reported)
+		finish_call(call);
 	if (call->thread_joined)
 		return;
 	pthread_join(call->thread, NULL);
