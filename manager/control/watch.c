@@ -69,6 +69,14 @@ static uint64_t service_id_of(Pb__Kind kind, const struct store_object *object)
 	}
 }
 
+/* Returns a task's node, or a node's own ID. Returns 0 for any other object. */
+static uint64_t node_id_of(Pb__Kind kind, const struct store_object *object)
+{
+	if (kind == PB__KIND__KIND_TASK)
+		return ((const Pb__Task *)object)->node_id;
+	return kind == PB__KIND__KIND_NODE ? object->id : 0;
+}
+
 static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_object *object)
 {
 	const Pb__WatchRequest *r = w->request;
@@ -81,10 +89,8 @@ static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_
 		return false;
 	if (r->service_id != 0 && service_id != r->service_id)
 		return false;
-	if (r->node_id != 0)
-		return kind == PB__KIND__KIND_TASK
-			       ? ((const Pb__Task *)object)->node_id == r->node_id
-			       : object->id == r->node_id;
+	if (r->node_id != 0 && node_id_of(kind, object) != r->node_id)
+		return false;
 	if (r->stack_id == 0 || kind == PB__KIND__KIND_NODE)
 		return true;
 	if (kind == PB__KIND__KIND_STACK)
