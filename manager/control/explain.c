@@ -234,7 +234,7 @@ static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 	add_line(reply, "  runs: %llu started, %llu missed", (unsigned long long)s->job->runs,
 		 (unsigned long long)s->job->missed);
 	if (s->job->message[0] != 0)
-		add_line(reply, "  last missed run: %s", s->job->message);
+		add_line(reply, "  last scheduling problem: %s", s->job->message);
 	if (s->job->next_ms != 0 && s->job->next_ms != INT64_MAX)
 		add_line(reply, "  next run at %s", sw_time_rfc3339(s->job->next_ms, time_text));
 }

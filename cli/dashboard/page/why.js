@@ -114,7 +114,7 @@ const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job 
 	['Blocked', blockedReason],
 	['Update', update?.message],
 	['Schedule', spec.schedule?.cron],
-	['Last missed run', job?.message],
+	['Last scheduling problem', job?.message],
 	['Image', shorten(spec.task.container.image.split('@')[0], 200)],
 	['Ports', ports.map(port =>
 		`${port.published || 'any'} → ${port.target}/${formatEnum(port.protocol)}`).join(', ')],
