@@ -148,7 +148,13 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 		struct compose_path item_path = {&key_path, NULL, i};
 		Pb__FileRef *file;
 
-		definition = source ? yaml_get(definitions, source) : NULL;
+		if (source == NULL) {
+			if (!ref->had_errors)
+				converter_report_error(c, ref, &item_path, NULL,
+						       "source is required");
+			continue;
+		}
+		definition = yaml_get(definitions, source);
 		if (definition == NULL) {
 			/* Stay silent if an earlier error may explain the missing definition. */
 			if (!ref->had_errors && (definitions == NULL || !definitions->had_errors))
@@ -156,7 +162,7 @@ static void convert_file_refs(struct converter *c, const struct yaml_node *servi
 						       "undefined %.*s \"%.60s\"; "
 						       "declare it under the top-level %s key",
 						       (int)strlen(kind) - 1 /* drop the "s" */,
-						       kind, source ? source : "", kind);
+						       kind, source, kind);
 			continue;
 		}
 		sw_strmap_set(used_names, source,

@@ -55,7 +55,9 @@ static bool read_version(struct compose_loader *l, const struct yaml_node *root,
 		diag_report(l->diag, DIAG_ERROR, version, &path,
 			    "unsupported Compose file version: %.40s; "
 			    "expected \"2\" to \"3.%d\", or no version",
-			    version->kind == YAML_SCALAR ? version->text : yaml_kind_name(version),
+			    version->kind == YAML_SCALAR && *version->text != 0
+				    ? version->text
+				    : yaml_kind_name(version),
 			    SCHEMA_LATEST_MINOR);
 		return false;
 	}

@@ -139,8 +139,12 @@ struct yaml_node *normalize_ports(struct schema_checker *c, struct yaml_node *n,
 		} else if (is_range(item, "published")) {
 			const char *target = yaml_get_text(item, "target");
 
-			range = sw_asprintf("%s:%s", yaml_get_text(item, "published"),
-					    target ? target : "");
+			if (target == NULL) {
+				diag_report(c->diag, DIAG_ERROR, item, &item_path,
+					    "target is required");
+				continue;
+			}
+			range = sw_asprintf("%s:%s", yaml_get_text(item, "published"), target);
 			append_ports(c, list, range, item, &item_path);
 		} else {
 			yaml_append_item(c->pool, list, item);

@@ -7,8 +7,6 @@
 
 #include <ctype.h>
 
-enum { FIELD_BYTES_MAX = 64 << 10 };
-
 /* Parses one CSV field: either bare, or in double quotes, where "" stands for one quote. */
 static int parse_field(const char **cursor, struct sw_buf *b, struct sw_error *err)
 {
@@ -60,8 +58,10 @@ static int emit_field(const char *field, option_field_fn on_field, void *arg, st
 
 int for_each_option_field(const char *s, option_field_fn on_field, void *arg, struct sw_error *err)
 {
+	size_t option_len = strlen(s);
+
 	for (;;) {
-		struct sw_buf b = SW_BUF_INIT(FIELD_BYTES_MAX);
+		struct sw_buf b = SW_BUF_INIT(option_len);
 		int rc = parse_field(&s, &b, err);
 
 		if (rc == 0)

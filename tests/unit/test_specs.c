@@ -627,6 +627,18 @@ static void unknown_options_in_a_file_reference_are_refused(void **state)
 	assert_int_equal(spec_parse_file_ref("source=a,owner=b", &r, NULL), SW_EINVAL);
 }
 
+static void a_long_field_is_not_truncated(void **state)
+{
+	sw_autofree char *target = sw_asprintf("/%0*d", 100000, 0),
+			 *option = sw_asprintf("dst=%s", target);
+	sw_automsg Pb__Mount *mount = NULL;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(spec_parse_mount(option, &mount, &err), 0);
+	assert_int_equal(strlen(mount->target), strlen(target));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -647,6 +659,7 @@ int main(void)
 		cmocka_unit_test(secret_config_network_and_ulimit_flags_are_parsed),
 		cmocka_unit_test(every_ulimit_that_docker_knows_is_accepted),
 		cmocka_unit_test(unknown_options_in_a_file_reference_are_refused),
+		cmocka_unit_test(a_long_field_is_not_truncated),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
