@@ -358,8 +358,7 @@ static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_erro
 			return rc;
 		if (rc != 0)
 			client_backoff_sleep(&backoff); /* another manager is taking over */
-		if (sw_mono_ms() >= w->deadline_ms)
-			w->timed_out = true;
+		w->timed_out = !w->done && sw_mono_ms() >= w->deadline_ms;
 	} while (!w->done && !w->timed_out && !w->interrupted);
 	return 0;
 }

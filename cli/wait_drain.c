@@ -114,7 +114,7 @@ static int watch_tasks(struct drain_wait *d, const Pb__WatchRequest *req, struct
 			return rc;
 		if (rc != 0)
 			usleep(200 * 1000); /* another manager is taking over */
-		d->timed_out |= sw_mono_ms() >= d->deadline_ms;
+		d->timed_out = !d->done && sw_mono_ms() >= d->deadline_ms;
 	} while (!d->done && !d->timed_out && !d->interrupted);
 	return 0;
 }
