@@ -421,9 +421,8 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 			first_err = *err;
 		rpc_channel_close(ch, NULL, NULL);
 	}
-	*err = first_err;
-	sw_wrap(err, "none of this context's managers can be reached");
-	return err->code;
+	return sw_fail(err, SW_EUNAVAIL, "none of this context's managers can be reached: %s",
+		       first_err.msg);
 }
 
 static int connect_manager(struct client *c, struct sw_error *err)
