@@ -194,3 +194,13 @@ bool sw_is_interface_name(const char *s)
 
 	return n > 0 && n < 16 && strspn(s, safe_chars) == n;
 }
+
+bool sw_is_camel_case_boundary(const char *name, size_t i)
+{
+	const unsigned char *c = (const unsigned char *)name + i;
+
+	if (i == 0 || !isupper(*c))
+		return false;
+	/* After an acronym, two lowercase letters are required, so that "IDs" stays one word. */
+	return islower(c[-1]) || (isupper(c[-1]) && islower(c[1]) && islower(c[2]));
+}

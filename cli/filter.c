@@ -116,7 +116,7 @@ bool filter_key_is_known(const json_t *row, const char *filter)
 static void append_as_key(struct sw_buf *b, const char *field)
 {
 	for (const char *c = field; *c != 0; c++) {
-		if (c > field && isupper((unsigned char)*c) && islower((unsigned char)c[-1]))
+		if (sw_is_camel_case_boundary(field, (size_t)(c - field)))
 			sw_buf_add_char(b, '-');
 		sw_buf_add_char(b, (char)tolower((unsigned char)*c));
 	}

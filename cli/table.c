@@ -77,8 +77,7 @@ static char *column_header(const char *field, size_t field_len, const char *cons
 		if (strlen(*h) == field_len && strncmp(*h, field, field_len) == 0)
 			return sw_strdup(h[1]);
 	for (size_t i = 0; i < field_len; i++) {
-		if (i > 0 && isupper((unsigned char)field[i]) &&
-		    islower((unsigned char)field[i - 1]))
+		if (sw_is_camel_case_boundary(field, i))
 			sw_buf_add_char(&b, ' ');
 		sw_buf_add_char(&b, (char)toupper((unsigned char)field[i]));
 	}
