@@ -86,7 +86,7 @@ cmd_handler cmd_status;
 cmd_handler cmd_dashboard;
 cmd_handler cmd_login;
 cmd_handler cmd_logout;
-cmd_handler cmd_operator_issue_cert;
+cmd_handler cmd_operator_create;
 cmd_handler cmd_context_ls;
 cmd_handler cmd_context_use;
 cmd_handler cmd_context_import;

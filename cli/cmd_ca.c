@@ -84,7 +84,7 @@ static int print_rotation_result(struct cli *cli, const Pb__Cluster *cluster, st
 		/* A context is the file that holds an operator's certificate and key. */
 		if (result.stale_operator_names.len > 0)
 			printf("The contexts of these operators no longer work: %s\n"
-			       "Issue new contexts with: swarmctl operator issue NAME\n",
+			       "Issue new contexts with: swarmctl operator create NAME\n",
 			       sw_buf_str(&result.stale_operator_names));
 		printf("The join tokens have changed (see swarmctl join-token). Make a new backup: "
 		       "nodes will not trust a cluster restored from an older backup.\n");
@@ -151,7 +151,7 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 	return rc == 0 ? 0
 		       : sw_wrap(err,
 				 "the root CA is being rotated, but context %s could not be "
-				 "renewed (run swarmctl operator issue on a manager)",
+				 "renewed (run swarmctl operator create on a manager)",
 				 cli->client_options.context);
 }
 

@@ -1,5 +1,5 @@
 /*
- * The `operator issue` and `context` commands. A context is a file that holds the managers'
+ * The `operator create` and `context` commands. A context is a file that holds the managers'
  * addresses and an operator's personal certificate and key. It lets the operator manage the cluster
  * from another host.
  */
@@ -32,12 +32,11 @@ static int write_context(struct cli *cli, const char *text, struct sw_error *err
 	return sw_write_file(path, text, strlen(text), 0600, err);
 }
 
-int cmd_operator_issue_cert(struct cli *cli, struct sw_error *err)
+int cmd_operator_create(struct cli *cli, struct sw_error *err)
 {
 	struct context context = {0};
 	struct client *c;
-	/* --look is an alias for --read-only. */
-	bool read_only = cli_flag_is_on(cli, "read-only") || cli_flag_is_on(cli, "look");
+	bool read_only = cli_flag_is_on(cli, "read-only");
 	int rc = cli_get_client(cli, &c, err);
 
 	if (rc == 0)

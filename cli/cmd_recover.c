@@ -76,8 +76,8 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	lost_managers = format_lost_managers(preview);
-	/* With --dry-run (alias --look), only show how recent this manager's Raft log is. */
-	if (cli_flag_is_on(cli, "dry-run") || cli_flag_is_on(cli, "look")) {
+	/* With --dry-run, only show how recent this manager's Raft log is. */
+	if (cli_flag_is_on(cli, "dry-run")) {
 		printf("Last log entry: %" PRIu64 " (term %" PRIu64 ")\nNot answering: %s\n\n"
 		       "Run the recovery on the manager with the highest term. If the terms "
 		       "are equal, choose the one with the highest entry number.\n",

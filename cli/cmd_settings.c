@@ -95,8 +95,8 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 }
 
 /*
- * Handles --level. The cluster's level is the newest version of the storage format that the
- * managers may use. If all nodes support a higher level, c->next_level holds it; otherwise
+ * Handles --data-format-upgrade. The cluster's level is the newest version of the storage format
+ * that the managers may use. If all nodes support a higher level, c->next_level holds it; otherwise
  * c->next_level is 0.
  *
  * The value "now" raises the level at once, "auto" lets it rise automatically, and "hold" keeps it
@@ -176,7 +176,7 @@ static const struct {
 	{"placement-strategy", set_placement},
 	{"addr-pool-rm", remove_pool},
 	{"addr-pool-add", add_pool},
-	{"level", set_level},
+	{"data-format-upgrade", set_level},
 	{"autolock", set_autolock},
 	{"webhook-rm", remove_webhook},
 	{"webhook-add", add_webhook},
@@ -296,7 +296,10 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 	int rc = get_cluster(cli, &client, &r, err);
 
 	if (rc == 0) {
-		/* With --level hold, the scheduled level increase will not happen, so hide it. */
+		/*
+		 * With --data-format-upgrade hold, the scheduled level increase will not happen, so
+		 * hide it.
+		 */
 		if (r->cluster->level_held)
 			r->cluster->next_level_ms = 0;
 		json_array_append_new(results, describe_cluster(r, cli_has_format_template(cli)));

@@ -132,9 +132,9 @@ static const struct cli_option cluster_update_options[] = {
 	{"addr-pool-add", 0, "SUBNET", "Add an address pool for new networks (can be repeated)"},
 	{"addr-pool-rm", 0, "SUBNET",
 	 "Remove an address pool; existing networks keep their subnets (can be repeated)"},
-	{"level", 0, "WHEN",
-	 "When to raise the cluster's level (its storage format version): auto (a day after the "
-	 "last node is upgraded), now, or hold (postpone it)"},
+	{"data-format-upgrade", 0, "WHEN",
+	 "When to switch to a new release's data format: auto (a day after the last node is "
+	 "upgraded), now, or hold (postpone it)"},
 	{"webhook-add", 0, "URL", "Post the cluster's events to this URL"},
 	{"webhook-only", 0, "EVENTS",
 	 "With --webhook-add, post only these events, such as node.down,task.fail"},
@@ -367,9 +367,8 @@ static const struct cli_option dashboard_options[] = {
 	{0},
 };
 
-static const struct cli_option operator_issue_options[] = {
+static const struct cli_option operator_create_options[] = {
 	{"read-only", 0, NULL, "Give the operator read-only access"},
-	{"look", 0, NULL, "Alias for --read-only"},
 	{"output", 'o', "FILE", "Write to a file instead of standard output"},
 	{0},
 };
@@ -436,7 +435,6 @@ const struct command cli_commands[] = {
 	 "Make this node the only manager after a permanent loss of quorum",
 	 OPTIONS({"dry-run", 0, NULL,
 		  "Only show this manager's log position and the unreachable managers"},
-		 {"look", 0, NULL, "Alias for --dry-run"},
 		 {"force", 'f', NULL, "Do not prompt for confirmation"}),
 	 cmd_cluster_recover, 0, 0, false},
 
@@ -656,9 +654,9 @@ const struct command cli_commands[] = {
 	{"info", "[OPTIONS]", "Show information about this node and its cluster",
 	 OPTIONS(INSPECT_FORMAT), cmd_info, 0, 0, false},
 
-	{"operator issue", "[OPTIONS] NAME",
-	 "Issue a context (a credentials file) to a remote user", operator_issue_options,
-	 cmd_operator_issue_cert, 1, 1, false},
+	{"operator create", "[OPTIONS] NAME",
+	 "Create a context (a credentials file) for a remote user", operator_create_options,
+	 cmd_operator_create, 1, 1, false},
 	{"operator ls", "[OPTIONS]", "List the operators (remote users) with valid contexts",
 	 LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"operator rm", "OPERATOR...", "Revoke an operator's context", NULL, cmd_object_rm, 1,

@@ -52,23 +52,19 @@ const struct command *cli_find_command(int argc, char **argv, int *ret_n_words)
 
 /* Finds an option by its letter or, if `letter` is 0, by its name. */
 static const struct cli_option *find_option_in(const struct cli_option *o, const char *name,
-					       size_t name_len, char letter)
+					       char letter)
 {
 	for (; o != NULL && o->name != NULL; o++)
-		if (letter != 0
-			    ? o->letter == letter
-			    : strlen(o->name) == name_len && strncmp(o->name, name, name_len) == 0)
+		if (letter != 0 ? o->letter == letter : sw_streq(o->name, name))
 			return o;
 	return NULL;
 }
 
-static const struct cli_option *find_option(const struct command *c, const char *name,
-					    size_t name_len, char letter)
+static const struct cli_option *find_option(const struct command *c, const char *name, char letter)
 {
-	const struct cli_option *o =
-		c != NULL ? find_option_in(c->options, name, name_len, letter) : NULL;
+	const struct cli_option *o = c != NULL ? find_option_in(c->options, name, letter) : NULL;
 
-	return o != NULL ? o : find_option_in(cli_global_options, name, name_len, letter);
+	return o != NULL ? o : find_option_in(cli_global_options, name, letter);
 }
 
 static void add_parsed_option(struct cli *cli, const char *name, const char *value)
@@ -97,13 +93,15 @@ static int unknown_option_error(const struct command *c, char *owned_option, str
 static int parse_long_option(struct cli *cli, const struct command *c, int argc, char **argv,
 			     int *i, struct sw_error *err)
 {
-	const char *name = argv[*i] + 2;
-	size_t name_len = strcspn(name, "=");
-	const struct cli_option *o = find_option(c, name, name_len, 0);
-	const char *value = name[name_len] == '=' ? name + name_len + 1 : NULL;
+	const char *text = argv[*i] + strlen("--");
+	size_t name_len = strcspn(text, "=");
+	sw_autofree char *name = sw_strndup(text, name_len);
+	const struct cli_option *o =
+		find_option(c, synonyms_translate_option(c != NULL ? c->name : "", name), 0);
+	const char *value = text[name_len] == '=' ? text + name_len + 1 : NULL;
 
 	if (o == NULL)
-		return unknown_option_error(c, sw_asprintf("--%.*s", (int)name_len, name), err);
+		return unknown_option_error(c, sw_asprintf("--%s", name), err);
 	if (o->placeholder == NULL) { /* a boolean option */
 		if (value != NULL && !is_true_or_false(value))
 			return sw_fail(err, SW_EINVAL, "--%s takes true or false, not \"%s\"",
@@ -124,7 +122,7 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 			       int *i, struct sw_error *err)
 {
 	for (const char *p = argv[*i] + 1; *p != 0; p++) {
-		const struct cli_option *o = find_option(c, NULL, 0, *p);
+		const struct cli_option *o = find_option(c, NULL, *p);
 
 		if (o == NULL)
 			return unknown_option_error(c, sw_asprintf("-%c", *p), err);
@@ -235,12 +233,11 @@ int cli_count_args_before_command(int argc, char **argv)
 	int i = 0;
 
 	while (i < argc && argv[i][0] == '-' && !sw_streq(argv[i], "--")) {
+		/* "--name=value" matches no option here, so it counts as one argument. */
 		const struct cli_option *o =
-			argv[i][1] == '-'
-				? find_option(NULL, argv[i] + 2, strcspn(argv[i] + 2, "="), 0)
-				: NULL;
+			argv[i][1] == '-' ? find_option(NULL, argv[i] + 2, 0) : NULL;
 
-		i += o != NULL && o->placeholder != NULL && strchr(argv[i], '=') == NULL ? 2 : 1;
+		i += o != NULL && o->placeholder != NULL ? 2 : 1;
 	}
 	return i < argc ? i : argc;
 }

@@ -8,12 +8,12 @@
 #define DOCKER_CLI "docker -H unix:///run/swarm/docker.sock"
 
 /*
- * Docker's command names and our equivalents. The first matching row applies. If that row's
- * `our_name` is empty, the matched words are dropped. A row that maps a name to itself prevents a
- * later, more general row from changing that name.
+ * Other names for our commands: Docker's, and those of earlier releases. The first matching row
+ * applies. If that row's `our_name` is empty, the matched words are dropped. A row that maps a name
+ * to itself prevents a later, more general row from changing that name.
  */
 static const struct {
-	const char *docker_name, *our_name;
+	const char *other_name, *our_name;
 } synonyms[] = {
 	{"container ls", "ps"},
 	{"container list", "ps"},
@@ -39,10 +39,20 @@ static const struct {
 	{"tag", "image tag"},
 	{"stats", "top"},
 	{"--version", "version"},
+	{"operator issue", "operator create"},
 };
 
 /* Synonyms for the second word of a command. Each row is {Docker's word, our word}. */
 static const char *const verb_synonyms[][2] = {{"list", "ls"}, {"remove", "rm"}};
+
+/* Renamed options. The former names still work, but the help does not list them. */
+static const struct {
+	const char *command, *former_name, *name;
+} renamed_options[] = {
+	{"cluster recover", "look", "dry-run"},
+	{"operator create", "look", "read-only"},
+	{"update", "level", "data-format-upgrade"},
+};
 
 static const struct {
 	const char *command, *advice;
@@ -52,7 +62,7 @@ static const struct {
 	{"container prune", "old tasks are removed automatically; for containers created by docker "
 			    "run, use " DOCKER_CLI " container prune"},
 	{"container update", "use swarmctl service update"},
-	{"context create", "run `swarmctl operator issue` on a manager, "
+	{"context create", "run `swarmctl operator create` on a manager, "
 			   "then `swarmctl context import` on this machine"},
 	{"create", "use swarmctl service create, or " DOCKER_CLI " create"},
 	{"kill", "use " DOCKER_CLI " kill"},
@@ -74,7 +84,7 @@ static const struct {
 	const char *command, *option, *short_option, *advice;
 } unsupported_options[] = {
 	{"", "--host", "-H",
-	 "for a remote cluster, run `swarmctl operator issue` on a manager, "
+	 "for a remote cluster, run `swarmctl operator create` on a manager, "
 	 "then `swarmctl context import` on this machine"},
 	{"init", "--force-new-cluster", "", "use swarmctl cluster recover"},
 	{"run", "--interactive", "-i",
@@ -97,7 +107,7 @@ char **synonyms_translate_command(int argc, char **argv)
 	int n_words_consumed = 0;
 
 	for (size_t i = 0; n_words_consumed == 0 && i < SW_COUNT(synonyms); i++)
-		if ((n_words_consumed = cli_match_words(synonyms[i].docker_name, argc, argv)) > 0 &&
+		if ((n_words_consumed = cli_match_words(synonyms[i].other_name, argc, argv)) > 0 &&
 		    *synonyms[i].our_name != 0)
 			words = sw_strv_split(synonyms[i].our_name, ' ');
 	for (size_t i = 0; n_words_consumed == 0 && argc > 1 && i < SW_COUNT(verb_synonyms); i++) {
@@ -113,6 +123,15 @@ char **synonyms_translate_command(int argc, char **argv)
 	for (int i = n_words_consumed; i < argc; i++)
 		words = sw_strv_add(words, argv[i]);
 	return words;
+}
+
+const char *synonyms_translate_option(const char *command, const char *option)
+{
+	for (size_t i = 0; i < SW_COUNT(renamed_options); i++)
+		if (sw_streq(renamed_options[i].command, command) &&
+		    sw_streq(renamed_options[i].former_name, option))
+			return renamed_options[i].name;
+	return option;
 }
 
 const char *synonyms_advice_for_unsupported_command(int argc, char **argv)

@@ -1,6 +1,6 @@
 /**
- * Translates Docker's command names to swarmctl's, and suggests alternatives to commands that
- * swarmctl lacks.
+ * Translates Docker's command names, and names from earlier releases, to swarmctl's current names.
+ * Also suggests alternatives to commands that swarmctl lacks.
  */
 #pragma once
 
@@ -9,6 +9,8 @@
  * caller frees the result with sw_strv_free.
  */
 char **synonyms_translate_command(int argc, char **argv);
+/** Returns the current name of a long option. Both names are without the leading dashes. */
+const char *synonyms_translate_option(const char *command, const char *option);
 /** Returns advice on what to use instead of a Docker command that swarmctl lacks, or NULL. */
 const char *synonyms_advice_for_unsupported_command(int argc, char **argv);
 /**

@@ -76,7 +76,7 @@ int level_check_cluster_not_too_old(uint32_t program_lowest_level, const Pb__Clu
 	return sw_fail(err, SW_EPRECOND,
 		       "this release can't lead a cluster at level %s: "
 		       "install release %s on all nodes first, "
-		       "then run \"swarmctl update --level now\"",
+		       "then run \"swarmctl update --data-format-upgrade now\"",
 		       level_text(level).text, level_text(program_lowest_level).text);
 }
 

@@ -50,7 +50,7 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 	if (op == NULL || !sw_streq(op->serial, peer->serial))
 		return sw_fail(err, SW_EAUTH,
 			       "the certificate of operator %s was revoked: ask for a new one "
-			       "(swarmctl operator issue %s)",
+			       "(swarmctl operator create %s)",
 			       peer->name, peer->name);
 	return 0;
 }

@@ -141,7 +141,7 @@ echo "== remote builds"
 check "a build with --on succeeds" ctl n1 image build -q --on n2 -t remote:1 "$work_dir/stack/web"
 check "the image is on the chosen node" \
 	sh -c "'$lab_script' ctl n2 image ls --format '{{.Repository}}' | grep -q remote"
-ctl n1 operator issue ann -o "$work_dir/ann.ctx" >/dev/null 2>&1
+ctl n1 operator create ann -o "$work_dir/ann.ctx" >/dev/null 2>&1
 # Runs swarmctl as a remote operator would, from outside the cluster.
 operator_ctl() {
 	nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work_dir" PATH=/usr/bin:/bin SWARM_RUN_DIR=/nowhere \

@@ -26,8 +26,8 @@ call_dashboard() {
 
 echo "== contexts"
 # There are two operators: "ann" has full access, and "viewer" has read-only access.
-check "an operator's context is issued" within 60 ctl n1 operator issue ann -o "$work_dir/ann.ctx"
-check "a read-only context is issued" within 60 ctl n1 operator issue --read-only viewer -o "$work_dir/viewer.ctx"
+check "an operator's context is issued" within 60 ctl n1 operator create ann -o "$work_dir/ann.ctx"
+check "a read-only context is issued" within 60 ctl n1 operator create --read-only viewer -o "$work_dir/viewer.ctx"
 for name in ann viewer; do
 	check "context $name is imported" "${laptop_ctl[@]}" context import "$work_dir/$name.ctx"
 done
@@ -36,7 +36,7 @@ check "the event identifies the operator who created the service" \
 	within 60 output_matches "service create .* web \(by ann\)" with_context viewer events --since 1h --until now
 check "the viewer can read logs" within 120 output_matches hello with_context viewer service logs web
 check "status exits with 0" within 60 with_context viewer status
-for command in "service rm web" "exec web true" "join-token manager" "operator issue other"; do
+for command in "service rm web" "exec web true" "join-token manager" "operator create other"; do
 	# shellcheck disable=SC2086
 	check "the viewer is not allowed to run '$command'" \
 		within 60 output_matches "is read-only" with_context viewer $command

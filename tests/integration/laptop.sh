@@ -31,7 +31,7 @@ laptop_ctl() {
 		x x env -i HOME="$work_dir/home" PATH=/usr/bin:/bin "$work_dir/bin/swarmctl" "$@"
 }
 check "without a context, swarmctl explains what is missing" output_matches "context|operator|agent" laptop_ctl node ls
-check "a context file is issued" ctl n1 operator issue ann -o "$work_dir/ann.ctx"
+check "a context file is issued" ctl n1 operator create ann -o "$work_dir/ann.ctx"
 check "the file is readable only by its owner" output_is 600 stat -c %a "$work_dir/ann.ctx"
 check "the context is imported" laptop_ctl context import "$work_dir/ann.ctx"
 check "the context is selected" laptop_ctl context use ann
@@ -66,7 +66,7 @@ check "the operator is removed" ctl n1 operator rm ann
 stream_has_ended() { ! kill -0 "$stream_pid"; }
 check "the laptop's event stream is closed" within 5 stream_has_ended
 check "the laptop's context is refused" output_matches "revoked" laptop_ctl node ls
-check "a new context with the same name is issued" ctl n1 operator issue ann -o "$work_dir/ann2.ctx"
+check "a new context with the same name is issued" ctl n1 operator create ann -o "$work_dir/ann2.ctx"
 check "the old context is still refused" output_matches "revoked" laptop_ctl node ls
 check "the new context is imported" laptop_ctl context import --name new "$work_dir/ann2.ctx"
 check "the new context works" output_matches n2 laptop_ctl --context new node ls

@@ -45,12 +45,12 @@ check_doc_example n1 'swarmctl init --advertise-addr eth0'
 token=$(ctl n1 join-token -q worker)
 for n in n2 n3; do check_doc_example $n 'swarmctl join --token TOKEN --advertise-addr eth0 MANAGER:2377'; done
 check_doc_example n1 'swarmctl net check'
-check_doc_example n1 'swarmctl operator issue --read-only -o wall.ctx wall' # for a wall display
+check_doc_example n1 'swarmctl operator create --read-only -o wall.ctx wall' # for a wall display
 check_doc_example n1 'swarmctl cluster inspect'
-check_doc_example n1 'swarmctl update --level hold'
-check "'update --level now' fails, because the cluster already uses the newest data format" \
-	output_matches "level 0" not run_doc_example n1 'swarmctl update --level now'
-check_doc_example n1 'swarmctl update --level auto'
+check_doc_example n1 'swarmctl update --data-format-upgrade hold'
+check "'update --data-format-upgrade now' fails, because the cluster already uses the newest data format" \
+	output_matches "level 0" not run_doc_example n1 'swarmctl update --data-format-upgrade now'
+check_doc_example n1 'swarmctl update --data-format-upgrade auto'
 check_doc_example n1 'curl -f http://127.0.0.1:9323/metrics'
 check_doc_example n1 'curl -f http://127.0.0.1:9323/healthz'
 check_doc_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only node.down,task.fail'

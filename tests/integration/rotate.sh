@@ -30,7 +30,7 @@ check "a service is created" ctl n1 service create -q --name web --replicas 4 --
 containers_before=$(for i in 1 2 3; do list_containers "n$i"; done)
 for operator in joe ann; do
 	check "a client context is issued for the operator $operator" \
-		eval "ctl n1 operator issue $operator >'$work_dir/$operator.ctx'"
+		eval "ctl n1 operator create $operator >'$work_dir/$operator.ctx'"
 	check "the context is imported" laptop_ctl context import "$work_dir/$operator.ctx"
 done
 old_ca_id=$(issuer_key_id n1)
@@ -52,7 +52,7 @@ check "joe rotates the CA from a laptop" \
 check "joe's context still works, with its new certificate" laptop_ctl --context joe node ls
 check "ann's context is refused with an explanation" \
 	within 5 output_matches 'root CA was rotated' laptop_ctl --context ann node ls
-check "ann gets a new context" eval "ctl n1 operator issue ann >'$work_dir/ann.ctx' &&
+check "ann gets a new context" eval "ctl n1 operator create ann >'$work_dir/ann.ctx' &&
 	laptop_ctl context import --name ann2 '$work_dir/ann.ctx' && laptop_ctl --context ann2 node ls"
 for i in 1 2 3; do
 	check "n$i has a certificate from the new CA" not output_is "$old_ca_id" issuer_key_id "n$i"

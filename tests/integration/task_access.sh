@@ -102,7 +102,7 @@ mkdir "$work_dir/home"
 remote_ctl() { # runs swarmctl as a remote operator
 	on_node n4 env HOME="$work_dir/home" "$(cat "$run_dir/bin")/swarmctl" "$@"
 }
-check "an operator's context is issued" ctl n1 operator issue joe -o "$work_dir/joe.ctx"
+check "an operator's context is issued" ctl n1 operator create joe -o "$work_dir/joe.ctx"
 check "the context is imported" remote_ctl context import "$work_dir/joe.ctx"
 check "a remote operator can use exec" output_is red remote_ctl --context joe exec s_web.1 sh -c 'echo $COLOR'
 check "a worker's local socket refuses exec" output_matches "not a manager|context" ctl n4 exec s_web.1 true

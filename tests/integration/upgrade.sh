@@ -71,7 +71,7 @@ check "the manager with the old release is still the leader" output_is "$first_l
 check "its writes reach all managers" write_is_replicated old-leader
 check "cluster inspect lists the nodes with an older release" \
 	within 10 output_matches "\"$first_leader \(0.1.0\)\"" inspect_cluster
-check "the level can't be raised yet" output_matches "the highest that all nodes support" not ctl n1 update --level now
+check "the level can't be raised yet" output_matches "the highest that all nodes support" not ctl n1 update --data-format-upgrade now
 check "the leader, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
 check "it is running the new release, too" within 60 runs_release "$first_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
@@ -121,11 +121,11 @@ for n in n1 n2 n3; do check "$n is running the new release" within 90 runs_relea
 check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
 check "a level change is scheduled" within 10 output_matches '"NextLevelAt"' inspect_cluster
 check "the cluster stays at level 0.1" output_is 0.1 cluster_level
-check "automatic level changes are turned off" ctl n1 update --level hold
+check "automatic level changes are turned off" ctl n1 update --data-format-upgrade hold
 check "the change is no longer scheduled" not output_matches '"NextLevelAt"' inspect_cluster
-check "automatic level changes are turned on" ctl n1 update --level auto
+check "automatic level changes are turned on" ctl n1 update --data-format-upgrade auto
 check "the change is scheduled again" output_matches '"NextLevelAt"' inspect_cluster
-check "the level is raised by hand" ctl n1 update --level now
+check "the level is raised by hand" ctl n1 update --data-format-upgrade now
 check "the cluster is at level 0.2" output_is 0.2 cluster_level
 check "an event reports the new level" output_matches 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
 check "the placement strategy can now be changed" ctl n1 update --placement-strategy binpack

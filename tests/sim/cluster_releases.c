@@ -83,7 +83,7 @@ void report_supported_format_level(const struct agent *a, struct manager *leader
 	msg_free(&d->base);
 }
 
-/* Raises the cluster's level, as `swarmctl update --level now` does. */
+/* Raises the cluster's level, as `swarmctl update --data-format-upgrade now` does. */
 static void raise_level(struct manager *leader)
 {
 	const Pb__Cluster *cluster = store_cluster(leader->store);

@@ -287,7 +287,7 @@ static void scaling_a_service_shows_progress_and_stops_waiting_on_sigterm(void *
 static void new_operator_credentials_are_printed_by_default(void **state)
 {
 	(void)state;
-	start_command("swarmctl operator issue ann", "");
+	start_command("swarmctl operator create ann", "");
 	read_until("address 127.0.0.1:");
 	read_until("PRIVATE KEY");
 	assert_int_equal(wait_for_exit(), 0);

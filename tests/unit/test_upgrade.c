@@ -157,7 +157,10 @@ static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 	skip_waiting_period(w, 0);
 	run_for_ms(w, 1000);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
-	/* The next level is still recorded, because `swarmctl update --level now` needs it. */
+	/*
+	 * The next level is still recorded, because `swarmctl update --data-format-upgrade now`
+	 * needs it.
+	 */
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	world_free(w);
 }
