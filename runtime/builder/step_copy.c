@@ -278,7 +278,7 @@ static int resolve_owner(struct step *s, const struct bld_root *root, const char
 	int rc = rt_user_resolve(owner, NULL, passwd, group, &user, s->err);
 
 	if (rc < 0)
-		return sw_wrap(s->err, "--chown=%s", owner);
+		return rc;
 	*uid = user.uid;
 	/* As in Docker, a numeric user ID doubles as the group ID if no group is given. */
 	*gid = strchr(owner, ':') == NULL && strspn(owner, "0123456789") == strlen(owner)
@@ -417,8 +417,8 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 					   .cancel = s->build->host->cancel};
 	int rc = 0;
 
-	if (c->owner != NULL)
-		rc = resolve_owner(s, root, c->owner, &options.uid, &options.gid);
+	if (c->owner != NULL && resolve_owner(s, root, c->owner, &options.uid, &options.gid) < 0)
+		rc = sw_wrap(s->err, "--chown=%s", c->owner);
 	if (rc == 0 && c->patterns != NULL)
 		rc = source_open(s, &c->source_tree, /* writable */ false, &from);
 	if (rc == 0)

@@ -171,7 +171,10 @@ static int pack_content(struct packer *packer, int dir_fd, const char *name, uin
 
 		if (n < 0 && errno == EINTR)
 			continue;
-		if (n <= 0)
+		if (n < 0)
+			return sw_fail_sys(packer->err, errno, "read %s",
+					   sw_buf_str(&packer->path));
+		if (n == 0)
 			return sw_fail(packer->err, SW_EIO, "%s shrank while it was being read",
 				       sw_buf_str(&packer->path));
 		rc = img_tar_write_data(&packer->tar, packer->read_buf, (size_t)n, packer->err);
