@@ -168,7 +168,7 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 			     : sw_asprintf("%s.%s", service_name(store, t), explanation->node);
 	explanation->state = t->state;
 	explanation->message = sw_strdup(t->message);
-	explanation->waits_for = sw_strdup(wait_reason(store, t));
+	explanation->waiting_for = sw_strdup(wait_reason(store, t));
 	explanation->failing = t->restarting || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY ||
 			       task_state_info(t->state)->failed;
 	return explanation;
@@ -186,7 +186,7 @@ static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task 
 	for (size_t i = 0; i < reply->n_tasks; i++) {
 		explanation = reply->tasks[i];
 		if (explanation->state == t->state && sw_streq(explanation->message, t->message) &&
-		    sw_streq(explanation->waits_for, reason)) {
+		    sw_streq(explanation->waiting_for, reason)) {
 			explanation->similar_tasks++;
 			return;
 		}
@@ -212,8 +212,8 @@ static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
 		 task_state_info(t->state)->name, task_state_info(t->desired)->name);
 	if (explanation->message[0] != 0)
 		add_line(reply, "  %s", explanation->message);
-	if (explanation->waits_for[0] != 0)
-		add_line(reply, "  waiting for %s", explanation->waits_for);
+	if (explanation->waiting_for[0] != 0)
+		add_line(reply, "  waiting for %s", explanation->waiting_for);
 	if (explanation->moved_to[0] != 0)
 		add_line(reply, "  replaced on node %s", explanation->moved_to);
 	for (size_t i = 0; i < explanation->n_refusals; i++)

@@ -107,7 +107,7 @@ function taskExplanation(task, showLastLogLine, signal) {
 		task.refusals.length > 0
 			? task.refusals.toSorted((a, b) => !a.reservation - !b.reservation).map(refusalDetails)
 			: [html('p.muted', task.message),
-				task.waits_for && html('p.muted', `Waiting for ${task.waits_for}.`)]);
+				task.waiting_for && html('p.muted', `Waiting for ${task.waiting_for}.`)]);
 }
 
 const serviceFacts = ({ spec, ports, blocked_reason: blockedReason, update, job }) => [
