@@ -22,6 +22,7 @@
 #include "runtime/container/access.h"
 #include "runtime/container/container_internal.h"
 #include "runtime/container/driver.h"
+#include "runtime/container/spec.h"
 #include "runtime/container/user.h"
 
 #include <dirent.h>
@@ -92,17 +93,21 @@ static json_t *numbers_to_json(const uint32_t *numbers, size_t n)
 }
 
 /*
- * Makes the process run as the user `name`, with the capabilities that the container would have if
- * it had been started as that user.
+ * Makes the process run as the user `name`, with the groups and capabilities that the container
+ * would have if it had been started as that user.
  */
-static int set_user(json_t *process, const struct rt_container *c, int root_fd, const char *name,
+static int set_user(json_t *config, const struct rt_container *c, int root_fd, const char *name,
 		    struct sw_error *err)
 {
+	json_t *process = json_object_get(config, "process");
+	const char *group_add = json_string_value(
+		json_object_get(json_object_get(config, "annotations"), RT_GROUP_ADD_ANNOTATION));
+	sw_autostrv char **extra_groups = group_add != NULL ? sw_strv_split(group_add, ':') : NULL;
 	sw_autofree char *passwd = rt_container_read_file(c, root_fd, "/etc/passwd");
 	sw_autofree char *group = rt_container_read_file(c, root_fd, "/etc/group");
 	json_t *caps = json_object_get(process, "capabilities");
 	struct rt_user u;
-	int rc = rt_user_resolve(name, NULL, passwd, group, &u, err);
+	int rc = rt_user_resolve(name, extra_groups, passwd, group, &u, err);
 
 	if (rc < 0)
 		return rc;
@@ -126,9 +131,10 @@ static int set_user(json_t *process, const struct rt_container *c, int root_fd, 
 }
 
 /* Overrides the container's own process settings with those in `spec`. */
-static int apply_spec(json_t *process, const struct rt_container *c,
+static int apply_spec(json_t *config, const struct rt_container *c,
 		      const struct rt_process_spec *spec, int root_fd, struct sw_error *err)
 {
+	json_t *process = json_object_get(config, "process");
 	json_t *env = json_object_get(process, "env");
 	size_t n_args = sw_strv_len(spec->argv);
 	int rc = sw_utf8_check_args(spec->argv, n_args, "the command", err);
@@ -149,7 +155,7 @@ static int apply_spec(json_t *process, const struct rt_container *c,
 				    json_pack("{s:i, s:i}", "height", (int)spec->rows, "width",
 					      (int)spec->columns));
 	if (!sw_is_empty(spec->user))
-		rc = set_user(process, c, root_fd, spec->user, err);
+		rc = set_user(config, c, root_fd, spec->user, err);
 	for (char *const *e = spec->env; e != NULL && *e != NULL; e++)
 		env_set(env, *e);
 	for (size_t i = 0; rc == 0 && i < json_array_size(env); i++)
@@ -176,7 +182,7 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 	if (!json_is_array(json_object_get(process, "env")))
 		rc = sw_fail(err, SW_ECORRUPT, "%s is not a valid OCI configuration", config_path);
 	if (rc == 0)
-		rc = apply_spec(process, c, spec, root_fd, err);
+		rc = apply_spec(config, c, spec, root_fd, err);
 	if (rc == 0 && (process_text = json_dumps(process, JSON_COMPACT)) == NULL)
 		rc = sw_fail(err, SW_EINVAL, "the command contains text that is not valid UTF-8");
 	if (rc == 0)

@@ -5,6 +5,7 @@
  */
 #include "runtime/container/spec.h"
 
+#include "base/buf.h"
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -27,6 +28,7 @@ enum {
 	DEFAULT_NOFILE_HARD = 524288,
 	PTS_MAJOR = 136, /* the major number of the devices in /dev/pts */
 	PATH_DEPTH_MAX = 2048,
+	ANNOTATION_BYTES_MAX = 4 << 20, /* more than a whole spec can hold */
 };
 
 static const char *const masked_paths[] = {
@@ -661,8 +663,10 @@ static int check_spec(const struct config_draft *d, struct sw_error *err)
 	return check_encoding(d, err);
 }
 
-static void add_seccomp_annotation(const struct config_draft *d, json_t *config)
+static void add_annotations(const struct config_draft *d, json_t *config)
 {
+	json_t *annotations = json_object();
+	struct sw_buf groups = SW_BUF_INIT(ANNOTATION_BYTES_MAX);
 	const json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
 	sw_autofree char *bpf_program =
 		seccomp != NULL && d->input->seccomp_cache != NULL
@@ -670,8 +674,17 @@ static void add_seccomp_annotation(const struct config_draft *d, json_t *config)
 			: NULL;
 
 	if (bpf_program != NULL)
-		json_object_set_new(config, "annotations",
-				    json_pack("{s:s}", RT_SECCOMP_BPF_ANNOTATION, bpf_program));
+		json_object_set_new(annotations, RT_SECCOMP_BPF_ANNOTATION,
+				    json_string(bpf_program));
+	for (size_t i = 0; i < d->spec->n_group_add; i++)
+		sw_buf_addf(&groups, "%s%s", i > 0 ? ":" : "", d->spec->group_add[i]);
+	if (groups.len > 0)
+		json_object_set_new(annotations, RT_GROUP_ADD_ANNOTATION,
+				    json_string(sw_buf_str(&groups)));
+	if (json_object_size(annotations) > 0)
+		json_object_set(config, "annotations", annotations);
+	json_decref(annotations);
+	sw_buf_fini(&groups);
 }
 
 int rt_generate_config_json(const struct rt_config_input *input, char **ret, struct sw_error *err)
@@ -697,7 +710,7 @@ int rt_generate_config_json(const struct rt_config_input *input, char **ret, str
 				   d.mounts, "linux", linux_config);
 		if (*d.spec->domainname != 0)
 			json_object_set_new(config, "domainname", json_string(d.spec->domainname));
-		add_seccomp_annotation(&d, config);
+		add_annotations(&d, config);
 		*ret = json_dumps(config, JSON_COMPACT);
 		json_decref(config);
 		if (*ret == NULL)

@@ -52,3 +52,6 @@ struct rt_config_input {
 /** Generates config.json and stores its text in *ret, which the caller frees. */
 int rt_generate_config_json(const struct rt_config_input *input, char **ret,
 			    struct sw_error *err) SW_MUST_CHECK;
+
+/** The annotation that lists the spec's `group_add` groups, separated by colons. */
+#define RT_GROUP_ADD_ANNOTATION "swarm.group_add"
