@@ -20,11 +20,14 @@ static const char *const health_names[] = {"none", "starting", "healthy", "unhea
 
 /* ---- configuration (the spec's settings override the image's) ---- */
 
-/* Whether the spec sets the same environment variable as `entry`, which is NAME=VALUE. */
+/* Whether the spec sets or unsets the same environment variable as `entry`, which is NAME=VALUE. */
 static bool has_env_variable(const Pb__ContainerSpec *spec, const char *entry)
 {
+	size_t name_len = strcspn(entry, "=");
+
 	for (size_t i = 0; i < spec->n_env; i++)
-		if (strncmp(spec->env[i], entry, strcspn(entry, "=") + 1) == 0)
+		if (strcspn(spec->env[i], "=") == name_len &&
+		    strncmp(spec->env[i], entry, name_len) == 0)
 			return true;
 	return false;
 }
