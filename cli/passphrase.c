@@ -22,10 +22,10 @@ static int prompt_for_passphrase(bool confirm, char **ret, struct sw_error *err)
 	char *confirmation = NULL;
 	int rc = terminal_prompt("Enter passphrase", /* is_secret */ true, ret, err);
 
-	if (rc == 0 && confirm &&
-	    (terminal_prompt("Repeat the passphrase", /* is_secret */ true, &confirmation, err) !=
-		     0 ||
-	     !sw_streq(*ret, confirmation)))
+	if (rc == 0 && confirm)
+		rc = terminal_prompt("Repeat the passphrase", /* is_secret */ true, &confirmation,
+				     err);
+	if (rc == 0 && confirm && !sw_streq(*ret, confirmation))
 		rc = sw_fail(err, SW_EINVAL, "the passphrases differ");
 	passphrase_free(confirmation);
 	return rc;
