@@ -12,8 +12,8 @@
 const struct rpc_method local_task_methods[] = {
 	METHOD("Containers", containers_request, containers_reply, RPC_UNARY,
 	       container_list_on_call),
-	METHOD("ContainerAct", container_act_request, container_act_reply, RPC_SERVER_STREAM,
-	       container_action_on_call),
+	METHOD("ContainerAction", container_action_request, container_action_reply,
+	       RPC_SERVER_STREAM, container_action_on_call),
 	METHOD("ContainerEvents", container_events_request, watch_event, RPC_SERVER_STREAM,
 	       container_events_on_call),
 	METHOD("ContainerAttach", exec_request, exec_reply, RPC_BIDI, attach_on_call),

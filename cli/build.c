@@ -379,8 +379,8 @@ static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 
 		value = from_arg != NULL ? from_arg : value;
 	}
-	s->keep_times = sw_is_empty(value);
-	if (!s->keep_times && !sw_parse_i64(value, 0, INT64_MAX / 1000, &s->source_date_epoch))
+	s->keep_mtimes = sw_is_empty(value);
+	if (!s->keep_mtimes && !sw_parse_i64(value, 0, INT64_MAX / 1000, &s->source_date_epoch))
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH=%s: expected seconds since 1970",
 			       value);
 	return 0;

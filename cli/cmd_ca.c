@@ -38,8 +38,8 @@ static void append_name(struct sw_buf *list, const char *s)
 
 /*
  * Finds the nodes and operators (remote users) that still have old certificates. Each node and
- * operator has a `ca_number`, which identifies the CA that issued its certificate. The current CA
- * is cluster->ca_number.
+ * operator has a `ca_version`, which identifies the CA that issued its certificate. The current CA
+ * is cluster->ca_version.
  */
 static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 				struct rotation_result *ret, struct sw_error *err)
@@ -53,7 +53,7 @@ static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 		const Pb__Node *node = (const Pb__Node *)nodes.items[i];
 
 		ret->n_nodes++;
-		if (node->ca_number == cluster->ca_number)
+		if (node->ca_version == cluster->ca_version)
 			ret->n_rotated++;
 		else if (node->state != PB__NODE_STATE__NODE_READY)
 			append_name(&ret->down_node_names, node->description != NULL
@@ -61,7 +61,7 @@ static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 								   : sw_id_format(node->id).text);
 	}
 	for (size_t i = 0; rc == 0 && i < operators.n_items; i++)
-		if (((const Pb__Operator *)operators.items[i])->ca_number != cluster->ca_number)
+		if (((const Pb__Operator *)operators.items[i])->ca_version != cluster->ca_version)
 			append_name(&ret->stale_operator_names,
 				    ((const Pb__Operator *)operators.items[i])->name);
 	return rc;

@@ -194,9 +194,9 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 
 	r->n_tried_probes += counts.n_passed + counts.n_failed;
 	r->n_failed_probes += counts.n_failed;
-	/* A skipped port counts as a failure only if `skip_is_failure` is set. */
+	/* A skipped port counts as a failure only if `fail_if_skipped` is set. */
 	if (*port->skip_reason != 0) {
-		r->n_unprobed_ports += port->skip_is_failure;
+		r->n_unprobed_ports += port->fail_if_skipped;
 		add_row(r, port, "-", "-", port->skip_reason);
 		return;
 	}

@@ -114,7 +114,7 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 		const Pb__Node *n = (const Pb__Node *)nodes.items[i];
 		json_t *row = node_row(cli, cluster_reply, local_id, n);
 		bool has_current_ca = cluster_reply->cluster == NULL ||
-				      n->ca_number == cluster_reply->cluster->ca_number;
+				      n->ca_version == cluster_reply->cluster->ca_version;
 
 		json_object_set_new(row, "TLSStatus",
 				    json_string(has_current_ca ? "Ready" : "Needs Rotation"));

@@ -117,7 +117,7 @@ static int follow_output(struct one_off_run *r, struct sw_error *err)
 
 	request.ref = id.text;
 	request.follow = true;
-	request.until_end = true;
+	request.until_tasks_end = true;
 	request.tail = -1;                 /* all lines */
 	request.min_index = r->raft_index; /* a lagging manager must first catch up to this index */
 	return client_call_streaming(r->client, METHOD_ServiceLogs, &request.base, &ops, r, err);

@@ -45,7 +45,7 @@ static int set_heartbeat(Pb__Cluster *c, const char *value, struct sw_error *err
 
 static int set_cert_expiry(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	return parse_duration_ms(value, &c->node_cert_ms, err);
+	return parse_duration_ms(value, &c->node_cert_lifetime_ms, err);
 }
 
 static int set_placement(Pb__Cluster *c, const char *value, struct sw_error *err)
@@ -112,7 +112,7 @@ static int set_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 	if (sw_streq(value, "now"))
 		c->level = c->next_level;
 	else if (sw_streq(value, "hold") || sw_streq(value, "auto"))
-		c->level_held = sw_streq(value, "hold");
+		c->level_on_hold = sw_streq(value, "hold");
 	else
 		return sw_fail(err, SW_EINVAL, "expected auto, now or hold, not \"%s\"", value);
 	return 0;
@@ -300,7 +300,7 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 		 * With --data-format-upgrade hold, the scheduled level increase will not happen, so
 		 * hide it.
 		 */
-		if (r->cluster->level_held)
+		if (r->cluster->level_on_hold)
 			r->cluster->next_level_ms = 0;
 		json_array_append_new(results, describe_cluster(r, cli_has_format_template(cli)));
 		rc = cli_print_inspect_output(cli, results, err);

@@ -156,7 +156,7 @@ static json_t *describe_volume_on_node(const Pb__NodeUsage *node_usage,
 			continue;
 		json_object_set_new(object, "LastUsedBy", json_string(c->last_user));
 		json_object_set_new(object, "LastStartedAt",
-				    json_string(sw_time_rfc3339(c->used_ms, timestamp)));
+				    json_string(sw_time_rfc3339(c->last_used_ms, timestamp)));
 	}
 	return object;
 }
@@ -319,7 +319,7 @@ static bool is_any_volume_being_released(const struct cli *cli, const Pb__UsageR
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
 			const Pb__VolumeUsage *u = r->nodes[i]->volumes[k];
 
-			for (size_t j = 0; u->releasing && j < cli->n_args; j++)
+			for (size_t j = 0; u->being_released && j < cli->n_args; j++)
 				if (sw_streq(u->name, cli->args[j]))
 					return true;
 		}

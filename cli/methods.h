@@ -11,37 +11,37 @@
 
 /*
  * All methods of the Local service. The columns are: name, request type, reply type, kind of call.
- * ContainerAct performs an action, such as stop or kill, on one container.
+ * ContainerAction performs an action, such as stop or kill, on one container.
  */
-#define LOCAL_METHODS(X)                                                               \
-	X(ClusterInit, init_request, init_reply, RPC_UNARY)                            \
-	X(ClusterJoin, join_request, join_reply, RPC_UNARY)                            \
-	X(ClusterRejoin, rejoin_request, rejoin_reply, RPC_UNARY)                      \
-	X(ClusterLeave, leave_request, leave_reply, RPC_UNARY)                         \
-	X(ClusterUnlock, unlock_request, unlock_reply, RPC_UNARY)                      \
-	X(Info, info_request, info_reply, RPC_UNARY)                                   \
-	X(HostStop, empty, leave_reply, RPC_UNARY)                                     \
-	X(HostCheck, host_check_request, host_check_reply, RPC_UNARY)                  \
-	X(ImageList, image_list_request, image_list_reply, RPC_UNARY)                  \
-	X(ImagePull, image_pull_request, image_progress, RPC_SERVER_STREAM)            \
-	X(ImageLoad, image_load_request, image_progress, RPC_BIDI)                     \
-	X(ImageInspect, image_ref, image_inspect_reply, RPC_UNARY)                     \
-	X(ImageRemove, image_ref, image_remove_reply, RPC_UNARY)                       \
-	X(ImageBuild, build_request, build_event, RPC_BIDI)                            \
-	X(ImageTag, image_tag_request, image_tag_reply, RPC_UNARY)                     \
-	X(ImageSave, image_save_request, image_data, RPC_SERVER_STREAM)                \
-	X(ImagePush, image_push_request, image_progress, RPC_SERVER_STREAM)            \
-	X(RegistryCheck, registry_check_request, empty, RPC_UNARY)                     \
-	X(Containers, containers_request, containers_reply, RPC_UNARY)                 \
-	X(ContainerAct, container_act_request, container_act_reply, RPC_SERVER_STREAM) \
-	X(ContainerEvents, container_events_request, watch_event, RPC_SERVER_STREAM)   \
-	X(ContainerAttach, exec_request, exec_reply, RPC_BIDI)                         \
-	X(TaskExec, exec_request, exec_reply, RPC_BIDI)                                \
-	X(TaskCopy, copy_request, copy_reply, RPC_BIDI)                                \
-	X(TaskLogs, task_logs_request, log_line, RPC_SERVER_STREAM)                    \
-	X(TaskUsage, usage_request, node_usage, RPC_UNARY)                             \
-	X(NodeVolumes, volumes_request, node_usage, RPC_UNARY)                         \
-	X(ImageHistory, image_ref, image_inspect_reply, RPC_UNARY)                     \
+#define LOCAL_METHODS(X)                                                                        \
+	X(ClusterInit, init_request, init_reply, RPC_UNARY)                                     \
+	X(ClusterJoin, join_request, join_reply, RPC_UNARY)                                     \
+	X(ClusterRejoin, rejoin_request, rejoin_reply, RPC_UNARY)                               \
+	X(ClusterLeave, leave_request, leave_reply, RPC_UNARY)                                  \
+	X(ClusterUnlock, unlock_request, unlock_reply, RPC_UNARY)                               \
+	X(Info, info_request, info_reply, RPC_UNARY)                                            \
+	X(HostStop, empty, leave_reply, RPC_UNARY)                                              \
+	X(HostCheck, host_check_request, host_check_reply, RPC_UNARY)                           \
+	X(ImageList, image_list_request, image_list_reply, RPC_UNARY)                           \
+	X(ImagePull, image_pull_request, image_progress, RPC_SERVER_STREAM)                     \
+	X(ImageLoad, image_load_request, image_progress, RPC_BIDI)                              \
+	X(ImageInspect, image_ref, image_inspect_reply, RPC_UNARY)                              \
+	X(ImageRemove, image_ref, image_remove_reply, RPC_UNARY)                                \
+	X(ImageBuild, build_request, build_event, RPC_BIDI)                                     \
+	X(ImageTag, image_tag_request, image_tag_reply, RPC_UNARY)                              \
+	X(ImageSave, image_save_request, image_data, RPC_SERVER_STREAM)                         \
+	X(ImagePush, image_push_request, image_progress, RPC_SERVER_STREAM)                     \
+	X(RegistryCheck, registry_check_request, empty, RPC_UNARY)                              \
+	X(Containers, containers_request, containers_reply, RPC_UNARY)                          \
+	X(ContainerAction, container_action_request, container_action_reply, RPC_SERVER_STREAM) \
+	X(ContainerEvents, container_events_request, watch_event, RPC_SERVER_STREAM)            \
+	X(ContainerAttach, exec_request, exec_reply, RPC_BIDI)                                  \
+	X(TaskExec, exec_request, exec_reply, RPC_BIDI)                                         \
+	X(TaskCopy, copy_request, copy_reply, RPC_BIDI)                                         \
+	X(TaskLogs, task_logs_request, log_line, RPC_SERVER_STREAM)                             \
+	X(TaskUsage, usage_request, node_usage, RPC_UNARY)                                      \
+	X(NodeVolumes, volumes_request, node_usage, RPC_UNARY)                                  \
+	X(ImageHistory, image_ref, image_inspect_reply, RPC_UNARY)                              \
 	X(ImagePrune, image_prune_request, image_prune_reply, RPC_UNARY)
 
 /**

@@ -122,7 +122,8 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 		return sw_fail(err, SW_ENOTFOUND,
 			       "this manager does not have the root CA's key yet");
 	key = sw_strndup((char *)c->ca_key.data, c->ca_key.len);
-	rc = pki_extend_validity(ca_pem, key, *cert_pem, (int64_t)c->node_cert_ms, &extended, err);
+	rc = pki_extend_validity(ca_pem, key, *cert_pem, (int64_t)c->node_cert_lifetime_ms,
+				 &extended, err);
 	pki_free_secret(key);
 	explicit_bzero(c->ca_key.data, c->ca_key.len);
 	msg_free(&c->base);

@@ -76,7 +76,7 @@ static void add_own_node(const struct manager *m, struct store_tx *tx)
 	const struct ca_bootstrap params = {.node_id = m->node_id,
 					    .raft_id = m->raft_id,
 					    .cert = m->cert,
-					    .n_ca_rotations = c != NULL ? c->ca_number : 0,
+					    .n_ca_rotations = c != NULL ? c->ca_version : 0,
 					    .manager_address = m->options.advertise_address};
 
 	ca_add_first_manager(tx, &params);

@@ -11,7 +11,7 @@ void cluster_set_defaults(Pb__Cluster *c)
 	c->task_history_limit = CLUSTER_DEFAULT_TASK_HISTORY;
 	c->heartbeat_ms = CLUSTER_DEFAULT_HEARTBEAT_MS;
 	/* the lifetime of new node certificates */
-	c->node_cert_ms = CLUSTER_DEFAULT_CERT_EXPIRY_HOURS * HOUR_MS;
+	c->node_cert_lifetime_ms = CLUSTER_DEFAULT_CERT_EXPIRY_HOURS * HOUR_MS;
 	c->placement = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD;
 }
 
@@ -31,10 +31,11 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL,
 			       "invalid dispatcher heartbeat %llu ms: expected 500ms to 5m",
 			       (unsigned long long)c->heartbeat_ms);
-	if (c->node_cert_ms < HOUR_MS || c->node_cert_ms > MAX_CERT_EXPIRY_HOURS * HOUR_MS)
+	if (c->node_cert_lifetime_ms < HOUR_MS ||
+	    c->node_cert_lifetime_ms > MAX_CERT_EXPIRY_HOURS * HOUR_MS)
 		return sw_fail(err, SW_EINVAL,
 			       "invalid certificate expiry %llu ms: expected 1h to %lluh",
-			       (unsigned long long)c->node_cert_ms,
+			       (unsigned long long)c->node_cert_lifetime_ms,
 			       (unsigned long long)MAX_CERT_EXPIRY_HOURS);
 	if (c->placement > PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK)
 		return sw_fail(err, SW_EINVAL, "unknown placement strategy %d", c->placement);

@@ -1,5 +1,5 @@
 /*
- * Serves two RPC methods. Local.Containers lists this node's containers. Local.ContainerAct
+ * Serves two RPC methods. Local.Containers lists this node's containers. Local.ContainerAction
  * performs an action on one container, such as stopping it, and waits for the result.
  */
 #include "agent/call/call.h"
@@ -109,7 +109,7 @@ static void action_close(struct action *a)
 
 static void action_succeed(struct action *a, const Pb__Container *c)
 {
-	Pb__ContainerActReply reply = PB__CONTAINER_ACT_REPLY__INIT;
+	Pb__ContainerActionReply reply = PB__CONTAINER_ACTION_REPLY__INIT;
 
 	reply.done = true;
 	reply.exit_code = c->status->exit_code;
@@ -140,7 +140,7 @@ static void action_on_task_event(struct event_history_watch *w, const Pb__Contai
 	}
 }
 
-static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *request,
+static int resize_terminal(struct tasks *tasks, const Pb__ContainerActionRequest *request,
 			   struct sw_error *err)
 {
 	const struct rt_container *c =
@@ -159,7 +159,7 @@ static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *r
  * Returns 0 if the action must wait for `a->awaited_event`, ACTION_COMPLETE if it is already done,
  * or an error code.
  */
-static int action_begin(struct action *a, const Pb__ContainerActRequest *request,
+static int action_begin(struct action *a, const Pb__ContainerActionRequest *request,
 			const Pb__Container *c, struct sw_error *err)
 {
 	struct tasks *tasks = a->call.env->tasks;
@@ -213,8 +213,8 @@ void container_action_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 {
 	static const struct rpc_stream_ops ops = {.on_end = action_on_stream_end};
 	static struct call_kind kind = {.plural_name = "container requests", .max_open = 1024};
-	const Pb__ContainerActRequest *request = (const Pb__ContainerActRequest *)m;
-	Pb__ContainerActReply accepted_reply = PB__CONTAINER_ACT_REPLY__INIT;
+	const Pb__ContainerActionRequest *request = (const Pb__ContainerActionRequest *)m;
+	Pb__ContainerActionReply accepted_reply = PB__CONTAINER_ACTION_REPLY__INIT;
 	struct action *a = call_new(arg, s, &ops, &kind, sizeof *a);
 	struct sw_error err;
 	Pb__Container c;

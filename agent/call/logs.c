@@ -142,13 +142,13 @@ static bool flush_unsent_line(struct subscription *sub)
 static int read_next_line(struct subscription *sub, struct task_log *log)
 {
 	/*
-	 * If the request sets `until_end`, a log is followed only until its task ends. Check
+	 * If the request sets `until_tasks_end`, a log is followed only until its task ends. Check
 	 * whether the task has ended, and only then read. If we read first, the container could
 	 * write more and exit between the two steps, and its last lines would be lost.
 	 */
 	bool stop_at_eof =
-		!sub->request->follow ||
-		(sub->request->until_end && tasks_is_task_finished(sub->env->tasks, log->task_id));
+		!sub->request->follow || (sub->request->until_tasks_end &&
+					  tasks_is_task_finished(sub->env->tasks, log->task_id));
 	struct log_record record;
 	struct sw_error err;
 	int result = log->reader != NULL ? log_reader_next(log->reader, &record, &err) : LOG_END;
@@ -171,7 +171,7 @@ static bool subscription_is_finished(const struct subscription *sub)
 {
 	struct ordered_map_iter it = ordered_map_begin(&sub->task_logs);
 
-	if (sub->request->follow && !sub->request->until_end)
+	if (sub->request->follow && !sub->request->until_tasks_end)
 		return false;
 	for (const struct task_log *log; (log = ordered_map_next(&it)) != NULL;)
 		if (log->reader != NULL)

@@ -47,15 +47,16 @@ static void add_volume_to_reply(struct volumes_call *call, const char *name, con
 	msg_set_str(&v->mountpoint, mountpoint);
 	msg_set_str(&v->error, error);
 	v->removed = removed;
-	/* `releasing` means that the volume is in use, but only by tasks that are stopping. */
-	v->releasing = sw_strv_len(container_ids) > 0;
+	/* A volume is being released if all the tasks that use it are stopping. */
+	v->being_released = sw_strv_len(container_ids) > 0;
 	v->users = sw_new_n(char *, sw_strv_len(container_ids));
 	for (size_t i = 0; container_ids != NULL && container_ids[i] != NULL; i++) {
 		const char *task_name = sw_strmap_get(&call->task_names, container_ids[i]);
 
 		v->users[v->n_users++] =
 			sw_strdup(task_name != NULL ? task_name : container_ids[i]);
-		v->releasing &= sw_strmap_get(&call->active_containers, container_ids[i]) == NULL;
+		v->being_released &=
+			sw_strmap_get(&call->active_containers, container_ids[i]) == NULL;
 	}
 	msg_add(&call->reply->volumes, &call->reply->n_volumes, v);
 	sw_strv_free(container_ids);

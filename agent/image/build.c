@@ -254,7 +254,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .n_secrets = start->n_secrets,
 				      .network = start->network,
 				      .platform = start->platform,
-				      .source_date_epoch = start->keep_times
+				      .source_date_epoch = start->keep_mtimes
 								   ? IMG_KEEP_TIMESTAMPS
 								   : start->source_date_epoch,
 				      .memory = start->memory,

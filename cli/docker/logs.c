@@ -107,7 +107,7 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 	req.ref = ref.text;
 	req.min_index = seen_version;
 	req.follow = follow;
-	req.until_end = until_task_ends;
+	req.until_tasks_end = until_task_ends;
 	req.tail = options->tail;
 	req.since_ms = options->since_ms;
 	stream_open(r, &callbacks, METHOD_ServiceLogs, &req);
@@ -158,7 +158,7 @@ void reply_with_container_logs(struct request *r, const struct found_container *
 	req.task_ids = (uint64_t *)&c->location.task_id;
 	req.n_task_ids = 1;
 	req.follow = follow;
-	req.until_end = true;
+	req.until_tasks_end = true;
 	req.tail = options->tail;
 	req.since_ms = options->since_ms;
 	stream_open(r, &callbacks, METHOD_TaskLogs, &req);

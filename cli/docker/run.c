@@ -106,9 +106,10 @@ void containers_create(struct request *r)
 /* ---- start and stop ---- */
 
 /* `verb` is the action to perform on the container, such as start or stop. */
-static Pb__ContainerActRequest make_action_request(const Pb__Container *c, Pb__ContainerVerb verb)
+static Pb__ContainerActionRequest make_action_request(const Pb__Container *c,
+						      Pb__ContainerVerb verb)
 {
-	Pb__ContainerActRequest req = PB__CONTAINER_ACT_REQUEST__INIT;
+	Pb__ContainerActionRequest req = PB__CONTAINER_ACTION_REQUEST__INIT;
 
 	req.task_id = c != NULL ? c->assignment->task->id : 0;
 	req.verb = verb;
@@ -117,7 +118,7 @@ static Pb__ContainerActRequest make_action_request(const Pb__Container *c, Pb__C
 
 static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 {
-	Pb__ContainerActRequest req = make_action_request(find_local_container(r), verb);
+	Pb__ContainerActionRequest req = make_action_request(find_local_container(r), verb);
 	int64_t grace_s = request_int_param(r, "t", 0);
 
 	req.signal = request_param(r, "signal");
@@ -127,7 +128,7 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 	 */
 	req.grace_ms =
 		*request_param(r, "t") == 0 ? -1 : 1000 * (grace_s >= 0 ? grace_s : INT32_MAX);
-	await_rpc_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
+	await_rpc_with_timeout(r, METHOD_ContainerAction, &req, 0 /* no timeout */);
 	/* SW_EEXIST means that the container is already in the requested state. */
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
@@ -154,14 +155,14 @@ void containers_kill(struct request *r)
 
 void containers_resize(struct request *r)
 {
-	Pb__ContainerActRequest req =
+	Pb__ContainerActionRequest req =
 		make_action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_RESIZE);
 	Pb__TerminalSize size = PB__TERMINAL_SIZE__INIT;
 
 	size.rows = (uint32_t)request_int_param(r, "h", 0);
 	size.columns = (uint32_t)request_int_param(r, "w", 0);
 	req.size = &size;
-	await_rpc(r, METHOD_ContainerAct, &req);
+	await_rpc(r, METHOD_ContainerAction, &req);
 	reply_empty(r, 200);
 }
 
@@ -174,7 +175,7 @@ void containers_resize(struct request *r)
  */
 static void wait_call_on_message(struct request *r, const ProtobufCMessage *m)
 {
-	const Pb__ContainerActReply *reply = (const Pb__ContainerActReply *)m;
+	const Pb__ContainerActionReply *reply = (const Pb__ContainerActionReply *)m;
 
 	reply_begin(r, REPLY_JSON);
 	if (reply->done)
@@ -193,7 +194,7 @@ void containers_wait(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = wait_call_on_message,
 							   .on_end = wait_call_on_end};
-	Pb__ContainerActRequest req = make_action_request(
+	Pb__ContainerActionRequest req = make_action_request(
 		find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
 	const char *condition = request_param(r, "condition");
 
@@ -206,7 +207,7 @@ void containers_wait(struct request *r)
 			"invalid condition \"%.40s\": expected not-running, next-exit or removed",
 			condition);
 	if (request_can_continue(r))
-		stream_open(r, &callbacks, METHOD_ContainerAct, &req);
+		stream_open(r, &callbacks, METHOD_ContainerAction, &req);
 }
 
 /* ---- remove ---- */
@@ -218,11 +219,11 @@ void containers_wait(struct request *r)
 static void act_unless_stopped_or_gone(struct request *r, const Pb__Container *c,
 				       Pb__ContainerVerb verb)
 {
-	Pb__ContainerActRequest req = make_action_request(c, verb);
+	Pb__ContainerActionRequest req = make_action_request(c, verb);
 
 	if (!request_can_continue(r))
 		return;
-	await_rpc_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
+	await_rpc_with_timeout(r, METHOD_ContainerAction, &req, 0 /* no timeout */);
 	request_ignore_error(r, SW_EPRECOND);
 	request_ignore_error(r, SW_ENOTFOUND);
 }

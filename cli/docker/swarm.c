@@ -123,7 +123,7 @@ void swarm_update(struct request *r)
 	if (request_bool_param(r, "rotateManagerUnlockKey"))
 		await_unlock_key(r, /* rotate */ true);
 	if (json_integer_value(json_at_path(r->body, "CAConfig.ForceRotate")) >
-	    current->cluster->ca_number) /* the number of CA rotations so far */
+	    current->cluster->ca_version) /* the number of CA rotations so far */
 		await_rpc(r, METHOD_CaRotate, &empty);
 	reply_empty(r, 200);
 }

@@ -93,13 +93,13 @@ static void write_node(json_t *j, const void *message,
 	set_json_text_at_path(j, "Status.Addr",
 			      n->description != NULL ? n->description->address : "0.0.0.0");
 	/*
-	 * During a CA rotation, a node's certificate may still come from the former CA. `ca_number`
-	 * identifies a CA, and increases with each rotation.
+	 * During a CA rotation, a node's certificate may still come from the former CA.
+	 * `ca_version` identifies a CA, and increases with each rotation.
 	 */
 	if (c != NULL && !json_context->include_extensions)
 		set_json_at_path(
 			j, "Description.TLSInfo",
-			tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
+			tls_info(n->ca_version == c->ca_version ? &c->ca_cert : &c->former_ca));
 	/* A node with a Raft ID is a member of the managers' Raft group. */
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
 		set_json_at_path(j, "ManagerStatus", manager_status(n, json_context->cluster));
@@ -141,8 +141,8 @@ int docker_parse_node_spec(const json_t *j, const Pb__NodeSpec *stored, Pb__Node
 static const struct map_row cluster_spec_rows[] = {
 	{"Orchestration.TaskHistoryRetentionLimit", "task_history_limit", MAP_ALWAYS_WRITE},
 	{"Dispatcher.HeartbeatPeriod", "heartbeat_ms", MAP_IGNORE_NONPOSITIVE},
-	{"CAConfig.NodeCertExpiry", "node_cert_ms", MAP_IGNORE_NONPOSITIVE},
-	{"CAConfig.ForceRotate", "ca_number", MAP_OUTPUT_ONLY},
+	{"CAConfig.NodeCertExpiry", "node_cert_lifetime_ms", MAP_IGNORE_NONPOSITIVE},
+	{"CAConfig.ForceRotate", "ca_version", MAP_OUTPUT_ONLY},
 	{"CAConfig.ExternalCAs", .unsupported_hint = "the managers sign all certificates"},
 	{"CAConfig.SigningCACert",
 	 .unsupported_hint = "the managers generate the CA; use docker swarm ca --rotate"},

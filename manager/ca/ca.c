@@ -275,11 +275,11 @@ static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t 
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	sw_autofree char *cert = NULL;
-	/* node_cert_ms is the lifetime of a node's certificate. */
+	/* node_cert_lifetime_ms is the lifetime of a node's certificate. */
 	int rc = pki_sign(ca_cert, ca_key, csr, sw_id_format(node_id).text,
 			  role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
-			  sw_id_format(cluster->id).text, (int64_t)cluster->node_cert_ms, &cert,
-			  err);
+			  sw_id_format(cluster->id).text, (int64_t)cluster->node_cert_lifetime_ms,
+			  &cert, err);
 
 	pki_free_secret(ca_key);
 	if (rc == 0)
@@ -330,7 +330,7 @@ void ca_record_cert(Pb__Node *n, const struct pki_cert_info *cert, uint32_t n_ca
 	if (sw_streq(cert->ou, PKI_OU_MANAGER))
 		n->manager_cert_signed_ms = cert->issued_ms;
 	n->cert_expires_ms = cert->not_after_ms;
-	n->ca_number = n_ca_rotations;
+	n->ca_version = n_ca_rotations;
 	free(n->cert_key_digest.data);
 	n->cert_key_digest = (ProtobufCBinaryData){
 		sizeof cert->key_digest, sw_memdup(cert->key_digest, sizeof cert->key_digest)};
@@ -366,7 +366,7 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 	if (rc != 0)
 		return rc;
 	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, issuance->reply.node_id), &cert_info,
-		       store_cluster(c->env.store)->ca_number);
+		       store_cluster(c->env.store)->ca_version);
 	char **managers = c->env.get_manager_addresses(c->env.arg);
 	for (size_t i = 0; managers != NULL && managers[i] != NULL; i++)
 		msg_add_str(&issuance->reply.managers, &issuance->reply.n_managers, managers[i]);

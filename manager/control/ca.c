@@ -49,14 +49,14 @@ static char *prepend_cross_cert(const char *cross_cert, const ProtobufCBinaryDat
 
 /*
  * Returns the next node that is up and has a certificate from a former CA, or NULL. Each CA has a
- * `ca_number`, which increases with every rotation.
+ * `ca_version`, which increases with every rotation.
  */
 static const Pb__Node *next_node_with_old_cert(const struct store *s, const Pb__Cluster *c,
 					       struct store_iter *it)
 {
 	for (const struct store_object *node;
 	     (node = store_next(s, PB__KIND__KIND_NODE, it)) != NULL;)
-		if (((const Pb__Node *)node)->ca_number != c->ca_number &&
+		if (((const Pb__Node *)node)->ca_version != c->ca_version &&
 		    ((const Pb__Node *)node)->state == PB__NODE_STATE__NODE_READY)
 			return (const Pb__Node *)node;
 	return NULL;
@@ -110,7 +110,7 @@ int ctl_tx_for_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufC
 	wipe_and_replace(&edited->former_ca, take_ptr(&former_cert));
 	wipe_and_replace(&edited->cross_certs,
 			 prepend_cross_cert(cross_cert, &cluster->cross_certs));
-	edited->ca_number++;
+	edited->ca_version++;
 	((Pb__IdReply *)reply)->id = cluster->id;
 	return 0;
 }

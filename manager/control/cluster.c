@@ -77,9 +77,10 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 {
 	to->task_history_limit = from->task_history_limit;
 	to->heartbeat_ms = from->heartbeat_ms;
-	to->node_cert_ms = from->node_cert_ms; /* the lifetime of a node certificate */
+	to->node_cert_lifetime_ms =
+		from->node_cert_lifetime_ms; /* the lifetime of a node certificate */
 	to->placement = from->placement;
-	to->level_held = from->level_held; /* stops the level from rising automatically */
+	to->level_on_hold = from->level_on_hold; /* stops the level from rising automatically */
 	to->level = from->level;
 	to->autolock = from->autolock;
 	while (to->n_webhooks > 0)
@@ -95,8 +96,8 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 /* Returns the longest lifetime of any node certificate issued so far. */
 uint64_t ctl_longest_cert_lifetime_ms(const Pb__Cluster *c)
 {
-	return c->longest_cert_lifetime_ms > c->node_cert_ms ? c->longest_cert_lifetime_ms
-							     : c->node_cert_ms;
+	return c->longest_cert_lifetime_ms > c->node_cert_lifetime_ms ? c->longest_cert_lifetime_ms
+								      : c->node_cert_lifetime_ms;
 }
 
 /*

@@ -99,23 +99,18 @@ static void send_notice(struct log_reader *r, const char *text)
 	forward_message(r, &line.base);
 }
 
-static const char *node_name(const struct log_reader *r, uint64_t node_id)
-{
-	const Pb__Node *n = store_node(r->control->env.store, node_id);
-
-	return n != NULL && n->description != NULL ? n->description->hostname : "?";
-}
-
 static void report_missing_lines(struct source *src, const char *reason)
 {
+	const Pb__Node *node = store_node(src->log_reader->control->env.store, src->node_id);
+	struct sw_id_text id = sw_id_format(src->node_id);
 	char text[400];
 
 	if (src->notice_sent)
 		return;
 	src->notice_sent = true;
 	snprintf(text, sizeof text, "node %s %.220s: the logs of %zu task%s are missing",
-		 node_name(src->log_reader, src->node_id), reason, src->n_tasks,
-		 src->n_tasks == 1 ? "" : "s");
+		 node != NULL && node->description != NULL ? node->description->hostname : id.text,
+		 reason, src->n_tasks, src->n_tasks == 1 ? "" : "s");
 	send_notice(src->log_reader, text);
 }
 
@@ -224,7 +219,7 @@ static void reader_finish(struct log_reader *r, const struct sw_error *err)
 /* Whether the reader keeps following the logs even after the tasks have ended. */
 static bool follows_forever(const struct log_reader *r)
 {
-	return r->request->follow && !r->request->until_end;
+	return r->request->follow && !r->request->until_tasks_end;
 }
 
 /* If the logs have ended, finishes the call, frees `r` and returns true. */
@@ -290,7 +285,7 @@ static void source_open_stream(struct source *src)
 		return;
 	}
 	request.follow = r->request->follow;
-	request.until_end = r->request->until_end;
+	request.until_tasks_end = r->request->until_tasks_end;
 	/*
 	 * --tail applies only to the initial streams. A stream that is opened later gets every line
 	 * logged since the request was made.

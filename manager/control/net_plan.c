@@ -210,7 +210,7 @@ static void plan_add_port(struct net_check_plan *p, const struct candidate *c)
 	msg_add(&p->reply->ports, &p->reply->n_ports, port);
 	if (reason != NULL) {
 		msg_set_str(&port->skip_reason, reason->text);
-		port->skip_is_failure = reason->is_failure;
+		port->fail_if_skipped = reason->is_failure;
 		return;
 	}
 	p->ports_left--;

@@ -214,8 +214,8 @@ static bool remove_operator_if_outdated(struct store_tx *tx, const Pb__Cluster *
 	const Pb__Operator *record =
 		(const Pb__Operator *)store_tx_get(tx, PB__KIND__KIND_OPERATOR, id);
 
-	/* `ca_number` counts the CA rotations. */
-	if (record->ca_number == cluster->ca_number)
+	/* `ca_version` counts the CA rotations. */
+	if (record->ca_version == cluster->ca_version)
 		return false;
 	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, id);
 	return true;
@@ -260,7 +260,7 @@ int ctl_tx_for_operator_issue(struct control *c, struct store_tx *tx, const Prot
 	record->id = ctl_new_id(c);
 	msg_set_str(&record->name, r->name);
 	msg_set_str(&record->serial, cert_info.serial);
-	record->ca_number = cluster->ca_number;
+	record->ca_version = cluster->ca_version;
 	issue_reply->read_only = record->read_only = r->read_only;
 	store_tx_create(tx, PB__KIND__KIND_OPERATOR, record);
 	issue_reply->certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};

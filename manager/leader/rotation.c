@@ -3,8 +3,8 @@
 #include "base/mem.h"
 
 /*
- * The cluster's `ca_number` increases whenever its certificate authority (CA) is replaced. A node's
- * `ca_number` identifies the CA that signed the node's certificate.
+ * The cluster's `ca_version` increases whenever its certificate authority (CA) is replaced. A
+ * node's `ca_version` identifies the CA that signed the node's certificate.
  */
 static bool any_ready_node_uses_former_ca(const struct store *s, const Pb__Cluster *cluster)
 {
@@ -15,7 +15,7 @@ static bool any_ready_node_uses_former_ca(const struct store *s, const Pb__Clust
 		const Pb__Node *node = (const Pb__Node *)object;
 
 		if (node->state == PB__NODE_STATE__NODE_READY &&
-		    node->ca_number != cluster->ca_number)
+		    node->ca_version != cluster->ca_version)
 			return true;
 	}
 	return false;

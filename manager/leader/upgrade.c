@@ -56,8 +56,8 @@ int64_t upgrade_due_at_ms(const struct store *s)
 {
 	const Pb__Cluster *c = store_cluster(s);
 
-	/* level_held is set if an operator has put the upgrade on hold. */
-	return c == NULL || c->next_level == 0 || c->level_held ? INT64_MAX : c->next_level_ms;
+	/* level_on_hold is set if an operator has put the upgrade on hold. */
+	return c == NULL || c->next_level == 0 || c->level_on_hold ? INT64_MAX : c->next_level_ms;
 }
 
 uint32_t upgrade_get_highest_node_level(const struct store *s)

@@ -100,7 +100,7 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 		msg_set_str(&c->name, volume);
 		store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
 	}
-	c->used_ms = store_tx_now(tx);
+	c->last_used_ms = store_tx_now(tx);
 	msg_set_str(&c->last_user, slot_name);
 	if (find_slot_in_users(c, t->service_id, t->slot) == c->n_users) {
 		Pb__VolumeUser *u = sw_new(Pb__VolumeUser);
@@ -166,7 +166,7 @@ struct home_search {
 	size_t n_placed;
 	/* the best candidate so far */
 	enum affinity affinity;
-	int64_t used_ms; /* when the volume was last used there */
+	int64_t last_used_ms; /* when the volume was last used there */
 	struct home_node *best;
 };
 
@@ -175,13 +175,13 @@ struct home_search {
  * volume most recently wins.
  */
 static void consider_node(struct home_search *search, enum affinity affinity, uint64_t node_id,
-			  int64_t used_ms, const char *volume)
+			  int64_t last_used_ms, const char *volume)
 {
 	if (store_node(search->sched->store, node_id) == NULL || affinity < search->affinity ||
-	    (affinity == search->affinity && used_ms <= search->used_ms))
+	    (affinity == search->affinity && last_used_ms <= search->last_used_ms))
 		return;
 	search->affinity = affinity;
-	search->used_ms = used_ms;
+	search->last_used_ms = last_used_ms;
 	search->best->node_id = node_id;
 	free(search->best->volume);
 	search->best->volume = sw_strdup(volume);
@@ -200,9 +200,9 @@ static void consider_copy(struct home_search *search, const Pb__VolumeCopy *c, c
 	if (c == NULL || !sw_streq(c->name, volume))
 		return;
 	if (find_slot_in_users(c, search->task->service_id, search->task->slot) < c->n_users)
-		consider_node(search, AFFINITY_OWN_COPY, c->node_id, c->used_ms, volume);
+		consider_node(search, AFFINITY_OWN_COPY, c->node_id, c->last_used_ms, volume);
 	else if (!copy_is_in_use(search, c))
-		consider_node(search, AFFINITY_UNUSED_COPY, c->node_id, c->used_ms, volume);
+		consider_node(search, AFFINITY_UNUSED_COPY, c->node_id, c->last_used_ms, volume);
 }
 
 /*

@@ -83,7 +83,7 @@ static void print_options(const struct bld_host *host, const struct bld_options 
 {
 	script_print("%s %s %s %s %s", host->run_dir, host->cache_dir, host->runtime, host->shim,
 		     host->cgroup_parent);
-	script_print("epoch=%d keep_times=%d memory=%d nano_cpus=%d, %zu args, %zu labels",
+	script_print("epoch=%d keep_mtimes=%d memory=%d nano_cpus=%d, %zu args, %zu labels",
 		     options->source_date_epoch == IMG_KEEP_TIMESTAMPS
 			     ? 0
 			     : (int)options->source_date_epoch,

@@ -68,7 +68,7 @@ static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
 
 	cluster.ca_cert = (ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)ca_cert};
 	cluster.ca_key = (ProtobufCBinaryData){strlen(ca_key), (uint8_t *)ca_key};
-	cluster.node_cert_ms = cert_lifetime_ms;
+	cluster.node_cert_lifetime_ms = cert_lifetime_ms;
 	pb__row__init(row);
 	row->kind = kind;
 	row->object.len = msg_pack(&cluster.base, &row->object.data);

@@ -215,8 +215,9 @@ static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 	};
 	const Pb__RecoverReply recover_reply = PB__RECOVER_REPLY__INIT;
 	const Pb__ClusterReply leaderless_cluster = PB__CLUSTER_REPLY__INIT;
-	sw_automsg Pb__UsageReply *volume_being_released = msg_text_read(
-		&pb__usage_reply__descriptor, "nodes { volumes { name: data releasing: true } }");
+	sw_automsg Pb__UsageReply *volume_being_released =
+		msg_text_read(&pb__usage_reply__descriptor,
+			      "nodes { volumes { name: data being_released: true } }");
 	const ProtobufCMessage *const replies[] = {&recover_reply.base, &leaderless_cluster.base,
 						   &volume_being_released->base, NULL};
 

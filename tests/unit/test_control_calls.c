@@ -352,7 +352,7 @@ static void start_manager(const char *transcript_name)
 	sw_id_parse("1clu000000000", &cluster->id);
 	cluster->subnet_size = 24;
 	cluster->task_history_limit = 5;
-	cluster->node_cert_ms = 90 * DAY_MS;
+	cluster->node_cert_lifetime_ms = 90 * DAY_MS;
 	cluster->ca_cert = (ProtobufCBinaryData){strlen(fixture.ca_cert),
 						 (uint8_t *)sw_strdup(fixture.ca_cert)};
 	cluster->ca_key =

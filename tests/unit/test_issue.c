@@ -385,7 +385,7 @@ static void replace_ca(const char *cert, const char *key)
 	free(c->ca_key.data);
 	c->ca_cert = copy_as_bytes(cert);
 	c->ca_key = copy_as_bytes(key);
-	c->ca_number++; /* counts how many times the CA has been replaced */
+	c->ca_version++; /* counts how many times the CA has been replaced */
 	apply_tx(tx);
 	store_tx_free(tx);
 }
@@ -417,7 +417,7 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	assert_int_equal(request_renewal(w, genuine.cert, forged.key), SW_EAUTH);
 	assert_int_equal(request_renewal(w, genuine.cert, genuine.key), 0);
 	assert_int_equal(authority.node_id, NODE_ID);
-	assert_int_equal(store_node(authority.store, NODE_ID)->ca_number, 1);
+	assert_int_equal(store_node(authority.store, NODE_ID)->ca_version, 1);
 	/*
 	 * The request can be repeated, in case the node crashed before saving the new certificate.
 	 */

@@ -501,11 +501,11 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 /* ---- CA rotation ---- */
 
 /* Records which CA signed the node's certificate. CA numbers go up by one at each rotation. */
-static void set_ca_number(struct world *w, uint64_t node_id, uint32_t ca_number)
+static void set_ca_number(struct world *w, uint64_t node_id, uint32_t ca_version)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, node_id))->ca_number = ca_number;
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, node_id))->ca_version = ca_version;
 	assert_int_equal(commit(w, tx), 0);
 }
 
@@ -517,7 +517,7 @@ static void the_former_ca_is_trusted_while_a_ready_node_needs_it(void **state)
 
 	(void)state;
 	c->former_ca = (ProtobufCBinaryData){3, sw_memdup("PEM", 3)};
-	c->ca_number = 1;
+	c->ca_version = 1;
 	assert_int_equal(commit(w, tx), 0);
 	set_ca_number(w, 1, 1);
 	run_for_ms(w, 1000);

@@ -385,7 +385,8 @@ static void do_add_cluster(char *args)
 {
 	run_command(do_add,
 		    "CLUSTER c name: default address_pools: \"10.0.0.0/8\" subnet_size: 24 "
-		    "task_history_limit: 5 heartbeat_ms: 1000 node_cert_ms: %d ca_cert: \"%s\" "
+		    "task_history_limit: 5 heartbeat_ms: 1000 node_cert_lifetime_ms: %d ca_cert: "
+		    "\"%s\" "
 		    "ca_key: \"%s\"",
 		    2 * DAY_MS, fixture.ca_cert, fixture.ca_key);
 }

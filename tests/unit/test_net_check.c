@@ -1,7 +1,7 @@
 // links: control
 /*
  * Tests how a manager plans a network check: which nodes probe each published port. If a port is
- * skipped, its `skip_reason` field gives the reason, and `skip_is_failure` says whether that counts
+ * skipped, its `skip_reason` field gives the reason, and `fail_if_skipped` says whether that counts
  * as a failure. The fixture (struct world) holds a manager's store.
  */
 #include "base/buf.h"
@@ -306,7 +306,7 @@ static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 		plan = make_plan(w, NULL);
 		assert_int_equal(plan->n_ports, 1);
 		if (strstr(plan->ports[0]->skip_reason, rows[i].reason) == NULL ||
-		    (plan->ports[0]->skip_is_failure != 0) != rows[i].is_failure)
+		    (plan->ports[0]->fail_if_skipped != 0) != rows[i].is_failure)
 			fail_msg("row %zu: %s", i, plan->ports[0]->skip_reason);
 		assert_int_equal(plan->nodes[0]->n_probes, 0);
 		assert_string_equal(plan->ports[0]->address, "");
@@ -365,7 +365,7 @@ static void ports_beyond_the_probe_limit_are_skipped(void **state)
 	assert_string_equal(plan->ports[N_PORTS - 2]->skip_reason, "");
 	assert_non_null(
 		strstr(plan->ports[N_PORTS - 1]->skip_reason, "too many ports for one check"));
-	assert_true(plan->ports[N_PORTS - 1]->skip_is_failure);
+	assert_true(plan->ports[N_PORTS - 1]->fail_if_skipped);
 	msg_free(&plan->base);
 	world_free(w);
 }

@@ -94,8 +94,8 @@ enum { LIST, ACT, EVENTS, PROBE };
 static const struct rpc_method server_methods[] = {
 	{"/test.T/List", &pb__containers_request__descriptor, &pb__containers_reply__descriptor,
 	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, container_list_on_call},
-	{"/test.T/Act", &pb__container_act_request__descriptor,
-	 &pb__container_act_reply__descriptor, RPC_SERVER_STREAM, AUTHENTICATED_ROLES,
+	{"/test.T/Act", &pb__container_action_request__descriptor,
+	 &pb__container_action_reply__descriptor, RPC_SERVER_STREAM, AUTHENTICATED_ROLES,
 	 RPC_NOT_ROUTED, container_action_on_call},
 	{"/test.T/Events", &pb__container_events_request__descriptor, &pb__watch_event__descriptor,
 	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_NOT_ROUTED, container_events_on_call},
@@ -125,7 +125,7 @@ static void trace_event(const Pb__WatchEvent *m)
 static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ContainersReply *list = (const Pb__ContainersReply *)m;
-	const Pb__ContainerActReply *act_reply = (const Pb__ContainerActReply *)m;
+	const Pb__ContainerActionReply *act_reply = (const Pb__ContainerActionReply *)m;
 
 	(void)s;
 	((struct world *)arg)->n_client_messages++;

@@ -269,9 +269,10 @@ static void a_volume_is_marked_as_releasing_once_its_tasks_are_told_to_stop(void
 
 	(void)state;
 	desired_state = PB__TASK_STATE__TASK_SHUTDOWN;
-	assert_non_null(strstr(call_handler(volumes_on_call, &request.base), "releasing: true"));
+	assert_non_null(
+		strstr(call_handler(volumes_on_call, &request.base), "being_released: true"));
 	desired_state = PB__TASK_STATE__TASK_RUNNING;
-	assert_null(strstr(call_handler(volumes_on_call, &request.base), "releasing"));
+	assert_null(strstr(call_handler(volumes_on_call, &request.base), "being_released"));
 }
 
 static void a_failure_to_list_the_volumes_is_reported(void **state)

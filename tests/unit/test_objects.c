@@ -125,8 +125,8 @@ static void cluster_settings_are_accepted_only_up_to_their_limits(void **state)
 		{"task_history_limit: -1", "task_history_limit: -2"},
 		{"heartbeat_ms: 500", "heartbeat_ms: 499"},
 		{"heartbeat_ms: 300000", "heartbeat_ms: 300001"},
-		{"node_cert_ms: 3600000", "node_cert_ms: 3599999"},
-		{"node_cert_ms: 315360000000", "node_cert_ms: 315360000001"},
+		{"node_cert_lifetime_ms: 3600000", "node_cert_lifetime_ms: 3599999"},
+		{"node_cert_lifetime_ms: 315360000000", "node_cert_lifetime_ms: 315360000001"},
 	};
 	Pb__Cluster c = PB__CLUSTER__INIT;
 

@@ -274,7 +274,7 @@ static void a_node_is_not_promoted_while_it_is_being_demoted(void **state)
 
 /*
  * A second CA rotation is refused until every node that is up has renewed its certificate.
- * `ca_number` counts the rotations.
+ * `ca_version` counts the rotations.
  */
 static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 {
@@ -300,7 +300,7 @@ static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 		assert_int_equal(reply.id, 1);
 		assert_int_equal(handle_request(w, ctl_tx_for_ca_rotate, NULL, &reply),
 				 node_is_up ? SW_EPRECOND : 0);
-		assert_int_equal(store_cluster(w->store)->ca_number, node_is_up ? 1 : 2);
+		assert_int_equal(store_cluster(w->store)->ca_version, node_is_up ? 1 : 2);
 		world_free(w);
 	}
 }

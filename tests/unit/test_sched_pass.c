@@ -441,9 +441,11 @@ static void a_task_adopts_only_an_unused_volume_copy_on_an_existing_node(void **
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
 	put_service(2, WITH_VOLUME, "");
-	PUT(VOLUME_COPY, 1, "name: photos node_id: 9 used_ms: 30");
-	PUT(VOLUME_COPY, 2, "name: photos node_id: 1 used_ms: 20 users { service_id: 2 slot: 1 }");
-	PUT(VOLUME_COPY, 3, "name: photos node_id: 2 used_ms: 10 users { service_id: 9 slot: 1 }");
+	PUT(VOLUME_COPY, 1, "name: photos node_id: 9 last_used_ms: 30");
+	PUT(VOLUME_COPY, 2,
+	    "name: photos node_id: 1 last_used_ms: 20 users { service_id: 2 slot: 1 }");
+	PUT(VOLUME_COPY, 3,
+	    "name: photos node_id: 2 last_used_ms: 10 users { service_id: 9 slot: 1 }");
 	commit();
 	put_task(1, 1, "");
 	assert_string_equal(schedule(), "2");
@@ -453,11 +455,11 @@ static void a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes(
 {
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
-	PUT(VOLUME_COPY, 1, "name: photos node_id: 1 used_ms: 30");
+	PUT(VOLUME_COPY, 1, "name: photos node_id: 1 last_used_ms: 30");
 	commit();
 	store_tx_remove(fixture.tx, PB__KIND__KIND_VOLUME_COPY, 1);
-	PUT(VOLUME_COPY, 2, "name: logs node_id: 1 used_ms: 20");
-	PUT(VOLUME_COPY, 3, "name: photos node_id: 2 used_ms: 10");
+	PUT(VOLUME_COPY, 2, "name: logs node_id: 1 last_used_ms: 20");
+	PUT(VOLUME_COPY, 3, "name: photos node_id: 2 last_used_ms: 10");
 	put_task(1, 1, "");
 	assert_string_equal(schedule(), "2");
 }

@@ -35,7 +35,7 @@ static void set_heartbeat(Pb__Cluster *c)
 
 static void set_one_hour_cert_lifetime(Pb__Cluster *c)
 {
-	c->node_cert_ms = 3600 * 1000;
+	c->node_cert_lifetime_ms = 3600 * 1000;
 }
 
 static void set_binpack_placement(Pb__Cluster *c)
@@ -65,12 +65,12 @@ static void set_too_long_heartbeat(Pb__Cluster *c)
 
 static void set_too_short_cert_lifetime(Pb__Cluster *c)
 {
-	c->node_cert_ms = 3600 * 1000 - 1;
+	c->node_cert_lifetime_ms = 3600 * 1000 - 1;
 }
 
 static void set_too_long_cert_lifetime(Pb__Cluster *c)
 {
-	c->node_cert_ms = UINT64_MAX;
+	c->node_cert_lifetime_ms = UINT64_MAX;
 }
 
 static void set_invalid_placement(Pb__Cluster *c)
@@ -306,11 +306,11 @@ static void unrelated_changes_preserve_the_unlock_key_and_webhook_delivery_progr
 	assert_string_not_equal(original->unlock_key, "");
 	assert_int_not_equal(original->webhooks[0]->delivered_index, 0);
 	/*
-	 * `level` is the version of the data format. If `level_held` is set, the level is not
+	 * `level` is the version of the data format. If `level_on_hold` is set, the level is not
 	 * raised automatically.
 	 */
-	assert_int_equal(edit_settings(w, "level_held: true"), 0);
-	assert_true(store_cluster(w->store)->level_held);
+	assert_int_equal(edit_settings(w, "level_on_hold: true"), 0);
+	assert_true(store_cluster(w->store)->level_on_hold);
 	assert_string_equal(store_cluster(w->store)->unlock_key, original->unlock_key);
 	assert_int_equal(store_cluster(w->store)->webhooks[0]->delivered_index,
 			 original->webhooks[0]->delivered_index);

@@ -177,7 +177,7 @@ static void follow_mode_picks_up_new_tasks_and_the_last_lines_of_ended_tasks(voi
 	assert_non_null(mkdtemp(dir));
 	add_task(dir, 3);
 	request.tail = 1;
-	request.follow = request.until_end = true;
+	request.follow = request.until_tasks_end = true;
 	request_logs(w, &env, &request);
 	run_until(w, &received.n_lines, 1);
 	add_task(dir, 3);
@@ -200,7 +200,7 @@ static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
 	assert_non_null(mkdtemp(dir));
 	add_task(dir, 1);
 	request.tail = -1;
-	request.follow = request.until_end = true;
+	request.follow = request.until_tasks_end = true;
 	request_logs(w, &env, &request);
 	run_until(w, &received.n_lines, 1);
 	tasks.count = 0; /* the task is temporarily without a container */
@@ -286,7 +286,7 @@ static void skipping_many_damaged_lines_does_not_block_the_loop(void **state)
 	fclose(f);
 	write_line(0, "last");
 	request.tail = -1;
-	request.follow = request.until_end = tasks.all_ended = true;
+	request.follow = request.until_tasks_end = tasks.all_ended = true;
 	request_logs(w, &env, &request);
 	run_until(w, &received.n_ended_streams, 1);
 	assert_string_equal(received.text, "web.1:last ");

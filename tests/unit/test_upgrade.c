@@ -150,7 +150,7 @@ static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->level_held = true;
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->level_on_hold = true;
 	assert_int_equal(commit(w, tx), 0);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_supported_level(w, id, NEW_LEVEL);

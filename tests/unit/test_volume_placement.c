@@ -170,7 +170,7 @@ static void add_volume_copy(struct world *w, uint64_t node_id, int64_t last_used
 	pb__volume_copy__init(c);
 	c->id = 100 + node_id;
 	c->node_id = node_id;
-	c->used_ms = last_used_at_ms; /* a timestamp, not a duration */
+	c->last_used_ms = last_used_at_ms;
 	msg_set_str(&c->name, "pgdata");
 	store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
 	commit(w, tx);
