@@ -146,8 +146,10 @@ static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 	if (cpus != NULL) {
 		n_cpus = strtod(cpus, &end);
 		if (end == cpus || *end != 0 || !(n_cpus > 0 && n_cpus < 1e6))
-			return sw_fail(err, SW_EINVAL, "--cpus %s: expected a number, such as 1.5",
-				       cpus);
+			return sw_fail(
+				err, SW_EINVAL,
+				"--cpus %s: expected a positive number below 1000000, such as 1.5",
+				cpus);
 		s->nano_cpus = (uint64_t)(n_cpus * 1e9);
 	}
 	return 0;

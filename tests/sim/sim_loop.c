@@ -35,6 +35,7 @@ int64_t sw_wall_ms(void)
 	return (int64_t)clock_source->now_ms + WALL_OFFSET_MS;
 }
 
+/* Unlike the real function, this stub prints the simulated time in milliseconds. */
 char *sw_time_rfc3339(int64_t wall_ms, char buf[32])
 {
 	snprintf(buf, 32, "%lld ms", (long long)wall_ms - WALL_OFFSET_MS);

@@ -22,6 +22,7 @@ int64_t sw_wall_ms(void)
 	return (int64_t)fake_now_ms;
 }
 
+/* Unlike the real function, this stub prints the raw number of milliseconds. */
 char *sw_time_rfc3339(int64_t wall_ms, char buf[32])
 {
 	snprintf(buf, 32, "%lld", (long long)wall_ms);

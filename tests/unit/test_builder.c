@@ -14,7 +14,7 @@
  *     mount-layers N      mounts an overlay in which the last image's first layer appears N times
  *     show KEY…           prints the value at this key path in the last image's configuration
  *     image FIELDS        stores an image named "foreign", with these fields in its configuration
- *     use-cache ID        locks the cache mount with this ID, as another build would
+ *     lock-cache ID       locks the cache mount with this ID, as another build would
  *     prune               prunes the cached steps and the unused images
  *     prune-pool BYTES    shrinks the pool (the files kept from earlier build contexts) to BYTES
  *     remove-leftovers    cleans up after interrupted builds
@@ -306,7 +306,8 @@ static void run_build(const char *text, size_t text_len)
 				      .runtime = RUNTIME,
 				      .shim = "/bin/false",
 				      .cgroup_parent = "parent",
-				      .max_parallel_steps = (unsigned)atoi(option_value("slots")),
+				      .max_parallel_steps =
+					      (unsigned)atoi(option_value("max-parallel")),
 				      .get_image = host_get_image,
 				      .get_network = host_get_network,
 				      .on_event = build_on_event,
@@ -467,7 +468,7 @@ int main(int argc, char **argv)
 		{"dockerfile", build_dockerfile},
 		{"show", show_config},
 		{"image", add_foreign_image},
-		{"use-cache", lock_cache},
+		{"lock-cache", lock_cache},
 		{"prune", prune_store},
 		{"prune-pool", prune_pool},
 		{"remove-leftovers", remove_leftovers},
