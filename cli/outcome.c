@@ -134,8 +134,8 @@ bool outcome_was_rolled_back(const struct observed_state *observed, const Pb__Se
 }
 
 /*
- * Whether the service is stuck: it has failed tasks that its restart policy will not replace, and
- * no other tasks are starting.
+ * Whether the service is stuck: some of its tasks have failed, its restart policy will not replace
+ * them, and no other tasks are starting.
  */
 static bool is_stuck(const struct observed_state *observed, const Pb__Service *s)
 {

@@ -1,9 +1,9 @@
 /*
- * Agents and managers are upgraded at random moments. Each release supports a "level", which is a
- * version of the stored data's format. In some runs, agents and managers are also downgraded. In
- * the other runs, operators raise the cluster's level as soon as all nodes support a higher one.
- * cluster_manager.c checks that no manager encounters an entry or a snapshot that its release does
- * not understand.
+ * Simulates upgrades of agents and managers at random moments. Each release supports a "level",
+ * which is a version of the stored data's format. In some runs, agents and managers are also
+ * downgraded. In the other runs, operators raise the cluster's level once all nodes support a
+ * higher one. cluster_manager.c checks that no manager encounters an entry or a snapshot that its
+ * release does not understand.
  */
 #include "base/mem.h"
 #include "proto/level.h"

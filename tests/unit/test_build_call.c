@@ -200,7 +200,7 @@ void image_gc_run_now(struct image_gc *gc)
 void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	(void)p;
-	script_print("report");
+	script_print("report images to the managers");
 	report_done_cb = cb;
 	report_arg = arg;
 	if (!hold_reports)

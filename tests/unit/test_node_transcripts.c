@@ -219,13 +219,14 @@ void rpc_tls_unref(struct rpc_tls *t)
 const char *net_firewall_error(const struct host_networking *net)
 {
 	(void)net;
-	return identity.cert != NULL ? "FORWARD drops" : "";
+	return identity.cert != NULL ? "the FORWARD chain drops packets" : "";
 }
 
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
-	script_print("facts: %s %s %s %u, member=%d", query->advertise, query->listen,
-		     query->state_dir, query->peer_port, ret->is_in_cluster);
+	script_print("host facts: advertise=%s listen=%s state_dir=%s peer_port=%u in_cluster=%d",
+		     query->advertise, query->listen, query->state_dir, query->peer_port,
+		     ret->is_in_cluster);
 }
 
 void host_evaluate_facts(const struct host_facts *f, Pb__HostCheckReply *ret)

@@ -90,10 +90,10 @@ static void a_task_with_its_own_spec_joins_only_attachable_networks(void **state
 
 	(void)state;
 	network_request.spec = &network_spec;
-	network_spec.name = (char *)"closed";
+	network_spec.name = (char *)"backend";
 	network_spec.driver = (char *)"overlay";
 	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &network_request, &reply), 0);
-	network_spec.name = (char *)"open";
+	network_spec.name = (char *)"shared";
 	network_spec.attachable = true;
 	assert_int_equal(handle_request(w, ctl_tx_for_network_create, &network_request, &reply), 0);
 	container.image = (char *)"tool:1";
@@ -102,10 +102,10 @@ static void a_task_with_its_own_spec_joins_only_attachable_networks(void **state
 	task.n_networks = 1;
 	spec.task = &task;
 	request.spec = &spec;
-	attachment.name = (char *)"closed";
+	attachment.name = (char *)"backend";
 	assert_int_equal(handle_request(w, ctl_tx_for_service_run, &request, &reply), SW_EPRECOND);
-	assert_non_null(strstr(w->err.msg, "network closed is for services only"));
-	attachment.name = (char *)"open";
+	assert_non_null(strstr(w->err.msg, "network backend is for services only"));
+	attachment.name = (char *)"shared";
 	assert_int_equal(handle_request(w, ctl_tx_for_service_run, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
 	assert_true(s->one_off && s->stack_id == 0);
