@@ -30,7 +30,7 @@ static json_t *networks_by_name(struct request *r)
 	for (size_t i = 0; i < list.n_items; i++) {
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 
-		if (!n->retired) /* a retired network is no longer part of its stack */
+		if (!n->retired) /* a retired network is awaiting removal */
 			json_object_set_new(networks, n->spec->name,
 					    docker_network_json(n, &r->json_context));
 	}

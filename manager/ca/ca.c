@@ -275,7 +275,6 @@ static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t 
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
 	char *ca_key = sw_strndup((char *)cluster->ca_key.data, cluster->ca_key.len);
 	sw_autofree char *cert = NULL;
-	/* node_cert_lifetime_ms is the lifetime of a node's certificate. */
 	int rc = pki_sign(ca_cert, ca_key, csr, sw_id_format(node_id).text,
 			  role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
 			  sw_id_format(cluster->id).text, (int64_t)cluster->node_cert_lifetime_ms,

@@ -22,9 +22,7 @@ static bool is_removed_or_replaced(Pb__Kind kind, const struct store_object *old
 	if (edited == NULL ||
 	    !sw_streq(store_object_name(kind, old), store_object_name(kind, edited)))
 		return true;
-	/*
-	 * A retired network has been dropped from its stack, and will be removed once it is unused.
-	 */
+	/* A retired network will be removed once it is unused. */
 	return kind == PB__KIND__KIND_NETWORK && ((const Pb__Network *)edited)->retired &&
 	       !((const Pb__Network *)old)->retired;
 }

@@ -852,7 +852,7 @@ static const struct transcript_command commands[] = {
 	{"send", do_send},
 	{"repeat", do_repeat}, /* N COMMAND: runs COMMAND N times; % stands for 1, 2, …, N */
 	/* makes the leader write only one object per pass */
-	{"limit-rows", do_limit_pass_size},
+	{"limit-pass-size", do_limit_pass_size},
 	{"pass", do_pass},       /* runs a single pass, and shows the changes */
 	{"count", do_count},     /* KIND: shows how many such objects exist */
 	{"find", do_find},       /* KIND NAME: shows the object's ID */
