@@ -127,7 +127,8 @@ static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zo
 
 /*
  * Returns the most recent tick that is due, searching forward from `tick_ms`. The earlier ticks get
- * no run, and are recorded as missed. Sets *ret_next_ms to the first tick in the future.
+ * no run, and are recorded as missed. The search stops early after MAX_MISSED_TICKS ticks, and
+ * returns the tick that it has reached. Sets *ret_next_ms to the first tick in the future.
  */
 static int64_t skip_to_last_due_tick(struct service_view *v, const struct sw_cron *cron,
 				     const struct sw_zone *zone, int64_t tick_ms,

@@ -60,6 +60,7 @@ echo "== backup.md"
 check_doc_example n1 'swarmctl cluster backup cluster.backup' my-passphrase
 check_doc_example n2 'swarmctl cluster backup --check cluster.backup' my-passphrase
 mkdir daily && touch daily/daily-200001{10..29}.backup
+# Any file will do as the passphrase file, so reuse agent.conf.
 check "the backup timer's script succeeds" run_doc_example n1 "$repo_dir/deploy/systemd/swarm-backup agent.conf daily"
 check "the script keeps the last 14 backups" \
 	output_is "14 daily-20000117.backup" eval 'echo $(ls daily | wc -l) $(ls daily | head -n 1)'
