@@ -72,7 +72,7 @@ struct session_stream {
 
 struct dispatcher {
 	struct dispatcher_env env;
-	struct assigner *assigner;
+	struct assigner *assigner;   /* computes each agent's assignments */
 	struct ordered_map sessions; /* node ID -> struct session_stream */
 	struct store_watcher watcher;
 	struct sw_refcount refcount;

@@ -1,8 +1,8 @@
 // links: sched
 // with: lib/msg_text.c
 /*
- * Tests a pass (one run) of the scheduler: the order in which it places tasks, how it takes account
- * of uncommitted changes in its transaction, and where it places tasks with local volumes. The
+ * Tests a pass (one run) of the scheduler: the order in which it places tasks, how it accounts for
+ * uncommitted changes in its transaction, and where it places tasks with local volumes. The
  * cluster has two nodes, n1 and n2, with 2 MiB of memory each. Objects are written in the format of
  * lib/msg_text.h, in which "-field" clears a field.
  *
