@@ -24,7 +24,7 @@ struct rpc_stream {
 	struct sw_list link;
 	const struct rpc_method *method;
 	const char *method_name;
-	char *label_suffix; /* the channel and deadline; printed only with the first message */
+	char *label_suffix; /* the channel and timeout; printed only with the first message */
 	struct rpc_stream_ops ops;
 	void *arg;
 	ProtobufCMessage *reply; /* delivered just before on_end is called */
@@ -86,15 +86,15 @@ static void reply_to_list(struct rpc_stream *s, const Pb__ListRequest *request)
 
 /* ---- proto/rpc ---- */
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
 	s->method = m;
 	s->method_name = strrchr(m->path, '/') + 1;
-	s->label_suffix = deadline_ms != 0
-				  ? sw_asprintf(" (%s, %d s)", c->name, (int)(deadline_ms / 1000))
+	s->label_suffix = timeout_ms != 0
+				  ? sw_asprintf(" (%s, %d s)", c->name, (int)(timeout_ms / 1000))
 				  : sw_asprintf(" (%s)", c->name);
 	rpc_stream_set_ops(s, ops, arg);
 	sw_list_append(&streams, &s->link);
@@ -169,7 +169,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 }
 
 void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
-		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
 		    void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status,
 			       void *arg),
 		    void *arg)

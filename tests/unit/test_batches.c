@@ -33,12 +33,12 @@ struct member_link *links_find_leader(const struct manager *m, struct sw_error *
 const struct rpc_method raft_methods[RAFT_STATUS + 1] = {{0}};
 
 void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
-		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
 		    void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status,
 			       void *arg),
 		    void *arg)
 {
-	(void)c, (void)m, (void)request, (void)deadline_ms;
+	(void)c, (void)m, (void)request, (void)timeout_ms;
 	fake.reply_cb = cb;
 	fake.reply_arg = arg;
 }

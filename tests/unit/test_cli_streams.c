@@ -34,7 +34,7 @@ static struct rpc_stream {
 	const struct rpc_stream_ops *ops;
 	void *arg;
 	struct sw_error status;
-	uint64_t deadline_ms;
+	uint64_t timeout_ms;
 	bool is_queue_full, client_done_sending, paused, was_paused;
 	unsigned n_calls;
 	unsigned first_failing_call_number; /* counts from 1; 0 if no call fails */
@@ -61,7 +61,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 }
 
 void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
-		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
 		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
 		    void *arg)
 {
@@ -89,13 +89,13 @@ static void peer_on_idle(uv_idle_t *idle)
 	peer.ops->on_end(&peer, &peer.status, peer.arg);
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	peer.method = m;
 	peer.ops = ops;
 	peer.arg = arg;
-	peer.deadline_ms = deadline_ms;
+	peer.timeout_ms = timeout_ms;
 	peer.client_done_sending = false;
 	assert_true(++peer.n_calls < 200);
 	if (peer.n_calls == peer.first_failing_call_number)
@@ -161,7 +161,7 @@ static void calls_have_deadlines_and_are_retried_only_when_that_is_safe(void **s
 	static const struct {
 		enum cli_method method;
 		int code;
-		unsigned deadline_s;
+		unsigned timeout_s;
 		bool retried;
 	} rows[] = {
 		{METHOD_List, SW_ENOTLEADER, 30, true},
@@ -190,7 +190,7 @@ static void calls_have_deadlines_and_are_retried_only_when_that_is_safe(void **s
 			     ? client_list(c, &request, NULL, &err)
 			     : client_call(c, rows[i].method, &request.base, NULL, &err);
 		assert_int_equal(rc, rows[i].code);
-		assert_int_equal(peer.deadline_ms, rows[i].deadline_s * 1000);
+		assert_int_equal(peer.timeout_ms, rows[i].timeout_s * 1000);
 		if (rows[i].retried)
 			assert_in_range(fake_now_ms - start_ms, 10000, 12000);
 		else

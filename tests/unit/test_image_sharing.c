@@ -231,7 +231,7 @@ static void pull_work(struct sw_job *j)
 		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "",
 			     location.built_or_loaded, sw_strv_has(location.peers, "n2"),
 			     sw_strv_has(location.peers, "n3"));
-	} else if (sw_streq(pull.operation, "documents")) {
+	} else if (sw_streq(pull.operation, "metadata")) {
 		rc = source->get_config_and_manifest(source->ctx, "n2", "i", &pull.canceled,
 						     &config, &config_len, &manifest, &manifest_len,
 						     &err);
@@ -367,7 +367,7 @@ static const struct transcript_command commands[] = {
 	{"report-soon", do_report_soon}, /* schedules a report, as a pull would */
 	{"session", do_set_session},     /* on|off|new: "new" is a session with another cluster */
 	{"report", do_report},           /* reports the images, then prints "reported" */
-	{"pull", do_pull},               /* find|documents|layer */
+	{"pull", do_pull},               /* find|metadata|layer */
 	{"cancel", do_cancel_pull},      /* cancels the pull */
 	{"hold", do_stall_pull},         /* on|off: stalls the pull's writes to disk */
 	{"collect", do_collect_garbage}, /* PERCENT: runs the collector at this disk usage */

@@ -500,8 +500,8 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 
 /* ---- CA rotation ---- */
 
-/* Records which CA signed the node's certificate. CA numbers go up by one at each rotation. */
-static void set_ca_number(struct world *w, uint64_t node_id, uint32_t ca_version)
+/* Records which CA signed the node's certificate. Each rotation increments the CA version. */
+static void set_ca_version(struct world *w, uint64_t node_id, uint32_t ca_version)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
@@ -519,10 +519,10 @@ static void the_former_ca_is_trusted_while_a_ready_node_needs_it(void **state)
 	c->former_ca = (ProtobufCBinaryData){3, sw_memdup("PEM", 3)};
 	c->ca_version = 1;
 	assert_int_equal(commit(w, tx), 0);
-	set_ca_number(w, 1, 1);
+	set_ca_version(w, 1, 1);
 	run_for_ms(w, 1000);
 	assert_int_equal(store_cluster(w->store)->former_ca.len, 3);
-	set_ca_number(w, 2, 1);
+	set_ca_version(w, 2, 1);
 	run_for_ms(w, 1000);
 	assert_int_equal(store_cluster(w->store)->former_ca.len, 3);
 	w->node_is_silent[3] = true;

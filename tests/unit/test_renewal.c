@@ -135,11 +135,11 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 }
 
 void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
-		    const ProtobufCMessage *request, uint64_t deadline_ms,
+		    const ProtobufCMessage *request, uint64_t timeout_ms,
 		    void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
 		    void *arg)
 {
-	(void)m, (void)deadline_ms;
+	(void)m, (void)timeout_ms;
 	assert_null(fixture.request);
 	fixture.call_is_anonymous = c != session_channel(NULL);
 	fixture.request = msg_clone(request);

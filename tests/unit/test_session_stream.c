@@ -53,10 +53,10 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 	(void)c, (void)cb, (void)arg;
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
-	(void)c, (void)m, (void)deadline_ms, (void)arg;
+	(void)c, (void)m, (void)timeout_ms, (void)arg;
 	f->ops = ops;
 	return (struct rpc_stream *)f;
 }

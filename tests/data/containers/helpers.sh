@@ -7,7 +7,7 @@ prepare_host() {
 	echo 'echo >&7; while read -r line <&6; do eval "$line"; done' >interpreter
 }
 
-# image CONFIG: writes image.tar, which has two layers.
+# image [FIELDS]: writes image.tar, which has two layers. FIELDS is extra JSON for the image's config.
 image() {
 	mkdir -p 1/etc 1/data 2/etc
 	echo lower | tee 1/lower 1/both >1/data/seed
