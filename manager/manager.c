@@ -660,9 +660,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
  * manager_close closes the RPC server first, followed by the agents' sessions (dispatcher), the
  * operators' API (control), and finally Raft (consensus).
  */
-static void manager_on_all_closed(struct sw_refcount *c)
+static void manager_on_all_closed(struct sw_refcount *refcount)
 {
-	struct manager *m = container_of(c, struct manager, refcount);
+	struct manager *m = container_of(refcount, struct manager, refcount);
 	void (*cb)(void *) = m->close_cb;
 	void *arg = m->close_arg;
 	struct ordered_map_iter it = ordered_map_begin(&m->apply_errors);

@@ -626,9 +626,9 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct host_net
 	return 0;
 }
 
-static void net_on_closed(struct sw_refcount *r)
+static void net_on_closed(struct sw_refcount *refcount)
 {
-	struct host_networking *net = container_of(r, struct host_networking, refcount);
+	struct host_networking *net = container_of(refcount, struct host_networking, refcount);
 	void (*cb)(void *) = net->on_closed;
 	void *arg = net->on_closed_arg;
 	sw_autofree char *folder = namespace_folder(net);

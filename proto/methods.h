@@ -80,7 +80,12 @@
 	X(Quorum, quorum, empty, quorum_reply, RPC_UNARY, RPC_NOT_ROUTED)                          \
 	X(ServiceLogs, service_logs, logs_request, log_line, RPC_SERVER_STREAM, RPC_NOT_ROUTED)
 
-/* These calls are answered by nodes. A manager forwards each call to one node or to all of them. */
+/*
+ * These calls are answered by nodes. A manager passes each call on to one node or to all of them.
+ *
+ * - Forward tunnels a connection to a task's port.
+ * - Volumes lists each node's volumes, and removes any that are named in the request.
+ */
 #define CONTROL_CALLS_TO_NODES(X)                                                      \
 	X(NodeBuild, node_build, build_request, build_event, RPC_BIDI, RPC_NOT_ROUTED) \
 	X(Exec, exec, exec_request, exec_reply, RPC_BIDI, RPC_NOT_ROUTED)              \

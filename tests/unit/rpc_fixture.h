@@ -1,7 +1,7 @@
 /*
  * A fixture (struct world) that runs the RPC server and client in one loop, over loopback TLS or a
- * Unix socket. The messages are borrowed from health.proto and ca.proto, since their contents do
- * not matter here. Each test ends with every handle closed.
+ * Unix socket. The messages are borrowed from ca.proto, since their contents do not matter here.
+ * Each test ends with every handle closed.
  */
 #pragma once
 
@@ -119,9 +119,9 @@ static inline int setup(void **state)
 	return 0;
 }
 
-static inline void on_all_closed(struct sw_refcount *c)
+static inline void on_all_closed(struct sw_refcount *refcount)
 {
-	(void)c;
+	(void)refcount;
 }
 
 static inline int teardown(void **state)
@@ -363,8 +363,8 @@ static const struct rpc_method methods[] = {
 	[UNARY] = TEST_METHOD("Unary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[FAILING] = TEST_METHOD("Error", RPC_UNARY, AUTHENTICATED_ROLES, do_fail),
 	[SLOW] = TEST_METHOD("Slow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
-	[SLOW_WITHOUT_CALLBACKS] = TEST_METHOD("SlowWithoutOps", RPC_UNARY, AUTHENTICATED_ROLES,
-					       do_hold_without_callbacks),
+	[SLOW_WITHOUT_CALLBACKS] = TEST_METHOD("SlowWithoutCallbacks", RPC_UNARY,
+					       AUTHENTICATED_ROLES, do_hold_without_callbacks),
 	[BIDI] = TEST_METHOD("Bidi", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
 	[COUNT_REQUESTS] =
 		TEST_METHOD("Count", RPC_CLIENT_STREAM, AUTHENTICATED_ROLES, do_count_requests),

@@ -286,9 +286,9 @@ static void dispatcher_on_closed(void *arg)
 	((struct fixture *)arg)->dispatcher = NULL;
 }
 
-static void refcount_on_zero(struct sw_refcount *c)
+static void refcount_on_zero(struct sw_refcount *refcount)
 {
-	(void)c;
+	(void)refcount;
 }
 
 static int teardown(void **state)

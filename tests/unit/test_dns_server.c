@@ -25,9 +25,9 @@
 
 static bool all_handles_closed;
 
-static void refcount_on_zero(struct sw_refcount *c)
+static void refcount_on_zero(struct sw_refcount *refcount)
 {
-	(void)c;
+	(void)refcount;
 	all_handles_closed = true;
 }
 

@@ -8,7 +8,8 @@ put() {
 	printf '%b\n' "$@" >"$file"
 }
 
-# service FILE KEYS [LINE] writes a stack file with one service.
+# service FILE KEYS [LINE] writes a stack file with one service, "a", that has the given YAML keys.
+# LINE is added at the end of the file.
 service() {
 	put "$1" "services: {a: {$2}}" "$3"
 }
