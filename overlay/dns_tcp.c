@@ -18,7 +18,7 @@ struct dns_tcp {
 	struct sw_list connections;
 	unsigned n_connections;
 	uint64_t last_connection_id;
-	bool client_is_waiting; /* libuv reports no more clients until we have accepted this one */
+	bool client_is_waiting; /* libuv won't report another client until we accept this one */
 };
 
 struct tcp_client {
