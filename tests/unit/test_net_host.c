@@ -83,7 +83,7 @@ static void print_host(const struct sync_batch *batch)
 {
 	const struct host_net_config *h = &batch->host;
 
-	PRINT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
+	PRINT("host%s: %s/%u mtu %u (underlay %u)%s, node number %u vni %u ports %u and %u",
 	      batch->should_verify_host_setup ? " (verify)" : "", IP_TEXT(h->gateway),
 	      h->prefix_len, h->mtu, h->underlay_mtu, h->has_ipv6 ? " ipv6" : "", h->node_number,
 	      h->vni, h->vxlan_port, h->encrypted_vxlan_port);
@@ -171,7 +171,7 @@ static void print_batch(const struct sync_batch *batch)
 	if (is_shown("host") && !batch->is_cleanup && !batch->is_host_teardown)
 		print_host(batch);
 	if (is_shown("wireguard") && batch->wireguard.should_configure)
-		PRINT("wireguard: number %u mtu %u\n%s", batch->wireguard.node_number,
+		PRINT("wireguard: node number %u mtu %u\n%s", batch->wireguard.node_number,
 		      batch->wireguard.mtu, batch->wireguard.config);
 	for (size_t i = 0; i < batch->n_networks && is_shown("networks"); i++)
 		print_network(&batch->networks[i]);

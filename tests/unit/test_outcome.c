@@ -224,7 +224,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 	enum { WAITING, CONVERGED, FAILED };
 	static const struct {
 		int outcome;
-		unsigned n_running;
+		unsigned n_running; /* for a job, the number of completed tasks */
 		const char *service_edit, *task_edits[2];
 	} rows[] = {
 		{CONVERGED, 2, ""},
