@@ -56,7 +56,7 @@ check "the cluster still has only one entry for the registry" \
 	output_is "$registry" ctl n1 registry ls --format '{{.Name}}'
 check "registry inspect does not show the password" \
 	not output_matches "$(encoded_auth $password)" ctl n1 registry inspect $registry
-check "no disk holds the password in plaintext" \
+check "the password is not stored in plaintext on any node" \
 	not grep -rqsF -e "$(encoded_auth $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run_dir"
 "$lab_script" kill n2 agent
 "$lab_script" start n2

@@ -27,7 +27,7 @@
 
 #include "tests/unit/cases.h"
 
-#define WORKING_DIR "/up/wd"
+#define WORKING_DIR "/up/wd" /* a fake working directory; "/up" is its parent */
 
 /* ---- intentional deviations from Docker, and their reasons ---- */
 

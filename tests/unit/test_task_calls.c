@@ -46,7 +46,7 @@ static void set_stdio(int in_fd, int out_fd, int err_fd)
 	set_stdio_fd(STDIO_IN, in_fd);
 	set_stdio_fd(STDIO_OUT, out_fd);
 	set_stdio_fd(STDIO_ERR, err_fd);
-	script_print("files:%s%s%s", in_fd >= 0 ? " in" : "", out_fd >= 0 ? " out" : "",
+	script_print("stdio:%s%s%s", in_fd >= 0 ? " in" : "", out_fd >= 0 ? " out" : "",
 		     err_fd >= 0 ? " err" : "");
 }
 

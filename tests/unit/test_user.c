@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+/* Both files contain malformed lines, which the lookup must skip. */
 static const char passwd_text[] = "root:x:0:0:root:/root:/bin/sh\n"
 				  "# a comment:x:5:5::/:\n"
 				  "app:x:1\n"

@@ -1,3 +1,4 @@
+# A stand-in for AtSea's visualizer. It serves one page, and starts only if the Docker socket is mounted.
 FROM busybox
 RUN mkdir /www && echo visualizer >/www/index.html
 EXPOSE 8080
