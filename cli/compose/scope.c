@@ -1,3 +1,4 @@
+/* A scope holds the variables of a stack file, and the base folder for its relative paths. */
 #include "cli/compose/scope.h"
 
 #include "base/mem.h"

@@ -312,7 +312,7 @@ static void redact_options(json_t *options)
 		json_object_iter_set_new(options, it, json_string(""));
 }
 
-/* An object with an IPAM field is a network, whose options are not redacted. */
+/* A network's options are not redacted. Networks are recognized by their IPAM field. */
 void docker_redact(json_t *j)
 {
 	const char *key;

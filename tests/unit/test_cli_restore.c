@@ -111,6 +111,7 @@ static void a_restore_is_refused_if_any_manager_is_running(void **state)
 				     &(socklen_t){sizeof listen_addr}),
 			 0);
 	snprintf(address, sizeof address, "127.0.0.1:%u", ntohs(listen_addr.sin_port));
+	/* All addresses but one are malformed, and must be skipped. */
 	for (size_t i = 0; i < SW_COUNT(managers); i++)
 		managers[i] = (char *)(i % 2 == 0 ? "no port" : "127.0.0.1:no-number");
 	managers[CLUSTER_MANAGERS_MAX - 1] = address;
@@ -123,6 +124,7 @@ static void a_restore_is_refused_if_any_manager_is_running(void **state)
 	is_forced = true;
 	assert_int_equal(prepare_and_check(&err), 0);
 	is_forced = false;
+	/* A manager that is listed beyond the limit is not checked. */
 	managers[CLUSTER_MANAGERS_MAX - 1] = managers[0];
 	managers[CLUSTER_MANAGERS_MAX] = address;
 	assert_int_equal(prepare_and_check(&err), 0);

@@ -229,7 +229,7 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	assert_int_equal(w->n_dispatched_calls, 2);
 }
 
-/* Calls beyond a client's quota are refused, but other clients are still served. */
+/* Calls beyond a worker's quota of 128 are refused, but other clients are still served. */
 static void forwarded_calls_per_caller_are_limited(void **state)
 {
 	enum { N_CALLS = 200 };
@@ -349,7 +349,7 @@ static void a_missing_leader_is_reported_before_a_short_deadline_expires(void **
 	expect_calls_ended(w, 2, SW_EUNAVAIL, "no leader now");
 }
 
-static void the_leader_knows_the_caller_and_its_deadline_and_sees_it_disconnect(void **state)
+static void identity_deadline_and_cancellation_are_propagated_to_the_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
@@ -690,7 +690,7 @@ int main(void)
 		REAL_TIME(a_call_is_retried_with_the_next_leader),
 		REAL_TIME(forwarding_does_not_loop),
 		FROZEN_TIME(a_missing_leader_is_reported_before_a_short_deadline_expires),
-		FROZEN_TIME(the_leader_knows_the_caller_and_its_deadline_and_sees_it_disconnect),
+		FROZEN_TIME(identity_deadline_and_cancellation_are_propagated_to_the_leader),
 		FROZEN_TIME(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
 		FROZEN_TIME(a_follower_that_becomes_the_leader_validates_the_queued_requests),
 		FROZEN_TIME(a_follower_accepts_calls_up_to_its_limits),

@@ -171,6 +171,8 @@ static void managers_whose_certificates_have_expired_elect_a_leader(void **state
 			uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 }
 
+/* ---- diverged states, cluster levels and recovery ---- */
+
 static bool has_event(const struct store *s, const char *action)
 {
 	struct store_iter it = {0};

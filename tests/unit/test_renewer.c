@@ -28,6 +28,7 @@ struct rpc_channel *session_channel(const struct session *s)
 	return node.world->channel;
 }
 
+/* The manager process is running when the test begins, so equal counts mean that it is running. */
 bool managerd_is_started(const struct managerd *m)
 {
 	(void)m;
