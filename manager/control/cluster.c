@@ -77,8 +77,7 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 {
 	to->task_history_limit = from->task_history_limit;
 	to->heartbeat_ms = from->heartbeat_ms;
-	to->node_cert_lifetime_ms =
-		from->node_cert_lifetime_ms; /* the lifetime of a node certificate */
+	to->node_cert_lifetime_ms = from->node_cert_lifetime_ms;
 	to->placement = from->placement;
 	to->level_on_hold = from->level_on_hold; /* stops the level from rising automatically */
 	to->level = from->level;

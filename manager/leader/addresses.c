@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 
+/* Tracks which nodes report an IP address that already belongs to another node. */
 struct addresses {
 	const struct store *store;
 	bool stale;                   /* `conflicts` must be recomputed */

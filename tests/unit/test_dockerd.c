@@ -515,7 +515,7 @@ static void an_idle_server_exits_if_no_container_mounts_its_socket(void **state)
 	assert_int_equal(wait_for_exit_or_n_calls(3), 0);
 	assert_string_equal(fake_manager->canned.requests,
 			    "Containers\nContainers after_id: 000000000000t\n");
-	start_dockerd("0s");
+	start_dockerd("0s"); /* a timeout of zero is a usage error */
 	assert_int_equal(wait_for_exit_or_n_calls(1), 2);
 }
 
