@@ -16,7 +16,8 @@ static const struct outcome_info {
 	const char *text;    /* if NULL, the probe's latency or error is shown */
 	bool passed, failed; /* both are false if the probe does not apply */
 } outcomes[] = {
-	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not tried: timed out", false, true},
+	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not tried: the check ran out of time", false,
+						true},
 	[PB__PROBE_OUTCOME__PROBE_OK] = {NULL, true, false},
 	/* A UDP service need not reply, so silence counts as a pass. */
 	[PB__PROBE_OUTCOME__PROBE_NO_REPLY] = {"not refused", true, false},

@@ -48,6 +48,7 @@ static void use_world(struct world *w)
 	fixture.world = fixture.all_worlds[fixture.n_worlds++] = w;
 }
 
+/* Replaces the agent's function of the same name, so that calls go to the fake manager. */
 struct rpc_channel *session_channel(const struct session *s)
 {
 	(void)s;
