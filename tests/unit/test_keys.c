@@ -571,7 +571,8 @@ static void clear_name_if_key_is_refused(void *arg, const char *path, const stru
 
 /*
  * If the keys listed below only caused a warning, a service would run without something that it
- * depends on.
+ * depends on. Here, "image" is the option of a volume mount, and "devices" is the resource
+ * reservation. The service keys with the same names are supported.
  */
 static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 {
