@@ -23,8 +23,8 @@ static int prompt_for_passphrase(bool confirm, char **ret, struct sw_error *err)
 	int rc = terminal_prompt("Enter passphrase", /* is_secret */ true, ret, err);
 
 	if (rc == 0 && confirm)
-		rc = terminal_prompt("Repeat the passphrase", /* is_secret */ true, &confirmation,
-				     err);
+		rc = terminal_prompt("Enter passphrase confirmation", /* is_secret */ true,
+				     &confirmation, err);
 	if (rc == 0 && confirm && !sw_streq(*ret, confirmation))
 		rc = sw_fail(err, SW_EINVAL, "the passphrases differ");
 	passphrase_free(confirmation);
