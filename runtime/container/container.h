@@ -1,6 +1,7 @@
 /**
  * Manages this node's containers for the agent (the daemon that runs on every node). All calls are
- * made on the event loop's thread; blocking work runs on other threads.
+ * made on the event loop's thread; blocking work runs on other threads. The prefix "rt" is short
+ * for "runtime".
  *
  * Each container has a folder. Everything needed to find the container again is stored there or in
  * the kernel. When an agent is killed, its containers keep running and logging, and the next
