@@ -218,8 +218,8 @@ static void a_duplicate_name_is_detected_among_thousands_of_entries(void **state
 }
 
 /*
- * swarm-tar ignores entries after the end of the archive, so its entry limit doesn't cover them. If
- * they were parsed here, their names could exhaust memory.
+ * swarm-tar, which unpacks layers, ignores entries after the end of the archive, so its entry limit
+ * doesn't cover them. If they were parsed for the split file, their names could exhaust memory.
  */
 static void entries_after_the_end_of_the_archive_are_not_parsed(void **state)
 {
