@@ -262,8 +262,8 @@ static void a_caller_that_has_disconnected_gets_no_reply(void **state)
 	caller_disconnects = false;
 }
 
-/* "Releasing" means that the volume is still in use, but will soon be free. */
-static void a_volume_is_marked_as_releasing_once_its_tasks_are_told_to_stop(void **state)
+/* A volume that is "being released" is still in use, but will soon be free. */
+static void a_volume_whose_tasks_are_stopping_is_marked_as_being_released(void **state)
 {
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 
@@ -311,7 +311,7 @@ int main(void)
 		cmocka_unit_test(counters_that_cannot_be_read_are_left_out),
 		cmocka_unit_test(usage_can_be_limited_to_one_task),
 		cmocka_unit_test(a_caller_that_has_disconnected_gets_no_reply),
-		cmocka_unit_test(a_volume_is_marked_as_releasing_once_its_tasks_are_told_to_stop),
+		cmocka_unit_test(a_volume_whose_tasks_are_stopping_is_marked_as_being_released),
 		cmocka_unit_test(a_failure_to_list_the_volumes_is_reported),
 		cmocka_unit_test(pruning_removes_unused_volumes_and_lists_the_users_of_the_others),
 	};
