@@ -261,7 +261,7 @@ static void notify_applied(const struct host_networking *net, struct network *ne
 }
 
 /*
- * Records the result for each network. A version of a network counts as applied only once every
+ * Records the result for each network. A version of a network counts as applied only after every
  * sandbox has been updated to that version.
  */
 static void record_network_results(struct host_networking *net, const struct sync_batch *batch)

@@ -94,7 +94,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 }
 
 /*
- * The response begins with the agent's first message, which arrives only once the image has been
+ * The response begins with the agent's first message, which arrives only after the image has been
  * found. A missing image or a wrong password can therefore be reported as an HTTP status.
  *
  * r->state holds the ID of the image that had this name before the pull, or "".

@@ -210,7 +210,7 @@ static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **st
  * If calls were forwarded as soon as they began, a call whose request never arrived would block the
  * connection to the leader.
  */
-static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
+static void a_call_is_forwarded_only_after_its_request_is_complete(void **state)
 {
 	enum { N_CALLS = 50 };
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
@@ -682,7 +682,7 @@ int main(void)
 		REAL_TIME(a_follower_reports_that_there_is_no_leader),
 		REAL_TIME(a_call_waits_for_a_leader),
 		REAL_TIME(only_a_limited_number_of_large_calls_can_wait_for_a_leader),
-		REAL_TIME(a_call_is_forwarded_only_once_its_request_is_complete),
+		REAL_TIME(a_call_is_forwarded_only_after_its_request_is_complete),
 		REAL_TIME(forwarded_calls_per_caller_are_limited),
 		REAL_TIME(the_outcome_of_a_write_is_unknown_when_the_leader_is_lost),
 		REAL_TIME(idempotent_calls_are_retried),

@@ -289,7 +289,7 @@ static int connect_from_last_task(const struct fixture *f, uint32_t address, uin
  * A name must not resolve to a virtual IP before the load-balancing rule for that IP exists.
  * Otherwise a connection would hang, waiting for an ARP reply that never comes.
  */
-static void a_name_resolves_only_once_its_address_is_reachable(void **state)
+static void a_name_resolves_only_after_its_address_is_reachable(void **state)
 {
 	struct fixture f;
 
@@ -468,7 +468,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_task_can_run_its_own_name_server),
 		cmocka_unit_test(networking_works_with_a_thousand_open_files),
-		cmocka_unit_test(a_name_resolves_only_once_its_address_is_reachable),
+		cmocka_unit_test(a_name_resolves_only_after_its_address_is_reachable),
 		cmocka_unit_test(containers_cannot_reach_each_other_through_the_gateway),
 		cmocka_unit_test(a_sandbox_can_be_recreated_while_its_predecessor_is_being_removed),
 		cmocka_unit_test(the_vxlan_port_and_the_broadcast_address_are_configured),

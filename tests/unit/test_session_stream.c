@@ -218,7 +218,7 @@ static void a_node_is_not_attached_until_a_manager_answers(void **state)
 	assert_false(uv_loop_alive(&f->loop));
 }
 
-static void a_node_connects_only_once_it_has_credentials_and_a_manager_address(void **state)
+static void a_node_connects_only_after_it_has_credentials_and_a_manager_address(void **state)
 {
 	char **managers = take_ptr(&f->identity.managers);
 	struct rpc_tls *tls;
@@ -331,7 +331,7 @@ int main(void)
 				       setup),
 		cmocka_unit_test_setup(a_node_is_not_attached_until_a_manager_answers, setup),
 		cmocka_unit_test_setup(
-			a_node_connects_only_once_it_has_credentials_and_a_manager_address, setup),
+			a_node_connects_only_after_it_has_credentials_and_a_manager_address, setup),
 		cmocka_unit_test_setup(an_error_on_the_stream_of_a_stopped_session_has_no_effect,
 				       setup),
 		cmocka_unit_test_setup(a_restarted_session_waits_for_its_previous_stream_to_end,
