@@ -24,7 +24,7 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 /**
  * Returns SW_ETOOBIG if the description is too large or has too many generic resources, and
  * SW_EINVAL if its lists of labels, resources, routes and privileges have more than one empty entry
- * in total.
+ * in total. Empty entries are limited because they are tiny when packed, but not in memory.
  */
 int check_description_limits(const Pb__NodeDescription *reported,
 			     struct sw_error *err) SW_MUST_CHECK;

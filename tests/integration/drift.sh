@@ -2,6 +2,14 @@
 # Simulates another program that changes the agent's nftables rules, network links and sysctls. The agent must restore
 # its rules on the host quickly, because every firewall reload removes them. The agent must repair everything else
 # within half a minute.
+#
+# These helpers come from lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
+#   on_node NODE COMMAND...     runs the command in the node's namespaces
+#   check TITLE COMMAND...      passes if the command succeeds
+#   within SECONDS COMMAND...   retries the command until it succeeds
+#   output_is TEXT COMMAND...   succeeds if the command prints exactly this text
 set -uo pipefail
 LAB=${LAB:-drift}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

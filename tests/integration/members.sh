@@ -2,6 +2,13 @@
 # Tests how managers join and leave the Raft group. The group's record of a manager's Raft ID can become outdated, for
 # example when the manager loses its state. The cluster must then recover by itself.
 # ROUNDS (default: 4) sets how many times the leader is demoted and promoted again.
+#
+# These helpers come from lib.sh:
+#   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host
+#   ctl NODE ARGUMENT...        runs swarmctl on the node
+#   check TITLE COMMAND...      passes if the command succeeds
+#   within SECONDS COMMAND...   retries the command until it succeeds
+#   output_is TEXT COMMAND...   succeeds if the command prints exactly this text
 set -uo pipefail
 LAB=${LAB:-members}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
