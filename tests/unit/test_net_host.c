@@ -540,6 +540,8 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
  * agent. Both take these arguments:
  *
  *   ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]...
+ *
+ * PORT has the form PUBLISHED[,ADDRESS[,INTERFACE]].
  */
 static void create_or_keep_sandbox(char *args, bool keep)
 {
