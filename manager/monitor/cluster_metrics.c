@@ -1,3 +1,7 @@
+/*
+ * The swarm_manager_*_total metrics are gauges, although Prometheus reserves the suffix _total for
+ * counters. Their names come from Docker.
+ */
 #include "manager/monitor/cluster_metrics.h"
 
 #include "base/metrics.h"

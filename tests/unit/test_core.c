@@ -449,7 +449,7 @@ static void the_number_of_members_is_bounded(void **state)
 	become_leader_with_vote_from(2);
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 100, "m"),
 			 SW_EFULL);
-	/* ID 5 already belongs to a member. */
+	/* Adding member 5 succeeds despite the limit, because it is already a member. */
 	assert_int_equal(consensus_core_add_member(fixture.core, fixture.now_ms, 5, "m5"), 0);
 }
 
