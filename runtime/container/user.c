@@ -50,6 +50,15 @@ static bool parse_id(const char *s, uint32_t *ret)
 	return true;
 }
 
+/*
+ * As in Docker, a number is never looked up as a name. Otherwise, an image could define a user
+ * named "1000" with ID 0, and `--user 1000` would run as root.
+ */
+static bool is_number(const char *s)
+{
+	return s[strspn(s, "0123456789")] == 0;
+}
+
 /* A lookup in the passwd or group file. */
 struct lookup {
 	const char *name;
@@ -129,7 +138,8 @@ static int resolve_group(const char *name, const char *group_text, uint32_t *ret
 {
 	struct lookup lookup = {.name = name};
 
-	for_each_line(group_text, /* min_fields */ 3, match_group, &lookup);
+	if (!is_number(name))
+		for_each_line(group_text, /* min_fields */ 3, match_group, &lookup);
 	if (lookup.found)
 		*ret = lookup.id;
 	else if (!parse_id(name, ret))
@@ -152,9 +162,9 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 	struct lookup lookup = {.name = name, .user = u};
 	int rc = 0;
 
-	/* As in Docker, a number is first looked up as a user name, and only then as a user ID. */
-	for_each_line(passwd_text, /* min_fields */ 4, match_passwd, &lookup);
-	if (!lookup.found && parse_id(name, &lookup.id)) {
+	if (!is_number(name))
+		for_each_line(passwd_text, /* min_fields */ 4, match_passwd, &lookup);
+	if (parse_id(name, &lookup.id)) {
 		u->uid = lookup.id;
 		u->gid = 0;
 		lookup.by_id = true;

@@ -25,6 +25,7 @@ static const char passwd_text[] = "root:x:0:0:root:/root:/bin/sh\n"
 				 "video:x:bad:app\n"
 				 "staff:x:50:bob,app\n"
 				 "video:x:44:app\n"
+				 "98:x:0:\n"
 				 "audio:x:45:bob\n";
 
 static struct rt_user lookup_user(const char *name)
@@ -55,7 +56,9 @@ static void users_and_groups_are_looked_up_by_name_or_id(void **state)
 	expect_user("", 0, 0, 0, "/root");
 	expect_user("app", 1000, 100, 2, "/home/app");
 	expect_user("1000", 1000, 100, 2, "/home/app");
-	expect_user("99", 7, 8, 0, "/seven"); /* a name that looks like a number */
+	/* A number is always an ID, even if the image has a user or group with that name. */
+	expect_user("99", 99, 0, 0, "/");
+	expect_user("app:98", 1000, 98, 0, "/home/app");
 	expect_user("1234", 1234, 0, 0, "/");
 	expect_user("app:video", 1000, 44, 0, "/home/app");
 	expect_user("app:3", 1000, 3, 0, "/home/app");
