@@ -6,6 +6,15 @@
 
 #include <string.h>
 
+static bool has_node_placeholder(const char *name)
+{
+	for (const char *p = name, *end;
+	     (p = strstr(p, "{{")) != NULL && (end = strstr(p, "}}")) != NULL; p = end)
+		if (memmem(p, (size_t)(end - p), ".Node", strlen(".Node")) != NULL)
+			return true;
+	return false;
+}
+
 /*
  * Whether the mount is a volume whose content exists on one node only. We exclude a volume whose
  * name contains a node placeholder such as {{.Node.ID}}, because such a name refers to a different
@@ -16,7 +25,7 @@ static bool is_local_volume(const Pb__Mount *m)
 {
 	return m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0 && !m->cache &&
 	       m->n_driver_opts == 0 && (*m->driver == 0 || sw_streq(m->driver, "local")) &&
-	       strstr(m->source, ".Node") == NULL;
+	       !has_node_placeholder(m->source);
 }
 
 bool spec_uses_local_volumes(const Pb__TaskSpec *spec)

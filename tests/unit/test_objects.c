@@ -250,6 +250,7 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 		{"-source", ""},
 		{"type: MOUNT_BIND", ""},
 		{"source: \"a{{.Node.ID}}\"", ""},
+		{"source: \"a.Node1\"", "a.Node1"},
 	};
 	sw_automsg Pb__Service *s = READ_MSG(
 		service, "spec { name: \"web\" labels { } labels { key: \"a\" value: \"x\" } }");
