@@ -22,6 +22,7 @@ struct node_load {
 struct load_table {
 	struct node_load *loads;
 	size_t n_loads;
+	uint64_t n_in_transit; /* moving tasks whose replacements have no node yet */
 };
 
 static struct node_load *find_load(struct load_table *table, uint64_t node_id)
@@ -37,6 +38,7 @@ static void measure_loads(struct load_table *table, const struct store *s,
 			  const Pb__Revision *r, int64_t now_ms)
 {
 	struct store_iter it = {0};
+	uint64_t n_moving = 0, n_without_node = svc->spec->replicas;
 
 	table->loads = sw_new_n(struct node_load, store_count(s, PB__KIND__KIND_NODE) + 1);
 	for (const struct store_object *object;
@@ -51,9 +53,16 @@ static void measure_loads(struct load_table *table, const struct store *s,
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		struct node_load *l = find_load(table, t->node_id);
 
-		if (l != NULL && task_counts_as_replica(t) && !t->moving)
+		if (!task_counts_as_replica(t) || t->node_id == 0)
+			continue;
+		if (t->moving)
+			n_moving++;
+		else if (n_without_node > 0)
+			n_without_node--;
+		if (l != NULL && !t->moving)
 			l->n_tasks++;
 	}
+	table->n_in_transit = n_moving < n_without_node ? n_moving : n_without_node;
 }
 
 /*
@@ -128,6 +137,12 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	    p->uses_binpack(s, r->task))
 		return 0;
 	measure_loads(&table, s, p, svc, r, now_ms);
+	/* The scheduler will place the tasks in transit on the emptiest nodes. */
+	for (uint64_t i = 0; i < table.n_in_transit; i++) {
+		find_extremes(&table, &fullest, &emptiest);
+		if (emptiest != NULL)
+			emptiest->n_tasks++;
+	}
 	while (n < max_moves) {
 		const Pb__Task *t;
 
