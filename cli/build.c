@@ -135,6 +135,10 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
 		add_context(b, "");
 		return read_dockerfile(b, "-", err);
 	}
+	if (sw_streq(context_dir, "-"))
+		return sw_fail(err, SW_EUNSUPP,
+			       "a context archive on standard input is not supported: unpack it "
+			       "into a folder first");
 	if (strstr(context_dir, "://") != NULL || sw_skip_prefix(context_dir, "git@") != NULL)
 		return sw_fail(err, SW_EUNSUPP,
 			       "context %s is not a local folder: clone the repository first",

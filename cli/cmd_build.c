@@ -200,12 +200,15 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 		dest = text;
 	}
 	to_folder = type != NULL && sw_streq(type, "local");
-	o->dest = sw_strdup(dest != NULL ? dest : to_folder ? "." : "-");
+	o->dest = sw_strdup(dest != NULL ? dest : "-");
 	if (type == NULL && dest != NULL)
 		rc = sw_fail(err, SW_EINVAL,
 			     "--output dest=%s also needs a type: local, tar, oci or docker", dest);
-	else if (type == NULL || sw_streq(type, "image"))
-		o->format = "";
+	else if (to_folder && dest == NULL)
+		rc = sw_fail(err, SW_EINVAL, "--output type=local also needs dest=FOLDER");
+	else if (type == NULL || sw_streq(type, "image") ||
+		 (sw_streq(type, "docker") && dest == NULL))
+		o->format = ""; /* the image is only stored on the node */
 	else if (to_folder || sw_streq(type, "tar"))
 		o->format = "tar";
 	else if (sw_streq(type, "oci") || sw_streq(type, "docker"))

@@ -196,7 +196,9 @@ static int send_archive(struct cli *cli, const char *path, const char *import_as
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "%s", is_stdin ? "stdin" : path);
 	if (isatty(fd))
-		return sw_fail(err, SW_EINVAL, "expected an archive on stdin or with --input FILE");
+		return sw_fail(
+			err, SW_EINVAL,
+			"expected an archive in a file or on stdin, but stdin is a terminal");
 	upload = sw_new(struct archive_upload);
 	pb__image_load_request__init(&upload->request);
 	upload->request.import_as = (char *)import_as;

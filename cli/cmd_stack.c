@@ -73,7 +73,8 @@ static void print_names(const char *verb, char *const *names, size_t n)
 		printf("%s %s\n", verb, names[i]);
 }
 
-static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r)
+/* `source` says where the applied spec came from. */
+static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r, const char *source)
 {
 	for (size_t i = 0; i < r->n_warnings; i++)
 		cli_warn("%s", r->warnings[i]);
@@ -83,7 +84,7 @@ static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r)
 	print_names("Updating", r->updated, r->n_updated);
 	print_names("Removing", r->removed, r->n_removed);
 	if (!r->changed)
-		printf("No changes: the stack matches the file (generation %llu)\n",
+		printf("No changes: the stack matches %s (generation %llu)\n", source,
 		       (unsigned long long)r->generation);
 	fflush(stdout);
 }
@@ -170,7 +171,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 	if (plan_only)
 		print_plan(r);
 	else
-		print_changes(cli, r);
+		print_changes(cli, r, "the rollback target");
 	stack_id = r->stack_id;
 	msg_free(&r->base);
 	/* A stack rollback is carried out as ordinary service updates, not service rollbacks. */
@@ -223,7 +224,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 		rc = apply_stack(c, &request, &stack_file, &r, err);
 	}
 	if (rc == 0) {
-		print_changes(cli, r);
+		print_changes(cli, r, "the file");
 		stack_id = r->stack_id;
 		msg_free(&r->base);
 	}

@@ -254,14 +254,15 @@ static int parse_mount_field(void *arg, const char *key, const char *value, stru
 		return parse_volume_option(parser, key, value, err);
 	if (sw_skip_prefix(key, "tmpfs-"))
 		return parse_tmpfs_option(parser, key, value, err);
-	if (value && sw_streq(key, "type"))
+	if (value == NULL)
+		return sw_fail(err, SW_EINVAL, "invalid field '%s': must be a key=value pair", key);
+	if (sw_streq(key, "type"))
 		return parse_mount_type(parser->mount, value, err);
-	if (value && (sw_streq(key, "source") || sw_streq(key, "src")))
+	if (sw_streq(key, "source") || sw_streq(key, "src"))
 		msg_set_str(&parser->mount->source, value);
-	else if (value &&
-		 (sw_streq(key, "target") || sw_streq(key, "dst") || sw_streq(key, "destination")))
+	else if (sw_streq(key, "target") || sw_streq(key, "dst") || sw_streq(key, "destination"))
 		msg_set_str(&parser->mount->target, value);
-	else if (!(value && sw_streq(key, "consistency"))) /* "consistency" is ignored */
+	else if (!sw_streq(key, "consistency")) /* "consistency" is ignored */
 		return sw_fail(err, SW_EINVAL, "unknown option '%s'", key);
 	return 0;
 }

@@ -450,7 +450,7 @@ static void invalid_mounts_are_refused_with_a_reason(void **state)
 		{spec_parse_short_mount, "", "the volume specification is empty"},
 		{spec_parse_short_mount, ":/a", "empty section"},
 		{spec_parse_short_mount, "/a:/b:ro:/d:/e:/f", "too many colons"},
-		{spec_parse_mount, "dst=/a,consistency", "unknown option 'consistency'"},
+		{spec_parse_mount, "dst=/a,consistency", "invalid field 'consistency'"},
 		{spec_parse_mount, "type=tmpfs,dst=/a,tmpfs-mode", "invalid option 'tmpfs-mode='"},
 		{spec_parse_mount, "type=tmpfs,dst=/a,tmpfs-mode=78",
 		 "invalid option 'tmpfs-mode=78'"},
