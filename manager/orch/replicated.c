@@ -47,7 +47,7 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 
 	/*
 	 * A node's k-th task has rank k. The highest ranks are removed first, so the fullest nodes
-	 * lose tasks first.
+	 * lose tasks first. As in Docker, tasks without a node are removed before all of those.
 	 */
 	for (size_t i = 0; i < n; i++) {
 		uint64_t node_id =
@@ -55,10 +55,8 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 		uintptr_t rank =
 			(uintptr_t)ordered_map_get(&task_counts, ordered_map_id_key(node_id)) + 1;
 
-		if (node_id == 0)
-			continue;
 		ordered_map_set(&task_counts, ordered_map_id_key(node_id), (void *)rank);
-		candidates[i].rank_on_node = rank;
+		candidates[i].rank_on_node = node_id != 0 ? rank : UINT64_MAX;
 	}
 }
 
