@@ -481,6 +481,9 @@ static int bind_cache(struct run *r, const struct bld_root *root, const struct r
 {
 	const struct run_cache *c = r->caches;
 
+	if (m->from != NULL)
+		step_emit_line(r->step, "warning: a cache mount ignores from= and source=: a new "
+					"cache starts empty");
 	while (!sw_streq(c->id, cache_id(m)))
 		c++;
 	if (chown(c->dir, m->uid, m->gid) < 0 || chmod(c->dir, m->mode_given ? m->mode : 0755) < 0)

@@ -105,8 +105,12 @@ static int parse_source_arg(struct step *s, struct copy_instr *c, size_t arg_ind
 	if (is_git_url(word))
 		return sw_fail(
 			s->err, SW_EUNSUPP,
-			"ADD of a git repository is not supported: clone it in a RUN step, or "
+			"a git repository is not supported as a source: clone it in a RUN step, or "
 			"pass it as a build context");
+	if (is_url(word) && bld_instr_flag_is_true(s->instr, BLD_FLAG_UNPACK))
+		return sw_fail(
+			s->err, SW_EUNSUPP,
+			"--unpack is not supported for a URL: unpack the file in a RUN step");
 	if (is_url(word) && s->instr->kind == BLD_ADD)
 		c->urls = sw_strv_add(c->urls, word);
 	else if (is_url(word))
