@@ -173,9 +173,14 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 		return sw_fail(err, SW_EINVAL, "user \"%s\" is not in the image's /etc/passwd",
 			       name);
 	}
-	if (group_name != NULL) {
+	if (group_name != NULL)
 		rc = resolve_group(group_name, group_text, &u->gid, err);
-	} else if (lookup.found_name != NULL) {
+	/*
+	 * As in Docker, the primary group is also a supplementary group. Otherwise, a process could
+	 * leave the group by running a setgid program, and so open files that deny access to it.
+	 */
+	add_group(u, u->gid);
+	if (group_name == NULL && lookup.found_name != NULL) {
 		struct lookup membership = {.name = lookup.found_name, .user = u};
 
 		for_each_line(group_text, /* min_fields */ 4, add_if_member, &membership);

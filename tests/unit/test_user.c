@@ -46,6 +46,7 @@ static void expect_user(const char *name, uint32_t uid, uint32_t gid, size_t n_g
 	assert_int_equal(u.uid, uid);
 	assert_int_equal(u.gid, gid);
 	assert_int_equal(u.n_groups, n_groups);
+	assert_int_equal(u.groups[0], gid);
 	assert_string_equal(u.home, home);
 	rt_user_fini(&u);
 }
@@ -53,19 +54,19 @@ static void expect_user(const char *name, uint32_t uid, uint32_t gid, size_t n_g
 static void users_and_groups_are_looked_up_by_name_or_id(void **state)
 {
 	(void)state;
-	expect_user("", 0, 0, 0, "/root");
-	expect_user("app", 1000, 100, 2, "/home/app");
-	expect_user("1000", 1000, 100, 2, "/home/app");
+	expect_user("", 0, 0, 1, "/root");
+	expect_user("app", 1000, 100, 3, "/home/app");
+	expect_user("1000", 1000, 100, 3, "/home/app");
 	/* A number is always an ID, even if the image has a user or group with that name. */
-	expect_user("99", 99, 0, 0, "/");
-	expect_user("app:98", 1000, 98, 0, "/home/app");
-	expect_user("1234", 1234, 0, 0, "/");
-	expect_user("app:video", 1000, 44, 0, "/home/app");
-	expect_user("app:3", 1000, 3, 0, "/home/app");
-	expect_user("app:", 1000, 100, 2, "/home/app");
-	expect_user(":video", 0, 44, 0, "/root");
-	expect_user("5", 5, 0, 0, "/"); /* this ID appears only in a comment */
-	expect_user("short", 3, 4, 0, "/");
+	expect_user("99", 99, 0, 1, "/");
+	expect_user("app:98", 1000, 98, 1, "/home/app");
+	expect_user("1234", 1234, 0, 1, "/");
+	expect_user("app:video", 1000, 44, 1, "/home/app");
+	expect_user("app:3", 1000, 3, 1, "/home/app");
+	expect_user("app:", 1000, 100, 3, "/home/app");
+	expect_user(":video", 0, 44, 1, "/root");
+	expect_user("5", 5, 0, 1, "/"); /* this ID appears only in a comment */
+	expect_user("short", 3, 4, 1, "/");
 }
 
 static void long_lines_and_excess_groups_are_ignored(void **state)
@@ -96,9 +97,9 @@ static void supplementary_groups_are_added_once(void **state)
 	(void)state;
 	assert_int_equal(rt_user_resolve("app", extra_groups, passwd_text, group_text, &u, &err),
 			 0);
-	assert_int_equal(u.n_groups, 4);
-	assert_int_equal(u.groups[2], 45);
-	assert_int_equal(u.groups[3], 77);
+	assert_int_equal(u.n_groups, 5);
+	assert_int_equal(u.groups[3], 45);
+	assert_int_equal(u.groups[4], 77);
 	rt_user_fini(&u);
 	assert_int_equal(rt_user_resolve("app", unknown_group, passwd_text, group_text, &u, &err),
 			 SW_EINVAL);
