@@ -3,6 +3,7 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/id.h"
+#include "base/str.h"
 
 #include <inttypes.h>
 #include <stdbool.h>
@@ -53,6 +54,14 @@ static void add_quoted(struct sw_buf *b, const char *s)
 	sw_buf_add_str(b, *s != 0 ? "...\"" : "\"");
 }
 
+static bool needs_quotes(const char *s)
+{
+	for (; *s != 0; s++)
+		if ((unsigned char)*s <= ' ' || *s == '"' || *s == '=')
+			return true;
+	return false;
+}
+
 static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool as_json)
 {
 	switch (kv->kind) {
@@ -63,8 +72,8 @@ static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool as_json)
 		sw_buf_addf(b, as_json ? "\"%s\"" : "%s", sw_id_format((uint64_t)kv->number).text);
 		return;
 	default:
-		if (as_json || kv->text == NULL || strpbrk(kv->text, " \"\n=") != NULL ||
-		    *kv->text == 0 || b->len + strlen(kv->text) > TRUNCATE_AT_BYTES)
+		if (as_json || sw_is_empty(kv->text) || needs_quotes(kv->text) ||
+		    b->len + strlen(kv->text) > TRUNCATE_AT_BYTES)
 			add_quoted(b, kv->text != NULL ? kv->text : "");
 		else
 			sw_buf_add_str(b, kv->text);

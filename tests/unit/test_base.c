@@ -392,6 +392,11 @@ static void log_empty_and_long_values(void)
 	sw_warn("odd", SW_STR("empty", ""), SW_STR("long", value), SW_INT("n", 5));
 }
 
+static void log_an_escape_sequence(void)
+{
+	sw_warn("odd", SW_STR("text", "\033[2J"));
+}
+
 static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 {
 	int saved_stderr = dup(STDERR_FILENO), dev_null = open("/dev/null", O_WRONLY);
@@ -403,6 +408,7 @@ static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 	assert_non_null(
 		strstr(capture_stderr(log_empty_and_long_values), "odd empty=\"\" long=\"000"));
 	assert_non_null(strstr(capture_stderr(log_empty_and_long_values), "000...\" n=5\n"));
+	assert_non_null(strstr(capture_stderr(log_an_escape_sequence), "text=\"\\u001b[2J\""));
 	dup2(dev_null, STDERR_FILENO); /* so that sw_log_init sees no terminal */
 	sw_log_init("agent", SW_LOG_INFO);
 	dup2(saved_stderr, STDERR_FILENO);
