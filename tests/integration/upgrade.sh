@@ -71,7 +71,8 @@ check "the manager with the old release is still the leader" output_is "$first_l
 check "its writes reach all managers" write_is_replicated old-leader
 check "cluster inspect lists the nodes with an older release" \
 	within 10 output_matches "\"$first_leader \(0.1.0\)\"" inspect_cluster
-check "the level can't be raised yet" output_matches "the highest that all nodes support" not ctl n1 update --data-format-upgrade now
+check "the level can't be raised yet" \
+	output_matches "the highest that all nodes support" not ctl n1 update --data-format-upgrade now
 check "the leader, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
 check "it is running the new release, too" within 60 runs_release "$first_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
