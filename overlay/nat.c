@@ -69,10 +69,10 @@ static const struct binding_kind {
 	const char *set_name;
 	bool has_interface, has_address; /* what the port is bound to */
 } binding_kinds[] = {
-	{"ports", false, false},  /* not bound */
-	{"bound", false, true},   /* bound to an address */
-	{"at", true, false},      /* bound to an interface */
-	{"bound_at", true, true}, /* bound to both */
+	{"ports", false, false},                 /* not bound */
+	{"address_ports", false, true},          /* bound to an address */
+	{"interface_ports", true, false},        /* bound to an interface */
+	{"interface_address_ports", true, true}, /* bound to both */
 };
 
 static bool has_binding_kind(const struct ingress_port *port, const struct binding_kind *kind,
@@ -251,7 +251,7 @@ static void append_forward_and_snat_chains(const struct host_net_config *host, e
 	if (f == ADDR_IPV4)
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
-			    "oifname \"%s\" ip saddr @others snat to %s\n",
+			    "oifname \"%s\" ip saddr @foreign_subnets snat to %s\n",
 			    host->interface_to_gate, host_address.text, host->interface_to_gate,
 			    host_address.text);
 	sw_buf_addf(out,
@@ -268,11 +268,10 @@ void nat_append_base_tables(const char *name_prefix, const struct host_net_confi
 		nat_append_table_removal(name_prefix, f, out);
 		sw_buf_addf(out, "table %s %s_net {\n", families[f].name, name_prefix);
 		append_sets(f, out);
-		/* The set "others" holds the subnets of other programs' containers. */
+		/* The set "foreign_subnets" holds the subnets of other programs' containers. */
 		if (f == ADDR_IPV4)
-			sw_buf_add_str(
-				out,
-				"set others { type ipv4_addr; flags interval; auto-merge; }\n");
+			sw_buf_add_str(out, "set foreign_subnets { type ipv4_addr; flags interval; "
+					    "auto-merge; }\n");
 		append_inbound_chains(f, out);
 		append_drop_rules(host, f, out);
 		append_forward_and_snat_chains(host, f, out);
@@ -301,14 +300,14 @@ void nat_append_foreign_subnets(const char *name_prefix, const struct netns_stat
 {
 	const char *separator = "{ ";
 
-	sw_buf_addf(out, "flush set ip %s_net others\n", name_prefix);
+	sw_buf_addf(out, "flush set ip %s_net foreign_subnets\n", name_prefix);
 	for (size_t i = 0; i < host_state->n_addrs; i++) {
 		const struct kernel_addr *a = &host_state->addrs[i];
 
 		if (a->family != ADDR_IPV4 || !link_is_foreign_bridge(host_state, a->index))
 			continue;
 		if (*separator == '{')
-			sw_buf_addf(out, "add element ip %s_net others ", name_prefix);
+			sw_buf_addf(out, "add element ip %s_net foreign_subnets ", name_prefix);
 		sw_buf_addf(out, "%s%s/%u", separator,
 			    addr_format(ADDR_IPV4, a->address & cidr_mask(a->prefix_len)).text,
 			    a->prefix_len);

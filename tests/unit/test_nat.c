@@ -103,7 +103,8 @@ static void a_port_bound_to_an_address_is_published_only_for_that_ip_version(voi
 
 	(void)state;
 	write_rules(true, "2001:db8::7", "", &b);
-	assert_true(buf_contains(&b, "add element ip6 x_net bound { 2001:db8::7 . tcp . 8080 }"));
+	assert_true(buf_contains(
+		&b, "add element ip6 x_net address_ports { 2001:db8::7 . tcp . 8080 }"));
 	assert_false(buf_contains(&b, "add element ip x_net"));
 	assert_true(buf_contains(&b, "ip6 daddr 2001:db8::7 udp dport 53 dnat"));
 	assert_false(buf_contains(&b, "172.18.0.5:5353"));
@@ -116,17 +117,17 @@ static void an_interface_and_an_address_must_both_match(void **state)
 
 	(void)state;
 	write_rules(false, "192.0.2.7", "eth1", &b);
-	assert_true(buf_contains(
-		&b, "set bound_at { type ifname . ipv4_addr . inet_proto . inet_service; }"));
-	assert_true(buf_contains(
-		&b, "add element ip x_net bound_at { \"eth1\" . 192.0.2.7 . tcp . 8080 }"));
+	assert_true(buf_contains(&b, "set interface_address_ports { type ifname . ipv4_addr . "
+				     "inet_proto . inet_service; }"));
+	assert_true(buf_contains(&b, "add element ip x_net interface_address_ports { \"eth1\" . "
+				     "192.0.2.7 . tcp . 8080 }"));
 	assert_true(buf_contains(&b, "iifname \"eth1\" ip daddr 192.0.2.7 udp dport 53 dnat"));
 	sw_buf_fini(&b);
 }
 
 /*
- * The set "ports" holds unrestricted ports. Ports in "bound" are restricted to an address, ports in
- * "at" to an interface, and ports in "bound_at" to both.
+ * The set "ports" holds unrestricted ports. The ports in the other sets are restricted to an
+ * address, an interface, or both.
  */
 static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 {
@@ -147,20 +148,20 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 			      SW_COUNT(ingress_ports), &b);
 	assert_string_equal(
 		sw_buf_str(&b),
-		"flush set ip x_net ports\nflush set ip x_net bound\n"
-		"flush set ip x_net at\nflush set ip x_net bound_at\n"
+		"flush set ip x_net ports\nflush set ip x_net address_ports\n"
+		"flush set ip x_net interface_ports\nflush set ip x_net interface_address_ports\n"
 		"flush chain ip x_net published\n"
 		"add element ip x_net ports { tcp . 1 }\n"
-		"add element ip x_net bound { 192.0.2.7 . udp . 2 }\n"
-		"add element ip x_net at { \"eth1\" . sctp . 3 }\n"
-		"add element ip x_net bound_at { \"eth2\" . 192.0.2.8 . tcp . 4 }\n"
+		"add element ip x_net address_ports { 192.0.2.7 . udp . 2 }\n"
+		"add element ip x_net interface_ports { \"eth1\" . sctp . 3 }\n"
+		"add element ip x_net interface_address_ports { \"eth2\" . 192.0.2.8 . tcp . 4 }\n"
 		"add rule ip x_net published meta l4proto . th dport @ports dnat to 198.18.0.3\n"
 		"add rule ip x_net published ip daddr . "
-		"meta l4proto . th dport @bound dnat to 198.18.0.3\n"
+		"meta l4proto . th dport @address_ports dnat to 198.18.0.3\n"
 		"add rule ip x_net published iifname . "
-		"meta l4proto . th dport @at dnat to 198.18.0.3\n"
+		"meta l4proto . th dport @interface_ports dnat to 198.18.0.3\n"
 		"add rule ip x_net published iifname . ip daddr . "
-		"meta l4proto . th dport @bound_at dnat to 198.18.0.3\n");
+		"meta l4proto . th dport @interface_address_ports dnat to 198.18.0.3\n");
 	sw_buf_reset(&b);
 	host_without_node_number.node_number = 0;
 	nat_append_port_rules("x", &host_without_node_number, NULL, 0, NULL, 0, &b);
@@ -191,8 +192,8 @@ static void containers_cannot_reach_the_agent_or_the_tunnels_or_loopback(void **
 		    "iifname != \"xwg\" udp dport 4790 drop\n}\n"
 		    "chain guard { type filter hook output priority filter;\n"
 		    "oifname != \"xwg\" udp dport 4790 drop\n}\n"));
-	/* The set named "others", which holds dockerd's subnets, exists only for IPv4. */
-	assert_null(strstr(strstr(b.data, "table ip6"), "others"));
+	/* The set named "foreign_subnets", which holds dockerd's subnets, exists only for IPv4. */
+	assert_null(strstr(strstr(b.data, "table ip6"), "foreign_subnets"));
 	sw_buf_fini(&b);
 }
 
@@ -215,7 +216,8 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
 
 /*
  * The addresses of dockerd's containers are not routable from other nodes, so replies to those
- * addresses would be lost. The containers' subnets are kept in the nftables set named "others".
+ * addresses would be lost. The containers' subnets are kept in the nftables set named
+ * "foreign_subnets".
  */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {
@@ -232,16 +234,17 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 
 	(void)state;
 	nat_append_foreign_subnets("x", &s, &b);
-	assert_string_equal(sw_buf_str(&b), "flush set ip x_net others\n"
-					    "add element ip x_net others "
+	assert_string_equal(sw_buf_str(&b), "flush set ip x_net foreign_subnets\n"
+					    "add element ip x_net foreign_subnets "
 					    "{ 172.17.0.0/16, 172.19.0.0/16 }\n");
 	sw_buf_reset(&b);
 	s.n_addrs = 0;
 	nat_append_foreign_subnets("x", &s, &b);
-	assert_string_equal(sw_buf_str(&b), "flush set ip x_net others\n");
+	assert_string_equal(sw_buf_str(&b), "flush set ip x_net foreign_subnets\n");
 	sw_buf_reset(&b);
 	nat_append_base_tables("x", &host, &b);
-	assert_true(buf_contains(&b, "oifname \"xup\" ip saddr @others snat to 192.168.77.1\n"));
+	assert_true(buf_contains(
+		&b, "oifname \"xup\" ip saddr @foreign_subnets snat to 192.168.77.1\n"));
 	sw_buf_fini(&b);
 }
 
