@@ -13,7 +13,7 @@
 static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct manager *m = arg;
-	Pb__TurnReply reply = PB__TURN_REPLY__INIT;
+	Pb__RestartTurnReply reply = PB__RESTART_TURN_REPLY__INIT;
 	struct turn_request req = {.node_id = rpc_stream_peer(s)->node_id};
 	struct consensus_member members[CLUSTER_MANAGERS_MAX];
 	size_t n_members = consensus_members(m->consensus, members, CLUSTER_MANAGERS_MAX);
@@ -37,7 +37,8 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 }
 
 const struct rpc_method restart_methods[] = {
-	{"/swarm.v1.Dispatch/Turn", &pb__turn_request__descriptor, &pb__turn_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY, restarts_on_turn_request},
+	{"/swarm.v1.Dispatch/RequestRestart", &pb__restart_turn_request__descriptor,
+	 &pb__restart_turn_reply__descriptor, RPC_UNARY, RPC_ROLE_MANAGER, RPC_TO_LEADER_WITH_RETRY,
+	 restarts_on_turn_request},
 	{0},
 };

@@ -16,10 +16,11 @@
 enum { RETRY_INTERVAL_MS = 1000, CALL_TIMEOUT_MS = 10000, MAX_WAIT_FOR_LEADER_MS = 60000 };
 
 /* Asks the leader whether it is this manager's turn to restart. */
-static const struct rpc_method restart_turn_method = {.path = "/swarm.v1.Dispatch/Turn",
-						      .request_type = &pb__turn_request__descriptor,
-						      .reply_type = &pb__turn_reply__descriptor,
-						      .kind = RPC_UNARY};
+static const struct rpc_method restart_turn_method = {
+	.path = "/swarm.v1.Dispatch/RequestRestart",
+	.request_type = &pb__restart_turn_request__descriptor,
+	.reply_type = &pb__restart_turn_reply__descriptor,
+	.kind = RPC_UNARY};
 
 struct restarter {
 	const struct session *session;
@@ -49,7 +50,7 @@ static void restarter_on_reply(const ProtobufCMessage *reply, const struct sw_er
 			       void *arg)
 {
 	struct restarter *r = arg;
-	const Pb__TurnReply *turn_reply = (const Pb__TurnReply *)reply;
+	const Pb__RestartTurnReply *turn_reply = (const Pb__RestartTurnReply *)reply;
 
 	if (!managerd_is_outdated(r->managerd))
 		return;
@@ -68,7 +69,7 @@ static void restarter_on_timer(struct sw_timer *timer)
 {
 	struct restarter *r = container_of(timer, struct restarter, timer);
 	struct rpc_channel *c = session_channel(r->session);
-	Pb__TurnRequest request = PB__TURN_REQUEST__INIT;
+	Pb__RestartTurnRequest request = PB__RESTART_TURN_REQUEST__INIT;
 
 	if (!managerd_is_outdated(r->managerd))
 		return;

@@ -74,9 +74,9 @@ struct image_gc {
 
 /* Asks a manager which images this node must keep. */
 static const struct rpc_method keep_list_method = {
-	.path = "/swarm.v1.Images/Keep",
-	.request_type = &pb__image_keep_request__descriptor,
-	.reply_type = &pb__image_keep_reply__descriptor,
+	.path = "/swarm.v1.Images/ListRequired",
+	.request_type = &pb__required_images_request__descriptor,
+	.reply_type = &pb__required_images_reply__descriptor,
 	.kind = RPC_UNARY,
 };
 
@@ -199,7 +199,7 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 				  void *arg)
 {
 	struct image_gc *gc = arg;
-	const Pb__ImageKeepReply *r = (const Pb__ImageKeepReply *)reply;
+	const Pb__RequiredImagesReply *r = (const Pb__RequiredImagesReply *)reply;
 
 	sw_strmap_fini(&gc->needed_images, NULL);
 	gc->needed_images = (struct sw_strmap){0};
@@ -228,7 +228,7 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 void image_gc_run_now(struct image_gc *gc)
 {
 	struct rpc_channel *manager_channel = session_channel(gc->env.session);
-	Pb__ImageKeepRequest request = PB__IMAGE_KEEP_REQUEST__INIT;
+	Pb__RequiredImagesRequest request = PB__REQUIRED_IMAGES_REQUEST__INIT;
 	struct sw_error err;
 
 	if (gc->busy)

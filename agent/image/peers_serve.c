@@ -35,7 +35,7 @@ static void read_image_metadata(struct answer_job *a)
 
 /* Asks a manager whether a node may fetch an image. */
 static const struct rpc_method authorize_method = {
-	.path = "/swarm.v1.Images/May",
+	.path = "/swarm.v1.Images/CheckAccess",
 	.request_type = &pb__image_access_request__descriptor,
 	.reply_type = &pb__image_access_reply__descriptor,
 	.kind = RPC_UNARY};

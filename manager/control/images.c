@@ -308,11 +308,10 @@ const struct rpc_method control_image_methods[] = {
 	{"/swarm.v1.Images/Find", &pb__image_find_request__descriptor,
 	 &pb__image_find_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_TO_LEADER_WITH_RETRY, images_on_find, FIND_REQUEST_BYTES_MAX},
-	{"/swarm.v1.Images/Keep", &pb__image_keep_request__descriptor,
-	 &pb__image_keep_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
+	{"/swarm.v1.Images/ListRequired", &pb__required_images_request__descriptor,
+	 &pb__required_images_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_TO_LEADER_WITH_RETRY, images_on_keep_query},
-	/* "May" asks whether a node may fetch an image. The name is kept for compatibility. */
-	{"/swarm.v1.Images/May", &pb__image_access_request__descriptor,
+	{"/swarm.v1.Images/CheckAccess", &pb__image_access_request__descriptor,
 	 &pb__image_access_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_TO_LEADER_WITH_RETRY, images_on_access_check},
 	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
@@ -425,10 +424,10 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 }
 
 /*
- * Serves the method Images.May. Before a node sends an image to another node, it calls this method
- * to check that the recipient may fetch the image. An image from a registry might be private, so a
- * worker may fetch it only if one of the worker's tasks uses it. Any node may fetch a local image,
- * because it could be the base of another build.
+ * Serves the method Images.CheckAccess. Before a node sends an image to another node, it calls this
+ * method to check that the recipient may fetch the image. An image from a registry might be
+ * private, so a worker may fetch it only if one of the worker's tasks uses it. Any node may fetch a
+ * local image, because it could be the base of another build.
  */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -457,15 +456,15 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 }
 
 /*
- * Serves the method Images.Keep, which returns two lists. The first holds the images that services
- * need, either now or after a rollback. The second holds the images that the caller may delete
- * because another node keeps them.
+ * Serves the method Images.ListRequired, which returns two lists. The first holds the images that
+ * services need, either now or after a rollback. The second holds the images that the caller may
+ * delete because another node keeps them.
  */
 static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
-	Pb__ImageKeepReply reply = PB__IMAGE_KEEP_REPLY__INIT;
+	Pb__RequiredImagesReply reply = PB__REQUIRED_IMAGES_REPLY__INIT;
 	struct sw_strmap needed = {0}, deletable = {0}; /* sets: the values are unused */
 	struct store_iter it = {0};
 

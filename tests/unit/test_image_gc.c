@@ -30,7 +30,7 @@ struct rpc_channel *session_channel(const struct session *s)
 
 static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	Pb__ImageKeepReply r = PB__IMAGE_KEEP_REPLY__INIT;
+	Pb__RequiredImagesReply r = PB__REQUIRED_IMAGES_REPLY__INIT;
 
 	(void)m, (void)arg;
 	r.images = manager.images;
@@ -41,8 +41,8 @@ static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage
 }
 
 static const struct rpc_method manager_methods[] = {
-	{"/swarm.v1.Images/Keep", &pb__image_keep_request__descriptor,
-	 &pb__image_keep_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
+	{"/swarm.v1.Images/ListRequired", &pb__required_images_request__descriptor,
+	 &pb__required_images_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_keep_request},
 	{0},
 };

@@ -123,7 +123,7 @@ static const struct rpc_method manager_methods[] = {
 	 &pb__image_find_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_find},
 	/* This method answers the question "may this node fetch this image?" */
-	{"/swarm.v1.Images/May", &pb__image_access_request__descriptor,
+	{"/swarm.v1.Images/CheckAccess", &pb__image_access_request__descriptor,
 	 &pb__image_access_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_authorize},
 	{"/swarm.v1.Images/Report", &pb__image_report__descriptor,

@@ -388,7 +388,7 @@ static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(voi
 static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(void **state)
 {
 	sw_autofree struct restarter *restarter = restarter_new(NULL, NULL, NULL);
-	Pb__TurnReply r = PB__TURN_REPLY__INIT;
+	Pb__RestartTurnReply r = PB__RESTART_TURN_REPLY__INIT;
 
 	(void)state;
 	fixture.manager_is_outdated = true;
@@ -648,7 +648,7 @@ static void an_up_to_date_manager_does_not_ask_for_a_turn(void **state)
 static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 {
 	sw_autofree struct restarter *restarter = restarter_new(NULL, NULL, NULL);
-	Pb__TurnReply r = PB__TURN_REPLY__INIT;
+	Pb__RestartTurnReply r = PB__RESTART_TURN_REPLY__INIT;
 
 	(void)state;
 	fixture.manager_is_outdated = true;
