@@ -50,12 +50,12 @@ const struct command *cli_find_command(int argc, char **argv, int *ret_n_words)
 	return best;
 }
 
-/* Finds an option by its letter or, if `letter` is 0, by its name. */
+/* Finds an option by its name or, if `name` is NULL, by its letter. */
 static const struct cli_option *find_option_in(const struct cli_option *o, const char *name,
 					       char letter)
 {
 	for (; o != NULL && o->name != NULL; o++)
-		if (letter != 0 ? o->letter == letter : sw_streq(o->name, name))
+		if (name != NULL ? sw_streq(o->name, name) : o->letter == letter)
 			return o;
 	return NULL;
 }
