@@ -53,7 +53,7 @@ expect user "exit t3 0 " "$(RT_USER=app RT_INIT=1 driver run t3 bb:1 0 sh -c '[ 
 expect oom "exit t4 137 oom" "$(driver run t4 bb:1 20000000 dd if=/dev/zero of=/dev/null bs=200M)"
 expect missing_command "executable file" "$(driver run t5 bb:1 0 nosuch)"
 expect exec "exec 7 started" "$(RT_EXEC='exit 7' driver run e1 bb:1 0 sleep 60)"
-expect exec_output "uid=7(app) gid=8 yes /home/app" \
+expect exec_output "uid=7(app) gid=8 groups=8 yes /home/app" \
 	"$(RT_EXEC='echo $(id) $FROM_EXEC $HOME' RT_EXEC_USER=app driver run e2 bb:1 0 sleep 60)"
 expect exec_unknown_user 'user "nosuch"' "$(RT_EXEC=: RT_EXEC_USER=nosuch driver run e3 bb:1 0 sleep 60)"
 # RT_EXEC_PLAIN runs the command without a shell.

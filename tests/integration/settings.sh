@@ -124,6 +124,6 @@ check "the pools are applied" output_matches '192.168.0.0/24' get_setting Addres
 check "the subnet size is applied" output_is 26 get_setting SubnetSize n3
 check "the history limit is applied" output_is 2 get_setting TaskHistoryLimit n3
 check "the strategy is applied" output_is '"binpack"' get_setting Placement n3
-check "the expiry is applied" output_is $((48 * 3600 * 1000)) get_setting NodeCertMs n3
+check "the expiry is applied" output_is $((48 * 3600 * 1000)) get_setting NodeCertLifetimeMs n3
 check "the heartbeat period is applied" output_is 2000 get_setting HeartbeatMs n3
 finish_test
