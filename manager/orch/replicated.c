@@ -25,14 +25,16 @@ struct candidate { /* a slot that may be removed when the service is scaled down
 	uint64_t rank_on_node;
 };
 
+static bool is_running(const Pb__Task *t)
+{
+	return t != NULL && t->state == PB__TASK_STATE__TASK_RUNNING;
+}
+
 /* Sorts slots into removal order. A slot's `key` is its number. */
 static int compare_for_removal(const void *pa, const void *pb)
 {
 	const struct candidate *a = pa, *b = pb;
-	bool a_running =
-		a->live_task != NULL && a->live_task->state == PB__TASK_STATE__TASK_RUNNING;
-	bool b_running =
-		b->live_task != NULL && b->live_task->state == PB__TASK_STATE__TASK_RUNNING;
+	bool a_running = is_running(a->live_task), b_running = is_running(b->live_task);
 
 	if (a_running != b_running)
 		return a_running ? 1 : -1;
@@ -60,6 +62,16 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	}
 }
 
+/* Returns the slot's current task, unless only an outdated one exists or is running. */
+static const Pb__Task *task_to_rank_by(struct service_view *v, const struct slot *s)
+{
+	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT_TASK);
+	const Pb__Task *outdated = slot_live_task(v, s, WANT_OUTDATED_TASK);
+
+	return current == NULL || (!is_running(current) && is_running(outdated)) ? outdated
+										 : current;
+}
+
 static void remove_slots(struct service_view *v, size_t n_excess)
 {
 	struct candidate *candidates = sw_new_n(struct candidate, v->n_slots);
@@ -67,14 +79,11 @@ static void remove_slots(struct service_view *v, size_t n_excess)
 
 	for (size_t i = 0; i < v->n_slots; i++) {
 		const struct slot *s = &v->slots[i];
-		const Pb__Task *live = slot_live_task(v, s, WANT_CURRENT_TASK);
 
 		if (is_being_removed(s))
 			continue;
-		candidates[n_candidates++] = (struct candidate){
-			.slot = s,
-			.live_task = live != NULL ? live : slot_live_task(v, s, WANT_OUTDATED_TASK),
-		};
+		candidates[n_candidates++] =
+			(struct candidate){.slot = s, .live_task = task_to_rank_by(v, s)};
 	}
 	rank_by_node(candidates, n_candidates);
 	qsort(candidates, n_candidates, sizeof *candidates, compare_for_removal);
