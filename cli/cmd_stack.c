@@ -89,7 +89,7 @@ static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r, c
 	fflush(stdout);
 }
 
-static void print_plan(const Pb__StackApplyReply *r)
+static void print_plan(const Pb__StackApplyReply *r, const char *source)
 {
 	uint64_t n_affected_tasks = 0;
 
@@ -110,7 +110,7 @@ static void print_plan(const Pb__StackApplyReply *r)
 		n_affected_tasks += p->replaced_tasks;
 	}
 	if (r->n_plan == 0)
-		printf("No changes: the stack matches the file (generation %llu)\n",
+		printf("No changes: the stack matches %s (generation %llu)\n", source,
 		       (unsigned long long)r->generation);
 	else
 		printf("%zu change%s; %llu running task%s would be replaced or stopped\n",
@@ -142,7 +142,7 @@ int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 		rc = apply_stack(c, &request, &stack_file, &r, err);
 	}
 	if (rc == 0) {
-		print_plan(r);
+		print_plan(r, "the file");
 		msg_free(&r->base);
 	}
 	return rc;
@@ -169,7 +169,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	if (plan_only)
-		print_plan(r);
+		print_plan(r, "the rollback target");
 	else
 		print_changes(cli, r, "the rollback target");
 	stack_id = r->stack_id;

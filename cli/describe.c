@@ -65,6 +65,8 @@ static json_t *describe_enum(const ProtobufCEnumDescriptor *d, int value)
 			break;
 		}
 	}
+	if (d == &pb__rebalance__descriptor && value == PB__REBALANCE__REBALANCE_ON_JOIN)
+		s = "on-join"; /* as in stack files and options */
 	for (; *s != 0; s++)
 		sw_buf_add_char(&b, (char)tolower((unsigned char)*s));
 	json = json_string(sw_buf_str(&b));
