@@ -22,8 +22,8 @@ enum merge_strategy {
 struct merge_policy {
 	/*
 	 * The files that this policy applies to. If a stack's first file declares version 3.x, all
-	 * of its files follow the rules of `docker stack deploy`. Otherwise they follow Compose's
-	 * rules.
+	 * of the stack's files follow the rules of `docker stack deploy`. Otherwise they follow
+	 * Compose's rules.
 	 */
 	enum { ALL_FILES, STACK_DEPLOY_FILES, COMPOSE_FILES } applies_to;
 	const char *path; /* a key path from the root, in which * matches any key */

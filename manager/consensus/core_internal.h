@@ -20,7 +20,7 @@ struct disk_op {
 	enum op_kind kind;
 	uint64_t seq;
 	uint64_t last_index; /* OP_WRITE: index of the write's last valid entry (S4) */
-	bool superseded;     /* OP_WRITE: a snapshot was installed after it */
+	bool superseded;     /* OP_WRITE: a snapshot was installed after this write */
 };
 
 /**
@@ -190,7 +190,7 @@ void core_schedule_raft_restart(struct consensus_core *c);
 bool core_is_sole_voter(struct consensus_core *c);
 const struct raft_server *core_find_server(const struct raft_configuration *conf, uint64_t id);
 unsigned core_count_voters(const struct raft_configuration *conf);
-/** Whether a frame from this member has arrived within two election timeouts. */
+/** Whether a frame from this member has arrived within the last two election timeouts. */
 bool core_can_reach_member(const struct consensus_core *c, uint64_t id);
 
 /** Handles the disk operations that have become durable, in order. */

@@ -348,8 +348,8 @@ void views_rebuild_from_store(struct assigner *a)
 /* ---- messages ---- */
 
 /*
- * Returns 0 unless the address is written in canonical form. The leader compares addresses as
- * strings, so it would miss a duplicate that is written in another notation.
+ * Accepts only the canonical notation, and returns 0 for anything else. The leader compares
+ * addresses as strings, so it would miss a duplicate address that is written in another notation.
  */
 static uint32_t parse_ipv4(const char *s)
 {

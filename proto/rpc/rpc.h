@@ -103,9 +103,9 @@ enum rpc_routing {
  * message. For the other kinds, the handler is called with NULL as soon as the request headers have
  * been accepted, and should call rpc_stream_set_ops. The handler answers, immediately or later,
  * with rpc_stream_send and rpc_stream_finish. A handler that answers later should set an on_end
- * callback; the stream is freed when that callback returns. Without on_end, a stream whose call has
- * ended stays allocated (and discards messages sent on it) until the handler calls
- * rpc_stream_finish, rpc_stream_reply or rpc_stream_cancel.
+ * callback; the stream is freed when that callback returns. Without on_end, the stream stays
+ * allocated until the handler calls rpc_stream_finish, rpc_stream_reply or rpc_stream_cancel, even
+ * if the call has already ended. Messages sent after the call has ended are discarded.
  */
 struct rpc_method {
 	const char *path; /* "/swarm.v1.Control/List" */
@@ -220,9 +220,9 @@ void rpc_server_set_serving(struct rpc_server *server, bool serving); /* for hea
 /**
  * Call this when a node or an operator has been removed, a role has changed, or a root certificate
  * is no longer trusted. `admit_peer` is called again for every connection. If the callback refuses
- * a peer, the connection is closed and the peer sees SW_EREVOKED. If it lowers a peer's role, calls
- * that the new role does not allow are ended. A peer whose root certificate is no longer trusted is
- * disconnected after a minute.
+ * a peer, the connection is closed and the peer sees SW_EREVOKED. If the callback lowers a peer's
+ * role, the server ends any calls that the new role does not allow. A peer whose root certificate
+ * is no longer trusted is disconnected after a minute.
  */
 void rpc_server_recheck_admission(struct rpc_server *s);
 /**
@@ -307,10 +307,10 @@ void rpc_call_unary(struct rpc_channel *c, const struct rpc_method *m,
  *
  * Client side: the server must present a manager certificate (OU swarm-manager) that is signed by
  * `ca_pem` and belongs to the same cluster. Without `ca_pem`, the client accepts any server and
- * gives it RPC_ROLE_NONE, so the server's answers must be checked by other means (a joining node
- * compares the root certificate that it receives with the digest in its join token). For a client
- * without a certificate, `cert_pem` and `key_pem` are NULL. To connect to a node that is not a
- * manager, set `allow_any_node` or `node_id` in the channel's options.
+ * gives it RPC_ROLE_NONE. The server's answers must then be checked by other means. For example, a
+ * joining node checks the server's root certificate against the digest in the join token. For a
+ * client without a certificate, `cert_pem` and `key_pem` are NULL. To connect to a node that is not
+ * a manager, set `allow_any_node` or `node_id` in the channel's options.
  *
  * Only TLS 1.3 is supported, with the ALPN protocol "h2".
  */

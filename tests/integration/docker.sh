@@ -41,7 +41,7 @@ stop_docker() { # stops dockerd on both nodes, and unmounts what it leaves behin
 }
 trap 'stop_docker; clean_up' EXIT
 
-# docker_netns NODE SERVICE: prints the path of the network namespace of a Docker service's task on a node.
+# docker_netns NODE SERVICE: finds the Docker service's task on NODE, and prints the path of its network namespace.
 docker_netns() {
 	echo "/proc/$(run_docker "$1" inspect -f '{{.State.Pid}}' \
 		"$(run_docker "$1" ps -q --filter name="$2".)")/ns/net"
