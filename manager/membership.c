@@ -1,11 +1,11 @@
 /*
  * Keeps track of the members of the Raft group and their addresses.
  *
- * Every manager sends a join request when it starts. It may send the request to any manager, which
- * notes the caller's address and forwards the request to the leader, if there is one. The leader
- * adds the caller to the group, unless the caller is already a member. The leader also stores the
- * caller's address and the highest cluster level that the caller supports. A cluster level is a
- * version of the data format (see proto/level.h).
+ * When a manager of an existing cluster starts, it sends a join request. Any manager may receive
+ * the request. The receiver notes the caller's address and forwards the request to the leader, if
+ * there is one. The leader adds the caller to the group, unless the caller is already a member. The
+ * leader also stores the caller's address and the highest cluster level that the caller supports. A
+ * cluster level is a version of the data format (see proto/level.h).
  *
  * The node objects in the store determine who should be a member. A demoted node is removed from
  * the group. So is an orphan: a member whose Raft ID is not in any node object. For example, a

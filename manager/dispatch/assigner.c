@@ -166,7 +166,7 @@ static Pb__TaskState desired_state_for_agent(const Pb__Task *t)
 
 /*
  * The agent needs an update when a task is assigned or removed, or when its desired state changes.
- * All other changes were reported by the agent itself.
+ * Other changes are not sent; the agent reported most of them itself.
  */
 static bool agent_needs_update(const Pb__Task *old, const Pb__Task *updated)
 {
@@ -388,8 +388,8 @@ static void unref_revision(struct agent_session *s, uint64_t id)
 
 /*
  * A task is sent even if it has already ended, so that the agent does not delete the data that the
- * task left on the node. A task that ended before it was first sent takes no reference to its
- * revision, because the agent does not keep revisions for such tasks.
+ * task left on the node. If a task has already ended when it is first sent, it takes no reference
+ * to its revision. The agent does not keep revisions for such tasks.
  */
 static void add_task(struct agent_session *s, Pb__Assignments *m, const Pb__Task *t)
 {

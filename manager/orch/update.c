@@ -82,8 +82,8 @@ static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
 }
 
 /*
- * Returns a failed task among those that the update created in this slot, or NULL. A task counts if
- * it failed within the monitor period, or if its container was restarted.
+ * Searches the tasks that the update created in this slot. Returns the first that failed within the
+ * monitor period or had its container restarted. Returns NULL if there is none.
  */
 static const Pb__Task *find_failed_task(const struct service_view *v, const struct slot *s)
 {

@@ -333,8 +333,8 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	assert_int_equal(w->n_half_closes, 1);
 
 	/*
-	 * The handler has no on_end callback, so its stream is not freed when the call ends, but
-	 * only when the handler calls rpc_stream_finish.
+	 * The handler has no on_end callback, so its stream is not freed when the call ends. The
+	 * stream is freed only when the handler calls rpc_stream_finish.
 	 */
 	rpc_stream_cancel(s);
 	RUN_UNTIL(newest_conn(w->server)->n_streams == 0);
