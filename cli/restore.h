@@ -9,10 +9,12 @@
 #include <protobuf-c/protobuf-c.h>
 
 /**
- * Decrypts the backup, writes the cluster state to a file for the agent, and sets *ret_bootstrap to
- * the backup's packed ManagerBootstrap message, which holds what a new manager needs to start. The
- * caller sends that message to the agent in the init request, and then frees the message. This
- * function fails if a manager of the original cluster is still reachable, unless --force is given.
+ * Decrypts the backup and writes the cluster state to a file for the agent. Fails if a manager of
+ * the original cluster is still reachable, unless --force is given.
+ *
+ * Sets *ret_bootstrap to the packed ManagerBootstrap message from the backup. That message holds
+ * the data that a new manager needs at startup. The caller sends the message to the agent in the
+ * init request, and then frees it.
  */
 int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_bootstrap,
 		    struct sw_error *err) SW_MUST_CHECK;

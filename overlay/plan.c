@@ -267,8 +267,9 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 }
 
 /*
- * Our MAC addresses (mac_from_ipv4) sort in the same order as their IP addresses, so the peers
- * and the actual entries can be compared in a single scan.
+ * `peers` is sorted by IP address, and `actual` (the kernel's forwarding entries) by MAC address.
+ * Our MAC addresses (mac_from_ipv4) sort in the same order as their IP addresses, so the two lists
+ * can be compared in a single scan.
  */
 static void diff_sorted_fdb(const struct remote_endpoint *peers, size_t n_peers, const char *device,
 			    const struct kernel_fdb_entry *actual, size_t n_actual, struct plan *p)

@@ -163,9 +163,9 @@ static struct yaml_node *extend_service(struct compose_loader *l, struct base_fi
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
-	 * Merging copies the base, and the copied values count toward YAML_VALUES_MAX. We first
-	 * add 0 to the count, which only checks the limit. That avoids walking the base's tree when
-	 * the limit is already exceeded.
+	 * Merging copies the base, and the copied values count toward YAML_VALUES_MAX. The first
+	 * call adds 0, so it only checks the limit. That avoids walking the base's tree when the
+	 * limit is already exceeded.
 	 */
 	if (base && loader_add_to_value_count(l, 0, extends) &&
 	    loader_add_to_value_count(l, tree_value_count(base), extends))

@@ -85,8 +85,8 @@ static void allocator_task_changed(struct allocator *a, const Pb__Task *old, con
 }
 
 /*
- * Whether the user chose the network's subnet. Only in such a subnet can a service claim fixed
- * addresses for its tasks.
+ * Whether the user chose the network's subnet. A service can claim fixed addresses for its tasks
+ * only in a subnet that the user chose.
  */
 static bool has_explicit_subnet(const Pb__NetworkSpec *spec)
 {

@@ -36,8 +36,8 @@ static int group_setup(void **state)
 }
 
 /*
- * Calls a method and returns the status. No request is sent, so a call that passes access control
- * fails with SW_EINVAL before it reaches a handler. Takes ownership of `tls`.
+ * Calls a method without a request message, and returns the status. If the call passes access
+ * control, it fails with SW_EINVAL before it reaches a handler. Takes ownership of `tls`.
  */
 static int call_and_get_status(const char *method_name, struct rpc_tls *tls)
 {

@@ -194,8 +194,8 @@ static void a_task_that_is_not_ready_is_left_out_of_answers(void **state)
 }
 
 /*
- * Answering before the view is applied would send the client to an address that the kernel does not
- * know yet.
+ * A view is "applied" once the kernel has been configured to match it. An earlier answer would send
+ * the client to an address that the kernel does not know yet.
  */
 static void a_lookup_waits_until_the_view_is_applied(void **state)
 {
