@@ -175,10 +175,11 @@ static bool has_latest_cert_key(const Pb__Node *n, const struct pki_cert_info *c
 
 /*
  * Checks a certificate that TLS no longer accepts: either it has expired, or the CA was rotated
- * while the node was offline. The node sends such a certificate in the body of the call, and proves
- * ownership with a signing request (CSR) that is signed with the certificate's key. Only the node's
- * latest certificate is accepted, so an old copy is useless. The node must also still exist in the
- * store: checking for a revocation is not enough, because revocations are deleted once the node's
+ * while the node was offline. The node sends such a certificate in the body of the call. To prove
+ * that it owns the certificate, the node signs its request (CSR) with the certificate's key.
+ *
+ * The certificate must be the node's latest one, and the node must still exist in the store.
+ * Checking for a revocation would not be enough, because a revocation is deleted once the node's
  * last certificate has expired.
  */
 static int check_old_cert(const struct ca *c, const Pb__IssueRequest *req, uint64_t *ret_node_id,

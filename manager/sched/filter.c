@@ -151,8 +151,8 @@ static bool ports_ok(const struct sched *s, const struct task_group *g, const st
 }
 
 /*
- * The limit applies to the revision's whole family: all revisions that differ from it only in
- * placement or pull policy.
+ * The limit on replicas per node counts the tasks of a whole family of revisions. Two revisions are
+ * in the same family if they differ only in placement or pull policy.
  */
 static bool max_replicas_ok(const struct sched *s, const struct task_group *g,
 			    const struct node_info *n)

@@ -78,8 +78,8 @@ static void show_difference(const char *path, const char *actual)
 }
 
 /*
- * Returns true if the actual results match the file. If they differ, prints the difference, or
- * updates the file if the environment variable SW_ACCEPT is set.
+ * Returns true if the actual results match the file. Otherwise prints the difference and returns
+ * false. If the environment variable SW_ACCEPT is set, updates the file instead of printing.
  */
 static bool replay_and_compare(const char *path, const struct transcript_ops *ops)
 {

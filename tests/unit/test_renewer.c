@@ -28,7 +28,10 @@ struct rpc_channel *session_channel(const struct session *s)
 	return node.world->channel;
 }
 
-/* The manager process is running when the test begins, so equal counts mean that it is running. */
+/*
+ * The manager process is already running when the test begins. It is therefore running whenever the
+ * number of starts equals the number of stops.
+ */
 bool managerd_is_started(const struct managerd *m)
 {
 	(void)m;
