@@ -1,9 +1,9 @@
 /*
- * Runs a Raft member on an event loop. The public functions only queue work. Everything happens in
- * `run_turn`, once per turn (iteration) of the loop. That function first gives the Raft logic in
- * core.c its inputs: completed disk writes, frames from peers, a batch of proposals, and timeouts.
- * Then it runs the callbacks that are due. As a result, no callback ever fires inside the call that
- * queued its work.
+ * Runs a Raft member on an event loop. Requests and incoming frames are queued, and `run_turn`
+ * handles them later in the current turn (iteration) of the loop or in the next. That function
+ * first passes these inputs to the Raft logic in core.c: completed disk writes, frames from peers,
+ * a batch of proposals, and timeouts. Then it runs the callbacks that are due. As a result, no
+ * callback ever fires inside the call that queued its work.
  */
 #include "manager/consensus/consensus.h"
 

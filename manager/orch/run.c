@@ -2,8 +2,11 @@
  * Creates and stops the tasks of one run of a job. A run has one slot for each task that must
  * complete. A slot holds that task and its retries, and counts as completed when one of them
  * completes. A failed task is replaced as long as the restart policy allows; after that, the slot
- * is abandoned. At most max_concurrent slots have a live task at any time. Only the newest few
- * completed tasks are kept. Older ones are deleted, and counted in the run's `deleted_tasks` field.
+ * is abandoned.
+ *
+ * In a replicated job, at most max_concurrent slots have a live task at any time, and only the
+ * newest few completed tasks are kept. Older ones are deleted, and counted in the run's
+ * `deleted_tasks` field. A global job has one slot per eligible node, and neither limit applies.
  */
 #include "manager/orch/internal.h"
 
