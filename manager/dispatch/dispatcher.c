@@ -442,9 +442,9 @@ static void check_held_back_sessions(struct dispatcher *d)
 
 /*
  * Ends the sessions if this manager can't reach a leader, so that the agents try other managers,
- * which may still be in contact with a leader. Even the local agent's session is ended: if the
- * other managers have rotated the CA meanwhile, this manager can't rejoin them until the local
- * agent has asked one of them for a new certificate.
+ * which may still be in contact with a leader. Even the local agent's session is ended, because the
+ * other managers may have rotated the CA. In that case, this manager needs a new certificate to
+ * rejoin the cluster, and the local agent must get that certificate from another manager.
  */
 static void end_sessions_if_isolated(struct dispatcher *d)
 {

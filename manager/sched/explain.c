@@ -1,7 +1,7 @@
 /*
  * For each node, explains whether a task can be placed on that node. If a filter refuses a node,
- * the explanation says why. Throughout this file, `g` is the task's group: the waiting tasks that
- * have the same revision as that task. A revision is one version of a service's task spec.
+ * the explanation says why. Throughout this file, `g` is the task's group. A group consists of the
+ * waiting tasks that share a revision (one version of a service's task spec).
  */
 #include "manager/sched/internal.h"
 

@@ -97,10 +97,9 @@ int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],
 /** The root certificate's digest as it appears in a token: 50 base-36 digits. */
 int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that `received`, which came from an unauthenticated peer, is a root certificate that
- * matches the join token's digest, and returns a copy. Returns SW_EAUTH if the digest differs or if
- * `received` contains anything besides that certificate, since extra certificates would be trusted
- * too.
+ * Checks a root certificate that came from an unauthenticated peer, and returns a copy. Returns
+ * SW_EAUTH if the certificate does not match the join token's digest. Also returns SW_EAUTH if
+ * `received` contains anything else, because any extra certificates would be trusted too.
  */
 int pki_check_received_root(const char *received, const char digest[51], char **ret_cert,
 			    struct sw_error *err) SW_MUST_CHECK;

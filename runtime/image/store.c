@@ -362,8 +362,8 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 /*
  * Discards the layers that no image or build step uses: renames their folders, and adds the new
  * paths to *trash for empty_trash to delete. Skips layers that are held, are listed in `keep`, or
- * were added after `before_ms`. Database rows are deleted first, so at worst a crash leaves
- * orphaned folders, which img_db_recover_from_crash removes.
+ * were added after `before_ms`. A layer's database row is deleted first. A crash at that point
+ * leaves an orphaned folder, which img_db_recover_from_crash removes.
  */
 static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 			       char ***trash, struct sw_error *err)

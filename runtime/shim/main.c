@@ -186,8 +186,7 @@ static void parse_arguments(struct shim *s, char **argv)
  * Unmounts the network namespaces of all other containers from the shim's mount namespace. The
  * runtime copies and reads the mount table several times, so without this, each running container
  * would slow down the start of the next. `path` is this container's own network namespace. Nothing
- * is unmounted unless the folder that holds `path` is a mount point. The agent normally makes it
- * one.
+ * is unmounted unless the folder that holds `path` is a mount point, as it normally is.
  */
 static int unmount_other_netns(const char *path)
 {
