@@ -3,7 +3,7 @@
  *
  * By the time a task is told to stop, the managers have stopped directing new connections to it.
  * However, a few connections may still be in transit on busy hosts, or waiting in the task's accept
- * queues. The kernel would reset those connections when the program stops listening.
+ * queues. If the program stopped listening now, the kernel would reset those connections.
  *
  * The agent therefore polls the task. It sends the signal once the queues are empty and no
  * connection has arrived for a moment, or after STOP_DELAY_MAX_MS at the latest. A task that has

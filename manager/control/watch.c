@@ -69,7 +69,7 @@ static uint64_t service_id_of(Pb__Kind kind, const struct store_object *object)
 	}
 }
 
-/* Returns a task's node, or a node's own ID. Returns 0 for any other object. */
+/* Returns `node_id` for a task, `id` for a node, and 0 for any other object. */
 static uint64_t node_id_of(Pb__Kind kind, const struct store_object *object)
 {
 	if (kind == PB__KIND__KIND_TASK)

@@ -1,9 +1,10 @@
 /*
  * The invariants of the simulated cluster.
  *
- * - As entries are applied: everything in manager/leader/invariants.h holds; addresses, VNIs and
- *   ports are unique; a slot has at most one live task, except while the task is being updated or
- *   moved to another node; a task is marked reachable only if all nodes route traffic to it.
+ * - As log entries are applied: everything in manager/leader/invariants.h holds. Addresses, ports
+ *   and VXLAN network identifiers (VNIs) are unique. A slot (a replica's number) has at most one
+ *   live task, except during an update or a move to another node. A task is marked reachable only
+ *   if all nodes route traffic to it.
  * - When an agent acts: it never stops or drops a task that should be running, and it never stops a
  *   task while a node still sends new connections to that task.
  * - Once fault injection has ended: no acknowledged write is lost, and exactly the desired tasks

@@ -72,7 +72,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		pki_free_secret(key);
 	}
 	assert_string_equal(request->token, f->token);
-	/* A level is a version of the cluster's data format. The node sends its highest one. */
+	/* The node sends the highest level (version of the data format) that it supports. */
 	assert_int_equal(request->level, highest_supported_level);
 	if (f->ca_error.code != 0) {
 		rpc_stream_finish(s, &f->ca_error);

@@ -223,8 +223,8 @@ void net_sandbox_remove(struct host_networking *net, uint64_t task_id)
 }
 
 /*
- * The next two functions print a network's ID as if it were a task's ID: they pass print_result the
- * container at that index.
+ * The next two functions print a network's ID as if it were a task's ID. They use the ID as an
+ * index into `host.containers`, and pass that entry to print_result.
  */
 void net_apply_view(struct host_networking *net, const Pb__NetworkView *v)
 {
