@@ -43,7 +43,8 @@ struct template_options {
 
 /**
  * Renders a template that is part of a container's configuration. A missing field or map key is an
- * error. Error messages never quote the template, because it may contain secrets.
+ * error. The template may contain secrets, so error messages include no excerpt from it. They may
+ * still name a field, variable or function.
  */
 int template_render_strict(const char *text, const struct template_options *options,
 			   const json_t *data, struct sw_buf *out,

@@ -1,4 +1,4 @@
-/* A cache of the time zones used in job schedules. Each tzdata file is read only once. */
+/* A cache of the time zones used in job schedules. Each tzdata file is loaded only once. */
 #include "manager/internal.h"
 
 #include "base/fs.h"

@@ -1,7 +1,7 @@
 /*
  * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd. Running from a copy prevents
- * containers from overwriting the installed program. Without our copy, the runtime would make its
- * own on every run. Our copy is executed through a symbolic link to /proc/PID/fd/N.
+ * containers from overwriting the installed program. Without our copy, the runtime would copy
+ * itself every time it ran. Our copy is executed through a symbolic link to /proc/PID/fd/N.
  */
 #include "runtime/container/sealed.h"
 

@@ -236,7 +236,7 @@ static void the_depth_limit_does_not_count_sibling_folders(void **state)
 
 /*
  * Packs a folder and unpacks the archive to make a copy of the folder. Rebuilding the archive from
- * a split file must give the original bytes, and so must packing the copy.
+ * a split file must give the original bytes. Packing the copy must give the same bytes too.
  */
 static void a_layer_survives_a_round_trip(void **state)
 {
