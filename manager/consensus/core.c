@@ -658,8 +658,9 @@ static bool notify_if_removed(struct consensus_core *c, uint64_t sender_id, cons
  * Whether we are known to have been in a committed configuration. Being a voter counts as proof,
  * because a member is promoted only after its addition is committed.
  *
- * A removal notice applies only to a former member. We can also get one while we are still joining,
- * if a leader failed before it had committed our addition. In that case we will be added again.
+ * A removal notice applies only to a former member. However, we may receive a notice while we are
+ * still joining, if a leader failed before it committed our addition. In that case we ignore the
+ * notice, because we will be added again.
  */
 static bool was_member(const struct consensus_core *c)
 {

@@ -23,7 +23,7 @@
 /*
  * The leader works in passes, each of which produces one transaction. MAX_CHANGES_PER_PASS limits
  * how much each stage of a pass may change. This keeps the transaction well below the size limit
- * for a Raft entry, so it is quick to write and read.
+ * for a Raft entry. A small entry is also quick to write and read.
  */
 enum { MAX_CHANGES_PER_PASS = 2000 };
 /*
