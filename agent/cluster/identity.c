@@ -137,7 +137,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 	}
 	/*
 	 * `advertise` holds the address or interface name that the user specified. `address` holds
-	 * the IP address that it resolves to.
+	 * the IP address that `advertise` resolves to.
 	 */
 	identity.advertise = read_first_line(dir, "advertise");
 	identity.address = read_first_line(dir, "address");

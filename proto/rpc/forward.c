@@ -242,7 +242,10 @@ static void upstream_on_writable(struct rpc_stream *s, void *arg)
 		rpc_stream_set_paused(f->caller_stream, false);
 }
 
-/* Whether the upstream server reported how the call ended. */
+/*
+ * Whether the call ended with a status from the upstream server, a timeout or a revocation. Any
+ * other failure means that the call was cut off.
+ */
 static bool has_final_status(const struct rpc_stream *upstream, const struct sw_error *status)
 {
 	return upstream->got_trailers || status->code == 0 || status->code == SW_ETIMEOUT ||

@@ -25,8 +25,8 @@ struct vol_store {
 	pthread_mutex_t lock;           /* never held during I/O */
 	struct sw_strmap usage_records; /* a set of "CONTAINER_ID\tVOLUME_NAME" strings */
 	/*
-	 * The names of the claimed volumes. A thread claims a volume while it creates, mounts,
-	 * unmounts or removes it.
+	 * The names of the claimed volumes. A thread holds a claim on a volume while creating,
+	 * mounting, unmounting or removing that volume.
 	 */
 	struct sw_strmap claims;
 	pthread_cond_t claim_released;

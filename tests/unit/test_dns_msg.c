@@ -149,8 +149,8 @@ static void an_answer_omits_the_recursion_desired_flag_and_edns_if_the_query_doe
 static void a_record_is_written_only_if_it_is_valid_and_fits(void **state)
 {
 	/*
-	 * The question, 30 addresses and the OPT record take 514 bytes; a PTR record for "x.y"
-	 * takes 17 more.
+	 * The header, the question, 30 addresses and the OPT record take 514 bytes; a PTR record
+	 * for "x.y" takes 17 more.
 	 */
 	static const struct {
 		size_t n_addresses;
