@@ -19,8 +19,8 @@ static const char *const restart_conditions[] = {"any", "on-failure", "none", "a
 static const char *const endpoint_modes[] = {"vip", "dnsrr", NULL};
 
 /*
- * Whether the service should run only once. As in `docker compose up`, that is the default for a
- * service if another service waits for it to complete.
+ * Whether the service should run only once. By default, a service runs once if another service
+ * waits for it to complete. `docker compose up` behaves the same way.
  */
 static bool runs_once(const struct converter *c, const struct yaml_node *service,
 		      const char *service_key)

@@ -848,7 +848,7 @@ static const struct transcript_command commands[] = {
 	{"down", do_mark_down},       /* NODE: marks it as down and begins a new term */
 	{"applied", do_mark_applied}, /* NODE…: these nodes have applied the current state */
 	{"attach", do_attach},        /* NODE: its agent opens a session */
-	/* [quietly]: sends attached agents their messages, which are shown by default */
+	/* [quietly]: sends the waiting messages to attached agents, and by default shows them */
 	{"send", do_send},
 	{"repeat", do_repeat}, /* N COMMAND: runs COMMAND N times; % stands for 1, 2, …, N */
 	/* makes the leader write only one object per pass */
