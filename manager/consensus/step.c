@@ -137,9 +137,9 @@ static void hold_entries(struct consensus_core *c, struct raft_update *u)
 
 /*
  * S12: detects when this leader changes the number of voters from one to two, or from two to one.
- * In the first case, we delay writing the change until the new voter has received it. Otherwise a
- * crash could leave us with the only copy, and no member could then become leader. In the second
- * case, we delay sending the change until we have written it.
+ * In the first case, we delay writing the change until the new voter has received it. Without this
+ * delay, a crash could leave us with the only copy, and no member could then become leader. In the
+ * second case, we delay sending the change until we have written it.
  */
 static void delay_if_voter_count_changes(struct consensus_core *c, uint64_t index,
 					 const struct consensus_entry *e)

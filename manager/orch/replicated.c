@@ -49,7 +49,7 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 
 	/*
 	 * A node's k-th task has rank k. The highest ranks are removed first, so the fullest nodes
-	 * lose tasks first. As in Docker, tasks without a node are removed before all of those.
+	 * lose tasks first. As in Docker, tasks without a node get the highest rank of all.
 	 */
 	for (size_t i = 0; i < n; i++) {
 		uint64_t node_id =
@@ -62,7 +62,10 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	}
 }
 
-/* Returns the slot's current task, unless only an outdated one exists or is running. */
+/*
+ * Returns the slot's current task. Returns the outdated task instead if there is no current task,
+ * or if only the outdated task is running.
+ */
 static const Pb__Task *task_to_rank_by(struct service_view *v, const struct slot *s)
 {
 	const Pb__Task *current = slot_live_task(v, s, WANT_CURRENT_TASK);

@@ -49,10 +49,10 @@ bool step_is_canceled(const struct step *s);
 const char *step_history_timestamp(const struct step *s);
 
 /**
- * Hashes s->cache_key_input and looks up the resulting key in the cache. On a miss, runs
- * `make_changes` in a writable file system on top of the stage's layers (or in an empty one, if
- * `from_scratch` is set), packs the changes into a layer, and caches the layer. In either case,
- * adds the layer to the image, with `created_by` as the text of its history entry.
+ * Adds a layer to the image, with `created_by` as the text of its history entry. The layer is first
+ * looked up in the cache, under the hash of s->cache_key_input. On a miss, `make_changes` runs in a
+ * writable file system, and its changes are packed into a new layer and cached. That file system
+ * starts with the contents of the stage's layers, or starts empty if `from_scratch` is set.
  */
 int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 		   int (*make_changes)(struct step *s, struct bld_root *root, void *arg),

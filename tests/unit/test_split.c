@@ -218,8 +218,9 @@ static void a_duplicate_name_is_detected_among_thousands_of_entries(void **state
 }
 
 /*
- * swarm-tar, which unpacks layers, ignores entries after the end of the archive, so its entry limit
- * doesn't cover them. If they were parsed for the split file, their names could exhaust memory.
+ * swarm-tar, which unpacks layers, limits the number of entries. However, it does not count entries
+ * that come after the end of the archive. If those entries were parsed for the split file, their
+ * names could exhaust memory.
  */
 static void entries_after_the_end_of_the_archive_are_not_parsed(void **state)
 {
