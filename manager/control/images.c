@@ -90,9 +90,10 @@ static bool has_name(char *const *names, size_t n, const char *name)
 }
 
 /*
- * Whether `digest` should replace the recorded digest. An image has one digest per manifest, but
- * only one is recorded. Services are pinned to that digest, so a worker must not change it or
- * supply a missing one. `trusted` means that `digest` came from an operator or a manager.
+ * Whether `digest` should replace the recorded digest. An image may have several digests (one per
+ * manifest), but only one is recorded. Services are pinned to that digest, so a worker must not
+ * change it or supply a missing one. `trusted` means that `digest` came from an operator or a
+ * manager.
  */
 static bool should_replace_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
@@ -427,7 +428,7 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
  * Serves the method Images.CheckAccess. Before a node sends an image to another node, it calls this
  * method to check that the recipient may fetch the image. An image from a registry might be
  * private, so a worker may fetch it only if one of the worker's tasks uses it. Any node may fetch a
- * local image, because it could be the base of another build.
+ * local image, because a build on that node might use the image as its base.
  */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {

@@ -43,8 +43,8 @@ int check_description_limits(const Pb__NodeDescription *reported, struct sw_erro
 			       reported->resources->n_generic, GENERIC_RESOURCES_MAX);
 	/*
 	 * Empty list entries are tiny when packed, but not in memory. Thousands of them would make
-	 * the node's record too large for msg_unpack. One is allowed, because agent.conf may have a
-	 * blank label.
+	 * the node's record too large for msg_unpack. A single empty entry is allowed, because
+	 * agent.conf may have a blank label.
 	 */
 	if (count_empty_entries(reported) > 1)
 		return sw_fail(

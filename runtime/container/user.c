@@ -177,7 +177,8 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 		rc = resolve_group(group_name, group_text, &u->gid, err);
 	/*
 	 * As in Docker, the primary group is also a supplementary group. Otherwise, a process could
-	 * leave the group by running a setgid program, and so open files that deny access to it.
+	 * leave the group by running a setgid program, and then open files that the group is barred
+	 * from accessing.
 	 */
 	add_group(u, u->gid);
 	if (group_name == NULL && lookup.found_name != NULL) {

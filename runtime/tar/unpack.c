@@ -4,8 +4,8 @@
  * entry is refused, the whole archive is rejected.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below. It is converted
- * to an overlayfs whiteout, which is a character device with the number 0:0. ".wh..wh..opq" hides
- * everything that the layers below have in its folder, so the folder is marked as opaque.
+ * to an overlayfs whiteout, which is a character device with the number 0:0. If a folder contains
+ * ".wh..wh..opq", it is marked as opaque, which hides that folder's contents in the layers below.
  */
 #include "runtime/tar/tar.h"
 

@@ -6,7 +6,7 @@ import { Connection } from './connection.js';
 
 const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview of the cluster every second
 const FIRST_OVERVIEW_TIMEOUT_MS = 30e3;
-// If a manager has had no leader for this long, it may be isolated, so we try another manager.
+// A manager that reports no leader for this long may be isolated, so we try another manager.
 const LEADERLESS_TIMEOUT_MS = 15e3;
 
 export const cluster = {
