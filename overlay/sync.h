@@ -2,8 +2,8 @@
  * An applier is a thread that changes the kernel's state, one batch at a time.
  *
  * A batch of changes (struct sync_batch) is plain data. The applier owns the batch while executing
- * it, and hands it back with the results filled in. The appliers are the only threads that switch
- * to other network namespaces.
+ * it, and hands it back with the results filled in. To apply a batch, the applier enters the
+ * network namespaces that the batch affects.
  *
  * A sandbox is a container's network namespace. The gate is the namespace that routes outbound
  * traffic (egress) and traffic to published ports. An `nft_generation` is the kernel's count of the
