@@ -20,8 +20,8 @@ include(cmake/library.cmake)
 include(cmake/embed.cmake)
 include(cmake/packages.cmake)
 
-# All programs except swarmctl are installed in this folder. Do not change the path: the configuration of every existing
-# container refers to swarm-shim in this folder.
+# All programs except swarmctl are installed in this directory. Do not change the path: the configuration of every
+# existing container refers to swarm-shim in this directory.
 set(SW_INSTALL_DIR libexec/swarm-node)
 
 add_subdirectory(base)

@@ -79,9 +79,9 @@ struct agent {
 /* ---- names, paths and the manager's user account ---- */
 
 /*
- * Sets the agent's hostname, cgroup, folders and interface prefix. Several agents may share a host,
- * so each derives its own prefix from the path of its state folder. The prefix has only five
- * characters, because an interface name is limited to 15.
+ * Sets the agent's hostname, cgroup, directories and interface prefix. Several agents may share a
+ * host, so each derives its own prefix from the path of its state directory. The prefix has only
+ * five characters, because an interface name is limited to 15.
  */
 static void init_names_and_paths(struct agent *a)
 {

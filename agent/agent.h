@@ -28,7 +28,7 @@ struct agent_options {
 	const char *docker_group;         /* group that may use the Docker API; NULL: only root */
 	char *const *mirrors;             /* registry mirrors, "REGISTRY=URL" */
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
-	char *const *registry_certs;      /* folders laid out like Docker's certs.d */
+	char *const *registry_certs;      /* directories laid out like Docker's certs.d */
 	/*
 	 * Unused images are removed when disk usage exceeds this percentage. A value of 0 means
 	 * that they are never removed.

@@ -218,7 +218,7 @@ static int install_identity(struct enrollment *enrollment, char *owned_cert, cha
 
 /* ---- init ---- */
 
-/* Writes a file into the manager's state folder. Only the manager may read the file. */
+/* Writes a file into the manager's state directory. Only the manager may read the file. */
 static int write_manager_file(const struct join_env *env, const char *name, const void *p, size_t n,
 			      struct sw_error *err)
 {
@@ -231,7 +231,7 @@ static int write_manager_file(const struct join_env *env, const char *name, cons
 	return rc;
 }
 
-/* Moves the backup's contents (already decrypted by swarmctl) to the manager's state folder. */
+/* Moves the backup's contents (already decrypted by swarmctl) to the manager's state directory. */
 static int move_backup_to_manager_dir(const struct join_env *env, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/restore", env->run_dir);
@@ -249,7 +249,7 @@ static int move_backup_to_manager_dir(const struct join_env *env, struct sw_erro
 }
 
 /*
- * Prepares the first manager's state folder, and writes `bootstrap` (the cluster's initial
+ * Prepares the first manager's state directory, and writes `bootstrap` (the cluster's initial
  * settings) into it. A nonzero Raft term in `bootstrap` means that a backup is being restored.
  */
 static int write_bootstrap(const struct enrollment *enrollment,

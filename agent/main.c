@@ -154,9 +154,9 @@ int main(int argc, char **argv)
 	bool debug = false, check_only = false;
 	const struct sw_option option_table[] = {
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
-		 "Folder for persistent state"},
+		 "Directory for persistent state"},
 		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
-		 "Folder for sockets and namespaces"},
+		 "Directory for sockets and namespaces"},
 		{"advertise-addr", SW_OPTION_STRING, &advertise_addr, NULL,
 		 "Address or interface to advertise to other nodes"},
 		{"manager", SW_OPTION_LIST, &managers, NULL,
@@ -182,7 +182,7 @@ int main(int argc, char **argv)
 		{"insecure-registry", SW_OPTION_LIST, &insecure_registries, NULL,
 		 "Registry to use without TLS verification (can be repeated)"},
 		{"registry-certs", SW_OPTION_LIST, &cert_dirs, NULL,
-		 "Folder with a HOST[:PORT] subfolder for each registry, holding ca.crt, "
+		 "Directory with a HOST[:PORT] subdirectory for each registry, holding ca.crt, "
 		 "client.cert and client.key (can be repeated; "
 		 "default /etc/swarm/certs.d and /etc/docker/certs.d)"},
 		{"label", SW_OPTION_LIST, &labels, NULL,

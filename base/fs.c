@@ -186,7 +186,7 @@ int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 
 		*s = 0;
 		if (mkdir(copy, saved_char == 0 ? mode : 0755) < 0 && errno != EEXIST)
-			return sw_fail_sys(err, errno, "create folder %s", copy);
+			return sw_fail_sys(err, errno, "create directory %s", copy);
 		*s = saved_char;
 		if (saved_char == 0)
 			return 0;
@@ -194,15 +194,15 @@ int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 }
 
 /*
- * A container can nest folders tens of thousands of levels deep. Folders deeper than
+ * A container can nest directories tens of thousands of levels deep. Directories deeper than
  * REMOVE_DEPTH_MAX are moved to the top of the tree and removed from there. This limits both the
  * recursion depth and the number of open descriptors.
  */
 enum { REMOVE_DEPTH_MAX = 32 };
 
 struct removal {
-	int top_fd;       /* the folder being removed */
-	unsigned n_moved; /* how many folders have been moved to the top */
+	int top_fd;       /* the directory being removed */
+	unsigned n_moved; /* how many directories have been moved to the top */
 };
 
 static int move_to_top(struct removal *r, int dir_fd, const char *name)
@@ -222,7 +222,7 @@ static int move_to_top(struct removal *r, int dir_fd, const char *name)
  * Returns a descriptor, or -errno. Refuses to cross a mount point, even for a bind mount of the
  * same file system.
  */
-static int open_folder(int dir_fd, const char *name)
+static int open_dir(int dir_fd, const char *name)
 {
 	const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC,
 				     .resolve = dir_fd == AT_FDCWD ? 0 : RESOLVE_NO_XDEV};
@@ -247,7 +247,7 @@ static int remove_at(struct removal *r, int dir_fd, const char *name, int depth)
 		return -errno;
 	if (depth == REMOVE_DEPTH_MAX)
 		return move_to_top(r, dir_fd, name);
-	fd = open_folder(dir_fd, name);
+	fd = open_dir(dir_fd, name);
 	rc = fd < 0 ? fd : remove_contents(r, fd, depth + 1);
 	if (rc == 0 && unlinkat(dir_fd, name, AT_REMOVEDIR) < 0 && errno != ENOENT)
 		rc = -errno;
@@ -283,11 +283,11 @@ static int remove_tree(const char *path)
 		return 0;
 	if (errno != EISDIR)
 		return -errno;
-	top_fd = open_folder(AT_FDCWD, path);
+	top_fd = open_dir(AT_FDCWD, path);
 	if (top_fd < 0)
 		return top_fd;
 	r = (struct removal){.top_fd = top_fd};
-	do { /* another pass is needed if this one moves any folders to the top */
+	do { /* another pass is needed if this one moves any directories to the top */
 		int fd = openat(top_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
 		n_moved_before = r.n_moved;

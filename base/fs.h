@@ -14,7 +14,9 @@
 int sw_read_file(const char *path, size_t max_bytes, char **ret, size_t *ret_n,
 		 struct sw_error *err) SW_MUST_CHECK;
 
-/** Replaces the file atomically: writes PATH.tmp, fsyncs it, renames it and fsyncs the folder. */
+/**
+ * Replaces the file atomically: writes PATH.tmp, fsyncs it, renames it and fsyncs the directory.
+ */
 int sw_write_file(const char *path, const void *p, size_t n, mode_t mode,
 		  struct sw_error *err) SW_MUST_CHECK;
 
@@ -25,7 +27,7 @@ int sw_write_file(const char *path, const void *p, size_t n, mode_t mode,
 int sw_write_file_nosync(const char *path, const void *p, size_t n, mode_t mode,
 			 struct sw_error *err) SW_MUST_CHECK;
 
-/** Renames the file, then fsyncs the destination folder. */
+/** Renames the file, then fsyncs the destination directory. */
 int sw_rename(const char *from, const char *to, struct sw_error *err) SW_MUST_CHECK;
 
 /** Like mkdir -p. The last component gets `mode`; its parents get 0755. */
@@ -63,8 +65,8 @@ enum sw_follow_links { SW_FOLLOW_ALL_SYMLINKS, SW_FOLLOW_PARENT_SYMLINKS, SW_FOL
 
 /**
  * Opens a regular file in an untrusted tree, read-only and with O_NONBLOCK. Symbolic links can't
- * lead outside the folder `root_fd`. Only regular files are ever opened, because merely opening a
- * device can affect the host. Returns a descriptor, or -1 with errno set (to ENXIO if the file is
+ * lead outside the directory `root_fd`. Only regular files are ever opened, because merely opening
+ * a device can affect the host. Returns a descriptor, or -1 with errno set (to ENXIO if the file is
  * not a regular file).
  */
 int sw_open_regular_file(int root_fd, const char *path, enum sw_follow_links follow);

@@ -70,5 +70,5 @@ bool sw_child_is_watched(const struct sw_child *c);
  */
 char *sw_find_program(const char *name);
 
-/** Returns the path of `name` in the folder of the running executable. The caller frees it. */
+/** Returns the path of `name` in the directory of the running executable. The caller frees it. */
 char *sw_path_beside_executable(const char *name);

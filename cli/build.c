@@ -86,8 +86,8 @@ static Pb__BuildContext *add_context(struct build_request *b, const char *name)
 	return c;
 }
 
-int build_add_folder_context(struct build_request *b, const char *name, const char *root,
-			     const struct bld_ignore *ignore, struct sw_error *err)
+int build_add_dir_context(struct build_request *b, const char *name, const char *root,
+			  const struct bld_ignore *ignore, struct sw_error *err)
 {
 	add_context(b, name);
 	return build_context_scan(root, ignore, &b->files[b->start->n_contexts - 1], err);
@@ -138,17 +138,17 @@ int build_read_inputs(struct build_request *b, const char *context_dir, const ch
 	if (sw_streq(context_dir, "-"))
 		return sw_fail(err, SW_EUNSUPP,
 			       "a context archive on standard input is not supported: unpack it "
-			       "into a folder first");
+			       "into a directory first");
 	if (strstr(context_dir, "://") != NULL || sw_skip_prefix(context_dir, "git@") != NULL)
 		return sw_fail(err, SW_EUNSUPP,
-			       "context %s is not a local folder: clone the repository first",
+			       "context %s is not a local directory: clone the repository first",
 			       context_dir);
 	msg_set_str(&b->start->dockerfile_path, dockerfile != NULL ? dockerfile : "Dockerfile");
 	rc = read_dockerfile(b, path, err);
 	if (rc == 0)
 		rc = build_context_read_dockerignore(context_dir, path, &ignore, err);
 	if (rc == 0)
-		rc = build_add_folder_context(b, "", context_dir, ignore, err);
+		rc = build_add_dir_context(b, "", context_dir, ignore, err);
 	bld_ignore_free(ignore);
 	return rc;
 }

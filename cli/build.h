@@ -29,8 +29,8 @@ void build_request_fini(struct build_request *b);
  * Adds a context made of the files under `root`, except those that `ignore` excludes. An empty
  * `name` means the main context.
  */
-int build_add_folder_context(struct build_request *b, const char *name, const char *root,
-			     const struct bld_ignore *ignore, struct sw_error *err) SW_MUST_CHECK;
+int build_add_dir_context(struct build_request *b, const char *name, const char *root,
+			  const struct bld_ignore *ignore, struct sw_error *err) SW_MUST_CHECK;
 /** Adds a named context whose files come from an image. */
 void build_add_image_context(struct build_request *b, const char *name, const char *image);
 /** Appends to one of the string lists in the BuildStart message. */

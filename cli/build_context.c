@@ -13,7 +13,7 @@
 
 enum { DEPTH_MAX = 500, LINK_TARGET_MAX = 4096, READ_SIZE = 256 << 10 };
 
-/* The state of a walk through the context's folders. */
+/* The state of a walk through the context's directories. */
 struct walk {
 	struct build_context_files *files;
 	const struct bld_ignore *ignore;
@@ -58,7 +58,7 @@ static int count_against_limits(struct walk *w, const char *rel_path, const stru
 	if (strlen(rel_path) > BLD_CONTEXT_PATH_MAX)
 		return sw_fail(w->err, SW_ETOOBIG,
 			       "%.100s…: the path is %zu bytes long, but the limit is %d; "
-			       "use .dockerignore to exclude its folder",
+			       "use .dockerignore to exclude its directory",
 			       rel_path, strlen(rel_path), BLD_CONTEXT_PATH_MAX);
 	if (w->files->n_items == BLD_CONTEXT_ENTRIES_MAX)
 		return sw_fail(w->err, SW_ETOOBIG,
@@ -75,7 +75,7 @@ static int count_against_limits(struct walk *w, const char *rel_path, const stru
 }
 
 /* Takes ownership of fd. */
-static int walk_folder(struct walk *w, int fd, const char *rel_path, unsigned depth);
+static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth);
 
 static int visit_entry(struct walk *w, int dir_fd, const char *name, const char *rel_path,
 		       unsigned depth)
@@ -116,10 +116,10 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 		else if (S_ISREG(st.st_mode))
 			rc = compute_file_digest(w, fd, &file);
 		else
-			rc = walk_folder(w, take_fd(&fd), rel_path, depth + 1);
+			rc = walk_dir(w, take_fd(&fd), rel_path, depth + 1);
 	}
 	/*
-	 * An excluded folder is not listed. We entered it only to find files that a "!" pattern
+	 * An excluded directory is not listed. We entered it only to find files that a "!" pattern
 	 * re-includes.
 	 */
 	if (rc < 0 || excluded) {
@@ -132,7 +132,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 	return 0;
 }
 
-static int walk_folder(struct walk *w, int fd, const char *rel_path, unsigned depth)
+static int walk_dir(struct walk *w, int fd, const char *rel_path, unsigned depth)
 {
 	DIR *d = fdopendir(fd);
 	int rc = 0;
@@ -143,7 +143,7 @@ static int walk_folder(struct walk *w, int fd, const char *rel_path, unsigned de
 		return rc;
 	}
 	if (depth > DEPTH_MAX)
-		rc = sw_fail(w->err, SW_ETOOBIG, "%.100s…: folders are nested too deeply",
+		rc = sw_fail(w->err, SW_ETOOBIG, "%.100s…: directories are nested too deeply",
 			     rel_path);
 	for (struct dirent *e; rc == 0 && (e = readdir(d)) != NULL;) {
 		sw_autofree char *child_path = NULL;
@@ -173,7 +173,7 @@ int build_context_scan(const char *root, const struct bld_ignore *ignore,
 	int rc = f.root_fd < 0 ? sw_fail_sys(err, errno, "context %s", root) : 0;
 
 	if (rc == 0)
-		rc = walk_folder(&w, fcntl(f.root_fd, F_DUPFD_CLOEXEC, 3), "", 0);
+		rc = walk_dir(&w, fcntl(f.root_fd, F_DUPFD_CLOEXEC, 3), "", 0);
 	if (rc < 0) {
 		build_context_files_fini(&f);
 		return rc;

@@ -18,7 +18,7 @@ struct build_context_file {
 };
 
 struct build_context_files {
-	int root_fd; /* the context's root folder, or 0 until it is opened */
+	int root_fd; /* the context's root directory, or 0 until it is opened */
 	struct build_context_file *items;
 	size_t n_items, cap;
 	uint64_t total_size; /* total size of the regular files */

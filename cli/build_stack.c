@@ -43,7 +43,7 @@ static int read_dockerfile_and_context(struct build_request *request,
 		path = sw_asprintf("%s/Dockerfile", section->context);
 		rc = build_context_read_dockerignore(section->context, path, &ignore, err);
 		if (rc == 0)
-			rc = build_add_folder_context(request, "", section->context, ignore, err);
+			rc = build_add_dir_context(request, "", section->context, ignore, err);
 		bld_ignore_free(ignore);
 		return rc;
 	}

@@ -14,7 +14,7 @@
 struct client;
 
 struct client_options {
-	const char *run_dir; /* the folder that contains agent.sock and manager.sock */
+	const char *run_dir; /* the directory that contains agent.sock and manager.sock */
 	const char *context; /* if empty or NULL, this host is used */
 };
 

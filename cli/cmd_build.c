@@ -119,12 +119,12 @@ static int read_named_contexts(struct cli *cli, struct build_request *b, struct 
 		if (equals == NULL || *name == 0 || equals[1] == 0)
 			rc = sw_fail(err, SW_EINVAL,
 				     "--build-context %s: "
-				     "expected NAME=FOLDER or NAME=docker-image://IMAGE",
+				     "expected NAME=DIR or NAME=docker-image://IMAGE",
 				     option);
 		else if (image != NULL)
 			build_add_image_context(b, name, image);
 		else
-			rc = build_add_folder_context(b, name, equals + 1, NULL, err);
+			rc = build_add_dir_context(b, name, equals + 1, NULL, err);
 	}
 	return rc;
 }
@@ -161,7 +161,7 @@ static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 struct output {
 	const char *format; /* "tar", "oci" or "docker"; "" if no archive is written */
 	char *dest;
-	pid_t tar_pid; /* the process that unpacks into a local folder, or 0 */
+	pid_t tar_pid; /* the process that unpacks into a local directory, or 0 */
 };
 
 /* Starts tar to unpack an archive into o->dest. The caller writes the archive to *ret_fd. */
@@ -187,36 +187,36 @@ static int start_unpacker(struct output *o, int *ret_fd, struct sw_error *err)
 	return 0;
 }
 
-/* Parses --output ("type=TYPE,dest=PATH", "FOLDER" or "-"), and opens the destination, if any. */
+/* Parses --output ("type=TYPE,dest=PATH", "DIR" or "-"), and opens the destination, if any. */
 static int open_output(const char *text, struct output *o, int *ret_fd, struct sw_error *err)
 {
 	char **fields = sw_strv_split(text, ',');
 	const char *type = field_value(fields, "type"), *dest = field_value(fields, "dest");
-	bool to_folder;
+	bool to_dir;
 	int rc = 0;
 
 	if (type == NULL && strchr(text, '=') == NULL) {
 		type = sw_streq(text, "-") ? "tar" : "local";
 		dest = text;
 	}
-	to_folder = type != NULL && sw_streq(type, "local");
+	to_dir = type != NULL && sw_streq(type, "local");
 	o->dest = sw_strdup(dest != NULL ? dest : "-");
 	if (type == NULL && dest != NULL)
 		rc = sw_fail(err, SW_EINVAL,
 			     "--output dest=%s also needs a type: local, tar, oci or docker", dest);
-	else if (to_folder && dest == NULL)
-		rc = sw_fail(err, SW_EINVAL, "--output type=local also needs dest=FOLDER");
+	else if (to_dir && dest == NULL)
+		rc = sw_fail(err, SW_EINVAL, "--output type=local also needs dest=DIR");
 	else if (type == NULL || sw_streq(type, "image") ||
 		 (sw_streq(type, "docker") && dest == NULL))
 		o->format = ""; /* the image is only stored on the node */
-	else if (to_folder || sw_streq(type, "tar"))
+	else if (to_dir || sw_streq(type, "tar"))
 		o->format = "tar";
 	else if (sw_streq(type, "oci") || sw_streq(type, "docker"))
 		o->format = sw_streq(type, "oci") ? "oci" : "docker";
 	else
 		rc = sw_fail(err, SW_EINVAL,
 			     "--output type=%s: expected image, local, tar, oci or docker", type);
-	if (rc == 0 && to_folder) {
+	if (rc == 0 && to_dir) {
 		rc = start_unpacker(o, ret_fd, err);
 	} else if (rc == 0 && *o->format != 0) {
 		bool is_stdout = sw_streq(o->dest, "-");
@@ -486,7 +486,7 @@ int cmd_image_prune(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = client_call(c, METHOD_ImagePrune, &request.base, &r, err);
 	if (rc == 0 && request.build_cache)
-		printf("Removed %u build step%s and %u cache folder%s\n", r->steps,
+		printf("Removed %u build step%s and %u cache directory%s\n", r->steps,
 		       r->steps == 1 ? "" : "s", r->caches, r->caches == 1 ? "" : "s");
 	if (rc == 0)
 		printf("Removed %u image%s\nTotal reclaimed space: %s\n", r->images,

@@ -246,7 +246,7 @@ static const struct cli_option build_options[] = {
 	{"target", 0, "STAGE", "Set the target build stage (default: the last)"},
 	{"build-arg", 0, "NAME[=VALUE]", "Set a build-time variable (can be repeated)"},
 	{"build-context", 0, "NAME=SOURCE",
-	 "Additional build context: a folder or docker-image://IMAGE"},
+	 "Additional build context: a directory or docker-image://IMAGE"},
 	{"secret", 0, "id=NAME[,src=FILE]", "Secret to expose to the build (can be repeated)"},
 	{"label", 0, "KEY=VALUE", "Set metadata for the image (can be repeated)"},
 	{"no-cache", 0, NULL, "Do not use the cache when building the image"},

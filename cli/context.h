@@ -1,8 +1,8 @@
 /**
  * A context holds the addresses of a remote cluster's managers and the credentials of an operator
- * (a remote user). Each context is stored in the user's configuration folder, in a file with mode
- * 0600. The file contains `address` lines and three PEM blocks: the cluster's CA certificate, the
- * operator's certificate, and the operator's key.
+ * (a remote user). Each context is stored in the user's configuration directory, in a file with
+ * mode 0600. The file contains `address` lines and three PEM blocks: the cluster's CA certificate,
+ * the operator's certificate, and the operator's key.
  */
 #pragma once
 

@@ -7,7 +7,7 @@
 
 const struct cli_option cli_global_options[] = {
 	{"run-dir", 0, "DIR",
-	 "Folder with the daemons' sockets (default $SWARM_RUN_DIR or /run/swarm)"},
+	 "Directory with the daemons' sockets (default $SWARM_RUN_DIR or /run/swarm)"},
 	{"context", 0, "NAME", "Name of the context to use (overrides SWARM_CONTEXT)"},
 	{"help", 'h', NULL, "Print this help"},
 	{0},

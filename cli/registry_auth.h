@@ -1,6 +1,6 @@
 /**
  * Reads the registry credentials that `docker login` has stored. Docker's config.json is in the
- * folder $DOCKER_CONFIG, or else in ~/.docker. The file either holds the credentials or names a
+ * directory $DOCKER_CONFIG, or else in ~/.docker. The file either holds the credentials or names a
  * credential helper (credsStore, credHelpers). New credentials are always written to the file. See
  * https://docs.docker.com/reference/cli/docker/login/
  */

@@ -1,6 +1,6 @@
 /*
- * Prepares a parsed stack file for deployment: pins its images to digests, and warns about folders
- * and images that the nodes may lack.
+ * Prepares a parsed stack file for deployment: pins its images to digests, and warns about
+ * directories and images that the nodes may lack.
  */
 #include "cli/resolve.h"
 
@@ -10,9 +10,10 @@
 #include "proto/msg.h"
 
 /*
- * With Docker Compose, a bind mount refers to a folder on the local host. In a cluster, the mount
- * refers to a folder on whichever node runs the task. The list `relative_bind_mount_positions` says
- * where the stack file declares bind mounts with a relative source path.
+ * With Docker Compose, a bind mount refers to a directory on the local host. In a cluster, the
+ * mount refers to a directory on whichever node runs the task. The list
+ * `relative_bind_mount_positions` says where the stack file declares bind mounts with a relative
+ * source path.
  */
 static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded_stack,
 				     struct sw_error *err)
@@ -24,7 +25,7 @@ static int warn_about_relative_binds(struct cli *cli, const struct compose_resul
 
 	for (char **position = loaded_stack->relative_bind_mount_positions;
 	     nodes.n_items > 1 && *position != NULL; position++)
-		cli_warn("%s: this is a different folder on each node; "
+		cli_warn("%s: this is a different directory on each node; "
 			 "to give every node the same files, use a config",
 			 *position);
 	return rc;

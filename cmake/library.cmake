@@ -1,5 +1,5 @@
 # sw_library(NAME [DIR dir] [DEPS ...] [PACKAGES ...]): builds the static library sw_NAME from the .c files directly
-# in DIR (default: the current folder), except main.c. DEPS are other sw_ libraries, and PACKAGES are imported
+# in DIR (default: the current directory), except main.c. DEPS are other sw_ libraries, and PACKAGES are imported
 # pkg-config targets. If a library uses an undeclared dependency, its unit tests fail to link.
 function(sw_library NAME)
 	cmake_parse_arguments(ARG "" "DIR" "DEPS;PACKAGES" ${ARGN})

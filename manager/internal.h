@@ -116,7 +116,7 @@ void manager_fatal(struct manager *m, const struct sw_error *reason);
 /* certificate.c */
 void certificate_init(struct manager *m);
 /**
- * Reads the node's certificate, key and CA from the identity folder, and starts using them.
+ * Reads the node's certificate, key and CA from the identity directory, and starts using them.
  */
 int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the Raft log's key file, if the agent has turned autolock on. */
@@ -183,7 +183,7 @@ int recovery_schedule_for_next_start(void *arg, struct sw_error *err);
 int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw_error *err);
 /**
  * Creates the Raft group in `raft_dir` from the backup that `swarmctl init` has put into the state
- * folder.
+ * directory.
  */
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err);
 void recovery_delete_backup(const struct manager *m);

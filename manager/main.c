@@ -98,9 +98,9 @@ int main(int argc, char **argv)
 	bool debug = false;
 	const struct sw_option cli_options[] = {
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm/manager",
-		 "Folder for persistent state"},
+		 "Directory for persistent state"},
 		{"identity-dir", SW_OPTION_STRING, &identity_dir, "/var/lib/swarm/identity",
-		 "Folder with this node's cert.pem, key.pem and ca.pem"},
+		 "Directory with this node's cert.pem, key.pem and ca.pem"},
 		{"socket", SW_OPTION_STRING, &socket_path, "/run/swarm/manager.sock",
 		 "Socket for local operators"},
 		{"listen", SW_OPTION_STRING, &listen_address, "0.0.0.0:2377",

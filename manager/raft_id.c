@@ -1,6 +1,6 @@
 /*
- * Stores a manager's Raft ID in its state folder. When the Raft group removes the manager, the ID
- * is retired, and the Raft log that belonged to it is cleaned up.
+ * Stores a manager's Raft ID in its state directory. When the Raft group removes the manager, the
+ * ID is retired, and the Raft log that belonged to it is cleaned up.
  */
 #include "manager/raft_id.h"
 

@@ -2,8 +2,9 @@
  * Stores a manager's Raft ID next to its Raft log. A manager that is removed from the Raft group
  * retires its ID, and starts again with a new ID and an empty log.
  *
- * When a node is demoted, its agent deletes the manager's state folder, which contains the ID. Even
- * so, the ID must be retired, because the node may be promoted again before the folder is deleted.
+ * When a node is demoted, its agent deletes the manager's state directory, which contains the ID.
+ * Even so, the ID must be retired, because the node may be promoted again before the directory is
+ * deleted.
  */
 #pragma once
 
@@ -13,7 +14,7 @@
 
 /*
  * Reads the ID, or generates one. If the previous ID was retired, the old Raft log is first moved
- * to the folder "raft.removed".
+ * to the directory "raft.removed".
  */
 int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err);
 /* Marks the ID as retired, because the group has removed this manager. */

@@ -4,8 +4,8 @@
  * a backup.
  *
  * After a loss of quorum, the operator requests a recovery. This manager writes the IDs of the
- * unreachable managers to a marker file in its state folder, and then exits. On its next start, it
- * creates the group and then removes the marker. If it crashes between these two steps, the
+ * unreachable managers to a marker file in its state directory, and then exits. On its next start,
+ * it creates the group and then removes the marker. If it crashes between these two steps, the
  * recovery is repeated, which is safe because no other manager has joined yet.
  */
 #include "manager/internal.h"

@@ -553,7 +553,7 @@ static int net_setup(struct host_networking *net, const struct net_options *opti
 		[MAIN_APPLIER] = net_on_batch_done,
 		[CLEANUP_APPLIER] = net_on_cleanup_done,
 	};
-	sw_autofree char *folder = namespace_folder(net);
+	sw_autofree char *directory = namespace_dir(net);
 	int rc = parse_egress_subnet(options->egress_subnet != NULL ? options->egress_subnet
 								    : "172.18.0.0/16",
 				     &net->host, err);
@@ -576,7 +576,7 @@ static int net_setup(struct host_networking *net, const struct net_options *opti
 	if (rc == 0)
 		rc = find_existing_namespaces(net, err);
 	if (rc == 0 && options->isolate_mounts)
-		ns_isolate_folder(folder);
+		ns_isolate_dir(directory);
 	if (rc == 0)
 		wireguard_init_key(net);
 	return rc < 0 ? rc : appliers_start(net->loop, on_done, net, net->appliers, err);
@@ -631,10 +631,10 @@ static void net_on_closed(struct sw_refcount *refcount)
 	struct host_networking *net = container_of(refcount, struct host_networking, refcount);
 	void (*cb)(void *) = net->on_closed;
 	void *arg = net->on_closed_arg;
-	sw_autofree char *folder = namespace_folder(net);
+	sw_autofree char *directory = namespace_dir(net);
 
 	if (net->teardown_submitted)
-		ns_unmount_folder(folder);
+		ns_unmount_dir(directory);
 	net_free(net);
 	if (cb != NULL)
 		cb(arg);

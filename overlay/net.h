@@ -22,7 +22,7 @@ struct host_networking;
 
 struct net_options {
 	const char *run_dir; /* on tmpfs; holds the namespace mounts and saved state */
-	/* if set, mounts in run_dir don't propagate to other namespaces (see ns_isolate_folder) */
+	/* if set, mounts in run_dir don't propagate to other namespaces (see ns_isolate_dir) */
 	bool isolate_mounts;
 	/**
 	 * A prefix for interface names, so that several agents can share a host. It has up to 5

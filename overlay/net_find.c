@@ -138,14 +138,14 @@ static void register_namespace(struct host_networking *net, const char *name)
 		ordered_map_set(&net->used_egress_offsets, ordered_map_id_key(offset), net);
 }
 
-char *namespace_folder(const struct host_networking *net)
+char *namespace_dir(const struct host_networking *net)
 {
 	return sw_asprintf("%s/netns", net->run_dir);
 }
 
 int find_existing_namespaces(struct host_networking *net, struct sw_error *err)
 {
-	sw_autofree char *path = namespace_folder(net);
+	sw_autofree char *path = namespace_dir(net);
 	int rc = sw_mkdir_p(path, 0755, err);
 	struct dirent *entry;
 	DIR *dir;

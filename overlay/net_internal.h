@@ -235,8 +235,8 @@ int find_underlay_mtu(uint32_t address, char interface_name[IF_NAMESIZE], uint32
 bool is_ipv6_usable(uint32_t mtu);
 int parse_egress_subnet(const char *text, struct host_net_config *host,
 			struct sw_error *err) SW_MUST_CHECK;
-/** The folder in which namespaces are mounted. The caller frees the path. */
-char *namespace_folder(const struct host_networking *net);
+/** The directory in which namespaces are mounted. The caller frees the path. */
+char *namespace_dir(const struct host_networking *net);
 /** Registers the networks and sandboxes whose namespaces were left by an earlier run. */
 int find_existing_namespaces(struct host_networking *net, struct sw_error *err) SW_MUST_CHECK;
 

@@ -89,15 +89,15 @@ void ns_set_sysctl(const char *path, const char *value)
 }
 
 /*
- * Like ns_set_sysctl, for several settings in the same folder. The folder is opened only once,
- * because opening it gets slower as the number of namespaces grows.
+ * Like ns_set_sysctl, for several settings in the same directory. The directory is opened only
+ * once, because opening it gets slower as the number of namespaces grows.
  */
-static void set_sysctls(const char *folder, const char *const (*settings)[2], size_t n)
+static void set_sysctls(const char *directory, const char *const (*settings)[2], size_t n)
 {
-	sw_autoclose int folder_fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	sw_autoclose int dir_fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
 
-	for (size_t i = 0; i < n && folder_fd >= 0; i++) {
-		sw_autoclose int fd = openat(folder_fd, settings[i][0], O_WRONLY | O_CLOEXEC);
+	for (size_t i = 0; i < n && dir_fd >= 0; i++) {
+		sw_autoclose int fd = openat(dir_fd, settings[i][0], O_WRONLY | O_CLOEXEC);
 
 		if (fd >= 0 && write(fd, settings[i][1], strlen(settings[i][1])) < 0)
 			continue; /* errors are ignored */
@@ -176,15 +176,15 @@ int ns_remove(const char *path, struct sw_error *err)
 	return 0;
 }
 
-void ns_isolate_folder(const char *folder)
+void ns_isolate_dir(const char *directory)
 {
-	/* rmdir fails if the folder is not empty or is already a mount point. */
-	if (rmdir(folder) == 0 && mkdir(folder, 0755) == 0 &&
-	    mount(folder, folder, NULL, MS_BIND, NULL) == 0)
-		(void)mount(NULL, folder, NULL, MS_PRIVATE, NULL);
+	/* rmdir fails if the directory is not empty or is already a mount point. */
+	if (rmdir(directory) == 0 && mkdir(directory, 0755) == 0 &&
+	    mount(directory, directory, NULL, MS_BIND, NULL) == 0)
+		(void)mount(NULL, directory, NULL, MS_PRIVATE, NULL);
 }
 
-void ns_unmount_folder(const char *folder)
+void ns_unmount_dir(const char *directory)
 {
-	(void)umount2(folder, MNT_DETACH);
+	(void)umount2(directory, MNT_DETACH);
 }

@@ -47,12 +47,12 @@ void ns_shorten_conntrack_timeouts(void);
 void ns_switch_back(int original_ns_fd);
 
 /**
- * Turns the folder that holds the namespace mounts into a private mount point. This helps the shims
- * (the containers' parent processes), each of which has its own mount namespace. New mounts in the
- * folder are not propagated to running shims, and a shim needs only one call to remove all the
- * mounts that it inherited. This is only an optimization, so failures are ignored. This function
- * does nothing unless the folder is empty.
+ * Turns the directory that holds the namespace mounts into a private mount point. This helps the
+ * shims (the containers' parent processes), each of which has its own mount namespace. New mounts
+ * in the directory are not propagated to running shims, and a shim needs only one call to remove
+ * all the mounts that it inherited. This is only an optimization, so failures are ignored. This
+ * function does nothing unless the directory is empty.
  */
-void ns_isolate_folder(const char *folder);
-/** Undoes ns_isolate_folder: unmounts the folder and all mounts in it. Ignores failures. */
-void ns_unmount_folder(const char *folder);
+void ns_isolate_dir(const char *directory);
+/** Undoes ns_isolate_dir: unmounts the directory and all mounts in it. Ignores failures. */
+void ns_unmount_dir(const char *directory);

@@ -1,4 +1,4 @@
-# The .proto files are compiled into the build folder. Include a generated header with a path such as
+# The .proto files are compiled into the build directory. Include a generated header with a path such as
 # "proto/types.pb-c.h".
 set(protos types overview store control dispatch ca raft local peer health task_access probe)
 list(TRANSFORM protos APPEND .proto OUTPUT_VARIABLE proto_files)

@@ -71,7 +71,7 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 
 		/*
 		 * A path that contains ".." never matches, because a wildcard could otherwise lead
-		 * outside the allowed folder.
+		 * outside the allowed directory.
 		 */
 		if (pattern != NULL && strstr(path, "/..") == NULL &&
 		    fnmatch(pattern, path, FNM_PATHNAME) == 0)

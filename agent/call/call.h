@@ -43,7 +43,7 @@ void container_action_on_call(struct rpc_stream *s, const ProtobufCMessage *m, v
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-/* ---- the lifecycle of a long-running call (internal to this folder) ---- */
+/* ---- the lifecycle of a long-running call (internal to this directory) ---- */
 
 /** Limits the number of concurrent calls of one kind. */
 struct call_kind {

@@ -124,7 +124,7 @@ static void watch_child(struct copy *c)
 /*
  * Returns the swarm-tar subcommand for the request:
  *	in       copies files into the container
- *	extract  unpacks an archive into a folder in the container
+ *	extract  unpacks an archive into a directory in the container
  *	out      copies files out of the container
  *	follow   is like "out", but follows the path if it is a symbolic link
  *	stat     describes the path without copying anything

@@ -18,7 +18,9 @@
 struct usage_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
-	/* Disk usage is reported for the file system of this folder. NULL when measuring tasks. */
+	/*
+	 * Disk usage is reported for the file system of this directory. NULL when measuring tasks.
+	 */
 	const char *state_dir;
 	Pb__NodeUsage *reply;
 	pid_t *pids; /* the pid of each task in reply->tasks */

@@ -1,5 +1,6 @@
 /**
- * This node's certificate, key and cluster addresses, stored in identity/ under the state folder.
+ * This node's certificate, key and cluster addresses, stored in identity/ under the state
+ * directory.
  *
  * There is one struct identity, which the agent's modules share. Only the event loop's thread may
  * read or change it.

@@ -242,14 +242,14 @@ static void find_missing_controllers(struct host_facts *facts)
 
 static int try_overlayfs_mount(const char *dir, struct sw_error *err)
 {
-	static const char *const folders[] = {"lower", "upper", "work", "merged"};
+	static const char *const directories[] = {"lower", "upper", "work", "merged"};
 	sw_autofree char *options =
 		sw_asprintf("lowerdir=%s/lower,upperdir=%s/upper,workdir=%s/work", dir, dir, dir);
 	sw_autofree char *merged = sw_asprintf("%s/merged", dir);
 	int rc = 0;
 
-	for (size_t i = 0; i < SW_COUNT(folders) && rc == 0; i++) {
-		sw_autofree char *path = sw_asprintf("%s/%s", dir, folders[i]);
+	for (size_t i = 0; i < SW_COUNT(directories) && rc == 0; i++) {
+		sw_autofree char *path = sw_asprintf("%s/%s", dir, directories[i]);
 
 		rc = sw_mkdir_p(path, 0700, err);
 	}

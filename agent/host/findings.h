@@ -43,9 +43,9 @@ struct host_facts {
 	bool clock_unsynchronized;
 	char *address_error;   /* why this host has no address to advertise */
 	char *dhcp_interface;  /* interface name, if the advertised address comes from DHCP */
-	char *overlayfs_error; /* why overlayfs does not work in the state folder */
+	char *overlayfs_error; /* why overlayfs does not work in the state directory */
 	const char *state_dir;
-	uint64_t free_bytes;         /* free space in the state folder */
+	uint64_t free_bytes;         /* free space in the state directory */
 	char **pools;                /* address pools of the new cluster */
 	char **resolvers;            /* addresses of name servers */
 	struct egress_route *routes; /* this host's routes */

@@ -616,9 +616,10 @@ static int handle_start_message(struct build_call *call, const Pb__BuildStart *s
 		return sw_fail(err, SW_EINVAL, "the build has already been started");
 	if (start->n_contexts == 0 || start->n_contexts > CONTEXTS_MAX ||
 	    *start->contexts[0]->image != 0)
-		return sw_fail(err, SW_EINVAL,
-			       "a build must have 1 to %d contexts, the first of which is a folder",
-			       CONTEXTS_MAX);
+		return sw_fail(
+			err, SW_EINVAL,
+			"a build must have 1 to %d contexts, the first of which is a directory",
+			CONTEXTS_MAX);
 	if (start->source_date_epoch < 0)
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH is before 1970");
 	if (!sw_streq(start->output_format, "") && !sw_streq(start->output_format, "oci") &&

@@ -4,7 +4,7 @@
  *
  * Leftovers of interrupted pulls and builds are removed after a day.
  *
- * The collector also trims the build cache, which consists of cached build steps, cache folders
+ * The collector also trims the build cache, which consists of cached build steps, cache directories
  * (RUN --mount=type=cache) and stored build contexts. Trimming first removes entries that have been
  * unused for BUILD_CACHE_KEEP_MS. It then removes the least recently used entries until each of the
  * three kinds fits within its size limit. Trimming examines every file, so it is done at most once
@@ -13,7 +13,7 @@
  * The watermark is a configured limit on disk usage. If usage of the file system that holds the
  * images exceeds the watermark, the collector frees space until usage is HEADROOM_PERCENT below the
  * watermark. The collector first removes all leftovers and empties the build cache, except for
- * cache folders in use. Then it removes images, oldest first.
+ * cache directories in use. Then it removes images, oldest first.
  *
  * An image is kept if a container uses it, or if the current or previous revision of a service
  * refers to it. A tagged image that was built or loaded in the cluster is removed only if another
@@ -44,11 +44,11 @@ enum {
 
 /*
  * Limits on the build cache: a maximum age, and a maximum total size for each kind of entry (cached
- * build steps, build contexts and cache folders).
+ * build steps, build contexts and cache directories).
  */
 struct cache_limits {
 	int64_t max_age_ms; /* how long unused caches are kept */
-	uint64_t max_step_bytes, max_context_bytes, max_folder_bytes;
+	uint64_t max_step_bytes, max_context_bytes, max_dir_bytes;
 };
 
 static const struct cache_limits normal_limits = {BUILD_CACHE_KEEP_MS, 10ull << 30, 4ull << 30,
@@ -67,7 +67,7 @@ struct image_gc {
 	struct sw_strmap kept_elsewhere; /* IDs of images that another node also keeps */
 	bool has_keep_list;              /* a manager has supplied the two sets above */
 	/* the results of a collection, written by its thread */
-	size_t n_images_removed, n_steps_removed, n_folders_removed;
+	size_t n_images_removed, n_steps_removed, n_dirs_removed;
 	unsigned used_percent_before, used_percent_after; /* disk usage */
 	struct sw_error err;
 };
@@ -150,8 +150,8 @@ static void trim_build_cache(struct image_gc *gc, const struct cache_limits *lim
 	if (img_store_prune_cached_steps(gc->env.store, cutoff_ms, limits->max_step_bytes,
 					 &gc->n_steps_removed, &gc->err) == 0 &&
 	    bld_context_prune_pool(contexts_dir, limits->max_context_bytes, &gc->err) == 0)
-		(void)!bld_caches_prune(caches_dir, cutoff_ms, limits->max_folder_bytes,
-					&gc->n_folders_removed, &freed_bytes, &gc->err);
+		(void)!bld_caches_prune(caches_dir, cutoff_ms, limits->max_dir_bytes,
+					&gc->n_dirs_removed, &freed_bytes, &gc->err);
 }
 
 static void collect_in_thread(struct sw_job *j)
@@ -159,7 +159,7 @@ static void collect_in_thread(struct sw_job *j)
 	struct image_gc *gc = container_of(j, struct image_gc, job);
 
 	gc->err = (struct sw_error){0};
-	gc->n_images_removed = gc->n_steps_removed = gc->n_folders_removed = 0;
+	gc->n_images_removed = gc->n_steps_removed = gc->n_dirs_removed = 0;
 	if (img_store_prune_leftovers(gc->env.store,
 				      gc->over_watermark ? INT64_MAX
 							 : sw_wall_ms() - IMG_LEFTOVER_RETENTION_MS,
@@ -185,7 +185,7 @@ static void image_gc_on_collected(struct sw_job *j)
 			SW_INT("watermark", gc->env.watermark_percent),
 			SW_INT("images removed", gc->n_images_removed),
 			SW_INT("build steps removed", gc->n_steps_removed),
-			SW_INT("cache folders removed", gc->n_folders_removed),
+			SW_INT("cache directories removed", gc->n_dirs_removed),
 			SW_INT("percent now", gc->used_percent_after),
 			SW_STR("error", gc->err.msg));
 	else if (gc->err.code != 0)

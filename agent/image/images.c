@@ -182,7 +182,7 @@ static void prune_images(struct answer_job *job)
 {
 	const Pb__ImagePruneRequest *request = (const Pb__ImagePruneRequest *)job->request;
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", env_of(job)->state_dir);
-	size_t n_images = 0, n_steps = 0, n_cache_folders = 0;
+	size_t n_images = 0, n_steps = 0, n_cache_dirs = 0;
 	uint64_t image_bytes = 0, cache_bytes = 0;
 	Pb__ImagePruneReply *r = sw_new(Pb__ImagePruneReply);
 	int rc = 0;
@@ -194,13 +194,13 @@ static void prune_images(struct answer_job *job)
 						  request->keep_bytes, &n_steps, &job->err);
 	if (request->build_cache && rc == 0)
 		rc = bld_caches_prune(caches_dir, request->before_ms, request->keep_bytes,
-				      &n_cache_folders, &cache_bytes, &job->err);
+				      &n_cache_dirs, &cache_bytes, &job->err);
 	if (rc == 0)
 		(void)!img_store_prune(env_of(job)->store, request->all, &n_images, &image_bytes,
 				       &job->err);
 	r->images = (uint32_t)n_images;
 	r->steps = (uint32_t)n_steps;
-	r->caches = (uint32_t)n_cache_folders;
+	r->caches = (uint32_t)n_cache_dirs;
 	r->bytes = image_bytes + cache_bytes;
 }
 

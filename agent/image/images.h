@@ -57,6 +57,6 @@ void registry_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, voi
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /**
  * Removes the leftovers of builds that were running when the agent was killed. Call this before
- * anything else uses the image store's folder.
+ * anything else uses the image store's directory.
  */
 void images_remove_build_leftovers(const char *run_dir, const char *runtime);

@@ -1,9 +1,9 @@
 /**
- * Receives the contexts (source folders) of a build. The client first sends a list of the entries
- * (files, folders and links) in each context. This node then requests only the files that it has
- * not cached from earlier builds. Blocking work, such as looking up entries or writing files, is
- * done by jobs on worker threads. The client's RPC stream is paused when those jobs fall behind.
- * The phases are:
+ * Receives the contexts (source directories) of a build. The client first sends a list of the
+ * entries (files, directories and links) in each context. This node then requests only the files
+ * that it has not cached from earlier builds. Blocking work, such as looking up entries or writing
+ * files, is done by jobs on worker threads. The client's RPC stream is paused when those jobs fall
+ * behind. The phases are:
  *
  *	RECEIVING_ENTRIES → FINDING_MISSING_FILES → REQUESTING_FILES → RECEIVING_FILES
  */

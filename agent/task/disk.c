@@ -1,7 +1,7 @@
 /*
- * Watches the free space in the node's state folder. When space runs out, a thread searches for the
- * container or volume that uses the most space. The search is limited to one second. That is enough
- * in practice, because a disk that fills up quickly is usually filled by a few large files.
+ * Watches the free space in the node's state directory. When space runs out, a thread searches for
+ * the container or volume that uses the most space. The search is limited to one second. That is
+ * enough in practice, because a disk that fills up quickly is usually filled by a few large files.
  */
 #include "agent/task/disk.h"
 
@@ -19,7 +19,7 @@
 enum {
 	POLL_INTERVAL_MS = 500,
 	SEARCH_TIMEOUT_MS = 1000, /* time limit for the whole search */
-	DEPTH_MAX = 32,           /* deeper folders are not searched */
+	DEPTH_MAX = 32,           /* deeper directories are not searched */
 };
 
 /*
@@ -63,7 +63,7 @@ static bool is_full(const struct disk_monitor *d)
 /* ---- the search ---- */
 
 /*
- * Returns the disk usage of the folder `fd`, in bytes. Stops counting at the search's deadline.
+ * Returns the disk usage of the directory `fd`, in bytes. Stops counting at the search's deadline.
  * Takes ownership of `fd`.
  */
 static uint64_t tree_size(const struct disk_monitor *d, int fd, int depth)
@@ -92,8 +92,8 @@ static uint64_t tree_size(const struct disk_monitor *d, int fd, int depth)
 }
 
 /*
- * Measures the folder `path`. If it is the largest so far, stores its size and description in `d`.
- * Takes ownership of the description.
+ * Measures the directory `path`. If it is the largest so far, stores its size and description in
+ * `d`. Takes ownership of the description.
  */
 static void measure_candidate(struct disk_monitor *d, const char *path, char *owned_description)
 {
@@ -116,12 +116,12 @@ static void search_in_thread(struct sw_job *j)
 	d->deadline_ms = sw_mono_ms() + SEARCH_TIMEOUT_MS;
 	for (size_t i = 0; i < d->task_names.n_entries; i++) {
 		/* the container's writable layer and its log */
-		static const char *const subfolders[] = {"upper", "log"};
+		static const char *const subdirectories[] = {"upper", "log"};
 
-		for (size_t k = 0; k < SW_COUNT(subfolders); k++) {
+		for (size_t k = 0; k < SW_COUNT(subdirectories); k++) {
 			sw_autofree char *path =
 				sw_asprintf("%s/containers/containers/%s/%s", d->env.state_dir,
-					    d->task_names.entries[i].key, subfolders[k]);
+					    d->task_names.entries[i].key, subdirectories[k]);
 
 			measure_candidate(
 				d, path,

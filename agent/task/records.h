@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "proto/local.pb-c.h"
 
-/** Creates the folder if it is missing. */
+/** Creates the directory if it is missing. */
 int records_create_dir(const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Saves the record, unless it is unchanged since the last save. To detect changes, this function

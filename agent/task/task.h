@@ -169,7 +169,7 @@ bool task_schedule_restart_if_allowed(struct task *t, const struct rt_exit *e,
  */
 uint64_t task_restart_due_ms(const struct task *t);
 
-/* tasks.c: functions for the other files in this folder. */
+/* tasks.c: functions for the other files in this directory. */
 /** Whether tasks_remove_all has been called and is still in progress. */
 bool tasks_is_removing_all(const struct tasks *tasks);
 /** The first task with an ID greater than `after_id`, or NULL. */

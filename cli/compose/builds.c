@@ -2,7 +2,7 @@
  * Reads each service's `build:` section, which tells `stack deploy --build` what to build.
  *
  * Variables and relative paths are resolved in the scope of the stack file in which they appear. A
- * scope holds that file's variables and its base folder.
+ * scope holds that file's variables and its base directory.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -43,8 +43,8 @@ struct compose_options {
 	/* The stack's name. Defaults to $COMPOSE_PROJECT_NAME, or else to the file's `name:`. */
 	const char *name;
 	/*
-	 * The base for relative paths; must be absolute. Defaults to the folder of the first file,
-	 * or to the current folder for standard input.
+	 * The base for relative paths; must be absolute. Defaults to the directory of the first
+	 * file, or to the current directory for standard input.
 	 */
 	const char *working_dir;
 	compose_getenv_fn getenv; /* if NULL, the process's environment is used */
@@ -86,7 +86,7 @@ struct compose_result {
 	size_t n_object_positions;
 	/*
 	 * A NULL-terminated list with one position for each bind mount whose source is a relative
-	 * path. The caller warns about these mounts, because the folder might not exist on other
+	 * path. The caller warns about these mounts, because the directory might not exist on other
 	 * hosts.
 	 */
 	char **relative_bind_mount_positions;

@@ -36,7 +36,7 @@ static const struct {
 			     {"tmpfs", "size"}},
   /*
    * Keys that the loader has already applied. If they were printed, the output could be
-   * deployed only from the same folder and with the same --profile options.
+   * deployed only from the same directory and with the same --profile options.
    */
 	omitted_once_resolved[] = {{"services", "env_file"}, {"services", "profiles"}};
 

@@ -1,6 +1,6 @@
 /**
  * Helpers that convert a YAML tree to a StackSpec. The tree is the result of merging the stack's
- * files. This header is internal to this folder.
+ * files. This header is internal to this directory.
  */
 #pragma once
 

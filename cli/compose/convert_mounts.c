@@ -57,7 +57,7 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 
 	msg_set_str(&m->propagation, propagation ? propagation : "");
 	/*
-	 * If the host folder is missing, Compose creates it by default, whereas `docker stack
+	 * If the host directory is missing, Compose creates it by default, whereas `docker stack
 	 * deploy` does not. We behave like `docker stack deploy` if the stack file declares version
 	 * 3.x, and like Compose otherwise.
 	 */
@@ -73,8 +73,8 @@ static void convert_mount_options(struct converter *c, Pb__Mount *m, const struc
 }
 
 /*
- * Records where the stack file declares a bind mount with a relative source path. The folder might
- * not exist on other machines, and a node that lacks it creates an empty one. The caller of
+ * Records where the stack file declares a bind mount with a relative source path. The directory
+ * might not exist on other machines, and a node that lacks it creates an empty one. The caller of
  * compose_load decides whether to warn the user, because that depends on the number of nodes.
  */
 static void record_relative_bind(struct compose_loader *l, const struct yaml_node *source,
@@ -109,7 +109,9 @@ static void convert_mount(struct converter *c, Pb__ContainerSpec *out,
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
 			record_relative_bind(c->loader, yaml_get(entry, "source"), path);
-		/* Each stack file has a scope, which holds the base folder for relative paths. */
+		/*
+		 * Each stack file has a scope, which holds the base directory for relative paths.
+		 */
 		sw_autofree char *absolute_path = scope_resolve_path(
 			scope_of_yaml_node(c->loader, yaml_get(entry, "source")), source);
 

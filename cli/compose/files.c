@@ -3,7 +3,7 @@
 #include "base/str.h"
 #include "cli/compose/load.h"
 
-enum { SEARCH_DEPTH_MAX = 64 }; /* folders to search, including the current one */
+enum { SEARCH_DEPTH_MAX = 64 }; /* directories to search, including the current one */
 
 static const char *const default_names[] = {"compose.yaml", "compose.yml", "docker-compose.yml",
 					    "docker-compose.yaml", NULL};
@@ -21,14 +21,14 @@ static bool file_exists(struct compose_loader *l, const char *path)
 }
 
 /*
- * Returns the path of the first candidate that exists in `folder`, or NULL. `folder` is a path
- * prefix, such as "" or "../".
+ * Returns the path of the first candidate that exists in `directory`, or NULL. `directory` is a
+ * path prefix, such as "" or "../".
  */
-static char *find_first_existing_file(struct compose_loader *l, const char *folder,
+static char *find_first_existing_file(struct compose_loader *l, const char *directory,
 				      const char *const *candidates)
 {
 	for (; *candidates != NULL; candidates++) {
-		sw_autofree char *path = sw_asprintf("%s%s", folder, *candidates);
+		sw_autofree char *path = sw_asprintf("%s%s", directory, *candidates);
 
 		if (file_exists(l, path))
 			return take_ptr(&path);
@@ -38,33 +38,33 @@ static char *find_first_existing_file(struct compose_loader *l, const char *fold
 
 /*
  * Returns the files listed in COMPOSE_FILE. If that variable is not set, searches upward from the
- * current folder for a file with a default name. Returns that file, followed by its override file
- * if there is one. `cwd_scope` holds the variables from the environment and from the current
- * folder's .env.
+ * current directory for a file with a default name. Returns that file, followed by its override
+ * file if there is one. `cwd_scope` holds the variables from the environment and from the current
+ * directory's .env.
  */
 char **find_default_stack_files(const struct scope *cwd_scope)
 {
 	const char *file_list = scope_get_var(cwd_scope, "COMPOSE_FILE");
 	const char *separator = scope_get_var(cwd_scope, "COMPOSE_PATH_SEPARATOR");
-	sw_autofree char *folder = sw_strdup("");
+	sw_autofree char *directory = sw_strdup("");
 
 	if (!sw_is_empty(file_list))
 		return sw_strv_split(file_list, sw_is_empty(separator) ? ':' : *separator);
 	for (int i = 0; i < SEARCH_DEPTH_MAX; i++) {
-		sw_autofree char *file = find_first_existing_file(cwd_scope->loader, folder,
+		sw_autofree char *file = find_first_existing_file(cwd_scope->loader, directory,
 								  default_names),
 				 *parent = NULL;
 
 		if (file != NULL) {
-			sw_autofree char *override =
-				find_first_existing_file(cwd_scope->loader, folder, override_names);
+			sw_autofree char *override = find_first_existing_file(
+				cwd_scope->loader, directory, override_names);
 			char **files = sw_strv_add(NULL, file);
 
 			return override != NULL ? sw_strv_add(files, override) : files;
 		}
-		parent = sw_asprintf("%s../", folder);
-		free(folder);
-		folder = take_ptr(&parent);
+		parent = sw_asprintf("%s../", directory);
+		free(directory);
+		directory = take_ptr(&parent);
 	}
 	return NULL;
 }

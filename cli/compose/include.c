@@ -1,6 +1,6 @@
 /*
  * Implements `include`, which adds objects (services, networks and so on) from other Compose
- * projects to the stack. Each project has its own folder and variables. If names conflict, the
+ * projects to the stack. Each project has its own directory and variables. If names conflict, the
  * including file takes precedence.
  */
 #include "base/mem.h"
@@ -8,8 +8,8 @@
 #include "cli/compose/load.h"
 
 /*
- * Creates the scope (folder and variables) of an included project. The folder is
- * `project_directory` if given, and otherwise the folder of the project's first file. Variables
+ * Creates the scope (directory and variables) of an included project. The directory is
+ * `project_directory` if given, and otherwise the directory of the project's first file. Variables
  * from the including file take precedence over those of the included project.
  */
 static struct scope *create_project_scope(struct compose_loader *l,

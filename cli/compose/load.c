@@ -1,6 +1,6 @@
 /*
  * Reads and merges stack files; compose_load is the entry point. Each file has a "scope": the
- * folder that its relative paths start from, and the variables that it can use.
+ * directory that its relative paths start from, and the variables that it can use.
  */
 #include "cli/compose/load.h"
 
@@ -168,8 +168,8 @@ struct yaml_node *load_files(struct compose_loader *l, const struct scope *scope
 
 /* ---- the project ---- */
 
-/* Returns the folder of the first file that is not "-". */
-static char *project_folder(char *const *paths)
+/* Returns the directory of the first file that is not "-". */
+static char *project_dir(char *const *paths)
 {
 	while (paths[1] && sw_streq(*paths, "-"))
 		paths++;
@@ -178,7 +178,7 @@ static char *project_folder(char *const *paths)
 
 /*
  * Finds, reads and merges the stack files. Also reads the project's .env file. If no stack file is
- * specified, the .env of the current folder is read as well, because it may set COMPOSE_FILE.
+ * specified, the .env of the current directory is read as well, because it may set COMPOSE_FILE.
  *
  * Unlike this loader, `docker stack deploy` never reads .env. So if TAG is set only in .env, Docker
  * turns "app:${TAG}" into "app:" (moby/moby#29133).
@@ -206,11 +206,11 @@ static struct yaml_node *load_project(struct compose_loader *l)
 	if (paths == NULL) {
 		diag_report_at(l->diag, DIAG_ERROR,
 			       loader_add_source(l, cwd_scope, "compose.yaml", "", 0), 0, 0, NULL,
-			       "not found in this folder or any parent folder; "
+			       "not found in this directory or any parent directory; "
 			       "specify a stack file with -c");
 		return NULL;
 	}
-	dir = options->working_dir ? sw_strdup(".") : project_folder(paths);
+	dir = options->working_dir ? sw_strdup(".") : project_dir(paths);
 	project_scope = scope_new(l, cwd_scope, dir);
 	if (options->n_env_files == 0 &&
 	    (options->n_files || !sw_streq(project_scope->dir, cwd_scope->dir)))

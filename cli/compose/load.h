@@ -1,9 +1,9 @@
 /**
  * State and functions shared by the steps of compose_load, which are listed in compose.h. This
- * header is internal to this folder.
+ * header is internal to this directory.
  *
  * A YAML tree is "normalized" once it has been checked and its short forms have been replaced with
- * long ones. A "scope" holds the folder and the variables that apply to a file (scope.h).
+ * long ones. A "scope" holds the directory and the variables that apply to a file (scope.h).
  */
 #pragma once
 

@@ -83,11 +83,11 @@ static char *path_identity(const struct yaml_node *item)
 	return sw_strdup(text_or_default(item, "path", ""));
 }
 
-/* A secret or config is identified by its target path, with any `default_folder` prefix removed. */
-static char *secret_or_config_identity(const struct yaml_node *item, const char *default_folder)
+/* A secret or config is identified by its target path, with any `default_dir` prefix removed. */
+static char *secret_or_config_identity(const struct yaml_node *item, const char *default_dir)
 {
 	const char *target = text_or_default(item, "target", text_or_default(item, "source", ""));
-	const char *name = sw_skip_prefix(target, default_folder);
+	const char *name = sw_skip_prefix(target, default_dir);
 
 	return sw_strdup(name ? name : target);
 }

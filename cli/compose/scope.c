@@ -1,4 +1,4 @@
-/* A scope holds the variables of a stack file, and the base folder for its relative paths. */
+/* A scope holds the variables of a stack file, and the base directory for its relative paths. */
 #include "cli/compose/scope.h"
 
 #include "base/mem.h"

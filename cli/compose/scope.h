@@ -1,7 +1,7 @@
 /**
- * A scope is the context in which a stack file is read: its variables, and the base folder for its
- * relative paths. An included file has its own scope, nested in the scope of the file that includes
- * it.
+ * A scope is the context in which a stack file is read: its variables, and the base directory for
+ * its relative paths. An included file has its own scope, nested in the scope of the file that
+ * includes it.
  */
 #pragma once
 
@@ -18,20 +18,20 @@ struct scope {
 	 * environment take precedence over `vars`.
 	 */
 	const struct scope *outer;
-	char *dir;                  /* the base folder, as an absolute path */
+	char *dir;                  /* the base directory, as an absolute path */
 	struct sw_strmap vars;      /* variables from env files: name -> value */
 	struct interpolate_env env; /* lets interpolation look up this scope's variables */
 };
 
 /**
  * Creates a scope, which lives until scope_free_all is called. `dir` may be relative to the outer
- * scope's folder.
+ * scope's directory.
  */
 struct scope *scope_new(struct compose_loader *l, const struct scope *outer, const char *dir);
 void scope_free_all(struct compose_loader *l);
 /**
- * Adds the variables from an env file. `path` is relative to the scope's folder. `referrer` is the
- * YAML node that names the file, or NULL. A missing file is an error only if `required` is set.
+ * Adds the variables from an env file. `path` is relative to the scope's directory. `referrer` is
+ * the YAML node that names the file, or NULL. A missing file is an error only if `required` is set.
  */
 void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *referrer,
 			 bool required);
@@ -45,7 +45,7 @@ void scope_read_default_env_file(struct scope *s, const struct yaml_node *referr
 const struct scope *scope_of_yaml_node(const struct compose_loader *l, const struct yaml_node *n);
 /** Returns the value of a variable, or NULL if it is not set. */
 const char *scope_get_var(const struct scope *s, const char *name);
-/** Resolves a path against the scope's folder, and expands "~". The caller frees the result. */
+/** Resolves a path against the scope's directory, and expands "~". The caller frees the result. */
 char *scope_resolve_path(const struct scope *s, const char *path);
-/** Returns the folder part of an absolute path. The caller frees the result. */
+/** Returns the directory part of an absolute path. The caller frees the result. */
 char *path_dirname(const char *path);

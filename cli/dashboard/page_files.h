@@ -1,5 +1,5 @@
 /**
- * The dashboard's static files: the contents of the "page" folder, plus the fonts. They are
+ * The dashboard's static files: the contents of the "page" directory, plus the fonts. They are
  * compiled into the program by cmake/embed.cmake.
  */
 #pragma once

@@ -8,10 +8,10 @@
 #include <limits.h>
 
 /*
- * We tell the stack file loader that the uploaded files are in UPLOAD_DIR, although no such folder
- * exists. UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to somewhere below
- * UPLOAD_ROOT. The UPLOAD_ROOT prefix therefore identifies the paths that were relative in the
- * stack file.
+ * We tell the stack file loader that the uploaded files are in UPLOAD_DIR, although no such
+ * directory exists. UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to
+ * somewhere below UPLOAD_ROOT. The UPLOAD_ROOT prefix therefore identifies the paths that were
+ * relative in the stack file.
  */
 #define UPLOAD_ROOT "/(uploaded)"
 #define UPLOAD_DIR  UPLOAD_ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"
@@ -86,14 +86,14 @@ static int read_uploaded_file(void *arg, const char *path, size_t max, char **re
 
 /*
  * Refuses a stack that has a `build` section or bind-mounts a relative path, since both need the
- * stack file's real folder.
+ * stack file's real directory.
  */
 static int check_self_contained(const struct compose_result *loaded, struct sw_error *err)
 {
 	if (loaded->n_builds > 0)
 		return sw_fail(
 			err, SW_EUNSUPP,
-			"service %s has a build section, which needs the stack file's folder: "
+			"service %s has a build section, which needs the stack file's directory: "
 			"run swarmctl stack deploy --build there",
 			loaded->builds[0].service);
 	for (size_t i = 0; i < loaded->spec->n_services; i++) {

@@ -116,9 +116,9 @@ void archive_put(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_data = archive_put_on_data};
 	struct copy_call c;
-	sw_autojson json_t *folder_stat = stat_path_and_prepare_copy(r, &c);
+	sw_autojson json_t *dir_stat = stat_path_and_prepare_copy(r, &c);
 
-	if (folder_stat == NULL)
+	if (dir_stat == NULL)
 		return;
 	c.start.upload = c.start.extract = true;
 	stream_open(r, &callbacks, c.method, &c.first_message);

@@ -3,7 +3,7 @@
  * archive. The response is a stream of progress messages, one per line.
  *
  * Each build has its own thread. The thread runs the helper program swarm-tar to unpack the archive
- * into a folder, and then builds the image in the same way as `swarmctl image build`. The event
+ * into a directory, and then builds the image in the same way as `swarmctl image build`. The event
  * loop sends the archive to the thread over a socket pair, and reads the thread's progress
  * messages. Closing the loop's end of the pair cancels the build.
  */
@@ -82,7 +82,7 @@ static bool is_docker_client_connected(void *arg)
 	return poll(&(struct pollfd){.fd = ((const struct builder *)arg)->fd}, 1, 0) <= 0;
 }
 
-static int build_from_folder(struct builder *b, const char *dir, struct sw_error *err)
+static int build_from_dir(struct builder *b, const char *dir, struct sw_error *err)
 {
 	const struct build_observer observer = {.on_step = builder_on_step,
 						.should_continue = is_docker_client_connected,
@@ -123,7 +123,7 @@ static void unpack_and_build(struct sw_job *job)
 
 	if (rc == 0 && mkdtemp(dir) == NULL)
 		rc = sw_fail_sys(&err, errno, "create %s", dir);
-	if (rc != 0 || unpack_context(b, dir, &err) != 0 || build_from_folder(b, dir, &err) != 0)
+	if (rc != 0 || unpack_context(b, dir, &err) != 0 || build_from_dir(b, dir, &err) != 0)
 		b->err = err;
 	(void)!sw_remove_tree(dir, &err);
 }
@@ -289,7 +289,7 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 {
 	/* Each row pairs an unsupported query parameter with a suggested alternative. */
 	static const char *const unsupported[][2] = {
-		{"remote", "clone the repository, and build from that folder"},
+		{"remote", "clone the repository, and build from that directory"},
 		{"extrahosts", "use IP addresses instead of names, or --network host"},
 		{"squash", "use a multi-stage build"},
 		{"session", "set DOCKER_BUILDKIT=0, or use swarmctl image build"},

@@ -161,9 +161,9 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 	static char *run_dir, *state_dir, *idle_timeout;
 	const struct sw_option options[] = {
 		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
-		 "Folder that contains the agent and manager sockets"},
+		 "Directory that contains the agent and manager sockets"},
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
-		 "Folder for build contexts"},
+		 "Directory for build contexts"},
 		{"idle", SW_OPTION_STRING, &idle_timeout, "10m",
 		 "Exit after being idle for this long"},
 		{0},

@@ -11,8 +11,8 @@ rerun_as_root() {
 	exec sudo env ${LAB:+LAB="$LAB"} ${SWARM_BIN:+SWARM_BIN="$SWARM_BIN"} "$0" "$@"
 }
 
-# Builds whatever is out of date, and prints the programs' folder.
-# If SWARM_BIN is set, prints that folder and builds nothing.
+# Builds whatever is out of date, and prints the programs' directory.
+# If SWARM_BIN is set, prints that directory and builds nothing.
 build_programs() {
 	if [ -n "${SWARM_BIN:-}" ]; then
 		echo "$SWARM_BIN"

@@ -13,7 +13,7 @@ copy_programs() {
 	done
 }
 
-# make_base_rootfs ROOT: installs busybox with its applet links, and creates the standard users and folders.
+# make_base_rootfs ROOT: installs busybox with its applet links, and creates the standard users and directories.
 make_base_rootfs() {
 	local root=$1 name
 	mkdir -p "$root"/{bin,etc,tmp,var/run,run,root,dev,proc,sys,usr/bin,usr/sbin,home}
@@ -26,7 +26,7 @@ make_base_rootfs() {
 	printf 'root:x:0:\ndaemon:x:1:\nnogroup:x:65534:\nwww-data:x:33:\nredis:x:999:\n' >"$root/etc/group"
 }
 
-# make_image LAYOUT NAME ROOT OPTION...: builds a single-layer image from the folder ROOT, and stores it
+# make_image LAYOUT NAME ROOT OPTION...: builds a single-layer image from the directory ROOT, and stores it
 # in the OCI layout LAYOUT. The options are passed to `umoci config`.
 make_image() {
 	local layout=$1 name=$2 root=$3 bundle

@@ -2,22 +2,22 @@
 # Set `repo_dir` to the project's root before sourcing this file.
 # shellcheck shell=bash
 
-# make_base_system FOLDER APT-URL: builds a minimal Debian 12 system with systemd and sshd, unless FOLDER already
-# contains one. Writes the files `disk`, `kernel`, `status` (dpkg's package list) and `key` (root's ssh key) to FOLDER.
+# make_base_system DIR APT-URL: builds a minimal Debian 12 system with systemd and sshd, unless DIR already
+# contains one. Writes the files `disk`, `kernel`, `status` (dpkg's package list) and `key` (root's ssh key) to DIR.
 make_base_system() {
-	local folder=$1 url=$2 root=$1/root
-	[ ! -e "$folder/disk" ] || return 0
+	local directory=$1 url=$2 root=$1/root
+	[ ! -e "$directory/disk" ] || return 0
 	say "building the machines' disk image (first run only)"
-	rm -rf "$folder"
-	mkdir -p "$folder"
-	chmod 700 "$folder"
+	rm -rf "$directory"
+	mkdir -p "$directory"
+	chmod 700 "$directory"
 	unshare --mount mmdebstrap --quiet --variant=minbase \
 		--include=systemd-sysv,udev,dbus,linux-image-cloud-amd64,tiny-initramfs,openssh-server,ca-certificates,curl,iproute2,procps \
 		bookworm "$root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"}
-	ssh-keygen -q -t ed25519 -N '' -f "$folder/key"
-	install -D -m 600 "$folder/key.pub" "$root/root/.ssh/authorized_keys"
-	install -m 600 "$folder/key" "$root/root/.ssh/id_ed25519"
-	echo "* $(cat "$root/etc/ssh/ssh_host_ed25519_key.pub")" | tee "$folder/known_hosts" >"$root/root/.ssh/known_hosts"
+	ssh-keygen -q -t ed25519 -N '' -f "$directory/key"
+	install -D -m 600 "$directory/key.pub" "$root/root/.ssh/authorized_keys"
+	install -m 600 "$directory/key" "$root/root/.ssh/id_ed25519"
+	echo "* $(cat "$root/etc/ssh/ssh_host_ed25519_key.pub")" | tee "$directory/known_hosts" >"$root/root/.ssh/known_hosts"
 	echo "deb [trusted=yes] $url ./" >"$root/etc/apt/sources.list"
 	echo '127.0.0.1 localhost' >"$root/etc/hosts"
 	echo 'nameserver 127.0.0.1' >"$root/etc/resolv.conf"
@@ -26,27 +26,27 @@ make_base_system() {
 	rm -f "$root/etc/hostname"
 	chroot "$root" systemctl --quiet enable systemd-networkd systemd-network-generator
 	chroot "$root" systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer e2scrub_reap.service
-	cp "$root"/boot/vmlinuz-* "$folder/kernel"
-	cp "$root/var/lib/dpkg/status" "$folder/status"
-	mke2fs -q -t ext4 -d "$root" "$folder/disk.new" 12G >/dev/null
+	cp "$root"/boot/vmlinuz-* "$directory/kernel"
+	cp "$root/var/lib/dpkg/status" "$directory/status"
+	mke2fs -q -t ext4 -d "$root" "$directory/disk.new" 12G >/dev/null
 	rm -rf "$root"
-	mv "$folder/disk.new" "$folder/disk"
+	mv "$directory/disk.new" "$directory/disk"
 }
 
-# mirror_debian FOLDER PACKAGE...: creates an apt repository in FOLDER/debian with the packages and any dependencies
-# that the base system lacks. Run make_base_system on FOLDER first. Each PACKAGE is a name or a .deb file.
+# mirror_debian DIR PACKAGE...: creates an apt repository in DIR/debian with the packages and any dependencies
+# that the base system lacks. Run make_base_system on DIR first. Each PACKAGE is a name or a .deb file.
 mirror_debian() {
-	local folder=$1
+	local directory=$1
 	shift
-	mkdir -p "$folder/debian/partial"
+	mkdir -p "$directory/debian/partial"
 	apt-get -qq update
-	apt-get -qq -o Dir::State::status="$folder/status" -o Dir::Cache::archives="$folder/debian" \
+	apt-get -qq -o Dir::State::status="$directory/status" -o Dir::Cache::archives="$directory/debian" \
 		-o Dir::Cache::pkgcache= \
 		-o APT::Sandbox::User=root --download-only --no-install-recommends install "$@"
-	(cd "$folder/debian" && apt-ftparchive packages . >Packages)
+	(cd "$directory/debian" && apt-ftparchive packages . >Packages)
 }
 
-# publish_with_test_key FOLDER URL PACKAGE.deb...: runs deploy/release with a throwaway signing key.
+# publish_with_test_key DIR URL PACKAGE.deb...: runs deploy/release with a throwaway signing key.
 publish_with_test_key() (
 	GNUPGHOME=$(mktemp -d)
 	export GNUPGHOME

@@ -1,7 +1,7 @@
 /**
  * A `struct consensus` is one member of the cluster's Raft group. It drives libraft
  * through raft_step and works around libraft's flaws. It keeps the log in SQLite, and sends Raft
- * messages (frames) through a transport that the caller provides. No code outside this folder
+ * messages (frames) through a transport that the caller provides. No code outside this directory
  * includes raft.h.
  *
  * This module does not interpret proposals: they are opaque bytes, and the state machine gets them
@@ -86,12 +86,12 @@ struct consensus_options {
 	uint64_t seed; /* for the random election timeouts */
 };
 
-/** Creates the first member of a new group. Fails if the folder already holds a database. */
+/** Creates the first member of a new group. Fails if the directory already holds a database. */
 int consensus_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
  * Creates the first member of a new group, starting with another group's state. `index` and `term`
- * identify the last entry that the state includes. Fails if the folder already exists.
+ * identify the last entry that the state includes. Fails if the directory already exists.
  * `on_new_group` works as in consensus_recover.
  */
 int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char *address,
@@ -100,17 +100,17 @@ int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char
 				   struct sw_error *err) SW_MUST_CHECK;
 /**
  * Recovers from a loss of quorum by starting a new group with this member alone (recovery.c). The
- * member's folder must not be in use by any process. The state machine receives every entry in the
- * member's log, committed or not. Then `on_new_group` is called with the new group's first index,
- * and may modify the state.
+ * member's directory must not be in use by any process. The state machine receives every entry in
+ * the member's log, committed or not. Then `on_new_group` is called with the new group's first
+ * index, and may modify the state.
  */
 int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 		      const struct consensus_fsm *fsm,
 		      void (*on_new_group)(void *arg, uint64_t index),
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Loads the state from disk, restores the snapshot and starts the member. If the folder is empty,
- * the member waits to be added to a group.
+ * Loads the state from disk, restores the snapshot and starts the member. If the directory is
+ * empty, the member waits to be added to a group.
  */
 int consensus_open(uv_loop_t *loop, const struct consensus_options *o, struct consensus **ret,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -821,7 +821,7 @@ int consensus_core_new(const struct consensus_core_options *o, const struct cons
 		return sw_fail(
 			err, SW_ECORRUPT,
 			"the log is damaged (its first entry is not a configuration): remove "
-			"this manager's data folder and rejoin the cluster as a new manager");
+			"this manager's data directory and rejoin the cluster as a new manager");
 	c = sw_new(struct consensus_core);
 	c->options = *o;
 	set_default_options(&c->options);

@@ -1,5 +1,5 @@
 /**
- * A Raft member's data folder. The log, term and vote are kept in SQLite (WAL, synchronous=FULL,
+ * A Raft member's data directory. The log, term and vote are kept in SQLite (WAL, synchronous=FULL,
  * exclusive locking). Snapshots are kept in separate files. Everything is encrypted. See
  * docs/formats/raft-log.md.
  *
@@ -14,13 +14,15 @@
 
 struct consensus_disk;
 
-/** Creates the folder of a Raft group's first member. Fails if a database already exists there. */
+/**
+ * Creates the directory of a Raft group's first member. Fails if a database already exists there.
+ */
 int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Loads and verifies the folder's contents. The caller frees *ret_snapshot, which is NULL if there
- * is no snapshot. A missing or empty folder is initialized for a new member. `notify` is called on
- * the worker thread whenever a batch has become durable.
+ * Loads and verifies the directory's contents. The caller frees *ret_snapshot, which is NULL if
+ * there is no snapshot. A missing or empty directory is initialized for a new member. `notify` is
+ * called on the worker thread whenever a batch has become durable.
  */
 int consensus_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
 			struct consensus_disk **ret, struct consensus_disk_state *ret_state,

@@ -22,7 +22,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define REJOIN_ADVICE "remove this manager's data folder and rejoin the cluster as a new manager"
+#define REJOIN_ADVICE "remove this manager's data directory and rejoin the cluster as a new manager"
 
 /* Kinds of encrypted records, for struct seal_record_id. Kind 3 is used by snapshot.c. */
 enum { RECORD_ENTRY = 1, RECORD_TERM = 2, RECORD_SNAPSHOT_META = 4 };
@@ -412,8 +412,8 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 	return rc;
 }
 
-/* Whether the folder holds nothing but the lock file. */
-static bool is_folder_empty(const struct disk_db *d)
+/* Whether the directory holds nothing but the lock file. */
+static bool is_dir_empty(const struct disk_db *d)
 {
 	DIR *dir = opendir(d->dir);
 	struct dirent *e;
@@ -436,7 +436,7 @@ static int open_files(struct disk_db *d, bool is_new, struct sw_error *err)
 	build_path(d, "raft.db", db_path);
 	if (!is_new && !sw_path_exists(db_path))
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s is missing, but the folder is not empty: " REJOIN_ADVICE,
+			       "%s is missing, but the directory is not empty: " REJOIN_ADVICE,
 			       db_path);
 	build_path(d, "key", path);
 	rc = seal_load_key(path, is_new, &d->seal, err);
@@ -464,7 +464,7 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct
 
 	(void)raft_id;
 	if (strlen(dir) >= sizeof d->dir)
-		return sw_fail(err, SW_EINVAL, "the data folder's path is too long");
+		return sw_fail(err, SW_EINVAL, "the data directory's path is too long");
 	rc = sw_mkdir_p(dir, 0700, err);
 	if (rc != 0)
 		return rc;
@@ -473,7 +473,7 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct
 	d->lock_fd = d->mark_fd = d->reservations[0].fd = d->reservations[1].fd = -1;
 	build_path(d, "lock", path);
 	rc = sw_lock_file(path, &d->lock_fd, err);
-	is_new = rc == 0 && is_folder_empty(d);
+	is_new = rc == 0 && is_dir_empty(d);
 	if (rc == 0)
 		rc = open_files(d, is_new, err);
 	if (rc == 0 && is_new)
@@ -701,7 +701,7 @@ int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *addr
 	snprintf(path, sizeof path, "%s/raft.db", dir);
 	if (sw_path_exists(path))
 		return sw_fail(err, SW_EEXIST,
-			       "%s is already in use: a new cluster needs an empty folder", dir);
+			       "%s is already in use: a new cluster needs an empty directory", dir);
 	rc = sw_mkdir_p(dir, 0700, err);
 	if (rc != 0)
 		return rc;

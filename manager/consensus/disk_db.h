@@ -1,6 +1,6 @@
 /**
- * Opens, checks and loads the database in a Raft member's folder. Each write to the log or to the
- * snapshot is described by a job, and jobs are executed in batches.
+ * Opens, checks and loads the database in a Raft member's directory. Each write to the log or to
+ * the snapshot is described by a job, and jobs are executed in batches.
  */
 #pragma once
 

@@ -144,7 +144,7 @@ int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char
 
 	if (sw_path_exists(dir))
 		return sw_fail(err, SW_EEXIST,
-			       "%s already exists: a restored cluster needs a new folder", dir);
+			       "%s already exists: a restored cluster needs a new directory", dir);
 	rc = disk_db_open(dir, raft_id, &db, err);
 	if (rc == 0)
 		rc = create_group(db, &params, err);

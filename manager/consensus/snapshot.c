@@ -138,7 +138,7 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 		close(fd);
 		return sw_fail(
 			err, SW_ECORRUPT,
-			"snapshot %s is damaged: remove this manager's data folder and rejoin "
+			"snapshot %s is damaged: remove this manager's data directory and rejoin "
 			"the cluster as a new manager",
 			path);
 	}
@@ -172,7 +172,7 @@ static int load_chunk(struct snapshot_file *f, uint64_t chunk_number, struct sw_
 			  f->plain))
 		return sw_fail(err, SW_ECORRUPT,
 			       "chunk %llu of snapshot %llu is damaged: remove this manager's data "
-			       "folder and rejoin the cluster as a new manager",
+			       "directory and rejoin the cluster as a new manager",
 			       (unsigned long long)chunk_number, (unsigned long long)f->index);
 	f->cached_chunk_number = chunk_number;
 	f->cached_len = len - SEAL_OVERHEAD;

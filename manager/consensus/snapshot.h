@@ -1,5 +1,5 @@
 /**
- * Reads and writes snapshot files. They live in a Raft member's folder, and consist of encrypted
+ * Reads and writes snapshot files. They live in a Raft member's directory, and consist of encrypted
  * chunks of 1 MiB (docs/formats/raft-log.md). Each file is named snap-INDEX, after the index of the
  * last log entry that it covers.
  *

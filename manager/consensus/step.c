@@ -334,7 +334,7 @@ int core_step(struct consensus_core *c, struct raft_event *ev)
 	if (rc == RAFT_SHUTDOWN) {
 		core_fatal(c, SW_ECORRUPT,
 			   "a committed entry in this manager's log differs from the cluster's: "
-			   "remove the data folder and rejoin the cluster as a new manager");
+			   "remove the data directory and rejoin the cluster as a new manager");
 		return rc;
 	}
 	if (rc != 0) {

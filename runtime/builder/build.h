@@ -20,7 +20,7 @@ struct build {
 	struct bld_program stage_defs;    /* its instructions, grouped into stages */
 	char **global_args;               /* the ARGs before the first FROM, as NAME=value */
 	char source_date_rfc3339[32];     /* from SOURCE_DATE_EPOCH, in RFC 3339 format, or "" */
-	char *mounts_dir, *secrets_dir;   /* folders that hold mount points and secret files */
+	char *mounts_dir, *secrets_dir;   /* directories that hold mount points and secret files */
 	struct stage *stages;             /* one per stage of stage_defs */
 	pthread_mutex_t lock;
 	pthread_cond_t step_or_stage_ended;

@@ -1,7 +1,7 @@
 /*
  * A build context is the list of files that a client sends for a build. The files' contents are
- * stored in the pool, a folder that all builds share. Files in the pool are named after their
- * digests. Some builds need the context as a real folder, which is called the tree. Each file in
+ * stored in the pool, a directory that all builds share. Files in the pool are named after their
+ * digests. Some builds need the context as a real directory, which is called the tree. Each file in
  * the tree is a hard link to a file in the pool.
  */
 #include "runtime/builder/context.h"
@@ -140,7 +140,7 @@ int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64
 	if (!is_valid_path(path))
 		return sw_fail(err, SW_EINVAL, "context: invalid path \"%.200s\"", path);
 	if (!S_ISREG(mode) && !S_ISDIR(mode) && !S_ISLNK(mode))
-		return sw_fail(err, SW_EINVAL, "context: %.200s is not a file, folder or link",
+		return sw_fail(err, SW_EINVAL, "context: %.200s is not a file, directory or link",
 			       path);
 	if (S_ISREG(mode) &&
 	    (strlen(digest_hex) != 64 || !sw_unhex(digest_hex, sizeof e.digest, e.digest)))
@@ -355,11 +355,12 @@ static void hash_entry(struct sw_sha256 *hash, const struct entry *e, const char
 }
 
 /*
- * Hashes everything below a folder. A binary search finds the folder's first entry. For a folder
- * "a", it looks for "a/" rather than "a", because a sibling such as "a.b" sorts between the two.
+ * Hashes everything below a directory. A binary search finds the directory's first entry. For a
+ * directory "a", it looks for "a/" rather than "a", because a sibling such as "a.b" sorts between
+ * the two.
  */
-static void hash_folder_contents(struct sw_sha256 *hash, const struct bld_context *c,
-				 const char *dir, const struct bld_ignore *exclude)
+static void hash_dir_contents(struct sw_sha256 *hash, const struct bld_context *c, const char *dir,
+			      const struct bld_ignore *exclude)
 {
 	sw_autofree char *prefix = *dir != 0 ? sw_asprintf("%s/", dir) : sw_strdup("");
 	size_t prefix_len = strlen(prefix), lo = 0, hi = c->n_entries;
@@ -433,7 +434,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 	int rc = 0;
 
 	if (*path == 0) {
-		hash_folder_contents(hash, c, "", exclude);
+		hash_dir_contents(hash, c, "", exclude);
 		n_matches = 1;
 	} else if (passes_through_symlink(c, path)) {
 		rc = sw_fail(err, SW_EUNSUPP, "the path passes through a symbolic link");
@@ -444,7 +445,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 		if (e != NULL)
 			hash_entry(hash, e, S_ISDIR(e->mode) ? "" : path);
 		if (e != NULL && S_ISDIR(e->mode))
-			hash_folder_contents(hash, c, path, exclude);
+			hash_dir_contents(hash, c, path, exclude);
 	} else {
 		rc = bld_glob_new(path, false, &glob, err);
 		for (size_t i = 0; rc == 0 && i < c->n_entries; i++) {
@@ -455,7 +456,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 			n_matches++;
 			hash_entry(hash, e, e->path);
 			if (S_ISDIR(e->mode))
-				hash_folder_contents(hash, c, e->path, exclude);
+				hash_dir_contents(hash, c, e->path, exclude);
 		}
 		bld_glob_free(glob);
 	}
@@ -539,8 +540,8 @@ static int make_entry(const struct bld_context *c, int root_fd, const struct ent
 }
 
 /*
- * Symbolic links are created after all folders and files, so that no folder or file is created
- * through a link.
+ * Symbolic links are created after all directories and files, so that no directory or file is
+ * created through a link.
  */
 static int make_tree(const struct bld_context *c, const char *dir, struct sw_error *err)
 {
@@ -596,7 +597,7 @@ static int compare_most_recent_first(const void *a, const void *b)
 }
 
 /*
- * Appends the pool's files to *files, descending one level into its subfolders (see pool_path).
+ * Appends the pool's files to *files, descending one level into its subdirectories (see pool_path).
  */
 static void list_pool(const char *dir, struct pool_file **files, size_t *n_files, size_t *cap,
 		      int depth)

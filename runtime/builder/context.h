@@ -1,9 +1,10 @@
 /**
  * Holds a build's context (the files that the client sends) on the node that runs the build. A
- * context is a list of entries (files, folders and symbolic links), with a digest for each file.
- * The files' contents are stored in a folder called the pool. The pool is kept between builds, so
- * the client sends only the files that the pool lacks. The context's folder tree is created on disk
- * only when a Dockerfile instruction needs it, so a fully cached build never creates the tree.
+ * context is a list of entries (files, directories and symbolic links), with a digest for each
+ * file. The files' contents are stored in a directory called the pool. The pool is kept between
+ * builds, so the client sends only the files that the pool lacks. The context's directory tree is
+ * created on disk only when a Dockerfile instruction needs it, so a fully cached build never
+ * creates the tree.
  *
  * Paths come from another machine, so they are checked: they must be normalized, relative and free
  * of "..". The contexts in this process share a quota of BLD_CONTEXT_ENTRIES_MAX entries and
@@ -29,8 +30,8 @@ struct bld_context *bld_context_new(const char *pool_dir);
 void bld_context_free(struct bld_context *c);
 
 /**
- * Adds a folder, file or symbolic link. For a file, `digest_hex` is the SHA-256 of its content. For
- * a link, `target` is the path that it points to. `mtime` is in seconds since 1970.
+ * Adds a directory, file or symbolic link. For a file, `digest_hex` is the SHA-256 of its content.
+ * For a link, `target` is the path that it points to. `mtime` is in seconds since 1970.
  */
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,
 		    int64_t mtime, const char *digest_hex, const char *target,
@@ -64,14 +65,14 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
  * Computes a digest of everything that matches the pattern and is not excluded, and writes the
  * digest to `hex` (65 bytes). Returns SW_ENOTFOUND if the pattern matches nothing. Returns
  * SW_EUNSUPP if a path passes through a symbolic link; the caller must then hash the files in the
- * folder that bld_context_get_or_create_dir returns.
+ * directory that bld_context_get_or_create_dir returns.
  */
 int bld_context_digest(const struct bld_context *c, const char *pattern,
 		       const struct bld_ignore *exclude, char *hex,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns the path of a folder that holds the context's files. The folder is created on first use
- * and removed with the context.
+ * Returns the path of a directory that holds the context's files. The directory is created on first
+ * use and removed with the context.
  */
 int bld_context_get_or_create_dir(struct bld_context *c, struct img_store *store, const char **ret,
 				  struct sw_error *err) SW_MUST_CHECK;

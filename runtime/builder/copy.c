@@ -1,7 +1,7 @@
 /*
- * Copies, finds and hashes the source files of a Dockerfile's COPY or ADD instruction. Folders
- * may contain untrusted symbolic links, so we traverse folders by file descriptor rather than by
- * path, and never follow the links that we find.
+ * Copies, finds and hashes the source files of a Dockerfile's COPY or ADD instruction. Directories
+ * may contain untrusted symbolic links, so we traverse directories by file descriptor rather than
+ * by path, and never follow the links that we find.
  */
 #include "runtime/builder/copy.h"
 
@@ -24,7 +24,7 @@ enum {
 	BLOCK_BYTES = 64 << 10,
 	COPY_RANGE_BYTES = 64 << 20, /* per call to copy_file_range */
 	DEPTH_MAX = 500,
-	FOLDER_ENTRIES_MAX = 4 << 20,
+	DIR_ENTRIES_MAX = 4 << 20,
 	LINK_TARGET_MAX = 4096,
 };
 
@@ -35,7 +35,7 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* Lists the names in a folder, in sorted order. Fails if the folder has too many entries. */
+/* Lists the names in a directory, in sorted order. Fails if the directory has too many entries. */
 static int list_names(int fd, char ***ret, struct sw_error *err)
 {
 	int dir_fd = openat(fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -44,17 +44,17 @@ static int list_names(int fd, char ***ret, struct sw_error *err)
 	size_t n = 0, cap = 0;
 
 	if (d == NULL)
-		return sw_fail_sys(err, errno, "read a folder");
+		return sw_fail_sys(err, errno, "read a directory");
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
 			continue;
-		if (n == FOLDER_ENTRIES_MAX) {
+		if (n == DIR_ENTRIES_MAX) {
 			closedir(d);
 			sw_strv_free(names);
-			return sw_fail(
-				err, SW_ETOOBIG,
-				"a folder has more than %d entries: split it into smaller folders",
-				FOLDER_ENTRIES_MAX);
+			return sw_fail(err, SW_ETOOBIG,
+				       "a directory has more than %d entries: split it into "
+				       "smaller directories",
+				       DIR_ENTRIES_MAX);
 		}
 		sw_grow(names, cap, n + 2);
 		names[n++] = sw_strdup(e->d_name);
@@ -235,30 +235,30 @@ static int copy_link_or_special_file(int from_dir_fd, const char *name, int to_d
 	return 0;
 }
 
-/* Removes a file that is in the way. Fails if a file would replace a folder, or vice versa. */
-static int remove_existing_dest(int to_dir_fd, const char *to_name, bool source_is_folder,
+/* Removes a file that is in the way. Fails if a file would replace a directory, or vice versa. */
+static int remove_existing_dest(int to_dir_fd, const char *to_name, bool source_is_dir,
 				struct sw_error *err)
 {
 	struct stat st;
 
 	if (fstatat(to_dir_fd, to_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "stat %s", to_name);
-	if (source_is_folder && S_ISDIR(st.st_mode))
+	if (source_is_dir && S_ISDIR(st.st_mode))
 		return 0;
 	if (S_ISDIR(st.st_mode))
-		return sw_fail(err, SW_EINVAL, "cannot copy a file over the folder %s", to_name);
-	if (source_is_folder)
-		return sw_fail(err, SW_EINVAL, "cannot copy a folder over the file %s", to_name);
+		return sw_fail(err, SW_EINVAL, "cannot copy a file over the directory %s", to_name);
+	if (source_is_dir)
+		return sw_fail(err, SW_EINVAL, "cannot copy a directory over the file %s", to_name);
 	return unlinkat(to_dir_fd, to_name, 0) < 0 ? sw_fail_sys(err, errno, "replace %s", to_name)
 						   : 0;
 }
 
-static int copy_folder_contents(const struct bld_copy_options *o, int from_dir_fd, int to_dir_fd,
-				const char *rel_path, unsigned depth, struct sw_error *err);
+static int copy_dir_contents(const struct bld_copy_options *o, int from_dir_fd, int to_dir_fd,
+			     const char *rel_path, unsigned depth, struct sw_error *err);
 
-static int copy_folder(const struct bld_copy_options *o, int from_dir_fd, const char *name,
-		       int to_dir_fd, const char *to_name, const char *rel_path, unsigned depth,
-		       struct sw_error *err)
+static int copy_dir(const struct bld_copy_options *o, int from_dir_fd, const char *name,
+		    int to_dir_fd, const char *to_name, const char *rel_path, unsigned depth,
+		    struct sw_error *err)
 {
 	sw_autoclose int in =
 		openat(from_dir_fd, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -271,7 +271,7 @@ static int copy_folder(const struct bld_copy_options *o, int from_dir_fd, const 
 	out = openat(to_dir_fd, to_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "open %s", to_name);
-	return copy_folder_contents(o, in, out, rel_path, depth + 1, err);
+	return copy_dir_contents(o, in, out, rel_path, depth + 1, err);
 }
 
 static int copy_entry(const struct bld_copy_options *o, int from_dir_fd, const char *name,
@@ -279,7 +279,7 @@ static int copy_entry(const struct bld_copy_options *o, int from_dir_fd, const c
 		      struct sw_error *err)
 {
 	struct stat st;
-	bool is_folder;
+	bool is_dir;
 	int rc;
 
 	if (o->cancel != NULL && atomic_load(o->cancel))
@@ -289,10 +289,10 @@ static int copy_entry(const struct bld_copy_options *o, int from_dir_fd, const c
 	if (S_ISSOCK(st.st_mode))
 		return 0;
 	st.st_mtime = source_mtime(o, rel_path, &st);
-	is_folder = S_ISDIR(st.st_mode);
-	rc = remove_existing_dest(to_dir_fd, to_name, is_folder, err);
-	if (rc == 0 && is_folder)
-		rc = copy_folder(o, from_dir_fd, name, to_dir_fd, to_name, rel_path, depth, err);
+	is_dir = S_ISDIR(st.st_mode);
+	rc = remove_existing_dest(to_dir_fd, to_name, is_dir, err);
+	if (rc == 0 && is_dir)
+		rc = copy_dir(o, from_dir_fd, name, to_dir_fd, to_name, rel_path, depth, err);
 	else if (rc == 0 && S_ISREG(st.st_mode))
 		rc = copy_file(o, from_dir_fd, name, to_dir_fd, to_name, err);
 	else if (rc == 0)
@@ -305,11 +305,11 @@ static bool is_excluded(const struct bld_ignore *exclude, const char *rel_path)
 	return exclude != NULL && bld_ignore_is_excluded(exclude, rel_path);
 }
 
-static int copy_folder_contents(const struct bld_copy_options *o, int from_dir_fd, int to_dir_fd,
-				const char *rel_path, unsigned depth, struct sw_error *err)
+static int copy_dir_contents(const struct bld_copy_options *o, int from_dir_fd, int to_dir_fd,
+			     const char *rel_path, unsigned depth, struct sw_error *err)
 {
 	char **names = NULL;
-	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
+	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "directories are nested too deeply")
 				   : list_names(from_dir_fd, &names, err);
 
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
@@ -323,8 +323,8 @@ static int copy_folder_contents(const struct bld_copy_options *o, int from_dir_f
 }
 
 /*
- * Opens the folder that holds `path`, creating any missing folders, and stores the last component
- * of the path in *ret_name.
+ * Opens the directory that holds `path`, creating any missing directories, and stores the last
+ * component of the path in *ret_name.
  */
 static int open_parent(const struct bld_copy_options *o, const char *path, int *ret_fd,
 		       char **ret_name, struct sw_error *err)
@@ -342,7 +342,7 @@ static int open_parent(const struct bld_copy_options *o, const char *path, int *
 	return rc;
 }
 
-static bool dest_is_folder(const struct bld_copy_options *o, const char *dest)
+static bool dest_is_dir(const struct bld_copy_options *o, const char *dest)
 {
 	struct stat st;
 
@@ -352,14 +352,14 @@ static bool dest_is_folder(const struct bld_copy_options *o, const char *dest)
 
 /*
  * Like open_parent, for a file's destination. The destination is `dest`, or dest/NAME if `dest` is
- * a folder (NAME is the base name of `source`).
+ * a directory (NAME is the base name of `source`).
  */
 static int open_dest_parent(const struct bld_copy_options *o, const char *source, const char *dest,
 			    int *ret_fd, char **ret_name, struct sw_error *err)
 {
 	sw_autofree char *path_in_dest = NULL;
 
-	if (!dest_is_folder(o, dest))
+	if (!dest_is_dir(o, dest))
 		return open_parent(o, dest, ret_fd, ret_name, err);
 	path_in_dest = sw_asprintf("%s/%s", dest, base_name(source));
 	return open_parent(o, path_in_dest, ret_fd, ret_name, err);
@@ -378,7 +378,7 @@ static int copy_source_file(const struct bld_copy_options *o, int path_fd, const
 	int rc = open_dest_parent(o, source, dest, &to_dir_fd, &name, err);
 
 	if (rc == 0)
-		rc = remove_existing_dest(to_dir_fd, name, /* source_is_folder */ false, err);
+		rc = remove_existing_dest(to_dir_fd, name, /* source_is_dir */ false, err);
 	if (rc < 0)
 		return rc;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
@@ -414,14 +414,13 @@ int bld_copy_path(const struct bld_copy_options *options, const char *source, co
 
 		rc = open_dest_parent(o, source, dest, &to_dir_fd, &name, err);
 		if (rc == 0)
-			rc = remove_existing_dest(to_dir_fd, name, /* source_is_folder */ false,
-						  err);
+			rc = remove_existing_dest(to_dir_fd, name, /* source_is_dir */ false, err);
 		if (rc == 0 && mknodat(to_dir_fd, name, st.st_mode, st.st_rdev) < 0)
 			rc = sw_fail_sys(err, errno, "create %s", dest);
 		return rc == 0 ? set_metadata(o, to_dir_fd, name, &st, err) : rc;
 	}
 	rc = bld_root_mkdir_p(o->to, dest, uid, gid, &to_dir_fd, err);
-	return rc == 0 ? copy_folder_contents(o, in, to_dir_fd, "", 0, err) : rc;
+	return rc == 0 ? copy_dir_contents(o, in, to_dir_fd, "", 0, err) : rc;
 }
 
 int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mode_t mode,
@@ -433,7 +432,7 @@ int bld_copy_bytes(const struct bld_copy_options *o, const void *p, size_t n, mo
 	int rc = open_parent(o, dest, &to_dir_fd, &name, err);
 
 	if (rc == 0)
-		rc = remove_existing_dest(to_dir_fd, name, /* source_is_folder */ false, err);
+		rc = remove_existing_dest(to_dir_fd, name, /* source_is_dir */ false, err);
 	if (rc < 0)
 		return rc;
 	out = openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -542,9 +541,9 @@ static int hash_file(struct sw_sha256 *h, int fd, struct sw_error *err)
 	}
 }
 
-static int hash_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel_path,
-				const struct bld_ignore *exclude, unsigned depth,
-				struct sw_error *err);
+static int hash_dir_contents(struct sw_sha256 *h, int dir_fd, const char *rel_path,
+			     const struct bld_ignore *exclude, unsigned depth,
+			     struct sw_error *err);
 
 static int hash_entry(struct sw_sha256 *h, int dir_fd, const char *name, const char *rel_path,
 		      const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
@@ -561,7 +560,7 @@ static int hash_entry(struct sw_sha256 *h, int dir_fd, const char *name, const c
 	hash_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
 	hash_number(h, S_ISREG(st.st_mode) ? (uint64_t)st.st_size : st.st_rdev);
 	if (S_ISDIR(st.st_mode))
-		return hash_folder_contents(h, fd, rel_path, exclude, depth + 1, err);
+		return hash_dir_contents(h, fd, rel_path, exclude, depth + 1, err);
 	if (S_ISLNK(st.st_mode)) {
 		n = readlinkat(dir_fd, name, target, sizeof target);
 		sw_sha256_add(h, target, n > 0 ? (size_t)n : 0);
@@ -573,12 +572,11 @@ static int hash_entry(struct sw_sha256 *h, int dir_fd, const char *name, const c
 	return in < 0 ? sw_fail_sys(err, errno, "open %s", rel_path) : hash_file(h, in, err);
 }
 
-static int hash_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel_path,
-				const struct bld_ignore *exclude, unsigned depth,
-				struct sw_error *err)
+static int hash_dir_contents(struct sw_sha256 *h, int dir_fd, const char *rel_path,
+			     const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
 {
 	char **names = NULL;
-	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
+	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "directories are nested too deeply")
 				   : list_names(dir_fd, &names, err);
 
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
@@ -606,7 +604,7 @@ int bld_hash_files_to_copy(const struct bld_root *from, const char *source,
 		return sw_fail(err, SW_ENOTFOUND, "\"%s\": not found", source);
 	}
 	if (S_ISDIR(st.st_mode)) {
-		rc = hash_folder_contents(h, fd, "", exclude, 0, err);
+		rc = hash_dir_contents(h, fd, "", exclude, 0, err);
 	} else {
 		hash_number(h, st.st_mode);
 		hash_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);

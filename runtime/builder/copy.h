@@ -25,9 +25,9 @@ struct bld_copy_options {
 };
 
 /**
- * Copies one source path (not a pattern) to the absolute path `dest`. If the source is a folder,
- * its contents are copied into dest. A single file is copied into dest if dest is a folder or ends
- * with a slash; otherwise, dest is the name of the copy.
+ * Copies one source path (not a pattern) to the absolute path `dest`. If the source is a directory,
+ * its contents are copied into dest. A single file is copied into dest if dest is a directory or
+ * ends with a slash; otherwise, dest is the name of the copy.
  */
 int bld_copy_path(const struct bld_copy_options *options, const char *source, const char *dest,
 		  struct sw_error *err) SW_MUST_CHECK;

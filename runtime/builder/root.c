@@ -60,14 +60,14 @@ int bld_root_mkdir_p(const struct bld_root *r, const char *path, uid_t uid, gid_
 				return sw_fail_sys(err, errno, "chown %s", prefix);
 		}
 		if (fd < 0)
-			return sw_fail_sys(err, errno, "open or create folder %s", prefix);
+			return sw_fail_sys(err, errno, "open or create directory %s", prefix);
 		close(parent_fd);
 		parent_fd = take_fd(&fd);
 		*end = separator;
 		component = end;
 	}
 	if (parent_fd < 0)
-		return sw_fail_sys(err, errno, "open the root folder");
+		return sw_fail_sys(err, errno, "open the root directory");
 	*ret_fd = take_fd(&parent_fd);
 	return 0;
 }
@@ -150,7 +150,8 @@ static int open_root(struct img_store *store, const char *mounts_dir, const char
 		lower_dirs = r.empty_lower_dir;
 	}
 	/*
-	 * A single read-only folder needs no mount, and overlayfs would refuse to mount it anyway.
+	 * A single read-only directory needs no mount, and overlayfs would refuse to mount it
+	 * anyway.
 	 */
 	if (rc == 0 && !writable && strchr(lower_dirs, ':') == NULL)
 		r.path = sw_strdup(lower_dirs);

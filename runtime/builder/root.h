@@ -13,10 +13,12 @@ struct bld_root {
 	int fd;            /* an O_PATH descriptor of the root */
 	char *path;        /* the path of the root on the host */
 	char *mount_point; /* NULL if nothing is mounted */
-	/* the overlay's upper folder, which receives all changes; NULL if the root is read-only */
+	/*
+	 * the overlay's upper directory, which receives all changes; NULL if the root is read-only
+	 */
 	char *upper_dir;
-	char *work_dir;        /* the overlay's work folder; NULL if the root is read-only */
-	char *empty_lower_dir; /* an empty folder, used when there are no layers; otherwise NULL */
+	char *work_dir;        /* the overlay's work directory; NULL if the root is read-only */
+	char *empty_lower_dir; /* an empty directory if there are no layers; otherwise NULL */
 };
 
 /**
@@ -26,14 +28,14 @@ struct bld_root {
  */
 int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
 		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
-/** Uses an existing folder as a root, without a mount. The caller must not write to it. */
+/** Uses an existing directory as a root, without a mount. The caller must not write to it. */
 int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts a writable overlay with `dir` as its lower layer. `dir` itself is never modified. */
 int bld_root_open_dir_writable(struct img_store *store, const char *mounts_dir, const char *dir,
 			       struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Unmounts the root. If `ret_upper_dir` is NULL, the upper folder is removed. Otherwise the folder
- * is kept, and its path is stored in *ret_upper_dir.
+ * Unmounts the root. If `ret_upper_dir` is NULL, the upper directory is removed. Otherwise the
+ * directory is kept, and its path is stored in *ret_upper_dir.
  */
 void bld_root_close(struct bld_root *r, char **ret_upper_dir);
 /** Removes the mounts and mount points left behind by a process that was killed during a build. */
@@ -48,8 +50,8 @@ int bld_root_openat(const struct bld_root *r, const char *path, int flags);
 /** Calls stat inside the root. Returns false on failure. */
 bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret);
 /**
- * Creates a folder and its parents if they are missing, with mode 0755 and the owner uid:gid.
- * Stores an O_PATH descriptor of the folder in *ret_fd.
+ * Creates a directory and its parents if they are missing, with mode 0755 and the owner uid:gid.
+ * Stores an O_PATH descriptor of the directory in *ret_fd.
  */
 int bld_root_mkdir_p(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -33,7 +33,7 @@ struct run {
 	size_t n_source_roots;
 	struct run_temp_mount_point *temp_mount_points; /* for targets missing from the image */
 	size_t n_temp_mount_points, cap_temp_mount_points;
-	struct run_cache *caches; /* the open folders of the type=cache mounts */
+	struct run_cache *caches; /* the open directories of the type=cache mounts */
 	size_t n_caches;
 };
 
@@ -46,7 +46,7 @@ int run_mounts_parse(struct run *r) SW_MUST_CHECK;
  */
 int run_mounts_add_to_cache_key(struct run *r) SW_MUST_CHECK;
 /**
- * Fills in r->binds. Waits if another step has locked the folder of a type=cache mount.
+ * Fills in r->binds. Waits if another step has locked the directory of a type=cache mount.
  * `has_resolv_conf` says whether /etc/resolv.conf will be mounted too.
  */
 int run_mounts_prepare(struct run *r, const struct bld_root *root,

@@ -1,7 +1,7 @@
 /*
  * Implements a Dockerfile's RUN --mount. If the image lacks a mount point, the OCI runtime creates
- * it as an empty file or folder. These temporary mount points are removed once the command has run,
- * so that they don't become part of the layer.
+ * it as an empty file or directory. These temporary mount points are removed once the command has
+ * run, so that they don't become part of the layer.
  */
 #include "runtime/builder/run.h"
 
@@ -27,7 +27,7 @@ enum { CACHE_RETRY_MS = 20 };
 
 struct run_temp_mount_point {
 	char *path;
-	bool is_folder;
+	bool is_dir;
 };
 
 struct run_cache {
@@ -194,7 +194,7 @@ static int normalize_mount(struct step *s, struct run_mount *m)
 		return 0;
 	path = bld_path_join(bld_image_workdir(s->image), m->target);
 	if (sw_streq(path, "/"))
-		return fail_invalid_mount(s, "the target", "can't be the root folder");
+		return fail_invalid_mount(s, "the target", "can't be the root directory");
 	replace_string(&m->target, path);
 	return 0;
 }
@@ -297,7 +297,7 @@ int run_mounts_add_to_cache_key(struct run *r)
 
 /* Records a temporary mount point for each component of `path` that the image lacks. */
 static void record_temp_mount_points(struct run *r, const struct bld_root *root, const char *path,
-				     bool is_folder)
+				     bool is_dir)
 {
 	sw_autofree char *prefix = sw_strdup(path);
 
@@ -313,7 +313,7 @@ static void record_temp_mount_points(struct run *r, const struct bld_root *root,
 				r->n_temp_mount_points + 1);
 			r->temp_mount_points[r->n_temp_mount_points++] =
 				(struct run_temp_mount_point){sw_strdup(prefix),
-							      saved_char == '/' || is_folder};
+							      saved_char == '/' || is_dir};
 		}
 		*s = saved_char;
 		if (saved_char == 0)
@@ -325,10 +325,10 @@ static void record_temp_mount_points(struct run *r, const struct bld_root *root,
 static void record_standard_mount_points(struct run *r, const struct bld_root *root,
 					 bool has_resolv_conf)
 {
-	static const char *const folders[] = {"/proc", "/dev", "/sys"};
+	static const char *const directories[] = {"/proc", "/dev", "/sys"};
 
-	for (size_t k = 0; k < SW_COUNT(folders); k++)
-		record_temp_mount_points(r, root, folders[k], true);
+	for (size_t k = 0; k < SW_COUNT(directories); k++)
+		record_temp_mount_points(r, root, directories[k], true);
 	record_temp_mount_points(r, root, "/etc/hostname", false);
 	record_temp_mount_points(r, root, "/etc/hosts", false);
 	if (has_resolv_conf)
@@ -337,8 +337,8 @@ static void record_standard_mount_points(struct run *r, const struct bld_root *r
 }
 
 /*
- * Removes the temporary mount points, deepest first. Keeps the WORKDIR folder and its parents, and
- * any mount point that is no longer empty.
+ * Removes the temporary mount points, deepest first. Keeps the WORKDIR directory and its parents,
+ * and any mount point that is no longer empty.
  */
 static void remove_temp_mount_points(struct run *r, const struct bld_root *root)
 {
@@ -354,7 +354,7 @@ static void remove_temp_mount_points(struct run *r, const struct bld_root *root)
 		if (dir_fd < 0 ||
 		    (workdir_suffix != NULL && (*workdir_suffix == 0 || *workdir_suffix == '/')))
 			continue;
-		if (r->temp_mount_points[k].is_folder)
+		if (r->temp_mount_points[k].is_dir)
 			unlinkat(dir_fd, slash + 1, AT_REMOVEDIR);
 		else if (fstatat(dir_fd, slash + 1, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
 			 S_ISREG(st.st_mode) && st.st_size == 0)
@@ -368,9 +368,9 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *owned
 			 const char *target, bool read_only)
 {
 	struct stat st;
-	bool is_folder = stat(owned_source, &st) == 0 && S_ISDIR(st.st_mode);
+	bool is_dir = stat(owned_source, &st) == 0 && S_ISDIR(st.st_mode);
 
-	record_temp_mount_points(r, root, target, is_folder);
+	record_temp_mount_points(r, root, target, is_dir);
 	sw_grow(r->binds, r->cap_binds, r->n_binds + 1);
 	r->binds[r->n_binds++] =
 		(struct rt_mount){owned_source, sw_strdup(target), read_only, NULL};
@@ -553,7 +553,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 			rc = bind_secret(r, root, m);
 			break;
 		case MOUNT_TMPFS:
-			record_temp_mount_points(r, root, m->target, /* is_folder */ true);
+			record_temp_mount_points(r, root, m->target, /* is_dir */ true);
 			break;
 		}
 	}

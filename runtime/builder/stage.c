@@ -211,7 +211,7 @@ static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error
 	if (named_context != NULL && named_context->context != NULL)
 		return sw_fail(
 			err, SW_EUNSUPP,
-			"build context %s is a folder: a stage can only be based on an image",
+			"build context %s is a directory: a stage can only be based on an image",
 			base);
 	if (named_context != NULL)
 		return stage_load_image(&s, named_context->image, ret);

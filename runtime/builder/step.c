@@ -179,7 +179,7 @@ static int build_layer(struct step *s, bool from_scratch,
 }
 
 /*
- * Sets the image's creation time to the mtime of its newest layer's folder, unless
+ * Sets the image's creation time to the mtime of its newest layer's directory, unless
  * SOURCE_DATE_EPOCH is set.
  */
 static void set_created_time(struct step *s, const char *diff_id)

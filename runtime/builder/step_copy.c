@@ -123,15 +123,15 @@ static int parse_source_arg(struct step *s, struct copy_instr *c, size_t arg_ind
 static int parse_dest(struct step *s, struct copy_instr *c, const char *arg)
 {
 	sw_autofree char *word = NULL, *path = NULL;
-	bool is_folder;
+	bool is_dir;
 	int rc = step_expand_word(s, arg, &word);
 
 	if (rc < 0)
 		return rc;
-	is_folder = *word == 0 || sw_ends_with(word, "/") || sw_streq(word, ".") ||
-		    sw_ends_with(word, "/.");
+	is_dir = *word == 0 || sw_ends_with(word, "/") || sw_streq(word, ".") ||
+		 sw_ends_with(word, "/.");
 	path = bld_path_join(bld_image_workdir(s->image), word);
-	c->dest = is_folder && !sw_streq(path, "/") ? sw_asprintf("%s/", path) : sw_strdup(path);
+	c->dest = is_dir && !sw_streq(path, "/") ? sw_asprintf("%s/", path) : sw_strdup(path);
 	if (sw_strv_len(c->patterns) + sw_strv_len(c->heredocs) / 2 + sw_strv_len(c->urls) > 1 &&
 	    !sw_ends_with(c->dest, "/"))
 		return sw_fail(
@@ -399,10 +399,10 @@ static int write_to_dest(struct step *s, struct copy_instr *c,
 			 size_t n, mode_t mode)
 {
 	struct stat st;
-	bool dest_is_folder = sw_ends_with(c->dest, "/") ||
-			      (bld_root_stat(options->to, c->dest, &st) && S_ISDIR(st.st_mode));
+	bool dest_is_dir = sw_ends_with(c->dest, "/") ||
+			   (bld_root_stat(options->to, c->dest, &st) && S_ISDIR(st.st_mode));
 	sw_autofree char *dest =
-		dest_is_folder ? sw_asprintf("%s/%s", c->dest, name) : sw_strdup(c->dest);
+		dest_is_dir ? sw_asprintf("%s/%s", c->dest, name) : sw_strdup(c->dest);
 
 	return bld_copy_bytes(options, p, n, mode, dest, s->err);
 }
@@ -489,7 +489,7 @@ int step_execute_copy(struct step *s)
 
 /* ---- WORKDIR ---- */
 
-/* Creates the folder whose path is `arg`. */
+/* Creates the directory whose path is `arg`. */
 static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 {
 	const char *user = bld_image_get_run_config_string(s->image, "User");
@@ -497,7 +497,7 @@ static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 	gid_t gid = 0;
 	int fd = -1, rc = 0;
 
-	/* As in Docker, the folder is owned by the current USER. */
+	/* As in Docker, the directory is owned by the current USER. */
 	if (*user != 0)
 		rc = resolve_owner(s, root, user, &uid, &gid);
 	if (rc == 0)

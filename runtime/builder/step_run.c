@@ -125,7 +125,7 @@ static int compute_cache_key(struct run *r)
 	step_cache_key_add_list(s, "argv", r->argv);
 	step_cache_key_add_list(s, "environment", r->env);
 	step_cache_key_add(s, "script", r->script != NULL ? r->script : "");
-	step_cache_key_add(s, "folder", bld_image_workdir(s->image));
+	step_cache_key_add(s, "directory", bld_image_workdir(s->image));
 	step_cache_key_add(s, "user", bld_image_get_run_config_string(s->image, "User"));
 	step_cache_key_add(s, "network", r->network);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->source_date_epoch);
@@ -376,7 +376,7 @@ void bld_remove_leftovers(const char *run_dir, const char *runtime)
 		closedir(d);
 	bld_root_remove_leftovers(mounts_dir);
 	(void)!sw_remove_tree(bundles_dir, &ignored);
-	/* Empty the secrets folder but keep it, because it may be a mount point. */
+	/* Empty the secrets directory but keep it, because it may be a mount point. */
 	d = opendir(secrets_dir);
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
 		sw_autofree char *path = sw_asprintf("%s/%s", secrets_dir, e->d_name);

@@ -7,8 +7,8 @@
 #include "runtime/container/container.h"
 
 /**
- * Opens the container's root folder (O_PATH). Returns SW_EPRECOND unless the container is running
- * or waiting to be started.
+ * Opens the container's root directory (O_PATH). Returns SW_EPRECOND unless the container is
+ * running or waiting to be started.
  */
 int rt_container_open_root(const struct rt_container *c, int *ret_fd,
 			   struct sw_error *err) SW_MUST_CHECK;

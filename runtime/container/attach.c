@@ -1,7 +1,7 @@
 /*
  * Attaches to a running container through its shim, the helper process that manages the container's
  * standard streams. The input descriptor is duplicated from the shim with pidfd_getfd. The caller's
- * output pipes are sent to the shim over a socket in the container's folder.
+ * output pipes are sent to the shim over a socket in the container's directory.
  */
 #include "runtime/container/attach.h"
 
@@ -46,7 +46,9 @@ int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool 
 				       .msg_control = &control,
 				       .msg_controllen = sizeof control};
 
-	/* Go through /proc, because the folder's real path may be too long for a socket address. */
+	/*
+	 * Go through /proc, because the directory's real path may be too long for a socket address.
+	 */
 	snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" ATTACH_SOCKET,
 		 dir_fd);
 	memcpy(CMSG_DATA(&control.h), pipes, sizeof pipes);

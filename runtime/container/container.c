@@ -4,7 +4,7 @@
  * remove) are in ops.c.
  *
  * A container's parent process is a helper called the shim. The shim writes the container's exit
- * status to the file "exit" in the container's folder, and then terminates. Only then is the
+ * status to the file "exit" in the container's directory, and then terminates. Only then is the
  * container treated as exited.
  */
 #include "runtime/container/container_internal.h"

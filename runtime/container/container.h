@@ -3,8 +3,8 @@
  * made on the event loop's thread; blocking work runs on other threads. The prefix "rt" is short
  * for "runtime".
  *
- * Each container has a folder. Everything needed to find the container again is stored there or in
- * the kernel. When an agent is killed, its containers keep running and logging, and the next
+ * Each container has a directory. Everything needed to find the container again is stored there or
+ * in the kernel. When an agent is killed, its containers keep running and logging, and the next
  * rt_open takes them over.
  *
  * CREATING --> CREATED --> STARTING --> RUNNING --> EXITED --> REMOVING --> (freed)
@@ -36,7 +36,7 @@ struct rt_exit {
 };
 
 struct rt_options {
-	const char *state_dir;     /* survives a reboot: container folders and logs */
+	const char *state_dir;     /* survives a reboot: container directories and logs */
 	const char *run_dir;       /* need not survive a reboot: runtime state and secrets */
 	const char *runtime;       /* the OCI runtime's name or path; NULL selects "crun" */
 	const char *shim;          /* path of swarm-shim, each container's parent process */

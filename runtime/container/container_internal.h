@@ -1,4 +1,4 @@
-/** Defines struct rt and struct rt_container, and declares functions private to this folder. */
+/** Defines struct rt and struct rt_container, and declares functions private to this directory. */
 #pragma once
 
 #include "base/list.h"
@@ -25,7 +25,7 @@ struct rt_op_queue {
 struct rt {
 	uv_loop_t *loop;
 	char *state_dir, *run_dir, *runtime, *shim, *cgroup_parent; /* as in struct rt_options */
-	char *runtime_root; /* the OCI runtime's state folder (--root) */
+	char *runtime_root; /* the OCI runtime's state directory (--root) */
 	char *secrets_dir;  /* on tmpfs; holds the secrets and configs of all containers */
 	int64_t log_max_size;
 	int log_max_files;
@@ -49,8 +49,8 @@ struct rt {
 struct rt_container {
 	struct rt *rt;
 	struct rt_record record; /* the part that is also stored on disk */
-	char *dir, *log_path;    /* its folder and its log file */
-	char *secrets_dir;       /* the folder of its secrets and configs */
+	char *dir, *log_path;    /* its directory and its log file */
+	char *secrets_dir;       /* the directory of its secrets and configs */
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
@@ -67,7 +67,7 @@ struct rt_container {
 	void *ctx;
 };
 
-/** The path of a file in the container's folder. The caller frees the result. */
+/** The path of a file in the container's directory. The caller frees the result. */
 char *rt_container_path(const struct rt_container *c, const char *name);
 
 enum {
@@ -128,6 +128,6 @@ void rt_op_free(struct rt_op *op);
 
 /**
  * Part of rt_open: kills any `exec` commands left over from the agent's previous run, and removes
- * their folders.
+ * their directories.
  */
 int rt_kill_leftover_exec_processes(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;

@@ -41,8 +41,8 @@ uint64_t rt_host_open_files_limit(void);
 /** Whether this host uses the unified cgroup v2 hierarchy. */
 bool rt_has_cgroup_v2(void);
 /**
- * Returns the process's cgroup folder for a controller such as "memory", or NULL if there is none.
- * The caller frees the result.
+ * Returns the process's cgroup directory for a controller such as "memory", or NULL if there is
+ * none. The caller frees the result.
  */
 char *rt_cgroup_path(pid_t pid, const char *controller);
 /** Like rt_cgroup_path, but takes the contents of /proc/PID/cgroup in `text`, which it modifies. */

@@ -1,6 +1,6 @@
 /*
  * Runs additional processes in a running container. For each one, we spawn the OCI runtime's exec
- * command, which in turn starts the process. Each process has a folder for the files that the
+ * command, which in turn starts the process. Each process has a directory for the files that the
  * runtime uses: process.json, pid, log and console.sock. If the process has a terminal (a
  * "console", in the runtime's terms), the runtime sends us the terminal's descriptor through
  * console.sock.
@@ -216,7 +216,7 @@ static void remove_dir(const struct rt_process *p)
 	(void)!sw_remove_tree(p->dir, &ignored_err);
 }
 
-/* Removes the process's folder and list entry; `p` is freed when its handles are closed. */
+/* Removes the process's directory and list entry; `p` is freed when its handles are closed. */
 static void process_close(struct rt_process *p)
 {
 	remove_dir(p);

@@ -1,5 +1,5 @@
 /**
- * Reads and writes the small files in a container's folder. When the agent (the daemon on each
+ * Reads and writes the small files in a container's directory. When the agent (the daemon on each
  * node) restarts, it uses these files to take over the container. The files are "container.json",
  * "memory" (the path of the container's memory cgroup), "pid", "shim.pid" and "exit". All calls
  * block.
@@ -15,7 +15,7 @@ struct rt_record {
 	char *image_id;         /* NULL until the image reference has been resolved */
 	char **labels;          /* "key=value" */
 	char **volumes;         /* the container's named volumes */
-	char *memory_cgroup;    /* the cgroup's folder; NULL until the container is created */
+	char *memory_cgroup;    /* the cgroup's directory; NULL until the container is created */
 	char *boot_id;          /* the kernel's boot ID, saved to detect a later reboot */
 	int stop_signal;        /* 0 means SIGTERM */
 	int64_t grace_ms;       /* delay between the stop signal and SIGKILL */
@@ -44,7 +44,7 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
  */
 int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err) SW_MUST_CHECK;
 int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
-/** Lists the IDs of the containers that have a folder in `containers_dir`. */
+/** Lists the IDs of the containers that have a directory in `containers_dir`. */
 int rt_record_list(const char *containers_dir, char ***ret, struct sw_error *err) SW_MUST_CHECK;
 
 /** Reads a PID file; returns 0 if the file does not exist. */

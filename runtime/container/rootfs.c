@@ -1,7 +1,7 @@
 /*
  * Prepares a container's bundle, which is everything that the OCI runtime needs on disk:
- * config.json, the /etc files, the volumes, the secrets and configs, and the folders that make up
- * the root file system (an overlay mount).
+ * config.json, the /etc files, the volumes, the secrets and configs, and the directories that make
+ * up the root file system (an overlay mount).
  */
 #include "runtime/container/rootfs.h"
 #include "runtime/container/profile.h"
@@ -24,7 +24,7 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 
-/* The folder in which subfolders of volumes are temporarily mounted; see mount_subpath. */
+/* The directory in which subdirectories of volumes are temporarily mounted; see mount_subpath. */
 #define SUBPATHS_DIR "subpaths"
 
 enum {
@@ -130,7 +130,7 @@ static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
 		return sw_fail(
 			err, SW_ETOOBIG,
 			"the image's %zu layers do not fit in one mount: use fewer layers, or a "
-			"state folder with a shorter path",
+			"state directory with a shorter path",
 			sw_strv_len(args->image->layer_dirs));
 	}
 	*ret = sw_buf_take(&b);
@@ -138,8 +138,8 @@ static int build_overlay_options(const struct rt_bundle_args *args, char **ret,
 }
 
 /*
- * The folder "merged" is the overlay's mount point. The folder "empty" serves as the lower layer if
- * the image has no layers.
+ * The directory "merged" is the overlay's mount point. The directory "empty" serves as the lower
+ * layer if the image has no layers.
  */
 static int make_dirs(const struct rt_bundle_args *args, struct sw_error *err)
 {
@@ -278,10 +278,10 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 }
 
 /*
- * Mounts a subfolder of a volume. *path is the volume's folder on entry, and the new mount point on
- * return.
+ * Mounts a subdirectory of a volume. *path is the volume's directory on entry, and the new mount
+ * point on return.
  *
- * Another container that uses the volume can replace the subfolder with a symbolic link at any
+ * Another container that uses the volume can replace the subdirectory with a symbolic link at any
  * time. To be safe, this function resolves `subpath` without leaving the volume, and mounts the
  * result in SUBPATHS_DIR, which no container can reach. The OCI runtime then uses that mount.
  */
@@ -299,14 +299,15 @@ static int mount_subpath(const struct rt_bundle_args *args, const char *volume_n
 	int rc;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return sw_fail(err, SW_ENOTFOUND, "volume %s has no folder %s", volume_name,
+		return sw_fail(err, SW_ENOTFOUND, "volume %s has no directory %s", volume_name,
 			       subpath);
 	rc = sw_mkdir_p(S_ISDIR(st.st_mode) ? mount_point : dir, 0700, err);
 	if (rc == 0 && !S_ISDIR(st.st_mode))
 		rc = sw_write_file_nosync(mount_point, "", 0, 0600, err);
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 	if (rc == 0 && mount(fd_path, mount_point, NULL, MS_BIND | MS_REC, NULL) < 0)
-		rc = sw_fail_sys(err, errno, "mount folder %s of volume %s", subpath, volume_name);
+		rc = sw_fail_sys(err, errno, "mount directory %s of volume %s", subpath,
+				 volume_name);
 	free(*path);
 	*path = take_ptr(&mount_point);
 	return rc;

@@ -7,13 +7,13 @@
 #include "runtime/container/container.h"
 
 /**
- * The input to rt_prepare_bundle. A bundle is the folder from which the OCI runtime creates a
+ * The input to rt_prepare_bundle. A bundle is the directory from which the OCI runtime creates a
  * container.
  */
 struct rt_bundle_args {
 	const struct rt_spec *spec;
-	const char *dir;         /* the container's folder; created if it is missing */
-	const char *secrets_dir; /* tmpfs folder for secrets and configs; created if needed */
+	const char *dir;         /* the container's directory; created if it is missing */
+	const char *secrets_dir; /* tmpfs directory for secrets and configs; created if needed */
 	const char *shim, *cgroup_parent; /* `shim` is the path of the swarm-shim helper program */
 	struct img_store *images;
 	struct vol_store *volumes;
@@ -22,14 +22,14 @@ struct rt_bundle_args {
 };
 
 /**
- * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay_options receives the
- * overlayfs mount options for the container's root; the caller frees the string.
+ * Prepares directories, /etc files, secrets, volumes and config.json. *ret_overlay_options receives
+ * the overlayfs mount options for the container's root; the caller frees the string.
  */
 int rt_prepare_bundle(const struct rt_bundle_args *args, char **ret_overlay_options,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the temporary mounts that rt_prepare_bundle made for subfolders of volumes. Call this
- * after the OCI runtime has created the container. `dir` is the container's folder.
+ * Removes the temporary mounts that rt_prepare_bundle made for subdirectories of volumes. Call this
+ * after the OCI runtime has created the container. `dir` is the container's directory.
  */
 void rt_unmount_subpaths(const char *dir);
 

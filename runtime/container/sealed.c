@@ -66,7 +66,7 @@ static int copy_to_memfd(const char *path, struct stat *ret_stat)
 	return fd;
 }
 
-struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *folder)
+struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *directory)
 {
 	sw_autofree char *path = sw_find_program(program), *link_target = NULL;
 	struct rt_sealed_copy *s;
@@ -76,7 +76,7 @@ struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *folde
 	if (fd < 0)
 		return NULL;
 	s = sw_new(struct rt_sealed_copy);
-	s->link_path = sw_asprintf("%s%s", folder, strrchr(path, '/'));
+	s->link_path = sw_asprintf("%s%s", directory, strrchr(path, '/'));
 	s->installed_path = take_ptr(&path);
 	s->source_stat = st;
 	s->fd = fd;

@@ -13,11 +13,11 @@ struct rt_sealed_copy;
 
 /**
  * Copies `program` (a name or a path) into memory, and creates a symbolic link that points to the
- * copy. The link is placed in `folder` and named after the program. The link is valid for as long
- * as this process lives. Returns NULL on failure (no such program, or the kernel can't run programs
- * from memory); the caller should then run the installed program.
+ * copy. The link is placed in `directory` and named after the program. The link is valid for as
+ * long as this process lives. Returns NULL on failure (no such program, or the kernel can't run
+ * programs from memory); the caller should then run the installed program.
  */
-struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *folder);
+struct rt_sealed_copy *rt_sealed_copy_new(const char *program, const char *directory);
 
 /** The path of the symbolic link. Execute this path to run the copy. */
 const char *rt_sealed_copy_path(const struct rt_sealed_copy *s);

@@ -30,7 +30,7 @@ struct rt_config_input {
 	 */
 	const char *rootfs, *netns, *cgroup;
 	/*
-	 * The folder that contains the file "hostname". The two flags below say whether it also
+	 * The directory that contains the file "hostname". The two flags below say whether it also
 	 * contains "hosts" and "resolv.conf".
 	 */
 	const char *etc_dir;

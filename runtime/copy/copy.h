@@ -1,6 +1,6 @@
 /**
- * Turns a file or folder into a tar stream, and a tar stream into files. The `cp` command uses this
- * module to copy files between a container and the user's machine.
+ * Turns a file or directory into a tar stream, and a tar stream into files. The `cp` command uses
+ * this module to copy files between a container and the user's machine.
  *
  * These functions block and may change the process's working directory. On a node, the helper
  * program swarm-tar runs them after a chroot into the container, so that no path or symbolic link
@@ -14,10 +14,10 @@
 #include <stdint.h>
 
 /**
- * Writes the file or folder at `path` to `fd` as a tar stream. All names in the stream begin with
- * the last component of the path, or with "." if the path ends in "/." (which selects a folder's
- * contents without the folder itself). If `follow_link` is set, a symbolic link at the end of the
- * path is followed.
+ * Writes the file or directory at `path` to `fd` as a tar stream. All names in the stream begin
+ * with the last component of the path, or with "." if the path ends in "/." (which selects a
+ * directory's contents without the directory itself). If `follow_link` is set, a symbolic link at
+ * the end of the path is followed.
  */
 int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
 
@@ -29,20 +29,21 @@ char *copy_get_top_level_name(const char *path);
 
 /**
  * Reads a tar stream from `fd`, in the format that copy_to_tar writes. As with cp, the copy goes
- * inside `dest` if that is a folder; otherwise the copy itself is named `dest`. If the stream holds
- * only a folder's contents, they go into `dest`, which is created if necessary. If `keep_owners` is
- * set, the owners recorded in the stream are kept; otherwise files belong to the caller.
+ * inside `dest` if that is a directory; otherwise the copy itself is named `dest`. If the stream
+ * holds only a directory's contents, they go into `dest`, which is created if necessary. If
+ * `keep_owners` is set, the owners recorded in the stream are kept; otherwise files belong to the
+ * caller.
  *
  * `source` is the path that the caller requested from the stream's sender. It determines the name
- * of the copy inside `dest`, and whether a whole folder or only its contents are copied. If
+ * of the copy inside `dest`, and whether a whole directory or only its contents are copied. If
  * `source` is NULL, the sender is trusted, and the names in the stream are used instead.
  */
 int copy_from_tar(int fd, const char *source, const char *dest, bool keep_owners,
 		  struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Unpacks an arbitrary tar archive, plain or gzipped, into the folder `dest`, preserving ownership.
- * This function follows symbolic links, so it is safe only inside swarm-tar's chroot.
+ * Unpacks an arbitrary tar archive, plain or gzipped, into the directory `dest`, preserving
+ * ownership. This function follows symbolic links, so it is safe only inside swarm-tar's chroot.
  */
 int copy_from_arbitrary_archive(int fd, const char *dest, struct sw_error *err) SW_MUST_CHECK;
 

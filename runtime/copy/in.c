@@ -62,8 +62,8 @@ static int enter_dir(const char *dir, struct sw_error *err)
 }
 
 /*
- * Changes to the parent folder of `dest`, and names the copy after the last component of `dest`.
- * Used when `dest` is not an existing folder.
+ * Changes to the parent directory of `dest`, and names the copy after the last component of `dest`.
+ * Used when `dest` is not an existing directory.
  */
 static int enter_parent(struct unpacker *u, const char *dest, struct sw_error *err)
 {
@@ -71,7 +71,7 @@ static int enter_parent(struct unpacker *u, const char *dest, struct sw_error *e
 	sw_autofree char *dir = NULL;
 
 	if (slash != NULL && slash[1] == 0)
-		return sw_fail(err, SW_ENOTFOUND, "%s: no such folder", dest);
+		return sw_fail(err, SW_ENOTFOUND, "%s: no such directory", dest);
 	dir = slash == NULL   ? sw_strdup(".")
 	      : slash == dest ? sw_strdup("/")
 			      : sw_strndup(dest, (size_t)(slash - dest));
@@ -81,7 +81,7 @@ static int enter_parent(struct unpacker *u, const char *dest, struct sw_error *e
 	return enter_dir(dir, err);
 }
 
-/* Chooses the destination folder and name, once the type of the first entry is known. */
+/* Chooses the destination directory and name, once the type of the first entry is known. */
 static int choose_destination(struct unpacker *u, const char *dest, struct archive_entry *e,
 			      struct sw_error *err)
 {
@@ -89,13 +89,13 @@ static int choose_destination(struct unpacker *u, const char *dest, struct archi
 	sw_autofree char *source_name = u->source != NULL ? copy_get_top_level_name(u->source)
 							  : sw_strndup(name, strcspn(name, "/"));
 	bool contents_only = sw_streq(source_name, ".");
-	bool source_is_folder = archive_entry_filetype(e) == AE_IFDIR;
+	bool source_is_dir = archive_entry_filetype(e) == AE_IFDIR;
 	struct stat st;
 	bool dest_exists = stat(dest, &st) == 0;
 
 	if (!is_safe_path(source_name))
-		return sw_fail(err, SW_EDENIED, "\"%.200s\" points outside the destination folder",
-			       source_name);
+		return sw_fail(err, SW_EDENIED,
+			       "\"%.200s\" points outside the destination directory", source_name);
 	u->dest_chosen = true;
 	if (contents_only && !dest_exists && mkdir(dest, 0755) != 0)
 		return sw_fail_sys(err, errno, "%s", dest);
@@ -103,8 +103,8 @@ static int choose_destination(struct unpacker *u, const char *dest, struct archi
 		u->top_level_name = take_ptr(&source_name);
 		return enter_dir(dest, err);
 	}
-	if (dest_exists && source_is_folder)
-		return sw_fail(err, SW_EINVAL, "%s is a file and can't be replaced by a folder",
+	if (dest_exists && source_is_dir)
+		return sw_fail(err, SW_EINVAL, "%s is a file and can't be replaced by a directory",
 			       dest);
 	return enter_parent(u, dest, err);
 }
@@ -132,7 +132,8 @@ static int copy_entry(struct unpacker *u, const char *dest, struct archive_entry
 	while (u->is_arbitrary_archive && name != NULL && *name == '/')
 		name = name[1] != 0 ? name + 1 : ".";
 	if (name == NULL || !is_safe_path(name) || (hardlink != NULL && !is_safe_path(hardlink)))
-		return sw_fail(err, SW_EDENIED, "\"%.200s\" points outside the destination folder",
+		return sw_fail(err, SW_EDENIED,
+			       "\"%.200s\" points outside the destination directory",
 			       name != NULL ? name : "?");
 	if (!u->dest_chosen && (rc = choose_destination(u, dest, e, err)) != 0)
 		return rc;

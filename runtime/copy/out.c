@@ -1,4 +1,4 @@
-/* Writes a file or folder as a tar stream: the sending side of `cp`. */
+/* Writes a file or directory as a tar stream: the sending side of `cp`. */
 #include "runtime/copy/copy.h"
 
 #include "base/mem.h"

@@ -1,7 +1,7 @@
 /*
  * Loads images from archives. An archive's files ("members") may appear in any order, so the
- * archive is first unpacked into a temporary folder in the image store. Members are opened with
- * that folder as the root, so that no symbolic link can lead out of it.
+ * archive is first unpacked into a temporary directory in the image store. Members are opened with
+ * that directory as the root, so that no symbolic link can lead out of it.
  */
 #include "runtime/image/archive.h"
 
@@ -20,7 +20,7 @@
 
 struct loader {
 	struct img_store *store;
-	int dir_fd;       /* the folder that holds the unpacked archive */
+	int dir_fd;       /* the directory that holds the unpacked archive */
 	char **image_ids; /* the images loaded so far */
 };
 

@@ -1,5 +1,5 @@
 /*
- * Loads the CA certificates and client certificates for a registry from a folder laid out like
+ * Loads the CA certificates and client certificates for a registry from a directory laid out like
  * Docker's certs.d, and presents a client certificate when the registry asks for one.
  */
 #include "runtime/image/certs.h"
@@ -41,7 +41,7 @@ void img_certs_fini(struct img_certs *c)
 }
 
 /*
- * The host name may come from a server's response, so check that it is safe to use as a folder
+ * The host name may come from a server's response, so check that it is safe to use as a directory
  * name.
  */
 static bool is_valid_host(const char *host)
@@ -184,7 +184,7 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret, s
 {
 	struct img_certs c = {0};
 	struct dirent **entries = NULL;
-	int n_entries = -1, rc = 0; /* n_entries is negative until a folder is found */
+	int n_entries = -1, rc = 0; /* n_entries is negative until a directory is found */
 
 	for (; n_entries < 0 && is_valid_host(host) && dirs != NULL && *dirs != NULL; dirs++) {
 		free(c.dir);

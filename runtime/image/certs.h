@@ -1,5 +1,5 @@
 /**
- * Certificates for one registry host, in folders laid out like Docker's certs.d:
+ * Certificates for one registry host, in directories laid out like Docker's certs.d:
  *	DIR/HOST[:PORT]/NAME.crt              CAs, trusted in addition to the system's
  *	DIR/HOST[:PORT]/NAME.cert, NAME.key   client certificate and key
  */
@@ -18,7 +18,7 @@ struct img_client_cert { /* a client certificate with its key */
 };
 
 struct img_certs {    /* zeroed if the registry has no certificates */
-	char *dir;    /* the registry's folder, DIR/HOST[:PORT] */
+	char *dir;    /* the registry's directory, DIR/HOST[:PORT] */
 	char *ca_pem; /* all CA certificates, as PEM; NULL if there are none */
 	size_t ca_pem_len;
 	struct img_client_cert *client_certs;
@@ -28,7 +28,7 @@ struct img_certs {    /* zeroed if the registry has no certificates */
 void img_certs_fini(struct img_certs *c);
 
 /**
- * Searches `dirs` for a subfolder named after `host`, and loads the certificates from the first
+ * Searches `dirs` for a subdirectory named after `host`, and loads the certificates from the first
  * match. `dirs` is NULL-terminated, and may be NULL. Nothing is cached, so new files take effect at
  * once. Returns SW_EPRECOND for a certificate without its key, a key without its certificate, or a
  * key that does not match its certificate.

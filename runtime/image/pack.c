@@ -1,4 +1,4 @@
-/* Packs the upper folder of an overlay mount into a reproducible tar archive. */
+/* Packs the upper directory of an overlay mount into a reproducible tar archive. */
 #include "runtime/image/pack.h"
 
 #include "base/buf.h"
@@ -68,7 +68,7 @@ static int tar_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 struct xattrs {
 	struct img_tar_xattr *items;
 	size_t n, cap;
-	bool opaque; /* this folder hides its counterparts in the lower layers */
+	bool opaque; /* this directory hides its counterparts in the lower layers */
 };
 
 static void xattrs_free(struct xattrs *x)
@@ -187,7 +187,7 @@ static int pack_content(struct packer *packer, int dir_fd, const char *name, uin
 
 /*
  * Writes a whiteout, an empty entry named ".wh.NAME" that marks NAME as deleted. The special name
- * ".wh..wh..opq" marks its folder as opaque.
+ * ".wh..wh..opq" marks its directory as opaque.
  */
 static int pack_whiteout(struct packer *packer, const char *dir, const char *name)
 {
@@ -209,7 +209,7 @@ static int pack_dir(struct packer *packer, int dir_fd, const char *name, bool op
 		return sw_fail_sys(packer->err, errno, "open %s", sw_buf_str(&packer->path));
 	if (++packer->depth > DEPTH_MAX) {
 		close(fd);
-		return sw_fail(packer->err, SW_ETOOBIG, "folders are nested too deeply");
+		return sw_fail(packer->err, SW_ETOOBIG, "directories are nested too deeply");
 	}
 	if (opaque)
 		rc = pack_whiteout(packer, sw_buf_str(&packer->path), ".wh..opq");

@@ -1,5 +1,5 @@
 /**
- * Turns the upper folder of an overlay mount into an image layer. This module clamps timestamps,
+ * Turns the upper directory of an overlay mount into an image layer. This module clamps timestamps,
  * removes the attributes that overlayfs adds, and writes the layer as a reproducible archive.
  */
 #pragma once
@@ -11,7 +11,7 @@
 struct img_pack_result {
 	char diff_id[72];   /* the archive's digest: "sha256:…" */
 	uint64_t size;      /* the archive's size in bytes */
-	uint64_t n_entries; /* 0 if the folder is empty */
+	uint64_t n_entries; /* 0 if the directory is empty */
 };
 
 #define IMG_KEEP_TIMESTAMPS INT64_MAX /* pass as img_pack's `max_mtime` to disable clamping */

@@ -21,9 +21,9 @@ struct img_partial;
  * full, or another pull is using the file. The other functions accept NULL, and treat it as a file
  * that always stays empty.
  *
- * `store_dir` is the image store's folder. `size` is the blob's size in bytes. Pass -1 if the size
- * is not known, as with a layer from another node; the file is then limited to a fraction of the
- * free disk space.
+ * `store_dir` is the image store's directory. `size` is the blob's size in bytes. Pass -1 if the
+ * size is not known, as with a layer from another node; the file is then limited to a fraction of
+ * the free disk space.
  */
 struct img_partial *img_partial_open(const char *store_dir, const char *digest, int64_t size);
 /** Closes the file, and deletes it unless `keep` is set. */

@@ -24,7 +24,7 @@ struct img_registry_host { /* how to reach one registry */
 struct img_registry_config { /* all configured registries */
 	const struct img_registry_host *hosts;
 	size_t n_hosts;
-	char *const *cert_dirs; /* folders with TLS certificates (certs.h), or NULL */
+	char *const *cert_dirs; /* directories with TLS certificates (certs.h), or NULL */
 };
 
 struct img_registry;

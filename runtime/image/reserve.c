@@ -1,4 +1,6 @@
-/* Reserves disk space for the image store by keeping a placeholder file in the store's folder. */
+/*
+ * Reserves disk space for the image store by keeping a placeholder file in the store's directory.
+ */
 #include "runtime/image/reserve.h"
 
 #include "base/mem.h"

@@ -312,8 +312,8 @@ static void handle_header(struct img_split *s)
 	} else {
 		/*
 		 * In images, only regular files have a payload. We ignore the size field of
-		 * devices, folders and FIFOs (types 3 to 6). Hard links (1), symbolic links (2) and
-		 * unknown types must have size 0, or else the archive can't be rebuilt.
+		 * devices, directories and FIFOs (types 3 to 6). Hard links (1), symbolic links (2)
+		 * and unknown types must have size 0, or else the archive can't be rebuilt.
 		 */
 		if (size != 0 && strchr("23456", type) == NULL)
 			s->cannot_rebuild = true;
@@ -434,7 +434,7 @@ void img_split_abort(struct img_split *s)
 /* ---- rebuilding the archive from a split file ---- */
 
 struct rebuilder {
-	int dir_fd; /* the layer's folder */
+	int dir_fd; /* the layer's directory */
 	FILE *in;
 	ZSTD_DStream *zstd;
 	unsigned char compressed[64 << 10], decompressed[128 << 10];

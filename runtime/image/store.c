@@ -1,7 +1,7 @@
 /*
- * The node's image store. Layers are kept as folders, and everything else is in a database. A "pin"
- * protects an image from removal, and a "hold" protects a single layer. A layer is identified by
- * its diff ID, which is the digest of its uncompressed archive.
+ * The node's image store. Layers are kept as directories, and everything else is in a database. A
+ * "pin" protects an image from removal, and a "hold" protects a single layer. A layer is identified
+ * by its diff ID, which is the digest of its uncompressed archive.
  */
 #include "runtime/image/store.h"
 #include "runtime/image/reserve.h"
@@ -29,7 +29,7 @@
 #include <sys/stat.h>
 
 /*
- * In the store's folder, l/ contains the unpacked layers. s/ contains their "split files", which
+ * In the store's directory, l/ contains the unpacked layers. s/ contains their "split files", which
  * allow the original archives to be rebuilt (see split.h).
  *
  * `lock` is not held while a layer's files are deleted. Deletion can take minutes, and would keep
@@ -333,8 +333,8 @@ static bool is_in_use(struct img_store *s, const struct sw_strmap *counts, const
 }
 
 /*
- * The folder's ctime shows when the layer was added. The ctime is set when the folder is renamed
- * into place, and does not change while the layer is unused.
+ * The directory's ctime shows when the layer was added. The ctime is set when the directory is
+ * renamed into place, and does not change while the layer is unused.
  */
 static bool was_added_before(const char *path, int64_t before_ms)
 {
@@ -360,10 +360,10 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 }
 
 /*
- * Discards the layers that no image or build step uses: renames their folders, and adds the new
+ * Discards the layers that no image or build step uses: renames their directories, and adds the new
  * paths to *trash for empty_trash to delete. Skips layers that are held, are listed in `keep`, or
  * were added after `before_ms`. A layer's database row is deleted first. A crash at that point
- * leaves an orphaned folder, which img_db_recover_from_crash removes.
+ * leaves an orphaned directory, which img_db_recover_from_crash removes.
  */
 static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 			       char ***trash, struct sw_error *err)
@@ -393,7 +393,7 @@ static int trash_unused_layers(struct img_store *s, int64_t before_ms, const str
 }
 
 /*
- * Deletes the folders in `trash`, and then reserves spare disk space again. The caller must not
+ * Deletes the directories in `trash`, and then reserves spare disk space again. The caller must not
  * hold the lock. Whatever can't be deleted now is deleted when the store is next opened.
  */
 static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
@@ -575,9 +575,9 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 }
 
 /*
- * Replaces a damaged layer, keeping its folder name and database row. The two folders are exchanged
- * atomically, and running containers continue to use the damaged one. The split file can be
- * replaced separately, because the old and new split files describe the same archive.
+ * Replaces a damaged layer, keeping its directory name and database row. The two directories are
+ * exchanged atomically, and running containers continue to use the damaged one. The split file can
+ * be replaced separately, because the old and new split files describe the same archive.
  */
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
 			 struct sw_error *err)

@@ -1,13 +1,13 @@
 /**
- * Stores this node's images. Layers are unpacked into folders with short names; image names and
+ * Stores this node's images. Layers are unpacked into directories with short names; image names and
  * documents (configurations and manifests) are kept in SQLite. A layer is identified by its diff
  * ID, which is the digest of its uncompressed archive. To prevent removal, a caller can pin an
  * image or put a hold on a single layer.
  *
  * Every function may be called from any thread. All of them may block on disk I/O, except
  * img_store_change_count and the functions for pins and holds. After a crash, an image is either
- * complete or absent, because a layer's folder is renamed into place before its database row is
- * committed, and folders without a row are removed when the store is opened. The layers from an
+ * complete or absent, because a layer's directory is renamed into place before its database row is
+ * committed, and directories without a row are removed when the store is opened. The layers from an
  * unfinished pull or build are kept for a day, so that the next pull or build can reuse them. The
  * format is described in docs/formats/image-store.md.
  */
@@ -99,13 +99,13 @@ uint64_t img_store_change_count(const struct img_store *s);
 /* ---- for pulls and builds ---- */
 
 /**
- * Creates an empty folder on the store's file system. When done, pass the folder to
+ * Creates an empty directory on the store's file system. When done, pass the directory to
  * img_store_add_layer or img_store_remove_tmp_dir.
  */
 int img_store_create_tmp_dir(struct img_store *s, char **ret_dir,
 			     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes a temporary folder, along with the "split file" that records the layout of the layer's
+ * Removes a temporary directory, along with the "split file" that records the layout of the layer's
  * archive (see split.h).
  */
 void img_store_remove_tmp_dir(const char *dir);
@@ -119,14 +119,14 @@ void img_store_release_layer(struct img_store *s, const char *diff_id);
 /** Whether the layer is in the store. A layer that was found to be damaged counts as missing. */
 bool img_store_has_layer(struct img_store *s, const char *diff_id);
 /**
- * Adds the unpacked layer in `tmp_dir`. Takes ownership of that folder and its split file
+ * Adds the unpacked layer in `tmp_dir`. Takes ownership of that directory and its split file
  * (`tmp_dir` plus ".split"), even if the call fails or the layer exists already.
  */
 int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
 			uint64_t size, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Returns the layer's folder, ready for an overlay mount, and the size of its archive. Pass NULL
+ * Returns the layer's directory, ready for an overlay mount, and the size of its archive. Pass NULL
  * for a result that is not needed. Call img_store_hold_layer first. The caller frees *ret_dir.
  */
 int img_store_get_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,

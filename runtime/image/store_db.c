@@ -210,7 +210,7 @@ void img_db_close(struct img_db *db)
 }
 
 /*
- * A layer's folder is named after the layer's row number, in base 36. The names must be short so
+ * A layer's directory is named after the layer's row number, in base 36. The names must be short so
  * that many of them fit in overlayfs's lowerdir option.
  */
 static char *layer_dir_name(int64_t row_number)

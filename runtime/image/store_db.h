@@ -1,7 +1,7 @@
 /**
  * The image store's database. These functions do no locking, because the store is their only caller
  * and makes one call at a time. Each layer has a sequentially numbered row in the database. The
- * name of the layer's folder is that number in base 36.
+ * name of the layer's directory is that number in base 36.
  */
 #pragma once
 
@@ -12,7 +12,7 @@ struct img_db;
 int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_MUST_CHECK;
 void img_db_close(struct img_db *db);
 /**
- * Removes folders in `layers_dir` that have no row. If the host has rebooted (`boot_id` differs
+ * Removes directories in `layers_dir` that have no row. If the host has rebooted (`boot_id` differs
  * from the stored value), recent layers may be incomplete. In that case, this function also drops
  * the cached build steps whose layers were never synced to disk, and then all unused layers.
  */
@@ -40,7 +40,7 @@ int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *
 int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_name, size_t *ret,
 			    struct sw_error *err);
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);
-/** Returns the folder names and diff IDs of the layers that no image or build step uses. */
+/** Returns the directory names and diff IDs of the layers that no image or build step uses. */
 int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
 			      struct sw_error *err);
 bool img_db_has_layer(struct img_db *db, const char *diff_id);

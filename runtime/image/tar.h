@@ -20,8 +20,10 @@ struct img_tar_xattr {
 };
 
 struct img_tar_entry {
-	const char *path; /* no leading or trailing slash, even for a folder */
-	/* '0' file, '1' hard link, '2' symbolic link, '3' and '4' devices, '5' folder, '6' FIFO */
+	const char *path; /* no leading or trailing slash, even for a directory */
+	/*
+	 * '0' file, '1' hard link, '2' symbolic link, '3' and '4' devices, '5' directory, '6' FIFO
+	 */
 	char type;
 	mode_t mode;
 	uid_t uid;

@@ -162,7 +162,7 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 		 (unsigned long long)u->limits.max_bytes);
 	snprintf(max_entries_text, sizeof max_entries_text, "%llu",
 		 (unsigned long long)u->limits.max_entries);
-	/* The child gets the socket as its standard input, and the folder as descriptor 3. */
+	/* The child gets the socket as its standard input, and the directory as descriptor 3. */
 	rc = sw_spawn(argv, (const int[]){fds[1], -1, -1, dir_fd}, 4, &u->child_pid, err);
 	close(fds[1]);
 	if (rc < 0)

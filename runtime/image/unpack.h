@@ -1,6 +1,6 @@
 /**
  * Unpacks untrusted layers and archives with swarm-tar (runtime/tar). That program is confined to
- * the target folder by chroot, so no path in the archive can lead outside that folder.
+ * the target directory by chroot, so no path in the archive can lead outside that directory.
  *
  * The caller passes in compressed bytes as they arrive. The caller's thread hashes and decompresses
  * them, while swarm-tar, a child process, writes the files. The thread and the child are connected
@@ -40,7 +40,7 @@ int img_unpack_feed(struct img_unpack *u, const void *p, size_t n,
 /** Ends the input and waits for the child to finish. Always frees `u`. */
 int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Kills the child and frees `u` (may be NULL). The caller removes the folder. */
+/** Kills the child and frees `u` (may be NULL). The caller removes the directory. */
 void img_unpack_abort(struct img_unpack *u);
 
 /** Unpacks everything that can be read from `fd`. */

@@ -4,8 +4,8 @@
  *
  * To attach to the input, the agent uses pidfd_getfd to copy the shim's descriptor ATTACH_INPUT_FD
  * (a pipe or the terminal). To attach to the output, the agent sends a one-byte datagram to
- * ATTACH_SOCKET in the container's folder. The datagram carries the write ends of two non-blocking
- * pipes, for stdout and stderr. The shim sends no reply.
+ * ATTACH_SOCKET in the container's directory. The datagram carries the write ends of two
+ * non-blocking pipes, for stdout and stderr. The shim sends no reply.
  */
 #pragma once
 

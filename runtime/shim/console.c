@@ -1,4 +1,6 @@
-/* Receives a container's terminal from the OCI runtime, over a socket in the container's folder. */
+/*
+ * Receives a container's terminal from the OCI runtime, over a socket in the container's directory.
+ */
 #include "runtime/shim/shim.h"
 
 #include <stdio.h>

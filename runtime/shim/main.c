@@ -11,8 +11,8 @@
  *	swarm-shim init -- COMMAND…  runs as PID 1 in a container started with --init
  *
  * Keys:
- *	dir                  the container's folder, for "exit" and the shim's other files
- *	runtime, root        the OCI runtime and its state folder
+ *	dir                  the container's directory, for "exit" and the shim's other files
+ *	runtime, root        the OCI runtime and its state directory
  *	bundle, id           the container's OCI bundle and ID
  *	log                  the log file
  *	log_size, log_files  the size at which the log is rotated, and how many files to keep
@@ -186,19 +186,19 @@ static void parse_arguments(struct shim *s, char **argv)
  * Unmounts the network namespaces of all other containers from the shim's mount namespace. The
  * runtime copies and reads the mount table several times, so without this, each running container
  * would slow down the start of the next. `path` is this container's own network namespace. Nothing
- * is unmounted unless the folder that holds `path` is a mount point, as it normally is.
+ * is unmounted unless the directory that holds `path` is a mount point, as it normally is.
  */
 static int unmount_other_netns(const char *path)
 {
-	char folder[PATH_BUF_SIZE], source[32];
+	char directory[PATH_BUF_SIZE], source[32];
 	int fd = open(path, O_RDONLY | O_CLOEXEC), rc = 0;
 
 	if (fd < 0)
 		return 0; /* the runtime will report the error */
-	snprintf(folder, sizeof folder, "%s", path);
-	*strrchr(folder, '/') = 0;
+	snprintf(directory, sizeof directory, "%s", path);
+	*strrchr(directory, '/') = 0;
 	snprintf(source, sizeof source, "/proc/self/fd/%d", fd);
-	if (umount2(folder, MNT_DETACH) == 0)
+	if (umount2(directory, MNT_DETACH) == 0)
 		rc = mount(source, path, NULL, MS_BIND, NULL);
 	close(fd);
 	return rc;

@@ -1,11 +1,11 @@
 /*
  * Confines swarm-tar with chroot, reduced capabilities and a seccomp filter. An attacker who takes
- * over this process through a malicious archive can only read and write files inside one folder.
+ * over this process through a malicious archive can only read and write files inside one directory.
  *
  * Two of the capabilities that the process needs could allow an escape. CAP_SYS_ADMIN is needed to
- * mark a folder as opaque for overlayfs; to prevent its abuse, the filter blocks the system calls
- * for mounting, entering namespaces and tracing. CAP_MKNOD could be used to create a device node
- * for the host's disk, so image layers are unpacked on a "nodev" mount.
+ * mark a directory as opaque for overlayfs; to prevent its abuse, the filter blocks the system
+ * calls for mounting, entering namespaces and tracing. CAP_MKNOD could be used to create a device
+ * node for the host's disk, so image layers are unpacked on a "nodev" mount.
  */
 #include "runtime/tar/tar.h"
 
@@ -129,7 +129,7 @@ static const int allowed_syscalls[] = {
 	SCMP_SYS(exit_group),
 };
 
-/* Executable memory is refused, so no library can be loaded from the untrusted folder. */
+/* Executable memory is refused, so no library can be loaded from the untrusted directory. */
 static int allow_non_executable_memory(scmp_filter_ctx filter)
 {
 	const struct scmp_arg_cmp not_executable = SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0);
@@ -170,8 +170,8 @@ static int restrict_capabilities(uint64_t caps_to_keep, struct sw_error *err)
 }
 
 /*
- * Creates a bind mount of the folder, and returns the mount's descriptor. Devices can't be opened
- * on this mount. The function does not work on a container's root, which is in another mount
+ * Creates a bind mount of the directory, and returns the mount's descriptor. Devices can't be
+ * opened on this mount. The function does not work on a container's root, which is in another mount
  * namespace.
  */
 static int clone_mount_nodev(int root_fd, struct sw_error *err)
@@ -182,7 +182,7 @@ static int clone_mount_nodev(int root_fd, struct sw_error *err)
 			      AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
 
 	if (fd < 0 || syscall(SYS_mount_setattr, fd, "", AT_EMPTY_PATH, &attr, sizeof attr) != 0)
-		return sw_fail_sys(err, errno, "mount the folder with nodev");
+		return sw_fail_sys(err, errno, "mount the directory with nodev");
 	return fd;
 }
 
@@ -194,7 +194,7 @@ int tar_confine(enum tar_job job, struct sw_error *err)
 	if (root_fd < 0)
 		return root_fd;
 	if (fchdir(root_fd) != 0 || chroot(".") != 0 || chdir("/") != 0)
-		return sw_fail_sys(err, errno, "chroot to the folder");
+		return sw_fail_sys(err, errno, "chroot to the directory");
 	rc = restrict_capabilities(job_caps[job], err);
 	return rc != 0 ? rc : install_seccomp_filter(err);
 }

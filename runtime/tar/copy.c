@@ -1,7 +1,7 @@
 /*
  * Implements the swarm-tar commands that copy files into and out of a container:
  *	in       copies the files in an archive to PATH, as `cp` does
- *	extract  unpacks a plain or gzipped archive into the folder PATH
+ *	extract  unpacks a plain or gzipped archive into the directory PATH
  *	out      writes PATH as an archive
  *	follow   like "out", but follows PATH if it is a symbolic link
  *	stat     describes PATH
@@ -36,7 +36,7 @@ int tar_copy(const char *command, const char *path)
 	struct sw_error err;
 	int rc;
 
-	/* The umask applies to parent folders that have no entry in the archive. */
+	/* The umask applies to parent directories that have no entry in the archive. */
 	umask(sw_streq(command, "extract") ? 022 : 0);
 	rc = tar_confine(is_copy_in ? TAR_JOB_COPY_IN : TAR_JOB_COPY_OUT, &err);
 	if (rc == 0)

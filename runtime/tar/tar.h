@@ -1,6 +1,6 @@
 /**
- * swarm-tar reads and writes untrusted archives. It can access only one folder, which is passed as
- * descriptor 3, and it may use only a few capabilities and system calls.
+ * swarm-tar reads and writes untrusted archives. It can access only one directory, which is passed
+ * as descriptor 3, and it may use only a few capabilities and system calls.
  *
  *	swarm-tar unpack MODE MAX_BYTES MAX_ENTRIES   fd 0: a socket for the archive and reply
  *	swarm-tar out|follow|stat PATH                fd 1: the output; fd 2: errors
@@ -29,7 +29,7 @@ enum tar_mode {
 	TAR_MODE_LAYER,
 	/* Like TAR_MODE_LAYER, but whiteouts are ordinary files. Also accepts bzip2 and xz. */
 	TAR_MODE_NO_WHITEOUTS,
-	/* Accepts only regular files, folders and links. Ignores owners. */
+	/* Accepts only regular files, directories and links. Ignores owners. */
 	TAR_MODE_PLAIN_FILES,
 	TAR_MODE_COUNT,
 };

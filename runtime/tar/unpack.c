@@ -1,11 +1,12 @@
 /*
- * Implements `swarm-tar unpack`. The process is chrooted to the target folder, so no symbolic link
- * or entry name can lead out of it. This file decides what an archive may create there. If any
+ * Implements `swarm-tar unpack`. The process is chrooted to the target directory, so no symbolic
+ * link or entry name can lead out of it. This file decides what an archive may create there. If any
  * entry is refused, the whole archive is rejected.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below. It is converted
- * to an overlayfs whiteout, which is a character device with the number 0:0. If a folder contains
- * ".wh..wh..opq", it is marked as opaque, which hides that folder's contents in the layers below.
+ * to an overlayfs whiteout, which is a character device with the number 0:0. If a directory
+ * contains ".wh..wh..opq", it is marked as opaque, which hides that directory's contents in the
+ * layers below.
  */
 #include "runtime/tar/tar.h"
 
@@ -64,7 +65,7 @@ static int fail_write(const struct unpacker *u, const char *context)
 	return fail_sys(u, archive_errno(u->out), "%s: %s", context, archive_error_string(u->out));
 }
 
-/* Creates any missing parent folders of `path`, since the archive may not list them. */
+/* Creates any missing parent directories of `path`, since the archive may not list them. */
 static int make_parents(const struct unpacker *u, char *path)
 {
 	for (char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
@@ -195,7 +196,7 @@ static int write_entry(struct unpacker *u, struct archive_entry *entry)
 		return -1;
 	if (archive_write_finish_entry(u->out) != ARCHIVE_OK)
 		return fail_write(u, u->path);
-	/* The folder must still hide what the whiteout hid in the lower layers. */
+	/* The directory must still hide what the whiteout hid in the lower layers. */
 	return dir_replaces_whiteout ? set_opaque(u, u->path) : 0;
 }
 
@@ -239,7 +240,7 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 		return 0;
 	if (u->mode == TAR_MODE_PLAIN_FILES && type != AE_IFREG && type != AE_IFDIR &&
 	    type != AE_IFLNK)
-		return fail(u, "%s: not a file, folder or link", u->path);
+		return fail(u, "%s: not a file, directory or link", u->path);
 	if (u->mode != TAR_MODE_PLAIN_FILES && make_parents(u, u->path) < 0)
 		return -1;
 	archive_entry_copy_pathname(entry, u->path);
@@ -265,9 +266,9 @@ static int unpack_entries(struct unpacker *u)
 		if (unpack_entry(u, entry) < 0)
 			return -1;
 	}
-	/* libarchive defers setting the modes and times of folders until this call. */
+	/* libarchive defers setting the modes and times of directories until this call. */
 	if (archive_write_close(u->out) != ARCHIVE_OK)
-		return fail_write(u, "set the folders' modes and times");
+		return fail_write(u, "set the directories' modes and times");
 	/*
 	 * Discard the trailing padding. The parent sends the whole stream, and would report an
 	 * error if we exited before the end.

@@ -159,7 +159,7 @@ static int mount_volume(const struct mount_args *args, const char *path, const c
 		return sw_fail(err, SW_EINVAL, "device %s does not exist on this node",
 			       args->device);
 	if (is_bind && !S_ISDIR(st.st_mode))
-		return sw_fail(err, SW_EINVAL, "device %s is not a folder", args->device);
+		return sw_fail(err, SW_EINVAL, "device %s is not a directory", args->device);
 	if (mount(args->device, path, is_bind ? NULL : args->type, args->flags,
 		  is_bind ? NULL : data) < 0)
 		/* The message omits the options, because they may contain a password. */

@@ -8,7 +8,7 @@
 
 /**
  * Returns SW_EINVAL if the options are invalid. `options` is a NULL-terminated list, or NULL for a
- * volume that is just a local folder.
+ * volume that is just a local directory.
  */
 int vol_options_check(char *const *options, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts the volume at `path`. A network mount blocks until the server answers. */

@@ -32,7 +32,7 @@ struct vol_store {
 	pthread_cond_t claim_released;
 };
 
-/* A removed volume's folder gets a name with this prefix while its files are being deleted. */
+/* A removed volume's directory gets a name with this prefix while its files are being deleted. */
 #define TRASH_PREFIX ".gone-"
 
 enum { COPY_DEPTH_MAX = 256, OPTIONS_MAX_BYTES = 16384 };

@@ -1,6 +1,6 @@
 /**
- * Manages this node's volumes. A volume's files are in the folder `dir`/NAME/_data, where `dir` is
- * the folder passed to vol_store_open. All functions are thread-safe, and most may block.
+ * Manages this node's volumes. A volume's files are in the directory `dir`/NAME/_data, where `dir`
+ * is the directory passed to vol_store_open. All functions are thread-safe, and most may block.
  */
 #pragma once
 
@@ -18,10 +18,10 @@ bool vol_name_is_valid(const char *name);
 
 /**
  * Creates the volume if it does not exist, and marks it as used by the container. *ret_path
- * receives the path of the volume's data folder. The driver options (see options.h) are stored with
- * a new volume; later calls must pass the same options or none. If the volume has options, this
- * function mounts it, and may have to wait for a file server. The volume stays mounted until the
- * last container releases it. Call vol_release even after a failure.
+ * receives the path of the volume's data directory. The driver options (see options.h) are stored
+ * with a new volume; later calls must pass the same options or none. If the volume has options,
+ * this function mounts it, and may have to wait for a file server. The volume stays mounted until
+ * the last container releases it. Call vol_release even after a failure.
  */
 int vol_acquire(struct vol_store *s, const char *name, char *const *options,
 		const char *container_id, char **ret_path, struct sw_error *err) SW_MUST_CHECK;
@@ -36,11 +36,11 @@ void vol_mark_used(struct vol_store *s, const char *name, const char *container_
  */
 void vol_release(struct vol_store *s, const char *container_id);
 
-/** Whether the volume's data folder, `path`, is empty. */
+/** Whether the volume's data directory, `path`, is empty. */
 bool vol_dir_is_empty(const char *path);
 /**
- * Copies the contents of the folder `source_dir` (with owners, modes, times and links) into `path`,
- * the data folder of an empty volume.
+ * Copies the contents of the directory `source_dir` (with owners, modes, times and links) into
+ * `path`, the data directory of an empty volume.
  */
 int vol_populate(const char *path, const char *source_dir, struct sw_error *err) SW_MUST_CHECK;
 

@@ -7,11 +7,12 @@ LAB=${LAB:-agent}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 RANDOM=${SEED:=$RANDOM}
 
-state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
+state_root=/var/lib/swarm-lab/$LAB # contains one state directory per node
 agent_pid() { cat "$run_dir/$1/agent.pid"; }
 is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
 has_exited() { ! is_alive "$1" 2>/dev/null; }
-# The path repeats "containers": the first is the runtime's state folder, and the second has one folder per container.
+# The path repeats "containers": the first is the runtime's state directory, and the second has one directory per
+# container.
 container_pid() { cat "$state_root/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
 task_id_of() { # SERVICE: prints the ID of its running task
 	ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | head -n 1
@@ -95,7 +96,7 @@ ctl n1 service create -q -d --stop-grace-period 100ms --name stuck --constraint 
 	busybox sleep 100000 >/dev/null
 check "a task is running" within 10 has_running_tasks n1 stuck 1
 container_dir=$state_root/n2/containers/containers/$(task_id_of stuck)
-# The container's folder can't be removed while something is mounted inside it.
+# The container's directory can't be removed while something is mounted inside it.
 on_node n2 mkdir "$container_dir/log/stuck"
 on_node n2 mount -t tmpfs stuck "$container_dir/log/stuck"
 ctl n1 service rm stuck >/dev/null

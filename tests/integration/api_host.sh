@@ -60,7 +60,7 @@ check "logs -f shows new lines" within 60 grep -q 'Z later$' "$work_dir/follow.o
 kill $!
 for c in "$local_id" "$remote_id"; do
 	check "cp copies a file into $c" docker_cli cp "$work_dir/big" "$c:/tmp/copy"
-	check "cp copies a folder back" docker_cli cp "$c:/tmp" "$work_dir/$c"
+	check "cp copies a directory back" docker_cli cp "$c:/tmp" "$work_dir/$c"
 	check "the copy is identical" cmp "$work_dir/big" "$work_dir/$c/copy"
 done
 check "cp of a missing file fails" fails_with "could not find|no such" docker_cli cp "$local_id:/nothing" "$work_dir/"

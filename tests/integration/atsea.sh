@@ -24,7 +24,7 @@ unpack_postgresql() {
 	touch "$debs_dir/done"
 }
 pg_dir=/usr/lib/postgresql/15
-# copy_pg_programs ROOT NAME...: copies these PostgreSQL programs and their libraries into the folder ROOT
+# copy_pg_programs ROOT NAME...: copies these PostgreSQL programs and their libraries into the directory ROOT
 copy_pg_programs() {
 	local root=$1 name lib
 	shift
@@ -36,7 +36,7 @@ copy_pg_programs() {
 		done
 	done
 }
-make_context() { # FOLDER: makes a build context from a copy of atsea/FOLDER and a base root file system
+make_context() { # DIR: makes a build context from a copy of atsea/DIR and a base root file system
 	cp -r "$integration_dir/atsea/$1" "$work_dir/$1"
 	mkdir -p "$work_dir/$1/rootfs"
 	make_base_rootfs "$work_dir/$1/rootfs"
@@ -73,7 +73,7 @@ make_all_contexts() {
 	pack_rootfs appserver
 	cp -r "$integration_dir/atsea/gateway" "$integration_dir/atsea/visualizer" "$work_dir/"
 }
-build_image() { ctl n1 image build -q -t "$1" "$work_dir/$2"; } # NAME FOLDER
+build_image() { ctl n1 image build -q -t "$1" "$work_dir/$2"; } # NAME DIR
 
 # ---- querying the shop ----
 

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-autolock}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
+state_root=/var/lib/swarm-lab/$LAB # contains one state directory per node
 is_encrypted() { [ "$(head -c 7 "$state_root/$1" | tr -d '\0')" = SWLOCK1 ]; } # NODE/FILE
 has_encrypted_keys() { # NODE
 	is_encrypted "$1/identity/disk-key" && is_encrypted "$1/identity/key.pem" && is_encrypted "$1/manager/raft/key"

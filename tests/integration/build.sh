@@ -160,7 +160,7 @@ mkdir "$work_dir/app" && tar -C "$work_dir/app" -xf "$work_dir/app.tar"
 if grep -rqa secret-value-4711 "$work_dir/app" /var/lib/swarm-lab/"$LAB"/n1 /run/swarm-lab/"$LAB"/n1/agent.log "$work_dir/first-build.log"; then record_failure "the secret is in a layer, the cache or a log"; else record_pass "the secret has not leaked"; fi
 
 echo "== outputs"
-check "the result is written to a folder" \
+check "the result is written to a directory" \
 	sh -c "'$lab_script' ctl n1 image build -q --secret id=key,src=$work_dir/secret -o $work_dir/local '$work_dir/ctx' && [ -x '$work_dir/local/entry' ]"
 check "skopeo accepts the OCI archive" \
 	sh -c "'$lab_script' ctl n1 image build -q --secret id=key,src=$work_dir/secret -o type=oci,dest=$work_dir/oci.tar '$work_dir/ctx' && skopeo inspect oci-archive:$work_dir/oci.tar"
@@ -205,7 +205,7 @@ fi
 printf 'FROM scratch\nCOPY link /x\n' >"$work_dir/escape/Dockerfile"
 expect_refused "a source that escapes the context is refused" 'not found' build n1 "$work_dir/escape"
 printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work_dir/escape/Dockerfile"
-expect_refused "a folder that escapes the context is refused" 'not found' build n1 "$work_dir/escape"
+expect_refused "a directory that escapes the context is refused" 'not found' build n1 "$work_dir/escape"
 printf 'FROM app:1\nUSER root\nRUN ln -s / /esc\nCOPY a /esc/a\nRUN test -f /a\n' >"$work_dir/escape/Dockerfile"
 echo a >"$work_dir/escape/a"
 check "a link in the image is resolved within the image" build n1 "$work_dir/escape"

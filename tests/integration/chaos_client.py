@@ -5,7 +5,7 @@ client prints the number of requests and exits.
 
 Usage: chaos_client.py RUN-DIR OUTSIDE-NETNS NODE-COUNT SERVICE=PORT...
 
-RUN-DIR is the test cluster's run folder. OUTSIDE-NETNS is the path of a network namespace outside the cluster.
+RUN-DIR is the test cluster's run directory. OUTSIDE-NETNS is the path of a network namespace outside the cluster.
 """
 import ctypes
 import glob

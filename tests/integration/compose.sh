@@ -1,7 +1,7 @@
 #!/bin/bash
 # Deploys a typical `docker compose` project. The project uses `include`, `profiles`, `container_name` and a .env file.
-# It also has two YAML documents in one file, bind mounts of folders that don't exist yet, a one-off job, and an image
-# with several tags.
+# It also has two YAML documents in one file, bind mounts of directories that don't exist yet, a one-off job, and an
+# image with several tags.
 set -uo pipefail
 LAB=${LAB:-compose}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -45,8 +45,8 @@ print_job_runs() { cat data/runs; } # each run of the migrate job appends a line
 check "stack deploy finds compose.yaml without -c" \
 	sh -c "'$lab_script' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
-check "a warning points out that each node has its own copy of a bind mount's source folder" \
-	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
+check "a warning points out that each node has its own copy of a bind mount's source directory" \
+	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different directory on each node' output
 check "the web service is running" within 10 has_running_tasks n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
 	check "the image $name was built" output_matches "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
@@ -59,7 +59,7 @@ check "a changed job is deployed" deploy
 check "the job runs again" output_is "$(printf 'one\ntwo')" print_job_runs
 check "the variables from env_file are set" \
 	output_is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
-check "the bind mount's missing source folder was created" test -d "$work_dir/app/data"
+check "the bind mount's missing source directory was created" test -d "$work_dir/app/data"
 check "the included service is running" within 10 has_running_tasks n1 app_cache 1
 check "the included service's paths are relative to its own file" test -d "$work_dir/app/infra/state"
 check "stack config prints an equivalent stack" output_matches '^No changes' sh -c \

@@ -71,19 +71,19 @@ ctl n2 image rm "$registry/disk/noise:1" >/dev/null
 check "a build works again" within 10 build_inline n2 'FROM small\nRUN echo more > /more\n'
 check "no partial result is kept" within 10 has_no_partial_files
 
-echo "== build cache folders"
-find_cached_file() { ls -d "$image_dir"/cache/*/x; } # prints the path of the file x in a cache folder
+echo "== build cache directories"
+find_cached_file() { ls -d "$image_dir"/cache/*/x; } # prints the path of the file x in a cache directory
 cached_file_is_gone() { ! find_cached_file; }
 prune_output_matches() { output_matches "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work_dir/slow.log" 2>&1 &
 build_pid=$!
-check "a running build uses a cache folder" within 20 find_cached_file
-check "a prune does not remove the folder" prune_output_matches 'and 0 cache folders'
-check "the folder still exists" find_cached_file
+check "a running build uses a cache directory" within 20 find_cached_file
+check "a prune does not remove the directory" prune_output_matches 'and 0 cache directories'
+check "the directory still exists" find_cached_file
 touch "$(dirname "$(find_cached_file)")/go" # lets the build finish
 check "the build completes" wait $build_pid
-check "now a prune removes the folder" prune_output_matches 'and 1 cache folder$'
-check "the folder is gone" cached_file_is_gone
+check "now a prune removes the directory" prune_output_matches 'and 1 cache directory$'
+check "the directory is gone" cached_file_is_gone
 check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
 check "the build leaves no partial copy" within 10 has_no_partial_files
 check "the cache is kept for the next build" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c grep mine /c/x\n'
@@ -95,15 +95,16 @@ for i in one two three four; do build_random_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
 # Garbage collection keeps a service's current image and its previous one.
 check "a service is updated from one:1 to two:1" ctl n1 service update -d --image two:1 kept
-check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
-check "the cache folder is kept" find_cached_file
+check "a build creates a cache directory" \
+	build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
+check "the cache directory is kept" find_cached_file
 check "n2 builds an image that no other node has" \
 	build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
 for i in one two three; do check "there is room for image $i:1" ctl n2 image pull $i:1; done
 for i in one two three; do check "image $i:1 is present" has_image $i:1; done
 check "pulling a fourth image takes disk usage above the watermark" ctl n2 image pull four:1
 check "three:1, the oldest unreferenced image, is removed" within 20 lacks_image three:1
-check "the cache folder is removed too" within 5 cached_file_is_gone
+check "the cache directory is removed too" within 5 cached_file_is_gone
 for i in one two four small own; do
 	check "image '$i' is kept" has_image "$(echo $i:1 | sed s/small:1/small:latest/)"
 done

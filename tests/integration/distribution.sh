@@ -10,7 +10,7 @@ LAB=${LAB:-sharing}
 # ctl NODE ARGS...: runs swarmctl on the node; unlike the version in lib.sh, it has no timeout.
 ctl() { "$lab_script" ctl "$@"; }
 registry=192.168.77.250:5000
-# image_dir NODE: prints the path of the node's image store. The unpacked layers are in its subfolder "l".
+# image_dir NODE: prints the path of the node's image store. The unpacked layers are in its subdirectory "l".
 image_dir() { echo "/var/lib/swarm-lab/$LAB/$1/images"; }
 image_id_on() { # NODE IMAGE
 	ctl "$1" image ls --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}}' |
@@ -47,7 +47,7 @@ echo "== interrupted layer transfers"
 # n3's network interface.
 layer_size=$(stat -c %s "$work_dir/ctx/rootfs.tar")
 bytes_received() { on_node n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
-# An incomplete download is kept in the folder "part".
+# An incomplete download is kept in the directory "part".
 partial_download_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
 partial_download_exceeds() { [ "$(partial_download_size)" -gt "$1" ]; }
 # start_slow_pull TITLE: starts a pull on n3, stores its PID in $pull_pid, and waits until 8 MB have arrived.

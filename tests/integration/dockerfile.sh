@@ -394,26 +394,26 @@ FROM base
 COPY sparse /s
 D
 rm "$work_dir/odd/sparse"
-make_nested_folders() { # FOLDER NAME N: creates N nested folders with that name
+make_nested_dirs() { # DIR NAME N: creates N nested directories with that name
 	mkdir -p "$1"
 	python3 -c 'import os, sys
 os.chdir(sys.argv[1])
 for _ in range(int(sys.argv[3])): os.mkdir(sys.argv[2]); os.chdir(sys.argv[2])' "$@"
 }
-make_nested_folders "$work_dir/long" "$(printf 'x%.0s' {1..200})" 25
+make_nested_dirs "$work_dir/long" "$(printf 'x%.0s' {1..200})" 25
 expect_refused "paths longer than the kernel allows are refused" \
 	'the path is [0-9]+ bytes long, but the limit is 4095.*dockerignore' "$work_dir/long" <<'D'
 FROM base
 COPY . /x
 D
-make_nested_folders "$work_dir/deep" d 600
-expect_refused "folders nested 600 deep are refused" 'nested too deeply' "$work_dir/deep" <<'D'
+make_nested_dirs "$work_dir/deep" d 600
+expect_refused "directories nested 600 deep are refused" 'nested too deeply' "$work_dir/deep" <<'D'
 FROM base
 COPY . /x
 D
 rm -r "$work_dir/deep" "$work_dir/long"
-make_nested_folders "$work_dir/deep" d 450
-build_produces "folders nested 450 deep are accepted" out=450 -- "$work_dir/deep" <<'D'
+make_nested_dirs "$work_dir/deep" d 450
+build_produces "directories nested 450 deep are accepted" out=450 -- "$work_dir/deep" <<'D'
 FROM base
 COPY . /x
 RUN find /x/d -type d | wc -l > /out && rm -r /x

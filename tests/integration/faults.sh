@@ -56,7 +56,7 @@ check_pull_error() {
 #   short       the layer's download is always cut off
 #   flaky       the layer's download is cut off, but can be resumed
 #   stall       the layer's download stalls halfway
-#   dotdot      the layer tries to escape its folder with ".."
+#   dotdot      the layer tries to escape its directory with ".."
 #   link        the layer tries to escape with a symlink
 #   hard        the layer tries to escape with a hard link
 #
@@ -138,7 +138,7 @@ check "an exit code is reported" \
 cat >"$work_dir/faulty.yml" <<YML
 services:
   nouser: { image: busybox, command: sleep 1000, user: nobodyhere }
-  nobind: { image: busybox, command: sleep 1000, volumes: [{ type: bind, source: /no/such/folder, target: /x, bind: { create_host_path: false } }] }
+  nobind: { image: busybox, command: sleep 1000, volumes: [{ type: bind, source: /no/such/directory, target: /x, bind: { create_host_path: false } }] }
   oom:
     image: busybox
     command: sh -c 'x=\$\$(head -c 60000000 /dev/zero | tr "\\\\0" x); sleep 1000'
@@ -164,7 +164,7 @@ YML
 ctl n1 stack deploy -d -c "$work_dir/faulty.yml" faulty >/dev/null
 check "an unknown user is reported" within 10 output_matches "nobodyhere" ctl n1 service ps --no-trunc faulty_nouser
 check "a missing bind source is reported" \
-	within 10 output_matches "/no/such/folder" ctl n1 service ps --no-trunc faulty_nobind
+	within 10 output_matches "/no/such/directory" ctl n1 service ps --no-trunc faulty_nobind
 check "running out of memory is reported" within 15 output_matches "memory" ctl n1 service ps --no-trunc faulty_oom
 check "swarmctl explain says that no node has the label" within 10 output_matches "disk" ctl n1 explain faulty_nowhere
 check "swarmctl explain says that no node has enough resources" within 10 output_matches "cpu" ctl n1 explain faulty_big

@@ -5,7 +5,7 @@ LAB=${LAB:-files}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
-# task_root SERVICE [SLOT]: prints the path to the task's root folder, as seen from this host
+# task_root SERVICE [SLOT]: prints the path to the task's root directory, as seen from this host
 task_root() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.Name}} {{.ID}} {{.Node}}' |

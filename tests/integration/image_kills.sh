@@ -67,7 +67,7 @@ list_build_leftovers() {
 	ls "$image_store/tmp"
 	true
 }
-# Compares the image store's folders with its database. Lists layers that are only on disk, only in the database, or
+# Compares the image store's directories with its database. Lists layers that are only on disk, only in the database, or
 # not referenced.
 list_store_inconsistencies() {
 	python3 - "$image_store" <<'PY'
@@ -137,7 +137,7 @@ done
 
 echo "== after all the kills"
 check "image prune succeeds after the interrupted operations" ctl n2 image prune -a
-check "the image store's folders match its database" within 5 output_is "" list_store_inconsistencies
+check "the image store's directories match its database" within 5 output_is "" list_store_inconsistencies
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a pull works" within 20 pull "$registry/kill/app:1"
 check "the image has the expected digests" output_is "$expected_index" print_oci_index n2
@@ -145,9 +145,9 @@ remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a build works" build n2 --no-cache
 check "the image has the expected digests" output_is "$expected_index" print_oci_index n2
 check "no secret is on the disk" not grep -rqa secret-4711 "$image_store" "$run_dir/n2/agent.log"
-check "the image store's folders still match its database" output_is "" list_store_inconsistencies
+check "the image store's directories still match its database" output_is "" list_store_inconsistencies
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
-rm -rf "$image_store/pool" # this folder caches files from build contexts for the next build
+rm -rf "$image_store/pool" # this directory caches files from build contexts for the next build
 check "the store is empty when everything is removed" \
 	within 5 output_is "" sh -c "ls '$image_store/l' '$image_store/s' '$image_store/tmp' '$image_store/part' 2>/dev/null | grep -v ':\$' | grep ."
 

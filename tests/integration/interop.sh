@@ -34,7 +34,7 @@ start_docker() {
 		>"$work_dir/docker/log" 2>&1 </dev/null &
 	within 30 run_docker version
 }
-# Lists the type, mode, owner, name and link target of everything in a folder, followed by each file's checksum.
+# Lists the type, mode, owner, name and link target of everything in a directory, followed by each file's checksum.
 list_tree() {
 	(cd "$1" && find . -mindepth 1 -printf '%y %m %U:%G %P -> %l\n' | sed 's/ -> $//' | sort &&
 		find . -type f -exec sha256sum {} + | sort)

@@ -74,7 +74,7 @@ check "extra_hosts accepts NAME=ADDRESS" task_output_matches box 'cat /etc/hosts
 check "dns_opt is applied" task_output_matches box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
 check "systempaths=unconfined is applied" task_output_matches box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
 check "other containers keep their masked paths" task_output_matches web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
-check "create_host_path creates the folder" test -d "$work_dir/made/here"
+check "create_host_path creates the directory" test -d "$work_dir/made/here"
 check "the node mounts a tmpfs under the source of the rslave mount" \
 	on_node n1 mount -t tmpfs -o size=77k tmpfs "$work_dir/shared/node-mount"
 check "the running task sees the new mount" task_output_matches box 'df -k /slave/node-mount' '^tmpfs +80 '

@@ -5,7 +5,8 @@ set -uo pipefail
 LAB=${LAB:-laptop}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# Run the programs from a folder that only root can enter. This must work even though the manager does not run as root.
+# Run the programs from a directory that only root can enter. This must work even though the manager does not run as
+# root.
 mkdir -m 700 "$work_dir/programs"
 cp "$(build_programs)"/swarm* "$work_dir/programs/"
 export SWARM_BIN=$work_dir/programs

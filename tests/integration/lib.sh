@@ -15,7 +15,7 @@ cores=$(nproc) # the number of CPU cores, for scaled_time_limit
 export LAB cores
 export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long a service update watches each new task; "" selects the default
 lab_script=$repo_dir/deploy/lab
-run_dir=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per node
+run_dir=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one directory per node
 [ "$(id -u)" = 0 ] || { echo "skipped: not root"; exit 77; }
 [ ! -e "$run_dir" ] || "$lab_script" down # in case an earlier run of this test was killed
 work_dir=$(mktemp -d)

@@ -13,7 +13,7 @@ set -uo pipefail
 LAB=${LAB:-members}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-state_root=/var/lib/swarm-lab/$LAB # contains one state folder per node
+state_root=/var/lib/swarm-lab/$LAB # contains one state directory per node
 raft_id() { cat "$state_root/$1/manager/raft-id"; }
 count_live_managers() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
 all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are NODEs

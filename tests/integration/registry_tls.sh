@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tests pushes and pulls with a registry that uses a private CA and requires client certificates. The agent finds the
-# CA's certificate and the client certificate in a Docker-style certs.d folder.
+# CA's certificate and the client certificate in a Docker-style certs.d directory.
 set -uo pipefail
 LAB=${LAB:-tls}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -78,7 +78,7 @@ cp "$work_dir/pki/agent.key" "$cert_dir/z.key"
 ctl n1 image rm $registry/team/app:1 >/dev/null
 ctl n1 image prune -a --build-cache >/dev/null
 check "the pull succeeds" pull
-check "skopeo accepts the same folder" \
+check "skopeo accepts the same directory" \
 	on_registry_host skopeo inspect --cert-dir "$cert_dir" "docker://$registry/team/app:1"
 rm "$cert_dir/second.crt"
 check "removing a CA takes effect immediately" output_matches "certificate" not push

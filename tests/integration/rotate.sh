@@ -11,7 +11,7 @@ issuer_key_id() {
 	openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1
 }
 run_outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-# cert_is_accepted FOLDER N: succeeds if the manager on node number N accepts the node certificate in FOLDER. Only
+# cert_is_accepted DIR N: succeeds if the manager on node number N accepts the node certificate in DIR. Only
 # operators may call ClusterGet, so a node that passes authentication gets gRPC status 7 (permission denied).
 cert_is_accepted() {
 	run_outside_cluster curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST \

@@ -65,7 +65,7 @@ expect exec_stop "exec 129 started" "$(RT_EXEC='echo; sleep 50' RT_EXEC_STOP=1 d
 expect exec_stop_escalates_to_kill "exec 137 started" \
 	"$(RT_EXEC='trap "" HUP; echo; sleep 50; sleep 50' RT_EXEC_STOP=1 driver run e7 bb:1 0 sleep 60)"
 
-# A container's exit status must be saved even if the container has filled the disk that holds the state folder.
+# A container's exit status must be saved even if the container has filled the disk that holds the state directory.
 mkdir "$work/small-disk"
 mount -t tmpfs -o size=16m small "$work/small-disk"
 driver_on_small_disk() { timeout 60 "$bin/rt_driver" "$work/small-disk/state" "$bin/swarm-shim" crun "$@" || true; }

@@ -148,16 +148,16 @@ ln -s ../one "$work_dir/tree/deep/link"
 ln "$work_dir/tree/one" "$work_dir/tree/deep/hardlink"
 chmod 751 "$work_dir/tree/deep"
 chmod 4755 "$work_dir/tree/one"
-check "a folder is copied into a task" ctl n2 cp "$work_dir/tree" s_web.1:/tmp
+check "a directory is copied into a task" ctl n2 cp "$work_dir/tree" s_web.1:/tmp
 check "contents, links and modes are preserved" \
 	output_is "$(cd "$work_dir/tree" && echo $(sha256sum deep/inner/data one)) ../one 751 4755" ctl n1 exec -w /tmp/tree s_web.1 sh -c 'echo $(sha256sum deep/inner/data one) $(readlink deep/link) $(stat -c %a deep) $(stat -c %a one)'
-check "the folder is copied back out through another manager" ctl n3 cp s_web.1:/tmp/tree "$work_dir/local"
+check "the directory is copied back out through another manager" ctl n3 cp s_web.1:/tmp/tree "$work_dir/local"
 check "the contents are unchanged" diff -r --no-dereference "$work_dir/tree" "$work_dir/local/tree"
 check "modes are preserved" output_is "751" stat -c %a "$work_dir/local/tree/deep"
-check "a folder is copied under a new name" ctl n1 cp s_web.1:/tmp/tree "$work_dir/local/new"
+check "a directory is copied under a new name" ctl n1 cp s_web.1:/tmp/tree "$work_dir/local/new"
 check "the copy matches the original" diff -r --no-dereference "$work_dir/tree" "$work_dir/local/new"
-check "a trailing /. copies only a folder's contents" ctl n1 cp s_web.1:/tmp/tree/deep/. "$work_dir/local"
-check "the contents have arrived in the destination folder" \
+check "a trailing /. copies only a directory's contents" ctl n1 cp s_web.1:/tmp/tree/deep/. "$work_dir/local"
+check "the contents have arrived in the destination directory" \
 	diff -r --no-dereference "$work_dir/tree/deep/inner" "$work_dir/local/inner"
 check "a file is copied under another name" ctl n1 cp "$work_dir/data" s_web.1:/tmp/other
 check "the copy matches the original" \
@@ -166,9 +166,9 @@ check "cp reads from standard input" sh -c "tar -C $work_dir -c tree | LAB=$LAB 
 check "the file has arrived" output_is one ctl n1 exec s_web.1 cat /var/tree/one
 check "a missing source is reported" output_matches "/nosuch: No such file" ctl n1 cp s_web.1:/nosuch "$work_dir/local"
 check "nothing was created" not ls "$work_dir/local/nosuch"
-check "a missing destination folder is reported" \
+check "a missing destination directory is reported" \
 	output_matches "/nosuch: No such file" ctl n1 cp "$work_dir/data" s_web.1:/nosuch/x
-check "a folder can't overwrite a file" output_matches "is a file" ctl n1 cp "$work_dir/tree" s_web.1:/tmp/other
+check "a directory can't overwrite a file" output_matches "is a file" ctl n1 cp "$work_dir/tree" s_web.1:/tmp/other
 check "a copy between two local paths is refused" output_matches "must be TASK:PATH" ctl n1 cp /tmp/a /tmp/b
 # A symbolic link in the container is resolved within the container, never on the host.
 echo host >"$work_dir/secret"

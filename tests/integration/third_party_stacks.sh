@@ -8,7 +8,7 @@ cases_dir=$repo_dir/../shared/cases/compose/wild
 [ -d "$cases_dir" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 
 # Each row has a file name and the expected result: either "up" or a pattern for the error message. The list omits most
-# of the stacks that need other files or that bind-mount folders from their author's host.
+# of the stacks that need other files or that bind-mount directories from their author's host.
 expectations='dockerswarm.rocks__docs_traefik-host-v1                           up
 dockerswarm.rocks__docs_traefik-v1                                       up
 dockerswarm.rocks__docs_traefik-v3                                       up

@@ -18,7 +18,7 @@ services:
 YML
 release_of() { ctl n1 node ls --format '{{.Hostname}} {{.EngineVersion}}' | awk -v n="$1" '$1 == n { print $2 }'; }
 manager_pid() { cat "$run_dir/$1/run/manager.pid"; }
-# runs_release NODE FOLDER: succeeds if the node's manager is running FOLDER/swarm-managerd and responds.
+# runs_release NODE DIR: succeeds if the node's manager is running DIR/swarm-managerd and responds.
 runs_release() { output_is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
 cluster_level() { ctl n1 cluster inspect --format '{{.Level}}'; }
 inspect_cluster() { ctl n1 cluster inspect; }
@@ -27,8 +27,8 @@ write_is_replicated() { # NAME: creates a config with that name, and succeeds on
 	ctl n1 config create "$1" "$work_dir/stack.yml" || return
 	for n in n1 n2 n3; do within 5 output_matches "$1" ctl $n config ls || return; done
 }
-install_release() { "$lab_script" upgrade "$1" "$2"; } # NODE FOLDER
-install_on_nodes() { # FOLDER NODE...: installs on all these nodes at once
+install_release() { "$lab_script" upgrade "$1" "$2"; } # NODE DIR
+install_on_nodes() { # DIR NODE...: installs on all these nodes at once
 	local n pids=()
 	for n in "${@:2}"; do install_release "$n" "$1" & pids+=($!); done
 	wait "${pids[@]}"
@@ -44,7 +44,7 @@ max_managers_down() {
 now() { date -u +%FT%T.%3NZ; }
 
 start_lab 4 3
-old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # folders with each release's programs
+old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # directories with each release's programs
 [ -x "$new_release/swarm-agentd" ] || # start_lab does not build the new release
 	(cd "$repo_dir" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work_dir/build" ||
 	{ tail "$work_dir/build"; exit 1; }
@@ -91,7 +91,7 @@ check "a change that the old release would not understand is refused" \
 
 echo "== a release whose manager does not start"
 mkdir "$work_dir/broken"
-cp -L "$new_release"/* "$work_dir/broken" # the agent looks for the other programs in its own folder
+cp -L "$new_release"/* "$work_dir/broken" # the agent looks for the other programs in its own directory
 printf '#!/bin/sh\nexit 1\n' >"$work_dir/broken/swarm-managerd"
 chmod 755 "$work_dir" "$work_dir/broken" "$work_dir/broken/swarm-managerd"
 followers=() leader_node=$(current_leader)

@@ -4,14 +4,14 @@ set -uo pipefail
 LAB=${LAB:-volumes}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# task_root SERVICE: prints the root folder of the service's first task, as this host sees it
+# task_root SERVICE: prints the root directory of the service's first task, as this host sees it
 task_root() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}} {{.Node}}' | head -n 1)
 	list_containers "$node" | awk -v id="$id" '$1 == id { print "/proc/" $2 "/root" }'
 }
 read_file() { cat "$(task_root "$1")$2"; } # SERVICE FILE
-mount_info() { # SERVICE FOLDER: prints the type and options of the mount at that folder
+mount_info() { # SERVICE DIR: prints the type and options of the mount at that directory
 	awk -v target="$2" '$2 == target { print $3, $4 }' "$(dirname "$(task_root "$1")")/mounts"
 }
 write_file() { # SERVICE FILE TEXT
@@ -68,7 +68,7 @@ check "a tmpfs has the requested size and mode" output_matches '^tmpfs .*size=10
 check "a file is written to the tmpfs" write_file s_web /mem/f shared
 check "the file is visible to the other service" output_is shared read_file s_second /mem/f
 check "a bind mount shows the host's files" output_is from-host read_file s_web /hostdir/file
-check "a subfolder can be mounted" output_is deep read_file s_web /deep/file
+check "a subdirectory can be mounted" output_is deep read_file s_web /deep/file
 check "the bind mount is writable" write_file s_web /hostdir/new from-task
 check "the file appears on the host" output_is from-task cat "$work_dir/srv/new"
 check "a read-only bind mount shows the host's files" output_is from-host read_file s_web /readonly/file
@@ -166,7 +166,7 @@ check "the conflicting options are reported" \
 check "a service is created with a missing subpath" \
 	create_service_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
 check "the error names the subpath" \
-	within 20 task_is_rejected no_subpath 'volume s_plain has no folder nope'
+	within 20 task_is_rejected no_subpath 'volume s_plain has no directory nope'
 check "an unknown driver is refused" output_matches 'volume d4 has the driver "rexray": only the local driver' \
 	create_service_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
 cat >"$work_dir/bad.yml" <<'YML'
@@ -194,7 +194,7 @@ check "volume prune removes nothing else" output_is "" ctl n1 volume prune
 check "a named volume is kept" output_is kept cat "$(data_dir n2 s_plain)/saved"
 check "the stack is removed" ctl n1 stack rm s
 check "a bind volume can be removed right after its stack" output_is s_hostdir ctl n1 volume rm s_hostdir
-check "the volume's source folder is kept" output_is deep cat "$work_dir/srv/sub/file"
+check "the volume's source directory is kept" output_is deep cat "$work_dir/srv/sub/file"
 check "a volume with data is removed" output_is s_plain ctl n1 volume rm s_plain
 check "the volume's data is gone" not test -e "$(data_dir n2 s_plain)"
 check "the cluster no longer lists the volume" output_is "" ctl n1 volume ls --filter name=s_plain -q

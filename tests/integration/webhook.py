@@ -1,6 +1,6 @@
-"""Receives webhooks: webhook.py PORT FOLDER
+"""Receives webhooks: webhook.py PORT DIR
 
-The JSON body of each POST to /NAME is appended to FOLDER/NAME. If that file does not exist, the response is a 503.
+The JSON body of each POST to /NAME is appended to DIR/NAME. If that file does not exist, the response is a 503.
 """
 import http.server
 import pathlib

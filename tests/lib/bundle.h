@@ -1,7 +1,7 @@
 /**
  * Builds a task's OCI bundle and network settings with the agent's own code, and describes them as
  * text. The test image has two users, named "one" and "two". There are two volumes, shop_v and
- * shop_w, and each contains folders named "one" and "two".
+ * shop_w, and each contains directories named "one" and "two".
  */
 #pragma once
 

@@ -1,5 +1,5 @@
 /**
- * A fixture for tests of the Compose loader: it loads stack files from an in-memory folder named
+ * A fixture for tests of the Compose loader: it loads stack files from an in-memory directory named
  * /w, and uses a fake shell environment.
  */
 #pragma once

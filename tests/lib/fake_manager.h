@@ -1,5 +1,5 @@
 /**
- * A process that listens on manager.sock and agent.sock in a given folder, and serves all calls
+ * A process that listens on manager.sock and agent.sock in a given directory, and serves all calls
  * from swarmctl. It records each request, and responds according to the test's "answer" and
  * "refuse" lines (see tests/lib/canned.h). The List and Watch methods return the objects that the
  * test has declared with lines such as

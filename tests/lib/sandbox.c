@@ -43,7 +43,7 @@ bool sandbox_check(int rc, const struct sw_error *err)
 void sandbox_shell(const char *command)
 {
 	sw_autofree char *script = sw_asprintf("exec 2>&1; . '%s/%s/helpers.sh'; %s", SW_TEST_DATA,
-					       sandbox->folder, command);
+					       sandbox->directory, command);
 	FILE *f = popen(script, "re");
 	char line[4096];
 	int status;
@@ -166,5 +166,5 @@ int sandbox_replay(const struct sandbox *s)
 	setenv("TZ", "UTC", 1);
 	umask(022);
 	sandbox = s;
-	return transcript_replay_folder(s->folder, &ops) != 0;
+	return transcript_replay_dir(s->directory, &ops) != 0;
 }

@@ -12,7 +12,7 @@
 #include "tests/lib/transcript.h"
 
 struct sandbox {
-	const char *folder; /* the transcripts' folder, relative to tests/data */
+	const char *directory; /* the transcripts' directory, relative to tests/data */
 	const struct transcript_command *commands;
 	size_t n_commands;
 	void (*begin)(void), (*end)(void); /* called before and after each transcript */

@@ -438,6 +438,6 @@ int script_replay(const struct script *s)
 	script = s;
 	n_async_handles_when_idle = count_async_handles();
 	n_failed_files =
-		transcript_replay_folder(s->folder, &(struct transcript_ops){.run = run_line});
+		transcript_replay_dir(s->directory, &(struct transcript_ops){.run = run_line});
 	return sw_remove_tree(temp_dir, NULL) != 0 || n_failed_files > 0;
 }

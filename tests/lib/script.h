@@ -29,15 +29,17 @@ struct script_method {
 
 /** A test's transcripts, and the methods and extra commands that they can use. */
 struct script {
-	const char *folder;                        /* relative to tests/data */
+	const char *directory;                     /* relative to tests/data */
 	const struct script_method *methods;       /* terminated by an empty entry */
 	const struct transcript_command *commands; /* terminated by an empty entry */
 	void *arg;                                 /* passed to the methods' handlers */
 };
 
-/** Creates the event loop, and changes to a new temporary folder. */
+/** Creates the event loop, and changes to a new temporary directory. */
 void script_init(void);
-/** Replays the transcripts, removes the temporary folder, and returns the program's exit status. */
+/**
+ * Replays the transcripts, removes the temporary directory, and returns the program's exit status.
+ */
 int script_replay(const struct script *s);
 /** Adds a line to the results. Any thread may call this. */
 void script_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));

@@ -105,9 +105,9 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-unsigned transcript_replay_folder(const char *folder, const struct transcript_ops *ops)
+unsigned transcript_replay_dir(const char *directory, const struct transcript_ops *ops)
 {
-	sw_autofree char *dir = sw_asprintf("%s/%s", SW_TEST_DATA, folder);
+	sw_autofree char *dir = sw_asprintf("%s/%s", SW_TEST_DATA, directory);
 	sw_autostrv char **files = NULL;
 	const char *only_file = getenv("SW_TRANSCRIPT");
 	DIR *d = opendir(dir);

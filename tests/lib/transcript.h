@@ -22,10 +22,10 @@ struct transcript_ops {
 	void (*end)(void); /* after the last line of a file; may be NULL */
 };
 /**
- * Replays all transcripts in tests/data/FOLDER in alphabetical order, and prints any differences
+ * Replays all transcripts in tests/data/DIR in alphabetical order, and prints any differences
  * from the expected results. Returns the number of files that differ.
  */
-unsigned transcript_replay_folder(const char *folder, const struct transcript_ops *ops);
+unsigned transcript_replay_dir(const char *directory, const struct transcript_ops *ops);
 
 /* ---- for lines of the form "COMMAND ARGUMENTS; COMMAND ARGUMENTS" ---- */
 

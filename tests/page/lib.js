@@ -10,7 +10,7 @@ const TIMEOUT_MS = 60e3;
 const VIEWPORTS = { narrow: { width: 390, height: 844 }, wide: { width: 1440, height: 900 } };
 
 const repoRoot = path.join(__dirname, '../..'), screenshotDir = `${repoRoot}/build/page/shots`;
-// This temporary folder also serves as HOME for the programs under test.
+// This temporary directory also serves as HOME for the programs under test.
 const workDir = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: workDir, XDG_CONFIG_HOME: workDir };
 const programPath = name => `${process.env.SWARM_BIN}/${name}`;
 const children = [];
@@ -52,11 +52,11 @@ function swarmctl(...globalOptions) {
 
 /** Starts a manager with simulated nodes (fake_cluster.c). Returns its process and the swarmctl functions. */
 async function startSimulatedCluster(nodeCount, zoneCount) {
-	const folder = fs.mkdtempSync(`${workDir}/`);
+	const directory = fs.mkdtempSync(`${workDir}/`);
 
 	return {
-		manager: await startProgram('fake_cluster', `${folder}/manager.sock`, nodeCount, zoneCount),
-		...swarmctl('--run-dir', folder),
+		manager: await startProgram('fake_cluster', `${directory}/manager.sock`, nodeCount, zoneCount),
+		...swarmctl('--run-dir', directory),
 	};
 }
 

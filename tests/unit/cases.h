@@ -1,5 +1,5 @@
 /*
- * Some tests read their cases from a folder outside the repository. These tests are skipped if
+ * Some tests read their cases from a directory outside the repository. These tests are skipped if
  * the cases are missing.
  */
 #pragma once

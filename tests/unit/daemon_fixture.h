@@ -38,7 +38,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 		dprintf(1, "%s: %s=%s\n", event, kv->key, kv->text);
 }
 
-/* Prints a setting, unless it is NULL. The test program's own folder is shown as BIN/. */
+/* Prints a setting, unless it is NULL. The test program's own directory is shown as BIN/. */
 static void print_setting(const char *name, const char *value)
 {
 	sw_autofree char *bin_dir = sw_path_beside_executable("");

@@ -1,6 +1,6 @@
 /*
  * A fixture (struct manager_group) that runs several managers in one event loop, each with its own
- * folders. The first manager creates the cluster.
+ * directories. The first manager creates the cluster.
  */
 #pragma once
 

@@ -601,5 +601,5 @@ int main(void)
 {
 	umask(0);
 	script_init();
-	return script_replay(&(struct script){.folder = "agent", .commands = commands});
+	return script_replay(&(struct script){.directory = "agent", .commands = commands});
 }

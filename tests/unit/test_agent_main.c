@@ -105,6 +105,6 @@ int main(void)
 	getrlimit(RLIMIT_NOFILE, &file_limit);
 	file_limit.rlim_cur = 256; /* the daemon must raise it to the hard limit */
 	setrlimit(RLIMIT_NOFILE, &file_limit);
-	return transcript_replay_folder("agent_main",
-					&(struct transcript_ops){.run = run_daemon}) != 0;
+	return transcript_replay_dir("agent_main", &(struct transcript_ops){.run = run_daemon}) !=
+	       0;
 }

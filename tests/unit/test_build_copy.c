@@ -23,8 +23,8 @@
 
 enum {
 	MTIME_MAX = 5000, /* later modification times are clamped to this value */
-	DEPTH_MAX = 500,  /* the deepest nesting of folders that can be copied */
-	FOLDER_ENTRIES_MAX = 4 << 20,
+	DEPTH_MAX = 500,  /* the deepest nesting of directories that can be copied */
+	DIR_ENTRIES_MAX = 4 << 20,
 };
 
 static char test_dir[64];
@@ -146,7 +146,7 @@ static void copies_keep_their_owner_and_mode_but_mtimes_are_clamped(void **state
 	assert_attributes("to/bytes", "100604 0:0", MTIME_MAX);
 }
 
-static void a_requested_owner_applies_to_copies_and_new_folders(void **state)
+static void a_requested_owner_applies_to_copies_and_new_directories(void **state)
 {
 	(void)state;
 	copy_options.set_owner = true;
@@ -200,7 +200,7 @@ static void only_capabilities_and_user_xattrs_are_copied(void **state)
 	assert_int_equal(getxattr("to/file", "trusted.overlay.opaque", value, sizeof value), -1);
 }
 
-static void files_replace_files_but_not_folders(void **state)
+static void files_replace_files_but_not_directories(void **state)
 {
 	(void)state;
 	assert_int_equal(bld_copy_bytes(&copy_options, "older", 5, 0644, "/file", &err), 0);
@@ -210,11 +210,11 @@ static void files_replace_files_but_not_folders(void **state)
 	assert_dest_file_text("/file", "text");
 	assert_int_equal(bld_copy_path(&copy_options, "d/pipe", "/file", &err), 0);
 	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/d", &err), 0);
-	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "a folder over the file d");
+	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "a directory over the file d");
 	assert_failed(bld_copy_path(&copy_options, "d", "/d/x", &err),
-		      "folder /d: Not a directory");
+		      "directory /d: Not a directory");
 	assert_failed(bld_copy_bytes(&copy_options, "", 0, 0644, "/", &err),
-		      "a file over the folder .");
+		      "a file over the directory .");
 	assert_int_equal(bld_copy_path(&copy_options, "none", "/", &err), SW_ENOTFOUND);
 }
 
@@ -263,7 +263,7 @@ static void a_copy_can_be_canceled(void **state)
 	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/", &err), SW_ECANCELED);
 }
 
-static void the_depth_of_folders_is_limited(void **state)
+static void the_depth_of_directories_is_limited(void **state)
 {
 	char path[2 * DEPTH_MAX + 16] = "from/d", hex[SW_SHA256_HEX_SIZE];
 
@@ -277,16 +277,16 @@ static void the_depth_of_folders_is_limited(void **state)
 }
 
 /* The fake entries reach the limit exactly, and the one real entry in "from" exceeds it. */
-static void a_folder_with_too_many_entries_is_an_error(void **state)
+static void a_directory_with_too_many_entries_is_an_error(void **state)
 {
 	char hex[65], **matched_paths = NULL;
 
 	(void)state;
-	n_fake_entries = FOLDER_ENTRIES_MAX;
+	n_fake_entries = DIR_ENTRIES_MAX;
 	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "more than 4194304 entries");
-	n_fake_entries = FOLDER_ENTRIES_MAX;
+	n_fake_entries = DIR_ENTRIES_MAX;
 	assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
-	n_fake_entries = FOLDER_ENTRIES_MAX;
+	n_fake_entries = DIR_ENTRIES_MAX;
 	assert_int_equal(bld_copy_find_matches(&src_root, "d*", &matched_paths, &err), SW_ETOOBIG);
 }
 
@@ -319,7 +319,7 @@ static void a_digest_covers_everything_except_timestamps(void **state)
 {
 	static const struct {
 		const char *command;
-		bool file_digest_changes, folder_digest_changes;
+		bool file_digest_changes, dir_digest_changes;
 	} cases[] = {{"touch from/d/file", false, false},
 		     {"printf next >from/d/file", true, true},
 		     {"truncate -s 1M from/d/file", true, true},
@@ -342,7 +342,7 @@ static void a_digest_covers_everything_except_timestamps(void **state)
 				 0);
 		assert_int_equal(bld_hash_files_to_copy(&src_root, ".", NULL, after[1], &err), 0);
 		assert_int_equal(!sw_streq(before[0], after[0]), cases[i].file_digest_changes);
-		assert_int_equal(!sw_streq(before[1], after[1]), cases[i].folder_digest_changes);
+		assert_int_equal(!sw_streq(before[1], after[1]), cases[i].dir_digest_changes);
 	}
 	assert_int_equal(bld_hash_files_to_copy(&src_root, "none", NULL, after[0], &err),
 			 SW_ENOTFOUND);
@@ -419,7 +419,7 @@ static void a_closed_overlay_mount_leaves_nothing_behind(void **state)
 	img_store_close(store);
 }
 
-static void leftover_mounts_are_removed_but_their_parent_folder_is_kept(void **state)
+static void leftover_mounts_are_removed_but_their_parent_directory_is_kept(void **state)
 {
 	(void)state;
 	mount_destination(NULL);
@@ -439,21 +439,21 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(copies_keep_their_owner_and_mode_but_mtimes_are_clamped),
-		TEST(a_requested_owner_applies_to_copies_and_new_folders),
+		TEST(a_requested_owner_applies_to_copies_and_new_directories),
 		TEST(mtimes_from_the_build_context_override_those_on_disk),
 		TEST(only_capabilities_and_user_xattrs_are_copied),
-		TEST(files_replace_files_but_not_folders),
+		TEST(files_replace_files_but_not_directories),
 		TEST(a_copy_fails_if_the_disk_is_full),
 		TEST(a_copy_fails_if_an_entry_cannot_be_created),
 		TEST(a_copy_can_be_canceled),
-		TEST(the_depth_of_folders_is_limited),
-		TEST(a_folder_with_too_many_entries_is_an_error),
+		TEST(the_depth_of_directories_is_limited),
+		TEST(a_directory_with_too_many_entries_is_an_error),
 		TEST(wildcard_matches_are_sorted_and_relative),
 		TEST(a_digest_covers_everything_except_timestamps),
 		TEST(a_digest_covers_file_capabilities),
 		TEST(symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked),
 		TEST(a_closed_overlay_mount_leaves_nothing_behind),
-		TEST(leftover_mounts_are_removed_but_their_parent_folder_is_kept),
+		TEST(leftover_mounts_are_removed_but_their_parent_directory_is_kept),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

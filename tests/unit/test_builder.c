@@ -19,8 +19,8 @@
  *     prune-pool BYTES    shrinks the pool (the files kept from earlier build contexts) to BYTES
  *     remove-leftovers    cleans up after interrupted builds
  *
- * The build context is the folder "ctx". After a build, the symlink "top" points to the image's top
- * layer.
+ * The build context is the directory "ctx". After a build, the symlink "top" points to the image's
+ * top layer.
  */
 #include "base/assert.h"
 #include "base/digest.h"
@@ -67,15 +67,15 @@ static void apply_mount(const json_t *m)
 {
 	const char *source = get_json_string(m, "source"),
 		   *target = get_json_string(m, "destination") + 1;
-	sw_autofree char *folder = sw_asprintf("./%s", target);
+	sw_autofree char *directory = sw_asprintf("./%s", target);
 	sw_autofree char *options = json_dumps(json_object_get(m, "options"), 0);
 	bool is_bind = sw_streq(get_json_string(m, "type"), "bind");
 	struct stat st;
 	bool is_file = is_bind && stat(source, &st) == 0 && !S_ISDIR(st.st_mode);
 
 	if (is_file)
-		*strrchr(folder, '/') = 0;
-	SW_ASSERT(sw_mkdir_p(folder, 0755, NULL) == 0);
+		*strrchr(directory, '/') = 0;
+	SW_ASSERT(sw_mkdir_p(directory, 0755, NULL) == 0);
 	if (is_file)
 		(void)mknod(target, S_IFREG | 0644, 0);
 	SW_ASSERT(mount(source, target, "tmpfs", is_bind ? MS_BIND : 0, NULL) == 0);
@@ -230,9 +230,9 @@ static void add_entry(struct bld_context *c, const char *path, const struct stat
 				  target, NULL) == 0);
 }
 
-static struct bld_context *context_from_folder(char *folder)
+static struct bld_context *context_from_dir(char *directory)
 {
-	FTS *tree = fts_open((char *[]){folder, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+	FTS *tree = fts_open((char *[]){directory, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
 	struct bld_context *c = bld_context_new(fixture.pool_dir);
 	sw_autofree uint32_t *missing_file_indexes = NULL;
 	sw_autostrv char **paths = NULL;
@@ -297,7 +297,7 @@ static void run_build(const char *text, size_t text_len)
 	static const struct bld_secret secrets[] = {
 		{"short", "ab", 2}, {"pin", "xyz", 3}, {"token", "hunter2\n", 8}};
 	const struct bld_named_context named_contexts[] = {
-		{"extra", context_from_folder("extra"), NULL}, {"alias", NULL, "base"}};
+		{"extra", context_from_dir("extra"), NULL}, {"alias", NULL, "base"}};
 	sw_autostrv char **build_args = option_list("args"), **labels = option_list("labels");
 	sw_autostrv char **tags = option_list("tags");
 	const struct bld_host host = {.store = fixture.store,
@@ -322,7 +322,7 @@ static void run_build(const char *text, size_t text_len)
 		.tags = tags,
 		.no_cache = has_option("no-cache"),
 		.pull = has_option("pull"),
-		.context = context_from_folder("ctx"),
+		.context = context_from_dir("ctx"),
 		.named_contexts = named_contexts,
 		.n_named_contexts = SW_COUNT(named_contexts),
 		.secrets = secrets,

@@ -36,8 +36,8 @@ static void run_line(struct transcript *t, const char *line)
 static void bundles_match_their_transcripts(void **state)
 {
 	(void)state;
-	assert_int_equal(
-		transcript_replay_folder("bundle", &(struct transcript_ops){.run = run_line}), 0);
+	assert_int_equal(transcript_replay_dir("bundle", &(struct transcript_ops){.run = run_line}),
+			 0);
 }
 
 int main(void)

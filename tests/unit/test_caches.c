@@ -1,8 +1,8 @@
 // links: build
 /*
- * Tests the cache folders used by `RUN --mount=type=cache`. They are kept between builds, locked
- * while in use, and pruned by age and size. To remove a cache, the builder first adds a leading dot
- * to the folder's name, and then deletes the folder.
+ * Tests the cache directories used by `RUN --mount=type=cache`. They are kept between builds,
+ * locked while in use, and pruned by age and size. To remove a cache, the builder first adds a
+ * leading dot to the directory's name, and then deletes the directory.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -79,8 +79,8 @@ static size_t prune(int64_t cutoff_ms, uint64_t keep_bytes, uint64_t *ret_freed_
 	return n_removed;
 }
 
-/* Counts the cache folders, including those that are being removed. */
-static size_t count_cache_folders(void)
+/* Counts the cache directories, including those that are being removed. */
+static size_t count_cache_dirs(void)
 {
 	DIR *d = opendir(cache_root);
 	size_t n = 0;
@@ -91,7 +91,7 @@ static size_t count_cache_folders(void)
 	return n;
 }
 
-static void an_id_always_gets_the_same_folder(void **state)
+static void an_id_always_gets_the_same_directory(void **state)
 {
 	sw_autofree char *a = make_cache("a", 0), *b = make_cache("b", 0), *reopened_dir = NULL,
 			 *file = NULL;
@@ -117,7 +117,7 @@ static void old_caches_are_removed(void **state)
 	assert_false(sw_path_exists(old));
 	assert_true(sw_path_exists(recent));
 	assert_in_range(freed_bytes, 64 << 10, 200 << 10);
-	assert_int_equal(count_cache_folders(), 1);
+	assert_int_equal(count_cache_dirs(), 1);
 }
 
 static void the_least_recently_used_caches_are_removed_first(void **state)
@@ -132,7 +132,7 @@ static void the_least_recently_used_caches_are_removed_first(void **state)
 	assert_true(sw_path_exists(b));
 	assert_true(sw_path_exists(c));
 	assert_int_equal(prune(0, 0, NULL), 2);
-	assert_int_equal(count_cache_folders(), 0);
+	assert_int_equal(count_cache_dirs(), 0);
 }
 
 static void set_last_use(const char *dir, time_t unix_time)
@@ -197,7 +197,7 @@ static void opening_and_closing_both_count_as_use(void **state)
 	(void)state;
 	free(make_cache("a", 1000));
 	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &dir, &fd, NULL), 0);
-	/* The folder's name is the first half of the ID's SHA-256 hash. */
+	/* The directory's name is the first half of the ID's SHA-256 hash. */
 	assert_string_equal(strrchr(dir, '/'), "/ca978112ca1bbdcafac231b39a23dc4d");
 	close(fd); /* as if the step were killed before bld_cache_close */
 	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0);
@@ -220,12 +220,12 @@ static void a_symlink_in_place_of_a_cache_is_neither_followed_nor_pruned(void **
 	assert_true(bld_cache_open(cache_root, "a", BLD_SHARED, &dir, &fd, &err) < 0);
 	assert_null(strstr(err.msg, "lock"));
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
-	assert_int_equal(count_cache_folders(), 1);
+	assert_int_equal(count_cache_dirs(), 1);
 }
 
 /*
- * Pruning first renames a cache's folder from NAME to .NAME. In this test, the rename fails because
- * .NAME is still taken by an earlier cache with the same ID.
+ * Pruning first renames a cache's directory from NAME to .NAME. In this test, the rename fails
+ * because .NAME is still taken by an earlier cache with the same ID.
  */
 static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **state)
 {
@@ -239,7 +239,7 @@ static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **
 	assert_int_equal(flock(fd, LOCK_SH), 0);
 	free(make_cache("a", 0));
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
-	assert_int_equal(count_cache_folders(), 2);
+	assert_int_equal(count_cache_dirs(), 2);
 }
 
 static void pruning_continues_after_errors_and_reports_the_first_error(void **state)
@@ -251,7 +251,9 @@ static void pruning_continues_after_errors_and_reports_the_first_error(void **st
 	(void)state;
 	free(make_cache("a", 1000));
 	for (int i = 1; i <= 2; i++) {
-		/* This folder can't be removed: with a leading dot, its name would be too long. */
+		/*
+		 * This directory can't be removed: with a leading dot, its name would be too long.
+		 */
 		sw_autofree char *dir = sw_asprintf("%s/%d%0254d", cache_root, i, 0);
 
 		assert_int_equal(mkdir(dir, 0755), 0);
@@ -282,7 +284,7 @@ static void a_cache_in_use_is_not_removed(void **state)
 	bld_cache_close(second_fd);
 	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0); /* used just now */
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 1);
-	assert_int_equal(count_cache_folders(), 0);
+	assert_int_equal(count_cache_dirs(), 0);
 }
 
 /* Opens the cache "a" and replaces *dir with its path. Returns 1 if the cache is busy. */
@@ -316,27 +318,27 @@ static void a_locked_cache_is_used_by_one_step_at_a_time(void **state)
 
 static void private_caches_are_reused_but_never_by_two_steps_at_once(void **state)
 {
-	char *dirs[BLD_MAX_PRIVATE_FOLDERS] = {NULL};
+	char *dirs[BLD_MAX_PRIVATE_DIRS] = {NULL};
 	sw_autofree char *reopened_dir = NULL;
-	int fds[BLD_MAX_PRIVATE_FOLDERS], fd;
+	int fds[BLD_MAX_PRIVATE_DIRS], fd;
 
 	(void)state;
-	for (size_t i = 0; i < BLD_MAX_PRIVATE_FOLDERS; i++) {
+	for (size_t i = 0; i < BLD_MAX_PRIVATE_DIRS; i++) {
 		assert_int_equal(open_cache(BLD_PRIVATE, &dirs[i], &fds[i]), 0);
 		assert_true(i == 0 || !sw_streq(dirs[i], dirs[i - 1]));
 	}
 	assert_int_equal(open_cache(BLD_PRIVATE, &reopened_dir, &fd), 1);
-	assert_int_equal(count_cache_folders(), BLD_MAX_PRIVATE_FOLDERS);
+	assert_int_equal(count_cache_dirs(), BLD_MAX_PRIVATE_DIRS);
 	bld_cache_close(fds[1]);
 	assert_int_equal(open_cache(BLD_PRIVATE, &reopened_dir, &fd), 0);
 	assert_string_equal(reopened_dir, dirs[1]);
 	bld_cache_close(fd);
-	for (size_t i = 0; i < BLD_MAX_PRIVATE_FOLDERS; i++) {
+	for (size_t i = 0; i < BLD_MAX_PRIVATE_DIRS; i++) {
 		if (i != 1)
 			bld_cache_close(fds[i]);
 		free(dirs[i]);
 	}
-	assert_int_equal(prune(INT64_MAX, 0, NULL), BLD_MAX_PRIVATE_FOLDERS);
+	assert_int_equal(prune(INT64_MAX, 0, NULL), BLD_MAX_PRIVATE_DIRS);
 }
 
 static void pruning_finishes_an_interrupted_removal(void **state)
@@ -368,7 +370,8 @@ static void a_missing_cache_root_is_not_an_error(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(an_id_always_gets_the_same_folder, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_id_always_gets_the_same_directory, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(old_caches_are_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_least_recently_used_caches_are_removed_first,
 						setup, teardown),

@@ -1,7 +1,7 @@
 // links: image pki
 /*
  * Tests how a registry's certificates are loaded. As in Docker's certs.d, each registry has a
- * subfolder that is named after its host.
+ * subdirectory that is named after its host.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -80,9 +80,9 @@ static void a_client_certificate_is_loaded_only_with_its_matching_key(void **sta
 	write_file("lone", "client.key", key);
 	assert_int_equal(load_certs("lone", &certs), SW_EPRECOND);
 	/* A file that can't be read, or that has the wrong kind of content, is an error. */
-	write_file("folder", "client.cert", cert);
-	write_file("folder/client.key", "file", "");
-	assert_int_not_equal(load_certs("folder", &certs), 0);
+	write_file("directory", "client.cert", cert);
+	write_file("directory/client.key", "file", "");
+	assert_int_not_equal(load_certs("directory", &certs), 0);
 	write_file("swapped", "client.cert", key);
 	write_file("swapped", "client.key", key);
 	assert_int_equal(load_certs("swapped", &certs), SW_EPRECOND);
@@ -108,7 +108,7 @@ static void write_cert_and_key(const char *host, int number, const char *cert, c
 	write_file(host, name, key);
 }
 
-static void oversized_and_unreadable_folders_are_refused(void **state)
+static void oversized_and_unreadable_directories_are_refused(void **state)
 {
 	sw_autofree char *cert = NULL, *key = NULL,
 			 *padding = sw_asprintf("%*s", (1 << 20) - 1, "");
@@ -225,7 +225,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_client_certificate_is_loaded_only_with_its_matching_key),
-		cmocka_unit_test(oversized_and_unreadable_folders_are_refused),
+		cmocka_unit_test(oversized_and_unreadable_directories_are_refused),
 		cmocka_unit_test(the_first_certificate_from_an_accepted_ca_is_presented),
 	};
 

@@ -502,7 +502,7 @@ static void a_build_sends_no_files_until_the_list_of_needed_files_is_complete(vo
 		int rc;
 
 		assert_int_equal(system("rm -rf app && mkdir app && printf text >app/a"), 0);
-		assert_int_equal(build_add_folder_context(&b, "", "app", NULL, &error), 0);
+		assert_int_equal(build_add_dir_context(&b, "", "app", NULL, &error), 0);
 		assert_memory_equal(b.files[0].items[0].digest, digest, sizeof digest);
 		assert_int_equal(system(rows[i].change_command), 0);
 		peer = (struct rpc_stream){

@@ -207,7 +207,7 @@ static void result_fini(struct result *r)
 
 /* ---- transcript lines ---- */
 
-/* Replaces the path of the home folder with "~", because that path differs in each run. */
+/* Replaces the path of the home directory with "~", because that path differs in each run. */
 static char *abbreviate_home(const char *text)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
@@ -423,12 +423,12 @@ static void make_file(const char *args)
 	const struct timespec times[] = {{.tv_sec = NOW_S}, {.tv_sec = NOW_S}};
 	sw_autofree char *name = sw_strndup(args, strcspn(args, " "));
 	sw_autofree char *text = unescape(args + strnlen(args, strlen(name) + 1)),
-			 *folder = sw_strdup(name);
+			 *directory = sw_strdup(name);
 	struct sw_error err;
 
-	if (strrchr(folder, '/') != NULL) {
-		*strrchr(folder, '/') = 0;
-		assert_int_equal(sw_mkdir_p(folder, 0755, &err), 0);
+	if (strrchr(directory, '/') != NULL) {
+		*strrchr(directory, '/') = 0;
+		assert_int_equal(sw_mkdir_p(directory, 0755, &err), 0);
 	}
 	assert_int_equal(sw_write_file_nosync(name, text, strlen(text), 0600, &err), 0);
 	assert_int_equal(utimensat(AT_FDCWD, name, times, 0), 0);
@@ -495,14 +495,14 @@ static void handle_line(struct transcript *t, const char *line)
 		fail_msg("unrecognized line: %s", line);
 }
 
-/* Each transcript starts in an empty folder, which is also the user's home. */
+/* Each transcript starts in an empty directory, which is also the user's home. */
 static void begin_transcript(const char *name)
 {
-	sw_autofree char *folder = sw_asprintf("%s/%s", temp_dir, name);
+	sw_autofree char *directory = sw_asprintf("%s/%s", temp_dir, name);
 
-	assert_int_equal(mkdir(folder, 0700), 0);
-	assert_int_equal(chdir(folder), 0);
-	setenv("HOME", folder, 1);
+	assert_int_equal(mkdir(directory, 0700), 0);
+	assert_int_equal(chdir(directory), 0);
+	setenv("HOME", directory, 1);
 	sw_buf_reset(&script.objects);
 	script.no_reruns = false;
 }
@@ -514,7 +514,7 @@ static void commands_behave_as_in_their_transcripts(void **state)
 	static const struct transcript_ops ops = {.begin = begin_transcript, .run = handle_line};
 
 	(void)state;
-	assert_int_equal(transcript_replay_folder("commands", &ops), 0);
+	assert_int_equal(transcript_replay_dir("commands", &ops), 0);
 	assert_int_equal(n_misreported_failures, 0);
 }
 

@@ -125,7 +125,7 @@ static const char *deviation_reason(const char *name)
 
 struct case_input {
 	const json_t *texts;    /* maps file names to their contents */
-	const char *folder;     /* where to look for files that are not in `texts`; may be NULL */
+	const char *directory;  /* where to look for files that are not in `texts`; may be NULL */
 	const json_t *env;      /* the environment variables */
 	const char *stack_name; /* NULL for the default */
 };
@@ -158,9 +158,9 @@ static int fake_read_file(void *arg, const char *path, size_t max, char **ret, s
 		*ret_n = strlen(*ret);
 		return 0;
 	}
-	if (in->folder == NULL)
+	if (in->directory == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "open %s: no such file or directory", path);
-	disk_path = sw_asprintf("%s/%s", in->folder, name ? name : path);
+	disk_path = sw_asprintf("%s/%s", in->directory, name ? name : path);
 	return sw_read_file(disk_path, max, ret, ret_n, err);
 }
 
@@ -505,7 +505,7 @@ static void expect_suite_passed(const struct tally *t, const char *suite, unsign
 static void run_suite(const char *suite, unsigned min_cases)
 {
 	json_t *json = load_json(suite), *cases = json_object_get(json, "cases"), *test_case;
-	sw_autofree char *folder = sw_asprintf("%s/compose/loader", SW_CASES_DIR);
+	sw_autofree char *directory = sw_asprintf("%s/compose/loader", SW_CASES_DIR);
 	struct tally t = {0};
 	size_t i;
 
@@ -516,7 +516,7 @@ static void run_suite(const char *suite, unsigned min_cases)
 		const json_t *order = json_object_get(test_case, "order");
 		const char *file_names[8] = {"stack.yml"};
 		size_t n_files = order ? json_array_size(order) : 1;
-		struct case_input in = {texts, json_is_array(files) ? folder : NULL,
+		struct case_input in = {texts, json_is_array(files) ? directory : NULL,
 					json_object_get(test_case, "env")};
 
 		assert_true(n_files <= SW_COUNT(file_names));
@@ -819,10 +819,10 @@ static void run_file_case(struct tally *t, const char *suite, const char *path,
 	sw_autofree char *text = NULL;
 	const char *file_names[] = {"stack.yml"}, *name = strrchr(path, '/') + 1;
 	sw_autofree char *stem = sw_strndup(name, strcspn(name, "."));
-	sw_autofree char *folder = sw_strndup(path, (size_t)(name - path));
+	sw_autofree char *directory = sw_strndup(path, (size_t)(name - path));
 	const char *case_name = json_string_value(json_object_get(test_case, "name"));
 	struct sw_error err;
-	struct case_input in = {NULL, folder, json_object_get(test_case, "env"),
+	struct case_input in = {NULL, directory, json_object_get(test_case, "env"),
 				sw_streq(suite, "atsea") ? suite : NULL};
 	size_t text_len;
 

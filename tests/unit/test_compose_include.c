@@ -2,7 +2,7 @@
 // with: lib/compose_fixture.c
 /*
  * Tests the `include`, `extends` and `profiles` keys of stack files, and the limits that stop an
- * untrusted file from making the loader run forever. The files are in an in-memory folder, /w.
+ * untrusted file from making the loader run forever. The files are in an in-memory directory, /w.
  */
 #include "base/buf.h"
 #include "base/error.h"
@@ -20,7 +20,7 @@
 
 /* ---- include ---- */
 
-static void an_included_project_has_its_own_folder_and_variables(void **state)
+static void an_included_project_has_its_own_directory_and_variables(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -128,7 +128,7 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 
 /* ---- extends ---- */
 
-static void a_base_file_for_extends_uses_its_own_folder_but_not_its_own_dotenv(void **state)
+static void a_base_file_for_extends_uses_its_own_directory_but_not_its_own_dotenv(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -433,11 +433,11 @@ static void runaway_includes_and_extends_are_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_included_project_has_its_own_folder_and_variables),
+		cmocka_unit_test(an_included_project_has_its_own_directory_and_variables),
 		cmocka_unit_test(the_including_file_takes_precedence),
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
 		cmocka_unit_test(
-			a_base_file_for_extends_uses_its_own_folder_but_not_its_own_dotenv),
+			a_base_file_for_extends_uses_its_own_directory_but_not_its_own_dotenv),
 		cmocka_unit_test(a_service_from_an_included_file_can_be_extended),
 		cmocka_unit_test(services_in_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_error_includes_its_position_and_reason),

@@ -4,7 +4,7 @@
  * Tests that files written for `docker compose` are interpreted as Compose interprets them. Files
  * with version "3.x" follow the rules of `docker stack deploy` instead.
  *
- * The fixture names the stack "s" and keeps its files in an in-memory folder, /w.
+ * The fixture names the stack "s" and keeps its files in an in-memory directory, /w.
  */
 #include "base/error.h"
 #include "base/mem.h"
@@ -109,7 +109,7 @@ static void files_are_found_as_compose_finds_them(void **state)
 	compose_result_fini(&r);
 }
 
-static void the_override_file_comes_from_the_same_folder_as_the_compose_file(void **state)
+static void the_override_file_comes_from_the_same_directory_as_the_compose_file(void **state)
 {
 	static const char *const files[] = {"../compose.yaml",
 					    "services: {a: {image: x}}",
@@ -493,7 +493,8 @@ int main(void)
 		cmocka_unit_test(an_unset_variable_is_reported_once),
 		cmocka_unit_test(COMPOSE_PROJECT_NAME_expands_to_the_stack_name),
 		cmocka_unit_test(files_are_found_as_compose_finds_them),
-		cmocka_unit_test(the_override_file_comes_from_the_same_folder_as_the_compose_file),
+		cmocka_unit_test(
+			the_override_file_comes_from_the_same_directory_as_the_compose_file),
 		cmocka_unit_test(COMPOSE_FILE_can_be_set_in_dotenv),
 		cmocka_unit_test(loading_fails_if_no_stack_file_is_found),
 		cmocka_unit_test(additional_yaml_documents_are_merged),

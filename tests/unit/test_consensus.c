@@ -401,7 +401,7 @@ static void a_second_bootstrap_is_refused(void **state)
 	assert_int_equal(consensus_bootstrap(members[1].dir, 1, "m1:1", &err), 0);
 	assert_int_equal(consensus_bootstrap(members[1].dir, 1, "m1:1", &err), SW_EEXIST);
 	assert_non_null(strstr(err.msg, "in use"));
-	/* A member's folder counts as in use even while the member is waiting to join. */
+	/* A member's directory counts as in use even while the member is waiting to join. */
 	start_member(2);
 	stop_member(2);
 	assert_int_equal(consensus_bootstrap(members[2].dir, 2, "m2:1", &err), SW_EEXIST);
@@ -451,7 +451,7 @@ static void expect_start_refused(int code, const char *text)
 		fail_msg("\"%s\" does not contain \"%s\"", err.msg, text);
 }
 
-/* Inverts `bits` in one byte of a file in member 1's folder. */
+/* Inverts `bits` in one byte of a file in member 1's directory. */
 static void flip_bits(const char *name, off_t offset, uint8_t bits)
 {
 	char path[300];

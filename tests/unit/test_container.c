@@ -74,7 +74,7 @@ static void container_on_reset(struct rt_container *c, const struct sw_error *er
 	fixture.reset_done = true;
 }
 
-/* Creates the folder of a container that exited with status 3 while no agent was running. */
+/* Creates the directory of a container that exited with status 3 while no agent was running. */
 static void make_exited_container(void)
 {
 	sw_autofree char *dir = fixture_path(CONTAINER_DIR),

@@ -4,7 +4,7 @@
 /*
  * Tests containers from creation to removal. The mounts, the image store, the volume store and the
  * shim (the process that supervises a container) are all real. A script stands in for the OCI
- * runtime, and an ordinary folder named "cgroup" stands in for the cgroup of every container.
+ * runtime, and an ordinary directory named "cgroup" stands in for the cgroup of every container.
  *
  * The tests are transcripts: text files of commands and their expected output (see lib/sandbox.h).
  * The transcripts and the script are in data/containers. Each do_* function implements one
@@ -435,7 +435,7 @@ static void do_probe(char *args)
 			     probe_on_done, &process_or_probe_done, &probe, &last_error));
 }
 
-/* Cancels the probe, and waits until the probe's temporary folder in run/exec is gone. */
+/* Cancels the probe, and waits until the probe's temporary directory in run/exec is gone. */
 static void do_cancel_probe(char *args)
 {
 	(void)args;

@@ -1,8 +1,8 @@
 // links: build
 /*
  * Tests how a node handles the context of an image build: which entries it accepts, which files it
- * requests from the client, and how it computes digests. Also tests the pool, a folder that caches
- * file contents between builds.
+ * requests from the client, and how it computes digests. Also tests the pool, a directory that
+ * caches file contents between builds.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -45,8 +45,8 @@ static int add_file(struct bld_context *c, const char *path, const char *text, s
 			       sw_sha256_hex(text, strlen(text), hex), "", err);
 }
 
-/* Adds `n` folders whose names are consecutive numbers, starting at `first`. */
-static void add_folders(struct bld_context *c, size_t first, size_t n)
+/* Adds `n` directories whose names are consecutive numbers, starting at `first`. */
+static void add_dirs(struct bld_context *c, size_t first, size_t n)
 {
 	struct sw_error err;
 	char path[32];
@@ -239,7 +239,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/tree", pool_dir),
 			 *pooled_file = content_path(dir, "x");
-	sw_autofree char *store_dir = sw_asprintf("%s/tree-store", pool_dir), *folder = NULL;
+	sw_autofree char *store_dir = sw_asprintf("%s/tree-store", pool_dir), *directory = NULL;
 	sw_autofree char *text = NULL;
 	struct bld_context *c = bld_context_new(dir);
 	const char *tree, *tree_again;
@@ -263,13 +263,13 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_int_equal(bld_context_get_or_create_dir(c, store, &tree, &err), 0);
 	assert_int_equal(bld_context_get_or_create_dir(c, store, &tree_again, &err), 0);
 	assert_ptr_equal(tree, tree_again);
-	folder = sw_asprintf("%s/a/b", tree);
-	assert_int_equal(stat(folder, &st), 0);
+	directory = sw_asprintf("%s/a/b", tree);
+	assert_int_equal(stat(directory, &st), 0);
 	assert_int_equal(st.st_mode, S_IFDIR | 01770);
 	assert_int_equal(bld_context_prune_pool(dir, 0, &err), 0);
 	assert_true(sw_path_exists(pooled_file));
 	bld_context_free(c);
-	assert_false(sw_path_exists(folder));
+	assert_false(sw_path_exists(directory));
 	img_store_close(store);
 }
 
@@ -301,8 +301,8 @@ static void the_number_of_entries_is_bounded_across_all_contexts(void **state)
 	struct sw_error err;
 
 	(void)state;
-	add_folders(a, 0, BLD_CONTEXT_ENTRIES_MAX / 2);
-	add_folders(b, 0, BLD_CONTEXT_ENTRIES_MAX / 2);
+	add_dirs(a, 0, BLD_CONTEXT_ENTRIES_MAX / 2);
+	add_dirs(b, 0, BLD_CONTEXT_ENTRIES_MAX / 2);
 	assert_int_equal(bld_context_add(b, "more", S_IFDIR | 0755, 0, 0, "", "", &err),
 			 SW_ETOOBIG);
 	assert_non_null(strstr(err.msg, "2097152 entries"));
@@ -333,11 +333,11 @@ static void the_total_length_of_paths_is_bounded(void **state)
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path + 1, &err), 0);
 	bld_context_free(c);
 	c = bld_context_new(pool_dir);
-	add_folders(c, 0, 1);
+	add_dirs(c, 0, 1);
 	bld_context_free(c);
 }
 
-static void the_digest_of_a_folder_depends_on_its_own_files_only(void **state)
+static void the_digest_of_a_directory_depends_on_its_own_files_only(void **state)
 {
 	static const char *const patterns[] = {"0", "0*"};
 	/* The contents of 0/file and 1/file in each context. */
@@ -350,7 +350,7 @@ static void the_digest_of_a_folder_depends_on_its_own_files_only(void **state)
 		for (size_t i = 0; i < SW_COUNT(contents); i++) {
 			struct bld_context *c = bld_context_new(pool_dir);
 
-			add_folders(c, 0, 2);
+			add_dirs(c, 0, 2);
 			assert_int_equal(add_file(c, "0/file", contents[i][0], &err), 0);
 			assert_int_equal(add_file(c, "1/file", contents[i][1], &err), 0);
 			assert_int_equal(bld_context_finalize(c, &err), 0);
@@ -396,7 +396,7 @@ static void malformed_entries_and_uploads_are_refused(void **state)
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", "", &err), SW_EINVAL);
 	assert_int_equal(add_file(c, "a", "aa", &err), 0);
 	assert_int_equal(add_file(c, "b", "bb", &err), 0);
-	add_folders(c, 0, 1);
+	add_dirs(c, 0, 1);
 	assert_int_equal(bld_context_store_chunk(c, 0, "a", 1, false, &err), SW_EINVAL);
 	assert_int_equal(bld_context_finalize(c, &err), 0);
 	assert_int_equal(bld_context_store_chunk(c, 2, "a", 1, false, &err), SW_EINVAL);
@@ -421,27 +421,27 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 }
 
 /*
- * Describes a folder that holds a regular file, a symlink and a log file. The log file is excluded
- * from the digest.
+ * Describes a directory that holds a regular file, a symlink and a log file. The log file is
+ * excluded from the digest.
  */
 struct digest_input {
-	const char *folder, *file_name;
+	const char *directory, *file_name;
 	mode_t mode;
 	const char *text, *link_target, *log_text;
 };
 
 static void compute_digest(const struct digest_input *in, const char *pattern, char *hex)
 {
-	sw_autofree char *file = sw_asprintf("%s/%s", in->folder, in->file_name);
-	sw_autofree char *link = sw_asprintf("%s/link", in->folder);
-	sw_autofree char *log = sw_asprintf("%s/log", in->folder);
+	sw_autofree char *file = sw_asprintf("%s/%s", in->directory, in->file_name);
+	sw_autofree char *link = sw_asprintf("%s/link", in->directory);
+	sw_autofree char *log = sw_asprintf("%s/log", in->directory);
 	struct bld_context *c = bld_context_new(pool_dir);
 	struct bld_ignore *exclusions;
 	struct sw_error err;
 
 	sw_sha256_hex(in->text, strlen(in->text), hex);
 	assert_int_equal(bld_ignore_new((char *[]){"**/log", NULL}, &exclusions, &err), 0);
-	assert_int_equal(bld_context_add(c, in->folder, S_IFDIR | 0755, 0, 0, "", "", &err), 0);
+	assert_int_equal(bld_context_add(c, in->directory, S_IFDIR | 0755, 0, 0, "", "", &err), 0);
 	assert_int_equal(bld_context_add(c, file, S_IFREG | in->mode, 1, 0, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->link_target, &err), 0);
 	assert_int_equal(add_file(c, log, in->log_text, &err), 0);
@@ -520,7 +520,7 @@ int main(void)
 		cmocka_unit_test(the_total_size_does_not_overflow),
 		cmocka_unit_test(the_number_of_entries_is_bounded_across_all_contexts),
 		cmocka_unit_test(the_total_length_of_paths_is_bounded),
-		cmocka_unit_test(the_digest_of_a_folder_depends_on_its_own_files_only),
+		cmocka_unit_test(the_digest_of_a_directory_depends_on_its_own_files_only),
 		cmocka_unit_test(a_digest_depends_on_names_modes_contents_and_link_targets),
 		cmocka_unit_test(a_path_to_or_through_a_symlink_has_no_digest),
 	};

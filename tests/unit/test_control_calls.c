@@ -592,7 +592,7 @@ static void calls_behave_as_in_their_transcripts(void **state)
 		.begin = start_manager, .run = run_line, .end = stop_manager};
 
 	(void)state;
-	assert_int_equal(transcript_replay_folder("control", &ops), 0);
+	assert_int_equal(transcript_replay_dir("control", &ops), 0);
 }
 
 enum { N_EVENTS = 20000 };

@@ -31,9 +31,9 @@ struct entry {
 };
 
 /*
- * Creates the test's folder and makes it the working directory. Sets *state to the folder's path.
- * The folder has two subfolders: "in" is the destination of every copy, and "outside" holds source
- * files. No copy may write to "outside".
+ * Creates the test's directory and makes it the working directory. Sets *state to the directory's
+ * path. The directory has two subdirectories: "in" is the destination of every copy, and "outside"
+ * holds source files. No copy may write to "outside".
  */
 static int setup(void **state)
 {
@@ -168,7 +168,7 @@ static void sources_and_destinations_are_interpreted_as_in_cp(void **state)
 		const char *error; /* a part of the message, or NULL if the copy must succeed */
 		const char *check_command; /* a shell command that must succeed after the copy */
 	} rows[] = {
-		{"outside/f", "in/new/", "in/new/: no such folder", "test ! -e in/new"},
+		{"outside/f", "in/new/", "in/new/: no such directory", "test ! -e in/new"},
 		{"outside/f", "in/new/.", "not a valid file name", "test ! -e in/new"},
 		{"outside/f", "in/new/..", "not a valid file name", "test ! -e in/new"},
 		{"outside/.", "in/new/deep", "No such file", "test ! -e in/new"},

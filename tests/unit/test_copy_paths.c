@@ -3,14 +3,14 @@
 /*
  * Checks that copying to and from containers follows the rules of `docker cp` for each kind of
  * source and destination. A copy runs the swarm-tar program twice: once for the source and once for
- * the destination. swarm-tar treats the folder that is open on file descriptor 3 as its root. These
- * tests use the folder "a" for the source and "b" for the destination. The program's arguments are
- * a command and a path:
+ * the destination. swarm-tar treats the directory that is open on file descriptor 3 as its root.
+ * These tests use the directory "a" for the source and "b" for the destination. The program's
+ * arguments are a command and a path:
  *
  *     out PATH        writes PATH to stdout as a tar stream
  *     follow PATH     does the same, but follows PATH if it is a symlink
  *     in PATH         unpacks such a stream from stdin to PATH
- *     extract PATH    unpacks any tar archive into the folder PATH
+ *     extract PATH    unpacks any tar archive into the directory PATH
  *     stat PATH       prints the mode, size, mtime and link target of PATH
  */
 #include "base/fs.h"
@@ -94,7 +94,7 @@ static void metadata_is_preserved_and_failures_are_reported(void **state)
 		"from follow /dangling 2>&1 | grep -q '/dangling: No such file or directory$'",
 		"from out /missing 2>&1 | grep -q '/missing: No such file or directory$'",
 		"from out /f 2>&1 >/dev/full | grep -q ': Write error$'",
-		"from out /f | to in /new/ 2>&1 | grep -q '/new/: no such folder$'",
+		"from out /f | to in /new/ 2>&1 | grep -q '/new/: no such directory$'",
 		"from out /f | to in /missing/. 2>&1 | grep -q 'not a valid file name$'",
 		"from out /f | to in /missing/.. 2>&1 | grep -q 'not a valid file name$'",
 		"from out /f | to in /f/new 2>&1 | grep -q '/f: Not a directory$'",
@@ -106,7 +106,7 @@ static void metadata_is_preserved_and_failures_are_reported(void **state)
 		"format$'",
 		"tar cP -C a --transform=s,f,d/.., f | to in /new 2>&1 | grep -q 'outside the "
 		"destination "
-		"folder$'",
+		"directory$'",
 		"tar cP -C a --transform=s,f,x./x., f | to extract / && test -f b/x./x.",
 		"tar cP -C a --no-recursion --transform=s,.*,/, . | to extract /",
 		"! { tar c -C a f | head -c 1024; seq 999; } | to in /damaged",

@@ -881,7 +881,7 @@ static void decisions_match_their_transcripts(void **state)
 	static const struct transcript_ops ops = {.run = run_line, .end = end_case};
 
 	(void)state;
-	assert_int_equal(transcript_replay_folder("decisions", &ops), 0);
+	assert_int_equal(transcript_replay_dir("decisions", &ops), 0);
 }
 
 int main(void)

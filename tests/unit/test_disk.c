@@ -132,7 +132,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 
 static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 {
-	/* Each row is {folder that receives a large file, part of the expected message}. */
+	/* Each row is {directory that receives a large file, part of the expected message}. */
 	static const char *const rows[][2] = {
 		{"containers/containers/a/upper/deep", "task web takes up"},
 		{"containers/containers/b/log", "task db takes up"},
@@ -166,10 +166,10 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	monitor = disk_monitor_new(&env);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 10 * MB), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *folder = sw_asprintf("%s/%s", dir, rows[i][0]),
-				 *file = sw_asprintf("%s/file", folder);
+		sw_autofree char *directory = sw_asprintf("%s/%s", dir, rows[i][0]),
+				 *file = sw_asprintf("%s/file", directory);
 
-		assert_int_equal(sw_mkdir_p(folder, 0700, NULL), 0);
+		assert_int_equal(sw_mkdir_p(directory, 0700, NULL), 0);
 		assert_int_equal(sw_write_file_nosync(file, content, sizeof content, 0600, NULL),
 				 0);
 		fake_disk.n_changes = 0;

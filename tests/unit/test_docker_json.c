@@ -261,5 +261,5 @@ int main(void)
 {
 	static const struct transcript_ops ops = {.run = run_line, .end = free_objects};
 
-	return transcript_replay_folder("docker_json", &ops) != 0;
+	return transcript_replay_dir("docker_json", &ops) != 0;
 }

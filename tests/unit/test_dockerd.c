@@ -274,7 +274,7 @@ static void requests_are_answered_as_in_their_transcripts(void **state)
 						  .run = handle_line};
 
 	(void)state;
-	assert_int_equal(transcript_replay_folder("dockerd", &ops), 0);
+	assert_int_equal(transcript_replay_dir("dockerd", &ops), 0);
 }
 
 static int listen_on_socket(int i)
@@ -345,7 +345,7 @@ static void builds_leave_no_files_behind(void **state)
 	assert_response("POST /build HTTP/1.0\r\nContent-Length: 3\r\n\r\nbad",
 			"not a valid tar archive");
 	assert_int_equal(rmdir(builds_dir), 0);
-	/* A folder left behind by a crash is removed at the next start. */
+	/* A directory left behind by a crash is removed at the next start. */
 	assert_int_equal(mkdir(builds_dir, 0700), 0);
 	start_dockerd("1h");
 	assert_response("GET /plugins HTTP/1.0\r\n\r\n", "[]");

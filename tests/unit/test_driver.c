@@ -65,7 +65,7 @@ static void text_that_only_resembles_a_timestamp_prefix_is_kept(void **state)
 	static const char *const messages[] = {
 		"2026-01-02T10:11Z: odd",
 		"the volumeTZ: it does not exist",
-		"some-folder in zone Z: not found",
+		"some-directory in zone Z: not found",
 		"2026-01-02T10:11:12 has no time zone",
 		"2026-01-02T10:11:12 is the time in zone Z: UTC",
 	};

@@ -2,7 +2,7 @@
 /*
  * Some files must survive a power failure. These tests check the permissions of such files and the
  * order in which they are synced. Each file is first written and synced as NAME.tmp. It is then
- * renamed, and its folder is synced. Most of the files are in a folder named "d".
+ * renamed, and its directory is synced. Most of the files are in a directory named "d".
  */
 #include "agent/cluster/egress.h"
 #include "agent/cluster/identity.h"
@@ -26,7 +26,7 @@
 #include <cmocka.h>
 
 static char temp_dir[] = "/tmp/test_durable_files.XXXXXX";
-static char sync_log[1000]; /* "NAME MODE" for each synced file or folder, in order */
+static char sync_log[1000]; /* "NAME MODE" for each synced file or directory, in order */
 static struct sw_error err;
 
 /* Records the file's name and mode instead of syncing it. */

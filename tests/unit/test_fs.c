@@ -1,7 +1,8 @@
 // links: base
 /*
- * Tests file operations: writing files durably, reading from untrusted folder trees, and removing
- * such trees. To inject failures, the test replaces libc's fsync, write, fchmod and unlinkat.
+ * Tests file operations: writing files durably, reading from untrusted directory trees, and
+ * removing such trees. To inject failures, the test replaces libc's fsync, write, fchmod and
+ * unlinkat.
  */
 #include "base/fs.h"
 #include "base/listen.h"
@@ -26,7 +27,7 @@ enum { TREE_DEPTH = 5000, LOW_FD_LIMIT = 64, SMALL_STACK_BYTES = 128 << 10 };
 
 static char test_dir[64];
 
-/* Creates `depth` nested folders. Each gets a file, which makes the tree harder to remove. */
+/* Creates `depth` nested directories. Each gets a file, which makes the tree harder to remove. */
 static void make_deep_tree(const char *parent, int depth)
 {
 	int fd = open(parent, O_RDONLY | O_DIRECTORY);
@@ -133,7 +134,7 @@ static int teardown(void **state)
 	return sw_remove_tree(test_dir, &err);
 }
 
-static char sync_log[8];                      /* a letter per fsync call: f (file) or d (folder) */
+static char sync_log[8]; /* a letter per fsync call: f (file) or d (directory) */
 static const char *sync_failure_trigger = ""; /* fsync fails when sync_log equals this */
 static ino_t last_synced_inode;
 
@@ -238,7 +239,7 @@ static void a_failed_sync_fails_the_write(void **state)
 	assert_string_equal(sync_log, "ffdd");
 }
 
-static void a_socket_needs_an_existing_folder_and_gets_the_requested_mode(void **state)
+static void a_socket_needs_an_existing_directory_and_gets_the_requested_mode(void **state)
 {
 	sw_autoclose int fd = -1;
 
@@ -281,8 +282,8 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 		{"to-file", SW_FOLLOW_ALL_SYMLINKS, 4, 0},
 		{"to-file", SW_FOLLOW_PARENT_SYMLINKS, 4, ENXIO},
 		{"to-file", SW_FOLLOW_NO_SYMLINKS, 4, ELOOP},
-		{"to-folder/f", SW_FOLLOW_PARENT_SYMLINKS, 4, 0},
-		{"to-folder/f", SW_FOLLOW_NO_SYMLINKS, 4, ELOOP},
+		{"to-directory/f", SW_FOLLOW_PARENT_SYMLINKS, 4, 0},
+		{"to-directory/f", SW_FOLLOW_NO_SYMLINKS, 4, ELOOP},
 		{"d", SW_FOLLOW_ALL_SYMLINKS, 4, ENXIO},
 		{"fifo", SW_FOLLOW_ALL_SYMLINKS, 4, ENXIO},
 		{"/etc/passwd", SW_FOLLOW_ALL_SYMLINKS, 4, ENOENT},
@@ -292,7 +293,7 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 	(void)state;
 	assert_int_equal(mkdir("d", 0700) ?: mkfifo("fifo", 0600), 0);
 	assert_int_equal(sw_write_file_nosync("d/f", "text", 4, 0600, NULL), 0);
-	assert_int_equal(symlink("/d/f", "to-file") ?: symlink("d", "to-folder"), 0);
+	assert_int_equal(symlink("/d/f", "to-file") ?: symlink("d", "to-directory"), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text = NULL;
 
@@ -338,8 +339,8 @@ static void removal_does_not_follow_links(void **state)
 }
 
 /*
- * Makes the nth unlinkat call on the folder "tree/victim" fail with errno set to `error`. For
- * ENOENT, the folder is actually removed before the call fails.
+ * Makes the nth unlinkat call on the directory "tree/victim" fail with errno set to `error`. For
+ * ENOENT, the directory is actually removed before the call fails.
  */
 static struct unlink_fault {
 	int nth_call, error; /* calls are counted from 1 */
@@ -347,7 +348,7 @@ static struct unlink_fault {
 
 /*
  * Injects the failure that unlink_fault describes. This function also simulates a race: after a
- * failed attempt to remove "tree/raced", it mounts "data" on that folder.
+ * failed attempt to remove "tree/raced", it mounts "data" on that directory.
  */
 int unlinkat(int dir_fd, const char *name, int flags)
 {
@@ -386,9 +387,9 @@ static void removal_reports_errors_except_for_entries_that_vanish(void **state)
 
 	(void)state;
 	/*
-	 * Removing a non-empty folder takes three unlinkat calls. The first tries to remove it as a
-	 * file, and the second as a folder. The third succeeds, because the folder has been emptied
-	 * by then.
+	 * Removing a non-empty directory takes three unlinkat calls. The first tries to remove it
+	 * as a file, and the second as a directory. The third succeeds, because the directory has
+	 * been emptied by then.
 	 */
 	for (int call = 1; call <= 3; call++) {
 		assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
@@ -425,8 +426,8 @@ static void removal_fails_when_it_runs_out_of_file_descriptors(void **state)
 }
 
 /*
- * sw_remove_tree moves deeply nested folders to the top of the tree, under names such as ".deep-0".
- * An interrupted removal can leave such a folder behind.
+ * sw_remove_tree moves deeply nested directories to the top of the tree, under names such as
+ * ".deep-0". An interrupted removal can leave such a directory behind.
  */
 static void an_interrupted_removal_can_be_repeated(void **state)
 {
@@ -465,7 +466,7 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(a_failed_sync_fails_the_write, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_socket_needs_an_existing_folder_and_gets_the_requested_mode, setup,
+			a_socket_needs_an_existing_directory_and_gets_the_requested_mode, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(modes_are_set_and_unusable_paths_are_reported,
 						setup, teardown),

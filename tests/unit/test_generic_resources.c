@@ -3,7 +3,7 @@
  * Tests how a node's generic resources are parsed and assigned to tasks. A resource is either
  * discrete, with a count ("gpu=2"), or named ("gpu=card0"). A task claims the resources that
  * generic_resources_pick chooses for it. Some cases come from swarmkit's tests, and are read from
- * the folder given by the macro SW_CASES_DIR.
+ * the directory given by the macro SW_CASES_DIR.
  */
 #include "base/fs.h"
 #include "base/mem.h"

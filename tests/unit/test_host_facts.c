@@ -206,7 +206,7 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 }
 
 /*
- * To find out whether overlayfs works, the agent tries to mount it under a folder named "check".
+ * To find out whether overlayfs works, the agent tries to mount it under a directory named "check".
  * Each script creates a regular file with that name, so the mount fails.
  */
 static void overlayfs_is_reported_as_missing_only_if_the_kernel_does_not_list_it(void **state)

@@ -329,5 +329,5 @@ int main(void)
 {
 	static const struct transcript_ops ops = {begin_transcript, run_line, end_transcript};
 
-	return transcript_replay_folder("http_handlers", &ops) != 0;
+	return transcript_replay_dir("http_handlers", &ops) != 0;
 }

@@ -147,8 +147,9 @@ static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 }
 
 /*
- * To simulate a crash, the test replaces each file in turn with a folder, so that the renewal fails
- * at that file. Index 0 of `keys` and `certs` is the old identity, and index 1 is the new one.
+ * To simulate a crash, the test replaces each file in turn with a directory, so that the renewal
+ * fails at that file. Index 0 of `keys` and `certs` is the old identity, and index 1 is the new
+ * one.
  */
 static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 {
@@ -193,7 +194,7 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	sw_autofree char *key_path = sw_asprintf("%s/key.pem", dir);
 
 	assert_int_equal(stat(key_path, &st), 0);
-	assert_int_equal(st.st_gid, dir_gid); /* the renewed key has the folder's group */
+	assert_int_equal(st.st_gid, dir_gid); /* the renewed key has the directory's group */
 	for (int i = 0; i < 2; i++) {
 		pki_free_secret(keys[i]);
 		free(certs[i]);

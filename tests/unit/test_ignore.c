@@ -90,7 +90,7 @@ static void patterns_match_the_expected_paths(void **state)
 
 /*
  * Returns true if the client would send `path` in a build context. The client enters an excluded
- * folder only if a "!" pattern may match something in it.
+ * directory only if a "!" pattern may match something in it.
  */
 static bool is_included_in_build_context(const struct bld_ignore *ignore, const char *path)
 {
@@ -116,8 +116,9 @@ static bool array_contains(const json_t *array, const char *s)
 }
 
 /*
- * We follow BuildKit: a "!" pattern can re-include files in an excluded folder, even if the pattern
- * has a wildcard. Docker's legacy builder differs, so cases marked "legacy_walker" are skipped.
+ * We follow BuildKit: a "!" pattern can re-include files in an excluded directory, even if the
+ * pattern has a wildcard. Docker's legacy builder differs, so cases marked "legacy_walker" are
+ * skipped.
  */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
@@ -210,7 +211,7 @@ static void malformed_and_overlong_globs_are_refused(void **state)
 	bld_glob_free(g);
 }
 
-static void an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded(void **state)
+static void an_excluded_directory_is_entered_only_if_its_files_may_be_reincluded(void **state)
 {
 	char **parsed_patterns = bld_ignore_parse("/ \n", 3);
 	char *patterns[] = {"out", " ", "!src/keep", "!doc*/a", NULL};
@@ -306,7 +307,8 @@ int main(void)
 		cmocka_unit_test(ignored_files_are_left_out_of_the_context),
 		cmocka_unit_test(globs_handle_multibyte_characters_and_double_stars),
 		cmocka_unit_test(malformed_and_overlong_globs_are_refused),
-		cmocka_unit_test(an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded),
+		cmocka_unit_test(
+			an_excluded_directory_is_entered_only_if_its_files_may_be_reincluded),
 		cmocka_unit_test(joining_with_an_absolute_path_returns_that_path),
 		cmocka_unit_test(paths_are_cleaned),
 		cmocka_unit_test(a_pattern_with_many_stars_does_not_take_exponential_time),

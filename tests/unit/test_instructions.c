@@ -94,16 +94,16 @@ static void print_bind_mount(const char *target, const char *source, const char 
 }
 
 /* Creates the mount point if it is missing, as a real runtime does. */
-static void make_mount_point(const char *root, const char *target, bool is_folder)
+static void make_mount_point(const char *root, const char *target, bool is_dir)
 {
 	sw_autofree char *path = sw_asprintf("%s%s", root, target);
 	struct sw_error err;
 	int fd;
 
-	if (!is_folder)
+	if (!is_dir)
 		*strrchr(path, '/') = 0;
 	(void)!sw_mkdir_p(path, 0755, &err);
-	if (is_folder)
+	if (is_dir)
 		return;
 	path[strlen(path)] = '/';
 	fd = open(path, O_WRONLY | O_CREAT, 0644);
@@ -513,7 +513,7 @@ static void instructions_give_the_expected_results(void **state)
 	static const struct transcript_ops ops = {.begin = begin_transcript, .run = run_line};
 
 	(void)state;
-	assert_int_equal(transcript_replay_folder("build", &ops), 0);
+	assert_int_equal(transcript_replay_dir("build", &ops), 0);
 }
 
 static void a_download_has_a_size_limit_and_can_be_canceled(void **state)

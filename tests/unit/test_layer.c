@@ -57,8 +57,8 @@ static void write_file(const char *dir, const char *name, const char *text, mode
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), mode, &err), 0);
 }
 
-/* Creates a folder with links, a FIFO, a whiteout, a long name and extended attributes. */
-static char *make_sample_folder(const char *name)
+/* Creates a directory with links, a FIFO, a whiteout, a long name and extended attributes. */
+static char *make_sample_dir(const char *name)
 {
 	char *dir = sw_asprintf("%s/%s", temp_dir, name);
 	sw_autofree char *subdir = sw_asprintf("%s/sub", dir),
@@ -95,7 +95,7 @@ static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *er
 /* img_pack's second argument is an upper limit on modification times, given as a Unix time. */
 static void identical_files_give_identical_archives(void **state)
 {
-	sw_autofree char *dir1 = make_sample_folder("one"), *dir2 = make_sample_folder("two");
+	sw_autofree char *dir1 = make_sample_dir("one"), *dir2 = make_sample_dir("two");
 	struct sw_buf tar1 = SW_BUF_INIT(1 << 20), tar2 = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed1, packed2;
 	struct sw_error err;
@@ -112,7 +112,7 @@ static void identical_files_give_identical_archives(void **state)
 	assert_int_equal(st.st_mtime, 1000);
 	/*
 	 * Packing removes overlayfs's own attributes from the files on disk, except for the one
-	 * that marks opaque folders.
+	 * that marks opaque directories.
 	 */
 	sw_autofree char *subdir = sw_asprintf("%s/sub", dir1);
 	char value[8];
@@ -124,7 +124,7 @@ static void identical_files_give_identical_archives(void **state)
 
 static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 {
-	sw_autofree char *dir = make_sample_folder("listed"), *listing = NULL;
+	sw_autofree char *dir = make_sample_dir("listed"), *listing = NULL;
 	sw_autofree char *prepare_cmd =
 		sw_asprintf("cd %s && rm n* && ln b sub/more && mknod sub/gone c 0 0 && "
 			    "touch -d @-5 a && touch -d @120 b",
@@ -182,7 +182,7 @@ static void packed_xattrs_are_portable_sorted_and_not_repeated(void **state)
 	assert_int_equal(setxattr(dir, "trusted.overlay.impure", "y", 1, 0), 0);
 	assert_int_equal(setxattr(subdir, "trusted.overlay.opaque", "x", 1, 0), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, append_to_buf, &tar, &packed, NULL), 0);
-	assert_int_equal(packed.n_entries, 3); /* only the value "y" makes a folder opaque */
+	assert_int_equal(packed.n_entries, 3); /* only the value "y" makes a directory opaque */
 	assert_int_equal(getxattr(dir, "trusted.overlay.impure", NULL, 0), -1);
 	for (size_t i = 0; i < tar.len; i++) /* NULs would stop strstr */
 		tar.data[i] = tar.data[i] ?: ' ';
@@ -194,7 +194,7 @@ static void packed_xattrs_are_portable_sorted_and_not_repeated(void **state)
 	assert_null(strstr(tar.data, "posix_acl"));
 }
 
-static void a_missing_folder_or_an_overlong_path_is_not_packed(void **state)
+static void a_missing_directory_or_an_overlong_path_is_not_packed(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/deep", temp_dir), *name = sw_asprintf("%0255d", 0);
 	struct img_pack_result packed;
@@ -219,7 +219,7 @@ static void a_missing_folder_or_an_overlong_path_is_not_packed(void **state)
 	assert_string_equal(err.msg, "a path is longer than 4096 bytes");
 }
 
-static void the_depth_limit_does_not_count_sibling_folders(void **state)
+static void the_depth_limit_does_not_count_sibling_directories(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/wide", temp_dir);
 	struct img_pack_result packed;
@@ -235,12 +235,12 @@ static void the_depth_limit_does_not_count_sibling_folders(void **state)
 }
 
 /*
- * Packs a folder and unpacks the archive to make a copy of the folder. Rebuilding the archive from
- * a split file must give the original bytes. Packing the copy must give the same bytes too.
+ * Packs a directory and unpacks the archive to make a copy of the directory. Rebuilding the archive
+ * from a split file must give the original bytes. Packing the copy must give the same bytes too.
  */
 static void a_layer_survives_a_round_trip(void **state)
 {
-	sw_autofree char *dir = make_sample_folder("round"),
+	sw_autofree char *dir = make_sample_dir("round"),
 			 *split_path = sw_asprintf("%s/split", temp_dir);
 	sw_autofree char *copy_dir = sw_asprintf("%s/to", temp_dir),
 			 *copy_split_path = sw_asprintf("%s/to.split", temp_dir);
@@ -324,7 +324,7 @@ static void archives_from_other_tools_can_be_unpacked_and_rebuilt(void **state)
 static void a_duplicate_name_in_an_archive_is_reported(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/twice", temp_dir);
-	sw_autofree char *dir = make_sample_folder("twice_source");
+	sw_autofree char *dir = make_sample_dir("twice_source");
 	struct sw_buf tar = SW_BUF_INIT(1 << 20), out = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed;
 	struct img_split *splitter;
@@ -640,8 +640,8 @@ int main(void)
 		cmocka_unit_test(identical_files_give_identical_archives),
 		cmocka_unit_test(the_archive_has_links_whiteouts_and_clamped_times),
 		cmocka_unit_test(packed_xattrs_are_portable_sorted_and_not_repeated),
-		cmocka_unit_test(a_missing_folder_or_an_overlong_path_is_not_packed),
-		cmocka_unit_test(the_depth_limit_does_not_count_sibling_folders),
+		cmocka_unit_test(a_missing_directory_or_an_overlong_path_is_not_packed),
+		cmocka_unit_test(the_depth_limit_does_not_count_sibling_directories),
 		cmocka_unit_test(a_layer_survives_a_round_trip),
 		cmocka_unit_test(archives_from_other_tools_can_be_unpacked_and_rebuilt),
 		cmocka_unit_test(a_duplicate_name_in_an_archive_is_reported),

@@ -65,7 +65,7 @@ static struct agent {
 static struct sim sim;
 /* The output of the transcript line that is being run. */
 static struct sw_buf line_results = SW_BUF_INIT(MAX_TEXT);
-/* The agent keeps one record file per task in this folder. */
+/* The agent keeps one record file per task in this directory. */
 static char records_dir[] = "/tmp/test_lifecycle.XXXXXX";
 
 static struct {
@@ -809,7 +809,7 @@ static void tasks_behave_as_in_their_transcripts(void **state)
 	sim_init(&sim, 1);
 	sim.now_ms = 1000000;
 	sim_set_clock_source(&sim);
-	n_mismatches = transcript_replay_folder("lifecycle", &ops);
+	n_mismatches = transcript_replay_dir("lifecycle", &ops);
 	assert_int_equal(sw_remove_tree(records_dir, NULL), 0);
 	assert_int_equal(n_mismatches, 0);
 }

@@ -318,9 +318,9 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	assert_true(ns_enter(-1, &err) < 0);
 	assert_true(ns_create("/run/missing/ns", original_ns_fd, false, &fd, &err) < 0);
 	assert_non_null(strstr(err.msg, "create /run/missing/ns"));
-	assert_int_equal(mkdir("/run/folder", 0700), 0);
-	assert_true(ns_remove("/run/folder", &err) < 0);
-	assert_non_null(strstr(err.msg, "remove /run/folder"));
+	assert_int_equal(mkdir("/run/directory", 0700), 0);
+	assert_true(ns_remove("/run/directory", &err) < 0);
+	assert_non_null(strstr(err.msg, "remove /run/directory"));
 	assert_true(ns_remove("/dev/null/ns", &err) < 0);
 	assert_non_null(strstr(err.msg, "unmount /dev/null/ns"));
 	assert_int_equal(umount2("/run", MNT_DETACH), 0);

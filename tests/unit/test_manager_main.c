@@ -4,7 +4,7 @@
  * Tests how swarm-managerd handles its options and signals. The test cases are the transcripts in
  * data/manager_main: text files of commands and their expected output.
  *
- * The manager is a fake. It behaves differently if its state folder has one of these names:
+ * The manager is a fake. It behaves differently if its state directory has one of these names:
  *
  *   broken        the manager fails to start
  *   removed       the manager reports a fatal error
@@ -70,6 +70,6 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 
 int main(void)
 {
-	return transcript_replay_folder("manager_main",
-					&(struct transcript_ops){.run = run_daemon}) != 0;
+	return transcript_replay_dir("manager_main", &(struct transcript_ops){.run = run_daemon}) !=
+	       0;
 }

@@ -481,13 +481,13 @@ static void do_report(char *args)
 	batches_send_to_leader(fixture.manager, batch, report_on_done, NULL);
 }
 
-/* ---- files (paths are relative to the test's temporary folder) ---- */
+/* ---- files (paths are relative to the test's temporary directory) ---- */
 
 static void write_file(const char *path, const void *p, size_t n)
 {
-	sw_autofree char *folder = sw_strndup(path, (size_t)(strrchr(path, '/') - path));
+	sw_autofree char *directory = sw_strndup(path, (size_t)(strrchr(path, '/') - path));
 
-	assert_int_equal(sw_mkdir_p(folder, 0700, NULL), 0);
+	assert_int_equal(sw_mkdir_p(directory, 0700, NULL), 0);
 	assert_int_equal(sw_write_file_nosync(path, p, n, 0600, NULL), 0);
 }
 
@@ -685,7 +685,7 @@ static const struct transcript_command commands[] = {
 	{"fatal", mock_raft_report_fatal_error}, /* ERROR */
 
 	{"write", do_write},      /* PATH TEXT */
-	{"files", do_list_files}, /* lists the state folder, with file modes */
+	{"files", do_list_files}, /* lists the state directory, with file modes */
 	/* PATH: the next unlink of this file is lost, as in a power failure */
 	{"lose-unlink", do_ignore_next_unlink},
 	{"certificate", do_write_certificate}, /* ROLE LIFETIME_MS: replaces n1's certificate */
@@ -762,18 +762,18 @@ static void end_file(void)
 static void the_manager_behaves_as_in_its_transcripts(void **state)
 {
 	static const struct transcript_ops ops = {begin_file, run_line, end_file};
-	char folder[] = "/tmp/test_manager_transcripts.XXXXXX";
+	char directory[] = "/tmp/test_manager_transcripts.XXXXXX";
 	unsigned n_mismatches;
 
-	assert_non_null(mkdtemp(folder));
-	assert_int_equal(chdir(folder), 0);
+	assert_non_null(mkdtemp(directory));
+	assert_int_equal(chdir(directory), 0);
 	mock_loop_reset();
 	assert_int_equal(pki_new_root("000000000000c", &fixture.ca_cert, &fixture.ca_key, NULL), 0);
 	assert_int_equal(pki_new_key_and_csr(&fixture.key, &fixture.csr, NULL), 0);
 	write_file("identity/key.pem", fixture.key, strlen(fixture.key));
 	write_file("identity/ca.pem", fixture.ca_cert, strlen(fixture.ca_cert));
-	n_mismatches = transcript_replay_folder("manager", &ops);
-	assert_int_equal(sw_remove_tree(folder, NULL), 0);
+	n_mismatches = transcript_replay_dir("manager", &ops);
+	assert_int_equal(sw_remove_tree(directory, NULL), 0);
 	assert_int_equal(n_mismatches, 0);
 }
 

@@ -44,7 +44,7 @@ struct fixture {
 
 /* ---- the fake manager ---- */
 
-/* A counter is a file in the state folder, and its value is the file's size. */
+/* A counter is a file in the state directory, and its value is the file's size. */
 static void increment_counter(const char *state_dir, const char *counter)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", state_dir, counter);
@@ -59,7 +59,7 @@ static void increment_counter(const char *state_dir, const char *counter)
 /*
  * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. The other
  * counters record how the process was started; "confined" means that it has its own session and
- * cannot gain privileges. The process exits at once if the state folder's parent contains a file
+ * cannot gain privileges. The process exits at once if the state directory's parent contains a file
  * named "broken".
  */
 static int fake_manager_main(const char *state_dir)

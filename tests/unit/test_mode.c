@@ -16,7 +16,7 @@ static void modes_are_applied(void **state)
 	const struct {
 		const char *text;
 		mode_t before;
-		bool is_folder;
+		bool is_dir;
 		mode_t after;
 	} cases[] = {
 		{"755", 0600, false, 0755},         {"0", 0777, false, 0},
@@ -35,10 +35,10 @@ static void modes_are_applied(void **state)
 
 		if (bld_mode_parse(cases[i].text, &m, &err) != 0)
 			fail_msg("%s: %s", cases[i].text, err.msg);
-		if (bld_mode_apply(&m, cases[i].before, cases[i].is_folder) != cases[i].after)
+		if (bld_mode_apply(&m, cases[i].before, cases[i].is_dir) != cases[i].after)
 			fail_msg("%s applied to %o: got %o, expected %o", cases[i].text,
 				 cases[i].before,
-				 bld_mode_apply(&m, cases[i].before, cases[i].is_folder),
+				 bld_mode_apply(&m, cases[i].before, cases[i].is_dir),
 				 cases[i].after);
 	}
 }

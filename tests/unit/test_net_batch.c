@@ -584,16 +584,16 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 
 static void published_ports_are_saved_for_the_next_agent(void **state)
 {
-	char folder[] = "/tmp/net-batch-XXXXXX";
-	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(folder)), *data = NULL;
-	struct host_networking next_agent = {.run_dir = folder, .closing = true};
+	char directory[] = "/tmp/net-batch-XXXXXX";
+	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(directory)), *data = NULL;
+	struct host_networking next_agent = {.run_dir = directory, .closing = true};
 	struct sync_batch *second_batch = sync_batch_new("/run/x", "x");
 	Pb__NetworkView *saved;
 	struct fixture f;
 	size_t size;
 
 	(void)state;
-	fixture_init_with_gate(&f, folder, NULL);
+	fixture_init_with_gate(&f, directory, NULL);
 	batch_add_gate(&f.net, f.batch);
 	assert_int_equal(sw_read_file(path, 4096, &data, &size, NULL), 0);
 	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
@@ -608,7 +608,7 @@ static void published_ports_are_saved_for_the_next_agent(void **state)
 	gate_load_saved_state(&next_agent); /* a damaged file is ignored */
 	assert_false(next_agent.gate_uses_saved_state);
 	gate_remove_saved_state(&next_agent);
-	assert_int_equal(rmdir(folder), 0);
+	assert_int_equal(rmdir(directory), 0);
 	sync_batch_free(second_batch);
 	gate_free(f.net.gate);
 	fixture_fini(&f);

@@ -419,7 +419,7 @@ static void do_check_kernel(char *args)
 		PRINT("default-deny chain: %s\n", default_deny_chains[i]);
 }
 
-/* FOLDERS: sets the search path for programs. */
+/* DIRS: sets the search path for programs. */
 static void do_set_path(char *args)
 {
 	setenv("PATH", args, 1);
@@ -704,7 +704,7 @@ static void the_host_behaves_as_in_its_transcripts(void **state)
 	(void)state;
 	assert_int_equal(unshare(CLONE_NEWNS), 0);
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
-	assert_int_equal(transcript_replay_folder("net", &ops), 0);
+	assert_int_equal(transcript_replay_dir("net", &ops), 0);
 }
 
 int main(void)

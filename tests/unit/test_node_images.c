@@ -8,7 +8,7 @@
  *   $ METHOD FIELDS         makes a call; the results are its replies, or "! CODE message"
  *   drop-from-archive NAME  removes a file from the current archive (see below)
  *   state STATE             sets the node's state: WORKER, MANAGER, LOCKED, LEAVING or STOPPED
- *   create-cache ID         creates a small cache folder, as RUN --mount=type=cache does
+ *   create-cache ID         creates a small cache directory, as RUN --mount=type=cache does
  *   pin ID, unpin ID        marks an image as in use by a container, or removes that mark
  *
  * The test keeps a "current" tar archive, which it sends with each ImageLoad call. Whenever a reply
@@ -467,7 +467,7 @@ static void image_calls_behave_as_in_their_transcripts(void **state)
 	static const struct transcript_ops ops = {.begin = begin_file, .run = run_line};
 
 	(void)state;
-	assert_int_equal(transcript_replay_folder("node", &ops), 0);
+	assert_int_equal(transcript_replay_dir("node", &ops), 0);
 }
 
 static void start_server(void)

@@ -107,12 +107,13 @@ static void do_send_network_ack(char *args)
 static struct http_server_options http_options;
 static char request_method[16], request_path[16];
 
-int statvfs(const char *folder, struct statvfs *s)
+int statvfs(const char *directory, struct statvfs *s)
 {
 	*s = (struct statvfs){.f_blocks = 100, .f_bfree = 30, .f_bavail = 25};
 	if (script_injected_error("blocks", &(struct sw_error){0}) != 0)
 		s->f_blocks = 0;
-	return script_injected_error("statvfs", &(struct sw_error){0}) ?: strcmp(folder, "state");
+	return script_injected_error("statvfs", &(struct sw_error){0})
+		       ?: strcmp(directory, "state");
 }
 
 unsigned net_count_unapplied_networks(const struct host_networking *net)

@@ -1,7 +1,7 @@
 // links: cli
 /*
  * Tests an operator's contexts. A context is a file that holds a cluster's addresses and the
- * credentials for that cluster. Contexts are kept in the user's configuration folder.
+ * credentials for that cluster. Contexts are kept in the user's configuration directory.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -131,7 +131,7 @@ static void a_context_name_has_at_most_64_characters(void **state)
 	assert_true(context_name_is_valid(name + 1));
 }
 
-static void the_context_folder_follows_the_xdg_specification(void **state)
+static void the_context_directory_follows_the_xdg_specification(void **state)
 {
 	static const char *const rows[][2] = {{"/xdg", "/xdg/swarm"},
 					      {"relative", "/home/ann/.config/swarm"},
@@ -141,13 +141,13 @@ static void the_context_folder_follows_the_xdg_specification(void **state)
 	setenv("HOME", "/home/ann", 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		setenv("XDG_CONFIG_HOME", rows[i][0], 1);
-		sw_autofree char *folder = context_config_dir();
-		assert_string_equal(folder, rows[i][1]);
+		sw_autofree char *directory = context_config_dir();
+		assert_string_equal(directory, rows[i][1]);
 	}
 	unsetenv("HOME");
-	sw_autofree char *folder_without_home = context_config_dir();
+	sw_autofree char *dir_without_home = context_config_dir();
 	setenv("XDG_CONFIG_HOME", config_home, 1);
-	assert_string_equal(folder_without_home, "/.config/swarm");
+	assert_string_equal(dir_without_home, "/.config/swarm");
 }
 
 static void invalid_contexts_are_refused(void **state)
@@ -181,7 +181,7 @@ int main(void)
 		cmocka_unit_test(a_saved_context_is_readable_only_by_its_owner),
 		cmocka_unit_test(a_context_needs_an_address_two_certificates_and_a_key),
 		cmocka_unit_test(a_context_name_has_at_most_64_characters),
-		cmocka_unit_test(the_context_folder_follows_the_xdg_specification),
+		cmocka_unit_test(the_context_directory_follows_the_xdg_specification),
 		cmocka_unit_test(invalid_contexts_are_refused),
 		cmocka_unit_test(the_current_context_is_remembered),
 	};

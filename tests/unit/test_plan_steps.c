@@ -468,7 +468,7 @@ static void changes_produce_the_expected_steps(void **state)
 		.begin = begin_file, .run = run_line, .end = end_file};
 
 	(void)state;
-	assert_int_equal(transcript_replay_folder("plan", &ops), 0);
+	assert_int_equal(transcript_replay_dir("plan", &ops), 0);
 }
 
 int main(void)

@@ -284,7 +284,7 @@ static void a_new_volume_is_populated_unless_nocopy_is_set(void **state)
 	free(layers[0]);
 }
 
-static void a_volume_gets_the_owner_and_mode_of_its_source_folder(void **state)
+static void a_volume_gets_the_owner_and_mode_of_its_source_directory(void **state)
 {
 	sw_autofree char *from = sw_asprintf("%s/from", tmp_dir),
 			 *to = sw_asprintf("%s/to", tmp_dir);
@@ -371,7 +371,7 @@ static void the_layer_paths_must_fit_in_the_overlay_mount_options(void **state)
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), 0);
 	assert_non_null(strstr(overlay_options, "lowerdir=/top:/bottom,"));
 	free(take_ptr(&overlay_options));
-	/* An overlay needs a lower folder even if the image has no layers. */
+	/* An overlay needs a lower directory even if the image has no layers. */
 	image_copy.layer_dirs = NULL;
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), 0);
 	expected = sw_asprintf(
@@ -472,8 +472,8 @@ static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void 
 	}
 }
 
-/* Layer folders are numbered in base 36, so with 80 layers some names have two digits. */
-static void each_of_many_layers_gets_a_separate_folder(void **state)
+/* Layer directories are numbered in base 36, so with 80 layers some names have two digits. */
+static void each_of_many_layers_gets_a_separate_directory(void **state)
 {
 	(void)state;
 	for (int i = 0; i < 80; i++) {
@@ -483,7 +483,9 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 
 		assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
 		split_file_path = sw_asprintf("%s.split", layer_dir);
-		/* Put a file in the folder, so that a clash of folder names causes an error. */
+		/*
+		 * Put a file in the directory, so that a clash of directory names causes an error.
+		 */
 		file_path = sw_asprintf("%s/file", layer_dir);
 		assert_int_equal(sw_write_file_nosync(split_file_path, "", 0, 0600, &err), 0);
 		assert_int_equal(sw_write_file_nosync(file_path, "", 0, 0600, &err), 0);
@@ -498,13 +500,13 @@ int main(void)
 		cmocka_unit_test(the_image_supplies_the_default_stop_signal),
 		cmocka_unit_test(a_user_name_is_refused_if_an_upper_layer_removes_passwd),
 		cmocka_unit_test(a_new_volume_is_populated_unless_nocopy_is_set),
-		cmocka_unit_test(a_volume_gets_the_owner_and_mode_of_its_source_folder),
+		cmocka_unit_test(a_volume_gets_the_owner_and_mode_of_its_source_directory),
 		cmocka_unit_test(secrets_are_read_only_and_have_the_requested_owner_and_mode),
 		cmocka_unit_test(the_layer_paths_must_fit_in_the_overlay_mount_options),
 		cmocka_unit_test(populating_a_volume_preserves_owners_modes_and_links),
 		cmocka_unit_test(only_anonymous_volumes_are_removed_with_their_container),
 		cmocka_unit_test(hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them),
-		cmocka_unit_test(each_of_many_layers_gets_a_separate_folder),
+		cmocka_unit_test(each_of_many_layers_gets_a_separate_directory),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -189,7 +189,7 @@ static void listing_containers_skips_the_dot_entries(void **state)
 	write_file("web", "");
 	assert_int_equal(rt_record_list(dir, &ids, NULL), 0);
 	assert_int_equal(sw_strv_len(ids), 1); /* "web", but not "." or ".." */
-	assert_true(rt_record_list("/no/such/folder", &ids, NULL) < 0);
+	assert_true(rt_record_list("/no/such/directory", &ids, NULL) < 0);
 }
 
 static void the_default_grace_period_is_ten_seconds(void **state)

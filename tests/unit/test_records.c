@@ -57,7 +57,7 @@ static void a_failed_save_can_be_retried_and_damaged_files_are_removed(void **st
 	assignment.task = &task;
 	record.assignment = &assignment;
 	record.revision = &revision;
-	/* The folder does not exist yet. */
+	/* The directory does not exist yet. */
 	assert_int_not_equal(records_save(dir, &record, &last_digest, &err), 0);
 	assert_int_equal(records_create_dir(dir, &err), 0);
 	assert_int_equal(records_save(dir, &record, &last_digest, &err), 0);

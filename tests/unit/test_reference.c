@@ -22,7 +22,7 @@
 
 #include "tests/unit/cases.h"
 
-/* Loads a file of upstream test cases. The build defines SW_CASES_DIR as their folder. */
+/* Loads a file of upstream test cases. The build defines SW_CASES_DIR as their directory. */
 static json_t *load_cases(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES_DIR, name);

@@ -42,6 +42,6 @@ static void list_syscalls(struct transcript *t, const char *cap)
 
 int main(void)
 {
-	return transcript_replay_folder("seccomp",
-					&(struct transcript_ops){.run = list_syscalls}) != 0;
+	return transcript_replay_dir("seccomp", &(struct transcript_ops){.run = list_syscalls}) !=
+	       0;
 }

@@ -325,7 +325,7 @@ static void output_is_discarded_if_the_log_cannot_be_opened(void **state)
 	sw_autofree char *script = sw_asprintf("out %0100000d\nexit 7\n", 0);
 
 	(void)state;
-	run_container(script, "log=/no/such/folder/log");
+	run_container(script, "log=/no/such/directory/log");
 	assert_non_null(sw_skip_prefix(fixture.exit_file_text, "7 0 "));
 }
 

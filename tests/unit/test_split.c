@@ -150,7 +150,7 @@ static void archives_that_cannot_be_rebuilt_are_recognized(void **state)
 		{'1', "link", 1, "x", SW_EUNSUPP},
 		{'2', "link", 1, "x", SW_EUNSUPP},
 		{'S', "sparse", 1, "x", SW_EUNSUPP},
-		{'5', "folder", 4096, NULL, 0},
+		{'5', "directory", 4096, NULL, 0},
 		{'x', "pax", 0, NULL, 0},
 		{'x', "pax", 22, "22 GNU.sparse.major=1\n", SW_EUNSUPP},
 		{'x', "pax", 19, "19 SUN.holesdata=1\n", SW_EUNSUPP},

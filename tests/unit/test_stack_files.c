@@ -151,8 +151,7 @@ static void converted_stack_files_match_the_transcripts(void **state)
 {
 	(void)state;
 	assert_int_equal(
-		transcript_replay_folder("stack_files", &(struct transcript_ops){.run = run_line}),
-		0);
+		transcript_replay_dir("stack_files", &(struct transcript_ops){.run = run_line}), 0);
 }
 
 static const char binary_secret[] = "a\0$b\r\n";

@@ -8,7 +8,7 @@
  *     load ARGUMENTS      prints the stack's name, the images to build, and the source positions of
  *                         the objects and of any bind mounts that have relative paths
  *
- * An argument is a file, an option, or NAME=VALUE for an environment variable. "--in FOLDER" sets
+ * An argument is a file, an option, or NAME=VALUE for an environment variable. "--in DIR" sets
  * the working directory, and "<FILE" redirects standard input.
  */
 #include "base/assert.h"
@@ -38,7 +38,7 @@ static void print_result(const struct compose_options *options, const struct com
 		sandbox_print("%s at %s", result->object_positions[i].kind_and_name,
 			      result->object_positions[i].position);
 	for (size_t i = 0; i < sw_strv_len(result->relative_bind_mount_positions); i++)
-		sandbox_print("local folder at %s", result->relative_bind_mount_positions[i]);
+		sandbox_print("local directory at %s", result->relative_bind_mount_positions[i]);
 	for (const struct compose_build *b = result->builds;
 	     result->n_builds > (size_t)(b - result->builds); b++)
 		sandbox_print("build %s for %s: %s", b->image, b->service,

@@ -2,11 +2,11 @@
 /*
  * Tests how tar archives are unpacked, especially hostile image layers. These include damaged
  * layers, decompression bombs, layers with too many entries, and layers whose paths or links escape
- * from the target folder. A child process, the unpacker, does the unpacking. When it unpacks a
- * layer into FOLDER, it also writes the file FOLDER.split, which is needed to rebuild the archive.
+ * from the target directory. A child process, the unpacker, does the unpacking. When it unpacks a
+ * layer into DIR, it also writes the file DIR.split, which is needed to rebuild the archive.
  *
- * A whiteout is an entry named ".wh.NAME" that hides NAME in the lower layers. An opaque folder
- * hides everything that the lower layers have in that folder.
+ * A whiteout is an entry named ".wh.NAME" that hides NAME in the lower layers. An opaque directory
+ * hides everything that the lower layers have in that directory.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -42,7 +42,7 @@ struct tarball {
 /*
  * An entry of an archive. `kind` is one of:
  *   'f'  a file that holds `content`
- *   'd'  a folder
+ *   'd'  a directory
  *   's'  a symbolic link to `content`
  *   'h'  a hard link to `content`
  *   'c'  a character device
@@ -167,7 +167,7 @@ static bool has_xattr(const char *file, const char *name)
 	return lgetxattr(path, name, NULL, 0) >= 0;
 }
 
-/* By setting overlayfs's own attributes, a layer could expose host folders to a container. */
+/* By setting overlayfs's own attributes, a layer could expose host directories to a container. */
 static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 {
 	(void)state;
@@ -181,8 +181,8 @@ static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 	assert_false(has_xattr("unprivileged", "user.overlay.redirect"));
 }
 
-/* If a folder is removed and recreated, its contents in the lower layers must stay hidden. */
-static void a_folder_that_replaces_a_whiteout_is_opaque(void **state)
+/* If a directory is removed and recreated, its contents in the lower layers must stay hidden. */
+static void a_directory_that_replaces_a_whiteout_is_opaque(void **state)
 {
 	(void)state;
 	if (geteuid() != 0)
@@ -264,7 +264,7 @@ static void unpacking_fails_if_an_entry_cannot_be_created(void **state)
 	}
 }
 
-static void only_folders_become_opaque(void **state)
+static void only_dirs_become_opaque(void **state)
 {
 	(void)state;
 	assert_int_equal(UNPACK(NULL, {'f', "a", "x"}, {'f', ".wh.a", ""}, {'f', ".wh.b", ""},
@@ -277,9 +277,10 @@ static void only_folders_become_opaque(void **state)
 
 /*
  * TAR_MODE_LAYER unpacks an image layer. TAR_MODE_NO_WHITEOUTS is similar, but treats whiteouts as
- * ordinary files. TAR_MODE_PLAIN_FILES ignores owners, and accepts only files, folders and links.
+ * ordinary files. TAR_MODE_PLAIN_FILES ignores owners, and accepts only files, directories and
+ * links.
  *
- * The shell commands of each row run in a new folder that contains the file "f". `pack_command`
+ * The shell commands of each row run in a new directory that contains the file "f". `pack_command`
  * creates the archive "in", which is unpacked into "out"; `check_command` must then succeed.
  */
 static void each_mode_unpacks_the_expected_files(void **state)
@@ -338,7 +339,7 @@ static void each_mode_unpacks_the_expected_files(void **state)
 	umask(old_mask);
 }
 
-static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **state)
+static void a_missing_directory_or_unreadable_archive_leaves_nothing_behind(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/unreadable", test_dir);
 
@@ -555,14 +556,14 @@ int main(void)
 		cmocka_unit_test(a_valid_layer_is_unpacked),
 		cmocka_unit_test(the_digest_of_an_uncompressed_layer_is_its_diff_id),
 		cmocka_unit_test(overlayfs_attributes_in_a_layer_are_not_applied),
-		cmocka_unit_test(a_folder_that_replaces_a_whiteout_is_opaque),
+		cmocka_unit_test(a_directory_that_replaces_a_whiteout_is_opaque),
 		cmocka_unit_test(a_whiteout_needs_a_name),
 		cmocka_unit_test(names_with_dot_dot_are_refused),
 		cmocka_unit_test(names_are_normalized_and_limited_in_length),
 		cmocka_unit_test(unpacking_fails_if_an_entry_cannot_be_created),
-		cmocka_unit_test(only_folders_become_opaque),
+		cmocka_unit_test(only_dirs_become_opaque),
 		cmocka_unit_test(each_mode_unpacks_the_expected_files),
-		cmocka_unit_test(a_missing_folder_or_unreadable_archive_leaves_nothing_behind),
+		cmocka_unit_test(a_missing_directory_or_unreadable_archive_leaves_nothing_behind),
 		cmocka_unit_test(links_cannot_lead_outside_the_layer),
 		cmocka_unit_test(absolute_names_are_unpacked_below_the_root),
 		cmocka_unit_test(size_limits_are_enforced),

@@ -87,7 +87,7 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 	assert_int_equal(u.received_bytes + u.sent_bytes, 0);
 }
 
-/* ---- cgroups, simulated by one folder for each controller ---- */
+/* ---- cgroups, simulated by one directory for each controller ---- */
 
 enum { EXITED_PID = INT32_MAX };
 

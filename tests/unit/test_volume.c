@@ -1,6 +1,6 @@
 // links: volume
 /*
- * Tests the volume store, which is the folder that holds a node's volumes. The tests check how a
+ * Tests the volume store, which is the directory that holds a node's volumes. The tests check how a
  * volume's users (the containers that mount it) are tracked, how its driver options are validated,
  * and how a volume is populated with files from an image.
  */
@@ -88,7 +88,7 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
  * The kernel ignores flags such as "ro" when it creates a bind mount, so another mount call is
  * needed to apply them.
  */
-static void a_bind_mounted_folder_can_be_read_only(void **state)
+static void a_bind_mounted_directory_can_be_read_only(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
 	sw_autofree char *path = NULL, *file_path = NULL, *device_option = NULL,
@@ -209,7 +209,7 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 }
 
 /* A database that does not run as root must be able to write to its volume. */
-static void a_new_volume_gets_the_same_owner_as_the_folder_in_the_image(void **state)
+static void a_new_volume_gets_the_same_owner_as_the_directory_in_the_image(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
 	sw_autofree char *from = NULL, *to = NULL, *file_path = NULL;
@@ -249,7 +249,7 @@ static void volume_names_are_limited_to_255_characters(void **state)
 	assert_null(vol_container_id_from_anonymous_name("data-1"));
 }
 
-static void populating_handles_missing_folders_conflicts_and_deep_trees(void **state)
+static void populating_handles_missing_directories_conflicts_and_deep_trees(void **state)
 {
 	static const struct {
 		const char *script, *expected_error; /* `expected_error` is NULL on success */
@@ -278,7 +278,7 @@ static void populating_handles_missing_folders_conflicts_and_deep_trees(void **s
 	}
 }
 
-static void a_hidden_entry_makes_a_folder_non_empty_but_is_not_listed_as_a_volume(void **state)
+static void a_hidden_entry_makes_a_directory_non_empty_but_is_not_listed_as_a_volume(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX", *sentinel[] = {NULL}, **names = sentinel;
 	struct vol_store *s;
@@ -378,13 +378,13 @@ int main(void)
 		cmocka_unit_test(volume_options_are_checked_before_mounting),
 		cmocka_unit_test(a_volume_in_use_cannot_be_removed_or_reconfigured),
 		cmocka_unit_test(a_volume_stays_mounted_while_it_is_used),
-		cmocka_unit_test(a_new_volume_gets_the_same_owner_as_the_folder_in_the_image),
-		cmocka_unit_test(a_bind_mounted_folder_can_be_read_only),
+		cmocka_unit_test(a_new_volume_gets_the_same_owner_as_the_directory_in_the_image),
+		cmocka_unit_test(a_bind_mounted_directory_can_be_read_only),
 		cmocka_unit_test(a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled),
 		cmocka_unit_test(volume_names_are_limited_to_255_characters),
-		cmocka_unit_test(populating_handles_missing_folders_conflicts_and_deep_trees),
+		cmocka_unit_test(populating_handles_missing_directories_conflicts_and_deep_trees),
 		cmocka_unit_test(
-			a_hidden_entry_makes_a_folder_non_empty_but_is_not_listed_as_a_volume),
+			a_hidden_entry_makes_a_directory_non_empty_but_is_not_listed_as_a_volume),
 		cmocka_unit_test(
 			populating_a_volume_copies_large_files_keeps_mtimes_and_reports_failures),
 		cmocka_unit_test(populating_does_not_follow_a_link_that_appears_during_the_copy),

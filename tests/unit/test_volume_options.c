@@ -28,7 +28,7 @@ static unsigned n_unmounts;
  * vol_release takes the store's lock, so it would deadlock if the store held that lock during I/O.
  */
 static struct vol_store *store_for_deadlock_check;
-static unsigned n_data_accesses; /* calls to access() on a volume's _data folder */
+static unsigned n_data_accesses; /* calls to access() on a volume's _data directory */
 
 int access(const char *path, int mode)
 {
@@ -146,7 +146,9 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 	}
 }
 
-/* If the options were lost in a power failure, the volume would turn into an empty local folder. */
+/*
+ * If the options were lost in a power failure, the volume would turn into an empty local directory.
+ */
 static void the_options_of_a_new_volume_are_synced_to_disk(void **state)
 {
 	char dir[] = "/tmp/test_volume_options.XXXXXX";

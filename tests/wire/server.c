@@ -1,6 +1,6 @@
 /*
- * The server for test_wire.py, run as "wire_server FOLDER". It creates a CA and certificates in
- * FOLDER (ca.pem, worker.pem/.key, manager.pem/.key), prints its port, and serves until its
+ * The server for test_wire.py, run as "wire_server DIR". It creates a CA and certificates in
+ * DIR (ca.pem, worker.pem/.key, manager.pem/.key), prints its port, and serves until its
  * standard input is closed.
  */
 #include "base/fs.h"
@@ -187,16 +187,16 @@ static const struct rpc_method methods[] = {
 
 /* ---- Certificates ---- */
 
-static void write_file(const char *folder, const char *name, const char *text)
+static void write_file(const char *directory, const char *name, const char *text)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", folder, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", directory, name);
 	struct sw_error err;
 
 	if (sw_write_file_nosync(path, text, strlen(text), 0600, &err) != 0)
 		die(&err);
 }
 
-static void issue_certificate(const char *folder, const char *ca_cert, const char *ca_key,
+static void issue_certificate(const char *directory, const char *ca_cert, const char *ca_key,
 			      const char *name, const char *ou, char **ret_cert, char **ret_key)
 {
 	sw_autofree char *cert_file = sw_asprintf("%s.pem", name);
@@ -208,11 +208,11 @@ static void issue_certificate(const char *folder, const char *ca_cert, const cha
 	    pki_sign(ca_cert, ca_key, csr, "0000000000abc", ou, "wire", DAY_MS, ret_cert, &err) !=
 		    0)
 		die(&err);
-	write_file(folder, cert_file, *ret_cert);
-	write_file(folder, key_file, *ret_key);
+	write_file(directory, cert_file, *ret_cert);
+	write_file(directory, key_file, *ret_key);
 }
 
-static struct rpc_tls *make_tls(const char *folder)
+static struct rpc_tls *make_tls(const char *directory)
 {
 	char *ca_cert, *ca_key, *manager_cert, *manager_key, *worker_cert, *worker_key;
 	struct rpc_tls *tls;
@@ -220,10 +220,10 @@ static struct rpc_tls *make_tls(const char *folder)
 
 	if (pki_new_root("wire", &ca_cert, &ca_key, &err) != 0)
 		die(&err);
-	write_file(folder, "ca.pem", ca_cert);
-	issue_certificate(folder, ca_cert, ca_key, "manager", PKI_OU_MANAGER, &manager_cert,
+	write_file(directory, "ca.pem", ca_cert);
+	issue_certificate(directory, ca_cert, ca_key, "manager", PKI_OU_MANAGER, &manager_cert,
 			  &manager_key);
-	issue_certificate(folder, ca_cert, ca_key, "worker", PKI_OU_WORKER, &worker_cert,
+	issue_certificate(directory, ca_cert, ca_key, "worker", PKI_OU_WORKER, &worker_cert,
 			  &worker_key);
 	tls = rpc_tls_new(manager_cert, manager_key, ca_cert, &err);
 	if (tls == NULL)

@@ -35,17 +35,17 @@ def encode_msg(data=b"", count=0):
 
 class Fixture:
     def __init__(self, program):
-        self.folder = tempfile.TemporaryDirectory()
-        self.server = subprocess.Popen([program, self.folder.name], stdin=subprocess.PIPE,
+        self.directory = tempfile.TemporaryDirectory()
+        self.server = subprocess.Popen([program, self.directory.name], stdin=subprocess.PIPE,
                                        stdout=subprocess.PIPE, text=True)
         self.port = int(self.server.stdout.readline().split()[1])
 
     def read_file(self, name):
-        with open(os.path.join(self.folder.name, name), "rb") as f:
+        with open(os.path.join(self.directory.name, name), "rb") as f:
             return f.read()
 
     def path(self, name):
-        return os.path.join(self.folder.name, name)
+        return os.path.join(self.directory.name, name)
 
     def open_channel(self, role):
         key, cert = (self.read_file(role + ".key"), self.read_file(role + ".pem")) if role else (None, None)
@@ -58,7 +58,7 @@ class Fixture:
     def close(self):
         self.server.stdin.close()
         rc = self.server.wait(10)
-        self.folder.cleanup()
+        self.directory.cleanup()
         return rc
 
 

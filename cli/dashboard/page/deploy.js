@@ -12,7 +12,7 @@ const readAsBase64 = file => new Promise((resolve, reject) => {
 	const reader = new FileReader();
 
 	reader.onload = () => resolve(reader.result.split(',')[1] ?? '');
-	reader.onerror = () => reject(new Error(`${file.name} cannot be read. Drop files, not folders.`));
+	reader.onerror = () => reject(new Error(`${file.name} cannot be read. Drop files, not directories.`));
 	reader.readAsDataURL(file);
 });
 

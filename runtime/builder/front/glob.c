@@ -12,12 +12,12 @@
 enum { PATTERN_MAX_BYTES = 4096 };
 
 enum token_kind {
-	LITERAL,     /* one character */
-	ANY_CHAR,    /* any character but a slash */
-	STAR,        /* any number of characters other than a slash */
-	CLASS,       /* one character from a set, such as [a-z] */
-	ANY_FOLDERS, /* the empty string, or any text that ends in a slash */
-	ANY_TEXT,    /* anything at all */
+	LITERAL,  /* one character */
+	ANY_CHAR, /* any character but a slash */
+	STAR,     /* any number of characters other than a slash */
+	CLASS,    /* one character from a set, such as [a-z] */
+	ANY_DIRS, /* the empty string, or any text that ends in a slash */
+	ANY_TEXT, /* anything at all */
 };
 
 struct char_range {
@@ -133,7 +133,7 @@ static void parse_stars(struct bld_glob *g, const char **s, bool at_start, bool 
 		append_token(g, ANY_TEXT, 0);
 		g->strategy = g->strategy == EXACT ? PREFIX : GENERAL;
 	} else {
-		append_token(g, ANY_FOLDERS, 0);
+		append_token(g, ANY_DIRS, 0);
 		g->strategy = GENERAL;
 	}
 	if (at_start)
@@ -238,7 +238,7 @@ static void advance_position(const struct bld_glob *g, bool *next, size_t positi
 	case ANY_TEXT:
 		add_position(g, next, position);
 		return;
-	case ANY_FOLDERS:
+	case ANY_DIRS:
 		next[position] = true; /* only a slash can end this token */
 		if (c == '/')
 			add_position(g, next, position + 1);

@@ -1,7 +1,7 @@
 /**
  * File name patterns as in Docker: `*`, `?`, `[a-z]`, backslash escapes and, in .dockerignore, `**`
- * for any number of folders. Matching takes O(pattern length * path length) time. This header also
- * has functions that normalize and join paths.
+ * for any number of directories. Matching takes O(pattern length * path length) time. This header
+ * also has functions that normalize and join paths.
  */
 #pragma once
 

@@ -118,9 +118,9 @@ void bld_ignore_free(struct bld_ignore *ignore)
 }
 
 /*
- * Returns whether `path` is excluded. This function is called for each parent folder in turn, and
- * then for the whole path. `matched` has one flag for each pattern, and carries the matches over
- * from one call to the next.
+ * Returns whether `path` is excluded. This function is called for each parent directory in turn,
+ * and then for the whole path. `matched` has one flag for each pattern, and carries the matches
+ * over from one call to the next.
  *
  * A pattern is skipped if a match would not change `excluded`. Its flag then stays unset, which can
  * affect the result of a later call. Docker behaves the same way.
@@ -170,7 +170,9 @@ bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir)
 
 		if (!ignore->patterns[i].negated)
 			continue;
-		/* Compare the folder's path with the text before the pattern's first wildcard. */
+		/*
+		 * Compare the directory's path with the text before the pattern's first wildcard.
+		 */
 		if (literal_len <= dir_len
 			    ? strncmp(text, dir, literal_len) == 0
 			    : strncmp(text, dir, dir_len) == 0 && text[dir_len] == '/')

@@ -15,8 +15,8 @@ enum { BLD_IGNORE_FILE_MAX_BYTES = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
  * Limits on a build context. The client applies them to each context separately. On the node that
- * runs the build, the limit on entries (files, folders and links) applies to the contexts of all
- * running builds together.
+ * runs the build, the limit on entries (files, directories and links) applies to the contexts of
+ * all running builds together.
  */
 enum {
 	BLD_CONTEXT_ENTRIES_MAX = 2 << 20,
@@ -37,9 +37,9 @@ void bld_ignore_free(struct bld_ignore *ignore);
 
 /**
  * Whether `path`, such as "src/a.c", is excluded. If several patterns match the path or its parent
- * folders, the last one wins. The cost is proportional to the depth of the path times the number of
- * patterns.
+ * directories, the last one wins. The cost is proportional to the depth of the path times the
+ * number of patterns.
  */
 bool bld_ignore_is_excluded(const struct bld_ignore *ignore, const char *path);
-/** Whether the excluded folder `dir` may contain paths that a "!" pattern re-includes. */
+/** Whether the excluded directory `dir` may contain paths that a "!" pattern re-includes. */
 bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir);

@@ -112,7 +112,7 @@ static mode_t replicate_class_bits(mode_t mode, char from)
 	return rwx << 6 | rwx << 3 | rwx;
 }
 
-mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder)
+mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_dir)
 {
 	mode &= ALL_BITS;
 	for (size_t i = 0; i < m->n_ops; i++) {
@@ -120,7 +120,7 @@ mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder)
 		mode_t bits =
 			op->copy_from != 0 ? replicate_class_bits(mode, op->copy_from) : op->bits;
 
-		if (op->conditional_exec && (is_folder || (mode & 0111) != 0))
+		if (op->conditional_exec && (is_dir || (mode & 0111) != 0))
 			bits |= 0111;
 		bits &= op->class_mask;
 		if (op->symbol == '=')

@@ -15,7 +15,7 @@ struct bld_mode_op {
 	char symbol;           /* the operator: '=', '+' or '-' */
 	mode_t class_mask;     /* the bits that belong to the selected classes */
 	mode_t bits;           /* the permissions that follow the operator */
-	bool conditional_exec; /* "X": the execute bit, but only for folders and executable files */
+	bool conditional_exec; /* "X": the execute bit, only for directories and executables */
 	char copy_from;        /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */
 };
 
@@ -26,5 +26,5 @@ struct bld_mode {
 };
 
 int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err) SW_MUST_CHECK;
-/** Applies `m` to `mode`, the current mode of a file or folder. Returns the new permissions. */
-mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder);
+/** Applies `m` to `mode`, the current mode of a file or directory. Returns the new permissions. */
+mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_dir);

@@ -1,4 +1,4 @@
-# Shell functions for the transcripts in this folder.
+# Shell functions for the transcripts in this directory.
 
 # Lists the topmost layer of the last image, by default with modes and owners.
 files() {

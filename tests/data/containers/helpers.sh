@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2016
-# Shell functions for the transcripts in this folder.
+# Shell functions for the transcripts in this directory.
 prepare_host() {
 	mkdir cgroup
 	if grep -q '^0::' /proc/self/cgroup; then : >cgroup/cgroup.controllers; else ln -s . cgroup/memory; fi

@@ -1,5 +1,5 @@
 # shellcheck shell=sh
-# Shell functions for the transcripts in this folder.
+# Shell functions for the transcripts in this directory.
 oci=application/vnd.oci.image
 digest() { printf 'sha256:%.64s' "$(sha256sum "blobs/$1")"; }
 descriptor() { printf '{"mediaType":"%s","digest":"%s","size":%s%s}' "$oci.$1" "$(digest "$2")" "$(wc -c <"blobs/$2")" "$3"; }

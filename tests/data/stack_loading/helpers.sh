@@ -1,6 +1,6 @@
-# Shell functions for the transcripts in this folder.
+# Shell functions for the transcripts in this directory.
 
-# put FILE LINE… writes a file, and creates its folder.
+# put FILE LINE… writes a file, and creates its directory.
 put() {
 	file=$1
 	shift

@@ -134,9 +134,9 @@ def swarm_cronjob():
     client.api.remove_service("tick")
 
 
-def build_image(folder):
+def build_image(directory):
     """Builds an image from a compressed context, and prints its ID."""
-    print(connect().images.build(path=folder, gzip=True)[0].id)
+    print(connect().images.build(path=directory, gzip=True)[0].id)
 
 
 def ctop(name):

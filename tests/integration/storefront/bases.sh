@@ -1,4 +1,4 @@
-# Uses Debian packages to prepare the base images for the sample multi-stage Dockerfile in this folder.
+# Uses Debian packages to prepare the base images for the sample multi-stage Dockerfile in this directory.
 # Before you source this file, set `repo_dir` to the root of the repository and source deploy/lib/images.sh.
 # shellcheck shell=bash
 

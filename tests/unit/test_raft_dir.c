@@ -1,11 +1,11 @@
 // links: consensus
 /*
- * Tests a Raft member's data folder: what survives a restart, which damage is detected, and how
+ * Tests a Raft member's data directory: what survives a restart, which damage is detected, and how
  * failures are reported to callers.
  *
- * Each test runs in a temporary working directory, in which the data folder is "raft". The folder
- * holds the database ("raft.db"), the encryption key ("key"), the snapshots ("snap-INDEX") and a
- * count of the committed transactions ("mark").
+ * Each test runs in a temporary working directory, in which the data directory is "raft". The
+ * directory holds the database ("raft.db"), the encryption key ("key"), the snapshots
+ * ("snap-INDEX") and a count of the committed transactions ("mark").
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -96,7 +96,7 @@ static int setup(void **state)
 {
 	(void)state;
 	memset(&fixture, 0, sizeof fixture);
-	strcpy(fixture.dir, "/tmp/test_raft_folder.XXXXXX");
+	strcpy(fixture.dir, "/tmp/test_raft_dir.XXXXXX");
 	umask(0);
 	return chdir(mkdtemp(fixture.dir)) ?: uv_loop_init(&fixture.loop);
 }
@@ -143,7 +143,8 @@ static void queue_snapshot(bool from_leader)
 }
 
 /*
- * Reopens the folder, creating it if necessary, and expects a log with one entry for each letter.
+ * Reopens the directory, creating it if necessary, and expects a log with one entry for each
+ * letter.
  */
 static void reopen_and_expect_log(uint64_t first_index, const char *letters)
 {
@@ -164,7 +165,7 @@ static struct stat stat_of(const char *path)
 	return st;
 }
 
-/* ---- the log and the folder's files ---- */
+/* ---- the log and the directory's files ---- */
 
 static void a_restart_preserves_the_term_and_vote_and_the_truncated_log(void **state)
 {
@@ -200,7 +201,7 @@ static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void *
 	assert_int_equal(reopen(), SW_ECORRUPT);
 }
 
-static void the_folder_is_private_and_cannot_be_opened_twice(void **state)
+static void the_directory_is_private_and_cannot_be_opened_twice(void **state)
 {
 	struct disk_db *second_db;
 	int fd;
@@ -252,7 +253,7 @@ static size_t count_descriptors(void)
 	return n;
 }
 
-static void a_closed_folder_leaves_no_descriptor_open(void **state)
+static void a_closed_directory_leaves_no_descriptor_open(void **state)
 {
 	size_t n_open_before = count_descriptors();
 
@@ -326,7 +327,7 @@ static void a_successful_term_write_clears_the_error_of_a_failed_one(void **stat
 	assert_false(consensus_disk_get_error(fixture.disk, &fixture.err));
 }
 
-/* The queued write keeps failing, because a folder occupies the snapshot file's path. */
+/* The queued write keeps failing, because a directory occupies the snapshot file's path. */
 static void a_successful_term_write_does_not_hide_a_failing_queued_write(void **state)
 {
 	(void)state;
@@ -352,8 +353,8 @@ static void a_snapshot_that_cannot_be_written_does_not_replace_the_log(void **st
 	assert_false(sw_path_exists("raft/snap-00000000000000000010.tmp"));
 }
 
-/* Creates a new folder that holds a snapshot at index 10 and entries 11 to 13. */
-static void create_populated_folder(void)
+/* Creates a new directory that holds a snapshot at index 10 and entries 11 to 13. */
+static void create_populated_dir(void)
 {
 	assert_int_equal(sw_remove_tree("raft", NULL), 0);
 	reopen_and_expect_log(1, "");
@@ -387,7 +388,7 @@ static void an_edited_database_is_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(edits); i++) {
-		create_populated_folder();
+		create_populated_dir();
 		edit_database(edits[i]);
 		if (reopen() != SW_ECORRUPT)
 			fail_msg("not detected: %s", edits[i]);
@@ -401,7 +402,7 @@ static void a_database_with_a_missing_table_is_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(edits); i++) {
-		create_populated_folder();
+		create_populated_dir();
 		edit_database(edits[i]);
 		assert_int_equal(reopen(), SW_EIO);
 		assert_non_null(strstr(fixture.err.msg, "raft.db"));
@@ -411,7 +412,7 @@ static void a_database_with_a_missing_table_is_refused(void **state)
 static void a_read_error_is_not_mistaken_for_a_missing_row(void **state)
 {
 	(void)state;
-	create_populated_folder();
+	create_populated_dir();
 	/* Reading from this view fails, because abs() overflows. */
 	edit_database("ALTER TABLE state RENAME TO kept;"
 		      "CREATE VIEW state AS SELECT k, abs(k - k - 9223372036854775807 - 1) AS b "
@@ -429,7 +430,7 @@ static void a_failed_statement_rolls_back_its_transaction(void **state)
 	struct disk_db *db;
 
 	(void)state;
-	create_populated_folder();
+	create_populated_dir();
 	edit_database("CREATE TRIGGER no_entry BEFORE INSERT ON log BEGIN SELECT RAISE(ABORT, 'no "
 		      "entry'); END");
 	assert_int_equal(disk_db_open("raft", 1, &db, NULL), 0);
@@ -446,13 +447,13 @@ static void a_damaged_snapshot_header_and_an_oversized_key_file_are_refused(void
 	FILE *f;
 
 	(void)state;
-	create_populated_folder();
+	create_populated_dir();
 	f = fopen("raft/snap-00000000000000000010", "r+e");
 	assert_non_null(f);
 	fputc('X', f);
 	fclose(f);
 	assert_int_equal(reopen(), SW_ECORRUPT);
-	create_populated_folder();
+	create_populated_dir();
 	assert_int_equal(truncate("raft/key", 33), 0);
 	assert_int_equal(reopen(), SW_ECORRUPT);
 }
@@ -473,7 +474,7 @@ static void truncated_zeroed_and_missing_files_are_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(files); i++) {
-		create_populated_folder();
+		create_populated_dir();
 		off_t size = stat_of(files[i]).st_size;
 
 		assert_int_equal(truncate(files[i], size - 1), 0);
@@ -577,7 +578,7 @@ static void a_snapshot_is_readable_at_any_offset_unless_damaged_or_renamed(void 
 	seal_free(seal);
 }
 
-/* ---- a member that uses the folder ---- */
+/* ---- a member that uses the directory ---- */
 
 static void fsm_apply(void *arg, uint64_t index, const uint8_t *p, size_t n)
 {
@@ -662,8 +663,8 @@ static void start_leader(void)
 }
 
 /*
- * Expects the folder to hold a new Raft group whose snapshot contains `fsm_state`. The new group's
- * index is 2^32 higher than the old group's, and its term is 1000 higher (see recovery.c).
+ * Expects the directory to hold a new Raft group whose snapshot contains `fsm_state`. The new
+ * group's index is 2^32 higher than the old group's, and its term is 1000 higher (see recovery.c).
  */
 static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *fsm_state)
 {
@@ -689,7 +690,7 @@ static void recovery_applies_each_entry_once_and_raises_the_index_and_term(void 
 	expect_new_group(12, 7, "Scd!");
 }
 
-static void a_group_can_be_created_only_in_a_new_folder(void **state)
+static void a_group_can_be_created_only_in_a_new_directory(void **state)
 {
 	(void)state;
 	assert_int_equal(consensus_bootstrap_from_state("raft", 1, "m1", 50, 7, &options.fsm,
@@ -718,7 +719,7 @@ static void creating_a_group_calls_snapshot_end_once(void **state)
 static void startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot(void **state)
 {
 	(void)state;
-	create_populated_folder();
+	create_populated_dir();
 	strcpy(fixture.fsm_state, "x");
 	assert_int_equal(consensus_open(&fixture.loop, &options, &fixture.member, NULL),
 			 SW_EUNSUPP);
@@ -945,12 +946,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_received_snapshot_replaces_the_log_and_a_local_one_trims_it, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(the_folder_is_private_and_cannot_be_opened_twice,
+		cmocka_unit_test_setup_teardown(the_directory_is_private_and_cannot_be_opened_twice,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(space_is_reserved_for_the_log, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_large_received_snapshot_is_written_completely,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_closed_folder_leaves_no_descriptor_open, setup,
+		cmocka_unit_test_setup_teardown(a_closed_directory_leaves_no_descriptor_open, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_missing_or_unusable_path_is_reported, setup,
 						teardown),
@@ -989,8 +990,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			recovery_applies_each_entry_once_and_raises_the_index_and_term, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_group_can_be_created_only_in_a_new_folder, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(a_group_can_be_created_only_in_a_new_directory,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(creating_a_group_calls_snapshot_end_once, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
