@@ -100,10 +100,9 @@ int server_verify_manager(const struct server *s, const struct rpc_peer *manager
 
 /* ---- saving and loading the roster ---- */
 
-/* The roster's file is named "belonging" because it records which nodes belong to the cluster. */
 static char *roster_path(const struct server *s)
 {
-	return sw_asprintf("%s/belonging", s->env.identity_dir);
+	return sw_asprintf("%s/roster", s->env.identity_dir);
 }
 
 static void load_roster(struct server *s)

@@ -358,7 +358,7 @@ static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image
  */
 static int register_tags(struct client *c, const Pb__ImageSummary *image, struct sw_error *err)
 {
-	Pb__ImageNameRequest request = PB__IMAGE_NAME_REQUEST__INIT;
+	Pb__ImageAddNamesRequest request = PB__IMAGE_ADD_NAMES_REQUEST__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
 	int rc;
 
@@ -366,7 +366,7 @@ static int register_tags(struct client *c, const Pb__ImageSummary *image, struct
 	request.digest = image->digest;
 	request.names = image->names;
 	request.n_names = image->n_names;
-	rc = client_call(c, METHOD_ImageName, &request.base, &reply, err);
+	rc = client_call(c, METHOD_ImageAddNames, &request.base, &reply, err);
 	return rc;
 }
 

@@ -16,7 +16,7 @@
  *
  * - UnlockKeyGet and JoinTokenGet are listed here because they can also rotate the key or token.
  * - BackupDone records the time of a successful backup.
- * - ImageName gives cluster-wide names to an image.
+ * - ImageAddNames gives cluster-wide names to an image.
  * - VolumeForget abandons a volume's data on unavailable nodes.
  * - OperatorIssue issues a certificate that lets a person or a program use this API.
  */
@@ -46,7 +46,7 @@
 	X(NetworkCreate, network_create, network_create_request, id_reply, RPC_UNARY,             \
 	  RPC_TO_LEADER)                                                                          \
 	X(NetworkRemove, network_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)                 \
-	X(ImageName, image_name, image_name_request, id_reply, RPC_UNARY,                         \
+	X(ImageAddNames, image_add_names, image_add_names_request, id_reply, RPC_UNARY,           \
 	  RPC_TO_LEADER_WITH_RETRY)                                                               \
 	X(RegistrySet, registry_set, registry_set_request, id_reply, RPC_UNARY, RPC_TO_LEADER)    \
 	X(RegistryRemove, registry_remove, ref, id_reply, RPC_UNARY, RPC_TO_LEADER)               \

@@ -166,11 +166,11 @@ static void apply_image_change(struct store_tx *tx, const Pb__ImageChange *chang
 	add_node_to_image(image, node_id);
 }
 
-/* Builds the transaction for Control.ImageName, which assigns names to an image. */
-int ctl_tx_for_image_name(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-			  ProtobufCMessage *reply, struct sw_error *err)
+/* Builds the transaction for Control.ImageAddNames, which assigns names to an image. */
+int ctl_tx_for_image_add_names(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			       ProtobufCMessage *reply, struct sw_error *err)
 {
-	const Pb__ImageNameRequest *request = (const Pb__ImageNameRequest *)m;
+	const Pb__ImageAddNamesRequest *request = (const Pb__ImageAddNamesRequest *)m;
 	uint64_t id = image_row_id(request->image_id);
 	const Pb__Image *image = id != 0 ? store_tx_get(tx, PB__KIND__KIND_IMAGE, id) : NULL;
 	struct image_name_batch *batch;

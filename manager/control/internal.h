@@ -356,7 +356,7 @@ ctl_build_tx_fn ctl_tx_for_node_remove;
 ctl_build_tx_fn ctl_tx_for_rebalance;
 ctl_build_tx_fn ctl_tx_for_network_create;
 ctl_build_tx_fn ctl_tx_for_network_remove;
-ctl_build_tx_fn ctl_tx_for_image_name;
+ctl_build_tx_fn ctl_tx_for_image_add_names;
 ctl_build_tx_fn ctl_tx_for_image_report;
 ctl_build_tx_fn ctl_tx_for_registry_set;
 ctl_build_tx_fn ctl_tx_for_registry_remove;

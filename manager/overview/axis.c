@@ -163,8 +163,8 @@ Pb__OverviewHeading *axis_heading(const struct axis *a, size_t line)
 		msg_set_str(&h->name, h->group);
 	else
 		h->name = sw_asprintf("%s to %s", first->name, last->name);
-	h->fold = msg_new(&pb__overview_range__descriptor);
-	h->fold->first = first->id;
-	h->fold->last = last->id;
+	h->folded_range = msg_new(&pb__overview_range__descriptor);
+	h->folded_range->first = first->id;
+	h->folded_range->last = last->id;
 	return h;
 }

@@ -24,7 +24,7 @@ static void column_add_node(Pb__OverviewColumn *c, const Pb__Node *n,
 {
 	const Pb__Resources *capacity = n->description != NULL ? n->description->resources : NULL;
 
-	if (c->heading->fold == NULL)
+	if (c->heading->folded_range == NULL)
 		c->availability = n->spec->availability;
 	c->manager |= n->raft_id != 0;
 	for (size_t i = 0; i < context->n_managers; i++)
@@ -201,7 +201,7 @@ static void row_add_verdict(struct reply_builder *b, Pb__OverviewRow *row,
 	row->has_problem |= verdict_has_problem(v);
 	if (stack != NULL && row->heading->group[0] != 0)
 		row->generation = stack->generation;
-	if (row->heading->fold == NULL)
+	if (row->heading->folded_range == NULL)
 		row_describe_service(row, v);
 }
 

@@ -265,7 +265,7 @@ static int add_mount_to_cache_key(struct run *r, const struct run_mount *m)
 	snprintf(options, sizeof options, "%d %d %u:%u %d %o %llu", m->read_only, m->required,
 		 m->uid, m->gid, m->mode_given, m->mode, (unsigned long long)m->size);
 	step_cache_key_add(r->step, "mount", types[m->type]);
-	step_cache_key_add(r->step, "how", options);
+	step_cache_key_add(r->step, "options", options);
 	step_cache_key_add(r->step, "target", m->target != NULL ? m->target : "");
 	step_cache_key_add(r->step, "env", m->env_name != NULL ? m->env_name : "");
 	if (m->type == MOUNT_SECRET)

@@ -450,7 +450,7 @@ static int fill_cache_key(struct step *s, struct copy_instr *c)
 	step_cache_key_add(s, "owner", c->owner != NULL ? c->owner : "");
 	step_cache_key_add(s, "mode", c->mode_text != NULL ? c->mode_text : "");
 	snprintf(flags, sizeof flags, "%d %d", c->keep_parents, c->unpack_archives);
-	step_cache_key_add(s, "how", flags);
+	step_cache_key_add(s, "options", flags);
 	step_cache_key_add_list(s, "heredocs", c->heredocs);
 	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
 	     pattern++) {

@@ -38,13 +38,13 @@ static const char schema[] =
 	" WITHOUT ROWID;"
 	"CREATE INDEX IF NOT EXISTS by_step_layer ON steps(layer);"
 	/*
-	 * The table `life` describes the host's current boot, and is used to detect layers that a
-	 * reboot may have left incomplete. Its only row holds the boot ID and the number of the
-	 * last layer that was synced to disk.
+	 * This table is used to detect layers that a reboot may have left incomplete. Its only row
+	 * holds the host's boot ID and the number of the last layer that was synced to disk.
 	 */
-	"CREATE TABLE IF NOT EXISTS life("
-	" one INTEGER PRIMARY KEY CHECK (one = 1), boot TEXT NOT NULL, synced INTEGER NOT NULL);"
-	"INSERT OR IGNORE INTO life VALUES(1, '', 0);";
+	"CREATE TABLE IF NOT EXISTS sync_state("
+	" id INTEGER PRIMARY KEY CHECK (id = 1), boot_id TEXT NOT NULL,"
+	" last_synced_layer INTEGER NOT NULL);"
+	"INSERT OR IGNORE INTO sync_state VALUES(1, '', 0);";
 
 #define SELECT_UNUSED_LAYERS                                                       \
 	"SELECT n FROM layers WHERE n NOT IN (SELECT layer FROM image_layers) AND" \
@@ -239,24 +239,25 @@ static int64_t query_number(sqlite3_stmt *stmt)
 /*
  * A layer that was not synced to disk may be incomplete after a reboot. If the host has rebooted,
  * this function deletes the build steps that use such layers, and then deletes all unused layers.
- * The table `life` holds the last boot ID, and the number of the last layer that was synced.
  */
 static int drop_unsynced_layers_after_reboot(struct img_db *db, const char *boot_id,
 					     struct sw_error *err)
 {
 	int rc;
 
-	if (query_number(db_prepare(db, "SELECT boot = ? FROM life", "s", boot_id)) == 1)
+	if (query_number(db_prepare(db, "SELECT boot_id = ? FROM sync_state", "s", boot_id)) == 1)
 		return 0;
 	rc = exec_sql(db, "BEGIN IMMEDIATE", err);
 	if (rc < 0)
 		return rc;
-	rc = exec_sql(db, "DELETE FROM steps WHERE layer > (SELECT synced FROM life)", err);
+	rc = exec_sql(db,
+		      "DELETE FROM steps WHERE layer > (SELECT last_synced_layer FROM sync_state)",
+		      err);
 	if (rc == 0)
 		rc = exec_sql(db, "DELETE FROM layers WHERE n IN (" SELECT_UNUSED_LAYERS ")", err);
 	if (rc == 0)
-		rc = run_statement(db, db_prepare(db, "UPDATE life SET boot = ?", "s", boot_id),
-				   err);
+		rc = run_statement(
+			db, db_prepare(db, "UPDATE sync_state SET boot_id = ?", "s", boot_id), err);
 	return commit_or_rollback(db, rc, err);
 }
 
@@ -545,7 +546,9 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 		rc = img_db_set_name(db, names[i], id, err);
 	if (rc == 0)
 		rc = run_statement(db,
-				   db_prepare(db, "UPDATE life SET synced = ?1 WHERE synced < ?1",
+				   db_prepare(db,
+					      "UPDATE sync_state SET last_synced_layer = ?1"
+					      " WHERE last_synced_layer < ?1",
 					      "i", last_synced_layer),
 				   err);
 	return commit_or_rollback(db, rc, err);

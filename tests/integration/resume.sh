@@ -76,8 +76,8 @@ db = sqlite3.connect(sys.argv[1])
 print(db.execute(sys.argv[2]).fetchone() or "")
 db.commit()' "$store/images.db" "$1"
 }
-# The store keeps the host's boot ID in the table `life`. A different ID makes it look as if the host has crashed.
-fake_host_crash() { query_store "UPDATE life SET boot = 'another'" >/dev/null; }
+# Changing the boot ID in the store's database makes it look as if the host has crashed.
+fake_host_crash() { query_store "UPDATE sync_state SET boot_id = 'another'" >/dev/null; }
 check "another image is pulled" ctl n1 image pull busybox
 n_other_layers=$(count_layers)
 interrupt_pull twolayers

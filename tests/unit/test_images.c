@@ -189,7 +189,7 @@ static void digests_and_names_that_exceed_the_limits_are_refused(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *digest = sw_asprintf("%0*d", rows[i].digest_length, 0);
 		Pb__ImageChange *change = make_change(1, 'a', NULL, digest);
-		Pb__ImageNameRequest request = PB__IMAGE_NAME_REQUEST__INIT;
+		Pb__ImageAddNamesRequest request = PB__IMAGE_ADD_NAMES_REQUEST__INIT;
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 		for (int k = 0; k < rows[i].n_names; k++) {
@@ -199,12 +199,12 @@ static void digests_and_names_that_exceed_the_limits_are_refused(void **state)
 		}
 		assert_int_equal(send_report(w, WORKER, false, msg_clone(&change->base)),
 				 rows[i].report_rc);
-		/* The ImageName RPC, which assigns names to an image, has the same limits. */
+		/* The ImageAddNames RPC, which assigns names to an image, has the same limits. */
 		request.image_id = change->image_id;
 		request.digest = digest;
 		request.names = change->names;
 		request.n_names = change->n_names;
-		assert_int_equal(handle_request(w, ctl_tx_for_image_name, &request, &reply),
+		assert_int_equal(handle_request(w, ctl_tx_for_image_add_names, &request, &reply),
 				 rows[i].assign_names_rc);
 		assert_int_equal(reply.id, rows[i].assign_names_rc == 0 ? 1 : 0);
 		msg_free(&change->base);

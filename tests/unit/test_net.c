@@ -76,7 +76,7 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 
 static void fixture_init(struct fixture *f)
 {
-	struct net_options options = {.name_prefix = "t",
+	struct net_options options = {.name_prefix = "sw0",
 				      .underlay_address = UNDERLAY_ADDRESS,
 				      .agent_port = AGENT_PORT,
 				      .on_applied = net_on_applied};

@@ -355,7 +355,7 @@ static void do_open(char *args)
 	sw_autostrv char **words = sw_strv_split(args, ' ');
 	const struct net_options options = {
 		.run_dir = "/run",
-		.name_prefix = sw_streq(key, "prefix") ? args : "t",
+		.name_prefix = sw_streq(key, "prefix") ? args : "sw0",
 		.node_id = 1,
 		.underlay_address = NODE_SUBNET + 1,
 		.underlay_mtu = sw_streq(key, "mtu") ? (uint32_t)atoi(args) : 0,

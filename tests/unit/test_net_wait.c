@@ -65,7 +65,7 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
 	char dir[] = "/tmp/test-net-XXXXXX";
-	struct net_options options = {.name_prefix = "t", .underlay_address = 0x7f000001};
+	struct net_options options = {.name_prefix = "sw0", .underlay_address = 0x7f000001};
 	struct sw_error err;
 	struct host_networking *net;
 	uv_loop_t loop;

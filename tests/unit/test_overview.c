@@ -388,7 +388,7 @@ static void healthy_nodes_are_folded(void **state)
 	put_task(7, 7, 7, NEW_REV, RUNNING);
 	assert_string_equal(columns_text(), "a, b");
 	assert_int_equal(fixture.reply->rows[0]->cells[0]->running, 200);
-	reopen_overview(fixture.reply->columns[1]->heading->fold, "N333");
+	reopen_overview(fixture.reply->columns[1]->heading->folded_range, "N333");
 	assert_string_equal(columns_text(),
 			    "n201 to n250, n251 to n300, n301 to n350, n333, n351 to n400");
 	assert_int_equal(fixture.reply->rows[0]->total->running, 400);

@@ -2,7 +2,7 @@
 // and otherwise updated cell by cell. Its data comes from `cluster.overview`, the latest summary from a manager.
 //
 // Each row and column has a `heading` that describes it. If several services or nodes are collapsed into one row or
-// column, its `heading.fold` is set. For a row, `heading.group` is the name of the service's stack.
+// column, its `heading.folded_range` is set. For a row, `heading.group` is the name of the service's stack.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
 import { button, byId, copyableCommand, dataChanged, html, setChildren, setClasses, setText } from './dom.js';
@@ -29,7 +29,7 @@ const gridColumnStyle = position => ({ 'grid-column': position.gridColumn });
 
 /** Selects a service or a node, or expands a collapsed row or column. */
 export function selectOrExpand(axis, heading) {
-	if (heading.fold)
+	if (heading.folded_range)
 		setExpandedGroups([...cluster.expandedGroups, { axis, heading }]);
 	else if (axis === 'nodes')
 		select({ kind: 'node', id: heading.key, name: heading.name });
@@ -41,8 +41,8 @@ export function selectOrExpand(axis, heading) {
 
 const describeColumn = ({ heading, down_nodes: downNodes, leader, manager, availability }) => [
 	heading.name,
-	heading.fold ? formatCount(heading.count, 'node') : leader ? 'leader' : manager && 'manager',
-	downNodes > 0 && (heading.fold ? `${formatNumber(downNodes)} down` : 'down'),
+	heading.folded_range ? formatCount(heading.count, 'node') : leader ? 'leader' : manager && 'manager',
+	downNodes > 0 && (heading.folded_range ? `${formatNumber(downNodes)} down` : 'down'),
 	{ DRAIN: 'drained', PAUSE: 'paused' }[availability],
 ].filter(Boolean).join(', ');
 
@@ -107,7 +107,7 @@ function newRow({ heading }, networkCell) {
 	const newCell = (column, position) => ({
 		key: column?.heading.key ?? '',
 		name: escapeControlChars(column?.heading.name ?? 'no node'),
-		isCollapsed: Boolean(column?.heading.fold),
+		isCollapsed: Boolean(column?.heading.folded_range),
 		maxBlocks: column ? layout.maxBlocks : 4,
 		element: gridCell('gridcell', `${heading.key}/${column?.heading.key}`, {
 			class: column && isDown(column) ? 'cell hatched' : 'cell',
@@ -117,9 +117,9 @@ function newRow({ heading }, networkCell) {
 	const cells = [newCell(null, layout.unplaced),
 		...cluster.overview.columns.map((c, i) => newCell(c, layout.positions[i]))];
 	const state = html('span.state'), taskCount = html('span.task-count');
-	const shortName = cluster.overview.rows.some(row => row.heading.fold) ? heading.name
+	const shortName = cluster.overview.rows.some(row => row.heading.folded_range) ? heading.name
 		: stripPrefix(heading.group, heading.name);
-	const nameElement = heading.fold ? html('b.name', heading.name)
+	const nameElement = heading.folded_range ? html('b.name', heading.name)
 		: html('span.name', html('span.visually-hidden', heading.name.slice(0, -shortName.length)), shortName);
 	const element = html('div.row.service',
 		{ role: 'row', 'data-name': heading.name, onclick: () => selectOrExpand('services', heading) },
@@ -137,7 +137,7 @@ function stateText(row) {
 		return problems ? `paused, ${problems}` : 'update paused';
 	if (problems)
 		return problems;
-	if (row.heading.fold)
+	if (row.heading.folded_range)
 		return formatCount(row.heading.count, 'service');
 	if (row.updating) {
 		const [from, to] = versionNames(row), change = to === 'new' ? row.state : `${from} → ${to}`;
@@ -218,7 +218,7 @@ function updateMeterRow({ resource, summary, cells }) {
 	setText(summary, describeUsage(meanFraction(usedFractionOf), meanFraction(resource.reservedFraction)));
 	cluster.overview.columns.forEach((column, i) => {
 		const used = usedFractionOf(column), reserved = resource.reservedFraction(column);
-		const sampleNote = column.heading.fold && used >= 0
+		const sampleNote = column.heading.folded_range && used >= 0
 			? ` (usage is sampled on ${formatCount(column.sample_nodes.length, 'node')})` : '';
 		const label = `${column.heading.name}: ${describeUsage(used, reserved) || 'unknown'}${sampleNote}`;
 
@@ -275,7 +275,7 @@ function rebuild() {
 }
 
 export const matchesSearch = ({ heading }) =>
-	!heading.fold && heading.name.toLowerCase().includes(cluster.search.toLowerCase());
+	!heading.folded_range && heading.name.toLowerCase().includes(cluster.search.toLowerCase());
 
 function updateHighlights() {
 	if (!cluster.overview)

@@ -1,6 +1,6 @@
 // Holds the page's data about the cluster, and keeps it up to date. The data is an "overview": a grid with services as
 // rows and nodes as columns. In a large cluster, several services or nodes are collapsed into a group that shares one
-// row or column. The heading of such a row or column has a `fold` field that identifies the group. The user can expand
+// row or column. The heading of such a row or column has a `folded_range` field that identifies the group. The user can expand
 // a group.
 import { Connection } from './connection.js';
 
@@ -71,7 +71,7 @@ export function setSearch(text) {
 
 	cluster.search = text;
 	emit('search');
-	if ([...rows, ...columns].some(item => item.heading.fold))
+	if ([...rows, ...columns].some(item => item.heading.folded_range))
 		overviewAbortController.abort();
 }
 
@@ -105,7 +105,7 @@ function followOverview() {
 	let leaderSeenAtMs = Date.now();
 
 	for (const { axis, heading } of cluster.expandedGroups)
-		request[axis] = heading.fold;
+		request[axis] = heading.folded_range;
 	overviewAbortController = new AbortController();
 	overviewDeadlineMs = Date.now() + FIRST_OVERVIEW_TIMEOUT_MS;
 	return new Promise((resolve, reject) => {
