@@ -66,8 +66,8 @@ void net_close(struct host_networking *net, void (*cb)(void *), void *arg);
 void net_destroy(struct host_networking *net, void (*cb)(void *), void *arg);
 
 /**
- * The name of the interface that links the host to the gate (the namespace that routes egress and
- * traffic to published ports). The caller frees the name.
+ * The name of the interface that links the host to the gate (the namespace that routes outbound
+ * traffic, as well as connections to published ports). The caller frees the name.
  */
 char *net_uplink_interface_name(const char *prefix);
 

@@ -528,7 +528,7 @@ static void new_services_in_a_stack_are_placed_on_the_same_node_if_they_share_a_
 			    "fits ();does not have the task's data (volume photos);");
 }
 
-static void a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_node(void **state)
+static void a_task_whose_service_or_revision_is_gone_does_not_tie_a_volume_to_a_node(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
@@ -592,7 +592,7 @@ int main(void)
 		TEST(a_task_that_is_waiting_for_its_data_is_not_rewritten_on_every_pass),
 		TEST(replicas_stay_together_only_if_another_service_in_the_stack_uses_their_volume),
 		TEST(new_services_in_a_stack_are_placed_on_the_same_node_if_they_share_a_volume),
-		TEST(a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_node),
+		TEST(a_task_whose_service_or_revision_is_gone_does_not_tie_a_volume_to_a_node),
 		TEST(a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable),
 		TEST(the_first_slot_that_cannot_run_on_the_node_with_its_data_gets_a_warning),
 	};
