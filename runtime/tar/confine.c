@@ -83,7 +83,7 @@ static const int allowed_syscalls[] = {
 	SCMP_SYS(rename),
 	SCMP_SYS(renameat),
 	SCMP_SYS(renameat2),
-	/* metadata of files */
+	/* file metadata */
 	SCMP_SYS(umask),
 	SCMP_SYS(chmod),
 	SCMP_SYS(fchmodat),

@@ -95,8 +95,8 @@ pause_managers() {
 }
 has_leader() { [ -n "$(current_leader)" ]; }
 count_node_down_events() { ctl n1 events --since 1h --until 0s | grep -c 'node down'; }
-tasks_of_web() { ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort; }
-tasks_before=$(tasks_of_web) down_events_before=$(count_node_down_events)
+web_task_ids() { ctl n1 service ps shop_web -q --no-trunc --filter desired-state=running | sort; }
+tasks_before=$(web_task_ids) down_events_before=$(count_node_down_events)
 leader_node=$(current_leader)
 follower=$([ "$leader_node" = n2 ] && echo n3 || echo n2)
 pause_managers 6 "$follower"
@@ -107,7 +107,7 @@ pause_managers 10 n1 n2 n3
 check "there is a leader after every manager stalls" within 10 has_leader
 check "a manager logs that it stalled" output_matches "event loop stalled" cat "$run_dir/n1/agent.log"
 check "no node was marked as down" output_is "$down_events_before" count_node_down_events
-check "no task was replaced" output_is "$tasks_before" tasks_of_web
+check "no task was replaced" output_is "$tasks_before" web_task_ids
 check "the service answers" port_answers_on n1
 
 echo "== invalid stack files do not affect running services"

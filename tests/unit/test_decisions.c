@@ -829,7 +829,7 @@ static const struct transcript_command commands[] = {
 	{"service", do_put_service},
 	/* NAME SPEC: begins updating the service to a new revision, such as "web2" */
 	{"update", do_update_service},
-	/* ID REVISION SLOT NODE [STATE[/DESIRED] FIELDS]: both states default to RUNNING */
+	/* ID REVISION SLOT NODE [STATE[/DESIRED] FIELDS]: creates a task, RUNNING by default */
 	{"task", do_create_task},
 	{"run", do_run},       /* [MS]: lets the leader work, and shows the changes */
 	{"settle", do_settle}, /* like run, but no time passes and nothing is shown */

@@ -269,7 +269,7 @@ static void dhcp_is_reported_for_an_advertised_address_but_not_for_an_interface_
 	assert_non_null(read_facts("advertise: eth9", false)->address_error);
 }
 
-static void facts_about_the_kernel_the_disk_and_dns_are_collected(void **state)
+static void kernel_disk_and_dns_facts_are_collected(void **state)
 {
 	const struct host_facts *facts;
 
@@ -346,7 +346,7 @@ static void a_host_with_both_cgroup_versions_is_described_as_hybrid(void **state
 	assert_string_equal(description->cgroup, "hybrid");
 }
 
-static void an_address_that_is_gone_is_replaced_using_the_default_route(void **state)
+static void a_stale_address_is_replaced_using_the_default_route(void **state)
 {
 	struct sw_error err;
 	char ip[64];
@@ -549,11 +549,11 @@ int main(void)
 		cmocka_unit_test(a_host_whose_facts_cannot_be_read_does_not_pass_the_check),
 		cmocka_unit_test(
 			dhcp_is_reported_for_an_advertised_address_but_not_for_an_interface_name),
-		cmocka_unit_test(facts_about_the_kernel_the_disk_and_dns_are_collected),
+		cmocka_unit_test(kernel_disk_and_dns_facts_are_collected),
 		cmocka_unit_test(a_node_description_lists_each_routed_subnet_once),
 		cmocka_unit_test(a_node_description_has_at_most_256_routes),
 		cmocka_unit_test(a_host_with_both_cgroup_versions_is_described_as_hybrid),
-		cmocka_unit_test(an_address_that_is_gone_is_replaced_using_the_default_route),
+		cmocka_unit_test(a_stale_address_is_replaced_using_the_default_route),
 		cmocka_unit_test(the_egress_subnet_is_kept_while_it_is_free),
 		cmocka_unit_test(invalid_options_are_refused),
 		cmocka_unit_test(an_agent_applies_its_options_and_notifies_systemd_when_ready),
