@@ -116,7 +116,10 @@ static void report_missing_lines(struct source *src, const char *reason)
 
 /* ---- positions in the tasks' logs ---- */
 
-/* Returns NULL for a task that we don't know, so that a hostile node can't use up our memory. */
+/*
+ * Returns NULL unless the task is assigned to the source's node. This stops a hostile node from
+ * using up our memory by inventing task IDs.
+ */
 static struct position *find_or_add_position(struct source *src, uint64_t task_id)
 {
 	struct position *p = ordered_map_get(&src->positions, ordered_map_id_key(task_id));

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Counts the failed requests to a published port during service updates, scaling and the draining of a node. Also
-# measures how long updates take. The requests are spread over all nodes, and each uses a new connection. The service
-# has a health check, since without one a task would get connections before its server is listening.
+# Counts how many requests to a published port fail while a service is updated or scaled, and while a node is drained.
+# Also measures how long updates take. The requests are spread over all nodes, and each uses a new connection. The
+# service has a health check, since without one a task would get connections before its server is listening.
 # UPDATES (default 100) is the number of updates, and RATE (default 1000) is the number of requests per second.
 # CLIENT_PORTS narrows the clients' range of source ports; with "20000 22000", each port is reused within seconds.
 # Each line of output shows what is measured, the result, and any target value.
