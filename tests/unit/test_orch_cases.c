@@ -295,7 +295,7 @@ static bool old_tasks_are_running(const struct scenario_run *r)
 	return true;
 }
 
-/* If the step has the expectation `key`, checks that the node it specifies runs `count` tasks. */
+/* If the step's expectation `key` names a node, checks that the node is running `count` tasks. */
 static void expect_running_on_node(const struct scenario_run *r, const char *key, size_t count)
 {
 	if (expected_string(r, key) != NULL)

@@ -236,7 +236,7 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
 
-static void a_server_needs_a_certificate_with_its_key_and_a_root(void **state)
+static void a_server_needs_a_certificate_a_key_and_a_root(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls_without_root = rpc_tls_new(w->ca, w->ca_key, NULL, NULL);
@@ -403,7 +403,7 @@ int main(void)
 		TEST(sockets_use_nodelay_keepalive_and_a_user_timeout),
 		TEST(the_peer_is_described_by_its_certificate),
 		TEST(a_failed_renewal_keeps_the_working_certificate),
-		TEST(a_server_needs_a_certificate_with_its_key_and_a_root),
+		TEST(a_server_needs_a_certificate_a_key_and_a_root),
 		TEST(an_anonymous_client_that_has_a_root_verifies_the_server),
 		TEST(the_server_picks_h2_among_the_offered_protocols),
 		TEST(a_node_certificate_must_contain_a_node_id),
