@@ -123,7 +123,7 @@ static int decrypt_chunks(struct backup *b, struct passphrase_key *key, const ui
 			if (i == 0)
 				return sw_fail(err, SW_EAUTH,
 					       "%s can't be decrypted: the passphrase is wrong, "
-					       "or the file's header is damaged",
+					       "or the file is damaged",
 					       path);
 			return sw_fail(err, SW_ECORRUPT,
 				       "%s is damaged or truncated after %llu MiB", path,

@@ -87,7 +87,7 @@ static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *repl
 			continue;
 		text = sw_asprintf("%s (%s%s)", n->description->hostname, n->description->version,
 				   level_of_node(n) < n->description->level
-					   ? "; its manager has not restarted yet"
+					   ? "; its manager process has not restarted yet"
 					   : "");
 		msg_add_str(&reply->outdated_nodes, &reply->n_outdated_nodes, text);
 	}

@@ -47,7 +47,7 @@ services:
       WHERE: '{{.Node.Hostname}} {{.Node.Platform.OS}} {{.Node.Platform.Architecture}}'
       WHO: '{{.Task.Name}}'
       TIER: '{{index .Service.Labels "tier"}}'
-      PLAIN: '{ not one }' # single braces do not make a placeholder
+      PLAIN: '{ plain text }' # single braces do not make a placeholder
     volumes:
       - { type: volume, source: data, target: '/data/{{.Task.Slot}}' }
     configs:
@@ -86,15 +86,15 @@ check "the node's name, OS and architecture are expanded" \
 	output_is "$first_task_node linux $(uname -m)" task_env_value s_web WHERE
 check "the task's name is expanded" output_is "s_web.1.$first_task_id" task_env_value s_web WHO
 check "a label is expanded" output_is front task_env_value s_web TIER
-check "text that is not a placeholder is unchanged" output_is '{ not one }' task_env_value s_web PLAIN
+check "text that is not a placeholder is unchanged" output_is '{ plain text }' task_env_value s_web PLAIN
 check "each slot has its own volume" output_matches "data-1" \
 	sh -c "ls /var/lib/swarm-lab/$LAB/$first_task_node/volumes 2>/dev/null;
 	find /var/lib/swarm-lab/$LAB/$first_task_node -maxdepth 3 -name 'data-*'"
 check "the slot number is expanded in the mount path" test -d "$(task_root s_web 2)/data/2"
 check "a config template is expanded" \
-	output_is $'name=s_web slot=1\nfirst { not one }' read_task_file s_web /etc/app.conf
+	output_is $'name=s_web slot=1\nfirst { plain text }' read_task_file s_web /etc/app.conf
 check "the second task has its own config" \
-	output_is $'name=s_web slot=2\nlater { not one }' read_task_file s_web /etc/app.conf 2
+	output_is $'name=s_web slot=2\nlater { plain text }' read_task_file s_web /etc/app.conf 2
 check "a secret's template can include another secret" \
 	output_is "db://u:hunter2unique@$first_task_node" read_task_file s_web /run/url
 

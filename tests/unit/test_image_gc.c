@@ -28,7 +28,7 @@ struct rpc_channel *session_channel(const struct session *s)
 	return manager.world->channel;
 }
 
-static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_list_required(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__RequiredImagesReply r = PB__REQUIRED_IMAGES_REPLY__INIT;
 
@@ -43,7 +43,7 @@ static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Images/ListRequired", &pb__required_images_request__descriptor,
 	 &pb__required_images_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
-	 manager_on_keep_request},
+	 manager_on_list_required},
 	{0},
 };
 
