@@ -1,8 +1,9 @@
 /*
  * Replaces the client side of proto/rpc in tests of HTTP handlers. A transcript (the test's script)
- * controls this mock. Each call is printed with the prefix ">", and stays open until the transcript
- * ends it. Two kinds of calls are instead answered automatically, and are not printed: calls that
- * have a preset reply, and List calls, which return the objects that the transcript has stored.
+ * controls this mock. Each call is printed with the prefix ">", and stays open until a transcript
+ * command ends the call. Two kinds of calls are instead answered automatically, and are not
+ * printed: calls that have a preset reply, and List calls, which return the objects that the
+ * transcript has stored.
  */
 #include "base/assert.h"
 #include "base/id.h"

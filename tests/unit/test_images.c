@@ -176,7 +176,7 @@ static void digests_and_names_that_exceed_the_limits_are_refused(void **state)
 {
 	static const struct {
 		int digest_length, name_length, n_names;
-		int report_rc, assign_names_rc;
+		int report_rc, add_names_rc;
 	} rows[] = {
 		{1500, 1500, 1, 0, 0},
 		{1501, 9, 1, SW_ETOOBIG, SW_ETOOBIG},
@@ -205,8 +205,8 @@ static void digests_and_names_that_exceed_the_limits_are_refused(void **state)
 		request.names = change->names;
 		request.n_names = change->n_names;
 		assert_int_equal(handle_request(w, ctl_tx_for_image_add_names, &request, &reply),
-				 rows[i].assign_names_rc);
-		assert_int_equal(reply.id, rows[i].assign_names_rc == 0 ? 1 : 0);
+				 rows[i].add_names_rc);
+		assert_int_equal(reply.id, rows[i].add_names_rc == 0 ? 1 : 0);
 		msg_free(&change->base);
 	}
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', long_name, "")),
