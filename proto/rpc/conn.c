@@ -1,7 +1,7 @@
 /*
  * Implements one RPC connection. Its layers are: libuv stream <-> TLS (memory BIOs) <-> nghttp2.
- * Each connection belongs to a "reactor", which runs deferred work for one server or client
- * channel.
+ * Each connection belongs to a "reactor", which runs deferred work for one server or for one
+ * client channel.
  *
  * Input: uv read -> conn_receive -> SSL_read -> nghttp2_session_mem_recv.
  *

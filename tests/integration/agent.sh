@@ -11,8 +11,8 @@ state_root=/var/lib/swarm-lab/$LAB # contains one state directory per node
 agent_pid() { cat "$run_dir/$1/agent.pid"; }
 is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
 has_exited() { ! is_alive "$1" 2>/dev/null; }
-# The path repeats "containers": the first is the runtime's state directory, and the second has one directory per
-# container.
+# "containers" appears twice in the path. The outer directory holds the runtime's state, and the inner directory has a
+# subdirectory for each container.
 container_pid() { cat "$state_root/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
 task_id_of() { # SERVICE: prints the ID of its running task
 	ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | head -n 1

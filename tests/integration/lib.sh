@@ -73,7 +73,7 @@ finish_test() {
 	exit $has_failed
 }
 
-# `record_pass TITLE` records a check that has passed, and `record_failure TITLE` one that has failed.
+# `record_pass TITLE` and `record_failure TITLE` count a check and print its result.
 record_pass() { n_checks=$((n_checks + 1)); printf 'ok   %s\n' "$*"; }
 record_failure() { n_checks=$((n_checks + 1)); printf 'FAIL %s\n' "$*"; has_failed=1; }
 check() { # TITLE COMMAND...: passes if the command succeeds; its output is left in $work_dir/out

@@ -159,7 +159,7 @@ check "swarmctl explain says what the application is waiting for" \
 check "the job is running" within 15 has_running_tasks n1 order_init 1
 check "the application is not running yet" has_running_tasks n1 order_app 0
 ctl n1 exec order_init touch /tmp/done
-check "the application runs once the job has completed" within 15 has_running_tasks n1 order_app 1
+check "the application starts after the job has completed" within 15 has_running_tasks n1 order_app 1
 sed -i 's/^  init:/  init:\n    depends_on: [app]/' "$work_dir/order.yml"
 check "a dependency cycle is refused" \
 	output_matches "circular depends_on" ctl n1 stack deploy -c "$work_dir/order.yml" order
@@ -178,7 +178,7 @@ check "an invalid schedule is refused" \
 	output_matches 'the seconds field is "99"' \
 	ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
 job_created_at=$EPOCHSECONDS
-check "a job is scheduled every two seconds" ctl n1 service create --name tick --mode replicated-job --schedule '*/2 * * * * *' --schedule-timezone Europe/Berlin busybox sh -c 'echo tick'
+check "a job is scheduled to run every two seconds" ctl n1 service create --name tick --mode replicated-job --schedule '*/2 * * * * *' --schedule-timezone Europe/Berlin busybox sh -c 'echo tick'
 count_runs() { ctl "$1" service inspect tick | grep -ioP '"runs": "?\K[0-9]+'; } # NODE
 has_run_at_least() { run_count=$(count_runs "$1") && [ "$run_count" -ge "$2" ]; } # NODE TIMES: also sets run_count
 check "the job runs repeatedly" within 20 has_run_at_least n1 4

@@ -220,7 +220,7 @@ static void rewrite_and_check_secret_or_config(struct world *w)
 }
 
 /* If nodes stop applying network changes, a scale-down may be delayed but must still finish. */
-static void scale_down_while_network_changes_hang(struct world *w)
+static void scale_down_while_networking_is_stuck(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 	static struct expected_service ignored_outcome;
@@ -332,7 +332,7 @@ static void run_calm_phase(struct world *w)
 	rewrite_and_check_secret_or_config(w);
 	if (w->failure[0] == 0)
 		check_final_state(w);
-	scale_down_while_network_changes_hang(w);
+	scale_down_while_networking_is_stuck(w);
 	update_all_services(w, IMAGE_UNHEALTHY);
 	run_and_check_budgets(w, 60000);
 	if (w->failure[0] == 0)
