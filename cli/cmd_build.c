@@ -486,8 +486,9 @@ int cmd_image_prune(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = client_call(c, METHOD_ImagePrune, &request.base, &r, err);
 	if (rc == 0 && request.build_cache)
-		printf("Removed %u build step%s and %u cache directory%s\n", r->steps,
-		       r->steps == 1 ? "" : "s", r->caches, r->caches == 1 ? "" : "s");
+		printf("Removed %u build step%s and %u cache %s\n", r->steps,
+		       r->steps == 1 ? "" : "s", r->caches,
+		       r->caches == 1 ? "directory" : "directories");
 	if (rc == 0)
 		printf("Removed %u image%s\nTotal reclaimed space: %s\n", r->images,
 		       r->images == 1 ? "" : "s", human_size(r->bytes, size));

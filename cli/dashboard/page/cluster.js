@@ -1,6 +1,7 @@
 // Holds the page's data about the cluster, and keeps it up to date. The data is an "overview": a grid with services as
 // rows and nodes as columns. In a large cluster, several services or nodes are collapsed into a group that shares one
-// row or column. A group is identified by the `folded_range` field of its heading. The user can expand a group.
+// row or column. The heading of such a row or column has a `folded_range` field that identifies the group. The user can
+// expand a group.
 import { Connection } from './connection.js';
 
 const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview of the cluster every second

@@ -19,7 +19,8 @@ export function computeLayout(columns, width) {
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
 	// Normally there is one section per group. A group is a zone, or a common hostname prefix such as "fra-b".
 	// However, if a whole group is folded into one column, the sections use shorter prefixes, such as "fra".
-	const useShorterPrefixes = columns.some(({ heading }) => heading.folded_range && heading.name === heading.group);
+	const useShorterPrefixes =
+		columns.some(({ heading }) => heading.folded_range && heading.name === heading.group);
 	const positions = columns.map(({ heading }) => {
 		const sectionName = useShorterPrefixes ? heading.group.replace(/[-_.]?[^-_.]*$/, '') : heading.group;
 		const shortName = stripPrefix(sectionName, heading.name.replace(/ to .*/, '…'));
