@@ -11,6 +11,7 @@
 #include "base/str.h"
 #include "base/strmap.h"
 #include "proto/msg.h"
+#include "proto/volume_name.h"
 
 #include <stdio.h>
 
@@ -361,7 +362,7 @@ int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		collect_volumes(&volumes, volume_listing);
 	for (size_t i = 0; i < volumes.n_entries; i++)
-		if (sw_skip_prefix(volumes.entries[i].key, "anon-") != NULL &&
+		if (volume_name_is_anonymous(volumes.entries[i].key) &&
 		    ((struct volume *)volumes.entries[i].value)->tasks == NULL)
 			unused_names = sw_strv_add(unused_names, volumes.entries[i].key);
 	if (rc == 0 && unused_names != NULL)

@@ -5,7 +5,7 @@ sw_library(image DIR image DEPS base proto tar
 	PkgConfig::SQLITE PkgConfig::OPENSSL)
 sw_library(log DIR log DEPS base)
 add_dependencies(sw_image swarm-tar)
-sw_library(volume DIR volume DEPS base)
+sw_library(volume DIR volume DEPS base proto)
 sw_library(container DIR container DEPS image volume proto PACKAGES PkgConfig::JANSSON PkgConfig::SECCOMP)
 add_subdirectory(shim)
 # The builder's front end, which parses Dockerfiles.

@@ -7,6 +7,7 @@
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
+#include "proto/volume_name.h"
 
 /* Lists this node's volumes. If `name_to_remove` is not NULL, that volume is removed first. */
 static const Pb__NodeUsage *await_local_volumes(struct request *r, const char *name_to_remove)
@@ -174,7 +175,7 @@ void volumes_prune(struct request *r)
 
 	json_object_foreach (volumes_by_name, name, j) {
 		if (is_in_use(j) || !passes_field_filters(r, j) ||
-		    (!include_named && sw_skip_prefix(name, "anon-") == NULL))
+		    (!include_named && !volume_name_is_anonymous(name)))
 			continue;
 		remove_volume(r, j);
 		if (!request_ignore_error(r, SW_EPRECOND))

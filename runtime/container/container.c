@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/msg.h"
+#include "proto/volume_name.h"
 #include "runtime/container/driver.h"
 #include "runtime/container/profile.h"
 #include "runtime/container/rootfs.h"
@@ -438,7 +439,7 @@ static void take_over_container(struct rt *rt, const char *id)
 static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 {
 	for (; volumes != NULL && *volumes != NULL; volumes++) {
-		sw_autofree char *id = vol_container_id_from_anonymous_name(*volumes);
+		sw_autofree char *id = anonymous_volume_owner(*volumes);
 
 		if (id != NULL && rt_find(rt, id) != NULL)
 			vol_mark_used(rt->volumes, *volumes, id);

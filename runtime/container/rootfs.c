@@ -10,6 +10,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/volume_name.h"
 #include "runtime/container/driver.h"
 #include "runtime/container/spec.h"
 
@@ -332,8 +333,9 @@ static int add_volume_mount(const struct rt_bundle_args *args, const char *overl
 			    const Pb__Mount *m, size_t mount_index, struct binds *binds,
 			    struct sw_error *err)
 {
-	sw_autofree char *name = *m->source != 0 ? sw_strdup(m->source)
-						 : vol_anonymous_name(args->spec->id, mount_index);
+	sw_autofree char *name = *m->source != 0
+					 ? sw_strdup(m->source)
+					 : anonymous_volume_name(args->spec->id, mount_index);
 	char *path = NULL;
 	int rc;
 

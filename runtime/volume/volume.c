@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/strmap.h"
+#include "proto/volume_name.h"
 #include "runtime/volume/options.h"
 
 #include <dirent.h>
@@ -513,28 +514,17 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 
 /* ---- anonymous volumes ---- */
 
-char *vol_anonymous_name(const char *container_id, size_t mount_index)
-{
-	return sw_asprintf("anon-%s-%zu", container_id, mount_index);
-}
-
-char *vol_container_id_from_anonymous_name(const char *name)
-{
-	const char *container_id = sw_skip_prefix(name, "anon-"),
-		   *end = container_id != NULL ? strrchr(container_id, '-') : NULL;
-
-	return end != NULL ? sw_strndup(container_id, (size_t)(end - container_id)) : NULL;
-}
-
 int vol_remove_anonymous(struct vol_store *s, const char *container_id, struct sw_error *err)
 {
-	sw_autofree char *prefix = sw_asprintf("anon-%s-", container_id);
 	char **names = NULL;
 	int rc = vol_list(s, &names, err);
 
-	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++)
-		if (sw_skip_prefix(*name, prefix) != NULL)
+	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
+		sw_autofree char *owner = anonymous_volume_owner(*name);
+
+		if (owner != NULL && sw_streq(owner, container_id))
 			rc = vol_remove(s, *name, err);
+	}
 	sw_strv_free(names);
 	return rc;
 }

@@ -44,16 +44,6 @@ bool vol_dir_is_empty(const char *path);
  */
 int vol_populate(const char *path, const char *source_dir, struct sw_error *err) SW_MUST_CHECK;
 
-/**
- * Returns the name of the anonymous volume for one of the container's mounts. The caller frees the
- * result.
- */
-char *vol_anonymous_name(const char *container_id, size_t mount_index);
-/**
- * Returns the ID of the container that owns an anonymous volume, or NULL for a named volume. The
- * caller frees the result.
- */
-char *vol_container_id_from_anonymous_name(const char *name);
 /** Removes the anonymous volumes of a removed container. */
 int vol_remove_anonymous(struct vol_store *s, const char *container_id,
 			 struct sw_error *err) SW_MUST_CHECK;

@@ -4,6 +4,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/volume_name.h"
 #include "runtime/container/record.h"
 #include "runtime/container/rootfs.h"
 #include "runtime/image/pack.h"
@@ -406,8 +407,8 @@ static void populating_a_volume_preserves_owners_modes_and_links(void **state)
 static void only_anonymous_volumes_are_removed_with_their_container(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/own", tmp_dir),
-			 *volume_of_a = vol_anonymous_name("a", 0),
-			 *volume_of_ab = vol_anonymous_name("ab", 0), *outside_path = NULL;
+			 *volume_of_a = anonymous_volume_name("a", 0),
+			 *volume_of_ab = anonymous_volume_name("ab", 0), *outside_path = NULL;
 	/* Each row: a volume, and the container that uses it. */
 	const char *const volume_users[][2] = {
 		{volume_of_a, "a"}, {"named", "a"}, {volume_of_ab, "ab"}};

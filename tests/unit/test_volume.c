@@ -7,6 +7,7 @@
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
+#include "proto/volume_name.h"
 #include "runtime/volume/options.h"
 #include "runtime/volume/volume.h"
 
@@ -244,9 +245,18 @@ static void volume_names_are_limited_to_255_characters(void **state)
 	assert_false(vol_name_is_valid(name));
 	assert_true(vol_name_is_valid(name + 1));
 	assert_false(vol_name_is_valid(""));
-	/* These look like the names of anonymous volumes, but are not. */
-	assert_null(vol_container_id_from_anonymous_name("anon-ymous"));
-	assert_null(vol_container_id_from_anonymous_name("data-1"));
+}
+
+static void only_a_generated_name_is_anonymous(void **state)
+{
+	static const char *const named[] = {"data-1", "anon-uploads", "anon-uploads-1",
+					    "anon-1task00000000-", "anon-1task00000000-db"};
+	sw_autofree char *generated = anonymous_volume_name("1task00000000", 12);
+
+	(void)state;
+	assert_true(volume_name_is_anonymous(generated));
+	for (size_t i = 0; i < SW_COUNT(named); i++)
+		assert_false(volume_name_is_anonymous(named[i]));
 }
 
 static void populating_handles_missing_directories_conflicts_and_deep_trees(void **state)
@@ -382,6 +392,7 @@ int main(void)
 		cmocka_unit_test(a_bind_mounted_directory_can_be_read_only),
 		cmocka_unit_test(a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled),
 		cmocka_unit_test(volume_names_are_limited_to_255_characters),
+		cmocka_unit_test(only_a_generated_name_is_anonymous),
 		cmocka_unit_test(populating_handles_missing_directories_conflicts_and_deep_trees),
 		cmocka_unit_test(
 			a_hidden_entry_makes_a_directory_non_empty_but_is_not_listed_as_a_volume),
