@@ -150,6 +150,10 @@ static int expand_with_modifier(struct lexer *lex, const char *name, char op, bo
 	if (rc < 0)
 		return rc;
 	value = lookup_variable(lex, name);
+	if (value == NULL && lex->options->keep_unset_vars) {
+		*ret = sw_asprintf("${%s%s%c%s}", name, empty_is_unset ? ":" : "", op, word);
+		return 0;
+	}
 	is_set = value != NULL && !(empty_is_unset && *value == 0);
 	switch (op) {
 	case '-':
