@@ -83,10 +83,12 @@ static bool resources_ok(const struct sched *s, const struct task_group *g,
 		return false;
 	for (size_t i = 0; i < requested->n_generic; i++) {
 		const char *kind = requested->generic[i]->kind;
+		uint64_t amount =
+			generic_resources_count(requested->generic, requested->n_generic, kind);
 		uint64_t already_reserved = (uint64_t)(uintptr_t)ordered_map_get(
 			&n->reserved_generic_resources, ordered_map_id_key(sw_hash_str(kind)));
 
-		if (already_reserved + requested->generic[i]->amount >
+		if (already_reserved + amount >
 		    (capacity != NULL
 			     ? generic_resources_count(capacity->generic, capacity->n_generic, kind)
 			     : 0))
