@@ -142,7 +142,7 @@ char **task_resource_env_vars(const struct task *t)
 			continue;
 		sw_buf_add_str(&b, "DOCKER_RESOURCE_");
 		for (const char *p = task->generic_resources[i]->kind; *p != 0; p++)
-			sw_buf_add_char(&b, *p == '-' ? '_' : (char)toupper((unsigned char)*p));
+			sw_buf_add_char(&b, (char)toupper((unsigned char)*p));
 		sw_buf_add_char(&b, '=');
 		for (size_t k = i; k < task->n_generic_resources; k++) {
 			const Pb__GenericResource *resource = task->generic_resources[k];

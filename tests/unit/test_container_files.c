@@ -175,7 +175,7 @@ static void each_kind_of_generic_resource_becomes_one_environment_variable(void 
 	env = task_resource_env_vars(&fixture.task);
 	assert_int_equal(sw_strv_len(env), 2);
 	assert_string_equal(env[0], "DOCKER_RESOURCE_GPU=u1,u2");
-	assert_string_equal(env[1], "DOCKER_RESOURCE_FPGA_CARD=3");
+	assert_string_equal(env[1], "DOCKER_RESOURCE_FPGA-CARD=3");
 	sw_strv_free(env);
 }
 
