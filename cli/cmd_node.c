@@ -167,14 +167,16 @@ static int apply_label_options(struct cli *cli, Pb__NodeSpec *spec, struct sw_er
 			   label[key_len] == '=' ? label + key_len + 1 : "");
 	}
 	for (size_t i = 0; (label = cli_option_nth_value(cli, "label-rm", i)) != NULL; i++) {
-		for (size_t k = 0; k < spec->n_labels; k++) {
-			if (!sw_streq(spec->labels[k]->key, label))
-				continue;
-			msg_free(&spec->labels[k]->base);
-			memmove(&spec->labels[k], &spec->labels[k + 1],
-				(--spec->n_labels - k) * sizeof *spec->labels);
-			break;
-		}
+		size_t k = 0;
+
+		while (k < spec->n_labels && !sw_streq(spec->labels[k]->key, label))
+			k++;
+		if (k == spec->n_labels)
+			return sw_fail(err, SW_EINVAL, "key %s doesn't exist in node's labels",
+				       label);
+		msg_free(&spec->labels[k]->base);
+		memmove(&spec->labels[k], &spec->labels[k + 1],
+			(--spec->n_labels - k) * sizeof *spec->labels);
 	}
 	return 0;
 }
