@@ -40,7 +40,7 @@ struct world {
 	size_t max_objects_per_pass; /* how many objects a pass may change; 0 means no limit */
 	bool short_lived_tasks_fail; /* short-lived tasks end with an error */
 	bool tasks_never_stop;       /* tasks ignore requests to stop */
-	bool tasks_are_restarting;   /* running tasks are between restarts, or unhealthy */
+	bool tasks_are_restarting;   /* running tasks are reported as waiting for a restart */
 };
 
 static inline int64_t wall_ms(const struct world *w)

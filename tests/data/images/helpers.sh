@@ -12,7 +12,8 @@ layers() {
 	done
 }
 
-# image NAME LAYER…: writes the configuration NAME.json, with any JSON members in $extra, and the manifest NAME.
+# image NAME LAYER…: writes the configuration NAME.json and the manifest NAME.
+# Any JSON members in $extra are added to the configuration.
 image() {
 	name=$1 list=
 	shift
