@@ -5,8 +5,8 @@
  *	awaiting the start message → running → ended (sending the last output) → exit reported
  *
  * At most one chunk of data is buffered: if the stream is full, we stop reading the command's
- * output, and if the command stops reading its input, we pause the stream. When the caller
- * disconnects, the command gets SIGHUP and then SIGKILL, unless it is detached.
+ * output, and if the command stops reading its input, we pause the stream. Unless the command is
+ * detached, it gets SIGHUP and then SIGKILL when the caller disconnects.
  */
 #include "agent/call/stdio.h"
 

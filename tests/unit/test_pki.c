@@ -372,8 +372,8 @@ static void only_identical_secrets_compare_equal(void **state)
 }
 
 /*
- * The time of issue must be exact, because agents rely on it. If a manager is missing from an
- * agent's list of managers, the agent trusts it only if its certificate is newer than the list.
+ * The time of issue must be exact, because agents rely on it. Each agent has a list of managers.
+ * It trusts an unlisted manager only if that manager's certificate is newer than the list.
  */
 static void the_time_of_issue_is_not_backdated(void **state)
 {

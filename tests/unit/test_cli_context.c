@@ -19,7 +19,7 @@
 
 #include <cmocka.h>
 
-static char config_home[] = "/tmp/test_operator.XXXXXX";
+static char config_home[] = "/tmp/test_cli_context.XXXXXX";
 
 static int setup(void **state)
 {
