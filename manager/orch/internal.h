@@ -130,8 +130,8 @@ void global_reconcile(struct service_view *v);
 
 /* dependencies.c: the start order of services (depends_on) */
 /**
- * Returns true once the service's dependencies have been met, so that it may have tasks. Until
- * then, the reason for waiting is recorded in the service's `blocked_reason` field.
+ * Returns true once the service's dependencies have been met. Until then, the service gets no
+ * tasks, and its `blocked_reason` field says what it is waiting for.
  */
 bool dependencies_check_if_met(struct service_view *v);
 /** Calls `visit` for each service that is waiting for this one. */

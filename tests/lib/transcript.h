@@ -22,8 +22,8 @@ struct transcript_ops {
 	void (*end)(void); /* after the last line of a file; may be NULL */
 };
 /**
- * Replays all transcripts in tests/data/DIR in alphabetical order, and prints any differences
- * from the expected results. Returns the number of files that differ.
+ * Replays all transcripts in `directory` (relative to tests/data) in alphabetical order, and prints
+ * any differences from the expected results. Returns the number of files that differ.
  */
 unsigned transcript_replay_dir(const char *directory, const struct transcript_ops *ops);
 

@@ -3,8 +3,8 @@
  * Tests how the embedded DNS server delivers answers that are too large for UDP. Such an answer is
  * marked as truncated, and the client then repeats its query over TCP.
  *
- * The test creates two network namespaces: the sandbox, which stands for a container's namespace,
- * and the host's namespace, in which the server and the upstream servers run.
+ * The test creates two network namespaces: the sandbox, which stands in for a container's
+ * namespace, and the host's namespace, in which the embedded server and the upstream servers run.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -221,7 +221,7 @@ static void a_tcp_query_fails_if_no_upstream_server_answers(void **state)
 	assert_int_equal(receive_over_tcp(client)[3] & 15, DNS_SERVFAIL);
 }
 
-static void the_resolver_listens_once_the_container_frees_the_port(void **state)
+static void the_resolver_starts_listening_after_the_container_frees_the_port(void **state)
 {
 	sw_autoclose int container_server =
 				 open_socket(sandbox_ns_fd, SOCK_STREAM, bind, "0.0.0.0"),
@@ -295,7 +295,7 @@ int main(void)
 		TEST(a_truncated_answer_can_be_fetched_in_full_over_tcp),
 		TEST(a_tcp_query_for_an_external_name_is_forwarded_over_tcp),
 		TEST(a_tcp_query_fails_if_no_upstream_server_answers),
-		TEST(the_resolver_listens_once_the_container_frees_the_port),
+		TEST(the_resolver_starts_listening_after_the_container_frees_the_port),
 		TEST(a_message_with_an_invalid_length_ends_the_connection),
 		TEST(a_client_that_does_not_read_is_disconnected),
 		TEST(an_extra_client_waits_until_idle_connections_time_out),
