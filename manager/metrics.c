@@ -17,11 +17,11 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 	sw_metric_write_gauge(out, "swarm_raft_has_leader",
 			      "Whether this manager knows of a leader.",
 			      consensus_leader_id(m->consensus, &leader_address) != 0);
-	sw_metric_write_gauge(out, "swarm_raft_behind_entries",
+	sw_metric_write_gauge(out, "swarm_raft_unapplied_entries",
 			      "Entries in this manager's log that it has not applied yet.",
 			      last_index > applied_index ? (double)(last_index - applied_index)
 							 : 0);
-	sw_metric_write_gauge(out, "swarm_raft_disk_trouble",
+	sw_metric_write_gauge(out, "swarm_raft_log_unwritable",
 			      "Whether writes to the Raft log are failing.",
 			      consensus_has_disk_error(m->consensus));
 	sw_histogram_write(&m->proposal_latency, out, "swarm_raft_transaction_latency_seconds",

@@ -43,8 +43,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The update of {{ $labels.service }} is paused. Update the service again, or roll it back.
-      - alert: SwarmRaftDiskTrouble
-        expr: swarm_raft_disk_trouble == 1
+      - alert: SwarmRaftLogUnwritable
+        expr: swarm_raft_log_unwritable == 1
         labels: { severity: critical }
         annotations:
           summary: The manager {{ $labels.instance }} can't write its Raft log. Check its disk.

@@ -12,7 +12,7 @@ tests:
       - { series: 'swarm_service_replicas{service="web",kind="wanted"}', values: 3+0x15 3+0x15 }
       - { series: 'swarm_service_replicas{service="web",kind="running"}', values: 3+0x15 2+0x15 }
       - { series: 'swarm_service_update_paused{service="web"}', values: 0+0x15 1+0x15 }
-      - { series: 'swarm_raft_disk_trouble', values: 0+0x15 1+0x15 }
+      - { series: 'swarm_raft_log_unwritable', values: 0+0x15 1+0x15 }
       - { series: 'swarm_store_diverged', values: 0+0x15 1+0x15 }
       - { series: 'swarm_backup_timestamp_seconds', values: -86400+0x15 -180000+0x15 }
       - { series: 'swarm_certificate_expiry_timestamp_seconds', values: 1600000+0x15 1200000+0x15 }
@@ -29,7 +29,7 @@ tests:
           - { labels: '{alertname="SwarmNodeLocked"}', value: 1 }
           - { labels: '{alertname="SwarmReplicasMissing"}', value: 1 }
           - { labels: '{alertname="SwarmUpdatePaused"}', value: 1 }
-          - { labels: '{alertname="SwarmRaftDiskTrouble"}', value: 1 }
+          - { labels: '{alertname="SwarmRaftLogUnwritable"}', value: 1 }
           - { labels: '{alertname="SwarmManagersDiverged"}', value: 1 }
           - { labels: '{alertname="SwarmBackupOld"}', value: 1 }
           - { labels: '{alertname="SwarmCertificateExpiring"}', value: 1 }
