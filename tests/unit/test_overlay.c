@@ -194,7 +194,7 @@ static void a_task_that_is_not_ready_is_left_out_of_answers(void **state)
 }
 
 /*
- * A view is "applied" once the kernel has been configured to match it. An earlier answer would send
+ * A view is "applied" once the kernel has been configured to match it. Answering sooner would send
  * the client to an address that the kernel does not know yet.
  */
 static void a_lookup_waits_until_the_view_is_applied(void **state)
@@ -517,7 +517,7 @@ static void removing_a_service_removes_its_chain(void **state)
 static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t ignored_node_id; /* receives the ID of a node whose MTU is too small, or 0 */
+	uint64_t low_mtu_node_id; /* receives the ID of a node whose MTU is too small, or 0 */
 	Pb__NodePeer large_mtu_node = PB__NODE_PEER__INIT, small_mtu_node = PB__NODE_PEER__INIT,
 		     legacy_node = PB__NODE_PEER__INIT;
 
@@ -529,11 +529,11 @@ static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 	feed_peer(&f->view_feed, &large_mtu_node);
 	feed_peer(&f->view_feed, &small_mtu_node);
 	feed_peer(&f->view_feed, &legacy_node);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &ignored_node_id), 1400);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1280, &ignored_node_id), 1280);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &low_mtu_node_id), 1400);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1280, &low_mtu_node_id), 1280);
 	feed_peer_removal(&f->view_feed, 2);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &ignored_node_id), 1500);
-	assert_int_equal(ignored_node_id, 0);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &low_mtu_node_id), 1500);
+	assert_int_equal(low_mtu_node_id, 0);
 }
 
 /*
@@ -544,19 +544,19 @@ static void the_overlay_mtu_ignores_tiny_mtus_and_nodes_that_are_down(void **sta
 {
 	struct fixture *f = *state;
 	Pb__NodePeer down_node = PB__NODE_PEER__INIT, tiny_mtu_node = PB__NODE_PEER__INIT;
-	uint64_t ignored_node_id; /* receives the ID of a node whose MTU is too small, or 0 */
+	uint64_t low_mtu_node_id; /* receives the ID of a node whose MTU is too small, or 0 */
 
 	down_node.node_id = 1;
 	down_node.mtu = 1400;
 	down_node.down = true;
 	feed_peer(&f->view_feed, &down_node);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &ignored_node_id), 1500);
-	assert_int_equal(ignored_node_id, 0);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &low_mtu_node_id), 1500);
+	assert_int_equal(low_mtu_node_id, 0);
 	tiny_mtu_node.node_id = 2;
 	tiny_mtu_node.mtu = 576;
 	feed_peer(&f->view_feed, &tiny_mtu_node);
-	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &ignored_node_id), 1500);
-	assert_int_equal(ignored_node_id, 2);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &low_mtu_node_id), 1500);
+	assert_int_equal(low_mtu_node_id, 2);
 }
 
 static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state)
