@@ -659,7 +659,8 @@ struct rt_container *tasks_get_running_container(const struct tasks *tasks, uint
 	else if (t->step == STEP_AWAITING_RESTART)
 		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted",
 			sw_id_format(task_id).text);
-	else if (t->step > STEP_RUNNING)
+	else if (t->step > STEP_RUNNING ||
+		 (t->step == STEP_RUNNING && rt_state_of(t->container) == RT_EXITED))
 		sw_fail(err, SW_EPRECOND, "task %s has ended, or is being stopped",
 			sw_id_format(task_id).text);
 	else if (t->step < STEP_RUNNING || rt_state_of(t->container) != RT_RUNNING)
