@@ -26,18 +26,17 @@ static const char *protocol_name(Pb__Protocol p)
 }
 
 /*
- * Rewrites the port's chain c_PROTO_PORT, which chooses a node by setting the connection's
+ * Rewrites the port's chain pick_node_PROTO_PORT, which chooses a node by setting the connection's
  * conntrack mark. s->ready_task_marks has one entry for each ready task: the mark that leads to
  * that task's node.
  */
 static void append_node_choice(const struct gate_service *s, const struct gate_port_mapping *port,
 			       struct sw_buf *out)
 {
-	char prefix[64];
+	sw_autofree char *prefix = sw_asprintf("add rule inet gate pick_node_%s_%u ct mark",
+					       protocol_name(port->protocol), port->published);
 
-	snprintf(prefix, sizeof prefix, "add rule inet gate c_%s_%u ct mark",
-		 protocol_name(port->protocol), port->published);
-	sw_buf_addf(out, "flush chain inet gate c_%s_%u\n", protocol_name(port->protocol),
+	sw_buf_addf(out, "flush chain inet gate pick_node_%s_%u\n", protocol_name(port->protocol),
 		    port->published);
 	if (s->n_ready_task_marks == 0)
 		return; /* the forward chain rejects unmarked connections */
@@ -59,12 +58,10 @@ static void append_dnat_rules(const struct gate_service *s, const struct gate_po
 {
 	static const char *const family_names[][2] = {{"ipv4", "ip"}, {"ipv6", "ip6"}};
 	const char *proto = protocol_name(port->protocol);
+	sw_autofree char *prefix = sw_asprintf(
+		"add rule inet gate pick_task_%s_%u meta nfproto %s meta l4proto %s dnat %s to ",
+		proto, port->published, family_names[family][0], proto, family_names[family][1]);
 
-	char prefix[80];
-
-	snprintf(prefix, sizeof prefix,
-		 "add rule inet gate l_%s_%u meta nfproto %s meta l4proto %s dnat %s to ", proto,
-		 port->published, family_names[family][0], proto, family_names[family][1]);
 	if (s->n_backends > 1) {
 		sw_buf_addf(out, "%snumgen inc mod %zu map { ", prefix, s->n_backends);
 		for (size_t i = 0; i < s->n_backends; i++)
@@ -76,11 +73,11 @@ static void append_dnat_rules(const struct gate_service *s, const struct gate_po
 		    addr_format(family, s->backends[s->n_backends - 1]).text, port->target);
 }
 
-/* Rewrites the port's chain l_PROTO_PORT, which sends the connection to a local task (DNAT). */
+/* Rewrites the port's chain pick_task_PROTO_PORT, which sends connections to a local task. */
 static void append_task_choice(const struct gate_service *s, const struct gate_port_mapping *port,
 			       struct sw_buf *out)
 {
-	sw_buf_addf(out, "flush chain inet gate l_%s_%u\n", protocol_name(port->protocol),
+	sw_buf_addf(out, "flush chain inet gate pick_task_%s_%u\n", protocol_name(port->protocol),
 		    port->published);
 	for (enum addr_family family = 0; family < ADDR_N_FAMILIES && s->n_backends > 0; family++)
 		append_dnat_rules(s, port, family, out);
@@ -97,17 +94,17 @@ static void append_service(const struct gate_service *s, struct sw_buf *out)
 /*
  * The gate's interfaces are up0 (to the host), vx (to other gates) and gw0 (to the containers). The
  * bits 0x80000000 and 0x40000000 are GATE_MARK_FROM_REMOTE and GATE_MARK_TO_LOCAL (gate.h). The map
- * "svc" gives, for each port, the chain that chooses a node (append_node_choice). The map "loc"
- * gives the chain that chooses a local task (append_task_choice). The map "entry" translates
- * another gate's MAC address into a mark. The "identity" sets hold this node's addresses in the
- * ingress network.
+ * "node_pickers" gives, for each port, the chain that chooses a node (append_node_choice). The map
+ * "task_pickers" gives the chain that chooses a local task (append_task_choice). The map "entry"
+ * translates another gate's MAC address into a mark. The "identity" sets hold this node's addresses
+ * in the ingress network.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
  * ensures that the choice is made only once. We use jump rather than goto because the rules that
  * follow the choice still have to mark the flow's packets.
  */
 static const char static_chains[] =
-	"chain choose { meta l4proto . th dport vmap @svc; }\n"
+	"chain choose { meta l4proto . th dport vmap @node_pickers; }\n"
 	"chain arriving {\n"
 	"type filter hook prerouting priority mangle;\n"
 	"iifname \"vx\" ct state new ct mark 0 ct mark set ether saddr map @entry\n"
@@ -118,7 +115,7 @@ static const char static_chains[] =
 	"}\n"
 	"chain translate {\n"
 	"type nat hook prerouting priority -100;\n"
-	"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @loc\n"
+	"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @task_pickers\n"
 	"}\n"
 	/*
 	 * Errors and resets that originate here carry the mark of the packet that caused them.
@@ -178,10 +175,10 @@ static void append_port_creation(Pb__Protocol protocol, unsigned port, struct sw
 	const char *proto = protocol_name(protocol);
 
 	sw_buf_addf(out,
-		    "add chain inet gate l_%s_%u\n"
-		    "add chain inet gate c_%s_%u\n"
-		    "add element inet gate loc { %s . %u : jump l_%s_%u }\n"
-		    "add element inet gate svc { %s . %u : jump c_%s_%u }\n",
+		    "add chain inet gate pick_task_%s_%u\n"
+		    "add chain inet gate pick_node_%s_%u\n"
+		    "add element inet gate task_pickers { %s . %u : jump pick_task_%s_%u }\n"
+		    "add element inet gate node_pickers { %s . %u : jump pick_node_%s_%u }\n",
 		    proto, port, proto, port, proto, port, proto, port, proto, port, proto, port);
 }
 
@@ -190,12 +187,12 @@ static void append_port_deletion(Pb__Protocol protocol, unsigned port, struct sw
 	const char *proto = protocol_name(protocol);
 
 	sw_buf_addf(out,
-		    "delete element inet gate svc { %s . %u }\n"
-		    "delete element inet gate loc { %s . %u }\n"
-		    "flush chain inet gate l_%s_%u\n"
-		    "delete chain inet gate l_%s_%u\n"
-		    "flush chain inet gate c_%s_%u\n"
-		    "delete chain inet gate c_%s_%u\n",
+		    "delete element inet gate node_pickers { %s . %u }\n"
+		    "delete element inet gate task_pickers { %s . %u }\n"
+		    "flush chain inet gate pick_task_%s_%u\n"
+		    "delete chain inet gate pick_task_%s_%u\n"
+		    "flush chain inet gate pick_node_%s_%u\n"
+		    "delete chain inet gate pick_node_%s_%u\n",
 		    proto, port, proto, port, proto, port, proto, port, proto, port, proto, port);
 }
 
@@ -237,8 +234,8 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 			    "table netdev gate\ndelete table netdev gate\n"
 			    "table inet gate {\n"
 			    "map entry { type ether_addr : mark; }\n"
-			    "map svc { type inet_proto . inet_service : verdict; }\n"
-			    "map loc { type inet_proto . inet_service : verdict; }\n"
+			    "map node_pickers { type inet_proto . inet_service : verdict; }\n"
+			    "map task_pickers { type inet_proto . inet_service : verdict; }\n"
 			    "set identity { type ipv4_addr; }\n"
 			    "set identity6 { type ipv6_addr; }\n");
 	sw_buf_add_str(out, static_chains);
@@ -315,7 +312,7 @@ void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out)
 	sw_buf_addf(out, hash_chain_format, "flush", append_tables(g, &tables));
 	sw_buf_fini(&tables);
 	sw_buf_add_str(out, "flush map inet gate entry\nflush map netdev gate nodes\n"
-			    "flush map inet gate svc\nflush map inet gate loc\n");
+			    "flush map inet gate node_pickers\nflush map inet gate task_pickers\n");
 	append_removals(g, 0, out);
 	append_updates(g, 0, out);
 }

@@ -4,8 +4,8 @@
  * node's published ports. Each version of the gate's rules is called a generation. An update must
  * not touch rules that have not changed.
  *
- * Each published port has two chains. c_PROTO_PORT chooses a node for a new connection, and
- * l_PROTO_PORT chooses a local task. A "flow" is a connection.
+ * Each published port has two chains. pick_node_PROTO_PORT chooses a node for a new connection, and
+ * pick_task_PROTO_PORT chooses a local task. A "flow" is a connection.
  *
  * The fixture is in gate_fixture.h. A test changes g.ingress, which is this node's view of the
  * ingress network, and then inspects the commands that gate_fixture_generate_commands produces. WEB
@@ -34,8 +34,8 @@ static void each_map_lookup_is_followed_by_a_fallback_rule(void **state)
 
 	(void)state;
 	gate_fixture_setup_with_web(&g, &commands);
-	assert_true(contains(&commands, "c_tcp_8080 ct mark set numgen inc mod 2 map { "));
-	assert_true(contains(&commands, "c_tcp_8080 ct mark 0 ct mark set 0x40000000\n"));
+	assert_true(contains(&commands, "pick_node_tcp_8080 ct mark set numgen inc mod 2 map { "));
+	assert_true(contains(&commands, "pick_node_tcp_8080 ct mark 0 ct mark set 0x40000000\n"));
 	assert_true(contains(&commands,
 			     "dnat ip to numgen inc mod 2 map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	assert_true(contains(&commands,
@@ -92,7 +92,7 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 		peer.down = round == 1;
 		feed_peer(&g.ingress, &peer);
 		gate_fixture_generate_commands(&g, &commands);
-		assert_true(contains(&commands, "c_tcp_8080 ct mark"));
+		assert_true(contains(&commands, "pick_node_tcp_8080 ct mark"));
 		assert_int_equal(contains(&commands, " : 0x8,"), !peer.down);
 	}
 	gate_fixture_teardown(&g, &commands);
@@ -134,11 +134,11 @@ static void the_rules_are_as_expected(void **state)
 		"table netdev gate\ndelete table netdev gate\n"
 		"table inet gate {\n"
 		"map entry { type ether_addr : mark; }\n"
-		"map svc { type inet_proto . inet_service : verdict; }\n"
-		"map loc { type inet_proto . inet_service : verdict; }\n"
+		"map node_pickers { type inet_proto . inet_service : verdict; }\n"
+		"map task_pickers { type inet_proto . inet_service : verdict; }\n"
 		"set identity { type ipv4_addr; }\n"
 		"set identity6 { type ipv6_addr; }\n"
-		"chain choose { meta l4proto . th dport vmap @svc; }\n"
+		"chain choose { meta l4proto . th dport vmap @node_pickers; }\n"
 		"chain arriving {\n"
 		"type filter hook prerouting priority mangle;\n"
 		"iifname \"vx\" ct state new ct mark 0 ct mark set ether saddr map @entry\n"
@@ -151,7 +151,7 @@ static void the_rules_are_as_expected(void **state)
 		"}\n"
 		"chain translate {\n"
 		"type nat hook prerouting priority -100;\n"
-		"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @loc\n"
+		"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @task_pickers\n"
 		"}\n"
 		"chain leaving {\n"
 		"type route hook output priority mangle;\n"
@@ -203,7 +203,7 @@ static void a_change_to_a_task_does_not_touch_the_maps_that_all_ports_share(void
 	gate_fixture_setup_with_web(&g, &commands);
 	put_task(&g.ingress, WEB, 2, 0, true);
 	gate_fixture_generate_commands(&g, &commands);
-	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
+	assert_true(contains(&commands, "flush chain inet gate pick_node_tcp_8080\n"));
 	assert_false(contains(&commands, "element"));
 	assert_false(contains(&commands, "delete"));
 	gate_fixture_teardown(&g, &commands);
@@ -255,13 +255,14 @@ static void removing_a_port_removes_its_chains(void **state)
 	gate_fixture_setup_with_web(&g, &commands);
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
 	gate_fixture_generate_commands(&g, &commands);
-	assert_true(
-		contains(&commands, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
+	assert_true(contains(
+		&commands,
+		"add element inet gate node_pickers { tcp . 8081 : jump pick_node_tcp_8081 }"));
 	assert_false(contains(&commands, "8080"));
 	feed_service_removal(&g.ingress, WEB + 2);
 	gate_fixture_generate_commands(&g, &commands);
-	assert_true(contains(&commands, "delete element inet gate svc { tcp . 8081 }"));
-	assert_true(contains(&commands, "delete chain inet gate l_tcp_8081"));
+	assert_true(contains(&commands, "delete element inet gate node_pickers { tcp . 8081 }"));
+	assert_true(contains(&commands, "delete chain inet gate pick_task_tcp_8081"));
 	assert_false(contains(&commands, "8080"));
 	/* Deleting the chains again would make the next change fail. */
 	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
@@ -279,7 +280,7 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 	gate_fixture_setup_with_web(&g, &commands);
 	give_tcp_port_to_service(&g.ingress, OTHER);
 	gate_fixture_generate_commands(&g, &commands);
-	assert_true(contains(&commands, "flush chain inet gate c_tcp_8080\n"));
+	assert_true(contains(&commands, "flush chain inet gate pick_node_tcp_8080\n"));
 	assert_false(contains(&commands, "delete"));
 	gate_fixture_teardown(&g, &commands);
 }
@@ -500,7 +501,7 @@ static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 	gate_trim_history(g.gate, g.applied_generation);
 	expect_stale_flows(&g, "1/0/0/all 2/0/0/all ");
 	gate_append_takeover_commands(g.gate, &takeover);
-	assert_true(contains(&takeover, "delete chain inet gate l_tcp_8080"));
+	assert_true(contains(&takeover, "delete chain inet gate pick_task_tcp_8080"));
 	gate_trim_history(g.gate, g.applied_generation);
 	sw_buf_reset(&takeover);
 	gate_append_takeover_commands(g.gate, &takeover);
@@ -519,9 +520,9 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	give_port_to_service(&g.ingress, PB__PROTOCOL__SCTP, WEB);
 	gate_fixture_generate_commands(&g, &commands);
-	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
-	assert_true(contains(&commands, "delete chain inet gate l_udp_8080"));
-	assert_false(contains(&commands, "delete chain inet gate l_sctp_8080"));
+	assert_true(contains(&commands, "delete chain inet gate pick_task_tcp_8080"));
+	assert_true(contains(&commands, "delete chain inet gate pick_task_udp_8080"));
+	assert_false(contains(&commands, "delete chain inet gate pick_task_sctp_8080"));
 	gate_fixture_teardown(&g, &commands);
 }
 
@@ -618,7 +619,7 @@ static void a_snapshot_replaces_all_services(void **state)
 	feed_view(&g.ingress, &snapshot);
 	put_node(&g.ingress, SELF, NODE_ADDRESS);
 	gate_fixture_generate_commands(&g, &commands);
-	assert_true(contains(&commands, "delete chain inet gate l_tcp_8080"));
+	assert_true(contains(&commands, "delete chain inet gate pick_task_tcp_8080"));
 	assert_false(g.ingress.view->all_services_changed);
 	gate_fixture_teardown(&g, &commands);
 }

@@ -48,13 +48,13 @@ static void a_takeover_drops_a_port_that_was_removed_in_the_meantime(void **stat
 	gate_append_takeover_commands(g.gate, &takeover);
 	rules_load(&netns, &takeover);
 	after_takeover = rules_dump(&netns);
-	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
+	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump pick_node_tcp_8080"));
 	assert_null(strstr(after_takeover, "tcp . 8081"));
 	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
 	gate_fixture_generate_commands(&g, &commands);
 	rules_load(&netns, &commands);
 	after_republish = rules_dump(&netns);
-	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
+	assert_non_null(strstr(after_republish, "tcp . 8081 : jump pick_node_tcp_8081"));
 	sw_buf_fini(&takeover);
 	gate_fixture_teardown(&g, &commands);
 	rules_leave_namespace(&netns);
