@@ -17,8 +17,8 @@ enum {
 };
 
 /*
- * Limits the total size of the answers that are cached for the read-only socket. Its clients are
- * untrusted, and without this limit each connection could keep a list of all tasks in memory.
+ * Limits the total size of the answers cached for clients of the read-only Docker API socket. These
+ * clients are untrusted. Without a limit, each connection could keep a list of all tasks in memory.
  */
 enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
 
