@@ -17,7 +17,7 @@ struct sw_option {
 	enum sw_option_kind kind;
 	/*
 	 * Points to the variable that receives the value: a char * for a string, a bool for a flag,
-	 * and a NULL-terminated char ** for a list. The caller frees strings and lists.
+	 * or a NULL-terminated char ** for a list. The caller frees strings and lists.
 	 */
 	void *variable;
 	const char *default_text; /* the default value of a string option; may be NULL */

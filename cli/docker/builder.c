@@ -97,7 +97,7 @@ static int build_from_dir(struct builder *b, const char *dir, struct sw_error *e
 	struct stat st;
 	int rc;
 
-	/* If the client has gone, the archive may be incomplete even though it unpacked cleanly. */
+	/* If the client is gone, the archive may be incomplete even though it unpacked cleanly. */
 	if (!is_docker_client_connected(b))
 		return sw_fail(err, SW_ECANCELED, "canceled");
 	if (relative_path == NULL || *relative_path != '/' || stat(dockerfile_path, &st) != 0 ||

@@ -152,7 +152,7 @@ static const struct route routes[] = {
 	{"GET", "/volumes/*", volumes_inspect},
 	{"POST", "/volumes/create", volumes_create, MANAGER_ONLY_WITH_BODY},
 	{"POST", "/volumes/prune", volumes_prune, 0, volume_prune_filters},
-	{"PUT", "/volumes/*", .unsupported_hint = "volumes can't be updated; create a new one"},
+	{"PUT", "/volumes/*", .unsupported_hint = "a volume can't be updated; create a new one"},
 	{"DELETE", "/volumes/*", volumes_remove, ROUTE_PRECONDITION_409},
 
 	{"GET", "/images/json", images_list, 0, image_filters},

@@ -105,7 +105,7 @@ for ((i = 0; i < n_kills; i++)); do
 	[ $operation != pull-registry ] || "$lab_script" cut n1 n2 # n2 can't reach n1, so it must use the registry
 	case $operation in
 	build)
-		[ $((i % 6)) = 0 ] || build n2 >/dev/null 2>&1 # every other build starts with earlier results on disk
+		[ $((i % 6)) = 0 ] || build n2 >/dev/null 2>&1 # half of the builds start with earlier results on disk
 		delay_ms=$((RANDOM % (build_ms + 1)))
 		build n2 $([ $((i % 6)) = 0 ] || echo --no-cache) >"$work_dir/client" 2>&1 &
 		;;

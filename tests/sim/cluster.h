@@ -140,7 +140,7 @@ struct world {
 	uint64_t global_service_id, device_service_id,
 		dependent_service_id;  /* created by cluster_services.c */
 	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
-	uint64_t last_node_id;         /* the highest ID that a node ever had */
+	uint64_t last_node_id;         /* the highest node ID assigned so far */
 	uint64_t n_credential_changes; /* counts changes to the registry's credentials */
 	uint64_t n_extra_networks;     /* unused networks that operators have created */
 	/* task ID -> when it was first asked to stop (plus 1, and cast to a pointer) */
@@ -331,6 +331,6 @@ bool is_updating_or_gone(const Pb__Service *s);
 bool has_failing_image(const struct store *store, const Pb__Service *s);
 /** Counts the healthy containers of a service. */
 uint64_t count_healthy_tasks(struct world *w, const struct store *store, uint64_t service_id);
-/** Like count_healthy_tasks, for each entry of `w->services`, in one scan of all containers. */
+/** Like count_healthy_tasks, but covers all of `w->services` in one scan of the containers. */
 void count_healthy_tasks_by_service(struct world *w, const struct store *store,
 				    uint64_t counts[MAX_SERVICES]);

@@ -87,7 +87,7 @@ static void answer_query(int fd, uint8_t rcode)
  */
 static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 {
-	/* The response code shows which server has answered. */
+	/* The response code shows which server answered. */
 	enum { SERVFAIL = 2, FROM_HOST_UPSTREAM = 8, FROM_CONTAINER_UPSTREAM = 9 };
 	static char *const host_servers[] = {"127.0.0.2", NULL};
 	static char *const container_servers[] = {"127.0.0.99", "127.0.0.4", "127.0.0.3", NULL};

@@ -14,7 +14,7 @@
  *
  * After gate_fixture_setup_with_web, WEB publishes TCP port 8080 and has two local tasks, 1 and 2.
  * The last three arguments of put_task are the task's ID, its overlay address (unused here), and
- * whether it is draining: finishing its connections before it stops. The gate reaches task N at
+ * whether it is draining (finishing its connections before it stops). The gate reaches task N at
  * GATEWAY + N, so task 1 is at 172.18.0.2.
  */
 #include "tests/unit/gate_fixture.h"
@@ -376,7 +376,7 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 }
 
 /*
- * If an update of the gate fails, the next update creates all rules again, and also ends the
+ * If an update of the gate fails, the next update recreates all the rules, and also ends the
  * connections that the failed update should have ended.
  */
 static void stale_connections_are_remembered_until_an_update_succeeds(void **state)

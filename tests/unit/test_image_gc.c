@@ -128,7 +128,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	/*
 	 * Wait for the collector's thread to end. The thread stays in /proc for a moment after it
-	 * is joined, and no event signals that it has gone, so this loop polls.
+	 * is joined, and no event signals that it is gone, so this loop polls.
 	 */
 	while (count_proc_task_entries() > n_entries_before)
 		uv_run(&w->loop, UV_RUN_NOWAIT);

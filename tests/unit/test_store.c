@@ -4,7 +4,7 @@
  * snapshots.
  *
  * A transaction is packed into a command, which is one entry in the Raft log and has one row per
- * changed object. A level is a version of the data format. Each level has the number of the release
+ * changed object. A level is a version of the data format. Each level is named after the release
  * that introduced it. A reference is what a user types to identify an object: an ID, an ID prefix
  * or a name.
  */
@@ -119,7 +119,7 @@ static void names_are_unique_but_can_be_reused_in_the_same_transaction(void **st
 	assert_int_equal(commit(s, tx), 0);
 	assert_int_equal(store_find_by_name(s, PB__KIND__KIND_SERVICE, "web")->id, 8);
 	assert_null(store_service(s, 7));
-	/* An edit that does not change an object's name does not free the name. */
+	/* A name stays in use if an edit leaves it unchanged. */
 	tx = store_tx_new(s, 1);
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, 8))->spec->replicas = 2;
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(9, "web"));
