@@ -142,8 +142,8 @@ static void check_firewall(const struct host_facts *facts, const struct checklis
 		chains = extended;
 	}
 	if (facts->firewall_error != NULL)
-		WARN("published ports may not answer, and containers may have no outbound access: "
-		     "%s",
+		WARN("published ports may be unreachable, and containers may have no outbound "
+		     "access: %s",
 		     facts->firewall_error);
 	else if (*chains != 0)
 		NOTE("a rule that accepts container traffic will be added to %s", chains);

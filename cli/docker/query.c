@@ -220,7 +220,7 @@ json_t *query_decode_json_header(const char *header)
 	sw_autofree char *text = NULL;
 	size_t n;
 
-	/* Translates the URL-safe alphabet to the standard one. */
+	/* Translate the URL-safe alphabet to the standard one. */
 	for (char *p = base64; (p = strpbrk(p, "-_")) != NULL;)
 		*p = *p == '-' ? '+' : '/';
 	text = sw_unbase64(base64, &n);

@@ -264,7 +264,7 @@ static void unpacking_fails_if_an_entry_cannot_be_created(void **state)
 	}
 }
 
-static void only_dirs_become_opaque(void **state)
+static void only_directories_become_opaque(void **state)
 {
 	(void)state;
 	assert_int_equal(UNPACK(NULL, {'f', "a", "x"}, {'f', ".wh.a", ""}, {'f', ".wh.b", ""},
@@ -561,7 +561,7 @@ int main(void)
 		cmocka_unit_test(names_with_dot_dot_are_refused),
 		cmocka_unit_test(names_are_normalized_and_limited_in_length),
 		cmocka_unit_test(unpacking_fails_if_an_entry_cannot_be_created),
-		cmocka_unit_test(only_dirs_become_opaque),
+		cmocka_unit_test(only_directories_become_opaque),
 		cmocka_unit_test(each_mode_unpacks_the_expected_files),
 		cmocka_unit_test(a_missing_directory_or_unreadable_archive_leaves_nothing_behind),
 		cmocka_unit_test(links_cannot_lead_outside_the_layer),
