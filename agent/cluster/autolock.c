@@ -144,7 +144,7 @@ static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw
 
 /*
  * A demoted manager discards its disk key, so that nobody can decrypt what is left of its deleted
- * Raft log. The key is kept until the manager's state has been deleted.
+ * Raft log. If the manager's state has not been deleted yet, this function tries again later.
  */
 static int discard_disk_key(struct autolock *a, struct sw_error *err)
 {

@@ -279,7 +279,7 @@ static const char *network_mode(const struct task *t)
 	return t->revision->task->network_mode;
 }
 
-/* Whether the task may reach outside addresses. It may, unless all of its networks are internal. */
+/* A task may reach hosts outside the cluster unless all of its networks are internal. */
 static bool is_egress_allowed(const struct task *t)
 {
 	const Pb__Task *task = t->assignment->task;

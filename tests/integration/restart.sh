@@ -7,7 +7,7 @@ LAB=${LAB:-restart}
 start_lab 3 1
 list_tasks() { ctl n1 service ps web --filter desired-state=running --format '{{.ID}} {{.Node}}' | sort; }
 check "three tasks start, one per node" ctl n1 service create --name web --replicas 3 --replicas-max-per-node 1 busybox sleep 1000000
-check "a task that can run on either worker starts" \
+check "a movable task starts on one of the workers" \
 	ctl n1 service create --name movable --constraint node.hostname!=n1 busybox sleep 1000000
 task_node=$(nodes_of_service movable)
 tasks_before=$(list_tasks)

@@ -281,7 +281,7 @@ static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 }
 
 /* The search for the last lines takes several calls, so a rotation can happen in between. */
-static void the_tail_starts_in_the_searched_file_even_if_it_is_deleted(void **state)
+static void the_tail_includes_a_file_that_is_deleted_during_the_search(void **state)
 {
 	sw_autofree char *log_path = sw_asprintf("%s/searched", dir),
 			 *older_path = sw_asprintf("%s.1", log_path);
@@ -369,7 +369,7 @@ int main(void)
 		cmocka_unit_test(each_call_reads_a_bounded_amount),
 		cmocka_unit_test(a_non_following_reader_stops_at_the_original_end),
 		cmocka_unit_test(a_non_following_reader_stops_if_the_newest_file_is_replaced),
-		cmocka_unit_test(the_tail_starts_in_the_searched_file_even_if_it_is_deleted),
+		cmocka_unit_test(the_tail_includes_a_file_that_is_deleted_during_the_search),
 		cmocka_unit_test(damaged_parts_of_a_log_are_skipped),
 		cmocka_unit_test(lines_whose_timestamp_equals_since_ns_are_all_included),
 		cmocka_unit_test(skipping_a_large_damaged_part_takes_several_calls),
