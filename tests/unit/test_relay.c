@@ -1,7 +1,7 @@
 // links: base
 /*
  * Tests the relay, which reads from a file descriptor and offers the data to a callback. If the
- * callback refuses, the relay holds the data until relay_resume is called.
+ * callback refuses the data, the relay holds it until relay_resume is called.
  *
  * The relay also writes to the descriptor. If relay_write has to queue data, it returns false, and
  * the relay later reports that the queue has drained. No data may be lost when one side is slower
