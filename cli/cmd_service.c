@@ -230,8 +230,11 @@ static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *
 	struct client *c;
 	int rc;
 
-	if (equals == NULL || !sw_parse_u64(equals + 1, MAX_REPLICAS, &request.replicas))
+	if (equals == NULL || !sw_parse_u64(equals + 1, UINT64_MAX, &request.replicas))
 		return sw_fail(err, SW_EINVAL, "\"%s\": expected SERVICE=REPLICAS", arg);
+	if (request.replicas > MAX_REPLICAS)
+		return sw_fail(err, SW_EINVAL, "\"%s\": expected at most %d replicas", arg,
+			       MAX_REPLICAS);
 	request.ref = ref;
 	rc = cli_get_client(cli, &c, err);
 	if (rc == 0)
