@@ -398,6 +398,10 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 	if (name != NULL && full_name == NULL)
 		return sw_fail(err, SW_EINVAL, "image import: \"%s\" is not a valid image name",
 			       name);
+	if (name != NULL && strchr(name, '@') != NULL)
+		return sw_fail(err, SW_EINVAL,
+			       "image import: cannot import digest reference %s: use a tag instead",
+			       name);
 	rc = img_store_create_tmp_dir(s, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
