@@ -351,9 +351,9 @@ static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx
 	    req->old_certificate.len > MAX_PEM_BYTES)
 		return sw_fail(
 			err, SW_EINVAL,
-			"the signing request (%zu bytes) is empty or too large, or the expired "
-			"certificate (%zu bytes) is too large: the limit for each is %d bytes",
-			req->csr.len, req->old_certificate.len, MAX_PEM_BYTES);
+			"the signing request must be 1 to %d bytes (got %zu), and the expired "
+			"certificate must be at most %d bytes (got %zu)",
+			MAX_PEM_BYTES, req->csr.len, MAX_PEM_BYTES, req->old_certificate.len);
 	rc = identify_node(c, tx, rpc_stream_peer(issuance->stream), req, &issuance->reply.node_id,
 			   &issuance->reply.role, err);
 	if (rc == 0)
