@@ -17,7 +17,7 @@
 #include "proto/ca.pb-c.h"
 #include "proto/cluster.h"
 #include "proto/control.pb-c.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 
@@ -481,8 +481,7 @@ static void request_certificate(struct enrollment *enrollment)
 		.address = enrollment->managers[enrollment->manager_index], .tls = enrollment->tls};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
 	request.token = enrollment->token;
-	/* A level is a version of the cluster's data format. */
-	request.level = highest_supported_level;
+	request.format_version = newest_supported_format;
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
 	rpc_call_unary(enrollment->channel, &issue_cert_method, &request.base, CALL_TIMEOUT_MS,
 		       join_on_certificate, enrollment);

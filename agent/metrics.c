@@ -5,8 +5,8 @@
 #include "base/log.h"
 #include "base/metrics.h"
 #include "base/str.h"
+#include "proto/format_version.h"
 #include "proto/http/server.h"
-#include "proto/level.h"
 
 #include <sys/statvfs.h>
 
@@ -55,9 +55,9 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 
 	metric = sw_metric_begin(
 		out, "swarm_build_info", "gauge",
-		"The agent's release, and the newest data format (level) it supports.");
+		"The agent's release, and the newest format version (level) it supports.");
 	sw_metric_add(metric, 1, "version", program_version, "level",
-		      level_text(highest_supported_level).text, NULL);
+		      format_version_text(newest_supported_format).text, NULL);
 	sw_metric_write_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
 			      is_manager(env));
 	sw_metric_write_gauge(out, "swarm_node_locked",

@@ -8,7 +8,7 @@
 #include "cli/cmd.h"
 #include "cli/describe.h"
 #include "proto/cluster.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -95,24 +95,24 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 }
 
 /*
- * Handles --data-format-upgrade. The cluster's level is the newest version of the storage format
- * that the managers may use. If all nodes support a higher level, c->next_level holds it; otherwise
- * c->next_level is 0.
+ * Handles --data-format-upgrade. If all nodes support a newer format version than the cluster uses,
+ * c->next_format_version holds that version; otherwise it is 0.
  *
- * The value "now" raises the level at once, "auto" lets it rise automatically, and "hold" keeps it
- * where it is.
+ * The value "now" upgrades the data format at once, "auto" lets the leader upgrade it
+ * automatically, and "hold" keeps the current format.
  */
-static int set_level(Pb__Cluster *c, const char *value, struct sw_error *err)
+static int set_format_upgrade(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	if (sw_streq(value, "now") && c->next_level == 0)
+	if (sw_streq(value, "now") && c->next_format_version == 0)
 		return sw_fail(err, SW_EPRECOND,
-			       "the cluster is at level %s, the highest that all nodes support: "
+			       "the cluster already uses format version %s, "
+			       "the newest that all nodes support: "
 			       "run swarmctl cluster inspect to see which nodes need an upgrade",
-			       level_text(level_of_cluster(c)).text);
+			       format_version_text(format_version_of_cluster(c)).text);
 	if (sw_streq(value, "now"))
-		c->level = c->next_level;
+		c->format_version = c->next_format_version;
 	else if (sw_streq(value, "hold") || sw_streq(value, "auto"))
-		c->level_on_hold = sw_streq(value, "hold");
+		c->format_upgrade_on_hold = sw_streq(value, "hold");
 	else
 		return sw_fail(err, SW_EINVAL, "expected auto, now or hold, not \"%s\"", value);
 	return 0;
@@ -176,7 +176,7 @@ static const struct {
 	{"placement-strategy", set_placement},
 	{"addr-pool-rm", remove_pool},
 	{"addr-pool-add", add_pool},
-	{"data-format-upgrade", set_level},
+	{"data-format-upgrade", set_format_upgrade},
 	{"autolock", set_autolock},
 	{"webhook-rm", remove_webhook},
 	{"webhook-add", add_webhook},
@@ -275,7 +275,7 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 
 /*
  * Describes the cluster. "OlderNodes" lists the nodes that run an older release. These nodes
- * prevent the cluster's level from being raised.
+ * prevent the data format from being upgraded.
  */
 static json_t *describe_cluster(const Pb__ClusterReply *r, bool include_unset)
 {
@@ -296,12 +296,9 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 	int rc = get_cluster(cli, &client, &r, err);
 
 	if (rc == 0) {
-		/*
-		 * With --data-format-upgrade hold, the scheduled level increase will not happen, so
-		 * hide it.
-		 */
-		if (r->cluster->level_on_hold)
-			r->cluster->next_level_ms = 0;
+		/* An upgrade that is on hold will not happen at the scheduled time. */
+		if (r->cluster->format_upgrade_on_hold)
+			r->cluster->format_upgrade_ms = 0;
 		json_array_append_new(results, describe_cluster(r, cli_has_format_template(cli)));
 		rc = cli_print_inspect_output(cli, results, err);
 	}

@@ -6,7 +6,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 #include "proto/types.pb-c.h"
@@ -27,7 +27,7 @@ static char *json_field_name(const char *field)
 		if (sw_streq(p, "_ms") &&
 		    (sw_ends_with(field, "created_ms") || sw_ends_with(field, "updated_ms") ||
 		     sw_ends_with(field, "expires_ms") || sw_ends_with(field, "state_ms") ||
-		     sw_ends_with(field, "level_ms") || sw_streq(field, "backup_ms"))) {
+		     sw_ends_with(field, "format_upgrade_ms") || sw_streq(field, "backup_ms"))) {
 			sw_buf_add_str(&b, "At");
 			break;
 		}
@@ -84,8 +84,7 @@ static json_t *describe_time(int64_t ms)
 /*
  * Converts the value at `p`, or returns NULL if it is unset. By convention in our .proto files, a
  * fixed64 is an ID, a fixed32 is an IPv4 address, and an int64 whose name ends in "_ms" is a point
- * in time. A uint32 whose name ends in "level" is a version of the data format, and is shown as a
- * release number such as 0.2.
+ * in time. A uint32 whose name ends in "format_version" is shown as MAJOR.MINOR, such as 0.2.
  */
 static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, int depth,
 			      bool include_unset)
@@ -133,8 +132,8 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 	}
 	case PROTOBUF_C_TYPE_UINT32:
 		number = *(const uint32_t *)p;
-		if (sw_ends_with(f->name, "level") && number != 0)
-			return json_string(level_text((uint32_t)number).text);
+		if (sw_ends_with(f->name, "format_version") && number != 0)
+			return json_string(format_version_text((uint32_t)number).text);
 		return number != 0 ? json_integer((json_int_t)number) : NULL;
 	default:
 		return *(const int32_t *)p != 0 ? json_integer(*(const int32_t *)p) : NULL;

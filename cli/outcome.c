@@ -16,7 +16,7 @@ enum {
 
 /*
  * Counts the tasks of the job's most recent run. For a job, tally.n_running is the number of
- * completed tasks, including those that have since been deleted (run->deleted_tasks).
+ * completed tasks, including those that have since been deleted.
  */
 static struct outcome_tally count_job_tasks(const struct observed_state *observed,
 					    const Pb__Service *s)
@@ -27,8 +27,8 @@ static struct outcome_tally count_job_tasks(const struct observed_state *observe
 
 	if (run == NULL)
 		return tally;
-	tally.n_running =
-		run->state == PB__JOB_STATE__JOB_ACTIVE ? run->deleted_tasks : run->completed;
+	tally.n_running = run->state == PB__JOB_STATE__JOB_ACTIVE ? run->deleted_completed_tasks
+								  : run->completed;
 	for (const Pb__Task *t; (t = ordered_map_next(&it)) != NULL;) {
 		if (t->service_id != s->id || t->job_run != run->number)
 			continue;

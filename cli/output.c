@@ -260,8 +260,7 @@ bool cli_count_completed_tasks(const Pb__Service *s, const struct object_list *t
 	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
 					? s->job->history[s->job->n_history - 1]
 					: NULL;
-	/* `deleted_tasks` counts the completed tasks that have been deleted. */
-	uint64_t completed = run != NULL ? run->deleted_tasks : 0, n_tasks_in_run = 0;
+	uint64_t completed = run != NULL ? run->deleted_completed_tasks : 0, n_tasks_in_run = 0;
 
 	if (s->spec->mode != PB__SERVICE_MODE__REPLICATED_JOB &&
 	    s->spec->mode != PB__SERVICE_MODE__GLOBAL_JOB)

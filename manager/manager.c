@@ -12,7 +12,7 @@
 #include "base/str.h"
 #include "manager/raft_id.h"
 #include "manager/store/access.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 
@@ -329,9 +329,9 @@ static void fsm_on_leader_changed(void *arg, bool is_leader, uint64_t leader_id)
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
 		m->had_long_leaderless_period =
 			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
-	/* The leader must support the cluster's level (the version of its data format). */
-	if (is_leader && level_check_cluster_not_too_old(lowest_supported_level,
-							 store_cluster(m->store), &err) != 0)
+	/* The leader must support the cluster's format version. */
+	if (is_leader && format_check_cluster_not_too_old(oldest_supported_format,
+							  store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
 	if (is_leader && !m->is_leader) {
 		leader_begin_term(m->leader, sw_mono_ms());

@@ -4,8 +4,7 @@
  * When a manager of an existing cluster starts, it sends a join request. Any manager may receive
  * the request. The receiver notes the caller's address and forwards the request to the leader, if
  * there is one. The leader adds the caller to the group, unless the caller is already a member. The
- * leader also stores the caller's address and the highest cluster level that the caller supports. A
- * cluster level is a version of the data format (see proto/level.h).
+ * leader also stores the caller's address and the newest format version that the caller supports.
  *
  * The node objects in the store determine who should be a member. A demoted node is removed from
  * the group. So is an orphan: a member whose Raft ID is not in any node object. For example, a
@@ -17,7 +16,7 @@
 #include "base/log.h"
 #include "base/str.h"
 #include "manager/raft_id.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -40,8 +39,8 @@ struct join {
 	struct manager *manager;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	uint64_t node_id, raft_id;
-	bool has_moved; /* the caller is already a member, but has a new address */
-	uint32_t level; /* the highest cluster level that the caller supports */
+	bool has_moved;          /* the caller is already a member, but has a new address */
+	uint32_t format_version; /* the newest that the caller supports */
 	char address[MAX_ADDRESS_BYTES];
 };
 
@@ -59,7 +58,7 @@ static void join_finish(struct join *j, const struct sw_error *err)
 	free(j);
 }
 
-/* Records the caller's Raft ID, level and address in its node object. */
+/* Records the caller's Raft ID, format version and address in its node object. */
 static void record_member(struct join *j, void (*cb)(void *arg, int rc, const struct sw_error *err))
 {
 	struct manager *m = j->manager;
@@ -68,7 +67,7 @@ static void record_member(struct join *j, void (*cb)(void *arg, int rc, const st
 
 	n->raft_id = j->raft_id;
 	n->role = PB__NODE_ROLE__MANAGER;
-	n->manager_level = j->level;
+	n->manager_format_version = j->format_version;
 	msg_set_str(&n->manager_address, j->address);
 	manager_propose(m, tx, cb, j);
 	store_tx_free(tx);
@@ -154,7 +153,7 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 		return sw_fail(
 			err, SW_EPRECOND,
 			"another manager is running with this node's identity: stop it first");
-	return level_check_program_not_too_old(req->level, store_cluster(m->store), err);
+	return format_check_program_not_too_old(req->format_version, store_cluster(m->store), err);
 }
 
 /*
@@ -199,14 +198,15 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->stream = s;
 	j->node_id = node_id;
 	j->raft_id = req->raft_id;
-	j->level = req->level;
+	j->format_version = req->format_version;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
 	/* Managers take turns restarting. The caller is running again, so its turn is over. */
 	restart_turns_release(&m->restart_turns, node_id);
 	/* A member whose Raft ID is not in its node object is treated as a new member. */
 	member.voter &= n->raft_id == req->raft_id;
 	if (member.voter && sw_streq(member.address, req->address) &&
-	    sw_streq(n->manager_address, req->address) && n->manager_level == req->level) {
+	    sw_streq(n->manager_address, req->address) &&
+	    n->manager_format_version == req->format_version) {
 		join_finish(j, NULL);
 		return;
 	}
@@ -291,7 +291,7 @@ void membership_join(struct manager *m)
 		.fail_fast = true};
 	req.address = (char *)m->options.advertise_address;
 	req.raft_id = m->raft_id;
-	req.level = highest_supported_level;
+	req.format_version = newest_supported_format;
 	m->joining = true;
 	m->join_channel = rpc_channel_new(m->loop, &options);
 	rpc_call_unary(m->join_channel, &raft_methods[RAFT_JOIN], &req.base, JOIN_TIMEOUT_MS,

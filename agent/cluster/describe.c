@@ -6,8 +6,8 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/wireguard.h"
+#include "proto/format_version.h"
 #include "proto/generic_resources.h"
-#include "proto/level.h"
 #include "proto/msg.h"
 
 #include <arpa/inet.h>
@@ -142,8 +142,7 @@ Pb__NodeDescription *describe_node(const struct node_description_input *input)
 		(void)!generic_resources_parse_and_add(description->resources, generic_resources[i],
 						       NULL);
 	msg_set_str(&description->version, program_version);
-	/* The level is the newest version of the data format that we support. */
-	description->level = highest_supported_level;
+	description->format_version = newest_supported_format;
 	msg_set_str(&description->runtime, input->runtime);
 	msg_set_str(&description->cgroup, cgroup_version());
 	msg_set_str(&description->address, input->address);

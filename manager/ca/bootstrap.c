@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/cluster.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 
@@ -33,8 +33,7 @@ static void add_cluster(struct store_tx *tx, const struct ca_bootstrap *bootstra
 		bootstrap->subnet_size != 0 ? bootstrap->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 	c->vxlan_port = bootstrap->vxlan_port != 0 ? bootstrap->vxlan_port : DEFAULT_VXLAN_PORT;
 	cluster_set_defaults(c);
-	/* A "level" is a version of the cluster's data format. */
-	c->level = highest_supported_level;
+	c->format_version = newest_supported_format;
 	c->ca_cert = copy_as_bytes(bootstrap->ca_cert);
 	c->ca_key = copy_as_bytes(bootstrap->ca_key);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
@@ -62,7 +61,7 @@ void ca_add_first_manager(struct store_tx *tx, const struct ca_bootstrap *bootst
 	n->spec->role = n->role = PB__NODE_ROLE__MANAGER;
 	n->spec->availability = bootstrap->availability;
 	n->raft_id = bootstrap->raft_id;
-	n->manager_level = highest_supported_level;
+	n->manager_format_version = newest_supported_format;
 	ca_record_cert(n, &bootstrap->cert, bootstrap->n_ca_rotations);
 	msg_set_str(&n->manager_address, bootstrap->manager_address);
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);

@@ -7,7 +7,7 @@
 #include "base/str.h"
 #include "manager/store/access.h"
 #include "manager/store/events.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/pki.h"
 
@@ -234,10 +234,9 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 
 	if (req->token[0] != 0) {
 		rc = check_token(c, req->token, ret_role, err);
-		/* The node must support the cluster's level (the version of its data format). */
 		if (rc == 0)
-			rc = level_check_program_not_too_old(req->level,
-							     store_cluster(c->env.store), err);
+			rc = format_check_program_not_too_old(req->format_version,
+							      store_cluster(c->env.store), err);
 		if (rc != 0)
 			return rc;
 		new_node = sw_new(Pb__Node);

@@ -1,8 +1,6 @@
 /*
  * Implements the ClusterUpdate and UnlockKeyGet methods, which deal with the cluster's settings.
  * Each ctl_tx_for_METHOD function builds the transaction for its method.
- *
- * The cluster's "level" is the version of the data format that the cluster uses.
  */
 #include "manager/control/internal.h"
 
@@ -10,7 +8,7 @@
 #include "base/str.h"
 #include "manager/store/events.h"
 #include "proto/cluster.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/pki/keyfile.h"
 #include "proto/pki/pki.h"
@@ -79,8 +77,8 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 	to->heartbeat_ms = from->heartbeat_ms;
 	to->node_cert_lifetime_ms = from->node_cert_lifetime_ms;
 	to->placement = from->placement;
-	to->level_on_hold = from->level_on_hold; /* stops the level from rising automatically */
-	to->level = from->level;
+	to->format_upgrade_on_hold = from->format_upgrade_on_hold;
+	to->format_version = from->format_version;
 	to->autolock = from->autolock;
 	while (to->n_webhooks > 0)
 		msg_free(&to->webhooks[--to->n_webhooks]->base);
@@ -118,8 +116,8 @@ static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *req
 		       ? 0
 		       : sw_fail(err, SW_EINVAL,
 				 "only the task history limit, heartbeat, certificate expiry, "
-				 "placement strategy, address pools, level, autolock and webhooks "
-				 "can be changed");
+				 "placement strategy, address pools, format version, autolock "
+				 "and webhooks can be changed");
 }
 
 static void replace_or_clear_unlock_key(Pb__Cluster *c)
@@ -148,11 +146,13 @@ int ctl_tx_for_cluster_update(struct control *c, struct store_tx *tx, const Prot
 		return sw_fail(err, SW_ECONFLICT,
 			       "the cluster's settings have changed since they were read: read "
 			       "them again");
-	if (requested->level != old->level &&
-	    (requested->level == 0 || requested->level != old->next_level))
+	if (requested->format_version != old->format_version &&
+	    (requested->format_version == 0 ||
+	     requested->format_version != old->next_format_version))
 		return sw_fail(err, SW_EPRECOND,
-			       "the cluster can't move to level %s now: not all nodes support it",
-			       level_text(requested->level).text);
+			       "the cluster can't switch to format version %s now: "
+			       "not all nodes support it",
+			       format_version_text(requested->format_version).text);
 	if ((rc = check_settings(requested, err)) != 0 ||
 	    (rc = check_read_only_fields(old, requested, &unchanged, err)) != 0)
 		return rc;

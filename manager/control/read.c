@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/leader/upgrade.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <stdio.h>
@@ -71,22 +71,22 @@ struct store_object *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind ki
 
 /*
  * Finds the nodes that run an older release than the others, and adds them to the reply. Releases
- * are compared by level. A release's level is the newest data format version that it supports.
+ * are compared by the newest format version that they support.
  */
 static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *reply)
 {
 	struct store_iter it = {0};
-	uint32_t highest_level = upgrade_get_highest_node_level(store);
+	uint32_t newest_format = upgrade_get_newest_node_format(store);
 
 	for (const struct store_object *object;
 	     (object = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)object;
 		sw_autofree char *text = NULL;
 
-		if (n->description == NULL || level_of_node(n) >= highest_level)
+		if (n->description == NULL || format_version_of_node(n) >= newest_format)
 			continue;
 		text = sw_asprintf("%s (%s%s)", n->description->hostname, n->description->version,
-				   level_of_node(n) < n->description->level
+				   format_version_of_node(n) < n->description->format_version
 					   ? "; its manager process has not restarted yet"
 					   : "");
 		msg_add_str(&reply->outdated_nodes, &reply->n_outdated_nodes, text);

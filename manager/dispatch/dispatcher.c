@@ -14,7 +14,7 @@
 #include "manager/dispatch/sanitize.h"
 #include "manager/store/access.h"
 #include "proto/cluster.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <string.h>
@@ -539,11 +539,11 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	struct sw_error err;
 
 	(void)stream;
-	/* An agent's `level` is the newest version of the data format that it supports. */
 	if (message->hello != NULL && message->hello->description != NULL &&
 	    (check_description_limits(message->hello->description, &err) != 0 ||
-	     level_check_program_not_too_old(message->hello->description->level,
-					     store_cluster(s->dispatcher->env.store), &err) != 0)) {
+	     format_check_program_not_too_old(message->hello->description->format_version,
+					      store_cluster(s->dispatcher->env.store),
+					      &err) != 0)) {
 		end_session(s, err.code, err.msg);
 		return;
 	}

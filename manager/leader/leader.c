@@ -386,7 +386,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
 	l->has_urgent_reports = !reports_apply(l->reports, tx, l->max_changes);
-	upgrade_raise_level_when_due(tx);
+	upgrade_format_when_due(tx);
 	if (!l->has_urgent_reports)
 		l->batch_due_ms = UINT64_MAX;
 	more_work = update_liveness_of_all_nodes(l, tx);

@@ -1,13 +1,12 @@
 #include "manager/leader/upgrade.h"
 
-#include "proto/level.h"
+#include "proto/format_version.h"
 
 /*
- * Returns the next node that has reported its level. A node's level is the newest data format
- * version that the node supports. A new node that has not reported yet can safely be skipped,
- * because its level was checked when it joined.
+ * Returns the next node that has reported which format version it supports. A new node that has not
+ * reported yet can safely be skipped, because its format version was checked when it joined.
  */
-static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct store_iter *it)
+static const Pb__Node *next_reporting_node(const struct store_tx *tx, struct store_iter *it)
 {
 	const Pb__Node *n;
 
@@ -18,56 +17,57 @@ static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct st
 		if (object == NULL)
 			return NULL;
 		n = store_tx_get(tx, PB__KIND__KIND_NODE, object->id);
-	} while (n == NULL || level_of_node(n) == 0);
+	} while (n == NULL || format_version_of_node(n) == 0);
 	return n;
 }
 
-/* The highest level that all nodes support, or 0 if that is not above the cluster's level. */
-static uint32_t attainable_level(const struct store_tx *tx, const Pb__Cluster *c)
+/* The newest format version that all nodes support, or 0 if it is no newer than the cluster's. */
+static uint32_t attainable_format_version(const struct store_tx *tx, const Pb__Cluster *c)
 {
 	struct store_iter it = {0};
-	uint32_t lowest_node_level = 0;
+	uint32_t oldest = 0;
 
-	for (const Pb__Node *n; (n = next_node_with_level(tx, &it)) != NULL;)
-		if (lowest_node_level == 0 || level_of_node(n) < lowest_node_level)
-			lowest_node_level = level_of_node(n);
-	return lowest_node_level > level_of_cluster(c) ? lowest_node_level : 0;
+	for (const Pb__Node *n; (n = next_reporting_node(tx, &it)) != NULL;)
+		if (oldest == 0 || format_version_of_node(n) < oldest)
+			oldest = format_version_of_node(n);
+	return oldest > format_version_of_cluster(c) ? oldest : 0;
 }
 
-void upgrade_raise_level_when_due(struct store_tx *tx)
+void upgrade_format_when_due(struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(store_tx_get_store(tx));
-	uint32_t next_level = c != NULL ? attainable_level(tx, c) : 0;
+	uint32_t next = c != NULL ? attainable_format_version(tx, c) : 0;
 	Pb__Cluster *edited;
 
-	if (c == NULL || (next_level == c->next_level &&
+	if (c == NULL || (next == c->next_format_version &&
 			  store_tx_now(tx) < upgrade_due_at_ms(store_tx_get_store(tx))))
 		return;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	if (next_level == c->next_level) { /* the scheduled upgrade is due */
-		edited->level = next_level;
-		next_level = 0;
+	if (next == c->next_format_version) { /* the scheduled upgrade is due */
+		edited->format_version = next;
+		next = 0;
 	}
-	edited->next_level = next_level;
-	edited->next_level_ms = next_level != 0 ? store_tx_now(tx) + UPGRADE_WAIT_MS : 0;
+	edited->next_format_version = next;
+	edited->format_upgrade_ms = next != 0 ? store_tx_now(tx) + UPGRADE_WAIT_MS : 0;
 }
 
 int64_t upgrade_due_at_ms(const struct store *s)
 {
 	const Pb__Cluster *c = store_cluster(s);
 
-	/* level_on_hold is set if an operator has put the upgrade on hold. */
-	return c == NULL || c->next_level == 0 || c->level_on_hold ? INT64_MAX : c->next_level_ms;
+	return c == NULL || c->next_format_version == 0 || c->format_upgrade_on_hold
+		       ? INT64_MAX
+		       : c->format_upgrade_ms;
 }
 
-uint32_t upgrade_get_highest_node_level(const struct store *s)
+uint32_t upgrade_get_newest_node_format(const struct store *s)
 {
 	struct store_iter it = {0};
-	uint32_t highest = 0;
+	uint32_t newest = 0;
 
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (level_of_node((const Pb__Node *)object) > highest)
-			highest = level_of_node((const Pb__Node *)object);
-	return highest;
+		if (format_version_of_node((const Pb__Node *)object) > newest)
+			newest = format_version_of_node((const Pb__Node *)object);
+	return newest;
 }

@@ -1,11 +1,11 @@
 /**
- * Raises the cluster's level after an upgrade. The level is the version of the cluster's data
- * format, and determines what the managers may store (proto/level.h).
+ * Upgrades the cluster's data format after the nodes have been upgraded. The format version
+ * determines what the managers may store (proto/format_version.h).
  *
- * Once all nodes support a higher level, the leader waits for a day before switching to it. During
- * that day, any node can still be downgraded to its previous release. An operator can shorten or
- * extend the wait (`swarmctl update --data-format-upgrade`). Nodes that are down must support the
- * level too, because they may come back. This module does no I/O.
+ * Once all nodes support a newer format version, the leader waits for a day before switching to it.
+ * During that day, any node can still be downgraded to its previous release. An operator can
+ * shorten or extend the wait (`swarmctl update --data-format-upgrade`). Nodes that are down must
+ * support the new format too, because they may come back. This module does no I/O.
  */
 #pragma once
 
@@ -14,14 +14,14 @@
 #define UPGRADE_WAIT_MS ((int64_t)24 * 3600 * 1000)
 
 /**
- * Starts the wait once all nodes support a higher level, and raises the cluster's level when the
- * wait is over.
+ * Starts the wait once all nodes support a newer format version, and upgrades the data format when
+ * the wait is over.
  */
-void upgrade_raise_level_when_due(struct store_tx *tx);
+void upgrade_format_when_due(struct store_tx *tx);
 /**
  * The wall-clock time in ms at which the wait ends, or INT64_MAX if there is no wait or an operator
  * has put the upgrade on hold.
  */
 int64_t upgrade_due_at_ms(const struct store *s);
-/** The highest level that at least one node supports. */
-uint32_t upgrade_get_highest_node_level(const struct store *s);
+/** The newest format version that at least one node supports. */
+uint32_t upgrade_get_newest_node_format(const struct store *s);

@@ -6,7 +6,8 @@
  *
  * In a replicated job, at most max_concurrent slots have a live task at any time, and only the
  * newest few completed tasks are kept. Older ones are deleted, and counted in the run's
- * `deleted_tasks` field. A global job has one slot per eligible node, and neither limit applies.
+ * `deleted_completed_tasks` field. A global job has one slot per eligible node, and neither limit
+ * applies.
  */
 #include "manager/orch/internal.h"
 
@@ -147,7 +148,7 @@ static void add_slots(struct service_view *v, const struct run_view *rv, const P
 		      struct slot_counts *tally)
 {
 	uint64_t max_concurrent = v->service->spec->max_concurrent;
-	uint64_t n_started = run->deleted_tasks + tally->examined;
+	uint64_t n_started = run->deleted_completed_tasks + tally->examined;
 	uint64_t highest_slot = n_started;
 
 	/* Scaling down may have left gaps in the slot numbers. */
@@ -236,7 +237,7 @@ static void trim_completed(struct service_view *v, const struct run_view *rv, ui
 			if (rv->tasks[k]->slot == completed[i]->slot)
 				service_view_stop_task(v, rv->tasks[k],
 						       PB__TASK_STATE__TASK_REMOVE);
-	job_edit_run(v, run_number)->deleted_tasks += n_completed - MAX_COMPLETED_KEPT;
+	job_edit_run(v, run_number)->deleted_completed_tasks += n_completed - MAX_COMPLETED_KEPT;
 }
 
 static bool is_node_lost(const struct service_view *v, uint64_t node_id)
@@ -274,7 +275,7 @@ static void reconcile_global(struct service_view *v, const Pb__JobRun *run,
 static void reconcile_replicated(struct service_view *v, const Pb__JobRun *run,
 				 const struct run_view *rv)
 {
-	struct slot_counts tally = {.completed = run->deleted_tasks};
+	struct slot_counts tally = {.completed = run->deleted_completed_tasks};
 
 	for (size_t i = 0; i < rv->n_slots; i++)
 		reconcile_run_slot(v, &tally, &rv->slots[i]);

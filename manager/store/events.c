@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/event_attributes.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
@@ -98,17 +98,18 @@ static void draft_task_update(const struct store_object *old, const struct store
 	draft->message = after->message;
 }
 
-/* Reports a change in the cluster's level, which is the version of its data format. */
+/* Reports an upgrade of the cluster's data format. */
 static void draft_cluster_update(const struct store_object *old, const struct store_object *new,
 				 struct draft *draft)
 {
 	const Pb__Cluster *before = (const Pb__Cluster *)old, *after = (const Pb__Cluster *)new;
 
-	if (before->level == after->level)
+	if (before->format_version == after->format_version)
 		return;
-	draft->action = "level";
+	draft->action = "upgrade";
 	snprintf(draft->message_buf, sizeof draft->message_buf,
-		 "releases older than %s can no longer be used", level_text(after->level).text);
+		 "releases older than %s can no longer be used",
+		 format_version_text(after->format_version).text);
 }
 
 /*
@@ -289,7 +290,7 @@ int events_validate_name(const char *name, struct sw_error *err)
 		{"config", "create remove"},
 		{"volume", "create remove"},
 		{"registry", "create remove"},
-		{"cluster", "level recover"},
+		{"cluster", "upgrade recover"},
 		{"event", "more"},
 	};
 

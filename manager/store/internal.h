@@ -21,7 +21,7 @@ struct store {
 	struct {
 		uint64_t index, digest;
 	} recent_digests[N_RECENT_DIGESTS];
-	uint32_t max_supported_level; /* a data format version; see proto/level.h */
+	uint32_t max_format_version; /* see proto/format_version.h */
 };
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object);
@@ -37,8 +37,8 @@ void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
 void store_record_digest(struct store *s);
 /**
- * Returns SW_EUNSUPP if `level` (a data format version) is too new for this release. `subject`
- * names the data in the error message.
+ * Returns SW_EUNSUPP if `format_version` is too new for this release. `subject` names the data in
+ * the error message.
  */
-int store_check_level(const struct store *s, uint32_t level, const char *subject,
-		      struct sw_error *err) SW_MUST_CHECK;
+int store_check_format_version(const struct store *s, uint32_t format_version, const char *subject,
+			       struct sw_error *err) SW_MUST_CHECK;

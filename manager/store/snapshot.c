@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "base/str.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <endian.h>
@@ -40,7 +40,7 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 		}
 	}
 	pb__snapshot_header__init(&snap->header);
-	snap->header.level = level_of_cluster(store_cluster(s)); /* the data format's version */
+	snap->header.format_version = format_version_of_cluster(store_cluster(s));
 	snap->header.index = s->index;
 	snap->header.digest = s->digest;
 	snap->header.rows = n_objects;
@@ -154,11 +154,11 @@ int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err
 
 	if (read_frame(&cursor, end, &frame, &len))
 		header = msg_unpack(&pb__snapshot_header__descriptor, frame, len);
-	if (header == NULL || header->level == 0) {
+	if (header == NULL || header->format_version == 0) {
 		msg_free(header != NULL ? &header->base : NULL);
 		return sw_fail(err, SW_ECORRUPT, "this is not a snapshot of a cluster's state");
 	}
-	rc = store_check_level(s, header->level, "the cluster's state", err);
+	rc = store_check_format_version(s, header->format_version, "the cluster's state", err);
 	if (rc != 0) {
 		msg_free(&header->base);
 		return rc;

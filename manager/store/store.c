@@ -3,8 +3,6 @@
  * command is the content of one Raft entry, and has one row for each object that it changes. An
  * item is an object plus a reference count. Each table indexes its items by ID, by name and by
  * secondary keys. Iteration is always in key order, so the order is the same on every manager.
- *
- * A level is a version of the data format (proto/level.h).
  */
 #include "manager/store/store.h"
 
@@ -13,7 +11,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/internal.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <inttypes.h>
@@ -24,13 +22,13 @@ struct store *store_new(void)
 {
 	struct store *s = sw_new(struct store);
 
-	s->max_supported_level = highest_supported_level;
+	s->max_format_version = newest_supported_format;
 	return s;
 }
 
-void store_set_supported_level(struct store *s, uint32_t level)
+void store_set_max_format_version(struct store *s, uint32_t format_version)
 {
-	s->max_supported_level = level;
+	s->max_format_version = format_version;
 }
 
 struct store_item *store_item_new(Pb__Kind kind, struct store_object *owned_object)
@@ -185,24 +183,24 @@ static void decoded_command_fini(struct decoded_command *d)
 	free(d->old);
 }
 
-int store_check_level(const struct store *s, uint32_t level, const char *subject,
-		      struct sw_error *err)
+int store_check_format_version(const struct store *s, uint32_t format_version, const char *subject,
+			       struct sw_error *err)
 {
-	if (level <= s->max_supported_level)
+	if (format_version <= s->max_format_version)
 		return 0;
 	return sw_fail(err, SW_EUNSUPP, "%s needs release %s: upgrade this manager", subject,
-		       level_text(level).text);
+		       format_version_text(format_version).text);
 }
 
-static int check_entry_level(const struct store *s, uint32_t level, uint64_t index,
-			     struct sw_error *err)
+static int check_entry_format(const struct store *s, uint32_t format_version, uint64_t index,
+			      struct sw_error *err)
 {
 	char subject[40];
 
-	if (level <= s->max_supported_level)
+	if (format_version <= s->max_format_version)
 		return 0;
 	snprintf(subject, sizeof subject, "entry %" PRIu64, index);
-	return store_check_level(s, level, subject, err);
+	return store_check_format_version(s, format_version, subject, err);
 }
 
 static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
@@ -211,8 +209,8 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 	struct store_object *object;
 
 	/*
-	 * check_entry_level normally rejects entries with unknown kinds. This check matters only if
-	 * a later release adds a kind without listing it in proto/level.c.
+	 * check_entry_format normally rejects entries with unknown kinds. This check matters only
+	 * if a later release adds a kind without listing it in proto/format_version.c.
 	 */
 	if (r->kind >= STORE_KIND_COUNT)
 		return sw_fail(err, SW_EUNSUPP,
@@ -232,7 +230,8 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 	object->version = index;
 	*ret = store_item_new(r->kind, object);
 	return r->kind == PB__KIND__KIND_CLUSTER
-		       ? check_entry_level(s, ((const Pb__Cluster *)object)->level, index, err)
+		       ? check_entry_format(s, ((const Pb__Cluster *)object)->format_version, index,
+					    err)
 		       : 0;
 }
 
@@ -332,7 +331,7 @@ int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct
 	s->index = index;
 	if (c == NULL)
 		return sw_fail(err, SW_ECORRUPT, "entry %" PRIu64 " is not a command", index);
-	rc = check_entry_level(s, c->level, index, err);
+	rc = check_entry_format(s, c->format_version, index, err);
 	if (rc == 0)
 		rc = decode_and_check_command(s, index, c, &decoded, err);
 	if (rc == 0) {

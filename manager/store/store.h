@@ -87,11 +87,10 @@ struct store_watcher {
 struct store *store_new(void);
 void store_free(struct store *s);
 /**
- * Sets the highest level (version of the data format; see proto/level.h) that the store accepts.
- * The default is the highest level that this release supports. Tests use this function to simulate
- * managers of different releases.
+ * Sets the newest format version that the store accepts. The default is the newest one that this
+ * release supports. Tests use this function to simulate managers of different releases.
  */
-void store_set_supported_level(struct store *s, uint32_t level);
+void store_set_max_format_version(struct store *s, uint32_t format_version);
 
 /* ---- changes and snapshots ---- */
 /**

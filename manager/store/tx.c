@@ -3,7 +3,7 @@
 #include "base/assert.h"
 #include "base/mem.h"
 #include "manager/store/internal.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <string.h>
@@ -187,30 +187,30 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 	return true;
 }
 
-/* The cluster's level is the version of the data format that all nodes support. */
-int store_tx_check_format_level(const struct store_tx *tx, struct sw_error *err)
+int store_tx_check_format_version(const struct store_tx *tx, struct sw_error *err)
 {
-	uint32_t level = level_of_cluster(store_cluster(tx->store));
+	uint32_t format_version = format_version_of_cluster(store_cluster(tx->store));
 	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
 
-	if (level >= highest_supported_level)
+	if (format_version >= newest_supported_format)
 		return 0;
 	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL;) {
-		const struct level_requirement *unmet_requirement =
-			e->object != NULL ? level_find_unsupported(level_requirements, level,
-								   &e->object->base)
-					  : NULL;
+		const struct format_requirement *unmet_requirement =
+			e->object != NULL
+				? format_find_unsupported(format_requirements, format_version,
+							  &e->object->base)
+				: NULL;
 
 		if (unmet_requirement != NULL)
 			return sw_fail(
 				err, SW_EPRECOND,
-				"%s%s%s needs release %s on all nodes, but the cluster is still "
-				"at level %s: see swarmctl cluster inspect",
+				"%s%s%s needs release %s on all nodes, but the cluster still "
+				"uses format version %s: see swarmctl cluster inspect",
 				unmet_requirement->message->short_name,
 				unmet_requirement->field != NULL ? "." : "",
 				unmet_requirement->field != NULL ? unmet_requirement->field : "",
-				level_text(unmet_requirement->min_level).text,
-				level_text(level).text);
+				format_version_text(unmet_requirement->min_version).text,
+				format_version_text(format_version).text);
 	}
 	return 0;
 }
@@ -222,8 +222,8 @@ size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 	Pb__Row *rows = sw_new_n(Pb__Row, n_rows);
 	struct ordered_map_iter it = ordered_map_begin(&tx->edits);
 
-	SW_ASSERT(store_tx_check_format_level(tx, NULL) == 0);
-	command.level = level_of_cluster(store_cluster(tx->store));
+	SW_ASSERT(store_tx_check_format_version(tx, NULL) == 0);
+	command.format_version = format_version_of_cluster(store_cluster(tx->store));
 	command.rows = sw_new_n(Pb__Row *, n_rows);
 	command.n_rows = n_rows;
 	for (const struct edit *e; (e = ordered_map_next(&it)) != NULL; i++) {

@@ -52,12 +52,12 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 			  struct store_change *ret);
 
 /**
- * A cluster's level is the version of its data format (see proto/level.h). Returns SW_EPRECOND if
- * any part of the transaction needs a higher level.
+ * Returns SW_EPRECOND if any part of the transaction needs a newer format version than the cluster
+ * uses (see proto/format_version.h).
  */
-int store_tx_check_format_level(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
+int store_tx_check_format_version(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Packs the transaction into a command, and returns the command's length. The caller frees *ret.
- * The transaction must pass store_tx_check_format_level.
+ * The transaction must pass store_tx_check_format_version.
  */
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret);

@@ -4,12 +4,13 @@ target_link_libraries(rt_driver PRIVATE sw_flags sw_container sw_image sw_volume
 add_dependencies(rt_driver swarm-shim)
 
 # upgrade.sh needs programs that pose as a later release. They are built from the normal sources, but with
-# SW_NEXT_RELEASE defined, which raises the version numbers in proto/level.c.
+# SW_NEXT_RELEASE defined, which raises the version numbers in proto/format_version.c.
 foreach(program manager:swarm-managerd agent:swarm-agentd cli:swarmctl)
 	string(REPLACE ":" ";" program ${program})
 	list(GET program 0 directory)
 	list(GET program 1 name)
-	add_executable(next-${name} ${PROJECT_SOURCE_DIR}/${directory}/main.c ${PROJECT_SOURCE_DIR}/proto/level.c)
+	add_executable(next-${name} ${PROJECT_SOURCE_DIR}/${directory}/main.c
+		${PROJECT_SOURCE_DIR}/proto/format_version.c)
 	target_compile_definitions(next-${name} PRIVATE SW_NEXT_RELEASE)
 	target_link_libraries(next-${name} PRIVATE sw_flags sw_${directory})
 	set_target_properties(next-${name} PROPERTIES OUTPUT_NAME ${name}

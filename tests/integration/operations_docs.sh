@@ -49,7 +49,7 @@ check_doc_example n1 'swarmctl operator create --read-only -o wall.ctx wall' # f
 check_doc_example n1 'swarmctl cluster inspect'
 check_doc_example n1 'swarmctl update --data-format-upgrade hold'
 check "'update --data-format-upgrade now' fails, because the cluster already uses the newest data format" \
-	output_matches "level 0" not run_doc_example n1 'swarmctl update --data-format-upgrade now'
+	output_matches "already uses format version 0" not run_doc_example n1 'swarmctl update --data-format-upgrade now'
 check_doc_example n1 'swarmctl update --data-format-upgrade auto'
 check_doc_example n1 'curl -f http://127.0.0.1:9323/metrics'
 check_doc_example n1 'curl -f http://127.0.0.1:9323/healthz'

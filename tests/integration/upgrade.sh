@@ -1,9 +1,9 @@
 #!/bin/bash
 # Tests upgrades and downgrades of a cluster under a steady load. The nodes are upgraded one by one, then downgraded all
-# at once, and then upgraded again. Finally, the test raises the cluster's level, which is the version of its stored
-# state. After that, a downgrade is impossible.
-# The old and the new release are both built from this source tree. In the new release, proto/level.c is compiled
-# differently, so that changing the placement strategy requires level 0.2.
+# at once, and then upgraded again. Finally, the test upgrades the cluster's data format. After that, a downgrade is
+# impossible.
+# The old and the new release are both built from this source tree. In the new release, proto/format_version.c is
+# compiled differently, so that changing the placement strategy requires format version 0.2.
 set -uo pipefail
 LAB=${LAB:-upgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -20,7 +20,7 @@ release_of() { ctl n1 node ls --format '{{.Hostname}} {{.EngineVersion}}' | awk 
 manager_pid() { cat "$run_dir/$1/run/manager.pid"; }
 # runs_release NODE DIR: succeeds if the node's manager is running DIR/swarm-managerd and responds.
 runs_release() { output_is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
-cluster_level() { ctl n1 cluster inspect --format '{{.Level}}'; }
+cluster_format_version() { ctl n1 cluster inspect --format '{{.FormatVersion}}'; }
 inspect_cluster() { ctl n1 cluster inspect; }
 write_is_replicated() { # NAME: creates a config with that name, and succeeds once every manager lists it
 	local n
@@ -49,7 +49,7 @@ old_release=$(cat "$run_dir/bin") new_release=$(cat "$run_dir/bin")/next # direc
 	(cd "$repo_dir" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work_dir/build" ||
 	{ tail "$work_dir/build"; exit 1; }
 check "a service is running on each node" ctl n1 stack deploy -c "$work_dir/stack.yml" shop
-check "the cluster starts at level 0.1" output_is 0.1 cluster_level
+check "the cluster starts with format version 0.1" output_is 0.1 cluster_format_version
 touch "$work_dir/load"
 for n in 1 4; do # sends 20 requests a second to the current leader and to a worker, until $work_dir/load is removed
 	nsenter --net="/run/netns/swl-$LAB" python3 "$integration_dir/load.py" 20 1800 192.168.77.$n 8080 "$work_dir/load" >"$work_dir/load.$n" 2>&1 &
@@ -71,12 +71,12 @@ check "the manager with the old release is still the leader" output_is "$first_l
 check "its writes reach all managers" write_is_replicated old-leader
 check "cluster inspect lists the nodes with an older release" \
 	within 10 output_matches "\"$first_leader \(0.1.0\)\"" inspect_cluster
-check "the level can't be raised yet" \
-	output_matches "the highest that all nodes support" not ctl n1 update --data-format-upgrade now
+check "the data format can't be upgraded yet" \
+	output_matches "the newest that all nodes support" not ctl n1 update --data-format-upgrade now
 check "the leader, $first_leader, is upgraded" install_release "$first_leader" "$new_release"
 check "it is running the new release, too" within 60 runs_release "$first_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
-check "all nodes support the next level" within 10 output_matches '"NextLevel": "0.2"' inspect_cluster
+check "all nodes support the next format version" within 10 output_matches '"NextFormatVersion": "0.2"' inspect_cluster
 
 echo "== a manager with the old release follows a leader with the new release"
 follower=n1
@@ -84,7 +84,8 @@ follower=n1
 check "$follower is downgraded" install_release $follower "$old_release"
 check "it is running the old release" within 60 runs_release $follower "$old_release"
 check "it receives the leader's writes" write_is_replicated old-follower
-check "the next level is no longer available" within 10 not output_matches '"NextLevel"' inspect_cluster
+check "the next format version is no longer available" \
+	within 10 not output_matches '"NextFormatVersion"' inspect_cluster
 check "a change that the old release would not understand is refused" \
 	output_matches "placement needs release 0.2 on all nodes" \
 	not ctl n1 update --placement-strategy binpack
@@ -108,7 +109,7 @@ check "both managers can be downgraded" install_on_nodes "$old_release" "${follo
 for n in "${followers[@]}"; do check "$n is running the old release" within 60 runs_release $n "$old_release"; done
 check "new writes reach all managers" write_is_replicated recovered
 
-echo "== downgrade all at once, before the level is raised"
+echo "== downgrade all at once, before the data format is upgraded"
 start_time=$(now)
 check "all nodes are downgraded" install_on_nodes "$old_release" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n is running the old release" within 90 runs_release $n "$old_release"; done
@@ -120,15 +121,16 @@ start_time=$(now)
 check "all nodes are upgraded" install_on_nodes "$new_release" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n is running the new release" within 90 runs_release $n "$new_release"; done
 check "only one manager was down at a time" output_is 1 max_managers_down "$start_time"
-check "a level change is scheduled" within 10 output_matches '"NextLevelAt"' inspect_cluster
-check "the cluster stays at level 0.1" output_is 0.1 cluster_level
-check "automatic level changes are turned off" ctl n1 update --data-format-upgrade hold
-check "the change is no longer scheduled" not output_matches '"NextLevelAt"' inspect_cluster
-check "automatic level changes are turned on" ctl n1 update --data-format-upgrade auto
-check "the change is scheduled again" output_matches '"NextLevelAt"' inspect_cluster
-check "the level is raised by hand" ctl n1 update --data-format-upgrade now
-check "the cluster is at level 0.2" output_is 0.2 cluster_level
-check "an event reports the new level" output_matches 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
+check "a format upgrade is scheduled" within 10 output_matches '"FormatUpgradeAt"' inspect_cluster
+check "the cluster still uses format version 0.1" output_is 0.1 cluster_format_version
+check "automatic format upgrades are turned off" ctl n1 update --data-format-upgrade hold
+check "the upgrade is no longer scheduled" not output_matches '"FormatUpgradeAt"' inspect_cluster
+check "automatic format upgrades are turned on" ctl n1 update --data-format-upgrade auto
+check "the upgrade is scheduled again" output_matches '"FormatUpgradeAt"' inspect_cluster
+check "the data format is upgraded by hand" ctl n1 update --data-format-upgrade now
+check "the cluster uses format version 0.2" output_is 0.2 cluster_format_version
+check "an event reports the new format version" \
+	output_matches 'upgrade.*older than 0.2' ctl n1 events --since 10m --until 0s
 check "the placement strategy can now be changed" ctl n1 update --placement-strategy binpack
 check "new writes reach all managers" write_is_replicated all-new
 

@@ -11,7 +11,7 @@
  *	cluster_volumes.c   a service that keeps data in local volumes
  *	cluster_services.c  services that are global, need devices, or have a dependency
  *	cluster_nodes.c     nodes that leave permanently, and nodes that join
- *	cluster_releases.c  upgrades, and the cluster's level (the version of its data format)
+ *	cluster_releases.c  upgrades of the software and of the data format
  *	cluster_recovery.c  recovery from the faults, then a calm phase without random faults
  *	cluster_check.c     invariants, and checks of the final state
  *	cluster_overview.c  the dashboard's counts, compared with a recount
@@ -70,10 +70,10 @@ struct manager {
 	struct sw_list proposals;
 	uint64_t next_pass_ms; /* when the leader's loop must run next */
 	uint64_t epoch;        /* identifies its latest period as leader; 0 if it has never led */
-	bool is_leader, was_leader; /* `was_leader` is the value of `is_leader` at the last tick */
-	uint32_t max_supported_level; /* the newest data format that its software supports */
-	size_t n_writes;              /* operators' writes in progress */
-	bool has_exclusive_write;     /* one of those writes must run alone */
+	bool is_leader, was_leader;  /* `was_leader` is the value of `is_leader` at the last tick */
+	uint32_t max_format_version; /* the newest format version that its software supports */
+	size_t n_writes;             /* operators' writes in progress */
+	bool has_exclusive_write;    /* one of those writes must run alone */
 };
 
 struct agent {
@@ -82,8 +82,8 @@ struct agent {
 	uint64_t node_id; /* IDs start at 1 */
 	/* the ID that the node will get if its pending join request succeeds, or 0 */
 	uint64_t next_node_id;
-	uint32_t max_supported_level; /* the newest data format that its software supports */
-	int manager_index;            /* the manager it is attached to, or -1 */
+	uint32_t max_format_version; /* the newest format version that its software supports */
+	int manager_index;           /* the manager it is attached to, or -1 */
 	/* the `epoch` of the last leader to which this agent sent all task statuses, or 0 */
 	uint64_t statuses_sent_epoch;
 	uint64_t next_attach_ms, next_report_ms;
@@ -151,7 +151,7 @@ struct world {
 	uint64_t max_applied_index;                 /* the highest index applied by any manager */
 	uint64_t n_stop_checks, n_reachability_checks; /* for the run's summary */
 	uint64_t last_epoch;                           /* the newest leader's `epoch` */
-	bool may_downgrade; /* hosts may be downgraded, so the level must not rise */
+	bool may_downgrade; /* hosts may be downgraded, so the data format must not change */
 	bool faults_ended;  /* faults and random requests have ended */
 	bool calm;          /* the cluster has recovered, and the calm phase has begun */
 	char failure[600];  /* empty until a check fails */
@@ -290,9 +290,9 @@ void finish_pending_joins(struct world *w, const struct store *s);
 /* cluster_releases.c */
 void upgrades_init(struct world *w);
 void upgrades_tick(struct world *w, bool inject_faults);
-/** Tells the leader the highest level (data format version) that the agent supports. */
-void report_supported_format_level(const struct agent *a, struct manager *leader);
-/** After the faults, upgrades all hosts so that the level rises. */
+/** Tells the leader the newest format version that the agent supports. */
+void report_supported_format(const struct agent *a, struct manager *leader);
+/** After the faults, upgrades all hosts so that the data format can be upgraded. */
 void upgrade_all_hosts(struct world *w);
 
 /* cluster_stacks.c */

@@ -61,7 +61,7 @@ static void send_report(struct agent *a)
 	if (a->statuses_sent_epoch == leader->epoch)
 		return;
 	a->statuses_sent_epoch = leader->epoch;
-	report_supported_format_level(a, leader);
+	report_supported_format(a, leader);
 	tasks_report_all(a->host.tasks);
 }
 

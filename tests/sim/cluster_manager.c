@@ -121,8 +121,7 @@ void manager_boot(struct manager *m)
 						       .chunk_bytes = 4096};
 
 	m->store = store_new();
-	/* A "level" is a version of the cluster's data format. */
-	store_set_supported_level(m->store, m->max_supported_level);
+	store_set_max_format_version(m->store, m->max_format_version);
 	m->watcher = (struct store_watcher){.on_change = check_store_change, .arg = m};
 	store_watch(m->store, &m->watcher);
 	m->leader_logic = leader_new(m->store, sw_rand_u64(&m->world->sim.rand));

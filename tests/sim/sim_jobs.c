@@ -103,8 +103,7 @@ static const char *check_history(const Pb__JobStatus *j)
 		    (r->number <= j->history[i - 1]->number ||
 		     (r->scheduled_ms != 0 && r->scheduled_ms <= j->history[i - 1]->scheduled_ms)))
 			return "a job's history is out of order";
-		/* `deleted_tasks` counts the tasks that completed and were then deleted. */
-		if (r->deleted_tasks > r->total || r->completed > r->total)
+		if (r->deleted_completed_tasks > r->total || r->completed > r->total)
 			return "a run completed more tasks than its total";
 	}
 	return j->n_history > MAX_KEPT_RUNS ? "old runs are not removed" : NULL;

@@ -809,14 +809,13 @@ static void an_agent_can_disconnect_while_its_report_is_in_flight(void **state)
 	assert_int_equal(fixture.report->n_nodes, 0);
 }
 
-/* The cluster's "level" is the version of its data format. Every node must support that level. */
 static void an_agent_that_is_too_old_for_the_cluster_is_refused(void **state)
 {
 	(void)state;
-	store_set_supported_level(fixture.store, 2);
-	put_object(PB__KIND__KIND_CLUSTER, 1, "level: 2");
-	send_as_agent(agent1, "hello { description { level: 1 } }");
-	send_as_agent(agent2, "hello { description { level: 2 } }");
+	store_set_max_format_version(fixture.store, 2);
+	put_object(PB__KIND__KIND_CLUSTER, 1, "format_version: 2");
+	send_as_agent(agent1, "hello { description { format_version: 1 } }");
+	send_as_agent(agent2, "hello { description { format_version: 2 } }");
 	assert_true(agent1->end_code < 0);
 	assert_int_equal(agent2->end_code, STILL_OPEN);
 }

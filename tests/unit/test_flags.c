@@ -326,9 +326,12 @@ static void timestamp_keys_follow_the_docker_naming_convention(void **state)
 		const ProtobufCMessageDescriptor *type;
 		const char *name;
 	} rows[] = {
-		{&pb__node__descriptor, "CreatedAt"},        {&pb__node__descriptor, "UpdatedAt"},
-		{&pb__node__descriptor, "CertExpiresAt"},    {&pb__node__descriptor, "StateAt"},
-		{&pb__cluster__descriptor, "NextLevelAt"},   {&pb__cluster__descriptor, "BackupAt"},
+		{&pb__node__descriptor, "CreatedAt"},
+		{&pb__node__descriptor, "UpdatedAt"},
+		{&pb__node__descriptor, "CertExpiresAt"},
+		{&pb__node__descriptor, "StateAt"},
+		{&pb__cluster__descriptor, "FormatUpgradeAt"},
+		{&pb__cluster__descriptor, "BackupAt"},
 		{&pb__update_config__descriptor, "DelayMs"}, /* not a timestamp */
 	};
 
@@ -363,20 +366,20 @@ static void values_are_converted_to_json_according_to_their_type(void **state)
 	(void)state;
 	assert_json_field(&update.base, false, "MaxFailureRatio", "absent");
 	assert_json_field(&network.base, false, "Address", "absent");
-	assert_json_field(&cluster.base, false, "Level", "absent");
+	assert_json_field(&cluster.base, false, "FormatVersion", "absent");
 	assert_json_field(&config.base, false, "Data", "absent");
 	assert_json_field(&config.base, true, "Labels", "{}");
 	update.max_failure_ratio = 0.5;
 	update.order = (Pb__UpdateOrder)99;
 	update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	network.address = 0x0a010203;
-	cluster.level = 1 << 16 | 2; /* data format version 1.2 */
+	cluster.format_version = 1 << 16 | 2; /* major 1, minor 2 */
 	config.data = (ProtobufCBinaryData){4, (uint8_t *)"text"};
 	assert_json_field(&update.base, false, "MaxFailureRatio", "0.5");
 	assert_json_field(&update.base, false, "Order", "\"unknown\"");
 	assert_json_field(&update.base, false, "MonitorMs", "0");
 	assert_json_field(&network.base, false, "Address", "\"10.1.2.3\"");
-	assert_json_field(&cluster.base, false, "Level", "\"1.2\"");
+	assert_json_field(&cluster.base, false, "FormatVersion", "\"1.2\"");
 	assert_json_field(&config.base, false, "Data", "\"dGV4dA==\"");
 	update.monitor_ms = 7;
 	assert_json_field(&update.base, false, "MonitorMs", "7");

@@ -15,7 +15,7 @@
 #include "base/str.h"
 #include "overlay/kernel_check.h"
 #include "overlay/wireguard.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "proto/rpc/rpc.h"
 #include "tests/lib/msg_text.h"
@@ -309,8 +309,7 @@ static void a_node_description_lists_each_routed_subnet_once(void **state)
 	assert_int_equal(description->n_routes, 3);
 	assert_string_equal(description->routes[0], "10.1.0.0/24");
 	assert_string_equal(description->routes[2], "172.18.0.0/16");
-	/* A level is a version of the cluster's data format. */
-	assert_int_equal(description->level, highest_supported_level);
+	assert_int_equal(description->format_version, newest_supported_format);
 	assert_int_equal(description->mtu, 1400);
 	assert_string_not_equal(description->kernel, "");
 	assert_string_equal(description->cgroup, "v1");

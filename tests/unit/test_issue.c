@@ -6,7 +6,7 @@
  */
 #include "base/clock.h"
 #include "manager/ca/ca.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "tests/unit/rpc_fixture.h"
 #include "tests/unit/shifted_time.h"
 
@@ -218,8 +218,7 @@ static void a_token_is_refused_if_it_is_wrong_empty_or_from_another_cluster(void
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
-/* The cluster's level is the version of its data format. A node must support that version. */
-static void a_node_too_old_for_the_cluster_level_cannot_join(void **state)
+static void a_node_too_old_for_the_data_format_cannot_join(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *token =
@@ -228,8 +227,8 @@ static void a_node_too_old_for_the_cluster_level_cannot_join(void **state)
 	Pb__Cluster *c =
 		store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(authority.store)->id);
 
-	c->level = LEVEL(9, 0);
-	store_set_supported_level(authority.store, c->level);
+	c->format_version = FORMAT_VERSION(9, 0);
+	store_set_max_format_version(authority.store, c->format_version);
 	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_cert_with_token(w, NULL, token), SW_EPRECOND);
@@ -474,7 +473,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(the_token_decides_the_role, setup_with_ca,
 						teardown_with_ca),
-		cmocka_unit_test_setup_teardown(a_node_too_old_for_the_cluster_level_cannot_join,
+		cmocka_unit_test_setup_teardown(a_node_too_old_for_the_data_format_cannot_join,
 						setup_with_ca, teardown_with_ca),
 		cmocka_unit_test_setup_teardown(
 			a_token_is_refused_if_it_is_wrong_empty_or_from_another_cluster,

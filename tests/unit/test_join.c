@@ -7,7 +7,7 @@
 #include "agent/join.h"
 #include "base/fs.h"
 #include "base/listen.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 #include "tests/unit/loop_time.h"
 #include "tests/unit/rpc_fixture.h"
@@ -72,8 +72,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		pki_free_secret(key);
 	}
 	assert_string_equal(request->token, f->token);
-	/* The node sends the highest level (version of the data format) that it supports. */
-	assert_int_equal(request->level, highest_supported_level);
+	assert_int_equal(request->format_version, newest_supported_format);
 	if (f->ca_error.code != 0) {
 		rpc_stream_finish(s, &f->ca_error);
 		return;

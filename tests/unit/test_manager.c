@@ -7,7 +7,7 @@
  * only the first manager is running. `commit_node` stores a node with the given ID and role.
  * `g->rpc_fixture` holds the event loop and the test's RPC client.
  */
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "tests/unit/manager_fixture.h"
 
 /* Starts the other managers one at a time, and waits until each has joined the first one. */
@@ -171,7 +171,7 @@ static void managers_whose_certificates_have_expired_elect_a_leader(void **state
 			uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 }
 
-/* ---- diverged states, cluster levels and recovery ---- */
+/* ---- diverged states, format versions and recovery ---- */
 
 static bool has_event(const struct store *s, const char *action)
 {
@@ -208,32 +208,31 @@ static void an_event_is_recorded_if_the_states_of_managers_diverge(void **state)
 		uv_run(&g->rpc_fixture->loop, UV_RUN_ONCE);
 }
 
-/* A level is a version of the cluster's data format. */
-static void managers_report_which_level_they_support(void **state)
+static void managers_report_which_format_version_they_support(void **state)
 {
 	struct manager_group *g = *state;
 
 	add_other_managers(g);
 	for (size_t i = 0; i < N_MANAGERS; i++)
-		assert_int_equal(
-			store_node(first_manager_store(g), FIRST_MANAGER_ID + i)->manager_level,
-			highest_supported_level);
+		assert_int_equal(store_node(first_manager_store(g), FIRST_MANAGER_ID + i)
+					 ->manager_format_version,
+				 newest_supported_format);
 }
 
-static void raise_level(struct manager_group *g, struct store_tx *tx)
+static void upgrade_data_format(struct manager_group *g, struct store_tx *tx)
 {
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER,
 				      store_cluster(first_manager_store(g))->id))
-		->level = LEVEL(9, 0);
+		->format_version = FORMAT_VERSION(9, 0);
 }
 
-static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
+static void a_manager_too_old_for_the_data_format_cannot_join(void **state)
 {
 	struct manager_group *g = *state;
 
 	commit_node(g, WORKER_ID, PB__NODE_ROLE__MANAGER); /* a worker that has been promoted */
-	store_set_supported_level(g->members[0].manager->store, LEVEL(9, 0));
-	commit_changes(g, raise_level);
+	store_set_max_format_version(g->members[0].manager->store, FORMAT_VERSION(9, 0));
+	commit_changes(g, upgrade_data_format);
 	assert_int_equal(request_raft_join(g, WORKER_ID), SW_EPRECOND);
 	assert_non_null(strstr(g->last_status.msg, "needs release 9.0"));
 }
@@ -276,9 +275,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			an_event_is_recorded_if_the_states_of_managers_diverge, manager_group_setup,
 			manager_group_teardown),
-		cmocka_unit_test_setup_teardown(managers_report_which_level_they_support,
+		cmocka_unit_test_setup_teardown(managers_report_which_format_version_they_support,
 						manager_group_setup, manager_group_teardown),
-		cmocka_unit_test_setup_teardown(a_manager_too_old_for_the_cluster_level_cannot_join,
+		cmocka_unit_test_setup_teardown(a_manager_too_old_for_the_data_format_cannot_join,
 						manager_group_setup, manager_group_teardown),
 		cmocka_unit_test_setup_teardown(a_follower_forwards_agent_reports,
 						manager_group_setup, manager_group_teardown),

@@ -270,7 +270,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		 JOB("JOB_ACTIVE"),
 		 {"job_run: 2 state: TASK_COMPLETE service_id: other"}},
 		{FAILED, 0, JOB("JOB_FAILED")},
-		{WAITING, 3, JOB("JOB_ACTIVE deleted_tasks: 3 completed: 9")},
+		{WAITING, 3, JOB("JOB_ACTIVE deleted_completed_tasks: 3 completed: 9")},
 		{WAITING, 0, JOB("JOB_ACTIVE"), {"job_run: 2 restarts: 9 restarting: true"}},
 		{WAITING, 0, JOB("JOB_ACTIVE") NEVER_RESTART, {FAILED_TASK, FAILED_TASK}},
 		{WAITING,

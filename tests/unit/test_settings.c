@@ -305,16 +305,12 @@ static void unrelated_changes_preserve_the_unlock_key_and_webhook_delivery_progr
 
 	assert_string_not_equal(original->unlock_key, "");
 	assert_int_not_equal(original->webhooks[0]->delivered_index, 0);
-	/*
-	 * `level` is the version of the data format. If `level_on_hold` is set, the level is not
-	 * raised automatically.
-	 */
-	assert_int_equal(edit_settings(w, "level_on_hold: true"), 0);
-	assert_true(store_cluster(w->store)->level_on_hold);
+	assert_int_equal(edit_settings(w, "format_upgrade_on_hold: true"), 0);
+	assert_true(store_cluster(w->store)->format_upgrade_on_hold);
 	assert_string_equal(store_cluster(w->store)->unlock_key, original->unlock_key);
 	assert_int_equal(store_cluster(w->store)->webhooks[0]->delivered_index,
 			 original->webhooks[0]->delivered_index);
-	assert_int_equal(edit_settings(w, "level: 77"), SW_EPRECOND);
+	assert_int_equal(edit_settings(w, "format_version: 77"), SW_EPRECOND);
 	assert_int_not_equal(edit_settings(w, "address_pools: \"10.0.0.1/8\""), 0);
 	assert_int_equal(edit_settings(w, "-autolock"), 0);
 	assert_string_equal(store_cluster(w->store)->unlock_key, "");

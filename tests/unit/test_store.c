@@ -12,7 +12,7 @@
 #include "base/mem.h"
 #include "manager/store/access.h"
 #include "manager/store/tx.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "proto/msg.h"
 
 #include <setjmp.h>
@@ -399,7 +399,7 @@ static int apply_row(struct store *s, Pb__Kind kind, uint64_t id, const char *pa
 	row.kind = kind;
 	row.id = id;
 	row.object = (ProtobufCBinaryData){strlen(packed_object), (uint8_t *)packed_object};
-	c.level = LEVEL_FIRST;
+	c.format_version = FORMAT_VERSION_FIRST;
 	c.n_rows = 1;
 	c.rows = rows;
 	n = msg_pack(&c.base, &packed);
@@ -480,7 +480,7 @@ static size_t pack_row_with_unknown_field(uint8_t **ret, int kind)
 	row.kind = (Pb__Kind)kind;
 	row.id = 9;
 	row.object = (ProtobufCBinaryData){object_size + sizeof unknown_field, object};
-	c.level = LEVEL_FIRST;
+	c.format_version = FORMAT_VERSION_FIRST;
 	c.n_rows = 1;
 	c.rows = rows;
 	n = msg_pack(&c.base, ret);
@@ -525,11 +525,11 @@ static void an_object_of_an_unknown_kind_stops_the_manager(void **state)
 	store_free(s);
 }
 
-static size_t pack_command_with_level(uint32_t level, uint8_t **ret)
+static size_t pack_command_in_format(uint32_t format_version, uint8_t **ret)
 {
 	Pb__Command c = PB__COMMAND__INIT;
 
-	c.level = level;
+	c.format_version = format_version;
 	return msg_pack(&c.base, ret);
 }
 
@@ -538,34 +538,34 @@ static void the_error_for_an_entry_from_a_later_release_names_that_release(void 
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
 	uint8_t *packed;
-	size_t n = pack_command_with_level(LEVEL(3, 4), &packed);
+	size_t n = pack_command_in_format(FORMAT_VERSION(3, 4), &packed);
 
 	(void)state;
 	assert_int_equal(store_apply(s, ++last_index, packed, n, &err), SW_EUNSUPP);
 	assert_string_equal(err.msg, "entry 2 needs release 3.4: upgrade this manager");
-	store_set_supported_level(s, LEVEL(3, 4));
+	store_set_max_format_version(s, FORMAT_VERSION(3, 4));
 	assert_int_equal(store_apply(s, ++last_index, packed, n, &err), 0);
 	free(packed);
 	store_free(s);
 }
 
-static void create_cluster(struct store *s, uint32_t level)
+static void create_cluster(struct store *s, uint32_t format_version)
 {
 	struct store_tx *tx = store_tx_new(s, 1000);
 	Pb__Cluster *c = sw_new(Pb__Cluster);
 
 	pb__cluster__init(c);
 	c->id = 1;
-	c->level = level;
+	c->format_version = format_version;
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 	assert_int_equal(commit(s, tx), 0);
 }
 
 /*
- * The cluster's level may be raised while a manager is down. That manager later learns the new
- * level from the log or from a snapshot.
+ * The data format may be upgraded while a manager is down. That manager later learns the new
+ * format version from the log or from a snapshot.
  */
-static void a_manager_stops_if_it_does_not_support_the_cluster_level(void **state)
+static void a_manager_stops_if_it_does_not_support_the_data_format(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *outdated_store = store_new();
 	static uint8_t buf[4096];
@@ -575,8 +575,8 @@ static void a_manager_stops_if_it_does_not_support_the_cluster_level(void **stat
 	size_t n;
 
 	(void)state;
-	store_set_supported_level(s, LEVEL(3, 4));
-	create_cluster(s, LEVEL(3, 4));
+	store_set_max_format_version(s, FORMAT_VERSION(3, 4));
+	create_cluster(s, FORMAT_VERSION(3, 4));
 	snapshot = store_snapshot_begin(s);
 	n = store_snapshot_read(snapshot, buf, sizeof buf);
 	store_snapshot_end(snapshot);
@@ -586,7 +586,7 @@ static void a_manager_stops_if_it_does_not_support_the_cluster_level(void **stat
 	Pb__Cluster *c = sw_new(Pb__Cluster);
 	pb__cluster__init(c);
 	c->id = 1;
-	c->level = LEVEL(3, 4);
+	c->format_version = FORMAT_VERSION(3, 4);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 	assert_int_equal(commit(outdated_store, tx), SW_EUNSUPP);
 	store_free(outdated_store);
@@ -599,7 +599,7 @@ static void digests_are_compared_at_the_same_index(void **state)
 	uint64_t old_digest = store_digest(s);
 
 	(void)state;
-	create_cluster(s, LEVEL_FIRST);
+	create_cluster(s, FORMAT_VERSION_FIRST);
 	assert_false(store_digest_differs(s, 1, old_digest));
 	assert_true(store_digest_differs(s, 1, old_digest + 1));
 	assert_true(store_digest_differs(s, 2, old_digest));
@@ -723,7 +723,7 @@ int main(void)
 		cmocka_unit_test(fields_from_a_later_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),
 		cmocka_unit_test(the_error_for_an_entry_from_a_later_release_names_that_release),
-		cmocka_unit_test(a_manager_stops_if_it_does_not_support_the_cluster_level),
+		cmocka_unit_test(a_manager_stops_if_it_does_not_support_the_data_format),
 		cmocka_unit_test(digests_are_compared_at_the_same_index),
 		cmocka_unit_test(changes_to_revocations_and_operators_affect_access_checks),
 		cmocka_unit_test(an_edit_conflicts_with_a_removal_in_either_order),

@@ -1,22 +1,25 @@
 // links: leader
 /*
- * Tests how soon the leader raises the cluster's level after the nodes have been upgraded. The
- * level is the version of the data format that the cluster uses. Each node reports the highest
- * level that it supports.
+ * Tests how soon the leader upgrades the data format after the nodes have been upgraded. Each node
+ * reports the newest format version that it supports.
  */
 #include "manager/leader/upgrade.h"
 
 #include "manager/leader/liveness.h"
-#include "proto/level.h"
+#include "proto/format_version.h"
 #include "tests/unit/leader_fixture.h"
 
-enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), NEWEST_LEVEL = LEVEL(0, 3) };
+enum {
+	OLD_FORMAT = FORMAT_VERSION(0, 1),
+	NEW_FORMAT = FORMAT_VERSION(0, 2),
+	NEWEST_FORMAT = FORMAT_VERSION(0, 3)
+};
 
-static void report_supported_level(struct world *w, uint64_t node_id, uint32_t level)
+static void report_supported_format(struct world *w, uint64_t node_id, uint32_t format_version)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 
-	d.level = level;
+	d.format_version = format_version;
 	leader_record_description(w->leader, node_id, &d);
 	run_for_ms(w, 100);
 }
@@ -25,15 +28,15 @@ static struct world *setup_old_cluster(void)
 {
 	struct world *w = world_new();
 
-	store_set_supported_level(w->store, NEWEST_LEVEL);
+	store_set_max_format_version(w->store, NEWEST_FORMAT);
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		report_supported_level(w, id, OLD_LEVEL);
+		report_supported_format(w, id, OLD_FORMAT);
 	return w;
 }
 
-static uint32_t cluster_level(const struct world *w)
+static uint32_t cluster_format_version(const struct world *w)
 {
-	return level_of_cluster(store_cluster(w->store));
+	return format_version_of_cluster(store_cluster(w->store));
 }
 
 /*
@@ -46,23 +49,23 @@ static void skip_waiting_period(struct world *w, uint64_t remaining_ms)
 	leader_begin_term(w->leader, w->now_ms);
 }
 
-static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
+static void the_format_is_upgraded_a_day_after_all_nodes_support_the_new_one(void **state)
 {
 	struct world *w = setup_old_cluster();
 
 	(void)state;
-	report_supported_level(w, 1, NEWEST_LEVEL);
-	report_supported_level(w, 2, NEW_LEVEL);
+	report_supported_format(w, 1, NEWEST_FORMAT);
+	report_supported_format(w, 2, NEW_FORMAT);
 	assert_int_equal(upgrade_due_at_ms(w->store), INT64_MAX);
-	assert_int_equal(upgrade_get_highest_node_level(w->store), NEWEST_LEVEL);
-	report_supported_level(w, 3, NEWEST_LEVEL);
-	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
+	assert_int_equal(upgrade_get_newest_node_format(w->store), NEWEST_FORMAT);
+	report_supported_format(w, 3, NEWEST_FORMAT);
+	assert_int_equal(store_cluster(w->store)->next_format_version, NEW_FORMAT);
 	skip_waiting_period(w, 1000);
 	run_for_ms(w, 500);
-	assert_int_equal(cluster_level(w), OLD_LEVEL);
+	assert_int_equal(cluster_format_version(w), OLD_FORMAT);
 	run_for_ms(w, 1000);
-	assert_int_equal(cluster_level(w), NEW_LEVEL);
-	assert_int_equal(store_cluster(w->store)->next_level, 0);
+	assert_int_equal(cluster_format_version(w), NEW_FORMAT);
+	assert_int_equal(store_cluster(w->store)->next_format_version, 0);
 	world_free(w);
 }
 
@@ -72,21 +75,21 @@ static void a_downgrade_restarts_the_waiting_period(void **state)
 
 	(void)state;
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		report_supported_level(w, id, NEW_LEVEL);
+		report_supported_format(w, id, NEW_FORMAT);
 	skip_waiting_period(w, 1000);
-	report_supported_level(w, 2, OLD_LEVEL);
-	assert_int_equal(store_cluster(w->store)->next_level, 0);
+	report_supported_format(w, 2, OLD_FORMAT);
+	assert_int_equal(store_cluster(w->store)->next_format_version, 0);
 	run_for_ms(w, 2000);
-	report_supported_level(w, 2, NEW_LEVEL);
+	report_supported_format(w, 2, NEW_FORMAT);
 	run_for_ms(w, 2000);
-	assert_int_equal(cluster_level(w), OLD_LEVEL);
+	assert_int_equal(cluster_format_version(w), OLD_FORMAT);
 	skip_waiting_period(w, 0);
 	run_for_ms(w, 100);
-	assert_int_equal(cluster_level(w), NEW_LEVEL);
+	assert_int_equal(cluster_format_version(w), NEW_FORMAT);
 	world_free(w);
 }
 
-static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
+static void the_leader_wakes_up_when_the_format_upgrade_is_due(void **state)
 {
 	struct world *w = setup_old_cluster();
 	struct store_tx *tx;
@@ -94,25 +97,25 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 
 	(void)state;
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		report_supported_level(w, id, NEW_LEVEL);
+		report_supported_format(w, id, NEW_FORMAT);
 	due_at_ms = upgrade_due_at_ms(w->store);
 	/* The leader never sleeps for longer than LIVENESS_MAX_TICK_INTERVAL_MS. */
 	assert_int_equal(leader_ms_until_next_pass(w->leader, due_at_ms - 60000, w->now_ms),
 			 LIVENESS_MAX_TICK_INTERVAL_MS);
 	assert_int_equal(leader_ms_until_next_pass(w->leader, due_at_ms - 7, w->now_ms), 7);
 	assert_int_equal(leader_ms_until_next_pass(w->leader, due_at_ms + 1, w->now_ms), 0);
-	/* The leader's reconciliation pass has nothing to change until the level is due to rise. */
+	/* The leader's reconciliation pass has nothing to change until the upgrade is due. */
 	assert_null(leader_compute_pass(w->leader, due_at_ms - 1, w->now_ms));
 	tx = leader_compute_pass(w->leader, due_at_ms, w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
-	assert_int_equal(cluster_level(w), NEW_LEVEL);
-	assert_int_equal(store_cluster(w->store)->next_level, 0);
-	assert_int_equal(store_cluster(w->store)->next_level_ms, 0);
+	assert_int_equal(cluster_format_version(w), NEW_FORMAT);
+	assert_int_equal(store_cluster(w->store)->next_format_version, 0);
+	assert_int_equal(store_cluster(w->store)->format_upgrade_ms, 0);
 	world_free(w);
 }
 
-static void removed_nodes_and_nodes_with_no_reported_level_do_not_block_the_upgrade(void **state)
+static void removed_nodes_and_nodes_that_have_not_reported_do_not_block_the_upgrade(void **state)
 {
 	struct world *w = setup_old_cluster();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -120,13 +123,13 @@ static void removed_nodes_and_nodes_with_no_reported_level_do_not_block_the_upgr
 	(void)state;
 	add_node(w, tx, N_NODES + 1);
 	assert_int_equal(commit(w, tx), 0);
-	report_supported_level(w, 1, NEW_LEVEL);
-	report_supported_level(w, 3, NEW_LEVEL);
+	report_supported_format(w, 1, NEW_FORMAT);
+	report_supported_format(w, 3, NEW_FORMAT);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
-	upgrade_raise_level_when_due(tx);
+	upgrade_format_when_due(tx);
 	assert_int_equal(commit(w, tx), 0);
-	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
+	assert_int_equal(store_cluster(w->store)->next_format_version, NEW_FORMAT);
 	world_free(w);
 }
 
@@ -138,43 +141,44 @@ static void a_node_that_is_down_still_blocks_the_upgrade(void **state)
 	w->node_is_silent[3] = true;
 	run_for_ms(w, 6000);
 	assert_int_equal(store_node(w->store, 3)->state, PB__NODE_STATE__NODE_DOWN);
-	report_supported_level(w, 1, NEW_LEVEL);
-	report_supported_level(w, 2, NEW_LEVEL);
-	assert_int_equal(store_cluster(w->store)->next_level, 0);
+	report_supported_format(w, 1, NEW_FORMAT);
+	report_supported_format(w, 2, NEW_FORMAT);
+	assert_int_equal(store_cluster(w->store)->next_format_version, 0);
 	world_free(w);
 }
 
-static void the_level_does_not_rise_while_it_is_on_hold(void **state)
+static void the_format_does_not_change_while_the_upgrade_is_on_hold(void **state)
 {
 	struct world *w = setup_old_cluster();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->level_on_hold = true;
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->format_upgrade_on_hold =
+		true;
 	assert_int_equal(commit(w, tx), 0);
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		report_supported_level(w, id, NEW_LEVEL);
+		report_supported_format(w, id, NEW_FORMAT);
 	skip_waiting_period(w, 0);
 	run_for_ms(w, 1000);
-	assert_int_equal(cluster_level(w), OLD_LEVEL);
+	assert_int_equal(cluster_format_version(w), OLD_FORMAT);
 	/*
-	 * The next level is still recorded, because `swarmctl update --data-format-upgrade now`
-	 * needs it.
+	 * The next format version is still recorded, because
+	 * `swarmctl update --data-format-upgrade now` needs it.
 	 */
-	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
+	assert_int_equal(store_cluster(w->store)->next_format_version, NEW_FORMAT);
 	world_free(w);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_level_rises_a_day_after_all_nodes_support_it),
+		cmocka_unit_test(the_format_is_upgraded_a_day_after_all_nodes_support_the_new_one),
 		cmocka_unit_test(a_downgrade_restarts_the_waiting_period),
-		cmocka_unit_test(the_leader_wakes_up_when_the_level_is_due_to_rise),
+		cmocka_unit_test(the_leader_wakes_up_when_the_format_upgrade_is_due),
 		cmocka_unit_test(
-			removed_nodes_and_nodes_with_no_reported_level_do_not_block_the_upgrade),
+			removed_nodes_and_nodes_that_have_not_reported_do_not_block_the_upgrade),
 		cmocka_unit_test(a_node_that_is_down_still_blocks_the_upgrade),
-		cmocka_unit_test(the_level_does_not_rise_while_it_is_on_hold),
+		cmocka_unit_test(the_format_does_not_change_while_the_upgrade_is_on_hold),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,17 +1,17 @@
 // links: store
 // with: lib/msg_text.c
 /*
- * A cluster's level is the version of its data format. This file tests that a transaction cannot
- * use a new field until the cluster has reached the level that introduced the field.
+ * Tests that a transaction cannot use a new field until the cluster has reached the format version
+ * that introduced the field.
  *
  * Defining SW_NEXT_RELEASE simulates release 0.2, which introduces the field Cluster.placement.
  */
 #define SW_NEXT_RELEASE
-#include "proto/level.c"
+#include "proto/format_version.c"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/assignment_fixture.h"
 
-static void a_new_field_needs_the_new_level(void **state)
+static void a_new_field_needs_the_new_format_version(void **state)
 {
 	(void)state;
 	for (uint32_t minor_version = 1; minor_version <= 2; minor_version++) {
@@ -21,16 +21,16 @@ static void a_new_field_needs_the_new_level(void **state)
 		uint64_t index = 0, cluster_id = c->id;
 		struct sw_error err;
 
-		c->level = LEVEL(0, minor_version);
+		c->format_version = FORMAT_VERSION(0, minor_version);
 		store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 		add_service_and_task(tx, 1);
 		commit_to_store(s, &index, tx);
 		tx = store_tx_new(s, 2);
 		store_tx_remove(tx, PB__KIND__KIND_TASK, TASK_ID);
 		c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster_id);
-		assert_int_equal(store_tx_check_format_level(tx, &err), 0);
+		assert_int_equal(store_tx_check_format_version(tx, &err), 0);
 		c->placement = 1;
-		assert_int_equal(store_tx_check_format_level(tx, &err),
+		assert_int_equal(store_tx_check_format_version(tx, &err),
 				 minor_version == 1 ? SW_EPRECOND : 0);
 		if (minor_version == 1)
 			assert_non_null(strstr(err.msg, "Cluster.placement needs release 0.2"));
@@ -42,7 +42,7 @@ static void a_new_field_needs_the_new_level(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_new_field_needs_the_new_level),
+		cmocka_unit_test(a_new_field_needs_the_new_format_version),
 	};
 
 	alarm(300);

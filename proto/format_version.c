@@ -1,0 +1,118 @@
+#include "proto/format_version.h"
+
+#include "base/str.h"
+#include "proto/msg.h"
+
+#include <stdio.h>
+
+#ifdef SW_NEXT_RELEASE /* simulates the next release, for tests/integration/upgrade.sh */
+const char program_version[] = "0.2.0";
+const uint32_t newest_supported_format = FORMAT_VERSION(0, 2);
+const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
+#else
+const char program_version[] = SW_VERSION;
+const uint32_t newest_supported_format = FORMAT_VERSION(0, 1);
+const uint32_t oldest_supported_format = FORMAT_VERSION(0, 1);
+#endif
+
+/*
+ * Add a row for each new kind of object, and for each new field that an older manager could not
+ * safely ignore. Fields of NodeDescription need no row, because the leader stores each description
+ * exactly as the node sent it.
+ */
+const struct format_requirement format_requirements[] = {
+#ifdef SW_NEXT_RELEASE
+	{FORMAT_VERSION(0, 2), &pb__cluster__descriptor, "placement"},
+#endif
+	{0},
+};
+
+struct format_version_text format_version_text(uint32_t version)
+{
+	struct format_version_text t;
+
+	snprintf(t.text, sizeof t.text, "%u.%u", version >> 16, version & 0xffff);
+	return t;
+}
+
+static uint32_t version_or_default(uint32_t version)
+{
+	return version != 0 ? version : FORMAT_VERSION_FIRST;
+}
+
+uint32_t format_version_of_cluster(const Pb__Cluster *cluster)
+{
+	return cluster != NULL ? version_or_default(cluster->format_version)
+			       : newest_supported_format;
+}
+
+uint32_t format_version_of_node(const Pb__Node *n)
+{
+	uint32_t agent = n->description != NULL ? version_or_default(n->description->format_version)
+						: UINT32_MAX;
+	uint32_t manager =
+		n->raft_id != 0 ? version_or_default(n->manager_format_version) : UINT32_MAX;
+	uint32_t older = manager < agent ? manager : agent;
+
+	return older != UINT32_MAX ? older : 0;
+}
+
+int format_check_program_not_too_old(uint32_t newest_supported, const Pb__Cluster *cluster,
+				     struct sw_error *err)
+{
+	uint32_t needed = format_version_of_cluster(cluster);
+
+	if (cluster == NULL || version_or_default(newest_supported) >= needed)
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "this cluster needs release %s or later on all nodes: upgrade this node",
+		       format_version_text(needed).text);
+}
+
+int format_check_cluster_not_too_old(uint32_t oldest_supported, const Pb__Cluster *cluster,
+				     struct sw_error *err)
+{
+	uint32_t version = format_version_of_cluster(cluster);
+
+	if (cluster == NULL || version >= oldest_supported)
+		return 0;
+	return sw_fail(err, SW_EPRECOND,
+		       "this release can't lead a cluster that uses format version %s: "
+		       "install release %s on all nodes first, "
+		       "then run \"swarmctl update --data-format-upgrade now\"",
+		       format_version_text(version).text,
+		       format_version_text(oldest_supported).text);
+}
+
+/* ---- searching a message for fields that need a newer format version ---- */
+
+struct requirement_search {
+	const struct format_requirement *table, *found;
+	uint32_t version;
+};
+
+static enum msg_visit_result search_on_field(void *arg, const ProtobufCMessage *m,
+					     const char *field)
+{
+	struct requirement_search *s = arg;
+
+	if (m->descriptor == &pb__node_description__descriptor)
+		return MSG_SKIP;
+	for (const struct format_requirement *row = s->table;
+	     row->min_version != 0 && s->found == NULL; row++)
+		if (row->min_version > s->version && row->message == m->descriptor &&
+		    (field == NULL ? row->field == NULL
+				   : row->field != NULL && sw_streq(row->field, field)))
+			s->found = row;
+	return s->found != NULL ? MSG_FOUND : MSG_CONTINUE;
+}
+
+const struct format_requirement *format_find_unsupported(const struct format_requirement *table,
+							 uint32_t version,
+							 const ProtobufCMessage *m)
+{
+	struct requirement_search s = {.table = table, .version = version};
+
+	(void)msg_find(m, search_on_field, &s);
+	return s.found;
+}
