@@ -439,7 +439,7 @@ int cmd_image_save(struct cli *cli, struct sw_error *err)
 
 int cmd_image_history(struct cli *cli, struct sw_error *err)
 {
-	/* Pairs of a field name and its column header. */
+	/* Each field name is followed by its column header. */
 	static const char *const headers[] = {"ID", "IMAGE", "CreatedBy", "CREATED BY", NULL};
 	Pb__ImageRef request = PB__IMAGE_REF__INIT;
 	sw_automsg Pb__ImageInspectReply *r = NULL;

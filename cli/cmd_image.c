@@ -103,7 +103,7 @@ static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, c
 
 int cmd_image_ls(struct cli *cli, struct sw_error *err)
 {
-	/* Pairs of a field name and its column header. */
+	/* Each field name is followed by its column header. */
 	static const char *const headers[] = {"ID", "IMAGE ID", "CreatedSince", "CREATED", NULL};
 	Pb__ImageListRequest request = PB__IMAGE_LIST_REQUEST__INIT;
 	sw_automsg Pb__ImageListReply *r = NULL;

@@ -144,7 +144,7 @@ static json_t *row_to_json(const struct cli *cli, const struct row *row)
 static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_reading,
 			     const Pb__UsageReply *current_reading, struct sw_error *err)
 {
-	/* Pairs of a field name and its column header. */
+	/* Each field name is followed by its column header. */
 	static const char *const headers[] = {"CPUPerc",     "CPU %",        "MemUsage",
 					      "MEM / LIMIT", "MemPerc",      "MEM %",
 					      "NetIO",       "NET IN / OUT", NULL};

@@ -96,8 +96,8 @@ static void append_service(const struct gate_service *s, struct sw_buf *out)
  * bits 0x80000000 and 0x40000000 are GATE_MARK_FROM_REMOTE and GATE_MARK_TO_LOCAL (gate.h). The map
  * "node_pickers" gives, for each port, the chain that chooses a node (append_node_choice). The map
  * "task_pickers" gives the chain that chooses a local task (append_task_choice). The map "entry"
- * translates another gate's MAC address into a mark. The "identity" sets hold this node's addresses
- * in the ingress network.
+ * translates another gate's MAC address into a mark. The sets "identity" and "identity6" hold this
+ * node's addresses in the ingress network.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
  * ensures that the choice is made only once. We use jump rather than goto because the rules that

@@ -1,7 +1,9 @@
 /**
- * Finds local volumes, whose content exists on one node only. These are named volumes that use the
- * "local" driver, except those with driver options (which may point to a file server) and those
- * that the stack file marks as a cache (x-cache).
+ * Finds local volumes, whose content exists on one node only. A named volume that uses the "local"
+ * driver counts as local, with three exceptions:
+ * - It has driver options, which may point to a file server.
+ * - The stack file marks it as a cache (x-cache).
+ * - Its name contains a node placeholder, such as {{.Node.ID}}.
  */
 #pragma once
 

@@ -298,7 +298,7 @@ int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const Protob
 
 static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+static void images_on_list_required(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_build(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
@@ -311,7 +311,7 @@ const struct rpc_method control_image_methods[] = {
 	 RPC_TO_LEADER_WITH_RETRY, images_on_find, FIND_REQUEST_BYTES_MAX},
 	{"/swarm.v1.Images/ListRequired", &pb__required_images_request__descriptor,
 	 &pb__required_images_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, images_on_keep_query},
+	 RPC_TO_LEADER_WITH_RETRY, images_on_list_required},
 	{"/swarm.v1.Images/CheckAccess", &pb__image_access_request__descriptor,
 	 &pb__image_access_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
 	 RPC_TO_LEADER_WITH_RETRY, images_on_access_check},
@@ -461,7 +461,7 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
  * services need, either now or after a rollback. The second holds the images that the caller may
  * delete because another node keeps them.
  */
-static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void images_on_list_required(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;

@@ -1,6 +1,6 @@
 # Shell functions for the transcripts in this directory.
 
-# put FILE LINE… writes a file, and creates its directory.
+# put FILE LINE…: writes a file, and creates its directory.
 put() {
 	file=$1
 	shift
@@ -8,7 +8,7 @@ put() {
 	printf '%b\n' "$@" >"$file"
 }
 
-# service FILE KEYS [LINE] writes a stack file with one service, "a", that has the given YAML keys.
+# service FILE KEYS [LINE]: writes a stack file with one service, "a", that has the given YAML keys.
 # LINE is added at the end of the file.
 service() {
 	put "$1" "services: {a: {$2}}" "$3"
