@@ -1,7 +1,8 @@
 /*
  * Computes the commands that let our traffic through other programs' firewalls. We add our own
  * chain, which accepts traffic to and from the gate (the network namespace that routes our
- * containers' traffic). Each forward chain that denies packets by default gets a jump to our chain.
+ * containers' traffic). If a forward chain denies packets by default, we add a jump from that chain
+ * to ours.
  */
 #include "overlay/firewall_internal.h"
 

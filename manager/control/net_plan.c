@@ -142,7 +142,7 @@ static const struct skip_reason {
 	bool is_failure; /* whether skipping the port makes the check fail */
 } skip_reasons[] = {
 	{lacks_expected_task, "no running task", true},
-	{has_no_running_task, "no running task, and none is desired", false},
+	{has_no_running_task, "no running task, and none is expected", false},
 	{is_ephemeral_host_port, "not probed: each task has its own port (see service ps)", false},
 	{has_no_port_number, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP probes are not supported", false},

@@ -300,7 +300,7 @@ check "a port bound to an IPv6 address is probed" \
 check "a port bound to an interface is not probed" \
 	output_matches '^t_iface +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_iface
 check "the port of a service without tasks is not probed" \
-	output_matches '^t_empty +9500/tcp +- +- +no running task, and none is desired' net_check t_empty
+	output_matches '^t_empty +9500/tcp +- +- +no running task, and none is expected' net_check t_empty
 check "--all lists every probe: from each node to itself and to the next node" bash -c \
 	"[ \"\$(ctl n1 net check --all t_remote |
 	grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok [0-9.]+ ms')\" = 6 ]"

@@ -252,7 +252,7 @@ static void a_standby_never_campaigns(void **state)
 }
 
 /* Member 1 is a standby, so member 3 is the first in line to replace the leader, member 2. */
-static void a_standby_is_skipped_when_followers_take_turns_to_campaign(void **state)
+static void a_standby_is_skipped_when_followers_take_turns_campaigning(void **state)
 {
 	(void)state;
 	start_core(3, 5, ENTRIES({1, "sVVV"}));
@@ -280,7 +280,7 @@ static void an_election_is_postponed_if_its_timer_fires_twenty_milliseconds_late
  * follow at intervals of 30 ms. Each voter makes four attempts, and each attempt sends one frame to
  * every peer.
  */
-static void followers_take_turns_to_replace_a_lost_leader(void **state)
+static void followers_take_turns_replacing_a_lost_leader(void **state)
 {
 	(void)state;
 	start_core(3, 5, ENTRIES({1, "VVV"}));
@@ -386,11 +386,11 @@ int main(void)
 		cmocka_unit_test_teardown(members_have_different_election_timeouts, teardown),
 		cmocka_unit_test_teardown(a_standby_never_campaigns, teardown),
 		cmocka_unit_test_teardown(
-			a_standby_is_skipped_when_followers_take_turns_to_campaign, teardown),
+			a_standby_is_skipped_when_followers_take_turns_campaigning, teardown),
 		cmocka_unit_test_teardown(
 			an_election_is_postponed_if_its_timer_fires_twenty_milliseconds_late,
 			teardown),
-		cmocka_unit_test_teardown(followers_take_turns_to_replace_a_lost_leader, teardown),
+		cmocka_unit_test_teardown(followers_take_turns_replacing_a_lost_leader, teardown),
 		cmocka_unit_test_teardown(a_leader_that_reconnects_is_not_replaced, teardown),
 		cmocka_unit_test_teardown(
 			a_follower_that_was_frozen_postpones_the_election_only_once, teardown),

@@ -583,11 +583,11 @@ static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 
 	(void)state;
 	for (char **name = names; *name != NULL; name++) {
-		const char *name_not_found = *name;
+		const char *unmatched_name = *name;
 
-		schema_walk(&schema_top_level, clear_name_if_key_is_refused, &name_not_found);
-		if (name_not_found != NULL)
-			fail_msg("%s is not refused", name_not_found);
+		schema_walk(&schema_top_level, clear_name_if_key_is_refused, &unmatched_name);
+		if (unmatched_name != NULL)
+			fail_msg("%s is not refused", unmatched_name);
 	}
 }
 

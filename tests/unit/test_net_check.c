@@ -272,7 +272,7 @@ static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 		bool is_failure;
 	} rows[] = {
 		{"", "", PB__PROTOCOL__TCP, 0, 0, 1, "no running task", true},
-		{"", "", PB__PROTOCOL__TCP, 0, 0, 0, "none is desired", false},
+		{"", "", PB__PROTOCOL__TCP, 0, 0, 0, "none is expected", false},
 		{"", "", PB__PROTOCOL__TCP, 1u << 1, PB__TASK_STATE__TASK_STARTING, 1,
 		 "no running task", true},
 		/* the task is on a node that is down */
