@@ -4,9 +4,8 @@
  * snapshots.
  *
  * A transaction is packed into a command, which is one entry in the Raft log and has one row per
- * changed object. A level is a version of the data format. Each level is named after the release
- * that introduced it. A reference is what a user types to identify an object: an ID, an ID prefix
- * or a name.
+ * changed object. A reference is what a user types to identify an object: an ID, an ID prefix or a
+ * name.
  */
 #include "base/id.h"
 #include "base/mem.h"
