@@ -3,9 +3,9 @@
  * Tests a Raft member's data directory: what survives a restart, which damage is detected, and how
  * failures are reported to callers.
  *
- * Each test runs in a temporary working directory, in which the data directory is "raft". The
- * directory holds the database ("raft.db"), the encryption key ("key"), the snapshots
- * ("snap-INDEX") and a count of the committed transactions ("mark").
+ * Each test runs in a temporary directory. The data directory is its subdirectory "raft", which
+ * holds the database ("raft.db"), the encryption key ("key"), the snapshots ("snap-INDEX") and a
+ * count of the committed transactions ("mark").
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -167,7 +167,7 @@ static struct stat stat_of(const char *path)
 
 /* ---- the log and the directory's files ---- */
 
-static void a_restart_preserves_the_term_and_vote_and_the_truncated_log(void **state)
+static void votes_terms_and_log_truncations_survive_a_restart(void **state)
 {
 	(void)state;
 	reopen_and_expect_log(1, "");
@@ -940,9 +940,8 @@ static void a_member_stops_when_its_membership_is_revoked(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(
-			a_restart_preserves_the_term_and_vote_and_the_truncated_log, setup,
-			teardown),
+		cmocka_unit_test_setup_teardown(votes_terms_and_log_truncations_survive_a_restart,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_received_snapshot_replaces_the_log_and_a_local_one_trims_it, setup,
 			teardown),
