@@ -296,7 +296,7 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 	int rc = get_cluster(cli, &client, &r, err);
 
 	if (rc == 0) {
-		/* An upgrade that is on hold will not happen at the scheduled time. */
+		/* Hide the upgrade's scheduled time if the upgrade is on hold. */
 		if (r->cluster->format_upgrade_on_hold)
 			r->cluster->format_upgrade_ms = 0;
 		json_array_append_new(results, describe_cluster(r, cli_has_format_template(cli)));

@@ -135,7 +135,7 @@ static void end_run(struct service_view *v, uint64_t run_number, const struct sl
 }
 
 /*
- * A run without live tasks would be mistaken for a finished one, so one task is created even if the
+ * A run without live tasks would appear to have finished, so such a run gets one task even if the
  * transaction is full.
  */
 static bool may_create_task(struct service_view *v, const struct slot_counts *tally)

@@ -169,9 +169,7 @@ static int parse_option(struct step *s, const char *key, const char *value, stru
 	return sw_fail(s->err, SW_EINVAL, "RUN --mount: unexpected key '%.60s'", key);
 }
 
-/*
- * Fills in the defaults of a secret mount. For any mount, checks the target and makes it absolute.
- */
+/* Checks the mount's target and makes it absolute. Also fills in the defaults of a secret mount. */
 static int normalize_mount(struct step *s, struct run_mount *m)
 {
 	sw_autofree char *path = NULL;
@@ -482,8 +480,9 @@ static int bind_cache(struct run *r, const struct bld_root *root, const struct r
 	const struct run_cache *c = r->caches;
 
 	if (m->from != NULL)
-		step_emit_line(r->step, "warning: a cache mount ignores from= and source=: a new "
-					"cache starts empty");
+		step_emit_line(r->step,
+			       "warning: a cache mount ignores from= and source=, so a new "
+			       "cache starts empty");
 	while (!sw_streq(c->id, cache_id(m)))
 		c++;
 	if (chown(c->dir, m->uid, m->gid) < 0 || chmod(c->dir, m->mode_given ? m->mode : 0755) < 0)
