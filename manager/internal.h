@@ -211,7 +211,7 @@ void batches_send_to_leader(void *arg, const Pb__StatusBatch *batch,
 /* compare.c */
 /** Compares the digest of another manager's state with our own. Only the leader calls this. */
 void compare_state_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
-/** Forgets which managers' state differed from ours, so that a mismatch is reported again. */
+/** Clears `diverged_managers`, so that any mismatch is reported again. */
 void forget_diverged_managers(struct manager *m);
 
 /* restarts.c */

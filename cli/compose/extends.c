@@ -136,8 +136,7 @@ static bool report_if_chain_invalid(struct compose_loader *l, const struct exten
 		}
 	if (chain->length > LOAD_EXTENDS_DEPTH_MAX)
 		diag_report(l->diag, DIAG_ERROR, origin, NULL,
-			    "the chain of extended services is longer than %d",
-			    LOAD_EXTENDS_DEPTH_MAX);
+			    "the extends chain has more than %d services", LOAD_EXTENDS_DEPTH_MAX);
 	return chain->length > LOAD_EXTENDS_DEPTH_MAX;
 }
 

@@ -6,9 +6,9 @@
  *
  * Nodes are ranked as in Docker. A node is ranked last if the task's revision (its version of the
  * service's task spec) has failed there five times in five minutes. Among the other nodes, the best
- * is the one with the fewest tasks of the service, then the fewest tasks overall, then the smallest
- * share of its resources reserved. A service's spread preferences take precedence over this
- * ranking.
+ * is the one with the fewest tasks of this revision or an equivalent one. Ties go to the node with
+ * the fewest tasks of the service, then the fewest tasks overall, then the smallest share of its
+ * resources reserved. A service's spread preferences take precedence over this ranking.
  *
  * If the cluster uses bin packing (Cluster.placement), a task that reserves resources is placed on
  * the fullest node that has room for it, so that whole nodes stay free for large tasks. Tasks that
@@ -98,10 +98,7 @@ struct sched_node_result {
  */
 double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 		       uint64_t free_memory);
-/**
- * Calls `on_result` for each node, with the reason why the task could or could not be placed
- * there.
- */
+/** Calls `on_result` for each node, to report whether the task fits there and, if not, why. */
 void sched_explain(const struct sched *s, const Pb__Task *t,
 		   void (*on_result)(void *arg, const struct sched_node_result *result), void *arg);
 

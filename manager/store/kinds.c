@@ -155,8 +155,7 @@ uint64_t store_stack_id_of(Pb__Kind kind, const struct store_object *object)
 
 /*
  * A retired object is kept only as long as something uses it. A retired network has its `retired`
- * flag set. A secret or config is retired when it is replaced, and is then renamed to NAME~ID
- * (control/files.c).
+ * flag set. A retired secret or config has been renamed to NAME~ID (control/files.c).
  */
 bool store_object_is_retired(Pb__Kind kind, const struct store_object *object)
 {

@@ -423,7 +423,7 @@ static void runaway_includes_and_extends_are_refused(void **state)
 			     "more than 1000 files are included or extended");
 	expect_chain_refused("services: {a: {extends: {file: 0.yml, service: a}}}\n",
 			     "services: {a: {extends: {file: #.yml, service: a}}}\n", 200,
-			     "98.yml:1:49: the chain of extended services is longer than 100");
+			     "98.yml:1:49: the extends chain has more than 100 services");
 	fixture_expect_refused(&(struct fixture){.files = many_includes}, "many.yml:");
 	fixture_expect_refused(&(struct fixture){.files = many_extends}, "a.yml:");
 	fixture_expect_refused(&(struct fixture){.files = long_lists_to_merge},

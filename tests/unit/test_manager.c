@@ -113,7 +113,7 @@ static void a_follower_forwards_agent_reports(void **state)
 
 /* ---- after a power failure ---- */
 
-/* Returns true if every manager knows both the leader and the current address of `m`. */
+/* Returns true if every manager knows the current address of `m`, and knows who the leader is. */
 static bool is_known_everywhere(const struct manager_group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
