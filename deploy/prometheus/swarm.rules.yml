@@ -33,7 +33,7 @@ groups:
       - alert: SwarmReplicasMissing
         expr: >
           max by (job, service) (swarm_service_replicas{kind="running"})
-          < max by (job, service) (swarm_service_replicas{kind="wanted"})
+          < max by (job, service) (swarm_service_replicas{kind="desired"})
         for: 5m
         labels: { severity: warning }
         annotations:

@@ -127,7 +127,7 @@ static void write_replicas(const struct store *s, struct sw_buf *out)
 			n_running += t->state == PB__TASK_STATE__TASK_RUNNING && !t->restarting;
 		}
 		sw_metric_add(m, (double)(is_global ? n_desired : svc->spec->replicas), "service",
-			      svc->spec->name, "kind", "wanted", NULL);
+			      svc->spec->name, "kind", "desired", NULL);
 		sw_metric_add(m, n_running, "service", svc->spec->name, "kind", "running", NULL);
 	}
 }

@@ -9,7 +9,7 @@ tests:
       - { series: 'swarm_raft_members{state="unreachable"}', values: 1+0x15 2+0x15 }
       - { series: 'swarm_manager_nodes{state="down"}', values: 0+0x15 1+0x15 }
       - { series: 'swarm_node_locked', values: 0+0x15 1+0x15 }
-      - { series: 'swarm_service_replicas{service="web",kind="wanted"}', values: 3+0x15 3+0x15 }
+      - { series: 'swarm_service_replicas{service="web",kind="desired"}', values: 3+0x15 3+0x15 }
       - { series: 'swarm_service_replicas{service="web",kind="running"}', values: 3+0x15 2+0x15 }
       - { series: 'swarm_service_update_paused{service="web"}', values: 0+0x15 1+0x15 }
       - { series: 'swarm_raft_log_unwritable', values: 0+0x15 1+0x15 }
