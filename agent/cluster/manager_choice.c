@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-/* Picks a random candidate that has not failed (by reservoir sampling), or returns NULL. */
+/* Picks a random candidate that has not failed, or returns NULL. Uses reservoir sampling. */
 static const char *choose_manager(const struct manager_choice *c, char *const *candidates,
 				  struct sw_rand *r)
 {

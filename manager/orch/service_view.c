@@ -179,8 +179,8 @@ bool service_view_task_must_move(const struct service_view *v, const Pb__Task *t
 }
 
 /*
- * A task that must move counts as live only if it is running. A task that has not started yet can
- * be replaced at no cost.
+ * A task that must move to another node counts as live only if it is running. If it has not started
+ * yet, it can be replaced at no cost.
  */
 bool service_view_task_is_live(const struct service_view *v, const Pb__Task *t)
 {

@@ -72,7 +72,7 @@ static void overlap_is_symmetric(void **state)
 	assert_false(cidr_overlaps(0x0a000000, 8, 0x0b000000, 8));
 }
 
-static void an_address_pool_is_refused_if_invalid_or_too_small_or_overlapping(void **state)
+static void invalid_undersized_or_overlapping_pools_are_refused(void **state)
 {
 	static const struct {
 		const char *pools[3];
@@ -132,7 +132,7 @@ int main(void)
 		cmocka_unit_test(subnets_are_parsed),
 		cmocka_unit_test(parse_errors_describe_the_expected_format),
 		cmocka_unit_test(overlap_is_symmetric),
-		cmocka_unit_test(an_address_pool_is_refused_if_invalid_or_too_small_or_overlapping),
+		cmocka_unit_test(invalid_undersized_or_overlapping_pools_are_refused),
 		cmocka_unit_test(every_pool_is_checked_against_every_other),
 	};
 
