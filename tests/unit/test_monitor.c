@@ -110,7 +110,7 @@ static void metrics_reflect_the_cluster_state(void **state)
 	cluster_metrics_write(&cluster_metrics, store, &output);
 	expect_line("swarm_manager_nodes{state=\"down\"} 1");
 	expect_line("swarm_manager_tasks_total{state=\"running\"} 3");
-	expect_line("swarm_service_replicas{service=\"web\",kind=\"wanted\"} 3");
+	expect_line("swarm_service_replicas{service=\"web\",kind=\"desired\"} 3");
 	expect_line("swarm_service_replicas{service=\"web\",kind=\"running\"} 1");
 	expect_line("swarm_service_update_paused{service=\"web\"} 1");
 	expect_line("swarm_tasks_blocked{reason=\"platform\"} 1");
