@@ -49,7 +49,7 @@ static size_t find_slot_in_users(const Pb__VolumeCopy *c, uint64_t service_id, u
 
 static void drop_user(struct store_tx *tx, uint64_t copy_id, const Pb__Task *t)
 {
-	/* Read through the transaction, which may already have reordered the users. */
+	/* Use the transaction's version, in which the users may already have been reordered. */
 	const Pb__VolumeCopy *c = store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, copy_id);
 	Pb__VolumeCopy *edited;
 	size_t i;
