@@ -118,7 +118,7 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 	if (volumes_in_use.len > 0 && !force)
 		rc = sw_fail(
 			err, SW_EPRECOND,
-			"node %s has volumes that are in use: %s. If you remove it with "
+			"node %s has volumes that are in use: %s. If you remove the node with "
 			"--force, the services will start elsewhere with empty volumes",
 			store_object_name(PB__KIND__KIND_NODE, (const struct store_object *)node),
 			sw_buf_str(&volumes_in_use));

@@ -384,7 +384,7 @@ static const struct transcript_command commands[] = {
 	{"refuse", do_refuse},           /* TEXT: fails the agent's latest unary call */
 	{"wait", do_advance_clock},      /* MS: advances the clock */
 	{"fail", do_inject_failure},     /* OPERATION: injects failures for the rest of the line */
-	/* ignores running threads for the rest of the line */
+	/* for the rest of the line, commands do not wait for threads to finish */
 	{"ignore-threads", do_ignore_threads},
 	/* TEXT: waits until TEXT is printed; "until blocked" waits for a send to be refused */
 	{"until", do_wait_until},

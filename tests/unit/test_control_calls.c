@@ -82,7 +82,7 @@ static struct {
 	unsigned n_handles_closed;
 } fixture;
 
-static void handle_on_closed(void *arg)
+static void on_handle_closed(void *arg)
 {
 	(void)arg;
 	fixture.n_handles_closed++;
@@ -380,9 +380,9 @@ static void stop_manager(void)
 	struct leader *leader = fixture.control->env.leader;
 
 	fixture.n_handles_closed = 0;
-	rpc_server_close(fixture.manager_server, 0, handle_on_closed, NULL);
+	rpc_server_close(fixture.manager_server, 0, on_handle_closed, NULL);
 	run_until_handles_closed(1);
-	control_close(fixture.control, handle_on_closed, NULL);
+	control_close(fixture.control, on_handle_closed, NULL);
 	run_until_handles_closed(2);
 	leader_free(leader);
 	store_free(fixture.store);
@@ -437,7 +437,8 @@ static void call_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 				       part->metadata.len);
 		bootstrap->saved_ms = 0;
 		msg_text_append(&bootstrap->base, &fixture.replies);
-		sw_buf_add_str(&fixture.replies, part->data.len > 0 ? " and the state\n" : "\n");
+		sw_buf_add_str(&fixture.replies,
+			       part->data.len > 0 ? " (with snapshot data)\n" : "\n");
 		msg_free(&bootstrap->base);
 	} else {
 		msg_text_append(m, &fixture.replies);
@@ -537,7 +538,7 @@ static void run_call_line(const char *caller, const char *text)
 		second_request = begin_call(channel, second_call + strlen(" && "), TIMEOUT_MS / 2);
 	while (fixture.n_calls_ended < (second_call != NULL ? 2 : 1))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	rpc_channel_close(channel, handle_on_closed, NULL);
+	rpc_channel_close(channel, on_handle_closed, NULL);
 	uv_close((uv_handle_t *)&timeout, NULL);
 	run_until_handles_closed(1);
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
@@ -850,7 +851,7 @@ static int teardown(void **state)
 {
 	(void)state;
 	fixture.n_handles_closed = 0;
-	rpc_server_close(fixture.agent_server, 0, handle_on_closed, NULL);
+	rpc_server_close(fixture.agent_server, 0, on_handle_closed, NULL);
 	run_until_handles_closed(1);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&fixture.loop);
