@@ -2,7 +2,7 @@
  * Handlers for the RPCs that give access to this node's tasks: exec, cp, port-forward, logs,
  * resource usage and network checks.
  *
- * Each handler's `arg` points to the struct call_env. Handlers run on the event loop. Blocking work
+ * Each handler's `arg` points to a struct call_env. Handlers run on the event loop. Blocking work
  * runs in jobs (struct sw_job) on other threads.
  */
 #pragma once

@@ -1,7 +1,7 @@
 /**
  * Handles calls about this node's images, whether from local clients or from managers.
  *
- * Each handler's `arg` points to the struct images_env. Handlers run on the event loop; disk I/O
+ * Each handler's `arg` points to a struct images_env. Handlers run on the event loop; disk I/O
  * and builds run on other threads.
  */
 #pragma once
