@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-health}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# The next two functions print the state and error of every task in a service. `all_task_states` includes ended tasks.
+# The next two functions print the states and errors of a service's tasks. Only `all_task_states` includes ended tasks.
 task_states() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.CurrentState}} {{.Error}}'; }
 all_task_states() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }

@@ -12,7 +12,7 @@ const Pb__OverviewRequest sim_overview_request = {
 	PROTOBUF_C_MESSAGE_INIT(&pb__overview_request__descriptor),
 	.group_by = (char *)"",
 	.search = (char *)"",
-	/* The overview has one column per node. Beyond this limit, nodes share columns. */
+	/* Each node gets its own column, unless there are more nodes than this limit. */
 	.max_columns = N_AGENTS,
 	.max_rows = 8,
 };
