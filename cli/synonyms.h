@@ -9,7 +9,7 @@
  * caller frees the result with sw_strv_free.
  */
 char **synonyms_translate_command(int argc, char **argv);
-/** Returns the current name of a long option. Both names are without the leading dashes. */
+/** Returns the current name of a long option. `option` and the result have no leading dashes. */
 const char *synonyms_translate_option(const char *command, const char *option);
 /** Returns advice on what to use instead of a Docker command that swarmctl lacks, or NULL. */
 const char *synonyms_advice_for_unsupported_command(int argc, char **argv);

@@ -257,9 +257,9 @@ static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_u
 }
 
 /*
- * Fetches the layer from the peers that have the image. Callers that have no other source set
- * `may_retry`, so that unavailable peers are retried. The retry limits are reset whenever the
- * download makes progress.
+ * Fetches the layer from the peers that have the image. If `may_retry` is true, unavailable peers
+ * are retried. Callers pass true when there is no other source. The retry limits are reset whenever
+ * the download makes progress.
  */
 static int fetch_from_peers(struct img_pull *pull, size_t layer_index, bool may_retry,
 			    struct sw_error *err)
