@@ -9,7 +9,8 @@
  * Modes: `hostile`, the default; `inorder`, where links neither lose nor reorder packets; `members`
  * and `members-inorder`, where members also join and leave.
  *
- * MASK selects the guards to switch off (see the GUARD_ bits in manager/consensus/core.h).
+ * MASK selects the guards to switch off. A guard is a workaround for a flaw in libraft (see the
+ * GUARD_ bits in manager/consensus/core.h).
  */
 #include "base/list.h"
 #include "base/mem.h"
