@@ -113,7 +113,7 @@ static const struct rpc_stream_ops shutdown_call_ops = {.on_end = shutdown_call_
 static void reply_to_shutdown_call(void *arg)
 {
 	struct shutdown_call *call = arg;
-	Pb__LeaveReply r = PB__LEAVE_REPLY__INIT;
+	Pb__Empty r = PB__EMPTY__INIT;
 
 	if (call->stream != NULL) {
 		rpc_stream_set_ops(call->stream, NULL, NULL);
@@ -263,10 +263,10 @@ const struct rpc_method local_methods[] = {
 	METHOD("ClusterInit", init_request, init_reply, RPC_UNARY, local_on_init),
 	METHOD("ClusterJoin", join_request, join_reply, RPC_UNARY, local_on_join),
 	METHOD("ClusterRejoin", rejoin_request, rejoin_reply, RPC_UNARY, local_on_rejoin),
-	METHOD("ClusterLeave", leave_request, leave_reply, RPC_UNARY, local_on_leave),
+	METHOD("ClusterLeave", leave_request, empty, RPC_UNARY, local_on_leave),
 	METHOD("ClusterUnlock", unlock_request, unlock_reply, RPC_UNARY, local_on_unlock),
 	METHOD("HostCheck", host_check_request, host_check_reply, RPC_UNARY, local_on_host_check),
-	METHOD("HostStop", empty, leave_reply, RPC_UNARY, local_on_host_stop),
+	METHOD("HostStop", empty, empty, RPC_UNARY, local_on_host_stop),
 	METHOD("Info", info_request, info_reply, RPC_UNARY, local_on_info),
 	METHOD("VolumeList", volume_list_request, volume_list_reply, RPC_UNARY,
 	       local_on_volume_list),

@@ -223,7 +223,7 @@ static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_err
 int cmd_leave(struct cli *cli, struct sw_error *err)
 {
 	Pb__LeaveRequest request = PB__LEAVE_REQUEST__INIT;
-	Pb__LeaveReply *r = NULL;
+	Pb__Empty *r = NULL;
 	struct client *c;
 	int rc = cli_get_client(cli, &c, err);
 

@@ -156,7 +156,7 @@ int host_preflight_check(struct cli *cli, char **managers, size_t n_managers, st
 int cmd_host_stop(struct cli *cli, struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__LeaveReply *r = NULL;
+	sw_automsg Pb__Empty *r = NULL;
 	int rc = cli_call_rpc(cli, METHOD_HostStop, &request.base, &r, err);
 
 	if (rc == 0)

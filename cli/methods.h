@@ -17,10 +17,10 @@
 	X(ClusterInit, init_request, init_reply, RPC_UNARY)                                     \
 	X(ClusterJoin, join_request, join_reply, RPC_UNARY)                                     \
 	X(ClusterRejoin, rejoin_request, rejoin_reply, RPC_UNARY)                               \
-	X(ClusterLeave, leave_request, leave_reply, RPC_UNARY)                                  \
+	X(ClusterLeave, leave_request, empty, RPC_UNARY)                                        \
 	X(ClusterUnlock, unlock_request, unlock_reply, RPC_UNARY)                               \
 	X(Info, info_request, info_reply, RPC_UNARY)                                            \
-	X(HostStop, empty, leave_reply, RPC_UNARY)                                              \
+	X(HostStop, empty, empty, RPC_UNARY)                                                    \
 	X(HostCheck, host_check_request, host_check_reply, RPC_UNARY)                           \
 	X(ImageList, image_list_request, image_list_reply, RPC_UNARY)                           \
 	X(ImagePull, image_pull_request, image_progress, RPC_SERVER_STREAM)                     \
