@@ -1,6 +1,6 @@
 /*
  * Writes two parts of the cluster overview: the summary at the top, and the list of problems that
- * need an operator's attention. Each cause is listed once, however many tasks it affects. The
+ * need an operator's attention. Each cause is listed once, no matter how many tasks it affects. The
  * problems of a service are derived from its verdict, which describes the state of its tasks.
  */
 #include "base/buf.h"
@@ -17,7 +17,7 @@
 
 enum {
 	PROBLEMS_MAX = 24,
-	NAMES_MAX = 5,              /* the most node names that one problem lists */
+	NAMES_MAX = 5,              /* how many node names a problem may list */
 	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
 	CLOSEST_FIT_TTL_MS = 10000, /* how long describe_closest_fit caches a result */
 	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
@@ -326,7 +326,7 @@ static void add_node_problem(struct reply_builder *b, bool (*is_affected)(const 
 	problem->node_id = n->id;
 	problem->name = sw_strdup(first->name);
 	/*
-	 * The command uses the ID, because a node chooses its own hostname, which may not be safe
+	 * The command uses the ID, because a node chooses its own hostname, which might be unsafe
 	 * to paste into a shell.
 	 */
 	problem->command = n_affected == 1

@@ -691,8 +691,8 @@ static void do_list(char *args)
 		id = c.assignment->task->id;
 		tasks_get_created_or_running_container(agent->tasks, id, &err);
 		sw_buf_addf(&line_results,
-			    "\n%s (%s) pid=%u/%u has_time=%d started=%d "
-			    "finished=%d oom=%d streak=%u: %s",
+			    "\n%s (%s) pid=%u/%u has_status_time=%d started=%d "
+			    "finished=%d oom=%d failing_streak=%u: %s",
 			    c.revision->task->container->image, c.image_id, c.pid, c.status->pid,
 			    c.status->time_ms != 0, c.started_ms != 0, c.finished_ms != 0,
 			    c.oom_killed, c.failing_streak, err.msg);
