@@ -25,9 +25,12 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 	if (index >= CLUSTER_WEBHOOKS_MAX)
 		return sw_fail(err, SW_EINVAL, "too many webhooks (%zu): the limit is %d",
 			       c->n_webhooks, CLUSTER_WEBHOOKS_MAX);
+	if (strlen(w->url) > MAX_URL_LEN)
+		return sw_fail(err, SW_EINVAL, "the webhook's URL is longer than %d bytes",
+			       MAX_URL_LEN);
 	if ((sw_is_empty(sw_skip_prefix(w->url, "http://")) &&
 	     sw_is_empty(sw_skip_prefix(w->url, "https://"))) ||
-	    strlen(w->url) > MAX_URL_LEN || strpbrk(w->url, " \t\r\n") != NULL)
+	    strpbrk(w->url, " \t\r\n") != NULL)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\": expected an http or https URL",
 			       w->url);
 	if (cluster_find_webhook(c, w->url) != index)

@@ -22,7 +22,10 @@ static int check_registry_spec(const Pb__RegistrySpec *spec, struct sw_error *er
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	len = strspn(spec->name,
 		     "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-:[]_");
-	if (len == 0 || len > MAX_HOST_LEN || spec->name[len] != 0)
+	if (len > MAX_HOST_LEN)
+		return sw_fail(err, SW_EINVAL, "the registry's name is longer than %d bytes",
+			       MAX_HOST_LEN);
+	if (len == 0 || spec->name[len] != 0)
 		return sw_fail(err, SW_EINVAL, "registry \"%.80s\": expected HOST or HOST:PORT",
 			       spec->name);
 	if (strlen(spec->auth) > MAX_AUTH_LEN)
