@@ -19,8 +19,8 @@ int terminal_write(int fd, const void *p, size_t n, struct sw_error *err) SW_MUS
 bool terminal_get_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
 /**
  * Reads a line from standard input. On a terminal, the function first prints the prompt and, if
- * `is_secret` is set, turns off echo. An empty line is an error. The error message quotes the
- * prompt, so the prompt must have the form "NOUN" or "Enter NOUN".
+ * `is_secret` is set, turns off echo. An empty line is an error. The error message is "no NOUN
+ * was given", so the prompt must have the form "NOUN" or "Enter NOUN".
  */
 int terminal_prompt(const char *prompt, bool is_secret, char **ret,
 		    struct sw_error *err) SW_MUST_CHECK;

@@ -27,7 +27,7 @@ struct identity {
 	 */
 	char **fallback_managers;
 	char *advertise;   /* the address or interface given to `init` or `join`, or "" */
-	char *address;     /* the address of this host that `advertise` resolves to */
+	char *address;     /* the local address that `advertise` resolves to */
 	char *listen;      /* address:port to listen on while this node is a manager */
 	bool locked;       /* the node is waiting for its unlock key; no other field is set */
 	bool leaving;      /* the node is leaving: nothing more may be written or renewed */

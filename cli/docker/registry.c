@@ -29,7 +29,7 @@ void registry_login(struct request *r)
 }
 
 /*
- * Stores the request's credentials in the cluster, after verifying them. The nodes keep only one
+ * Stores the request's credentials in the cluster, after verifying them. The cluster keeps only one
  * login per registry, so storing invalid credentials would break every service that pulls from that
  * registry.
  */

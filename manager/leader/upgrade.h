@@ -19,8 +19,8 @@
  */
 void upgrade_format_when_due(struct store_tx *tx);
 /**
- * The wall-clock time in ms at which the wait ends, or INT64_MAX if there is no wait or an operator
- * has put the upgrade on hold.
+ * Returns the wall-clock time in ms at which the wait ends. Returns INT64_MAX if no wait is in
+ * progress, or if an operator has put the upgrade on hold.
  */
 int64_t upgrade_due_at_ms(const struct store *s);
 /** The newest format version that at least one node supports. */
