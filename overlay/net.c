@@ -330,8 +330,8 @@ static void net_on_batch_done(void *arg, struct sync_batch *batch)
 	queue_cleanup(net, batch);
 	batch->sockets_to_close.n_fds = 0;
 	/*
-	 * Wait twice as long as this batch took before updating all sandboxes again, so that such
-	 * updates use at most a third of the applier's time.
+	 * Before updating all sandboxes again, wait twice as long as this batch took. Such updates
+	 * then use at most a third of the applier's time.
 	 */
 	if (batch->update_all_sandboxes)
 		net->next_full_update_ms =

@@ -23,7 +23,7 @@ static struct network *find_ingress(const struct host_networking *net)
 
 /*
  * Returns the address of the task's sandbox (its network namespace) in the gate's subnet, or 0.
- * `egress_offset` counts from the start of the subnet, which is one below the gateway's address.
+ * `egress_offset` counts from the subnet's base address, which is the gateway's address minus 1.
  */
 uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {
