@@ -35,7 +35,10 @@ void nat_append_port_rules(const char *name_prefix, const struct host_net_config
 			   const struct nat_host_port *host_ports, size_t n_host_ports,
 			   const struct ingress_port *ingress_ports, size_t n_ingress_ports,
 			   struct sw_buf *out);
-/** Refills the nftables set that lists the subnets of other programs' containers on this host. */
+/**
+ * Refills the nftables set of foreign subnets. A subnet is foreign if another program on this host
+ * uses it for containers.
+ */
 void nat_append_foreign_subnets(const char *name_prefix, const struct netns_state *host_state,
 				struct sw_buf *out);
 /** Removes the table for the given address family, if it exists. */

@@ -22,8 +22,8 @@
 
 /*
  * The leader works in passes, each of which produces one transaction. MAX_CHANGES_PER_PASS limits
- * how much each stage of a pass may change. This keeps the transaction well below the size limit
- * for a Raft entry. A small entry is also quick to write and read.
+ * the number of changes that each stage of a pass may make. This keeps the transaction well below
+ * the size limit for a Raft entry. A small entry is also quick to write and read.
  */
 enum { MAX_CHANGES_PER_PASS = 2000 };
 /*
@@ -366,8 +366,8 @@ static bool must_delay_pass(const struct leader *l, uint64_t mono_ms)
 }
 
 /*
- * Records in l->violation which invariant the pass violates, if any. A pass that violates one is
- * dropped, and the next pass starts from rebuilt state.
+ * If the pass violates an invariant, records the details in l->violation and returns true. The
+ * caller then drops the pass, and the next pass starts from rebuilt state.
  */
 static bool violates_invariant(struct leader *l, const struct store_tx *tx)
 {

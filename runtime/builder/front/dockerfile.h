@@ -1,9 +1,9 @@
 /**
  * Parses a Dockerfile's text into instructions: joins lines, removes comments and parser
  * directives, separates flags from arguments, and reads heredocs. The parser does not expand
- * variables or interpret instructions.
+ * variables, interpret instructions or do any I/O.
  *
- * It does no I/O, and it limits the size of the file and the number of instructions and heredocs.
+ * The size of the file and the number of instructions and heredocs are limited.
  */
 #pragma once
 
