@@ -22,8 +22,8 @@
 int copy_to_tar(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Returns the path component that begins every name in copy_to_tar's stream for `path`. The caller
- * frees the result.
+ * Returns the top-level name that copy_to_tar uses for `path`. Every name in the stream begins with
+ * this component. The caller frees the result.
  */
 char *copy_get_top_level_name(const char *path);
 

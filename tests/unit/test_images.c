@@ -302,7 +302,7 @@ static void add_task(struct world *w, uint64_t node_id, const char *image)
 }
 
 /*
- * If any node could fetch any image from other nodes, a compromised worker could read private
+ * If nodes could freely fetch images from each other, a compromised worker could read private
  * images without the registry's credentials.
  */
 static void only_nodes_that_run_an_image_may_fetch_it(void **state)
