@@ -56,7 +56,7 @@ struct schema_key {
 	 */
 	struct yaml_node *(*normalize)(struct schema_checker *c, struct yaml_node *n,
 				       const struct compose_path *path);
-	/* Appended to the warning or error. The note of an honored key is just documentation. */
+	/* Appended to the warning or error. For an honored key, it is only documentation. */
 	const char *note;
 	bool required;
 	bool nullable;

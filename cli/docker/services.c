@@ -32,8 +32,8 @@ struct object_lists {
 };
 
 /*
- * Applies the filters that services and tasks share. For a task, the label filter is applied to the
- * labels of its service.
+ * Applies the filters that are common to services and tasks. For a task, the label filter is
+ * applied to the labels of its service.
  */
 static bool passes_common_filters(const struct request *r, const Pb__Service *s, uint64_t id,
 				  const char *name)

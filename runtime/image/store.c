@@ -415,7 +415,7 @@ static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 
 /*
  * Removes the image, and those of its layers that nothing else uses. Layers that were already
- * unused are kept, because they come from unfinished pulls and builds.
+ * unused are kept, because an unfinished pull or build may need them when it is retried.
  */
 static int remove_image(struct img_store *s, const char *id, char ***trash, struct sw_error *err)
 {

@@ -149,7 +149,7 @@ int fsync(int fd)
 	return strcmp(sync_log, sync_failure_trigger) == 0 ? -1 : 0;
 }
 
-static void writes_are_synced_and_reads_are_limited_and_locks_are_exclusive(void **state)
+static void writes_are_synced_reads_are_size_limited_and_locks_are_exclusive(void **state)
 {
 	sw_autofree char *path_a = sw_asprintf("%s/a", test_dir),
 			 *path_b = sw_asprintf("%s/b", test_dir), *text = NULL;
@@ -458,7 +458,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(leftovers_of_an_interrupted_write_are_harmless,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			writes_are_synced_and_reads_are_limited_and_locks_are_exclusive, setup,
+			writes_are_synced_reads_are_size_limited_and_locks_are_exclusive, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_a_tmpfs, setup, teardown),
 		cmocka_unit_test_setup_teardown(

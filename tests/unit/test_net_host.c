@@ -405,7 +405,7 @@ static void do_report(char *args)
 		PRINT("%s%s\n", key, error);
 }
 
-/* Prints the nftables chains that drop forwarded packets. */
+/* Prints the nftables chains that drop forwarded packets by default. */
 static void do_check_kernel(char *args)
 {
 	sw_autostrv char **default_deny_chains = NULL, **missing_features = NULL;
