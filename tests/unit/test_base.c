@@ -85,7 +85,7 @@ static void ordered_map_agrees_with_a_plain_array(void **state)
  * Each round removes a range of keys and inserts them again in reverse order. A key is a pair of
  * integers; ordered_map_id_key(k) builds the key (k, 0).
  */
-static void ordered_map_finds_keys_in_a_range_that_was_emptied(void **state)
+static void ordered_map_finds_keys_after_a_range_is_emptied_and_refilled(void **state)
 {
 	enum { N_KEYS = 2000, RANGE_LEN = 500 };
 	static char values[N_KEYS];
@@ -656,7 +656,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(ordered_map_agrees_with_a_plain_array),
-		cmocka_unit_test(ordered_map_finds_keys_in_a_range_that_was_emptied),
+		cmocka_unit_test(ordered_map_finds_keys_after_a_range_is_emptied_and_refilled),
 		cmocka_unit_test(ordered_map_iteration_resumes_after_any_change),
 		cmocka_unit_test(ordered_map_iterates_over_key_pairs_with_the_same_first_element),
 		cmocka_unit_test(ids_survive_a_round_trip),

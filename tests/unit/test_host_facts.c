@@ -269,7 +269,7 @@ static void dhcp_is_reported_for_an_advertised_address_but_not_for_an_interface_
 	assert_non_null(read_facts("advertise: eth9", false)->address_error);
 }
 
-static void kernel_disk_and_dns_facts_are_collected(void **state)
+static void facts_about_the_kernel_the_disk_and_dns_are_collected(void **state)
 {
 	const struct host_facts *facts;
 
@@ -364,7 +364,7 @@ static void a_stale_address_is_replaced_using_the_default_route(void **state)
 }
 
 /*
- * Containers reach outside networks through the egress subnet. Each row has a shell command, and
+ * Containers use the egress subnet for their outbound traffic. Each row has a shell command, and
  * the subnet that must be chosen after that command has run.
  */
 static void the_egress_subnet_is_kept_while_it_is_free(void **state)
@@ -548,7 +548,7 @@ int main(void)
 		cmocka_unit_test(a_host_whose_facts_cannot_be_read_does_not_pass_the_check),
 		cmocka_unit_test(
 			dhcp_is_reported_for_an_advertised_address_but_not_for_an_interface_name),
-		cmocka_unit_test(kernel_disk_and_dns_facts_are_collected),
+		cmocka_unit_test(facts_about_the_kernel_the_disk_and_dns_are_collected),
 		cmocka_unit_test(a_node_description_lists_each_routed_subnet_once),
 		cmocka_unit_test(a_node_description_has_at_most_256_routes),
 		cmocka_unit_test(a_host_with_both_cgroup_versions_is_described_as_hybrid),
