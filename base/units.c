@@ -266,7 +266,8 @@ bool unit_parse_int(const char *s, int64_t *ret)
 	if (*s || !isdigit((unsigned char)text[0]))
 		return false;
 	base = parse_base_prefix(&p);
-	if (!isxdigit((unsigned char)*p))
+	/* strtoull would also accept a sign, or a second "0x". */
+	if (*p == 0 || p[strspn(p, "0123456789abcdefABCDEF")] != 0)
 		return false;
 	errno = 0;
 	v = strtoull(p, &end, (int)base);

@@ -129,6 +129,7 @@ static void integers_and_booleans_are_parsed_as_in_yaml(void **state)
 		{"08", INVALID},
 		{"0x", INVALID},
 		{"0x+1", INVALID},
+		{"0x0x1f", INVALID},
 		{"++1", INVALID},
 		{"1.0", INVALID},
 		{"", INVALID},
