@@ -203,7 +203,7 @@ static void send_answer(struct dns_sandbox *sandbox, const struct dns_client *cl
 	}
 	if (dns_is_truncated(p)) /* the client will ask again over TCP */
 		listen_on_tcp(sandbox);
-	/* As with any UDP packet, if it can't be sent now it is lost, and the client retries. */
+	/* If the answer can't be sent at once, it is dropped. The client will retry. */
 	uv_udp_try_send(&sandbox->udp, &buf, 1, (const struct sockaddr *)&client->udp_address);
 }
 

@@ -1,6 +1,7 @@
 /*
  * Replaces the short forms in a stack file with long ones. For example, the port "8080:80" becomes
- * a mapping with `published` and `target`. The new nodes keep the source positions of the old ones.
+ * a mapping with `published` and `target`. The new YAML nodes keep the source positions of the
+ * nodes that they replace.
  */
 #include "base/mem.h"
 #include "base/str.h"
