@@ -1,6 +1,6 @@
 /**
  * Finds local volumes, whose content exists on one node only. A named volume that uses the "local"
- * driver counts as local, with three exceptions:
+ * driver counts as local unless one of the following is true:
  * - It has driver options, which may point to a file server.
  * - The stack file marks it as a cache (x-cache).
  * - Its name contains a node placeholder, such as {{.Node.ID}}.

@@ -205,7 +205,7 @@ void events_start_stream(struct request *r)
 	message.include_past = *request_param(r, "since") != 0 || state.until_ms != 0;
 	/*
 	 * With `until` but no `since`, all past events are needed. A resume time of 0 would skip
-	 * them, so include_past, which is 1 in that case, is used as the resume time.
+	 * them, so 1 (the value of include_past) is used instead.
 	 */
 	state.resume_from_ms = state.since_ms ?: message.include_past;
 	state.streams_catching_up = 1U << AGENT_STREAM | (unsigned)state.include_cluster_events
