@@ -7,7 +7,7 @@
 
 #include "base/str.h"
 
-/* The reason for each step, or NULL if the step needs no explanation. */
+/* The message for a task that is stuck in each step, or NULL if the step needs no explanation. */
 static const char *const reasons[STEP_REMOVED + 1] = {
 	[STEP_PULLING] = "looking for its image",
 	[STEP_JOINING_NETWORKS] = "joining networks",

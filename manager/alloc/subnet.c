@@ -237,7 +237,7 @@ int allocator_check_network(const struct allocator *a, const struct store_tx *tx
 
 	if (!network_uses_subnet(spec))
 		return sw_fail(err, SW_EUNSUPP,
-			       "network %s has the driver \"%.60s\": only overlay and bridge are "
+			       "network %s uses the driver \"%.60s\": only overlay and bridge are "
 			       "supported",
 			       spec->name, spec->driver);
 	if (spec->n_ipam > 1)

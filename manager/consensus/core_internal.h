@@ -142,7 +142,7 @@ struct consensus_core {
 	 */
 	uint64_t postponed_timer_start_ms;
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
-	/* When to try the next election. It is 0 unless the connection to the leader was lost. */
+	/* When to try the next election after losing the connection to the leader, or 0. */
 	uint64_t failover_due_ms;
 	unsigned n_failover_attempts;
 
@@ -236,7 +236,7 @@ void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
 			      const struct consensus_frame *f);
 void snapshot_transfer_tick(struct consensus_core *c);
 /** The time at which snapshot_transfer_tick is next due, or UINT64_MAX. */
-uint64_t snapshot_transfer_next_tick_at_ms(const struct consensus_core *c);
+uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c);
 void snapshot_transfer_stop_all(struct consensus_core *c);
 /**
  * Returns the index of the peer's lost snapshot, or 0 if there is none. A snapshot is lost if it

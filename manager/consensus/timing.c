@@ -196,7 +196,7 @@ uint64_t consensus_core_next_tick(const struct consensus_core *c)
 		earliest_ms = c->delayed_write_deadline_ms;
 	if (is_excluded(c) && c->next_removal_check_ms < earliest_ms)
 		earliest_ms = c->next_removal_check_ms;
-	due_ms = snapshot_transfer_next_tick_at_ms(c);
+	due_ms = snapshot_transfer_next_tick_ms(c);
 	earliest_ms = due_ms < earliest_ms ? due_ms : earliest_ms;
 	due_ms = members_next_tick_ms(c);
 	return due_ms < earliest_ms ? due_ms : earliest_ms;

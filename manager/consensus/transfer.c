@@ -211,14 +211,14 @@ void snapshot_transfer_tick(struct consensus_core *c)
 	}
 }
 
-uint64_t snapshot_transfer_next_tick_at_ms(const struct consensus_core *c)
+uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c)
 {
-	uint64_t next_tick_at_ms = UINT64_MAX;
+	uint64_t next_tick_ms = UINT64_MAX;
 
 	for (const struct transfer *t = c->transfers; t != NULL; t = t->next)
-		if (t->sent_ms + CHUNK_RETRY_MS < next_tick_at_ms)
-			next_tick_at_ms = t->sent_ms + CHUNK_RETRY_MS;
-	return next_tick_at_ms;
+		if (t->sent_ms + CHUNK_RETRY_MS < next_tick_ms)
+			next_tick_ms = t->sent_ms + CHUNK_RETRY_MS;
+	return next_tick_ms;
 }
 
 void incoming_snapshot_free(struct incoming_snapshot *incoming)

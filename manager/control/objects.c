@@ -138,7 +138,7 @@ int ctl_tx_for_volume_create(struct control *c, struct store_tx *tx, const Proto
 	if (spec->driver[0] != 0 && !sw_streq(spec->driver, "local"))
 		return sw_fail(
 			err, SW_EUNSUPP,
-			"volume %s has the driver \"%s\": only the local driver is supported (use "
+			"volume %s uses the driver \"%s\": only the local driver is supported (use "
 			"driver options for NFS, CIFS, tmpfs or bind mounts)",
 			spec->name, spec->driver);
 	v = sw_new(Pb__Volume);

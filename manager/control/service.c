@@ -596,7 +596,7 @@ int ctl_tx_for_service_scale(struct control *c, struct store_tx *tx, const Proto
 		return refuse_standalone_container(old, err);
 	if (old->spec->mode != PB__SERVICE_MODE__REPLICATED)
 		return sw_fail(err, SW_EPRECOND,
-			       "service %s can't be scaled: only replicated services have replicas",
+			       "service %s can't be scaled: it is not in \"replicated\" mode",
 			       old->spec->name);
 	if (old->spec->replicas == r->replicas)
 		return 0;

@@ -209,7 +209,7 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 				       s->name, source, target);
 		if (*c->mounts[i]->driver != 0 && !sw_streq(c->mounts[i]->driver, "local"))
 			return sw_fail(err, SW_EUNSUPP,
-				       "service %s: volume %s has the driver \"%s\": only the "
+				       "service %s: volume %s uses the driver \"%s\": only the "
 				       "local driver is supported (use driver_opts for NFS, CIFS, "
 				       "tmpfs or bind mounts)",
 				       s->name, c->mounts[i]->source, c->mounts[i]->driver);

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Starts many replicas on one node. The agent must not crash, the first containers must run before all have been
-# created, and the cost per container must stay constant.
+# Starts many replicas on one node. The agent must not crash, the first containers must be running before the last ones
+# are created, and the cost per container must stay constant.
 # Usage: many.sh [REPLICAS]. For timings, see tests/bench/thousand.sh.
 set -uo pipefail
 LAB=${LAB:-many}

@@ -24,8 +24,8 @@ udemy-docker-mastery__swarm-stack-4_answer_voting-app-placement          up
 udemy-docker-mastery__swarm-stack-5_example-voting-app-stack             up
 udemy-docker-mastery__swarm-stack-6_example-voting-app-stack             up
 udemy-docker-mastery__visualizer_docker-stack                            up
-dogvscat__stack-portainer                                                has the driver "rexray/dobs": only the local driver
-swarmstack__portworx_docker-compose                                      has the driver "pxd": only the local driver
+dogvscat__stack-portainer                                                uses the driver "rexray/dobs": only the local driver
+swarmstack__portworx_docker-compose                                      uses the driver "pxd": only the local driver
 prometheus__pwd-stack                                                    constraint "node.hostname == ": expected KEY == VALUE
 dogvscat__stack-proxy-global                                             network proxy already exists outside stack
 prometheus__docker-stack                                                 env_file.*No such file

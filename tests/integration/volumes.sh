@@ -120,7 +120,7 @@ check "a service mounts the volume using only its name" \
 	ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
 	--mount type=volume,source=precreated,target=/d busybox sleep 100000
 check "the service sees the files in the volume" output_is deep read_file consumer /d/sub/file
-check "a driver other than 'local' is refused" output_matches 'has the driver "rexray": only the local driver' \
+check "a driver other than 'local' is refused" output_matches 'uses the driver "rexray": only the local driver' \
 	ctl n1 volume create -d rexray other
 check "the service is removed" ctl n1 service rm consumer
 check "the volume can now be removed" within 20 output_is precreated ctl n1 volume rm precreated
@@ -167,7 +167,7 @@ check "a service is created with a missing subpath" \
 	create_service_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
 check "the error names the subpath" \
 	within 20 task_is_rejected no_subpath 'volume s_plain has no directory nope'
-check "an unknown driver is refused" output_matches 'volume d4 has the driver "rexray": only the local driver' \
+check "an unknown driver is refused" output_matches 'volume d4 uses the driver "rexray": only the local driver' \
 	create_service_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
 cat >"$work_dir/bad.yml" <<'YML'
 services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }

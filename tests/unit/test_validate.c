@@ -13,7 +13,7 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 	} rows[] = {
 		{"overlay", "10.1.0.0/24", "10.1.0.254", NULL},
 		{"bridge", "", "", NULL},
-		{"macvlan", "", "", "has the driver \"macvlan\": only overlay and bridge"},
+		{"macvlan", "", "", "uses the driver \"macvlan\": only overlay and bridge"},
 		{"overlay", "fd00::/64", "", "subnet \"fd00::/64\": expected ADDRESS/PREFIX"},
 		{"overlay", "10.2.0.0/24", "10.9.0.1", "gateway 10.9.0.1 is not a host address"},
 		{"overlay", "10.2.0.0/24", "10.2.0.0", "gateway 10.2.0.0 is not a host address"},
