@@ -136,7 +136,7 @@ static void apply_image_change(struct store_tx *tx, const Pb__ImageChange *chang
 	/* If two different IDs share their first 64 bits, assume that the new one is forged. */
 	if (old != NULL && !sw_streq(old->image_id, change->image_id))
 		return;
-	/* A hostile node may remove an image and add it again in the same report. Ignore that. */
+	/* A hostile node might remove an image and re-add it in the same report. Ignore that. */
 	if (old == NULL && store_tx_changes_object(tx, PB__KIND__KIND_IMAGE, id))
 		return;
 	if (change->removed) { /* the node has removed the image */

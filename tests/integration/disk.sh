@@ -41,7 +41,7 @@ check "the registry gets a copy of the large image, under a name that no node kn
 ctl n1 service create -q -d --name steady --constraint node.hostname==n2 small >/dev/null
 check "a service is running the small image" within 20 has_running_tasks n1 steady 1
 
-echo "== operations that need more space than is free"
+echo "== operations that need more space than is available"
 check "a pull from another node fails" fails_for_lack_of_space ctl n2 image pull big:1
 check "a pull from a registry fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
 ctl n1 image save big:1 >"$work_dir/big.tar"

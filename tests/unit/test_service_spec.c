@@ -121,8 +121,8 @@ static const Pb__Service *create_or_update_service(struct world *w, struct spec_
 }
 
 /*
- * A revision is a version of a service's task spec. Revisions belong to the same family if they
- * differ only in placement or pull policy.
+ * A revision is a version of a service's task spec and ports. Revisions belong to the same family
+ * if they differ only in placement or pull policy.
  */
 static void only_some_changes_create_a_revision_or_start_an_update(void **state)
 {
