@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 /**
- * Parses a subnet such as "10.0.0.0/20". Refuses one that has host bits set, or a prefix length
+ * Parses a subnet such as "10.0.0.0/20". Fails if any host bits are set, or if the prefix length is
  * under 8 or over 30.
  */
 int cidr_parse(const char *s, uint32_t *ret_addr, unsigned *ret_prefix_len,

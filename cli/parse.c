@@ -78,7 +78,7 @@ static bool is_true_or_false(const char *s)
 	return sw_streq(s, "true") || sw_streq(s, "false");
 }
 
-/* Reports an unknown option, with advice if we have any. */
+/* Reports an unknown option, with advice if we have any. Frees `owned_option`. */
 static int unknown_option_error(const struct command *c, char *owned_option, struct sw_error *err)
 {
 	sw_autofree char *option = owned_option;

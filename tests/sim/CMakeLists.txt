@@ -1,5 +1,5 @@
-# Simulations of clusters and of a single node, in virtual time. A seed always gives the same run. Tests whose names
-# end in ".fresh" pick a new seed each time and print it.
+# Simulations of clusters and of a single node, in virtual time. The same seed always gives the same run. Tests whose
+# names end in ".fresh" pick a new seed each time and print it.
 add_executable(raft_sim raft_sim.c sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c)
 target_link_libraries(raft_sim PRIVATE sw_flags sw_consensus)
 set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_views.c cluster_client.c cluster_secrets.c
