@@ -562,8 +562,8 @@ static int open_core(struct consensus *c, struct sw_error *err)
 	size_t snapshot_len = 0;
 	int rc;
 
-	rc = consensus_disk_open(c->options.dir, c->options.raft_id, consensus_on_writes_durable, c,
-				 &c->disk, &state, &snapshot, &snapshot_len, err);
+	rc = consensus_disk_open(c->options.dir, consensus_on_writes_durable, c, &c->disk, &state,
+				 &snapshot, &snapshot_len, err);
 	if (rc != 0)
 		return rc;
 	snprintf(key_path, sizeof key_path, "%s/key", c->options.dir);

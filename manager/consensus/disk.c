@@ -232,13 +232,13 @@ const char *consensus_disk_dir(const struct consensus_disk *d)
 	return disk_db_dir(d->db);
 }
 
-int consensus_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
+int consensus_disk_open(const char *dir, void (*notify)(void *), void *arg,
 			struct consensus_disk **ret, struct consensus_disk_state *ret_state,
 			uint8_t **ret_snapshot, size_t *ret_snapshot_len, struct sw_error *err)
 {
 	struct disk_db *db = NULL;
 	struct consensus_disk *d;
-	int rc = disk_db_open(dir, raft_id, &db, err);
+	int rc = disk_db_open(dir, &db, err);
 
 	if (rc == 0)
 		rc = disk_db_load(db, ret_state, ret_snapshot, ret_snapshot_len, err);

@@ -24,7 +24,7 @@ int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *addr
  * there is no snapshot. A missing or empty directory is initialized for a new member. `notify` is
  * called on the worker thread whenever a batch has become durable.
  */
-int consensus_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
+int consensus_disk_open(const char *dir, void (*notify)(void *), void *arg,
 			struct consensus_disk **ret, struct consensus_disk_state *ret_state,
 			uint8_t **ret_snapshot, size_t *ret_snapshot_len,
 			struct sw_error *err) SW_MUST_CHECK;

@@ -24,6 +24,9 @@
 
 #define REJOIN_ADVICE "remove this manager's data directory and rejoin the cluster as a new manager"
 
+/* The name of the mark file until the directory is complete (see create_files). */
+#define NEW_MARK_NAME "mark.new"
+
 /* Kinds of encrypted records, for struct seal_record_id. Kind 3 is used by snapshot.c. */
 enum { RECORD_ENTRY = 1, RECORD_TERM = 2, RECORD_SNAPSHOT_META = 4 };
 
@@ -351,7 +354,7 @@ int disk_db_set_term(struct disk_db *d, uint64_t term, uint64_t voted_for, struc
 
 static int create_schema(struct disk_db *d, struct sw_error *err)
 {
-	int rc = run_sql(
+	return run_sql(
 		d,
 		"BEGIN IMMEDIATE;"
 		"CREATE TABLE log (i INTEGER PRIMARY KEY, t INTEGER NOT NULL, b BLOB NOT NULL);"
@@ -361,8 +364,6 @@ static int create_schema(struct disk_db *d, struct sw_error *err)
 		"PRAGMA user_version = 1;"
 		"COMMIT",
 		err);
-
-	return rc;
 }
 
 static int query_integer(struct disk_db *d, const char *sql, uint64_t *ret, struct sw_error *err)
@@ -428,41 +429,84 @@ static bool is_dir_empty(const struct disk_db *d)
 	return empty;
 }
 
-static int open_files(struct disk_db *d, bool is_new, struct sw_error *err)
+static int open_mark(struct disk_db *d, const char *path, int extra_flags, struct sw_error *err)
 {
-	char path[PATH_MAX], db_path[PATH_MAX];
-	int rc;
-
-	build_path(d, "raft.db", db_path);
-	if (!is_new && !sw_path_exists(db_path))
-		return sw_fail(err, SW_ECORRUPT,
-			       "%s is missing, but the directory is not empty: " REJOIN_ADVICE,
-			       db_path);
-	build_path(d, "key", path);
-	rc = seal_load_key(path, is_new, &d->seal, err);
-	if (rc != 0)
-		return rc;
-	build_path(d, "mark", path);
-	d->mark_fd = open(path, O_RDWR | O_CLOEXEC | (is_new ? O_CREAT : 0), 0600);
+	d->mark_fd = open(path, O_RDWR | O_CLOEXEC | extra_flags, 0600);
 	if (d->mark_fd < 0)
 		return sw_fail_sys(err, errno, "opening %s, without which the log can't be trusted",
 				   path);
-	rc = open_sqlite(d, is_new, err);
-	if (rc == 0 && is_new)
-		rc = write_mark(d, err);
-	if (rc == 0 && is_new && fsync(d->mark_fd) != 0)
-		rc = sw_fail_sys(err, errno, "syncing %s", path);
+	return 0;
+}
+
+static int open_key(struct disk_db *d, bool create, struct sw_error *err)
+{
+	char path[PATH_MAX];
+
+	build_path(d, "key", path);
+	return seal_load_key(path, create, &d->seal, err);
+}
+
+/*
+ * Creates the files of a new member. The mark file is created first, under a temporary name, and
+ * renamed last. If we crash in between, the next run finds the temporary name and starts over.
+ */
+static int create_files(struct disk_db *d, struct sw_error *err)
+{
+	char new_mark_path[PATH_MAX], mark_path[PATH_MAX], db_path[PATH_MAX];
+	int rc;
+
+	build_path(d, NEW_MARK_NAME, new_mark_path);
+	build_path(d, "mark", mark_path);
+	build_path(d, "raft.db", db_path);
+	rc = open_mark(d, new_mark_path, O_CREAT, err);
+	if (rc == 0)
+		rc = open_key(d, /* create */ true, err);
+	if (rc == 0) /* SQLite discards any leftover WAL when it finds no database */
+		rc = sw_remove_tree(db_path, err);
+	if (rc == 0)
+		rc = open_sqlite(d, /* is_new */ true, err);
+	if (rc == 0)
+		rc = disk_db_set_term(d, 0, 0, err);
+	if (rc == 0 && fsync(d->mark_fd) != 0)
+		rc = sw_fail_sys(err, errno, "syncing %s", new_mark_path);
+	return rc == 0 ? sw_rename(new_mark_path, mark_path, err) : rc;
+}
+
+static int open_files(struct disk_db *d, struct sw_error *err)
+{
+	char mark_path[PATH_MAX], db_path[PATH_MAX];
+	int rc;
+
+	build_path(d, "mark", mark_path);
+	build_path(d, "raft.db", db_path);
+	if (!sw_path_exists(db_path))
+		return sw_fail(err, SW_ECORRUPT,
+			       "%s is missing, but the directory is not empty: " REJOIN_ADVICE,
+			       db_path);
+	rc = open_key(d, /* create */ false, err);
+	if (rc == 0)
+		rc = open_mark(d, mark_path, 0, err);
+	if (rc == 0)
+		rc = open_sqlite(d, /* is_new */ false, err);
 	return rc == 0 ? check_mark(d, err) : rc;
 }
 
-int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct sw_error *err)
+/* A directory is new if it is empty, or if create_files was interrupted before it finished. */
+static bool is_dir_new(const struct disk_db *d)
+{
+	char new_mark_path[PATH_MAX], mark_path[PATH_MAX];
+
+	build_path(d, NEW_MARK_NAME, new_mark_path);
+	build_path(d, "mark", mark_path);
+	return is_dir_empty(d) || (sw_path_exists(new_mark_path) && !sw_path_exists(mark_path));
+}
+
+int disk_db_open(const char *dir, struct disk_db **ret, struct sw_error *err)
 {
 	char path[PATH_MAX];
 	struct disk_db *d;
-	bool is_new;
 	int rc;
 
-	(void)raft_id;
 	if (strlen(dir) >= sizeof d->dir)
 		return sw_fail(err, SW_EINVAL, "the data directory's path is too long");
 	rc = sw_mkdir_p(dir, 0700, err);
@@ -473,11 +517,8 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct
 	d->lock_fd = d->mark_fd = d->reservations[0].fd = d->reservations[1].fd = -1;
 	build_path(d, "lock", path);
 	rc = sw_lock_file(path, &d->lock_fd, err);
-	is_new = rc == 0 && is_dir_empty(d);
 	if (rc == 0)
-		rc = open_files(d, is_new, err);
-	if (rc == 0 && is_new)
-		rc = disk_db_set_term(d, 0, 0, err);
+		rc = is_dir_new(d) ? create_files(d, err) : open_files(d, err);
 	if (rc == 0)
 		open_reservations(d);
 	if (rc != 0) {
@@ -709,7 +750,7 @@ int consensus_disk_bootstrap(const char *dir, uint64_t raft_id, const char *addr
 	if (conf == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",
 			       (unsigned long long)raft_id, address);
-	rc = disk_db_open(dir, raft_id, &d, err);
+	rc = disk_db_open(dir, &d, err);
 	if (rc != 0)
 		return rc;
 	entry = consensus_entry_new(1, CONSENSUS_CONF_CHANGE, conf, conf_len);

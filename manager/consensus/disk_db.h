@@ -24,8 +24,7 @@ struct disk_job {
 
 struct disk_db;
 
-int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret,
-		 struct sw_error *err) SW_MUST_CHECK;
+int disk_db_open(const char *dir, struct disk_db **ret, struct sw_error *err) SW_MUST_CHECK;
 void disk_db_close(struct disk_db *db);
 const char *disk_db_dir(const struct disk_db *db);
 int disk_db_load(struct disk_db *db, struct consensus_disk_state *ret, uint8_t **ret_snapshot,

@@ -113,7 +113,7 @@ int consensus_recover(const char *dir, uint64_t raft_id, const char *address,
 	uint8_t *snapshot = NULL;
 	struct disk_db *db = NULL;
 	size_t snapshot_len = 0;
-	int rc = disk_db_open(dir, raft_id, &db, err);
+	int rc = disk_db_open(dir, &db, err);
 
 	if (rc == 0)
 		rc = disk_db_load(db, &old_state, &snapshot, &snapshot_len, err);
@@ -145,7 +145,7 @@ int consensus_bootstrap_from_state(const char *dir, uint64_t raft_id, const char
 	if (sw_path_exists(dir))
 		return sw_fail(err, SW_EEXIST,
 			       "%s already exists: a restored cluster needs a new directory", dir);
-	rc = disk_db_open(dir, raft_id, &db, err);
+	rc = disk_db_open(dir, &db, err);
 	if (rc == 0)
 		rc = create_group(db, &params, err);
 	disk_db_close(db);

@@ -21,6 +21,7 @@
 #include <glob.h>
 #include <limits.h>
 #include <setjmp.h>
+#include <signal.h>
 #include <sqlite3.h>
 #include <stdarg.h>
 #include <stdatomic.h>
@@ -30,6 +31,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -38,6 +40,7 @@ enum { MIB = 1 << 20 };
 enum { PENDING = 1 }; /* the status of a request that has not been answered yet */
 
 static atomic_bool sync_fails;
+static unsigned syncs_until_crash; /* 0 means that no crash is planned */
 static struct {
 	char dir[40];
 	uv_loop_t loop;
@@ -51,10 +54,15 @@ static struct {
 	bool snapshot_was_read;
 } fixture;
 
-/* Replaces libc's fsync with one that syncs nothing, and fails while `sync_fails` is set. */
+/*
+ * Replaces libc's fsync. This version syncs nothing. It fails while `sync_fails` is set, and kills
+ * the process when `syncs_until_crash` counts down to 0.
+ */
 int fsync(int fd)
 {
 	(void)fd;
+	if (syncs_until_crash > 0 && --syncs_until_crash == 0)
+		raise(SIGKILL);
 	errno = EIO;
 	return sync_fails ? -1 : 0;
 }
@@ -88,7 +96,7 @@ static void close_all(void)
 static int reopen(void)
 {
 	close_all();
-	return consensus_disk_open("raft", 1, do_nothing, NULL, &fixture.disk, &fixture.loaded,
+	return consensus_disk_open("raft", do_nothing, NULL, &fixture.disk, &fixture.loaded,
 				   &fixture.snapshot, &fixture.snapshot_size, &fixture.err);
 }
 
@@ -210,7 +218,7 @@ static void the_directory_is_private_and_cannot_be_opened_twice(void **state)
 	reopen_and_expect_log(1, "");
 	assert_int_equal(stat_of("raft").st_mode & 0777, 0700);
 	assert_int_equal(stat_of("raft/key").st_mode & 0777, 0600);
-	assert_int_not_equal(disk_db_open("raft", 1, &second_db, NULL), 0);
+	assert_int_not_equal(disk_db_open("raft", &second_db, NULL), 0);
 	assert_int_not_equal(sw_lock_file("raft/lock", &fd, NULL), 0);
 }
 
@@ -273,7 +281,7 @@ static void a_missing_or_unusable_path_is_reported(void **state)
 
 	(void)state;
 	memset(long_path, 'a', PATH_MAX);
-	assert_int_equal(disk_db_open(long_path, 1, &db, &fixture.err), SW_EINVAL);
+	assert_int_equal(disk_db_open(long_path, &db, &fixture.err), SW_EINVAL);
 	assert_non_null(strstr(fixture.err.msg, "path is too long"));
 	assert_int_not_equal(snapshot_write("none", NULL, 7, NULL, NULL, &fixture.err), 0);
 	assert_non_null(strstr(fixture.err.msg, "creating snapshot none/"));
@@ -433,7 +441,7 @@ static void a_failed_statement_rolls_back_its_transaction(void **state)
 	create_populated_dir();
 	edit_database("CREATE TRIGGER no_entry BEFORE INSERT ON log BEGIN SELECT RAISE(ABORT, 'no "
 		      "entry'); END");
-	assert_int_equal(disk_db_open("raft", 1, &db, NULL), 0);
+	assert_int_equal(disk_db_open("raft", &db, NULL), 0);
 	assert_int_equal(disk_db_write_batch(db, &job, &fixture.err), SW_EIO);
 	assert_non_null(strstr(fixture.err.msg, "no entry"));
 	assert_int_equal(disk_db_set_term(db, 7, 0, NULL), 0);
@@ -465,6 +473,37 @@ static void a_bootstrap_begins_in_term_one(void **state)
 	assert_int_equal(reopen(), 0);
 	assert_int_equal(fixture.loaded.term, 1);
 	assert_int_equal(fixture.loaded.n_entries, 1);
+}
+
+/* Creates "raft" in a child process. Returns true if the child was killed at its nth fsync. */
+static bool crash_while_creating_dir(unsigned nth_sync)
+{
+	struct disk_db *db;
+	int status;
+	pid_t pid = fork();
+
+	if (pid == 0) {
+		syncs_until_crash = nth_sync;
+		_exit(disk_db_open("raft", &db, NULL) != 0);
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_true(status == 0 || (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL));
+	return status != 0;
+}
+
+static void the_directory_is_usable_after_a_crash_during_its_creation(void **state)
+{
+	unsigned nth_sync = 1;
+
+	(void)state;
+	for (; crash_while_creating_dir(nth_sync); nth_sync++) {
+		reopen_and_expect_log(1, "");
+		append_entries(1, "a");
+		reopen_and_expect_log(1, "a");
+		close_all();
+		assert_int_equal(sw_remove_tree("raft", NULL), 0);
+	}
+	assert_true(nth_sync > 3);
 }
 
 static void truncated_zeroed_and_missing_files_are_refused(void **state)
@@ -979,6 +1018,8 @@ int main(void)
 			a_damaged_snapshot_header_and_an_oversized_key_file_are_refused, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_bootstrap_begins_in_term_one, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_directory_is_usable_after_a_crash_during_its_creation, setup, teardown),
 		cmocka_unit_test_setup_teardown(truncated_zeroed_and_missing_files_are_refused,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(nonces_are_unique_and_every_byte_is_authenticated,
