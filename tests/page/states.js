@@ -157,7 +157,7 @@ async function testTenThousandNodes() {
 		await page.waitForVisible('.service.has-problem[data-name=team3_s4]');
 		await screenshotAndCheckAccessibility(page, 'huge');
 	});
-	await step('groups can be expanded to show single nodes and services, and Escape goes back', async () => {
+	await step('groups can be expanded to show individual nodes and services, and Escape goes back', async () => {
 		await page.click('.node[aria-label^="lon-b,"]');
 		await page.click('.node[aria-label^="lon-b-01 to"]');
 		await page.waitForVisible('.node[aria-label="lon-b-02"]');

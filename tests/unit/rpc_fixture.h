@@ -27,7 +27,7 @@
 
 #include <cmocka.h>
 
-enum { TEST_TIMEOUT_MS = 60000 }; /* the time limit of one test */
+enum { TEST_TIMEOUT_MS = 60000 }; /* the time limit for each test */
 #define DAY_MS (24LL * 3600 * 1000)
 
 /* ---- the fixture: a loop, a CA, servers and channels ---- */

@@ -466,7 +466,7 @@ static void a_damaged_snapshot_header_and_an_oversized_key_file_are_refused(void
 	assert_int_equal(reopen(), SW_ECORRUPT);
 }
 
-static void a_bootstrap_begins_in_term_one(void **state)
+static void a_bootstrapped_member_begins_in_term_one(void **state)
 {
 	(void)state;
 	assert_int_equal(consensus_bootstrap("raft", 1, "m1", NULL), 0);
