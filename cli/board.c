@@ -160,9 +160,9 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 		n_hidden_converged += !is_shown[i] && rows[i].converged;
 	}
 	if (n_hidden_converged == n_hidden)
-		snprintf(text, sizeof text, "… and %zu more (settled)", n_hidden);
+		snprintf(text, sizeof text, "… and %zu more (converged)", n_hidden);
 	else
-		snprintf(text, sizeof text, "… and %zu more, %zu of them settled", n_hidden,
+		snprintf(text, sizeof text, "… and %zu more, %zu of them converged", n_hidden,
 			 n_hidden_converged);
 	line_put(&l, text);
 	sw_buf_add(b, "\n", 1);

@@ -6,7 +6,7 @@
  *	SERVICE    TASKS STATE
  *	shop_db    1/1   converged
  *	shop_web   2/6   updating: health check failed: exit status 1
- *	… and 12 more, 10 of them settled
+ *	… and 12 more, 10 of them converged
  */
 #pragma once
 
@@ -21,7 +21,7 @@ struct board_row {
 	uint64_t running, desired; /* numbers of tasks */
 	const char *state;
 	const char *reason; /* may be empty */
-	/* If the table is too tall, converged rows are hidden first and counted as "settled". */
+	/* If the table is too tall, converged rows are hidden first. */
 	bool converged;
 };
 

@@ -1,8 +1,7 @@
 // links: cli
 /*
  * Tests the board (the table that shows the progress of a deployment): how it fits into the
- * terminal, what it omits, and which characters it must never print. The board counts a service as
- * "settled" once the service has converged.
+ * terminal, what it omits, and which characters it must never print.
  */
 #include "cli/board.h"
 
@@ -47,23 +46,23 @@ static void a_small_stack_is_shown_completely(void **state)
 		     "shop_a     0/1   starting\n");
 }
 
-static void settled_services_are_hidden_first(void **state)
+static void converged_services_are_hidden_first(void **state)
 {
 	(void)state;
 	expect_board(three_rows, 3, 80, 3,
 		     "SERVICE    TASKS STATE\n"
 		     "shop_web   2/6   updating: exit status 1\n"
-		     "… and 2 more, 1 of them settled\n");
+		     "… and 2 more, 1 of them converged\n");
 	expect_board(three_rows, 2, 80, 2,
 		     "SERVICE    TASKS STATE\n"
-		     "… and 2 more, 1 of them settled\n");
+		     "… and 2 more, 1 of them converged\n");
 	expect_board(three_rows, 2, 80, 1,
 		     "SERVICE    TASKS STATE\n"
-		     "… and 2 more, 1 of them settled\n");
+		     "… and 2 more, 1 of them converged\n");
 	expect_board((struct board_row[]){three_rows[0], three_rows[0], three_rows[0]}, 3, 80, 3,
 		     "SERVICE   TASKS STATE\n"
 		     "shop_db   1/1   converged\n"
-		     "… and 2 more (settled)\n");
+		     "… and 2 more (converged)\n");
 	expect_board(three_rows, 1, 80, 1,
 		     "SERVICE   TASKS STATE\n"
 		     "shop_db   1/1   converged\n");
@@ -202,7 +201,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_small_stack_is_shown_completely),
-		cmocka_unit_test(settled_services_are_hidden_first),
+		cmocka_unit_test(converged_services_are_hidden_first),
 		cmocka_unit_test(long_lines_are_truncated),
 		cmocka_unit_test(no_line_is_wider_than_the_terminal),
 		cmocka_unit_test(control_characters_do_not_reach_the_terminal),

@@ -1,7 +1,7 @@
 // links: cli
 /*
- * Tests the passphrase prompt and the encryption of data. Data is encrypted in numbered chunks, and
- * a chunk can be decrypted only with the right index, "last chunk" flag and salt.
+ * Tests the passphrase prompt and passphrase-based encryption. Data is encrypted in numbered
+ * chunks, and a chunk can be decrypted only with the right index, "last chunk" flag and salt.
  */
 #include "base/mem.h"
 #include "cli/passphrase.h"

@@ -1,6 +1,6 @@
 # Shell functions for the transcripts in this directory.
 
-# put FILE LINE…: writes a file, and creates its directory.
+# put FILE LINE…: writes the lines to FILE, creating its directory if necessary.
 put() {
 	file=$1
 	shift
