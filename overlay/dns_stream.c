@@ -48,7 +48,7 @@ static void dns_stream_on_end_timer(struct sw_timer *t)
 	s->ops->on_end(s->arg);
 }
 
-/* Offers only the space for the missing bytes, so that a read never spans two messages. */
+/* Offers just enough space for the bytes still expected, so that no read spans two messages. */
 static void dns_stream_on_alloc(uv_handle_t *h, size_t suggested_size, uv_buf_t *buf)
 {
 	struct dns_stream *s = h->data;

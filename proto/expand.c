@@ -60,7 +60,7 @@ struct expansion {
 	struct sw_error *err;
 };
 
-/* Expands the text in place. An error message begins with `description` and `name`. */
+/* Expands the text in place. Any error message is prefixed with `description` and `name`. */
 static int expand_in_place(const struct expansion *e, char **text, const char *description,
 			   const char *name)
 {
