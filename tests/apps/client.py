@@ -73,7 +73,7 @@ def send_traffic(port, journal, flag_file, rate, addresses):
         while os.path.exists(flag_file):
             n = next(request_numbers)
             time.sleep(max(0, start + n / rate - time.monotonic()))
-            time_and_address = f"{time.strftime('%T')} to {addresses[n % len(addresses)]}"
+            time_and_address = f"{time.strftime('%T')} ({addresses[n % len(addresses)]})"
             try:
                 line, error_text = send_one(n), None
             except (OSError, ValueError, http.client.HTTPException) as e:
