@@ -9,12 +9,12 @@
 
 /* The message for a task that is stuck in each step, or NULL if the step needs no explanation. */
 static const char *const reasons[STEP_REMOVED + 1] = {
-	[STEP_PULLING] = "looking for its image",
+	[STEP_PULLING] = "looking for the image",
 	[STEP_JOINING_NETWORKS] = "joining networks",
 	[STEP_CREATING] = "creating container",
 	[STEP_CREATED] = "ready, waiting for the previous task to stop",
 	[STEP_STARTING] = "starting container",
-	[STEP_STOPPING] = "stopping: it will be killed when its grace period ends",
+	[STEP_STOPPING] = "stopping: will be killed when the grace period ends",
 };
 
 /* `activity` describes the operation in progress on the task's container, or is NULL. */

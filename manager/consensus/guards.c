@@ -135,9 +135,9 @@ void guard_rewrite_stale_rejection(struct consensus_core *c, uint64_t sender_id,
 }
 
 /*
- * S16: we may reject entries because the preceding entry in our log has a conflicting term. In that
- * case, we report a lower last index, so that the leader skips back over the whole term in one
- * round trip. The reported index is never below our commit index.
+ * S16: if we reject entries because the preceding entry in our log has a conflicting term, we
+ * report a lower last index. The leader then skips back over that whole term in one round trip. The
+ * reported index is never below our commit index.
  */
 static void guard_add_conflict_hint(const struct consensus_core *c,
 				    struct raft_append_entries_result *r)

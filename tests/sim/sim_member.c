@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-/* ---- the core's callbacks ---- */
+/* ---- callbacks from the consensus core ---- */
 
 static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 {
