@@ -1,8 +1,8 @@
 /*
  * Implements the Overview method, which streams one summary of the cluster's state per second (see
- * manager/overview/overview.h). A "reader" is a dashboard that has called this method. Any manager
- * can serve the call. Nothing is computed or stored while there are no readers. If a reader is
- * slow, some summaries are skipped, so that the reader's queue does not grow.
+ * manager/overview/overview.h). A "reader" is a client of this method: a dashboard or `swarmctl
+ * status`. Any manager can serve the call. Nothing is computed or stored while there are no
+ * readers. If a reader is slow, some summaries are skipped, so that its queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"

@@ -94,7 +94,7 @@ static void a_job_fails_when_its_retries_are_used_up(void **state)
 }
 
 /* A node is lost, so its task is replaced. Later, the original task completes after all. */
-static void a_late_completion_counts_and_survives_history_trimming(void **state)
+static void a_late_completion_is_counted_and_survives_history_trimming(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
 	const Pb__Task *late_task = NULL;
@@ -393,7 +393,7 @@ static void a_dependency_blocks_only_the_first_start_and_the_reason_is_shown(voi
 	world_free(w);
 }
 
-static void a_dependency_on_completion_waits_for_the_job(void **state)
+static void a_dependent_service_waits_for_the_job_to_complete(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 1);
 	uint64_t app_id = new_dependent_service(w, PB__CONDITION__SERVICE_COMPLETED);
@@ -446,7 +446,7 @@ int main(void)
 		cmocka_unit_test(the_tasks_of_a_large_job_are_created_over_several_passes),
 		cmocka_unit_test(a_job_respects_its_concurrency_limit),
 		cmocka_unit_test(the_tasks_of_a_large_job_are_stopped_over_several_passes),
-		cmocka_unit_test(a_late_completion_counts_and_survives_history_trimming),
+		cmocka_unit_test(a_late_completion_is_counted_and_survives_history_trimming),
 		cmocka_unit_test(a_job_fails_when_its_retries_are_used_up),
 		cmocka_unit_test(a_global_job_runs_once_on_each_node),
 		cmocka_unit_test(a_global_job_does_not_wait_for_a_node_that_is_down),
@@ -458,7 +458,7 @@ int main(void)
 		cmocka_unit_test(a_suspended_schedule_starts_nothing),
 		cmocka_unit_test(an_unknown_time_zone_is_reported),
 		cmocka_unit_test(a_dependency_blocks_only_the_first_start_and_the_reason_is_shown),
-		cmocka_unit_test(a_dependency_on_completion_waits_for_the_job),
+		cmocka_unit_test(a_dependent_service_waits_for_the_job_to_complete),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

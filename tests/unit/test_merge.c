@@ -76,7 +76,7 @@ static const struct {
 	{"build secrets", WEB("build: {secrets: [a]}"), OVERRIDE("build: {secrets: [b]}"),
 	 WEB("build: {secrets: [a, b]}")},
 
-	/* empty values have no effect */
+	/* a key without a value has no effect, but an empty list replaces the command */
 	{"'deploy' without a value", WEB("deploy: {replicas: 3}"), OVERRIDE("deploy: "),
 	 WEB("deploy: {replicas: 3}")},
 	{"'command' without a value", WEB("command: [a]"), OVERRIDE("command: "),

@@ -72,7 +72,7 @@ static void a_task_is_reachable_once_every_node_on_its_network_confirms(void **s
 }
 
 /* A single unresponsive node must not hold up a deployment forever. */
-static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
+static void the_wait_times_out_if_a_node_never_confirms(void **state)
 {
 	struct world *w = world_new();
 
@@ -298,7 +298,7 @@ int main(void)
 		cmocka_unit_test(a_wait_times_out_after_ten_seconds),
 		cmocka_unit_test(the_applied_index_of_a_node_is_kept_until_the_node_is_removed),
 		cmocka_unit_test(only_a_stopping_task_skips_the_wait_when_its_node_is_down),
-		cmocka_unit_test(the_wait_for_a_node_that_never_confirms_times_out),
+		cmocka_unit_test(the_wait_times_out_if_a_node_never_confirms),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
