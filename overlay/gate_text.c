@@ -95,9 +95,9 @@ static void append_service(const struct gate_service *s, struct sw_buf *out)
  * The gate's interfaces are up0 (to the host), vx (to other gates) and gw0 (to the containers). The
  * bits 0x80000000 and 0x40000000 are GATE_MARK_FROM_REMOTE and GATE_MARK_TO_LOCAL (gate.h). The map
  * "node_pickers" gives, for each port, the chain that chooses a node (append_node_choice). The map
- * "task_pickers" gives the chain that chooses a local task (append_task_choice). The map "entry"
- * translates another gate's MAC address into a mark. The sets "identity" and "identity6" hold this
- * node's addresses in the ingress network.
+ * "task_pickers" gives the chain that chooses a local task (append_task_choice). The map
+ * "peer_marks" translates another gate's MAC address into a mark. The sets "own_address" and
+ * "own_address6" hold this node's addresses in the ingress network.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
  * ensures that the choice is made only once. We use jump rather than goto because the rules that
@@ -107,9 +107,9 @@ static const char static_chains[] =
 	"chain choose { meta l4proto . th dport vmap @node_pickers; }\n"
 	"chain arriving {\n"
 	"type filter hook prerouting priority mangle;\n"
-	"iifname \"vx\" ct state new ct mark 0 ct mark set ether saddr map @entry\n"
-	"iifname \"up0\" ct state new ct mark 0 ip daddr @identity jump choose\n"
-	"iifname \"up0\" ct state new ct mark 0 ip6 daddr @identity6 jump choose\n"
+	"iifname \"vx\" ct state new ct mark 0 ct mark set ether saddr map @peer_marks\n"
+	"iifname \"up0\" ct state new ct mark 0 ip daddr @own_address jump choose\n"
+	"iifname \"up0\" ct state new ct mark 0 ip6 daddr @own_address6 jump choose\n"
 	"iifname \"up0\" ct direction original ct mark 0x1-0x3fffffff meta mark set ct mark\n"
 	"iifname \"gw0\" ct direction reply ct mark & 0x80000000 != 0 meta mark set ct mark\n"
 	"}\n"
@@ -158,7 +158,7 @@ static void append_node_elements(uint32_t node_number, const char *verb, struct 
 
 	mac_from_ipv4(node_ingress_address(node_number), mac);
 	sw_buf_addf(out,
-		    "%s element inet gate entry { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
+		    "%s element inet gate peer_marks { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
 		    "%s element netdev gate nodes { 0x%x : %02x:%02x:%02x:%02x:%02x:%02x }\n",
 		    verb, mac[0], mac[1], mac[2], mac[3], mac[4], mac[5],
 		    GATE_MARK_FROM_REMOTE | node_number, verb, node_number, mac[0], mac[1], mac[2],
@@ -233,11 +233,11 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 	sw_buf_add_str(out, "table inet gate\ndelete table inet gate\n"
 			    "table netdev gate\ndelete table netdev gate\n"
 			    "table inet gate {\n"
-			    "map entry { type ether_addr : mark; }\n"
+			    "map peer_marks { type ether_addr : mark; }\n"
 			    "map node_pickers { type inet_proto . inet_service : verdict; }\n"
 			    "map task_pickers { type inet_proto . inet_service : verdict; }\n"
-			    "set identity { type ipv4_addr; }\n"
-			    "set identity6 { type ipv6_addr; }\n");
+			    "set own_address { type ipv4_addr; }\n"
+			    "set own_address6 { type ipv6_addr; }\n");
 	sw_buf_add_str(out, static_chains);
 	sw_buf_add_str(out, "}\n"
 			    "table netdev gate {\n"
@@ -247,8 +247,8 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 			    "ether daddr set meta mark & 0x3fffffff map @nodes accept\n"
 			    "}\n}\n");
 	sw_buf_addf(out,
-		    "add element inet gate identity { %s }\n"
-		    "add element inet gate identity6 { %s }\n",
+		    "add element inet gate own_address { %s }\n"
+		    "add element inet gate own_address6 { %s }\n",
 		    addr_format(ADDR_IPV4, node_ingress_address(g->node_number)).text,
 		    addr_format(ADDR_IPV6, node_ingress_address(g->node_number)).text);
 	return sw_hash_str(sw_buf_str(out) + start);
@@ -260,7 +260,7 @@ static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
  * flushing this chain. If the existing tables differ from ours, no chain has this name, and the
  * takeover fails.
  */
-static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
+static const char hash_chain_format[] = "%s chain inet gate tables_%016" PRIx64 "\n";
 
 /*
  * Appends commands for the nodes and services that were added or changed after generation `since`.
@@ -311,7 +311,7 @@ void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out)
 		return;
 	sw_buf_addf(out, hash_chain_format, "flush", append_tables(g, &tables));
 	sw_buf_fini(&tables);
-	sw_buf_add_str(out, "flush map inet gate entry\nflush map netdev gate nodes\n"
+	sw_buf_add_str(out, "flush map inet gate peer_marks\nflush map netdev gate nodes\n"
 			    "flush map inet gate node_pickers\nflush map inet gate task_pickers\n");
 	append_removals(g, 0, out);
 	append_updates(g, 0, out);

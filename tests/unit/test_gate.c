@@ -133,17 +133,17 @@ static void the_rules_are_as_expected(void **state)
 		"table inet gate\ndelete table inet gate\n"
 		"table netdev gate\ndelete table netdev gate\n"
 		"table inet gate {\n"
-		"map entry { type ether_addr : mark; }\n"
+		"map peer_marks { type ether_addr : mark; }\n"
 		"map node_pickers { type inet_proto . inet_service : verdict; }\n"
 		"map task_pickers { type inet_proto . inet_service : verdict; }\n"
-		"set identity { type ipv4_addr; }\n"
-		"set identity6 { type ipv6_addr; }\n"
+		"set own_address { type ipv4_addr; }\n"
+		"set own_address6 { type ipv6_addr; }\n"
 		"chain choose { meta l4proto . th dport vmap @node_pickers; }\n"
 		"chain arriving {\n"
 		"type filter hook prerouting priority mangle;\n"
-		"iifname \"vx\" ct state new ct mark 0 ct mark set ether saddr map @entry\n"
-		"iifname \"up0\" ct state new ct mark 0 ip daddr @identity jump choose\n"
-		"iifname \"up0\" ct state new ct mark 0 ip6 daddr @identity6 jump choose\n"
+		"iifname \"vx\" ct state new ct mark 0 ct mark set ether saddr map @peer_marks\n"
+		"iifname \"up0\" ct state new ct mark 0 ip daddr @own_address jump choose\n"
+		"iifname \"up0\" ct state new ct mark 0 ip6 daddr @own_address6 jump choose\n"
 		"iifname \"up0\" ct direction original ct mark 0x1-0x3fffffff meta mark set ct "
 		"mark\n"
 		"iifname \"gw0\" ct direction reply ct mark & 0x80000000 != 0 meta mark set ct "
@@ -313,7 +313,7 @@ static void the_gate_is_rebuilt_when_its_node_number_changes(void **state)
 	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
 	gate_fixture_generate_commands(&g, &commands);
 	assert_true(contains(&commands, "delete table inet gate\n"));
-	assert_true(contains(&commands, "identity { 198.18.0.57 }"));
+	assert_true(contains(&commands, "own_address { 198.18.0.57 }"));
 	gate_fixture_teardown(&g, &commands);
 }
 
@@ -348,8 +348,8 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 
 /*
  * A restarted agent takes over an existing table only if the table has the expected structure. A
- * hash of the structure is stored in the name of an empty chain ("as_HASH"). A takeover begins by
- * flushing that chain, so the takeover fails if the hash is different.
+ * hash of the structure is stored in the name of an empty chain ("tables_HASH"). A takeover begins
+ * by flushing that chain, so the takeover fails if the hash is different.
  */
 static void existing_rules_are_taken_over_only_if_their_structure_matches(void **state)
 {
@@ -361,7 +361,7 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 	(void)state;
 	gate_fixture_setup_with_web(&g, &fresh_rules);
 	gate_append_takeover_commands(g.gate, &takeover);
-	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
+	assert_int_equal(strncmp(takeover.data, "flush chain inet gate tables_", 29), 0);
 	chain_text_len = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
 	add_chain_command = sw_asprintf("add %.*s\n", (int)chain_text_len, takeover.data + 6);
 	assert_true(contains(&fresh_rules, add_chain_command));

@@ -145,7 +145,7 @@ static void print_rule_update(const char *target, const char *text, const struct
 			      size_t n_flows)
 {
 	/* Skip the fixed tables at the start of the text; test_gate.c checks those. */
-	const char *rest = strstr(text, "add element inet gate identity ");
+	const char *rest = strstr(text, "add element inet gate own_address ");
 
 	if (is_shown("updates"))
 		PRINT("%s the rules of %s\n",
