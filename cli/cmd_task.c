@@ -20,14 +20,6 @@ enum {
 	MAX_ERROR_BYTES = 480, /* the limit with --no-trunc */
 };
 
-static char *task_name(const Pb__Task *t, const Pb__Service *s)
-{
-	const char *name = s != NULL ? s->spec->name : "?";
-
-	return t->slot != 0 ? sw_asprintf("%s.%u", name, t->slot)
-			    : sw_asprintf("%s.%s", name, sw_id_format(t->node_id).text);
-}
-
 struct named_task {
 	const Pb__Task *task;
 	char *name;
@@ -164,7 +156,7 @@ int cli_print_tasks(struct cli *cli, const struct object_list *tasks, struct sw_
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
 		sorted_tasks[n_tasks++] = (struct named_task){
-			t, task_name(t, cli_find_by_id(&services, t->service_id))};
+			t, task_short_name(t, cli_find_by_id(&services, t->service_id))};
 	}
 	qsort(sorted_tasks, n_tasks, sizeof *sorted_tasks, by_name_then_newest);
 	for (size_t i = 0; i < n_tasks; i++) {

@@ -184,6 +184,14 @@ static void show_progress(struct wait *w)
 	fflush(stdout);
 }
 
+static void print_task_status(const Pb__Task *t, const Pb__Service *s)
+{
+	sw_autofree char *name = task_short_name(t, s);
+
+	fprintf(stderr, "%s: %s: %s\n", name, task_state_info(t->state)->name,
+		t->message[0] != 0 ? t->message : "no reason given yet");
+}
+
 /* Lists each task that should be running but is not, and says why. */
 static void print_why_not_converged(const struct wait *w)
 {
@@ -201,13 +209,9 @@ static void print_why_not_converged(const struct wait *w)
 			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 			    (t->restarting || t->state != PB__TASK_STATE__TASK_RUNNING) &&
 			    t != tally.problem_task)
-				fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, t->slot,
-					task_state_info(t->state)->name,
-					t->message[0] != 0 ? t->message : "no reason given yet");
+				print_task_status(t, s);
 		if (tally.problem_task != NULL && !outcome_has_converged(&w->observed, s))
-			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, tally.problem_task->slot,
-				task_state_info(tally.problem_task->state)->name,
-				tally.problem_task->message);
+			print_task_status(tally.problem_task, s);
 	}
 }
 
@@ -233,6 +237,7 @@ static void print_log_tails(struct wait *w)
 		const Pb__Task *t = outcome_find_crashing_task(&w->observed, s),
 			       *problem_task = outcome_count_tasks(&w->observed, s).problem_task;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
+		sw_autofree char *task_name = NULL;
 		struct sw_id_text id;
 		struct sw_error ignored;
 
@@ -248,7 +253,8 @@ static void print_log_tails(struct wait *w)
 		id = sw_id_format(t->id);
 		req.ref = id.text;
 		req.tail = LOG_TAIL_LINES;
-		fprintf(stderr, "Last output of %s.%u:\n", s->spec->name, t->slot);
+		task_name = task_short_name(t, s);
+		fprintf(stderr, "Last output of %s:\n", task_name);
 		(void)!client_call_streaming(w->client, METHOD_ServiceLogs, &req.base, &ops, w,
 					     &ignored);
 	}

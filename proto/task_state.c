@@ -1,7 +1,9 @@
-/* The table of task states and their properties. */
+/* The table of task states and their properties, and the naming of tasks. */
 #include "proto/task_state.h"
 
+#include "base/id.h"
 #include "base/mem.h"
+#include "base/str.h"
 
 static const struct task_state states[] = {
 	/* state, name, live, holds_resources, started, failed */
@@ -28,4 +30,12 @@ const struct task_state *task_state_info(Pb__TaskState s)
 	for (size_t i = 0; i < SW_COUNT(states) && states[i].state <= s; i++)
 		row = &states[i];
 	return row;
+}
+
+char *task_short_name(const Pb__Task *t, const Pb__Service *s)
+{
+	const char *service_name = s != NULL ? s->spec->name : "?";
+
+	return t->slot != 0 ? sw_asprintf("%s.%u", service_name, t->slot)
+			    : sw_asprintf("%s.%s", service_name, sw_id_format(t->node_id).text);
 }

@@ -18,6 +18,12 @@ struct task_state {
 /** Looks up a state. Never returns NULL: an unknown value maps to the next lower known state. */
 const struct task_state *task_state_info(Pb__TaskState s);
 
+/**
+ * Returns the name SERVICE.SLOT, or SERVICE.NODE_ID if the service is global. `s` is the task's
+ * service, or NULL if that is unknown. The caller frees the result.
+ */
+char *task_short_name(const Pb__Task *t, const Pb__Service *s);
+
 /** Whether the task counts as a replica of its service: it is meant to run and has not ended. */
 static inline bool task_counts_as_replica(const Pb__Task *t)
 {
