@@ -32,7 +32,9 @@ struct transfer {
 	char address[128];
 	uint64_t index, size, offset; /* the snapshot's index and size; the current chunk's start */
 	void *snapshot;
-	uint64_t started_ms, sent_ms; /* when the transfer began; when a chunk was last sent */
+	uint64_t started_ms;    /* when the transfer began */
+	uint64_t first_sent_ms; /* when the current chunk was first sent */
+	uint64_t last_sent_ms;  /* when the current chunk was last sent or resent */
 	struct transfer *next;
 };
 

@@ -115,7 +115,7 @@ static void snapshot_transfer_send_chunk(struct consensus_core *c, struct transf
 				    .term = raft_current_term(&c->raft)};
 	sw_autofree uint8_t *chunk = sw_alloc(chunk_len + 1);
 
-	t->sent_ms = c->now;
+	t->last_sent_ms = c->now;
 	if (c->snapshot.index != t->index)
 		return; /* a newer snapshot exists; snapshot_transfer_tick will end this transfer */
 	if (chunk_len > 0 &&
@@ -155,7 +155,7 @@ void snapshot_transfer_begin(struct consensus_core *c, uint64_t peer_id, const c
 	t = sw_new(struct transfer);
 	t->peer_id = peer_id;
 	t->index = index;
-	t->started_ms = c->now;
+	t->started_ms = t->first_sent_ms = c->now;
 	strncpy(t->address, address, sizeof t->address - 1);
 	t->snapshot = c->io.snapshot_open(c->io.arg, index, &t->size);
 	if (t->snapshot == NULL) {
@@ -183,11 +183,12 @@ void snapshot_transfer_on_ack(struct consensus_core *c, uint64_t sender_id,
 	 * A late acknowledgment of an earlier chunk is ignored. But if the peer still reports an
 	 * earlier offset after CHUNK_RETRY_MS, the peer must have restarted and lost its chunks.
 	 */
-	if (f->ack.received_bytes < t->offset && c->now < t->sent_ms + CHUNK_RETRY_MS)
+	if (f->ack.received_bytes < t->offset && c->now < t->first_sent_ms + CHUNK_RETRY_MS)
 		return;
 	if (f->ack.received_bytes == t->offset)
 		return;
 	t->offset = f->ack.received_bytes;
+	t->first_sent_ms = c->now;
 	snapshot_transfer_send_chunk(c, t);
 }
 
@@ -204,9 +205,8 @@ void snapshot_transfer_tick(struct consensus_core *c)
 			snapshot_transfer_stop(c, link, 0);
 			continue;
 		}
-		if (c->now >= t->sent_ms + CHUNK_RETRY_MS) {
+		if (c->now >= t->last_sent_ms + CHUNK_RETRY_MS)
 			snapshot_transfer_send_chunk(c, t);
-		}
 		link = &t->next;
 	}
 }
@@ -216,8 +216,8 @@ uint64_t snapshot_transfer_next_tick_ms(const struct consensus_core *c)
 	uint64_t next_tick_ms = UINT64_MAX;
 
 	for (const struct transfer *t = c->transfers; t != NULL; t = t->next)
-		if (t->sent_ms + CHUNK_RETRY_MS < next_tick_ms)
-			next_tick_ms = t->sent_ms + CHUNK_RETRY_MS;
+		if (t->last_sent_ms + CHUNK_RETRY_MS < next_tick_ms)
+			next_tick_ms = t->last_sent_ms + CHUNK_RETRY_MS;
 	return next_tick_ms;
 }
 

@@ -359,6 +359,18 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	assert_false(ack_triggers_chunk(6, 100, 4));
 }
 
+static void a_resent_chunk_does_not_hide_that_the_receiver_has_restarted(void **state)
+{
+	(void)state;
+	begin_snapshot_transfer();
+	assert_true(ack_triggers_chunk(6, 100, 4));
+	clear_sent_frames();
+	advance_clock_with_periodic_acks(2, 400);
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 4);
+	assert_true(ack_triggers_chunk(6, 100, 0));
+	assert_int_equal(last_frame_sent(3, CONSENSUS_FRAME_SNAPSHOT).snapshot.offset, 0);
+}
+
 /* Member 3 rejects a heartbeat, because it has not yet installed the snapshot. */
 static void receive_heartbeat_rejection(void)
 {
@@ -483,6 +495,8 @@ int main(void)
 		cmocka_unit_test_teardown(each_chunk_is_resent_until_it_is_acknowledged, teardown),
 		cmocka_unit_test_teardown(
 			a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over, teardown),
+		cmocka_unit_test_teardown(
+			a_resent_chunk_does_not_hide_that_the_receiver_has_restarted, teardown),
 		cmocka_unit_test_teardown(
 			a_delivered_snapshot_is_not_resent_while_it_is_being_installed, teardown),
 		cmocka_unit_test_teardown(two_members_receive_a_snapshot_at_the_same_time,
