@@ -36,7 +36,7 @@ bool image_equal_ignoring_digest(const char *a, const char *b);
 /** Whether a shell pattern matches the name. The pattern may leave out the tag and digest. */
 bool image_matches(const char *image, const char *pattern);
 /**
- * Returns the host in a registry's URL; the scheme is optional. For Docker Hub and for an empty
+ * Extracts the host from a registry URL, whose scheme is optional. For Docker Hub and for an empty
  * URL, the host is "docker.io". The caller frees the result.
  */
 char *image_host_from_registry_url(const char *url);

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Benchmarks a cluster of three managers: deployment and removal times, memory use, write throughput and failover.
-# Each line of output shows a measurement, its design target and, for comparison, the figure for Docker's swarm mode.
+# Each line of output shows a measurement. Some lines also show the design target and Docker's result.
 #
 # These helpers come from integration/lib.sh:
 #   start_lab NODES MANAGERS    starts the "lab", a cluster of nodes n1, n2, ... on this host

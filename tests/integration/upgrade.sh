@@ -2,7 +2,7 @@
 # Tests upgrades and downgrades of a cluster under a steady load. The nodes are upgraded one by one, then downgraded all
 # at once, and then upgraded again. Finally, the test upgrades the cluster's data format. After that, a downgrade is
 # impossible.
-# The old and the new release are both built from this source tree. In the new release, proto/format_version.c is
+# The old and new releases are both built from this source tree. In the new release, proto/format_version.c is
 # compiled differently, so that changing the placement strategy requires format version 0.2.
 set -uo pipefail
 LAB=${LAB:-upgrade}

@@ -40,7 +40,7 @@ make_initrd() {
 	(cd "$root" && find . | cpio -o -H newc --quiet) >"$work_dir/initrd.cpio"
 }
 
-# Prints the console's output except for the heartbeat lines of vm/guest.sh. Kills the machine if it goes silent.
+# Prints the console output, except for the heartbeat lines from vm/guest.sh. Kills the machine if it goes silent.
 watch_console() {
 	local line status
 	while IFS= read -r -t "$(scaled_time_limit 45)" line; status=$?; [ $status = 0 ]; do

@@ -1,5 +1,5 @@
 /*
- * Replaces the clocks of base/clock.c with clocks that keep running, but that a test can shift
+ * Replaces the clocks in base/clock.c. The replacements run normally, but a test can shift them
  * forward or back. The event loop's timers are not affected.
  */
 #pragma once
