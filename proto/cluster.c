@@ -10,7 +10,6 @@ void cluster_set_defaults(Pb__Cluster *c)
 {
 	c->task_history_limit = CLUSTER_DEFAULT_TASK_HISTORY;
 	c->heartbeat_ms = CLUSTER_DEFAULT_HEARTBEAT_MS;
-	/* the lifetime of new node certificates */
 	c->node_cert_lifetime_ms = CLUSTER_DEFAULT_CERT_EXPIRY_HOURS * HOUR_MS;
 	c->placement = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD;
 }

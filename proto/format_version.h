@@ -1,6 +1,6 @@
 /**
- * The cluster's format version determines what the managers may store, and every node must support
- * it. A format version is named after the release that introduced it, for example 0.2.
+ * The cluster's format version determines what the managers may store. Every node must support that
+ * version. A format version is named after the release that introduced it, for example 0.2.
  *
  * During an upgrade, nodes that run different releases must work together. A new kind of data is
  * stored only after all nodes support it. Each incompatible change therefore has a row in

@@ -62,8 +62,8 @@ static int64_t lifetime_ms(const Pb__Task *t)
 
 /*
  * Returns how many times to double the delay. We go back from the slot's newest task, and count the
- * consecutive tasks that lived for less than STABLE_LIFETIME_MS. Each of these tasks except the
- * first doubles the delay.
+ * consecutive tasks that lived for less than STABLE_LIFETIME_MS. If there are N such tasks, the
+ * delay is doubled N - 1 times.
  */
 static uint32_t count_delay_doublings(const struct slot *s, const Pb__Task *dead_task)
 {

@@ -1,7 +1,8 @@
 /*
- * An HTTP connection. Socket events, timeouts and calls from the request handler only update the
- * connection's state and schedule a step (connection_on_step), which runs later on the loop. The
- * step parses the input, calls the handler, writes the output, and decides what to wait for next.
+ * An HTTP connection. The work is done in a deferred step (connection_on_step), which parses the
+ * input, calls the request handler, writes the output, and decides what to wait for next. On a
+ * socket event, a timeout or a call from the handler, we only update the connection's state and
+ * schedule that step.
  */
 #include "base/assert.h"
 #include "proto/http/internal.h"

@@ -638,7 +638,7 @@ static void do_report(char *args)
 	leader_record_status(fixture.leader, t->node_id, s);
 }
 
-static void do_describe(char *args)
+static void do_send_description(char *args)
 {
 	uint64_t node_id = parse_id(&args);
 	sw_automsg Pb__NodeDescription *d = msg_text_read(&pb__node_description__descriptor, args);
@@ -840,9 +840,10 @@ static const struct transcript_command commands[] = {
 	{"show-moves", do_show_moves}, /* SERVICE: shows the tasks that a rebalance would move */
 	{"show-events", do_enable_events}, /* shows events from now on */
 	{"report", do_report},             /* TASK STATE FIELDS: the task's node sends a status */
-	{"send-description", do_describe}, /* NODE FIELDS: the node sends its description */
-	{"silence", do_silence},           /* NODE: its heartbeats stop */
-	{"revive", do_revive},             /* NODE: its heartbeats resume */
+	/* NODE FIELDS: the node sends its description */
+	{"send-description", do_send_description},
+	{"silence", do_silence}, /* NODE: its heartbeats stop */
+	{"revive", do_revive},   /* NODE: its heartbeats resume */
 	/* NODE: its host is up, but its agent is not */
 	{"refuse-connection", do_refuse_connection},
 	{"down", do_mark_down},       /* NODE: marks it as down and begins a new term */

@@ -1,7 +1,8 @@
 // links: image
 /*
- * Tests the download of one layer: how it resumes from a "part" (a partial download on disk), and
- * how it falls back from one source to the next. The registry and the other nodes are simulated.
+ * Tests the download of one layer: how it resumes from a part file (a partial download on disk),
+ * and how it falls back from one source to the next. The registry and the other nodes are
+ * simulated.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -190,7 +191,7 @@ static int teardown(void **state)
  * Pulls a layer whose first bytes are already on disk. If `corrupt_offset` is not 0, the byte at
  * that offset is corrupt.
  */
-static void pull_with_part(size_t corrupt_offset)
+static void pull_with_part_file(size_t corrupt_offset)
 {
 	sw_autofree char *dir = sw_asprintf("%s/part", img_store_dir(fixture.puller.store));
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, strchr(fixture.packed.diff_id, ':') + 1);
@@ -218,7 +219,7 @@ static void pull_with_part(size_t corrupt_offset)
 static void only_the_missing_bytes_are_requested(void **state)
 {
 	(void)state;
-	pull_with_part(0);
+	pull_with_part_file(0);
 	assert_int_equal(fixture.n_registry_calls, 1);
 	assert_int_equal(fixture.last_offset, PART_SIZE);
 }
@@ -256,8 +257,8 @@ static void nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progre
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.node_log, "a!bbbbbbbbb");
 	/*
-	 * The previous pull left a part behind, and the corrupt bytes might be in that part. The
-	 * node is therefore blamed only after a download from offset 0 has failed as well.
+	 * The previous pull left a part file behind, and the corrupt bytes might be in that file.
+	 * The node is therefore blamed only after a download from offset 0 has failed as well.
 	 */
 	assert_int_equal(pull_from_nodes("cck", NULL), 0);
 	assert_string_equal(fixture.node_log, "aa!b");
@@ -319,10 +320,10 @@ static void a_fully_downloaded_layer_is_verified_without_a_request(void **state)
 	assert_int_equal(fixture.n_registry_calls, 0);
 }
 
-static void a_corrupt_part_is_downloaded_again(void **state)
+static void a_corrupt_part_file_is_downloaded_again(void **state)
 {
 	(void)state;
-	pull_with_part(PART_SIZE / 2);
+	pull_with_part_file(PART_SIZE / 2);
 	assert_int_equal(fixture.n_registry_calls, 2);
 	assert_int_equal(fixture.last_offset, 0);
 }
@@ -343,7 +344,7 @@ int main(void)
 			failed_nodes_are_not_asked_again_after_the_registry_fails, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_fully_downloaded_layer_is_verified_without_a_request, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_corrupt_part_is_downloaded_again, setup,
+		cmocka_unit_test_setup_teardown(a_corrupt_part_file_is_downloaded_again, setup,
 						teardown),
 	};
 
