@@ -4,7 +4,8 @@
  * When a manager of an existing cluster starts, it sends a join request. Any manager may receive
  * the request. The receiver notes the caller's address and forwards the request to the leader, if
  * there is one. The leader adds the caller to the group, unless the caller is already a member. The
- * leader also stores the caller's address and the newest format version that the caller supports.
+ * leader also stores the caller's address and its format version (the newest version of the
+ * cluster's data format that the caller supports).
  *
  * The node objects in the store determine who should be a member. A demoted node is removed from
  * the group. So is an orphan: a member whose Raft ID is not in any node object. For example, a

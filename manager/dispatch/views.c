@@ -3,8 +3,8 @@
  * endpoints, services and peers. Each task that is a member of the network has an endpoint. The
  * peers are the nodes that take part in the network.
  *
- * The ingress network is special in two ways: every session uses it, and its members are the tasks
- * that have an ingress port (a port that is published on every node).
+ * The ingress network is special. Its members are the tasks that have an ingress port (a port that
+ * is published on every node). Once any service has such a port, every session uses the network.
  */
 #include "manager/dispatch/assigner_internal.h"
 
