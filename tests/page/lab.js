@@ -26,8 +26,8 @@ const lab = (...args) => execFileSync(`${repoRoot}/deploy/lab`, args, { stdio: '
 const { ctl, deploy, runStatusCommand, startDashboard } = swarmctl('--context', 'ann');
 const memoryMiB = child => Number(/VmRSS:\s*(\d+)/.exec(fs.readFileSync(`/proc/${child.pid}/status`))[1]) / 1024;
 
-function issueContext(name, ...options) {
-	lab('ctl', 'n1', 'operator', 'issue', ...options, '-o', `${workDir}/${name}.ctx`, name);
+function createOperatorContext(name, ...options) {
+	lab('ctl', 'n1', 'operator', 'create', ...options, '-o', `${workDir}/${name}.ctx`, name);
 	swarmctl().ctl('context', 'import', `${workDir}/${name}.ctx`);
 }
 
@@ -314,8 +314,8 @@ async function testFailures(page, server) {
 }
 
 main(async () => {
-	issueContext('ann');
-	issueContext('viewer', '--read-only');
+	createOperatorContext('ann');
+	createOperatorContext('viewer', '--read-only');
 	const server = await startDashboard('--write'), page = await newPage(server.link);
 
 	for (const runTests of [testChanges, testAccess, testHostileText, testFailures])

@@ -94,8 +94,8 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 }
 
 /*
- * Peers reject a certificate once its root has expired. If the certificate itself were still valid,
- * the node would see no reason to renew it.
+ * Peers reject a certificate once its root has expired. If the certificate had a later expiration
+ * date than the root, the node would not know that it needs a new certificate.
  */
 static void no_certificate_outlives_its_root(void **state)
 {

@@ -3,10 +3,12 @@
  * Tests malformed requests and replies, the ways in which an RPC call can end, and health checks.
  * The clock moves only when a test calls advance_clock().
  *
- * The helpers come from rpc_connections.h. start_held_call starts a call that the server leaves
- * unanswered. It returns the client's stream, and stores the server's stream in
- * w->unanswered_stream. RUN_UNTIL runs the loop until a condition holds. expect_calls_ended waits
- * until the given number of calls have ended, and checks the last call's error code and message.
+ * The helpers come from rpc_connections.h:
+ * - start_held_call starts a call that the server leaves unanswered. It returns the client's
+ *   stream, and stores the server's stream in w->unanswered_stream.
+ * - RUN_UNTIL runs the loop until a condition holds.
+ * - expect_calls_ended waits until the given number of calls have ended, and checks the last call's
+ *   error code and message.
  */
 #include "tests/unit/rpc_connections.h"
 
