@@ -38,8 +38,8 @@ static void append_name(struct sw_buf *list, const char *s)
 
 /*
  * Finds the nodes and operators (remote users) that still have old certificates. Each node and
- * operator has a `ca_version`, which identifies the CA that issued its certificate. The current CA
- * is cluster->ca_version.
+ * operator has a `ca_version`, which identifies the CA that issued its certificate. The current
+ * CA's version is cluster->ca_version.
  */
 static int read_rotation_result(struct cli *cli, const Pb__Cluster *cluster,
 				struct rotation_result *ret, struct sw_error *err)

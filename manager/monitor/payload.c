@@ -65,8 +65,8 @@ char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_
 	size_t n_omitted = 0;
 
 	/*
-	 * Events are sorted by version (their Raft index) rather than by ID, because IDs depend on
-	 * the clocks of different leaders.
+	 * Events are sorted by version (their Raft index) rather than by ID. An event's ID is based
+	 * on the leader's clock, and successive leaders' clocks may differ.
 	 */
 	for (const struct store_object *object;
 	     (object = store_next(s, PB__KIND__KIND_EVENT, &store_it)) != NULL;)
