@@ -81,7 +81,7 @@ static char *copy_text_or_empty(const struct yaml_node *map, const char *key)
 	return sw_strdup(text != NULL ? text : "");
 }
 
-/* These messages have no subject, because diag_report prints the key's path before them. */
+/* These messages begin with a verb, because diag_report prints the key's path before them. */
 static void warn_about_ignored_keys(struct compose_loader *l, const struct yaml_node *build,
 				    const struct compose_path *path)
 {

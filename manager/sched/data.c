@@ -12,7 +12,9 @@
  * 4. Otherwise the task may run on any node, and starts with an empty volume.
  *
  * If the chosen node can't take the task, the task waits. Starting it elsewhere would be
- * dangerous: a database with an empty volume looks healthy even though its data is missing.
+ * dangerous: a database with an empty volume looks healthy even though its data is missing. The
+ * exception is a node that the service's placement constraints exclude: in that case, the task is
+ * placed elsewhere.
  */
 #include "base/clock.h"
 #include "base/date.h"

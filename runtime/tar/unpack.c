@@ -4,9 +4,9 @@
  * entry is refused, the whole archive is rejected.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below. It is converted
- * to an overlayfs whiteout, which is a character device with the number 0:0. If a directory
- * contains ".wh..wh..opq", it is marked as opaque, which hides that directory's contents in the
- * layers below.
+ * to an overlayfs whiteout, which is a character device with the number 0:0. A directory that
+ * contains ".wh..wh..opq" is marked as opaque. This hides any files that the layers below have in
+ * that directory.
  */
 #include "runtime/tar/tar.h"
 
