@@ -1,5 +1,5 @@
 # The demo application: nginx forwards requests to three small web servers, which keep their data in Redis.
-# The web server's image is built from web/Dockerfile, by `swarmctl image build` or `swarmctl stack deploy --build`.
+# The web server's image is built from web/Dockerfile by `swarmctl image build` or `swarmctl stack deploy --build`.
 # No registry is needed for that image.
 version: "3.9"
 

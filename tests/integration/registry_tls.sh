@@ -41,7 +41,7 @@ registry_is_up() {
 	on_registry_host curl -sf --cacert "$work_dir/pki/server-ca.crt" \
 		--cert "$work_dir/pki/agent.crt" --key "$work_dir/pki/agent.key" "https://$registry/v2/"
 }
-check "the registry answers a client with a certificate" within 10 registry_is_up
+check "the registry answers a client that presents a certificate" within 10 registry_is_up
 printf 'FROM scratch\nADD Dockerfile /\nCMD ["x"]\n' >"$work_dir/ctx/Dockerfile"
 check "an image is built" ctl n1 image build -q -t $registry/team/app:1 "$work_dir/ctx"
 push() { ctl n1 image push $registry/team/app:1; }

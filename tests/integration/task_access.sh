@@ -51,7 +51,7 @@ exits_with() {
 	status=$?
 	[ $status = "$expected" ] || { echo "expected status $expected, got $status"; return 1; }
 }
-in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in a terminal; drive_terminal.py plays the user and follows SCRIPT
+in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in a terminal; SCRIPT tells drive_terminal.py what to type
 	local script=$1
 	shift
 	timeout "$(scaled_time_limit 60)" python3 "$integration_dir/drive_terminal.py" "$script" "$lab_script" ctl "$@"
@@ -251,7 +251,7 @@ check "--tail applies to each task separately" \
 	output_is "2" sh -c "LAB=$LAB $lab_script ctl n1 logs --tail 1 --raw s_chatty 2>/dev/null | grep -c tick"
 check "--timestamps adds the time" output_matches "^20..-..-..T.*begin" ctl n1 logs -t s_chatty
 check "--since omits older lines" not output_matches "begin" ctl n1 logs --since 1s s_chatty
-check "a 4 MB log arrives complete" \
+check "a 4 MB log arrives in full" \
 	output_is "60000" sh -c "LAB=$LAB $lab_script ctl n3 logs --raw s_biglog | grep -c '^line .* queues$'"
 check "a slow reader gets the whole log" \
 	output_is "60000" \

@@ -8,7 +8,7 @@
  *     > NodeRemove ref: "n1"     a request
  *     n1                         a line of standard output
  *     ! warning: …               a line of standard error
- *     = 1                        an exit status that is not 0
+ *     = 1                        a nonzero exit status
  *
  * The lines before a command set up the managers (see lib/fake_manager.h). An "object" line adds an
  * object to the cluster for the rest of the transcript. Lines such as "answer" and "refuse" say how

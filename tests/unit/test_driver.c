@@ -150,7 +150,7 @@ static void a_runtime_returns_its_exit_code_or_is_killed_at_the_deadline(void **
 	assert_int_equal(exit_code, -1);
 }
 
-static void the_output_of_a_runtime_is_read_to_its_end(void **state)
+static void the_output_of_a_runtime_is_read_in_full(void **state)
 {
 	enum { OUTPUT_BYTES = 100000 }; /* large enough to need many reads */
 	char *argv[] = {"/bin/sh", "-c", "printf 'a\\n%099998d' 0", NULL};
@@ -173,7 +173,7 @@ int main(void)
 		cmocka_unit_test(the_open_files_limit_is_the_hard_rlimit_of_this_process),
 		cmocka_unit_test(processes_in_other_pid_namespaces_are_not_killed),
 		cmocka_unit_test(a_runtime_returns_its_exit_code_or_is_killed_at_the_deadline),
-		cmocka_unit_test(the_output_of_a_runtime_is_read_to_its_end),
+		cmocka_unit_test(the_output_of_a_runtime_is_read_in_full),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

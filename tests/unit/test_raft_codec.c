@@ -104,7 +104,7 @@ static void an_entry_of_the_maximum_size_is_accepted(void **state)
 }
 
 /* A header is 10 bytes long: the version, the frame type and an 8-byte term. */
-static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
+static void headers_that_are_truncated_or_lack_a_term_are_refused(void **state)
 {
 	const uint8_t without_term[10] = {1, CONSENSUS_FRAME_REMOVED},
 		      short_header[9] = {2, CONSENSUS_FRAME_REMOVED, 5};
@@ -199,7 +199,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_complete_frames_of_our_version_are_accepted),
 		cmocka_unit_test(an_entry_of_the_maximum_size_is_accepted),
-		cmocka_unit_test(a_header_that_has_no_term_or_is_cut_short_is_malformed),
+		cmocka_unit_test(headers_that_are_truncated_or_lack_a_term_are_refused),
 		cmocka_unit_test(impossible_frames_are_refused),
 		cmocka_unit_test(damaged_configurations_are_refused),
 	};

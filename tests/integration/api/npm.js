@@ -4,7 +4,7 @@ const assert = require("assert");
 const { once } = require("events");
 const { PassThrough } = require("stream");
 
-/** Reads the stream to its end, and returns [stdout, stderr]. */
+/** Reads the whole stream, and returns [stdout, stderr]. */
 async function readOutputs(docker, stream) {
 	const out = new PassThrough(), err = new PassThrough();
 	docker.modem.demuxStream(stream, out, err);
