@@ -1,6 +1,6 @@
 /**
- * Loads libcurl on first use. Together with the libraries that it needs for other protocols (LDAP,
- * Kerberos, RTMP, SSH), libcurl would take up a fifth of an idle agent's memory.
+ * Loads libcurl on first use. If loaded at startup, libcurl and its dependencies (for
+ * LDAP, Kerberos, RTMP and SSH) would take up a fifth of an idle agent's memory.
  */
 #pragma once
 

@@ -70,7 +70,7 @@ struct rpc_peer *identify_original_caller(const struct rpc_stream *s)
 enum { LEADER_POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
 /*
  * Requests are kept in memory in case they must be retried. That memory must be limited, because
- * even an unauthenticated caller can send a request that gets forwarded: a certificate request.
+ * certificate requests are forwarded too, and they may come from unauthenticated callers.
  */
 enum { MAX_FORWARDED_CALLS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
 /*
