@@ -31,7 +31,7 @@ struct control_env {
 	void (*get_last_entry)(void *arg, uint64_t *ret_term, uint64_t *ret_index);
 	/** Restarts this manager as the only member of a new Raft group. */
 	int (*recover)(void *arg, struct sw_error *err);
-	/** Calls cb once the store includes every acknowledged write, for a linearizable read. */
+	/** For linearizable reads: calls cb when the store includes all acknowledged writes. */
 	void (*read_barrier)(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg);
 	/** Finds a time zone by name, or returns NULL. The caller must not free the result. */
 	const struct sw_zone *(*find_time_zone)(void *arg, const char *name);
@@ -46,7 +46,7 @@ struct control *control_new(const struct control_env *env);
 void control_end_log_streams(struct control *c);
 /** Ends the streams of the Overview RPC, which would otherwise delay closing the server. */
 void control_end_overview_streams(struct control *c);
-/** Fails pending writes with SW_ECANCELED, and calls cb once `c` has been freed. */
+/** Fails pending writes with SW_ECANCELED, and calls cb after `c` has been freed. */
 void control_close(struct control *c, void (*cb)(void *), void *arg);
 
 /**
