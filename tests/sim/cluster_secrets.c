@@ -8,7 +8,7 @@
  * - A version is not removed while a service's revision uses it.
  * - When a file's content changes, a service gets a new revision if and only if it uses the file.
  * - A container gets the versions that are listed in its revision.
- * - No unused version is left at the end.
+ * - No unused version is left at the end of the simulation.
  */
 #include "base/mem.h"
 #include "base/str.h"
