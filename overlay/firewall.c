@@ -274,7 +274,7 @@ struct change {
 	const struct chain *chain; /* the forward chain */
 	const struct firewall_config *config;
 	bool write_our_chain;  /* create our chain, or replace its rules */
-	bool add_jump;         /* add a jump to our chain */
+	bool add_jump;         /* add a rule that jumps to our chain */
 	bool remove_jumps;     /* remove the existing jumps first */
 	bool remove_our_chain; /* remove our chain */
 	size_t position;       /* the index at which the jump is inserted */

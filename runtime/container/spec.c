@@ -28,7 +28,7 @@ enum {
 	DEFAULT_NOFILE_HARD = 524288,
 	PTS_MAJOR = 136, /* the major number of the devices in /dev/pts */
 	PATH_DEPTH_MAX = 2048,
-	ANNOTATION_BYTES_MAX = 4 << 20, /* more than a whole spec can hold */
+	ANNOTATION_BYTES_MAX = 4 << 20, /* larger than any spec */
 };
 
 static const char *const masked_paths[] = {

@@ -82,8 +82,8 @@ static void start_task(struct world *w, uint64_t task_id)
 }
 
 /*
- * Gives the service a new constraint, and checks the resulting warning. `expected` is NULL if there
- * must be none.
+ * Gives the service a new constraint, and checks the resulting warning. `expected` is NULL if the
+ * update must cause no warning.
  */
 static void expect_update_warning(struct world *w, uint64_t service_id, const char *constraint,
 				  const char *expected)
