@@ -58,7 +58,7 @@ static int fail_if_checks_failed(const Pb__HostCheckReply *r, struct sw_error *e
 	unsigned n_failed = 0;
 
 	for (size_t i = 0; i < r->n_findings; i++)
-		n_failed += r->findings[i]->verdict == PB__HOST_VERDICT__HOST_REFUSED;
+		n_failed += r->findings[i]->verdict == PB__HOST_VERDICT__HOST_ERROR;
 	return n_failed == 0 ? 0
 			     : sw_fail(err, SW_EPRECOND,
 				       "this host can't be a node yet: %u problem%s must be fixed",
@@ -70,7 +70,7 @@ int cmd_host_check(struct cli *cli, struct sw_error *err)
 	static const char *const verdict_names[] = {
 		[PB__HOST_VERDICT__HOST_OK] = "ok",
 		[PB__HOST_VERDICT__HOST_WARNING] = "warning",
-		[PB__HOST_VERDICT__HOST_REFUSED] = "error",
+		[PB__HOST_VERDICT__HOST_ERROR] = "error",
 	};
 	sw_automsg Pb__HostCheckReply *r = NULL;
 	json_t *rows = json_array();
@@ -139,9 +139,9 @@ int host_preflight_check(struct cli *cli, char **managers, size_t n_managers, st
 		if (f->verdict == PB__HOST_VERDICT__HOST_OK || is_check_skipped(cli, f->item))
 			continue;
 		fprintf(stderr, "%s: %s: %s\n",
-			f->verdict == PB__HOST_VERDICT__HOST_REFUSED ? "ERROR" : "WARNING", f->item,
+			f->verdict == PB__HOST_VERDICT__HOST_ERROR ? "ERROR" : "WARNING", f->item,
 			f->text);
-		if (f->verdict == PB__HOST_VERDICT__HOST_REFUSED)
+		if (f->verdict == PB__HOST_VERDICT__HOST_ERROR)
 			failed_check = f->item;
 	}
 	if (failed_check != NULL)

@@ -168,14 +168,14 @@ static int action_begin(struct action *a, const Pb__ContainerActionRequest *requ
 	if (*request->signal != 0 && signal == 0)
 		return sw_fail(err, SW_EINVAL, "invalid signal: %.40s", request->signal);
 	a->awaited_event = TASK_EVENT_DIE;
-	switch (request->verb) {
-	case PB__CONTAINER_VERB__VERB_START:
+	switch (request->action) {
+	case PB__CONTAINER_ACTION__ACTION_START:
 		a->awaited_event = TASK_EVENT_START;
 		return tasks_start_container(tasks, request->task_id, err);
-	case PB__CONTAINER_VERB__VERB_STOP:
+	case PB__CONTAINER_ACTION__ACTION_STOP:
 		return tasks_stop_container(tasks, request->task_id, signal, request->grace_ms,
 					    false, err);
-	case PB__CONTAINER_VERB__VERB_RESTART:
+	case PB__CONTAINER_ACTION__ACTION_RESTART:
 		/*
 		 * Only a standalone container is certain to start again. A service's task may be
 		 * replaced instead, so in that case wait only for the exit.
@@ -184,21 +184,21 @@ static int action_begin(struct action *a, const Pb__ContainerActionRequest *requ
 			a->awaited_event = TASK_EVENT_START;
 		return tasks_stop_container(tasks, request->task_id, signal, request->grace_ms,
 					    true, err);
-	case PB__CONTAINER_VERB__VERB_KILL:
+	case PB__CONTAINER_ACTION__ACTION_KILL:
 		signal = signal != 0 ? signal : SIGKILL;
 		rc = tasks_kill_container(tasks, request->task_id, signal, err);
 		return rc == 0 && signal != SIGKILL ? ACTION_COMPLETE : rc;
-	case PB__CONTAINER_VERB__VERB_RESIZE:
+	case PB__CONTAINER_ACTION__ACTION_RESIZE:
 		return resize_terminal(tasks, request, err);
-	case PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING:
+	case PB__CONTAINER_ACTION__ACTION_WAIT_NOT_RUNNING:
 		return c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING ? 0 : ACTION_COMPLETE;
-	case PB__CONTAINER_VERB__VERB_WAIT_NEXT_EXIT:
+	case PB__CONTAINER_ACTION__ACTION_WAIT_NEXT_EXIT:
 		return 0;
-	case PB__CONTAINER_VERB__VERB_WAIT_REMOVED:
+	case PB__CONTAINER_ACTION__ACTION_WAIT_REMOVED:
 		a->awaited_event = TASK_EVENT_DESTROY;
 		return 0;
 	default:
-		return sw_fail(err, SW_EUNSUPP, "unknown action %d", request->verb);
+		return sw_fail(err, SW_EUNSUPP, "unknown action %d", request->action);
 	}
 }
 

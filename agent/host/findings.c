@@ -71,10 +71,10 @@ static void add_finding(Pb__HostCheckReply *reply, const struct checklist_item *
 	msg_add(&reply->findings, &reply->n_findings, finding);
 }
 
-/* Each macro adds a finding. REFUSE means that this host can't be a cluster node. */
-#define REFUSE(...) add_finding(reply, item, PB__HOST_VERDICT__HOST_REFUSED, __VA_ARGS__)
-#define WARN(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_WARNING, __VA_ARGS__)
-#define NOTE(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_OK, __VA_ARGS__)
+/* Each macro adds a finding. FAIL means that this host can't be a cluster node. */
+#define FAIL(...) add_finding(reply, item, PB__HOST_VERDICT__HOST_ERROR, __VA_ARGS__)
+#define WARN(...) add_finding(reply, item, PB__HOST_VERDICT__HOST_WARNING, __VA_ARGS__)
+#define NOTE(...) add_finding(reply, item, PB__HOST_VERDICT__HOST_OK, __VA_ARGS__)
 
 /* ---- the checklist ---- */
 
@@ -83,13 +83,12 @@ static void check_kernel(const struct host_facts *facts, const struct checklist_
 {
 	for (char *const *feature = facts->missing_features; feature != NULL && *feature != NULL;
 	     feature++)
-		REFUSE("the kernel lacks %s; use the standard kernel of your distribution",
-		       *feature);
+		FAIL("the kernel lacks %s; use the standard kernel of your distribution", *feature);
 	for (char *const *controller = facts->missing_controllers;
 	     controller != NULL && *controller != NULL; controller++)
-		REFUSE("the cgroup controller %s is disabled; add cgroup_enable=%s to the kernel's "
-		       "command line",
-		       *controller, *controller);
+		FAIL("the cgroup controller %s is disabled; add cgroup_enable=%s to the kernel's "
+		     "command line",
+		     *controller, *controller);
 }
 
 static void check_encryption(const struct host_facts *facts, const struct checklist_item *item,
@@ -107,9 +106,9 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 	const char *program;
 
 	if ((program = ports[HOST_PORT_MANAGER].used_by) != NULL && facts->user_chose_manager_port)
-		REFUSE("%u/tcp is in use by %s; choose another port with --listen-addr "
-		       "0.0.0.0:PORT",
-		       ports[HOST_PORT_MANAGER].number, program);
+		FAIL("%u/tcp is in use by %s; choose another port with --listen-addr "
+		     "0.0.0.0:PORT",
+		     ports[HOST_PORT_MANAGER].number, program);
 	else if (program != NULL && fallback->used_by != NULL)
 		WARN("%u/tcp is in use by %s, and %u/tcp by %s; to run a manager on this host, "
 		     "choose another port with --listen-addr 0.0.0.0:PORT",
@@ -118,12 +117,12 @@ static void check_listen_ports(const struct host_facts *facts, const struct chec
 		WARN("%u/tcp is in use by %s; this host's manager will listen on %u instead",
 		     ports[HOST_PORT_MANAGER].number, program, fallback->number);
 	if ((program = ports[HOST_PORT_AGENT].used_by) != NULL)
-		REFUSE("%u/tcp is in use by %s; set peer-port in agent.conf to another port",
-		       ports[HOST_PORT_AGENT].number, program);
+		FAIL("%u/tcp is in use by %s; set peer-port in agent.conf to another port",
+		     ports[HOST_PORT_AGENT].number, program);
 	if ((program = ports[HOST_PORT_VXLAN].used_by) != NULL)
-		REFUSE("%u/udp is in use by %s; choose another port for the whole cluster with "
-		       "init --data-path-port",
-		       ports[HOST_PORT_VXLAN].number, program);
+		FAIL("%u/udp is in use by %s; choose another port for the whole cluster with "
+		     "init --data-path-port",
+		     ports[HOST_PORT_VXLAN].number, program);
 	if ((program = ports[HOST_PORT_WIREGUARD].used_by) != NULL)
 		WARN("%u/udp is in use by %s; tasks in encrypted networks can't run here",
 		     ports[HOST_PORT_WIREGUARD].number, program);
@@ -159,7 +158,7 @@ static void check_clock(const struct host_facts *facts, const struct checklist_i
 		if (manager->error != NULL || skew_s < CLOCK_SKEW_WARNING_S)
 			continue;
 		add_finding(reply, item,
-			    skew_s > CLOCK_SKEW_MAX_S ? PB__HOST_VERDICT__HOST_REFUSED
+			    skew_s > CLOCK_SKEW_MAX_S ? PB__HOST_VERDICT__HOST_ERROR
 						      : PB__HOST_VERDICT__HOST_WARNING,
 			    "this host's clock is %" PRId64
 			    " s %s that of the manager at %s; synchronize "
@@ -176,7 +175,7 @@ static void check_address(const struct host_facts *facts, const struct checklist
 			  Pb__HostCheckReply *reply)
 {
 	if (facts->address_error != NULL)
-		REFUSE("%s", facts->address_error);
+		FAIL("%s", facts->address_error);
 	if (facts->dhcp_interface != NULL)
 		WARN("the address is assigned by DHCP and may change; specify the interface "
 		     "instead: --advertise-addr %s",
@@ -204,7 +203,7 @@ static void check_manager_access(const struct host_facts *facts, const struct ch
 		if (facts->managers[i].error != NULL)
 			add_finding(reply, item,
 				    n_unreachable == facts->n_managers
-					    ? PB__HOST_VERDICT__HOST_REFUSED
+					    ? PB__HOST_VERDICT__HOST_ERROR
 					    : PB__HOST_VERDICT__HOST_WARNING,
 				    "%s %s; check that the address is correct and that the "
 				    "port is open in that host's firewall",
@@ -254,9 +253,9 @@ static void check_file_system(const struct host_facts *facts, const struct check
 			      Pb__HostCheckReply *reply)
 {
 	if (facts->overlayfs_error != NULL)
-		REFUSE("%s is on a file system that overlayfs does not support (%s); mount ext4 or "
-		       "xfs there",
-		       facts->state_dir, facts->overlayfs_error);
+		FAIL("%s is on a file system that overlayfs does not support (%s); mount ext4 or "
+		     "xfs there",
+		     facts->state_dir, facts->overlayfs_error);
 	if (facts->free_bytes < (uint64_t)MIN_FREE_DISK_GIB * GIB)
 		WARN("%s has %.1f GiB of free space; images and volumes need at least %d GiB",
 		     facts->state_dir, (double)facts->free_bytes / GIB, MIN_FREE_DISK_GIB);
@@ -278,7 +277,7 @@ void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret
 {
 	if (facts->read_error != NULL) {
 		add_finding(ret, &(struct checklist_item){.name = "host"},
-			    PB__HOST_VERDICT__HOST_REFUSED,
+			    PB__HOST_VERDICT__HOST_ERROR,
 			    "this host could not be checked: %s; try again", facts->read_error);
 		return;
 	}

@@ -60,6 +60,6 @@ void host_facts_fini(struct host_facts *facts);
 /**
  * Checks each aspect of the host (kernel, ports, clock and so on), and adds at least one finding
  * per aspect to `ret`. A finding is a verdict with an explanation. Does no I/O.
- * If the facts could not be read, adds a single finding with the verdict HOST_REFUSED.
+ * If the facts could not be read, adds a single finding with the verdict HOST_ERROR.
  */
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret);

@@ -105,20 +105,19 @@ void containers_create(struct request *r)
 
 /* ---- start and stop ---- */
 
-/* `verb` is the action to perform on the container, such as start or stop. */
 static Pb__ContainerActionRequest make_action_request(const Pb__Container *c,
-						      Pb__ContainerVerb verb)
+						      Pb__ContainerAction action)
 {
 	Pb__ContainerActionRequest req = PB__CONTAINER_ACTION_REQUEST__INIT;
 
 	req.task_id = c != NULL ? c->assignment->task->id : 0;
-	req.verb = verb;
+	req.action = action;
 	return req;
 }
 
-static void act_on_container(struct request *r, Pb__ContainerVerb verb)
+static void act_on_container(struct request *r, Pb__ContainerAction action)
 {
-	Pb__ContainerActionRequest req = make_action_request(find_local_container(r), verb);
+	Pb__ContainerActionRequest req = make_action_request(find_local_container(r), action);
 	int64_t grace_s = request_int_param(r, "t", 0);
 
 	req.signal = request_param(r, "signal");
@@ -135,28 +134,28 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 
 void containers_start(struct request *r)
 {
-	act_on_container(r, PB__CONTAINER_VERB__VERB_START);
+	act_on_container(r, PB__CONTAINER_ACTION__ACTION_START);
 }
 
 void containers_stop(struct request *r)
 {
-	act_on_container(r, PB__CONTAINER_VERB__VERB_STOP);
+	act_on_container(r, PB__CONTAINER_ACTION__ACTION_STOP);
 }
 
 void containers_restart(struct request *r)
 {
-	act_on_container(r, PB__CONTAINER_VERB__VERB_RESTART);
+	act_on_container(r, PB__CONTAINER_ACTION__ACTION_RESTART);
 }
 
 void containers_kill(struct request *r)
 {
-	act_on_container(r, PB__CONTAINER_VERB__VERB_KILL);
+	act_on_container(r, PB__CONTAINER_ACTION__ACTION_KILL);
 }
 
 void containers_resize(struct request *r)
 {
 	Pb__ContainerActionRequest req =
-		make_action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_RESIZE);
+		make_action_request(find_local_container(r), PB__CONTAINER_ACTION__ACTION_RESIZE);
 	Pb__TerminalSize size = PB__TERMINAL_SIZE__INIT;
 
 	size.rows = (uint32_t)request_int_param(r, "h", 0);
@@ -195,13 +194,13 @@ void containers_wait(struct request *r)
 	static const struct request_callbacks callbacks = {.on_message = wait_call_on_message,
 							   .on_end = wait_call_on_end};
 	Pb__ContainerActionRequest req = make_action_request(
-		find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
+		find_local_container(r), PB__CONTAINER_ACTION__ACTION_WAIT_NOT_RUNNING);
 	const char *condition = request_param(r, "condition");
 
 	if (sw_streq(condition, "next-exit"))
-		req.verb = PB__CONTAINER_VERB__VERB_WAIT_NEXT_EXIT;
+		req.action = PB__CONTAINER_ACTION__ACTION_WAIT_NEXT_EXIT;
 	else if (sw_streq(condition, "removed"))
-		req.verb = PB__CONTAINER_VERB__VERB_WAIT_REMOVED;
+		req.action = PB__CONTAINER_ACTION__ACTION_WAIT_REMOVED;
 	else if (*condition != 0 && !sw_streq(condition, "not-running"))
 		sw_fail(&r->err, SW_EINVAL,
 			"invalid condition \"%.40s\": expected not-running, next-exit or removed",
@@ -217,9 +216,9 @@ void containers_wait(struct request *r)
  * removed.
  */
 static void act_unless_stopped_or_gone(struct request *r, const Pb__Container *c,
-				       Pb__ContainerVerb verb)
+				       Pb__ContainerAction action)
 {
-	Pb__ContainerActionRequest req = make_action_request(c, verb);
+	Pb__ContainerActionRequest req = make_action_request(c, action);
 
 	if (!request_can_continue(r))
 		return;
@@ -244,8 +243,8 @@ static void remove_standalone(struct request *r, const Pb__Container *c)
 			c->assignment->service_name);
 	await_rpc_for_object(r, METHOD_ServiceRemove, service_id.text);
 	request_ignore_error(r, SW_ENOTFOUND);
-	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_KILL);
-	act_unless_stopped_or_gone(r, c, PB__CONTAINER_VERB__VERB_WAIT_REMOVED);
+	act_unless_stopped_or_gone(r, c, PB__CONTAINER_ACTION__ACTION_KILL);
+	act_unless_stopped_or_gone(r, c, PB__CONTAINER_ACTION__ACTION_WAIT_REMOVED);
 	if (await_object(r, PB__KIND__KIND_SERVICE, service_id.text) != NULL)
 		request_poll_for(r, "the container to be removed");
 	request_ignore_error(r, SW_ENOTFOUND);

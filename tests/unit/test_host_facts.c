@@ -253,7 +253,7 @@ static void a_host_whose_facts_cannot_be_read_does_not_pass_the_check(void **sta
 	thread_creation_fails = true;
 	host_evaluate_facts(read_facts("", false), reply);
 	thread_creation_fails = false;
-	assert_int_equal(reply->findings[0]->verdict, PB__HOST_VERDICT__HOST_REFUSED);
+	assert_int_equal(reply->findings[0]->verdict, PB__HOST_VERDICT__HOST_ERROR);
 	assert_non_null(strstr(reply->findings[0]->text, "can't start a thread"));
 	assert_int_equal(reply->n_findings, 1);
 }

@@ -18,7 +18,7 @@
 enum {
 	OK = PB__HOST_VERDICT__HOST_OK,
 	WARNING = PB__HOST_VERDICT__HOST_WARNING,
-	REFUSED = PB__HOST_VERDICT__HOST_REFUSED
+	ERROR = PB__HOST_VERDICT__HOST_ERROR
 };
 
 #define LIST(...) ((char *[]){(char *)__VA_ARGS__, NULL})
@@ -76,10 +76,10 @@ static void missing_kernel_features_and_tools_are_reported(void **state)
 
 	(void)state;
 	f.missing_features = LIST("overlayfs");
-	expect_finding(&f, "kernel", REFUSED, "overlayfs");
+	expect_finding(&f, "kernel", ERROR, "overlayfs");
 	f = good_host();
 	f.missing_controllers = LIST("memory");
-	expect_finding(&f, "kernel", REFUSED, "cgroup_enable=memory");
+	expect_finding(&f, "kernel", ERROR, "cgroup_enable=memory");
 	f = good_host();
 	f.encryption_error = (char *)"wg is not installed";
 	expect_finding(&f, "encryption", WARNING, "wg is not installed");
@@ -98,13 +98,13 @@ static void ports_in_use_are_reported(void **state)
 	expect_finding(&f, "ports", WARNING,
 		       "2377/tcp is in use by dockerd; this host's manager will listen on 2387");
 	f.user_chose_manager_port = true;
-	expect_finding(&f, "ports", REFUSED, "--listen-addr");
+	expect_finding(&f, "ports", ERROR, "--listen-addr");
 	f = good_host();
 	f.ports[HOST_PORT_AGENT] = (struct host_port_status){2378, (char *)"nginx"};
-	expect_finding(&f, "ports", REFUSED, "peer-port");
+	expect_finding(&f, "ports", ERROR, "peer-port");
 	f = good_host();
 	f.ports[HOST_PORT_VXLAN] = (struct host_port_status){4789, (char *)"ovs"};
-	expect_finding(&f, "ports", REFUSED, "--data-path-port");
+	expect_finding(&f, "ports", ERROR, "--data-path-port");
 	f = good_host();
 	f.ports[HOST_PORT_WIREGUARD] = (struct host_port_status){51820, (char *)"other-vpn"};
 	expect_finding(&f, "ports", WARNING, "encrypted");
@@ -158,13 +158,13 @@ static void moderate_clock_skew_gives_a_warning_and_large_skew_is_refused(void *
 	manager.clock_ahead_of_ours_ms = 3600999;
 	expect_finding(&f, "clock", WARNING, "3600 s behind");
 	manager.clock_ahead_of_ours_ms = 3601000;
-	expect_finding(&f, "clock", REFUSED, "3601 s behind");
+	expect_finding(&f, "clock", ERROR, "3601 s behind");
 	manager.clock_ahead_of_ours_ms = 60000;
 	expect_finding(&f, "clock", WARNING, "60 s behind that of the manager at 10.0.0.1:2377");
 	manager.clock_ahead_of_ours_ms = -7200000;
-	expect_finding(&f, "clock", REFUSED, "7200 s ahead of");
+	expect_finding(&f, "clock", ERROR, "7200 s ahead of");
 	manager.error = (char *)"is not responding"; /* so the clocks can't be compared */
-	expect_finding(&f, "managers", REFUSED, "is not responding");
+	expect_finding(&f, "managers", ERROR, "is not responding");
 	f = good_host();
 	f.clock_unsynchronized = true;
 	expect_finding(&f, "clock", WARNING, "chrony");
@@ -182,7 +182,7 @@ static void one_reachable_manager_is_enough(void **state)
 	f.n_managers = 2;
 	expect_finding(&f, "managers", WARNING, "a:1 is not responding");
 	f.n_managers = 1;
-	expect_finding(&f, "managers", REFUSED, "a:1 is not responding");
+	expect_finding(&f, "managers", ERROR, "a:1 is not responding");
 	managers[0] =
 		(struct host_manager_probe){.address = (char *)"a:1", .drops_large_packets = true};
 	expect_finding(&f, "managers", WARNING, "MTU");
@@ -194,7 +194,7 @@ static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(v
 
 	(void)state;
 	f.address_error = (char *)"this host has several addresses";
-	expect_finding(&f, "address", REFUSED, "several");
+	expect_finding(&f, "address", ERROR, "several");
 	f = good_host();
 	f.dhcp_interface = (char *)"eth0";
 	expect_finding(&f, "address", WARNING, "--advertise-addr eth0");
@@ -246,7 +246,7 @@ static void a_full_or_unsuitable_disk_is_reported(void **state)
 	expect_finding(&f, "disk", WARNING, "1.0 GiB");
 	f = good_host();
 	f.overlayfs_error = (char *)"mount: Invalid argument";
-	expect_finding(&f, "disk", REFUSED, "/var/lib/swarm");
+	expect_finding(&f, "disk", ERROR, "/var/lib/swarm");
 }
 
 int main(void)

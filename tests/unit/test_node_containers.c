@@ -229,27 +229,27 @@ static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 		uint64_t task_id;
 		const char *request, *expected;
 	} rows[] = {
-		{STANDALONE_TASK, "VERB_START", "start;done 2"},
-		{STANDALONE_TASK, "VERB_STOP signal: INT grace_ms: 5", "stop 2 5;done 1"},
-		{STANDALONE_TASK, "VERB_RESTART", "restart 0 0;done 2"},
-		{SERVICE_TASK, "VERB_RESTART", "restart 0 0;done 1"},
-		{STANDALONE_TASK, "VERB_KILL", "kill 9;done 1"},
-		{STANDALONE_TASK, "VERB_KILL signal: HUP", "kill 1;done 0"},
-		{STANDALONE_TASK, "VERB_KILL signal: NONE", "SW_EINVAL"},
-		{STANDALONE_TASK, "VERB_RESIZE size { rows: 24 columns: 80 }",
+		{STANDALONE_TASK, "ACTION_START", "start;done 2"},
+		{STANDALONE_TASK, "ACTION_STOP signal: INT grace_ms: 5", "stop 2 5;done 1"},
+		{STANDALONE_TASK, "ACTION_RESTART", "restart 0 0;done 2"},
+		{SERVICE_TASK, "ACTION_RESTART", "restart 0 0;done 1"},
+		{STANDALONE_TASK, "ACTION_KILL", "kill 9;done 1"},
+		{STANDALONE_TASK, "ACTION_KILL signal: HUP", "kill 1;done 0"},
+		{STANDALONE_TASK, "ACTION_KILL signal: NONE", "SW_EINVAL"},
+		{STANDALONE_TASK, "ACTION_RESIZE size { rows: 24 columns: 80 }",
 		 "resize 80x24;done 0"},
-		{STANDALONE_TASK, "VERB_RESIZE", "SW_EINVAL"},
-		{STANDALONE_TASK, "VERB_RESIZE size { columns: 80 }", "SW_EIO"},
-		{SERVICE_TASK, "VERB_RESIZE size { rows: 24 columns: 80 }", "SW_EPRECOND"},
-		{STANDALONE_TASK, "VERB_WAIT_NOT_RUNNING", "done 0"},
-		{SERVICE_TASK, "VERB_WAIT_NOT_RUNNING", "done 1"},
-		{STANDALONE_TASK, "VERB_WAIT_NEXT_EXIT", "done 1"},
-		{STANDALONE_TASK, "VERB_WAIT_REMOVED", "done 4"},
+		{STANDALONE_TASK, "ACTION_RESIZE", "SW_EINVAL"},
+		{STANDALONE_TASK, "ACTION_RESIZE size { columns: 80 }", "SW_EIO"},
+		{SERVICE_TASK, "ACTION_RESIZE size { rows: 24 columns: 80 }", "SW_EPRECOND"},
+		{STANDALONE_TASK, "ACTION_WAIT_NOT_RUNNING", "done 0"},
+		{SERVICE_TASK, "ACTION_WAIT_NOT_RUNNING", "done 1"},
+		{STANDALONE_TASK, "ACTION_WAIT_NEXT_EXIT", "done 1"},
+		{STANDALONE_TASK, "ACTION_WAIT_REMOVED", "done 4"},
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *request =
-			sw_asprintf("task_id: %s verb: %s", sw_id_format(rows[i].task_id).text,
+			sw_asprintf("task_id: %s action: %s", sw_id_format(rows[i].task_id).text,
 				    rows[i].request);
 		Pb__TaskStatus *status = containers[rows[i].task_id - 1]->status;
 
@@ -270,12 +270,12 @@ static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 
 static void a_start_request_fails_if_its_container_fails(void **state)
 {
-	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
+	call_method(*state, ACT, "task_id: 0000000000002 action: ACTION_START");
 	msg_set_str(&containers[1]->status->message, "no such image");
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_FAIL);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
 	assert_string_equal(((struct world *)*state)->client_status.msg, "no such image");
-	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
+	call_method(*state, ACT, "task_id: 0000000000002 action: ACTION_START");
 	event_history_add(env.event_history, STANDALONE_TASK, TASK_EVENT_DESTROY);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
 	assert_string_equal(((struct world *)*state)->client_status.msg,
@@ -308,7 +308,7 @@ static void finished_requests_do_not_count_toward_the_open_request_limit(void **
 	enum { MAX_OPEN_REQUESTS = 1024 };
 
 	for (int i = 0; i <= MAX_OPEN_REQUESTS; i++) {
-		call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_RESIZE");
+		call_method(*state, ACT, "task_id: 0000000000002 action: ACTION_RESIZE");
 		assert_string_equal(wait_for_outcome(*state), "SW_EINVAL");
 	}
 }

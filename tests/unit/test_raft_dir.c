@@ -1017,7 +1017,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_damaged_snapshot_header_and_an_oversized_key_file_are_refused, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_bootstrap_begins_in_term_one, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_bootstrapped_member_begins_in_term_one, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			the_directory_is_usable_after_a_crash_during_its_creation, setup, teardown),
 		cmocka_unit_test_setup_teardown(truncated_zeroed_and_missing_files_are_refused,
