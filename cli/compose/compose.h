@@ -5,7 +5,7 @@
  * Loading has several steps. First, the text is parsed into a YAML syntax tree (yaml.c). Aliases,
  * merge keys (`<<`) and variables are expanded (expand.c). Keys are checked against the schema, and
  * short forms are replaced by long ones (check.c). Included files (include.c) and extended services
- * (extends.c) are resolved, and the files are merged (merge.c). Services of inactive profiles are
+ * (extends.c) are resolved, and the files are merged (merge.c). Services in inactive profiles are
  * removed (profiles.c), and the result is converted to a StackSpec (convert.c). The tree keeps the
  * position of every value until the end, so any step can report a line and column. All errors are
  * collected, sorted and shown at once.

@@ -69,7 +69,7 @@ struct assigner {
 void session_wake(struct agent_session *s);
 void session_ref_network(struct agent_session *s, uint64_t network_id);
 void session_unref_network(struct agent_session *s, uint64_t network_id);
-/** Whether the task is assigned and has not ended, so that its node needs the task's networks. */
+/** Whether a node needs the task's networks: true if the task is assigned and has not ended. */
 bool task_uses_networks(const Pb__Task *t);
 void append_id(uint64_t **ids, size_t *n, uint64_t id);
 
