@@ -5,7 +5,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "manager/leader/addresses.h"
+#include "manager/leader/address_owners.h"
 #include "manager/leader/invariants.h"
 #include "manager/leader/liveness.h"
 #include "manager/leader/propagation.h"
@@ -48,7 +48,7 @@ struct leader {
 	struct sched *sched;
 	struct propagation *propagation; /* makes tasks wait until the nodes know about them */
 	struct liveness *liveness;
-	struct addresses *addresses; /* resolves conflicts between node addresses */
+	struct address_owners *address_owners; /* resolves conflicts between node addresses */
 	struct sw_rand rand;
 	struct reports *reports;
 	size_t max_changes; /* limit for the next pass; lowered after a pass that was too large */
@@ -77,7 +77,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 	sched_on_change(l->sched, c);
 	allocator_on_change(l->allocator, c);
 	if (c->kind == PB__KIND__KIND_NODE)
-		addresses_invalidate(l->addresses);
+		address_owners_invalidate(l->address_owners);
 	if (!l->is_leader)
 		return;
 	if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
@@ -112,7 +112,7 @@ static void leader_on_reset(void *arg)
 
 	rebuild_scheduler_and_allocator(l);
 	propagation_reset(l->propagation);
-	addresses_invalidate(l->addresses);
+	address_owners_invalidate(l->address_owners);
 	if (l->is_leader)
 		rescan_all(l);
 }
@@ -141,7 +141,7 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 	l->orch = orch_new(s, &placement);
 	l->propagation = propagation_new(s);
 	l->liveness = liveness_new(s);
-	l->addresses = addresses_new(s);
+	l->address_owners = address_owners_new(s);
 	l->reports = reports_new();
 	l->max_changes = MAX_CHANGES_PER_PASS;
 	l->backoff = (struct sw_backoff){.first_ms = FIRST_RETRY_MS, .max_ms = MAX_RETRY_MS};
@@ -175,7 +175,7 @@ void leader_free(struct leader *l)
 	sched_free(l->sched);
 	propagation_free(l->propagation);
 	liveness_free(l->liveness);
-	addresses_free(l->addresses);
+	address_owners_free(l->address_owners);
 	reports_free(l->reports);
 	free(l);
 }
@@ -333,7 +333,8 @@ static void update_ready_node_message(struct store_tx *tx, const Pb__Node *n,
 static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Node *n)
 {
 	bool alive = liveness_is_node_alive(l->liveness, n->id);
-	uint64_t address_owner_id = alive ? addresses_conflicting_owner(l->addresses, n->id) : 0;
+	uint64_t address_owner_id =
+		alive ? address_owners_find_conflict(l->address_owners, n->id) : 0;
 
 	if (address_owner_id != 0)
 		mark_address_conflict(tx, n, address_owner_id);

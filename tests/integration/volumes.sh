@@ -61,7 +61,7 @@ volumes:
   slot: { name: '{{.Service.Name}}-{{.Task.Slot}}' }
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work_dir/stack.yml" s
-check "an empty volume is filled from the image" output_matches root read_file s_web /etc/passwd
+check "an empty volume is populated from the image" output_matches root read_file s_web /etc/passwd
 check "the files are on the node" test -e "$(data_dir n2 s_plain)/passwd"
 check "a nocopy volume stays empty" output_is "" ls -A "$(data_dir n2 s_nocopy)"
 check "a tmpfs has the requested size and mode" output_matches '^tmpfs .*size=1024k,mode=750' mount_info s_web /mem

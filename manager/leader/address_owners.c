@@ -1,31 +1,31 @@
-#include "manager/leader/addresses.h"
+#include "manager/leader/address_owners.h"
 
 #include "base/mem.h"
 #include "base/str.h"
 
 /* Tracks which nodes report an IP address that already belongs to another node. */
-struct addresses {
+struct address_owners {
 	const struct store *store;
 	bool stale;                   /* `conflicts` must be recomputed */
 	struct ordered_map conflicts; /* node ID -> ID of the node that had the address first */
 };
 
-struct addresses *addresses_new(const struct store *s)
+struct address_owners *address_owners_new(const struct store *s)
 {
-	struct addresses *a = sw_new(struct addresses);
+	struct address_owners *a = sw_new(struct address_owners);
 
 	a->store = s;
 	a->stale = true;
 	return a;
 }
 
-void addresses_free(struct addresses *a)
+void address_owners_free(struct address_owners *a)
 {
 	ordered_map_fini(&a->conflicts);
 	free(a);
 }
 
-void addresses_invalidate(struct addresses *a)
+void address_owners_invalidate(struct address_owners *a)
 {
 	a->stale = true;
 }
@@ -43,7 +43,7 @@ static bool has_older_claim(const Pb__Node *a, const Pb__Node *b)
 }
 
 /* Recomputes `conflicts` for all nodes. */
-static void find_conflicts(struct addresses *a)
+static void find_conflicts(struct address_owners *a)
 {
 	struct ordered_map ready_nodes = {0}; /* (hash of address, node ID) -> Pb__Node */
 	struct store_iter it = {0};
@@ -75,7 +75,7 @@ static void find_conflicts(struct addresses *a)
 	ordered_map_fini(&ready_nodes);
 }
 
-uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id)
+uint64_t address_owners_find_conflict(struct address_owners *a, uint64_t node_id)
 {
 	if (a->stale)
 		find_conflicts(a);

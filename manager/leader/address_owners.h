@@ -8,14 +8,14 @@
 
 #include "manager/store/store.h"
 
-struct addresses;
+struct address_owners;
 
-struct addresses *addresses_new(const struct store *s);
-void addresses_free(struct addresses *a);
+struct address_owners *address_owners_new(const struct store *s);
+void address_owners_free(struct address_owners *a);
 /** Call this when a node has been added, changed or removed. */
-void addresses_invalidate(struct addresses *a);
+void address_owners_invalidate(struct address_owners *a);
 /**
  * If the address that `node_id` reports belongs to another node, returns the owner's ID. Otherwise
  * returns 0.
  */
-uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id);
+uint64_t address_owners_find_conflict(struct address_owners *a, uint64_t node_id);
