@@ -249,7 +249,8 @@ static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd
 	if (fd < 0)
 		return sw_fail_sys(err, saved_errno, "open the resolver's socket");
 	/*
-	 * A name server in the container can bind 0.0.0.0:53 if it sets one of these options too.
+	 * These options let a name server in the container bind 0.0.0.0:53, as long as that server
+	 * also sets one of them.
 	 */
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int));
 	setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &(int){1}, sizeof(int));

@@ -250,7 +250,7 @@ static bool check_privileges(struct task *t)
 
 	if (missing_privilege == NULL)
 		return true;
-	sw_fail(&err, SW_EDENIED, "this node's agent.conf has no \"allow = %s\"",
+	sw_fail(&err, SW_EDENIED, "this node's agent.conf does not contain \"allow = %s\"",
 		missing_privilege);
 	fail_task(t, &err);
 	return false;

@@ -33,7 +33,7 @@ struct dashboard_config {
 	void *arg;
 };
 
-/** Starts the server, with a copy of `config`. Returns NULL if the port is unavailable. */
+/** Copies `config` and starts the server. Returns NULL if the port is unavailable. */
 struct dashboard *dashboard_start(const struct dashboard_config *config, struct sw_error *err);
 /**
  * Returns the page's URL, which the caller frees. The URL includes the access key, a random

@@ -32,7 +32,7 @@ struct pending_deploy { /* a deploy or rollback in progress */
 	uint64_t fingerprint; /* from make_fingerprint() */
 };
 
-/* Combines the two numbers that describe a deploy into one, which is never 0. */
+/* Combines a deploy's image version and secret value into a single nonzero number. */
 static uint64_t make_fingerprint(uint64_t image_version, uint64_t secret_value)
 {
 	return image_version << 32 | secret_value;
@@ -122,7 +122,7 @@ static void check_generation_unchanged(struct manager *m, const Pb__StackGenerat
 							generation_key(g)),
 		  current = (uintptr_t)make_fingerprint(image_version, secret_value);
 
-	/* A snapshot's objects are restored in any order, so the secret may not exist yet. */
+	/* A snapshot restores objects in no fixed order, so the secret may not exist yet. */
 	if (secret_value == 0)
 		return;
 	if (previous != 0 && previous != current)

@@ -94,7 +94,7 @@ static void send_task(const struct client_stream_ops *ops, void *arg, uint64_t t
 	free(event.object.data);
 }
 
-/* Reports that task 1 has stopped or was removed. */
+/* Reports that task 1 has stopped or been removed. */
 static void send_ended_task(const struct client_stream_ops *ops, void *arg,
 			    Pb__WatchEvent__Action action, Pb__TaskState state)
 {
