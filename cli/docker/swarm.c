@@ -1,6 +1,6 @@
 /*
- * The /swarm endpoints: create, join, leave or unlock a cluster (a "swarm" to Docker), and change
- * its settings.
+ * The /swarm endpoints: create, join, leave or unlock a cluster, and change its settings. Docker
+ * calls a cluster a "swarm".
  *
  * A handler may run several times. The first time it reaches an await_* call, the call only starts
  * an RPC. When the answer arrives, the handler runs again from the top, and the same call returns
@@ -73,9 +73,9 @@ void swarm_unlock(struct request *r)
  * Applies Docker's `spec` to the settings in `stored`.
  *
  * The update fails with a conflict if the managers have changed the cluster object in the meantime.
- * This function then discards the latest answer and makes the handler run again, to reread the
- * settings. `stored` must therefore come from the handler's most recent await_* call, and is freed
- * after a conflict.
+ * This function then discards the last two answers (the failed update and the settings), which
+ * frees `stored`. The handler runs again and rereads the settings. For this to work, `stored` must
+ * come from the handler's most recent await_* call.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -87,7 +87,7 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 	if (request_bool_param(r, "rotateManagerUnlockKey") && !req->cluster->autolock)
 		sw_fail(&r->err, SW_EPRECOND,
 			"no unlock key is set: "
-			"turn autolock on with docker swarm update --autolock");
+			"enable autolock with docker swarm update --autolock");
 	if (!msg_equal(&req->cluster->base, &stored->base))
 		await_rpc(r, METHOD_ClusterUpdate, req);
 	if (request_ignore_error(r, SW_ECONFLICT)) {

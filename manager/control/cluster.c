@@ -188,7 +188,7 @@ int ctl_tx_for_unlock_key_get(struct control *c, struct store_tx *tx, const Prot
 	if (!cluster->autolock)
 		return sw_fail(
 			err, SW_EPRECOND,
-			"no unlock key is set: turn autolock on with swarmctl update --autolock");
+			"no unlock key is set: enable autolock with swarmctl update --autolock");
 	if (((const Pb__UnlockKeyRequest *)m)->rotate)
 		replace_or_clear_unlock_key(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster->id));
 	cluster = store_tx_get(tx, PB__KIND__KIND_CLUSTER, cluster->id);

@@ -121,8 +121,8 @@ void explain_max_replicas(const struct task_group *g, const struct node_info *n,
 }
 
 /*
- * A filter's reason may end in " %s", a placeholder for the number of nodes. This function returns
- * a copy of the reason with the placeholder removed.
+ * A filter's reason may end in " %s", a placeholder for text such as "on 2 nodes". This function
+ * returns a copy of the reason with the placeholder removed.
  */
 static char *reason_without_placeholder(const struct sched_filter *f)
 {

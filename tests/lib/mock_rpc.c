@@ -455,8 +455,8 @@ void mock_rpc_disconnect(char *args)
 }
 
 /*
- * `args` is an address. Each channel to that address comes up if it admits the peer.
- * Use mock_rpc_set_caller beforehand to set the peer's identity.
+ * `args` is an address. Each channel to that address comes up, unless its admit_peer callback
+ * refuses the peer. Use mock_rpc_set_caller beforehand to set the peer's identity.
  */
 void mock_rpc_complete_handshake(char *args)
 {
