@@ -1,8 +1,8 @@
 /*
  * Runs a Raft member on an event loop. Requests and incoming frames are queued, and `run_turn`
- * handles them later, in the current or the next turn (iteration) of the loop. That function
- * first passes these inputs to the Raft logic in core.c: completed disk writes, frames from peers,
- * a batch of proposals, and timeouts. Then it runs the callbacks that are due. As a result, no
+ * handles them later, in the current or the next turn (iteration) of the loop. That function first
+ * passes the following to the Raft logic in core.c: completed disk writes, frames from peers, a
+ * batch of proposals, and timeouts. Then it runs the callbacks that are due. As a result, no
  * callback ever fires inside the call that queued its work.
  */
 #include "manager/consensus/consensus.h"

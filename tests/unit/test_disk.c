@@ -136,8 +136,8 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	static const char *const rows[][2] = {
 		{"containers/containers/a/upper/deep", "task web takes up"},
 		{"containers/containers/b/log", "task db takes up"},
-		{"volumes/unused/_data", "volume unused (not used by any task) takes up"},
-		{"volumes/used/_data", "task db (via volume used) takes up"},
+		{"volumes/leftover/_data", "volume leftover (not used by any task) takes up"},
+		{"volumes/pgdata/_data", "task db (via volume pgdata) takes up"},
 		{"containers/containers/a/log", "task web takes up"},
 	};
 	static char content[256 << 10];
@@ -153,7 +153,7 @@ static void the_disk_full_message_says_what_uses_the_most_space(void **state)
 	(void)state;
 	uv_loop_init(&loop);
 	assert_int_equal(vol_store_open(volumes_dir, &env.volumes, NULL), 0);
-	vol_mark_used(env.volumes, "used", "b");
+	vol_mark_used(env.volumes, "pgdata", "b");
 	sw_rand_secure_bytes(content, sizeof content); /* random data, which can't be compressed */
 	/* A sparse file uses no space, whatever its apparent size. */
 	assert_int_equal(sw_mkdir_p(sparse_dir, 0700, NULL), 0);
