@@ -8,13 +8,15 @@
 #include <unistd.h>
 
 /* Prints the error, and returns the exit code that a shell would use for it. */
-static int report_exec_error(const char *program, const char *reason)
+static int report_exec_error(const char *program, int error)
 {
+	const char *reason = strerror(error);
+
 	(void)!write(2, program, strlen(program));
 	(void)!write(2, ": ", 2);
 	(void)!write(2, reason, strlen(reason));
 	(void)!write(2, "\n", 1);
-	return errno == ENOENT ? 127 : 126;
+	return error == ENOENT ? 127 : 126;
 }
 
 int container_init_main(char **argv)
@@ -27,13 +29,13 @@ int container_init_main(char **argv)
 	sigprocmask(SIG_BLOCK, &all_signals, NULL);
 	child = fork();
 	if (child < 0)
-		return report_exec_error(argv[0], strerror(errno));
+		return report_exec_error(argv[0], errno);
 	if (child == 0) {
 		setpgid(0, 0);
 		tcsetpgrp(0, getpid());
 		sigprocmask(SIG_SETMASK, &no_signals, NULL);
 		execvp(argv[0], argv);
-		_exit(report_exec_error(argv[0], strerror(errno)));
+		_exit(report_exec_error(argv[0], errno));
 	}
 	for (;;) {
 		int sig = sigwaitinfo(&all_signals, NULL), status;
