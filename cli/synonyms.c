@@ -94,7 +94,7 @@ static const struct {
 	 "use --mount type=bind,source=PATH,target=PATH (or type=volume for a volume)"},
 	{"image prune", "--filter", "", "use " DOCKER_CLI " image prune --filter"},
 	{"network create", "--ingress", "",
-	 "the ingress network is built in and does not need to be created"},
+	 "the ingress network is built-in and does not need to be created"},
 	{"network create", "--ip-range", "",
 	 "addresses are allocated from the whole subnet, so choose a smaller subnet with --subnet"},
 	{"volume create", "--name", "",

@@ -29,7 +29,7 @@ struct tasks {
 	struct start_limiter start_limiter;
 	bool slot_released; /* a task has ended, and another may be waiting for its slot */
 	bool has_snapshot;  /* a manager has sent a snapshot: the full list of assignments */
-	struct sw_deferred deferred_wakeup; /* wakes the tasks that wait for a permit or a slot */
+	struct sw_deferred deferred_wakeup; /* wakes tasks waiting for a permit or a slot */
 	struct ordered_map tasks;           /* task ID -> struct task */
 	struct ordered_map revisions;       /* revision ID -> Pb__Revision */
 	struct ordered_map registries;      /* registry ID -> Pb__Registry, with its credentials */

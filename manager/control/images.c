@@ -299,7 +299,7 @@ int ctl_tx_for_image_report(struct control *c, struct store_tx *tx, const Protob
 static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_list_required(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+static void images_on_check_access(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_build(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 const struct rpc_method control_image_methods[] = {
@@ -314,7 +314,7 @@ const struct rpc_method control_image_methods[] = {
 	 RPC_TO_LEADER_WITH_RETRY, images_on_list_required},
 	{"/swarm.v1.Images/CheckAccess", &pb__image_access_request__descriptor,
 	 &pb__image_access_reply__descriptor, RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER,
-	 RPC_TO_LEADER_WITH_RETRY, images_on_access_check},
+	 RPC_TO_LEADER_WITH_RETRY, images_on_check_access},
 	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
 	 &pb__build_event__descriptor, RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_NOT_ROUTED,
 	 images_on_build},
@@ -430,7 +430,7 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
  * private, so a worker may fetch it only if one of the worker's tasks uses it. Any node may fetch a
  * local image, because a build on that node might use the image as its base.
  */
-static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void images_on_check_access(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ImageAccessRequest *request = (const Pb__ImageAccessRequest *)m;
 	Pb__ImageAccessReply reply = PB__IMAGE_ACCESS_REPLY__INIT;

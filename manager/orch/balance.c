@@ -169,8 +169,8 @@ void rebalancer_reconcile(struct service_view *v)
 	if (v->service->spec->rebalance != PB__REBALANCE__REBALANCE_ON_JOIN)
 		return;
 	/*
-	 * Only one task moves at a time, and the planner sees only the committed state. So wait
-	 * until no task is moving or starting.
+	 * Only one task moves at a time, and orch_plan_moves sees only the committed state. So
+	 * wait until no task is moving or starting.
 	 */
 	for (size_t i = 0; i < v->n_tasks; i++)
 		if (task_counts_as_replica(v->tasks[i]) &&

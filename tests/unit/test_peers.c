@@ -73,7 +73,7 @@ static void manager_on_find(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rpc_stream_reply(s, &r.base);
 }
 
-static void manager_on_authorize(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_check_access(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
 
@@ -125,7 +125,7 @@ static const struct rpc_method manager_methods[] = {
 	/* This method answers the question "may this node fetch this image?" */
 	{"/swarm.v1.Images/CheckAccess", &pb__image_access_request__descriptor,
 	 &pb__image_access_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
-	 manager_on_authorize},
+	 manager_on_check_access},
 	{"/swarm.v1.Images/Report", &pb__image_report__descriptor,
 	 &pb__image_report_reply__descriptor, RPC_UNARY, AUTHENTICATED_ROLES, RPC_NOT_ROUTED,
 	 manager_on_report},
