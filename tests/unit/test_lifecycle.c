@@ -682,8 +682,8 @@ static void do_list(char *args)
 {
 	Pb__Container c;
 
-	sw_buf_addf(&line_results, "%zu of %zu running:", tasks_count_running(agent->tasks),
-		    tasks_count(agent->tasks));
+	sw_buf_addf(&line_results, "%s%zu of %zu running:", line_results.len > 0 ? " " : "",
+		    tasks_count_running(agent->tasks), tasks_count(agent->tasks));
 	tasks_for_each_container(agent->tasks, print_container, args);
 	for (uint64_t id = 0; tasks_describe_next(agent->tasks, id, &c);) {
 		struct sw_error err = {.msg = "accessible"};
