@@ -1,4 +1,4 @@
-/* The functions that request handlers call to read a request and to send its response. */
+/* The functions that a handler uses to read a request and send the response. */
 #include "base/assert.h"
 #include "base/str.h"
 #include "proto/http/internal.h"
