@@ -226,7 +226,7 @@ static void manager_on_bootstrapped(void *arg, int rc, const struct sw_error *er
 	discard_bootstrap_data(m);
 }
 
-/* Proposes the initial objects of a new cluster, if the agent has left a bootstrap file. */
+/* Proposes the initial objects of a new cluster, if the agent has written a bootstrap file. */
 static void maybe_bootstrap(struct manager *m)
 {
 	sw_autofree char *ca_path = sw_asprintf("%s/ca.pem", m->options.identity_dir);

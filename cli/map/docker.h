@@ -77,7 +77,8 @@ int docker_parse_cluster_spec(const json_t *j, Pb__Cluster *cluster,
 /** Returns the node's state as a value of Docker's LocalNodeState, such as "active". */
 const char *docker_local_node_state(const Pb__InfoReply *host);
 /**
- * Builds the response to GET /version. `host` must come from an InfoRequest with `detailed` set.
+ * Builds the response to GET /version. `host` must be the reply to an InfoRequest that has
+ * `detailed` set.
  */
 json_t *docker_version_json(const Pb__InfoReply *host);
 /** Builds the response to GET /info. `n_nodes` is 0 if json_context->cluster is NULL. */

@@ -182,7 +182,7 @@ static void a_non_following_reader_stops_if_the_newest_file_is_replaced(void **s
 	write_lines(older_path, 0, 2);
 	write_lines(newest_path, 2, 3);
 	assert_int_equal(next_line_number(r), 0);
-	/* The file is renamed rather than deleted, so that the new file gets another inode. */
+	/* The file is renamed rather than deleted, so that the new file gets a different inode. */
 	assert_int_equal(rename(newest_path, removed_path), 0);
 	write_lines(newest_path, 3, 4);
 	assert_int_equal(next_line_number(r), 1);
