@@ -28,7 +28,10 @@ enum { MAX_FILE_BYTES = 4 << 20, VXLAN_PORT = 4789, TCP_STATE_LISTEN = 10 };
 
 /* ---- ports ---- */
 
-/* Finds a socket on the port in a file such as /proc/net/tcp. Returns the socket's inode, or 0. */
+/*
+ * Searches a file such as /proc/net/tcp for a socket that is bound to `port`. Returns the socket's
+ * inode, or 0.
+ */
 static uint64_t find_socket_inode(const char *path, unsigned port, bool listening_only)
 {
 	sw_autofree char *text = NULL;

@@ -99,7 +99,8 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
 /**
  * Checks a root certificate that came from an unauthenticated peer, and returns a copy. Returns
  * SW_EAUTH if the certificate does not match the join token's digest. Also returns SW_EAUTH if
- * `received` contains anything else, because any extra certificates would be trusted too.
+ * `received` contains anything besides that certificate, because any extra certificates would be
+ * trusted too.
  */
 int pki_check_received_root(const char *received, const char digest[51], char **ret_cert,
 			    struct sw_error *err) SW_MUST_CHECK;

@@ -275,7 +275,7 @@ static inline size_t count_running(struct world *w, uint64_t node_id)
 	return count_tasks(w, node_id, NULL, PB__TASK_STATE__TASK_RUNNING);
 }
 
-/* Begins a transaction, and returns an editable copy of "web" in it. */
+/* Begins a transaction (*ret_tx), and returns the transaction's editable copy of "web". */
 static inline Pb__Service *edit_service(struct world *w, struct store_tx **ret_tx)
 {
 	*ret_tx = store_tx_new(w->store, wall_ms(w));

@@ -1,7 +1,7 @@
 // links: agent_cluster
 /*
- * Tests how an agent decides which callers to accept. It consults the roster, which lists the
- * current managers and the subject names of revoked certificates.
+ * Tests how an agent decides which callers to accept. The agent consults the roster, which lists
+ * the current managers and the subject names of revoked certificates.
  */
 #include "agent/cluster/trust.h"
 

@@ -277,7 +277,7 @@ static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **
 }
 
 /*
- * If no other node has room for a drained node's tasks, the tasks keep running until the drain's
+ * If no other node can accept a drained node's tasks, the tasks keep running until the drain's
  * deadline. Then they are all stopped.
  */
 static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
