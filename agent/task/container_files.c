@@ -47,27 +47,49 @@ char *task_hosts_file(const struct task *t, const char *hostname)
 	return sw_buf_take(&b);
 }
 
+/* Adds a line such as "search a b" to a resolv.conf, unless there are no values. */
+static void add_directive(struct sw_buf *b, const char *keyword, char *const *values, size_t n)
+{
+	if (n == 0)
+		return;
+	sw_buf_add_str(b, keyword);
+	for (size_t i = 0; i < n; i++)
+		sw_buf_addf(b, " %s", values[i]);
+	sw_buf_add_char(b, '\n');
+}
+
+/*
+ * Returns the node's resolv.conf, followed by the task's search domains and options. The task's
+ * settings come last, so they override the node's.
+ */
+static char *extend_node_resolv_conf(const Pb__ContainerSpec *spec)
+{
+	struct sw_buf b = SW_BUF_INIT(2 * MAX_TEXT_BYTES);
+	sw_autofree char *node_conf = NULL;
+
+	(void)!sw_read_file("/etc/resolv.conf", MAX_TEXT_BYTES, &node_conf, NULL, NULL);
+	if (spec->n_dns_search == 0 && spec->n_dns_options == 0)
+		return take_ptr(&node_conf);
+	sw_buf_addf(&b, "%s\n", node_conf != NULL ? node_conf : "");
+	add_directive(&b, "search", spec->dns_search, spec->n_dns_search);
+	add_directive(&b, "options", spec->dns_options, spec->n_dns_options);
+	return sw_buf_take(&b);
+}
+
 /* A task with a sandbox (its own network namespace) uses the agent's name server, 127.0.0.11. */
 char *task_resolv_conf(const struct task *t)
 {
 	const Pb__ContainerSpec *spec = t->revision->task->container;
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
-	char *node_resolv_conf = NULL;
 
-	if (!task_needs_sandbox(t) && spec->n_dns == 0) {
-		(void)!sw_read_file("/etc/resolv.conf", MAX_TEXT_BYTES, &node_resolv_conf, NULL,
-				    NULL);
-		return node_resolv_conf;
-	}
+	if (!task_needs_sandbox(t) && spec->n_dns == 0)
+		return extend_node_resolv_conf(spec);
 	if (task_needs_sandbox(t))
 		sw_buf_add_str(&b, "nameserver 127.0.0.11\n");
 	for (size_t i = 0; !task_needs_sandbox(t) && i < spec->n_dns; i++)
 		sw_buf_addf(&b, "nameserver %s\n", spec->dns[i]);
-	if (spec->n_dns_search > 0)
-		sw_buf_add_str(&b, "search");
-	for (size_t i = 0; i < spec->n_dns_search; i++)
-		sw_buf_addf(&b, " %s", spec->dns_search[i]);
-	sw_buf_add_str(&b, spec->n_dns_search > 0 ? "\noptions ndots:0" : "options ndots:0");
+	add_directive(&b, "search", spec->dns_search, spec->n_dns_search);
+	sw_buf_add_str(&b, "options ndots:0");
 	/*
 	 * The name server at 127.0.0.11 does not answer while the agent restarts. By default, glibc
 	 * would give up within seconds, so we raise the number of attempts.

@@ -114,6 +114,23 @@ static void the_system_resolv_conf_is_copied_only_on_the_host_network(void **sta
 		assert_null(host_network_conf);
 }
 
+static void search_domains_and_options_are_added_to_the_system_resolv_conf(void **state)
+{
+	char *search[] = {(char *)"corp"}, *options[] = {(char *)"rotate"};
+	sw_autofree char *system_conf = NULL, *expected = NULL, *text = NULL;
+
+	(void)state;
+	fixture.spec.network_mode = (char *)"host";
+	system_conf = task_resolv_conf(&fixture.task);
+	expected = sw_asprintf("%s\nsearch corp\noptions rotate\n", system_conf ?: "");
+	fixture.container.dns_search = search;
+	fixture.container.dns_options = options;
+	fixture.container.n_dns_search = fixture.container.n_dns_options = 1;
+	text = task_resolv_conf(&fixture.task);
+	assert_non_null(text);
+	assert_string_equal(text, expected);
+}
+
 static void template_placeholders_describe_the_task_its_service_and_its_node(void **state)
 {
 	Pb__KeyValue *labels[2] = {0};
@@ -186,6 +203,8 @@ int main(void)
 				       setup),
 		cmocka_unit_test_setup(resolv_conf_uses_embedded_dns_except_on_the_host_network,
 				       setup),
+		cmocka_unit_test_setup(
+			search_domains_and_options_are_added_to_the_system_resolv_conf, setup),
 		cmocka_unit_test_setup(the_system_resolv_conf_is_copied_only_on_the_host_network,
 				       setup),
 		cmocka_unit_test_setup(
