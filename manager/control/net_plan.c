@@ -1,8 +1,8 @@
 /*
- * Plans the probes for `swarmctl net check`. Each node probes its own published ports and those of
- * the next node in ID order. In this way, every port on every node is probed both locally and over
- * the network. However large the cluster is, each node makes only two probes per port. Nodes that
- * are down are left out.
+ * Plans the probes for `swarmctl net check`. The nodes are arranged in a ring, sorted by ID. Each
+ * node probes its own published ports and those of the next node. In this way, every port on every
+ * node is probed both locally and over the network. No matter how large the cluster is, each node
+ * makes only two probes per port. Nodes that are down are left out.
  */
 #include "manager/control/internal.h"
 

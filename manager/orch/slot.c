@@ -59,9 +59,9 @@ static int64_t stop_grace_ms(const struct service_view *v, const Pb__Task *t)
 }
 
 /*
- * Whether the task was told to stop, has not ended yet, and is on a node that has not been lost.
- * Returns false once the task has overrun its grace period by STOP_MARGIN_MS, so that it can't
- * block its successor forever.
+ * Whether the task was told to stop but has not ended yet. A task must not block its successor
+ * forever, so this returns false if the task's node is lost, or if the task has overrun its grace
+ * period by STOP_MARGIN_MS.
  */
 static bool is_stopping(struct service_view *v, const Pb__Task *t)
 {

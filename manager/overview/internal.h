@@ -10,7 +10,7 @@
 
 enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name */
 
-/** The node that is closest to having room for a waiting task. This is a cache entry. */
+/** A cache entry that describes the node that comes closest to having room for a waiting task. */
 struct closest_fit {
 	uint64_t task_id;
 	int64_t expires_ms;        /* wall-clock time at which this cache entry expires */

@@ -1,8 +1,8 @@
 // links: compose control agent_task
 // with: lib/bundle.c lib/msg_text.c
 /*
- * Checks that every YAML key of a stack file has an effect on the managers' store and, where it
- * applies, on the container. For each supported key, the stack is deployed twice, with different
+ * Checks that every YAML key of a stack file has an effect on the managers' store and, where
+ * applicable, on the container. For each supported key, the stack is deployed twice, with different
  * values. The stored rows must then differ, even after the store is restored from a snapshot.
  *
  * The list of keys comes from the schema, so new keys are tested automatically. If sensible values
@@ -570,8 +570,8 @@ static void clear_name_if_key_is_refused(void *arg, const char *path, const stru
 }
 
 /*
- * If the keys listed below only caused a warning, a service would run without something that it
- * depends on. Here, "image" is the option of a volume mount, and "devices" is the resource
+ * A warning is not enough for these keys, because a service would run without something that it
+ * depends on. In this list, "image" means the volume mount option, and "devices" means the resource
  * reservation. The service keys with the same names are supported.
  */
 static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
