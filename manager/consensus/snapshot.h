@@ -3,7 +3,7 @@
  * chunks of 1 MiB (docs/formats/raft-log.md). Each file is named snap-INDEX, after the index of the
  * last log entry that it covers.
  *
- * A `struct seal` holds the key that encrypts the chunks. Threads must not share one.
+ * A `struct seal` holds the key that encrypts the chunks. Each thread needs its own seal.
  */
 #pragma once
 

@@ -201,7 +201,7 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 
 void img_unpack_require_uncompressed(struct img_unpack *u)
 {
-	/* The child will reject compressed data, because it is not a valid tar archive. */
+	/* Compressed data is not a valid tar archive, so the child will reject it. */
 	img_inflate_disable(u->decompressor);
 }
 

@@ -1,4 +1,4 @@
-"""A misbehaving registry. The name of the requested repository determines how it misbehaves.
+"""A misbehaving registry. The name of the requested repository selects the kind of misbehavior.
 Most of the cases are described in faults.sh.
 
 Usage: bad_registry.py ADDRESS PORT
@@ -43,7 +43,7 @@ def make_tar(*entries):
 
 
 def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.layer.v1.tar+gzip", **overrides):
-    """Returns the manifest of an image with one layer. Extra keywords override fields of the layer's descriptor."""
+    """Returns the manifest of an image with one layer. `overrides` replaces fields of the layer's descriptor."""
     compressed = layer if isinstance(layer, bytes) and layer[:2] == b"\x1f\x8b" else gzip.compress(layer)
     diff_id = diff_id or "sha256:" + hashlib.sha256(gzip.decompress(compressed)).hexdigest()
     config = json.dumps(
