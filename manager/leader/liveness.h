@@ -22,7 +22,7 @@ enum {
 	LIVENESS_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
 	/* if liveness_set_time is not called for longer than this, the leader counts as paused */
 	LIVENESS_MAX_TICK_INTERVAL_MS = 500,
-	/* how long a new leader waits for nodes while others are still reconnecting */
+	/* how long a new leader waits for missing nodes while other nodes are still reconnecting */
 	LIVENESS_NEW_LEADER_WAIT_MS = 60000,
 	LIVENESS_AGENT_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
 	/* time allowed for agents to reconnect; they back off, and may try dead managers first */

@@ -28,7 +28,7 @@ start_echo_server_with_retries() {
 	done
 	return 1
 }
-# start_echo_server NODE SERVICE NAME PORT: starts echo.py in the task's network; its answers begin with NAME
+# start_echo_server NODE SERVICE NAME PORT: starts echo.py in the task's network namespace. Its answers begin with NAME.
 start_echo_server() {
 	local ns
 	ns=$(task_netns "$1" "$2")
@@ -188,7 +188,7 @@ check "n1 connects to another node over IPv6" \
 	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp fd77::2 9000 | grep -q '^remote fd77::1 '"
 check "n2, which runs the task, connects via n1 over IPv6" \
 	bash -c "on_node n2 python3 $integration_dir/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::2 '"
-check "a connection to [::1] is refused at once, so that clients of localhost fall back to 127.0.0.1" \
+check "a connection to [::1] is refused at once, so that clients that use 'localhost' fall back to 127.0.0.1" \
 	bash -c "on_node n1 python3 $integration_dir/echo.py ask tcp ::1 9000 | grep -q Refused"
 check "n2 reaches its own port over UDP" \
 	bash -c "on_node n2 python3 $integration_dir/echo.py ask udp 192.168.77.2 9001 | grep -q '^remote 192.168.77.2 '"

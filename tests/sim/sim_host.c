@@ -144,7 +144,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	return 0;
 }
 
-/* Canceling has no effect here. A real pull also continues if another task shares it. */
+/* Does nothing. This is realistic: a canceled pull continues if another task shares it. */
 void img_pull_cancel(struct img_puller *p, const void *ctx)
 {
 	(void)p, (void)ctx;
