@@ -510,7 +510,7 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 
 	if (secret == NULL && m->required)
 		return sw_fail(s->err, SW_ENOTFOUND,
-			       "secret %s was not provided: use --secret id=%s,src=FILE", m->id,
+			       "secret \"%s\" was not provided: use --secret id=%s,src=FILE", m->id,
 			       m->id);
 	if (secret == NULL)
 		return 0;

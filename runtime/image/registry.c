@@ -502,7 +502,7 @@ static int report_retry_after(struct img_registry *r, int64_t seconds, struct sw
 	struct sw_date d = sw_date_from_unix(sw_wall_ms() / 1000 + seconds);
 
 	r->retry_at_ms = sw_mono_ms() + (uint64_t)seconds * 1000;
-	return sw_wrap(err, "try again in %lld s, at %04lld-%02d-%02dT%02d:%02d:%02dZ",
+	return sw_wrap(err, "try again in %lld s (at %04lld-%02d-%02dT%02d:%02d:%02dZ)",
 		       (long long)seconds, (long long)d.year, d.month, d.day, d.hour, d.minute,
 		       d.second);
 }

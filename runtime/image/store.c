@@ -239,7 +239,7 @@ static int find_image_id(struct img_store *s, const char *name, char **ret_id, c
 				       "use more digits of the ID",
 				       hex);
 	}
-	return sw_fail(err, SW_ENOTFOUND, "no image %s on this node", name);
+	return sw_fail(err, SW_ENOTFOUND, "no image named %s on this node", name);
 }
 
 static int get_image(struct img_store *s, const char *name, bool pin, struct img_image **ret,

@@ -76,7 +76,7 @@ check_pull_error denied $registry/denied:1 "your plan ended"
 check_pull_error locked $registry/locked:1 "401.*log in first"
 check_pull_error tokens $registry/tokens:1 "token server.*500"
 check_pull_error limited $registry/limited:1 "429|rate limit"
-check_pull_error later $registry/later:1 "again in (300|29[0-9]) s, at 20[0-9-]+T[0-9:]+Z.*rate limit"
+check_pull_error later $registry/later:1 "again in (300|29[0-9]) s \(at 20[0-9-]+T[0-9:]+Z.*rate limit"
 check_pull_error broken $registry/broken:1 "on fire" 30
 check_pull_error garbage $registry/garbage:1 "manifest"
 check_pull_error deep $registry/deep:1 "manifest"
@@ -102,7 +102,7 @@ check "a pull waits for a slow registry" ctl n1 image pull $registry/slow:1
 
 check "a pull waits out a temporary rate limit" ctl n1 image pull $registry/manifest429:1
 check "a pull that hits a long rate limit says when to retry" \
-	output_matches "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $registry/later:1
+	output_matches "again in 300 s \(at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $registry/later:1
 check "a rate-limited layer is retried" ctl n1 image pull $registry/layer429:1
 check "the first node pulls an image before the rate limit applies" ctl n1 image pull $registry/second429:1
 check "a second node, which is rate-limited, gets the layer from the first node" \

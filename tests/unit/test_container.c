@@ -213,7 +213,7 @@ static void operations_wait_while_their_queue_is_at_its_limit(void **state)
 	assert_null(rt_describe_current_op(second));
 	assert_null(rt_label(second, "task"));
 	assert_int_equal(rt_exit_info(second)->code, 128);
-	assert_string_equal(rt_exit_info(second)->reason, "no image nginx on this node");
+	assert_string_equal(rt_exit_info(second)->reason, "no image named nginx on this node");
 	assert_int_equal(rt_kill(second, 0, NULL), SW_EPRECOND);
 }
 
