@@ -278,7 +278,7 @@ static int finish_receiving(struct bld_context *c, const struct entry *e, struct
 
 	sw_sha256_end(take_ptr(&c->hash), digest);
 	if (memcmp(digest, e->digest, sizeof digest) != 0)
-		rc = sw_fail(err, SW_ECONFLICT, "context: %s changed while it was being sent",
+		rc = sw_fail(err, SW_ECONFLICT, "context: \"%s\" changed while it was being sent",
 			     e->path);
 	else if (fchmod(c->fd, e->mode & 07777) < 0 || rename(c->tmp_path, path) < 0)
 		rc = sw_fail_sys(err, errno, "store a file from the build context");
@@ -304,7 +304,7 @@ int bld_context_store_chunk(struct bld_context *c, uint32_t index, const void *p
 		rc = begin_receiving(c, index, err);
 	c->received_bytes += n;
 	if (rc == 0 && (c->received_bytes > e->size || (is_last && c->received_bytes != e->size)))
-		rc = sw_fail(err, SW_ECONFLICT, "context: %s changed while it was being sent",
+		rc = sw_fail(err, SW_ECONFLICT, "context: \"%s\" changed while it was being sent",
 			     e->path);
 	if (rc == 0 && n > 0) {
 		int write_rc = sw_write_all(c->fd, p, n);

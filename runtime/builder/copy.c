@@ -246,9 +246,11 @@ static int remove_existing_dest(int to_dir_fd, const char *to_name, bool source_
 	if (source_is_dir && S_ISDIR(st.st_mode))
 		return 0;
 	if (S_ISDIR(st.st_mode))
-		return sw_fail(err, SW_EINVAL, "cannot copy a file over the directory %s", to_name);
+		return sw_fail(err, SW_EINVAL, "cannot copy a file over the directory \"%s\"",
+			       to_name);
 	if (source_is_dir)
-		return sw_fail(err, SW_EINVAL, "cannot copy a directory over the file %s", to_name);
+		return sw_fail(err, SW_EINVAL, "cannot copy a directory over the file \"%s\"",
+			       to_name);
 	return unlinkat(to_dir_fd, to_name, 0) < 0 ? sw_fail_sys(err, errno, "replace %s", to_name)
 						   : 0;
 }

@@ -439,9 +439,9 @@ static int open_cache(struct run *r, const struct run_mount *m, struct run_cache
 		if (step_is_canceled(s))
 			return sw_fail(s->err, SW_ECANCELED, "canceled");
 		if (!wait_reported) {
-			sw_autofree char *line =
-				sw_asprintf("waiting for the cache %s, which another step is using",
-					    cache_id(m));
+			sw_autofree char *line = sw_asprintf(
+				"waiting for the cache named %s, which another step is using",
+				cache_id(m));
 
 			step_emit_line(s, line);
 			wait_reported = true;

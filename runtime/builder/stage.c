@@ -209,10 +209,10 @@ static int load_base(struct stage *stage, struct bld_image *ret, struct sw_error
 	named_context = build_find_named_context(b, base);
 	base_index = bld_stage_find(&b->stage_defs, base, stage->index);
 	if (named_context != NULL && named_context->context != NULL)
-		return sw_fail(
-			err, SW_EUNSUPP,
-			"build context %s is a directory: a stage can only be based on an image",
-			base);
+		return sw_fail(err, SW_EUNSUPP,
+			       "build context \"%s\" is a directory: a stage can only be based on "
+			       "an image",
+			       base);
 	if (named_context != NULL)
 		return stage_load_image(&s, named_context->image, ret);
 	if (base_index >= 0 && b->stage_defs.stages[base_index].name != NULL) {

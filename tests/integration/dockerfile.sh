@@ -153,7 +153,7 @@ RUN --mount=type=cache,id=test-locked,sharing=locked,target=/c [ -z "$(ls /c)" ]
 D
 second_pid=$!
 check "cache: a second build waits for a locked cache, and says so" \
-	within 60 grep -q 'waiting for the cache test-locked' "$work_dir/second.log"
+	within 60 grep -q 'waiting for the cache named test-locked' "$work_dir/second.log"
 touch "$(dirname "$(find_marker_file)")/go"
 check "the build that held the cache succeeds" wait $holder_pid
 check "then the second build succeeds" wait $second_pid
@@ -163,7 +163,8 @@ FROM base
 RUN --mount=type=cache,id=test-locked,sharing=locked,target=/c echo never
 D
 waiter_pid=$!
-check "another build waits for the cache" within 60 grep -q 'waiting for the cache test-locked' "$work_dir/waiter.log"
+check "another build waits for the cache" \
+	within 60 grep -q 'waiting for the cache named test-locked' "$work_dir/waiter.log"
 kill -TERM $(ps -o pid= --ppid $waiter_pid)
 check "a waiting build can be canceled" within 30 grep -q canceled "$work_dir/waiter.log"
 touch "$(dirname "$(find_marker_file)")/go"

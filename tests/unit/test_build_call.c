@@ -247,7 +247,7 @@ static void do_remove_leftovers(char *args)
 
 static void do_set_state_dir(char *args)
 {
-	env.state_dir = sw_streq(args, "missing") ? "missing" : ".";
+	env.state_dir = sw_streq(args, "missing") ? "no-such-dir" : ".";
 }
 
 /* Each comment gives the command's argument, and then what the command does. */

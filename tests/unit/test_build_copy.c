@@ -210,11 +210,12 @@ static void files_replace_files_but_not_directories(void **state)
 	assert_dest_file_text("/file", "text");
 	assert_int_equal(bld_copy_path(&copy_options, "d/pipe", "/file", &err), 0);
 	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/d", &err), 0);
-	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "a directory over the file d");
+	assert_failed(bld_copy_path(&copy_options, ".", "/", &err),
+		      "a directory over the file \"d\"");
 	assert_failed(bld_copy_path(&copy_options, "d", "/d/x", &err),
 		      "directory /d: Not a directory");
 	assert_failed(bld_copy_bytes(&copy_options, "", 0, 0644, "/", &err),
-		      "a file over the directory .");
+		      "a file over the directory \".\"");
 	assert_int_equal(bld_copy_path(&copy_options, "none", "/", &err), SW_ENOTFOUND);
 }
 

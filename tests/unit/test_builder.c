@@ -154,7 +154,7 @@ static int host_get_image(void *ctx, const char *name, bool pull, struct img_ima
 {
 	(void)ctx;
 	if (pull)
-		return sw_fail(err, SW_EUNAVAIL, "%s can't be pulled", name);
+		return sw_fail(err, SW_EUNAVAIL, "image \"%s\" can't be pulled", name);
 	return img_store_get(fixture.store, name, ret, err);
 }
 
