@@ -51,9 +51,10 @@ static int load_cert_info(struct manager *m, const char *cert_pem, struct sw_err
 	if (rc != 0)
 		return rc;
 	if (!sw_streq(info.ou, PKI_OU_MANAGER) || !sw_id_parse(info.cn, &m->node_id))
-		return sw_fail(err, SW_EPRECOND,
-			       "the certificate in %s does not belong to a manager: its role is %s",
-			       m->options.identity_dir, info.ou);
+		return sw_fail(
+			err, SW_EPRECOND,
+			"the certificate in \"%s\" does not belong to a manager: its role is %s",
+			m->options.identity_dir, info.ou);
 	m->cert = info;
 	return 0;
 }

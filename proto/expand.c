@@ -205,8 +205,8 @@ static int lookup_secret_or_config(const struct template_sources *sources, bool 
 		return fail_not_found(kind, key, err);
 	content = sources->get_content(sources->arg, found, is_secret);
 	if (content == NULL)
-		return sw_fail(err, SW_ENOTFOUND, "%s %.60s has not arrived from the manager", kind,
-			       key);
+		return sw_fail(err, SW_ENOTFOUND, "%s \"%.60s\" has not arrived from the manager",
+			       kind, key);
 	*ret = json_stringn_nocheck((const char *)content->data, content->len);
 	return 0;
 }

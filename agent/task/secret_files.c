@@ -64,8 +64,8 @@ static int load_content(const struct file_context *ctx, struct rt_file *file,
 	int rc;
 
 	if (data == NULL)
-		return sw_fail(err, SW_ENOTFOUND, "%s %s has not arrived from the manager", kind,
-			       ref->name);
+		return sw_fail(err, SW_ENOTFOUND, "%s \"%s\" has not arrived from the manager",
+			       kind, ref->name);
 	if (!is_template(ctx->tasks, ref, is_secret)) {
 		file->data = sw_memdup(data->data, data->len);
 		file->size = data->len;

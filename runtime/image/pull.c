@@ -264,7 +264,7 @@ static int fetch_peer_documents(struct img_pull *pull, const char *peer, struct 
 					      err);
 
 	if (rc < 0)
-		return sw_wrap(err, "from %s", peer);
+		return sw_wrap(err, "from node \"%s\"", peer);
 	sw_buf_reset(config);
 	sw_buf_add(config, config_text, config_len);
 	rc = check_documents(pull, config, manifest, manifest_len, err);
@@ -272,7 +272,7 @@ static int fetch_peer_documents(struct img_pull *pull, const char *peer, struct 
 		*ret_manifest = take_ptr(&manifest);
 		*ret_manifest_len = manifest_len;
 	}
-	return rc < 0 ? sw_wrap(err, "from %s", peer) : 0;
+	return rc < 0 ? sw_wrap(err, "from node \"%s\"", peer) : 0;
 }
 
 static int pull_from_peers(struct img_pull *pull, struct sw_error *err)

@@ -250,7 +250,7 @@ static int try_each_peer(struct peer_fetch *fetch, size_t start, bool *ret_any_u
 		rc = try_peer(fetch, peer_index, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
-		sw_wrap(err, "from %s", fetch->peers[peer_index]);
+		sw_wrap(err, "from node \"%s\"", fetch->peers[peer_index]);
 		*ret_any_unavailable |= rc == SW_EUNAVAIL;
 	}
 	return rc;

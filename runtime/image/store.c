@@ -160,7 +160,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	img_reserve_space(dir);
 	if (rc < 0) {
 		img_store_close(s);
-		return sw_wrap(err, "image store %s", dir);
+		return sw_wrap(err, "image store \"%s\"", dir);
 	}
 	*ret = s;
 	return 0;

@@ -94,8 +94,8 @@ static void errors_say_whether_a_secret_or_a_config_is_at_fault_and_why(void **s
 		{false, 2, "1", "4294967296",
 		 "config owner \"4294967296\" is not a numeric user or group ID"},
 		/* In these messages, "key" is the name of the secret or config. */
-		{true, 2, "", "", "secret key has not arrived from the manager"},
-		{false, 1, "", "", "config key has not arrived from the manager"},
+		{true, 2, "", "", "secret \"key\" has not arrived from the manager"},
+		{false, 1, "", "", "config \"key\" has not arrived from the manager"},
 	};
 
 	(void)state;
@@ -134,7 +134,7 @@ static void a_missing_secret_is_reported_by_name(void **state)
 	c.n_secrets = 1;
 	assert_int_equal(task_load_secrets_and_configs(&t, &c, NULL, &files, &n, &err),
 			 SW_ENOTFOUND);
-	assert_string_equal(err.msg, "secret key has not arrived from the manager");
+	assert_string_equal(err.msg, "secret \"key\" has not arrived from the manager");
 	task_files_free(files, n);
 }
 
