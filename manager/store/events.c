@@ -297,13 +297,17 @@ int events_validate_name(const char *name, struct sw_error *err)
 	for (size_t i = 0; i < SW_COUNT(valid_names); i++) {
 		sw_autostrv char **actions = sw_strv_split(valid_names[i].actions, ' ');
 		const char *rest = sw_skip_prefix(name, valid_names[i].kind);
+		char list[256] = "";
 
 		if (rest == NULL || (*rest != 0 && *rest != '.'))
 			continue;
 		if (*rest == 0 || sw_strv_has(actions, rest + 1))
 			return 0;
+		for (size_t j = 0, n = 0; actions[j] != NULL && n < sizeof list; j++)
+			n += (size_t)snprintf(list + n, sizeof list - n, "%s%s", j > 0 ? ", " : "",
+					      actions[j]);
 		return sw_fail(err, SW_EINVAL, "unknown event \"%s\": valid %s actions are: %s",
-			       name, valid_names[i].kind, valid_names[i].actions);
+			       name, valid_names[i].kind, list);
 	}
 	return sw_fail(err, SW_EINVAL,
 		       "unknown event \"%s\": expected KIND or KIND.ACTION, such as node.down",
