@@ -1,5 +1,6 @@
 #include "manager/store/events.h"
 
+#include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/event_attributes.h"
@@ -275,6 +276,15 @@ void events_trim(struct store_tx *tx)
 		store_tx_remove(tx, PB__KIND__KIND_EVENT, object->id);
 }
 
+static char *join_with_commas(char *const *words)
+{
+	struct sw_buf b = SW_BUF_INIT(1024);
+
+	for (size_t i = 0; words[i] != NULL; i++)
+		sw_buf_addf(&b, "%s%s", i > 0 ? ", " : "", words[i]);
+	return sw_buf_take(&b);
+}
+
 int events_validate_name(const char *name, struct sw_error *err)
 {
 	static const struct {
@@ -297,15 +307,13 @@ int events_validate_name(const char *name, struct sw_error *err)
 	for (size_t i = 0; i < SW_COUNT(valid_names); i++) {
 		sw_autostrv char **actions = sw_strv_split(valid_names[i].actions, ' ');
 		const char *rest = sw_skip_prefix(name, valid_names[i].kind);
-		char list[256] = "";
+		sw_autofree char *list = NULL;
 
 		if (rest == NULL || (*rest != 0 && *rest != '.'))
 			continue;
 		if (*rest == 0 || sw_strv_has(actions, rest + 1))
 			return 0;
-		for (size_t j = 0, n = 0; actions[j] != NULL && n < sizeof list; j++)
-			n += (size_t)snprintf(list + n, sizeof list - n, "%s%s", j > 0 ? ", " : "",
-					      actions[j]);
+		list = join_with_commas(actions);
 		return sw_fail(err, SW_EINVAL, "unknown event \"%s\": valid %s actions are: %s",
 			       name, valid_names[i].kind, list);
 	}
