@@ -178,7 +178,7 @@ expect_refused "a missing file" 'Dockerfile:2: "nosuch": not found' build_inline
 expect_refused "an invalid --chmod mode" 'chmod' build_inline 'FROM scratch\nCOPY --chmod=9 <<E /x\nE\n'
 expect_refused "an unknown mount type" 'unsupported mount type' build_inline 'FROM app:1\nRUN --mount=type=bogus true\n'
 expect_refused "a secret that was not given" \
-	'secret nokey' build_inline 'FROM app:1\nRUN --mount=type=secret,id=nokey,required=true true\n'
+	'secret .nokey.' build_inline 'FROM app:1\nRUN --mount=type=secret,id=nokey,required=true true\n'
 expect_refused "a failing command (its exit status is reported)" \
 	'exit code: 3' build_inline 'FROM app:1\nUSER root\nRUN exit 3\n'
 expect_refused "a required variable that is unset" 'X: is needed' build_inline 'FROM scratch\nENV A="${X:?is needed}"\n'
