@@ -187,12 +187,10 @@ static char *event_object_name(const struct store_tx *tx, Pb__Kind kind,
 			       const struct store_object *object)
 {
 	const Pb__Task *t = (const Pb__Task *)object;
-	const Pb__Service *s;
 
 	if (kind != PB__KIND__KIND_TASK)
 		return sw_strdup(store_object_name(kind, object));
-	s = store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id);
-	return sw_asprintf("%s.%u", s != NULL ? s->spec->name : "?", t->slot);
+	return task_short_name(t, store_tx_get(tx, PB__KIND__KIND_SERVICE, t->service_id));
 }
 
 static void draft_event(size_t kind_index, const struct store_object *old,
